@@ -44,7 +44,7 @@ HeadsView<T> heads_of(const LiveOperand& operand, Dtype dtype) {
 /// A bias is added, and its gradient summed, for one matrix at a time.
 void cuda_gemm_forward(const Launch& launch) {
   const bool single = launch.operands[2] || launch.operands[4];
-  if (single && product_dims(launch.kernel).batch > 1)
+  if ((single && product_dims(launch.kernel).batch > 1) || has_rows_in_blocks(launch))
     return for_each_product(launch, cuda_gemm_forward);
   const LiveOperand &x = launch.operands[0], &weight = launch.operands[1],
                     &bias = launch.operands[2], &y = launch.operands[3],

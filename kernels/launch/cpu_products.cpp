@@ -143,7 +143,7 @@ void attention_backward(const Launch& launch) {
 /// A bias is added, and its gradient summed, for one matrix at a time.
 void cpu_gemm_forward(const Launch& launch) {
   const bool single = launch.operands[2] || launch.operands[4];
-  if (single && product_dims(launch.kernel).batch > 1)
+  if ((single && product_dims(launch.kernel).batch > 1) || has_rows_in_blocks(launch))
     return for_each_product(launch, cpu_gemm_forward);
   with_element_type(launch.kernel.dtype, [&]<typename T>() { gemm_forward<T>(launch); });
 }

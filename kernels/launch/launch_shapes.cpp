@@ -157,9 +157,15 @@ DispatchShape dispatch_shape(const Launch& launch) {
   return {.tokens = dims[0], .width = dims[1], .chosen = dims[2], .rows = dims[3]};
 }
 
+bool has_rows_in_blocks(const Launch& launch) {
+  return product_dims(launch.kernel).batch == 1 && launch.operands[0].layout.matrices() > 1;
+}
+
 void for_each_product(const Launch& launch, void (*run)(const Launch&)) {
-  const std::int64_t batch = product_dims(launch.kernel).batch;
+  const std::int64_t blocks = has_rows_in_blocks(launch) ? launch.operands[0].layout.matrices() : 1;
+  const std::int64_t batch = blocks * product_dims(launch.kernel).batch;
   Kernel kernel = launch.kernel;
+  kernel.dims[0] /= blocks;
   kernel.dims[3] = 1;
   std::array<LiveOperand, 5> operands;
   STEPCAST_CHECK(launch.operands.size() <= operands.size(), "a product of many operands");

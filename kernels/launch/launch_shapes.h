@@ -42,8 +42,10 @@ ActivationShape activation_shape(const Launch& launch, const Layout& layout);
 RotaryShape rotary_shape(const Launch& launch, const LiveOperand& x, const LiveOperand& y);
 RouteShape route_shape(const Launch& launch);
 DispatchShape dispatch_shape(const Launch& launch);
-/// Calls run(launch) for each matrix of a batch of products, as a launch of its own: for what a
-/// kernel does to one at a time.
+/// Whether the rows of a single product lie in several blocks.
+bool has_rows_in_blocks(const Launch& launch);
+/// Calls run(launch) for each matrix of a batch of products, or each block of rows, as a launch of
+/// its own: for what a kernel does to one at a time.
 void for_each_product(const Launch& launch, void (*run)(const Launch&));
 /// Of Adam and LAMB, without the factor of clipping.
 Adam adam_settings(const Launch& launch);

@@ -12,7 +12,7 @@
 namespace stepcast {
 
 void reference_gemm_forward(const Launch& launch) {
-  if (product_dims(launch.kernel).batch > 1)
+  if (product_dims(launch.kernel).batch > 1 || has_rows_in_blocks(launch))
     return for_each_product(launch, reference_gemm_forward);
   const LiveOperand &x = launch.operands[0], &weight = launch.operands[1],
                     &bias = launch.operands[2], &y = launch.operands[3],

@@ -32,6 +32,11 @@ struct OpRunner {
       result.layout =
           Layout::dense(1, count, view.layout.offset + rank().index(*view.own_part) * count);
     }
+    if (view.shifted_over) {
+      const std::int64_t count = view.layout.elements();
+      result.layout.offset = (view.layout.offset + rank().index(*view.shifted_over) * count) %
+                             (rank().size(*view.shifted_over) * count);
+    }
     return result;
   }
 

@@ -421,9 +421,9 @@ void DataParallel::update() {
   writer_.compute(update_of(tensors));
 }
 
-/// Of all gradients, where the program computes it.
+/// Returns the norm of all gradients; nothing where the optimizer steps without knowing it.
 View DataParallel::norm_of_all() const {
-  if (buffers_.gradient_norm() == kNone) return {};
+  if (buffers_.gradient_norm() == kNone || step_.validates_later()) return {};
   return {.buffer = buffers_.gradient_norm(), .layout = Layout::dense(1, 1)};
 }
 

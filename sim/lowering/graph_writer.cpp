@@ -72,17 +72,20 @@ void GraphWriter::exchange(const SlotExchange& exchange) {
     size = std::max(size, graph().tensors[exchange.to.tensor].size() / exchange.to_part.count);
   std::vector<CollectivePart> parts = {
       writer_.whole_part(buffer(exchange.from), buffer(exchange.to))};
-  const auto narrow = [](View& view, const SlotExchange::Part& part) {
+  const auto narrow = [&](View& view, const SlotExchange::Part& part) {
     if (part.count == 1) return;
     const std::int64_t count = view.layout.elements() / part.count;
     view.layout = Layout::dense(1, count, part.index * count);
+    if (part.shifted) view.shifted_over = group.channel;
   };
   narrow(parts.front().from, exchange.from_part);
   narrow(parts.front().to, exchange.to_part);
   // Kernels that follow add to it.
   if (exchange.to.gradient && exchange.to != exchange.from)
-    gradients_written_.emplace_back(exchange.to.tensor,
-                                    Layout::dense(1, graph().tensors[exchange.to.tensor].elements));
+    gradients_written_.emplace_back(
+        exchange.to.tensor, exchange.to_part.shifted
+                                ? parts.front().to.layout
+                                : Layout::dense(1, graph().tensors[exchange.to.tensor].elements));
   if (exchange.more_to.tensor != kNoTensor) {
     size += graph().tensors[exchange.more_to.tensor].size();
     parts.push_back(writer_.whole_part(buffer(exchange.more_from), buffer(exchange.more_to)));
@@ -111,8 +114,9 @@ void GraphWriter::launch(const Operator& op, std::uint32_t index,
         weights_written = true;
         if (has_temporary(index)) writer_.alloc(instance_.shared->weight_gradients[index]);
       }
-      if (!step_.without_operands)
-        compute.operands.push_back(operand(op, index, ref, signature.slot(i)));
+      if (step_.without_operands) continue;
+      compute.operands.push_back(operand(op, index, ref, signature.slot(i)));
+      if (ref.shifted) compute.operands.back().view.shifted_over = Channel::kTensor;
     }
     writer_.compute(std::move(compute));
   }

@@ -127,14 +127,9 @@ std::string Step::why_timing_only() const {
            "\"bf16\" or \"fp32\"";
   if (shape.scales_products())
     return "casts to 8 and 4 bits are timed only; set training.precision to \"bf16\" or \"fp32\"";
-  if (shape.pipelines_outputs)
-    return "products in parts leave the rows of a split sequence in another order, which programs "
-           "are only timed with; set plan.tp_overlap to bulk";
   if (shards_by_tensor())
     return "buffers of weights that ZeRO shares out by tensor are timed only; set zero_by_tensor "
            "of the stack's traits to false, or plan.zero_stage to 0";
-  if (validates_later())
-    return "no optimizer here can take back a step; set plan.post_validation to false";
   if (keeps_half_gradients())
     return "16-bit gradients beside their fp32 sums are timed only; set fp32_accumulation_copy of "
            "the stack's traits to false";

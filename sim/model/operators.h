@@ -137,6 +137,7 @@ struct SlotExchange {
   /// Only one of equal parts of `from` and of `to`.
   struct Part {
     std::uint32_t index = 0, count = 1;
+    bool shifted = false;  ///< `index` is counted from the rank's own part on
     bool operator==(const Part&) const = default;
   };
   Part from_part = {}, to_part = {};
@@ -183,6 +184,8 @@ struct OperandRef {
   std::uint32_t id = 0;  ///< TensorId or WeightId
   Layout layout = {};
   bool add = false;  ///< of a tensor's value: to what is there. Gradients know it by themselves
+  /// The layout is one of tp equal parts of a tensor, counted from the rank's own part on.
+  bool shifted = false;
 };
 
 /// A kernel with its operands, in the order of signature_of.

@@ -36,6 +36,7 @@ struct OpWords {
     }
     if (view.own_part) text += " part over " + name(*view.own_part);
     if (view.first_only) text += " first over " + name(*view.first_only);
+    if (view.shifted_over) text += " shifted over " + name(*view.shifted_over);
     return text;
   }
   static void append(std::string& list, const std::string& word) {

@@ -134,6 +134,9 @@ struct View {
   std::optional<Channel> own_part = {};
   /// Nothing, but on the first rank of the group: what all ranks hold alike counts once.
   std::optional<Channel> first_only = {};
+  /// The buffer has an equal part for each rank of the group, and `layout` is the part that the
+  /// first rank touches. The rank with index i touches the part i places on, round the end.
+  std::optional<Channel> shifted_over = {};
 
   bool operator==(const View&) const = default;
 };

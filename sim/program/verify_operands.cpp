@@ -57,9 +57,12 @@ class OperandCheck {
     if (operand.access != slot.access) add("uses operand " + name + " in another way");
     if (operand.add && slot.access != Access::kWrite) add("adds to operand " + name);
     const Layout& layout = operand.view.layout;
+    // A single product may have its rows in blocks that lie apart.
+    const bool in_blocks = kernel.kind == KernelKind::kGemmForward && kernel.dims[3] == 1;
+    const std::int64_t rows = in_blocks ? layout.rows * layout.matrices() : layout.rows;
     const bool rows_fit = slot.rows == Extent::kElements
                               ? layout.rows * layout.columns == kernel.dims[0]
-                              : fits(kernel, slot.rows, layout.rows);
+                              : fits(kernel, slot.rows, rows);
     if (!rows_fit || !fits(kernel, slot.columns, layout.columns))
       add("has operand " + name + " of " + std::to_string(layout.rows) + " x " +
           std::to_string(layout.columns));

@@ -28,6 +28,14 @@ inline Case plan(const std::string& name, std::int64_t dp, std::int64_t tp, std:
 
 inline void one_sequence(TinyTraining& tiny) { tiny.plan.micro_batch_size = 1; }
 inline void sequence_parallel(TinyTraining& tiny) { tiny.plan.sequence_parallel = true; }
+inline void scatter_in_parts(TinyTraining& tiny) {
+  sequence_parallel(tiny);
+  tiny.plan.tp_overlap = TensorOverlap::kPipelined;
+}
+inline void gather_in_a_ring(TinyTraining& tiny) {
+  sequence_parallel(tiny);
+  tiny.plan.tp_overlap = TensorOverlap::kRing;
+}
 inline void zero(TinyTraining& tiny) { tiny.plan.zero_stage = 1; }
 inline void split_gradients(TinyTraining& tiny) { tiny.plan.zero_stage = 2; }
 inline void split_weights(TinyTraining& tiny) { tiny.plan.zero_stage = 3; }

@@ -24,8 +24,8 @@ TEST(EncoderDecoder, TrainsUnderEveryPlanAsOnOneRank) {
                {plan("dp 2", 2, 1, 1), plan("dp 2, buckets", 2, 1, 1, buckets),
                 plan("dp 2, zero 1", 2, 1, 1, zero), plan("dp 2, zero 3", 2, 1, 1, split_weights),
                 plan("tp 2", 1, 2, 1), plan("tp 2, sp", 1, 2, 1, sequence_parallel),
-                plan("pp 2", 1, 1, 2, uneven), plan("dp 2, pp 2", 2, 1, 2, uneven),
-                plan("recompute", 1, 1, 1, full)});
+                plan("tp 2, ring", 1, 2, 1, gather_in_a_ring), plan("pp 2", 1, 1, 2, uneven),
+                plan("dp 2, pp 2", 2, 1, 2, uneven), plan("recompute", 1, 1, 1, full)});
 }
 
 TEST(EncoderDecoder, LearnsFromItsEncoder) {

@@ -187,6 +187,38 @@ TEST(Techniques, StagesThatThePlanLaysOut) { expect_same_for_both(kStagePlans); 
 TEST(Techniques, SharedOutWeightsAndGradients) { expect_same_for_both(kSplitWeights); }
 TEST(Techniques, StateInTheMemoryOfTheHost) { expect_same_for_both(kOnHost); }
 
+// Four ranks tell the directions of a ring apart.
+TEST(Techniques, ProductsInPartsBesideTheirCollectives) {
+  const auto keep_gathered = [](TinyTraining& t) { t.traits.gathered_inputs_kept = true; };
+  const auto four_sequences = [](TinyTraining& t) { t.plan.micro_batch_size = 4; };
+  const std::vector<Case> cases = {
+      plan("pipelined 2", 1, 2, 1, scatter_in_parts),
+      plan("pipelined 4", 1, 4, 1, all(scatter_in_parts, four_sequences)),
+      plan("pipelined 2, by operator", 1, 2, 1,
+           all(scatter_in_parts, run_again<Recompute::kByOperator>)),
+      plan("ring 2", 1, 2, 1, gather_in_a_ring),
+      plan("ring 4", 1, 4, 1, all(gather_in_a_ring, four_sequences)),
+      plan("ring 4, inputs kept", 1, 4, 1, all(gather_in_a_ring, four_sequences, keep_gathered)),
+      plan("ring 2, pp 2, zb-h1, full", 1, 2, 2, all(gather_in_a_ring, zero_bubble, full)),
+      plan("ring 2, cp 2, weights", 1, 2, 1,
+           all(gather_in_a_ring, four_sequences, share_sequences, split_weights)),
+  };
+  expect_same_for_both(cases);
+  expect_same(gpt(), {cases[4]}, 3);
+}
+
+// No rank knows the norm of all gradients then, so that one is not compared.
+TEST(Techniques, AnOptimizerThatDoesNotWaitForTheNorm) {
+  TinyTraining tiny = plain_llama();
+  const Outcome one = train(tiny);
+  const auto later = with_stages([](StagePlan& stages) { stages.post_validation = true; });
+  plan("pp 4, zb-h2", 1, 1, 4, all(double_warm_up, later)).change(tiny);
+  const Outcome other = train(tiny);
+  EXPECT_LE(distance(one, other).loss, 2e-6);
+  EXPECT_LE(distance(one, other).gradient, 1e-5);
+  EXPECT_TRUE(other.peaks_equal_the_walk);
+}
+
 // Tensors are worth a copy from 1 MiB on: 1,024 tokens of 256 units.
 TEST(Techniques, ActivationsInTheMemoryOfTheHost) {
   TinyTraining tiny = llama();
@@ -247,6 +279,9 @@ Case random_mix(std::uint32_t seed) {
   if (p.schedule.starts_with("dualpipe") && 8 / p.dp < 2 * p.pp) p.schedule = "zb_h2";
   if (p.schedule.ends_with("_v") && p.pp == 4) p.schedule = "zb_h1";
   if (p.schedule.ends_with("_v")) p.virtual_stages = 2;
+  if (p.tp > 1 && p.sequence_parallel && p.cp == 1)
+    p.tp_overlap =
+        static_cast<TensorOverlap>(pick({0, 1, 2, p.recompute == Recompute::kByOperator ? 2 : 3}));
   return {"mix " + std::to_string(seed) + ": " + to_text(p),
           [p](TinyTraining& tiny) { tiny.plan = p; }};
 }

@@ -2,6 +2,7 @@
 // userbuffers do them (ring_exchange and pipeline in module/base.py). Smaller products fill a GPU
 // worse: each part is priced by its own shape.
 #include <algorithm>
+#include <utility>
 
 #include "sim/model/layers/graph_builder.h"
 
@@ -13,19 +14,31 @@ using When = SlotExchange::When;
 /// Its splits of an output that is reduced and scattered.
 constexpr std::int64_t kReducedParts = 4;
 
-Layout part_of_rows(const Layout& whole, std::int64_t part, std::int64_t parts) {
-  const std::int64_t rows = whole.rows / parts;
-  return Layout::dense(rows, whole.columns, part * rows * whole.columns);
+/// Every product reads its rows from the first operand. Returns the one that it writes them to.
+std::size_t result_of(const KernelCall& product) {
+  return product.kernel.kind == KernelKind::kGemmForward ? 3 : 2;
 }
 
-/// The product on one part of its rows. `x` and `y`: places of its operands that have these rows.
-KernelCall part_of(const KernelCall& product, std::size_t x, std::size_t y, std::int64_t part,
-                   std::int64_t parts) {
-  KernelCall result = product;
-  result.kernel.dims[0] /= parts;
-  for (const std::size_t operand : {x, y})
-    result.operands[operand].layout = part_of_rows(product.operands[operand].layout, part, parts);
-  return result;
+/// Returns the product on the rows of the rank that is `places` on from this one.
+KernelCall on_rows_of_rank(KernelCall product, std::int64_t places, std::int64_t ranks) {
+  const std::int64_t rows = product.kernel.dims[0] /= ranks;
+  for (OperandRef* ref : {&product.operands.front(), &product.operands[result_of(product)]}) {
+    ref->layout = Layout::dense(rows, ref->layout.columns, places * rows * ref->layout.columns);
+    ref->shifted = true;
+  }
+  return product;
+}
+
+/// Returns the product on one part of every rank's rows. Its results lie one behind the other, so
+/// that a reduce_scatter of them gives each rank that part of its own rows.
+KernelCall on_part_of_all_ranks(KernelCall product, std::int64_t part, std::int64_t ranks) {
+  const std::int64_t rows = (product.kernel.dims[0] /= kReducedParts) / ranks;
+  Layout &x = product.operands.front().layout, &y = product.operands[result_of(product)].layout;
+  x = Layout::dense(rows, x.columns, part * rows * x.columns);
+  x.outer = {.count = ranks, .stride = kReducedParts * rows * x.columns};
+  y = Layout::dense(rows, y.columns, part * ranks * rows * y.columns);
+  y.outer = {.count = ranks, .stride = rows * y.columns};
+  return product;
 }
 
 void leave_out(Operator& op, When when, CollectiveKind kind) {
@@ -34,31 +47,42 @@ void leave_out(Operator& op, When when, CollectiveKind kind) {
   });
 }
 
-/// What all ranks have of `local` goes round them, a part at each step, while the product works on
-/// the part that came before.
-void gather_in_ring(Operator& op, std::vector<KernelCall>& products, When when, const Slot& local,
-                    const Slot& full, std::int64_t ranks) {
-  const KernelCall whole = products.front();
-  const std::size_t y = whole.kernel.kind == KernelKind::kGemmForward ? 3 : 2;
-  products.clear();
-  for (std::int64_t step = 0; step < ranks; ++step) {
-    products.push_back(part_of(whole, 0, y, step, ranks));
-    if (step == 0) {
-      products.back().operands[0].id = local.tensor;  // its own is here
-      products.back().operands[0].layout.offset = 0;
+/// What all ranks have of `local` goes round them, a part at each step, while the products work on
+/// the part that came before. `is_read_again`: the gradient of the weights needs all of `full`.
+void gather_in_ring(const LocalShape& shape, Operator& op, When when, const Slot& local,
+                    bool is_read_again) {
+  std::vector<KernelCall>& calls = when == When::kAmidForward ? op.forward : op.backward;
+  const std::vector<KernelCall> products = std::exchange(calls, {});
+  const Slot full{op.full, local.gradient};
+  const auto ranks = static_cast<std::uint32_t>(shape.tp);
+  const OperandRef own_place = on_rows_of_rank(products.front(), 0, ranks).operands.front();
+  const OperandRef own{.source = own_place.source, .id = local.tensor, .layout = own_place.layout};
+  // Parts come from the rank before, so each step has the rows of one more place back.
+  const auto part_at = [&](std::uint32_t step) {
+    return SlotExchange::Part{.index = (ranks - step) % ranks, .count = ranks, .shifted = true};
+  };
+  for (std::uint32_t step = 0; step < ranks; ++step) {
+    const auto begin = static_cast<std::uint32_t>(calls.size());
+    for (const KernelCall& product : products) {
+      calls.push_back(on_rows_of_rank(product, part_at(step).index, ranks));
+      if (step == 0) calls.back().operands.front() = own;
     }
     if (step + 1 == ranks) break;
-    const auto at = static_cast<std::uint32_t>(step), count = static_cast<std::uint32_t>(ranks);
-    SlotExchange exchange{.when = when,
-                          .kind = CollectiveKind::kSendRecv,
-                          .from = step == 0 ? local : full,
-                          .to = full,
-                          .begin = at,
-                          .end = at + 1,
-                          .to_part = {at + 1, count}};
-    if (step > 0) exchange.from_part = {at, count};
-    op.exchanges.push_back(exchange);
+    op.exchanges.push_back({.when = when,
+                            .kind = CollectiveKind::kSendRecv,
+                            .from = step == 0 ? local : full,
+                            .to = full,
+                            .begin = begin,
+                            .end = static_cast<std::uint32_t>(calls.size()),
+                            .from_part = step == 0 ? SlotExchange::Part{} : part_at(step),
+                            .to_part = part_at(step + 1)});
   }
+  // A cast to few bits can write the rank's own part to its place at no cost.
+  if (is_read_again && !shape.scales_products())
+    calls.push_back({.kernel = {.kind = KernelKind::kCopy,
+                                .dtype = shape.storage(),
+                                .dims = {own.layout.elements()}},
+                     .operands = {own, own_place}});
 }
 
 }  // namespace
@@ -68,13 +92,13 @@ void overlap_products(const LocalShape& shape, bool sums_output, Operator& op) {
   if (!sums_output) {
     if (!shape.rings_inputs) return;
     leave_out(op, When::kBeforeForward, CollectiveKind::kAllGather);
-    return gather_in_ring(op, op.forward, When::kAmidForward, input, full, shape.tp);
+    return gather_in_ring(shape, op, When::kAmidForward, input, shape.gathered_inputs_kept);
   }
   leave_out(op, When::kAfterForward, CollectiveKind::kReduceScatter);
   const KernelCall whole = op.forward.front();
   op.forward.clear();
   for (std::int64_t part = 0; part < kReducedParts; ++part) {
-    op.forward.push_back(part_of(whole, 0, 3, part, kReducedParts));
+    op.forward.push_back(on_part_of_all_ranks(whole, part, shape.tp));
     const SlotExchange::Part share{static_cast<std::uint32_t>(part), kReducedParts};
     op.exchanges.push_back({.when = When::kAmidForward,
                             .kind = CollectiveKind::kReduceScatter,
@@ -87,8 +111,7 @@ void overlap_products(const LocalShape& shape, bool sums_output, Operator& op) {
   }
   if (!shape.rings_inputs) return;
   leave_out(op, When::kBeforeBackward, CollectiveKind::kAllGather);
-  gather_in_ring(op, op.backward, When::kAmidBackward, {output.tensor, true}, {full.tensor, true},
-                 shape.tp);
+  gather_in_ring(shape, op, When::kAmidBackward, {output.tensor, true}, true);
 }
 
 }  // namespace stepcast
