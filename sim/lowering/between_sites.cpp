@@ -40,23 +40,27 @@ BlocksBetweenSites write_fragments(StageWriter& writer, const Step& step,
 }  // namespace
 
 BlocksBetweenSites write_between_sites(StageWriter& writer, const Step& step,
-                                       const StageBuffers& buffers, const GroupChannels& groups) {
+                                       const StageBuffers& buffers, const GroupChannels& groups,
+                                       const std::vector<EventId>& summed) {
   if (step.plan.sites == 1) return {};
   if (buffers.parameters() == 0)
     throw Error(ErrorKind::kUnsupported,
                 "a stage without weights has nothing to exchange between sites, which is not "
                 "expressed; give every stage a layer, or set plan.sites to 1");
-  if (step.plan.between_sites.fragments > 1) return write_fragments(writer, step, buffers, groups);
-  SiteShare share(writer, step, buffers);
-  switch (step.plan.between_sites.pattern) {
-    case BetweenSites::Pattern::kAllReduce:
-      return write_site_means(writer, step, share, groups);
-    case BetweenSites::Pattern::kGossip:
-      return write_gossip(writer, step, share);
-    case BetweenSites::Pattern::kServers:
-      return write_server_exchange(writer, step, share, groups);
+  const BetweenSites& rule = step.plan.between_sites;
+  if (rule.pattern == BetweenSites::Pattern::kAllReduce) {
+    BlocksBetweenSites blocks = write_fragments(writer, step, buffers, groups);
+    if (rule.touches_gradients()) {
+      SiteShare gradients = SiteShare::of_gradients(writer, step, buffers);
+      blocks.amid = {write_mean_of_gradients(writer, step, gradients, groups, summed)};
+    }
+    return blocks;
   }
-  return {};
+  SiteShare share = rule.touches_gradients() ? SiteShare::of_gradients(writer, step, buffers)
+                                             : SiteShare(writer, step, buffers);
+  return rule.pattern == BetweenSites::Pattern::kGossip
+             ? write_gossip(writer, step, share, summed)
+             : write_server_exchange(writer, step, share, groups);
 }
 
 }  // namespace stepcast

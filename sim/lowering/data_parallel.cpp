@@ -182,10 +182,19 @@ void DataParallel::cast_back(const Cast& cast) {
   writer_.free(cast.wire);
 }
 
-std::vector<BlockId> DataParallel::write_update_blocks() {
+DataParallel::UpdateBlocks DataParallel::write_update_blocks() {
+  if (step_.plan.sites > 1 && step_.plan.between_sites.touches_gradients()) {
+    UpdateBlocks apart{.sum = writer_.begin_block("sum gradients", gradients_made())};
+    sum_gradients(false);
+    apart.summed = writer_.end_block();
+    apart.updates = {writer_.begin_block("update", apart.summed)};
+    step_optimizer(false);
+    writer_.end_block();
+    return apart;
+  }
   const GradientCompression& compression = step_.plan.gradient_compression;
   if (!compression.is_used() || compression.from_step < 2)
-    return {write_update_block(compression.is_used())};
+    return {.updates = {write_update_block(compression.is_used())}};
   const BlockId plain = write_update_block(false);
   summed_.clear();
   casts_.clear();
@@ -193,17 +202,26 @@ std::vector<BlockId> DataParallel::write_update_blocks() {
   std::vector<Block>& blocks = writer_.program().facts().blocks;
   blocks[compressed].first = static_cast<std::uint32_t>(compression.from_step);
   blocks[plain].last = blocks[compressed].first - 1;
-  return {plain, compressed};
+  return {.updates = {plain, compressed}};
 }
 
 BlockId DataParallel::write_update_block(bool compresses) {
-  // A stage may hold nothing.
+  const BlockId block = writer_.begin_block("update", gradients_made());
+  sum_gradients(compresses);
+  step_optimizer(compresses);
+  writer_.end_block();
+  return block;
+}
+
+std::vector<EventId> DataParallel::gradients_made() const {
+  if (buffers_.parameters() == 0) return {};  // A stage may hold nothing.
+  return {writer_.computed()};
+}
+
+void DataParallel::sum_gradients(bool compresses) {
   const bool has_weights = buffers_.parameters() > 0;
-  const BlockId block = writer_.begin_block(
-      "update", has_weights ? std::vector{writer_.computed()} : std::vector<EventId>{});
-  const bool by_moments = compresses && step_.plan.gradient_compression.method == "one_bit_adam";
   if (has_weights && compresses) {
-    if (!by_moments) write_compressed_sum(writer_, step_, buffers_);
+    if (!sums_moments(compresses)) write_compressed_sum(writer_, step_, buffers_);
   } else if (has_weights && !step_.buckets_overlap() && !step_.splits_gradients()) {
     for (std::vector<WeightBuffers>& weights : by_home(buffers_.weights())) reduce_bucket(weights);
   }
@@ -211,16 +229,18 @@ BlockId DataParallel::write_update_block(bool compresses) {
   reduce_partial_gradients();
   reduce_tied_embedding();
   reduce_copies();
+}
+
+void DataParallel::step_optimizer(bool compresses) {
+  const bool has_weights = buffers_.parameters() > 0;
   clip();
-  if (has_weights && by_moments)
+  if (has_weights && sums_moments(compresses))
     write_one_bit_adam(writer_, step_, buffers_);
   else if (has_weights)
     update();
   if (has_weights) gather_parameters();
   writer_.set_origin(Phase::kOther);
   writer_.host_work(HostTask::kStep);
-  writer_.end_block();
-  return block;
 }
 
 void DataParallel::finish_reduction() {

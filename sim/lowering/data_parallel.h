@@ -27,9 +27,15 @@ class DataParallel {
   /// Starts what is left of the chunk.
   void end_of_chunk();
 
-  /// After the last backward pass: reduction, tied embedding, norm, update, gather. Two blocks
-  /// where gradients are compressed from some step on, of which each step runs one.
-  std::vector<BlockId> write_update_blocks();
+  struct UpdateBlocks {
+    /// The sum of gradients is a block of its own where sites exchange it before the update.
+    BlockId sum = kNone;
+    std::vector<EventId> summed = {};  ///< reached when that block's collectives have ended
+    /// There are two where gradients are compressed from some step on, and each step runs one.
+    std::vector<BlockId> updates = {};
+  };
+  /// After the last backward pass: reduction, tied embedding, norm, update, gather.
+  UpdateBlocks write_update_blocks();
 
  private:
   /// A bucket under way whose wire copy must be cast back.
@@ -45,6 +51,14 @@ class DataParallel {
   };
 
   BlockId write_update_block(bool compresses);
+  /// Returns what a block waits for whose first op reads gradients.
+  std::vector<EventId> gradients_made() const;
+  /// Whether 1-bit Adam exchanges its first moment instead of gradients.
+  bool sums_moments(bool compresses) const {
+    return compresses && step_.plan.gradient_compression.method == "one_bit_adam";
+  }
+  void sum_gradients(bool compresses);
+  void step_optimizer(bool compresses);
   static std::vector<Piece> pieces_of(const std::vector<WeightBuffers>& weights);
   /// What this rank updates of a run, and has the sums of.
   View own_parameters(const Piece& piece) const;

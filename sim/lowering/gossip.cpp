@@ -8,6 +8,7 @@
 //
 // With a delay of a step the first two stand before the forward pass, so that messages travel
 // beside the whole step, and what is mixed in is a step old (Assran et al. 2019, overlap SGP).
+// Where gradients travel instead, all three stand before the optimizer's step.
 #include "sim/lowering/gossip.h"
 
 #include <algorithm>
@@ -39,8 +40,8 @@ class Gossip {
         share_(share),
         wire_dtype_(dtype_of(rule_.wire)) {}
 
-  BlocksBetweenSites write() && {
-    const GossipGraph& graph = find_gossip_graph(rule_.graph);
+  BlocksBetweenSites write(const std::vector<EventId>& summed) && {
+    const GossipGraph graph = gossip_graph_of(rule_);
     declare_neighbours(all_peers(graph, step_.plan.sites));
     turns_ = graph.turns(step_.plan.sites);
     std::size_t most = 0;
@@ -51,10 +52,11 @@ class Gossip {
                                             AtStart::kNothing));
     BlocksBetweenSites blocks;
     for (turn_ = 0; turn_ < turns_.size(); ++turn_) {
-      std::vector<BlockId>& first = rule_.delay > 0 ? blocks.before : blocks.after;
-      first.push_back(prepare());
+      std::vector<BlockId>& last = rule_.touches_gradients() ? blocks.amid : blocks.after;
+      std::vector<BlockId>& first = rule_.delay > 0 ? blocks.before : last;
+      first.push_back(prepare(summed));
       first.push_back(talk());
-      blocks.after.push_back(mix());
+      last.push_back(mix());
     }
     return blocks;
   }
@@ -64,7 +66,8 @@ class Gossip {
     const std::size_t free = kMaxChannels - program_.facts().channels.size();
     if (2 * peers.size() > free)
       throw Error(ErrorKind::kUnsupported,
-                  "plan.between_sites.graph = \"" + rule_.graph + "\" gives " +
+                  "plan.between_sites.graph" +
+                      (rule_.distances.empty() ? " = \"" + rule_.graph + "\"" : "") + " gives " +
                       std::to_string(step_.plan.sites) + " sites " + std::to_string(peers.size()) +
                       " different neighbours each, and at most " + std::to_string(free / 2) +
                       " can be followed; use fewer sites, or \"one_peer_exponential\"");
@@ -103,8 +106,8 @@ class Gossip {
     return id;
   }
 
-  BlockId prepare() {
-    const BlockId block = begin("gossip.prepare");
+  BlockId prepare(const std::vector<EventId>& summed) {
+    const BlockId block = begin("gossip.prepare", summed);
     // The weights' gather within the site has a stream of its own.
     if (rule_.delay == 0 && step_.shards_optimizer() && !step_.splits_parameters())
       writer_.host_wait(Stream::kData);
@@ -184,14 +187,15 @@ class Gossip {
 
 }  // namespace
 
-BlocksBetweenSites write_gossip(StageWriter& writer, const Step& step, SiteShare& share) {
-  return Gossip(writer, step, share).write();
+BlocksBetweenSites write_gossip(StageWriter& writer, const Step& step, SiteShare& share,
+                                const std::vector<EventId>& summed) {
+  return Gossip(writer, step, share).write(summed);
 }
 
 void place_among_neighbours(RankPlace& place, std::size_t first, const Plan& plan,
                             const RankGrid& grid, const RankCoordinates& at) {
   if (plan.sites == 1 || plan.between_sites.pattern != BetweenSites::Pattern::kGossip) return;
-  const GossipGraph& graph = find_gossip_graph(plan.between_sites.graph);
+  const GossipGraph graph = gossip_graph_of(plan.between_sites);
   for (const GossipPeer& peer : all_peers(graph, plan.sites))
     for (const bool back : {false, true}) {
       RankCoordinates there = at;

@@ -96,8 +96,8 @@ void PipelineStage::write_blocks() {
   // From the last chunk to the first, as the backward passes go.
   for (auto chunk = static_cast<std::uint32_t>(buffers_.chunks().size()); chunk-- > 0;)
     write_chunk(chunk);
-  updates_ = data_parallel_.write_update_blocks();
-  sites_ = write_between_sites(writer_, step_, buffers_, groups_);
+  update_ = data_parallel_.write_update_blocks();
+  sites_ = write_between_sites(writer_, step_, buffers_, groups_, update_.summed);
 }
 
 Program PipelineStage::program(const StagePosition& at, const std::vector<Action>& actions,
@@ -124,8 +124,9 @@ Program PipelineStage::program(const StagePosition& at, const std::vector<Action
     rest = rest.subspan(round.size());
   }
   call_exchange(before, {}, {});
-  for (const BlockId update : updates_) writer_.program().call(update, at_.microbatches - 1);
-  for (const BlockId block : sites_.after) writer_.program().call(block, at_.microbatches - 1);
+  if (update_.sum != kNone) writer_.program().call(update_.sum, at_.microbatches - 1);
+  for (const auto* const blocks : {&sites_.amid, &update_.updates, &sites_.after})
+    for (const BlockId block : *blocks) writer_.program().call(block, at_.microbatches - 1);
   return is_last ? std::move(writer_).finish() : writer_.program().facts();
 }
 

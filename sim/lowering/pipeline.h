@@ -129,7 +129,7 @@ class PipelineStage {
   std::vector<EventId> loss_done_;                      ///< what the head's backward pass waits for
   std::uint32_t task_ = 0;                              ///< whose passes are being written
   BlockId gather_ = kNone;
-  std::vector<BlockId> updates_;
+  DataParallel::UpdateBlocks update_;
   BlocksBetweenSites sites_;
 };
 

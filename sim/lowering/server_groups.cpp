@@ -23,8 +23,9 @@ std::vector<double> shares_of(const Program& program, const ParameterServers& se
                        1 / static_cast<double>(servers.count));
   std::vector<std::pair<std::string, Bytes>> tensors;
   for (const WeightTensor& tensor : program.weights)
-    tensors.emplace_back(tensor.name, Bytes(tensor.shape.elements() *
-                                            size_of(program.buffers[tensor.gradients].dtype)));
+    if (tensor.gradients != kNone)  // Frozen ones do not travel.
+      tensors.emplace_back(tensor.name, Bytes(tensor.shape.elements() *
+                                              size_of(program.buffers[tensor.gradients].dtype)));
   return hashed_shares(tensors, servers.count);
 }
 

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "sim/base/error.h"
+
 namespace stepcast {
 
 SiteShare::SiteShare(StageWriter& writer, const Step& step, const StageBuffers& buffers,
@@ -48,6 +50,27 @@ SiteShare::SiteShare(StageWriter& writer, const Step& step, const StageBuffers& 
   }
 }
 
+SiteShare SiteShare::of_gradients(StageWriter& writer, const Step& step,
+                                  const StageBuffers& buffers) {
+  if (size_of(step.sum_dtype()) < 4)
+    throw Error(ErrorKind::kUnsupported,
+                "plan.between_sites exchanges gradients, which is not expressed for those of 16 "
+                "bits; say \"gradients\": \"fp32\" in the stack");
+  SiteShare share(writer, step, buffers);
+  share.has_gradients_ = true;
+  auto piece = share.pieces_.begin();
+  for (const WeightBuffers& weights : buffers.weights())
+    for (const WeightRun& run : weights.placement->runs) {
+      piece->weights = piece->all = WeightBuffers::run_in(weights.gradients, run);
+      if (step.splits_gradients())
+        piece->weights = WeightBuffers::part_in(weights.gradients, run, step.copies());
+      else if (step.copies() > 1)
+        piece->weights.own_part = Channel::kData;
+      ++piece;
+    }
+  return share;
+}
+
 View SiteShare::view(BufferId buffer, const Piece& piece) const {
   if (buffer == kWeights) return piece.weights;
   return {.buffer = buffer, .layout = Layout::dense(1, piece.count, piece.first)};
@@ -75,6 +98,12 @@ void SiteShare::blend(double a, BufferId x, double b, BufferId y, BufferId z) {
 }
 
 void SiteShare::spread() {
+  if (has_gradients_) {
+    if (step_.copies() == 1 || step_.shards_optimizer()) return;
+    gather(&Piece::weights, &Piece::all, Dtype::kFp32);
+    // The update can't wait for an event that only some steps signal.
+    return writer_.host_wait(Stream::kData);
+  }
   const bool rounds = step_.has_master_copy();
   if (step_.copies() == 1 || step_.shards_optimizer()) {
     if (rounds) round(&Piece::weights, &Piece::rounded, elements_);

@@ -14,14 +14,17 @@ namespace stepcast {
 
 class SiteShare {
  public:
-  /// Where a buffer is asked for: the weights themselves. All other buffers hold the share in one
-  /// piece.
+  /// Where a buffer is asked for: the weights themselves, or in a share of gradients those. All
+  /// other buffers hold the share in one piece.
   static constexpr BufferId kWeights = kNone;
 
   /// Keeps the references. Of so many fragments only the one with this number: every so manieth
   /// part of the model, as layers lie in fragments that are far apart [Douillard et al. 2025].
   SiteShare(StageWriter& writer, const Step& step, const StageBuffers& buffers,
             std::int64_t fragment = 0, std::int64_t fragments = 1);
+  /// Returns the same share of the gradients, which the site has summed. Throws
+  /// Error(kUnsupported) where they have 16 bits.
+  static SiteShare of_gradients(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
   std::int64_t elements() const { return elements_; }
   Bytes size(Dtype dtype) const { return Bytes(elements_ * size_of(dtype)); }
@@ -51,6 +54,7 @@ class SiteShare {
   std::int64_t elements_ = 0;
   std::int64_t parameters_ = 0;  ///< of the stage, or of the fragment
   EventId gathered_;
+  bool has_gradients_ = false;
 };
 
 }  // namespace stepcast

@@ -11,10 +11,10 @@
 #include "sim/plan/composition_rules.h"
 #include "sim/plan/divisors.h"
 #include "sim/plan/expert_rules.h"
-#include "sim/plan/gossip_graphs.h"
 #include "sim/plan/replica_rules.h"
 #include "sim/plan/schedule_rules.h"
 #include "sim/plan/server_rules.h"
+#include "sim/plan/site_rules.h"
 #include "sim/plan/smaller_weights.h"
 #include "sim/plan/teacher.h"
 
@@ -38,7 +38,7 @@ class PlanCheck {
   std::vector<Problem> run() && {
     check_positive();
     if (!problems_.empty()) return std::move(problems_);  // the rules below divide by these numbers
-    check_sites();
+    for (const Problem& problem : check_sites(plan_)) add(problem.path, problem.message);
     if (!problems_.empty()) return std::move(problems_);
     check_gpus();
     if (model_.composition)
@@ -93,31 +93,6 @@ class PlanCheck {
     positive("training.global_batch_size", training_.global_batch_size);
     positive("training.seq_len", training_.seq_len);
     positive("num_gpus", num_gpus_);
-  }
-
-  void check_sites() {
-    if (plan_.dp % plan_.sites != 0)
-      add("plan.sites", "= " + text(plan_.sites) + " must divide dp = " + text(plan_.dp) + " (" +
-                            divisors_text(plan_.dp, plan_.sites) +
-                            "), which counts the replicas of all sites");
-    if (plan_.sites > 1 && plan_.replicas.shard_group > 0)
-      add("plan.shard_group", "= " + text(plan_.replicas.shard_group) +
-                                  " is not expressed within sites, each of which shares out one "
-                                  "copy of the weights; leave it out");
-    if (plan_.sites > 1 && plan_.replicas.offload != Offload::kNone)
-      add("plan.offload",
-          "is not expressed for sites, which exchange what lies on GPUs; leave it out");
-    if (plan_.sites > 1 && plan_.replicas.overlap_param_gather)
-      add("plan.overlap_param_gather",
-          "is not expressed for sites, which read weights when a step begins; leave it out");
-    const bool gossips = plan_.between_sites.pattern == BetweenSites::Pattern::kGossip;
-    if (plan_.sites == 1 || !gossips || !find_gossip_graph(plan_.between_sites.graph).torus) return;
-    std::int64_t side = 2;
-    while (side * side < plan_.sites) ++side;
-    if (side * side != plan_.sites)
-      add("plan.sites", "= " + text(plan_.sites) +
-                            " must be a square for the graph \"torus\"; use " +
-                            text((side - 1) * (side - 1)) + " or " + text(side * side));
   }
 
   void check_gpus() {

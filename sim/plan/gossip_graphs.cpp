@@ -47,7 +47,7 @@ std::vector<Peers> torus(std::int64_t sites) {
   return {peers};
 }
 
-std::vector<Peers> exponential(std::int64_t sites) {
+std::vector<Peers> all_exponential(std::int64_t sites) {
   Peers peers;
   for (const std::int64_t power : powers(sites)) peers.push_back({.right = power});
   return {peers};
@@ -73,17 +73,6 @@ std::vector<Peers> complete(std::int64_t sites) {
   for (std::int64_t i = 1; i < sites; ++i) peers.push_back({.right = i});
   return {peers};
 }
-
-constexpr GossipGraph kGraphs[] = {
-    {"one_peer_exponential", one_peer_exponential, false,
-     "one peer an exchange, 1, 2, 4, ... places on by turns [Ying et al. 2021]"},
-    {"there_and_back_exponential", there_and_back_exponential, false,
-     "the same on both sides by turns: what SGP's script does [Assran et al. 2019]"},
-    {"exponential", exponential, false, "all peers 1, 2, 4, ... places on at once"},
-    {"ring", ring, false, "both neighbours on a ring (D-PSGD) [Lian et al. 2017]"},
-    {"torus", torus, true, "the four neighbours on a torus of q x q sites"},
-    {"complete", complete, false, "everybody, by messages: for few sites"},
-};
 
 /// The first `count` powers of the root of unity e^(2 pi i / count), from its series.
 std::vector<Complex> roots_of_unity(std::int64_t count) {
@@ -145,10 +134,36 @@ std::int64_t exchanges_to_all(const GossipGraph& graph, std::int64_t sites,
 
 }  // namespace
 
-std::span<const GossipGraph> gossip_graph_table() { return kGraphs; }
+std::span<const GossipGraph> gossip_graph_table() {
+  static const GossipGraph kGraphs[] = {
+      {"one_peer_exponential", one_peer_exponential, false,
+       "one peer an exchange, 1, 2, 4, ... places on by turns [Ying et al. 2021]"},
+      {"there_and_back_exponential", there_and_back_exponential, false,
+       "the same on both sides by turns: what SGP's script does [Assran et al. 2019]"},
+      {"exponential", all_exponential, false, "all peers 1, 2, 4, ... places on at once"},
+      {"ring", ring, false, "both neighbours on a ring (D-PSGD) [Lian et al. 2017]"},
+      {"torus", torus, true, "the four neighbours on a torus of q x q sites"},
+      {"complete", complete, false, "everybody, by messages: for few sites"},
+  };
+  return kGraphs;
+}
 
 const GossipGraph& find_gossip_graph(std::string_view name) {
   return find_row(gossip_graph_table(), name, "graph of sites");
+}
+
+GossipGraph gossip_graph_of(const BetweenSites& rule) {
+  if (rule.distances.empty()) return find_gossip_graph(rule.graph);
+  const auto turns = [distances = rule.distances](std::int64_t sites) {
+    std::vector<Peers> all;
+    for (const std::vector<std::int64_t>& turn : distances) {
+      Peers& peers = all.emplace_back();
+      for (const std::int64_t places : turn)
+        add(peers, {.right = (places % sites + sites) % sites});
+    }
+    return all;
+  };
+  return {.name = "given", .turns = turns, .description = {}};
 }
 
 std::vector<GossipPeer> all_peers(const GossipGraph& graph, std::int64_t sites) {

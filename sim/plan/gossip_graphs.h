@@ -4,10 +4,13 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "sim/plan/sites.h"
 
 namespace stepcast {
 
@@ -22,7 +25,7 @@ struct GossipPeer {
 struct GossipGraph {
   std::string_view name;
   /// The peers of each exchange, by turns; the same for ever where there is one turn.
-  std::vector<std::vector<GossipPeer>> (*turns)(std::int64_t sites);
+  std::function<std::vector<std::vector<GossipPeer>>(std::int64_t sites)> turns;
   bool torus = false;  ///< the number of sites is a square
   std::string_view description;
 };
@@ -30,6 +33,8 @@ struct GossipGraph {
 std::span<const GossipGraph> gossip_graph_table();
 /// Throws Error(kInput) listing the names that exist.
 const GossipGraph& find_gossip_graph(std::string_view name);
+/// Returns the row that the rule names, or the graph of its distances.
+GossipGraph gossip_graph_of(const BetweenSites& rule);
 
 /// The peers that a site has at some time, each once.
 std::vector<GossipPeer> all_peers(const GossipGraph& graph, std::int64_t sites);

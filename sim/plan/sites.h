@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace stepcast {
 
@@ -19,6 +20,7 @@ struct BetweenSites {
   enum class Exchange : std::uint8_t {
     kWeights,        ///< sites take the mean of their weights
     kWeightChanges,  ///< an optimizer of its own steps along the mean of what they changed
+    kGradients,      ///< sites take the mean of their gradients, before the optimizer's step
   };
   /// Elements as they travel. What is added up is fp32.
   enum class Wire : std::uint8_t { kFp32, kBf16, kFp16, kInt8 };
@@ -26,8 +28,10 @@ struct BetweenSites {
 
   Pattern pattern = Pattern::kAllReduce;
   std::string graph = "one_peer_exponential";  ///< a row of gossip_graphs.cpp
-  std::int64_t period = 1;                     ///< steps from one exchange to the next
-  std::int64_t delay = 0;  ///< steps that what was sent may travel before it counts
+  /// Takes the place of `graph`: for each turn, how many places on a site's peers are.
+  std::vector<std::vector<std::int64_t>> distances = {};
+  std::int64_t period = 1;  ///< steps from one exchange to the next
+  std::int64_t delay = 0;   ///< steps that what was sent may travel before it counts
   /// Of all_reduce: in so many parts, one after the other at equal distances within a period.
   std::int64_t fragments = 1;
   Exchange exchange = Exchange::kWeights;
@@ -35,6 +39,10 @@ struct BetweenSites {
   /// Of Exchange::kWeightChanges; the defaults are DiLoCo's (Douillard et al. 2023, section 3).
   Optimizer optimizer = Optimizer::kNesterov;
   double learning_rate = 0.7, momentum = 0.9;
+  /// Steps before this one sum their gradients over all sites (post-local SGD).
+  std::int64_t from_step = 0;
+
+  bool touches_gradients() const { return exchange == Exchange::kGradients || from_step > 1; }
 };
 
 /// "all_reduce every 500 steps", "gossip (ring)"

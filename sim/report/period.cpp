@@ -52,6 +52,7 @@ double sent_between_sites(const Program& program, double sites, std::int64_t per
   double sum = 0;
   for (const Call& call : program.calls) {
     const Block& block = program.blocks[call.block];
+    if (block.last != 0) continue;  // It runs in the first steps alone.
     for (const Op& op : block.ops)
       if (const auto channel = channel_of(op.what);
           channel && row_of(program, *channel).report_key == "sites")
@@ -107,7 +108,7 @@ std::optional<SitesReport> sites_report(const Scenario& scenario, const Job& job
         ranks[p] * sent_between_sites(job.programs[p], static_cast<double>(sites), report.period);
   const BetweenSites& rule = scenario.plan.between_sites;
   if (rule.pattern == BetweenSites::Pattern::kGossip)
-    report.gossip = gossip_speed(find_gossip_graph(rule.graph), sites);
+    report.gossip = gossip_speed(gossip_graph_of(rule), sites);
   report.sent = Bytes(static_cast<std::int64_t>(sum / static_cast<double>(sites)));
   return report;
 }

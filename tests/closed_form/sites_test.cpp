@@ -24,6 +24,23 @@ TEST(SitesOfARun, SendAndWaitAsOpenDiLoCo) {
   EXPECT_NEAR((report.step_time - report.sites->usual_step) / (exchange / 500), 1, 0.01);
 }
 
+// A fragment is hidden once the steps that it travels beside take as long as it does.
+TEST(SitesOfARun, HideFragmentsBehindEnoughSteps) {
+  Scenario scenario = load_scenario("opendiloco-1.1b-32xh100", kLibrary);
+  scenario.plan.between_sites.fragments = 2;
+  const auto with_delay = [&](std::int64_t steps) {
+    scenario.plan.between_sites.delay = steps;
+    return predict(scenario).report;
+  };
+  const Report waiting = with_delay(0), partly = with_delay(2);
+  const Seconds step = waiting.sites->usual_step;
+  EXPECT_EQ(partly.sites->sent, waiting.sites->sent);
+  // Each of two fragments has two steps for free in a period.
+  EXPECT_NEAR((waiting.step_time - partly.step_time) * 500.0 / step, 4, 0.3);
+  const auto enough = static_cast<std::int64_t>(1.2 * (waiting.sites->dearest_step / step));
+  EXPECT_NEAR(with_delay(enough).step_time / step, 1, 0.001);
+}
+
 /// Of 8 ranks those that end later when rank 3 begins late, after so many steps.
 std::ptrdiff_t late_after(std::uint32_t steps, const std::string& between_sites) {
   const Scenario scenario =

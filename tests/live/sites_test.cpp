@@ -167,6 +167,52 @@ TEST(Sites, StepByTheOuterOptimizer) {
   }
 }
 
+// Adam is not linear: only a mean that comes before its step is data parallelism.
+TEST(Sites, MeansOfGradientsAreDataParallelismUnderAdam) {
+  const BetweenSites gossip{
+      .pattern = Pattern::kGossip, .graph = "complete", .exchange = Exchange::kGradients};
+  for (const BetweenSites& rule : {gossip, BetweenSites{.period = 2, .from_step = 100}})
+    expect_same_losses(
+        plain_llama(),
+        {plan("4 sites", 4, 1, 1, between(rule)),
+         plan("2 sites of 2, buckets", 4, 1, 1, all(buckets, between(rule, 2))),
+         plan("2 sites of 2, zero 1", 4, 1, 1, all(zero, between(rule, 2))),
+         plan("2 sites of 2, zero 3", 4, 1, 1, all(split_weights, between(rule, 2))),
+         plan("2 sites, tp 2, sp, pp 2", 2, 2, 2, all(sequence_parallel, between(rule)))},
+        3e-6);
+}
+
+TEST(Sites, GoTheirOwnWaysFromAGivenStepOn) {
+  TinyTraining tiny = with_sgd();
+  plan("2 sites of 2", 4, 1, 1, between({.period = 3, .from_step = 4}, 2)).change(tiny);
+  const auto steps = weights_by_step(tiny, 0.1);
+  for (const std::size_t step : {0, 1, 2, 5}) EXPECT_EQ(largest_difference(steps[step]), 0) << step;
+  for (const std::size_t step : {3, 4}) EXPECT_GT(largest_difference(steps[step]), 1e-4) << step;
+}
+
+// Changes leave behind step 3. Until they have arrived sites train as if they never met; then each
+// is half way between its own weights and the mean of step 3.
+TEST(Sites, MergeWhatTravelledBesideTheirSteps) {
+  const auto steps_under = [](const BetweenSites& rule) {
+    TinyTraining tiny = with_sgd();
+    plan("2 sites of 2", 4, 1, 1, between(rule, 2)).change(tiny);
+    return weights_by_step(tiny, 0.1);
+  };
+  const auto alone = steps_under({.period = 100});
+  for (const std::size_t delay : {1, 2, 3}) {
+    BetweenSites rule = outer_rate_one();
+    rule.period = 3;
+    rule.delay = static_cast<std::int64_t>(delay);
+    const auto steps = steps_under(rule);
+    EXPECT_EQ(steps[1 + delay], alone[1 + delay]);
+    Weights wanted = alone[2 + delay][0];
+    for (std::size_t i = 0; i < wanted.size(); ++i)
+      wanted[i] = wanted[i] / 2 + (alone[2][0][i] + alone[2][2][i]) / 4;
+    EXPECT_LT(largest_difference({wanted, steps[2 + delay][0], steps[2 + delay][1]}), 1e-6);
+    EXPECT_GT(largest_difference({wanted, alone[2 + delay][0]}), 1e-4);
+  }
+}
+
 /// Sites that do not learn, and begin as waves of frequency `wave` over the ring of sites.
 TinyTraining still_sites(std::int64_t sites, const std::string& graph, int steps) {
   TinyTraining tiny = with_sgd();

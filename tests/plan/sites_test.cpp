@@ -3,8 +3,11 @@
 
 #include <gtest/gtest.h>
 
+#include "sim/plan/gossip_graphs.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/rank_grid.h"
+#include "sim/plan/site_methods.h"
+#include "sim/plan/site_rules.h"
 
 namespace stepcast {
 namespace {
@@ -61,6 +64,46 @@ TEST(Sites, LieOneBehindTheOther) {
     EXPECT_EQ(grid.coordinates(rank)[Axis::kSite], rank / 8);
     EXPECT_EQ(grid.rank(grid.coordinates(rank)), rank);
   }
+}
+
+Reading of_16_sites(const std::string& rule) {
+  Reading reading = read(R"({"dp": 16, "sites": 16, "between_sites": {)" + rule + "}}");
+  for (const Problem& problem : check_sites(reading.plan)) reading.problems += problem.text();
+  return reading;
+}
+
+TEST(Sites, TakeTheirDefaultsFromAMethod) {
+  for (const SiteMethod& method : site_method_table())
+    EXPECT_EQ(of_16_sites(R"("method": ")" + std::string(method.name) + '"').problems, "");
+  const BetweenSites rule = of_16_sites(R"("method": "diloco", "period": 50)").plan.between_sites;
+  EXPECT_EQ(rule.exchange, BetweenSites::Exchange::kWeightChanges);
+  EXPECT_EQ(rule.period, 50);
+}
+
+TEST(Sites, GossipOnAGivenGraphAsOnTheNamedOne) {
+  const auto speed = [](const std::string& graph) {
+    const Reading reading = of_16_sites(R"("pattern": "gossip", "graph": )" + graph);
+    EXPECT_EQ(reading.problems, "");
+    return gossip_speed(gossip_graph_of(reading.plan.between_sites), 16);
+  };
+  EXPECT_NEAR(speed("[1, -1]").left, 0.949253, 1e-6);
+  EXPECT_EQ(speed("[[1], [2], [4], [8]]").left, 0);
+  EXPECT_EQ(speed("[[1], [2], [4], [8]]").exchanges_to_all, 4);
+}
+
+TEST(Sites, RefuseRulesThatCannotKeepThemTogether) {
+  const std::pair<const char*, const char*> cases[] = {
+      {R"("method": "sgp", "graph": [4, -6])", "2 groups that never hear"},
+      {R"("method": "sgp", "graph": [1, 16])", "its own peer"},
+      {R"("method": "sgp", "graph": [])", "must list"},
+      {R"("method": "sgp", "graph": [[1], 2])", "must list"},
+      {R"("method": "gossip_grad", "delay": 1)", "too late"},
+      {R"("method": "streaming_diloco", "delay": 26)", "use 25 or less"},
+      {R"("method": "diloco", "from_step": 9)", "with an outer optimizer"},
+      {R"("method": "local_sgd", "exchange": "gradients")", "is data parallelism"},
+  };
+  for (const auto& [rule, words] : cases)
+    EXPECT_NE(of_16_sites(rule).problems.find(words), std::string::npos) << rule;
 }
 
 }  // namespace

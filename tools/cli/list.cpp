@@ -11,6 +11,7 @@
 #include "sim/model/optimizers.h"
 #include "sim/plan/compressors.h"
 #include "sim/plan/gossip_graphs.h"
+#include "sim/plan/site_methods.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/scenario.h"
 #include "sim/topology/shapes/fabric_shape.h"
@@ -118,7 +119,7 @@ struct Category {
   std::vector<Entry> (*entries)(const Library& library);
 };
 
-constexpr std::array<Category, 16> kCategories = {{
+constexpr std::array<Category, 17> kCategories = {{
     {"scenarios", files<&Library::scenario_file>},
     {"shared_clusters", files<&Library::shared_cluster_file>},
     {"models", files<&Library::model_file>},
@@ -131,6 +132,7 @@ constexpr std::array<Category, 16> kCategories = {{
     {"stacks", stacks},
     {"schedules", rows<schedule_table>},
     {"optimizers", rows<optimizer_table>},
+    {"site_methods", rows<site_method_table>},
     {"gossip_graphs", rows<gossip_graph_table>},
     {"compressors", rows<compressor_table>},
     {"collectives", collectives},

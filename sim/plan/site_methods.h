@@ -1,0 +1,19 @@
+// Published ways to keep sites together, by name. Each gives the defaults of a rule between sites.
+#pragma once
+
+#include <span>
+#include <string_view>
+
+#include "sim/plan/sites.h"
+
+namespace stepcast {
+
+struct SiteMethod {
+  std::string_view name;
+  BetweenSites rule;
+  std::string_view description;
+};
+
+std::span<const SiteMethod> site_method_table();
+
+}  // namespace stepcast

@@ -1,0 +1,14 @@
+// What sites ask of the rest of a plan.
+#pragma once
+
+#include <vector>
+
+#include "sim/base/error.h"
+#include "sim/plan/plan.h"
+
+namespace stepcast {
+
+/// Returns every reason why the plan's sites can't run; nothing for a single site.
+std::vector<Problem> check_sites(const Plan& plan);
+
+}  // namespace stepcast
