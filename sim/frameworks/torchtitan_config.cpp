@@ -33,8 +33,8 @@ class Table {
   std::string text_;
 };
 
-[[noreturn]] void refuse(const Scenario& scenario, const std::string& path,
-                         const std::string& message) {
+[[noreturn]] void refuse_for_torchtitan(const Scenario& scenario, const std::string& path,
+                                        const std::string& message) {
   throw Error(ErrorKind::kUnsupported,
               {{.file = scenario.file, .path = path, .message = message, .unsupported = true}});
 }
@@ -105,8 +105,8 @@ std::string torchtitan_config(const Scenario& scenario) {
     return same_model(scenario.model, load_model(std::string(row.shipped), library));
   });
   if (flavor == std::end(kTitanFlavors))
-    refuse(scenario, "model",
-           ": torchtitan names its models, and this is none of those known here");
+    refuse_for_torchtitan(scenario, "model",
+                          ": torchtitan names its models, and this is none of those known here");
   const std::string settings = model_text(scenario, *flavor) + training_text(scenario) +
                                parallelism_text(scenario.plan) + recompute_text_of(scenario.plan) +
                                "\n[compile]\nenable = true\n";

@@ -57,9 +57,9 @@ std::vector<Life> lives_of(const OperatorGraph& graph) {
 }
 
 /// Operators [begin, end) of a graph as one of their own.
-class Piece {
+class GraphPiece {
  public:
-  Piece(const OperatorGraph& whole, std::uint32_t begin, std::uint32_t end)
+  GraphPiece(const OperatorGraph& whole, std::uint32_t begin, std::uint32_t end)
       : whole_(whole),
         tensors_(whole.tensors.size(), kNoTensor),
         weights_(whole.weights.size(), kNoTensor) {
@@ -195,7 +195,7 @@ std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
       piece.recomputes = next.recomputes && (empty || piece.recomputes);
       piece.frozen = next.frozen;
     }
-    pieces.push_back(Piece(whole, begin, end).finish(piece, input, output));
+    pieces.push_back(GraphPiece(whole, begin, end).finish(piece, input, output));
     begin = end;
     input = output;
   }
