@@ -55,6 +55,9 @@ void add(RankRecords& records, RecordKind kind, std::span<const std::byte> bytes
     case RecordKind::kEvaluation:
       records.evaluations.push_back(values_of<EvaluationRecord>(bytes).at(0));
       return;
+    case RecordKind::kDisagreement:
+      records.disagreements.push_back(values_of<double>(bytes).at(0));
+      return;
     case RecordKind::kNotWritten:
       records.not_written.emplace_back(reinterpret_cast<const char*>(bytes.data()), bytes.size());
       return;
@@ -81,7 +84,7 @@ void StepReader::read(std::span<const std::byte> kept) {
   while (read_ < kept.size()) {
     const Head head = head_of(kept.subspan(read_));
     if (head.kind == RecordKind::kStep || head.kind == RecordKind::kChannels ||
-        head.kind == RecordKind::kEvaluation)
+        head.kind == RecordKind::kEvaluation || head.kind == RecordKind::kDisagreement)
       add(records_, head.kind, kept.subspan(read_ + sizeof head, head.bytes));
     read_ += sizeof head + head.bytes;
   }

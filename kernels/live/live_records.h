@@ -54,6 +54,7 @@ struct RankRecords {
   std::vector<StepRecord> steps;
   std::vector<std::vector<ChannelUse>> channels;  ///< by step, by Channel; where they are kept
   std::vector<EvaluationRecord> evaluations;
+  std::vector<double> disagreements;     ///< by step, where sites are compared
   std::vector<std::string> not_written;  ///< why files of the training are not there
   /// Of every timed step of a comparison, by step: each op of `last_ops`, in its order.
   std::vector<std::vector<OpTime>> op_times;
@@ -72,7 +73,8 @@ enum class RecordKind : std::uint64_t {
   kEnd,
   kEvaluation,
   kNotWritten,
-  kChannels
+  kChannels,
+  kDisagreement
 };
 /// Bytes of a kNotWritten.
 inline constexpr std::size_t kMostWords = 512;
@@ -95,7 +97,7 @@ class StepReader {
   void read(std::span<const std::byte> kept);
 
   std::size_t steps() const { return records_.steps.size(); }
-  /// Steps, channels and evaluations.
+  /// Has steps, channels, evaluations and disagreements.
   const RankRecords& records() const { return records_; }
 
  private:

@@ -5,6 +5,7 @@
 
 #include "kernels/live/kept_state.h"
 #include "kernels/live/live_records.h"
+#include "kernels/training/disagreement.h"
 #include "sim/base/printed.h"
 
 namespace stepcast {
@@ -30,6 +31,10 @@ class Companion final : public StepCompanion {
   void after_step() override {
     const std::int64_t step = work_.executor.steps();
     const bool last = step == course_.last_step;
+    if (course_.compared_sites > 1) {
+      const double apart = disagreement(work_, course_.compared_sites);
+      keep_record(work_.context, RecordKind::kDisagreement, std::as_bytes(std::span(&apart, 1)));
+    }
     if (course_.evaluate_every > 0 && (last || step % course_.evaluate_every == 0)) evaluate();
     if (!course_.save.empty() &&
         (last || (course_.save_every > 0 && step % course_.save_every == 0)))

@@ -36,6 +36,10 @@ struct TrainingCourse {
   const BatchSource* batches = nullptr;
   PlateauSettings plateau = {};
   Plateau before = {};  ///< what a resumed training had seen
+
+  /// With more than one, each step is followed by their disagreement, for which records have room
+  /// where they keep channels.
+  std::int64_t compared_sites = 1;
 };
 
 MakeCompanion companion_of(const TrainingCourse& course);

@@ -71,6 +71,11 @@ void RunEvents::update(std::span<const RankRecords* const> ranks) {
     const EventScalar loss{"evaluation/loss", evaluations[evaluations_].loss};
     file_.add(begin + wall_seconds(), evaluations[evaluations_].step, std::span(&loss, 1));
   }
+  for (; disagreements_ < ranks.front()->disagreements.size(); ++disagreements_) {
+    const StepRecord& step = ranks.front()->steps[disagreements_];
+    const EventScalar apart{"disagreement", ranks.front()->disagreements[disagreements_]};
+    file_.add(begin + step.begin + step.wall, step.step, std::span(&apart, 1));
+  }
   file_.flush();
 }
 

@@ -32,7 +32,7 @@ class RunEvents {
   const Job& job_;
   double tokens_per_step_;
   EventFile file_;
-  std::size_t steps_ = 0, evaluations_ = 0;  ///< that are written
+  std::size_t steps_ = 0, evaluations_ = 0, disagreements_ = 0;  ///< that are written
 };
 
 }  // namespace stepcast

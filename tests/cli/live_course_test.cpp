@@ -158,5 +158,25 @@ TEST(LiveCourse, MethodsTrainOnTheSameDataAndArePredictedForTheCluster) {
   EXPECT_NE(unlike.err.find("zero_stage"), std::string::npos) << unlike.err;
 }
 
+TEST(LiveCourse, SitesDisagreeUntilTheyMeet) {
+  const ScratchFolder folder;
+  const std::string scenario = folder.write("sites.json", R"({
+    "model": "tiny-gpt", "topology": "cpu-2", "stack": "stepcast-live",
+    "plan": {"dp": 2, "sites": 2, "between_sites": {"method": "local_sgd", "period": 3}},
+    "training": {"global_batch_size": 2, "seq_len": 32, "precision": "fp32"}})");
+  const ProgramRun run =
+      run_program({STEPCAST_BINARY, "live", scenario, "--steps", "3", "--learning-rate", "0.001",
+                   "--tensorboard", folder.path("run")});
+  ASSERT_EQ(run.exit_code, 0) << run.err;
+  std::vector<double> apart;
+  for (const ReadEvent& event : read_events(folder.path("run")))
+    if (event.scalars.contains("disagreement")) apart.push_back(event.scalars.at("disagreement"));
+  ASSERT_EQ(apart.size(), 3u);
+  // Adam's first step moves a weight by the learning rate, and some go opposite ways.
+  EXPECT_NEAR(apart[0], 0.001, 1e-5);
+  EXPECT_GT(apart[1], apart[0]);
+  EXPECT_EQ(apart[2], 0);
+}
+
 }  // namespace
 }  // namespace stepcast

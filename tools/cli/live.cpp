@@ -240,6 +240,7 @@ int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
   std::uint64_t seed = arguments.seed;
   TrainingCourse course = course_of(arguments.course, scenario, run.job, arguments.steps, seed,
                                     arguments.seed_option->given);
+  if (!arguments.tensorboard.empty()) course.compared_sites = scenario.plan.sites;
   const auto batches =
       live_batches(arguments.text, arguments.course.evaluate_every > 0, scenario, seed);
   LiveOptions options = options_of(arguments, scenario, seed, *batches);

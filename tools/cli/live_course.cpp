@@ -117,6 +117,7 @@ std::string course_text(const TrainingCourse& course) {
                     rate.schedule.c_str(), static_cast<long long>(rate.steps),
                     static_cast<long long>(rate.warm_up), rate.lowest,
                     static_cast<long long>(rate.every), rate.factor);
+  if (course.compared_sites > 1) text += ", sites compared";
   if (course.resumed)
     text += printed(", resumed at step %lld",
                     static_cast<long long>(course.resumed->progress.position.steps));

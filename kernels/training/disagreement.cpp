@@ -1,0 +1,55 @@
+#include "kernels/training/disagreement.h"
+
+#include <algorithm>
+#include <cmath>
+#include <set>
+
+#include "kernels/launch/element_type.h"
+
+namespace stepcast {
+namespace {
+
+std::set<BufferId> buffers_of_weights(const Program& program) {
+  std::set<BufferId> buffers;
+  for (const WeightTensor& tensor : program.weights) buffers.insert(tensor.parameters);
+  return buffers;
+}
+
+void read_widened(const Executor& executor, BufferId buffer, Dtype dtype, std::span<double> to) {
+  const std::vector<std::byte> bytes = executor.read(buffer);
+  with_element_type(dtype, [&]<typename T>() {
+    const auto* const numbers = reinterpret_cast<const T*>(bytes.data());
+    for (std::size_t i = 0; i < to.size(); ++i) to[i] = widened(numbers[i]);
+  });
+}
+
+}  // namespace
+
+// Sites that gossip have no group, so sums go over all ranks, for one place of a site at a time.
+double disagreement(const RankAtWork& work, std::int64_t sites) {
+  const auto reduce = [&](std::span<double> numbers, ReduceOp how) {
+    const auto bytes = std::as_writable_bytes(numbers);
+    work.rank.world->run(CollectiveKind::kAllReduce, bytes, bytes, Element::kFp64, how);
+  };
+  const std::size_t places = work.job.ranks.size() / static_cast<std::size_t>(sites);
+  double largest = 0;
+  for (std::size_t place = 0; place < places; ++place) {
+    const Program& program = work.job.programs[work.job.ranks[place].program];
+    const bool is_here = static_cast<std::size_t>(work.context.rank()) % places == place;
+    for (const BufferId id : buffers_of_weights(program)) {
+      work.context.begin_operation("comparing the weights of sites");
+      const Buffer& buffer = program.buffers[id];
+      std::vector<double> own(
+          static_cast<std::size_t>(buffer.size.value() / size_of(buffer.dtype)));
+      if (is_here) read_widened(work.executor, id, buffer.dtype, own);
+      std::vector<double> sum = own;
+      reduce(sum, ReduceOp::kSum);
+      for (std::size_t i = 0; is_here && i < own.size(); ++i)
+        largest = std::max(largest, std::abs(own[i] - sum[i] / static_cast<double>(sites)));
+    }
+  }
+  reduce({&largest, 1}, ReduceOp::kMax);
+  return largest;
+}
+
+}  // namespace stepcast
