@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "sim/base/quantity_text.h"
+#include "sim/compute/dims.h"
 #include "sim/cost/transfer.h"
 
 namespace stepcast {
@@ -135,7 +136,10 @@ Cost attention_cost(const Kernel& kernel, const Device& device, const DeviceProf
   const std::int64_t tiles_per_head = (kernel.dims[3] + 127) / 128;
   const double tiles = batch * heads * static_cast<double>(tiles_per_head);
   const double waves = std::max(1.0, static_cast<double>(device.num_sms) / tiles);
-  const double row = kernel.causal ? length / found->causal_s0_factor : length;
+  double row = kernel.causal ? length / found->causal_s0_factor : length;
+  // What a row of tiles costs to begin weighs the more, the fewer keys it has.
+  if (const std::int64_t window = attention_dims(kernel).window; window > 0)
+    row = std::min(row, static_cast<double>(window));
   const double rate =
       device.peak(kernel.dtype).value() * stack.attention_efficiency *
       interpolate(found->head_dims, found->efficiency, static_cast<double>(kernel.dims[5]));
@@ -283,10 +287,16 @@ Cost memory_cost(const Kernel& kernel, const Device& device, const DeviceProfile
   return cost;
 }
 
-/// How far the stack's kernels of a family are from those of the profile.
-double efficiency_of(KernelFamily family, const StackProfile& stack) {
-  switch (family) {
+/// Returns the matrices of a grouped product beyond the first; 0 for any other kernel.
+double further_experts(const Kernel& kernel) {
+  return info(kernel.kind).family == KernelFamily::kGemm ? shape_of(kernel).batch - 1 : 0;
+}
+
+/// How far the stack's kernel is from that of the profile.
+double efficiency_of(const Kernel& kernel, const StackProfile& stack) {
+  switch (info(kernel.kind).family) {
     case KernelFamily::kGemm:
+      return stack.gemm_efficiency * (further_experts(kernel) > 0 ? stack.expert_efficiency : 1);
     case KernelFamily::kBatchedGemm:
     case KernelFamily::kConvolution:
       return stack.gemm_efficiency;
@@ -339,7 +349,7 @@ Cost CostModel::kernel(const Kernel& kernel) const {
                                     : nullptr;
   const bool burst = condition_ == Condition::kShortBenchmark && point && point->burst;
   Cost cost =
-      point ? Cost{.time = (burst ? *point->burst : point->time) / efficiency_of(family, stack_),
+      point ? Cost{.time = (burst ? *point->burst : point->time) / efficiency_of(kernel, stack_),
                    .grade = Grade::kMeasured,
                    .relative_sigma = point->relative_sigma}
             : modelled(kernel);
@@ -351,7 +361,7 @@ Cost CostModel::kernel(const Kernel& kernel) const {
 Cost CostModel::modelled(const Kernel& kernel) const {
   switch (info(kernel.kind).family) {
     case KernelFamily::kGemm:
-      return gemm_cost(kernel, device_, device_profile_, stack_.gemm_efficiency, condition_);
+      return gemm_cost(kernel, device_, device_profile_, efficiency_of(kernel, stack_), condition_);
     case KernelFamily::kBatchedGemm: {
       Cost cost = gemm_cost(kernel, device_, device_profile_, stack_.gemm_efficiency, condition_);
       if (misaligned(kernel)) cost.time = cost.time * stack_.misaligned_head_factor;
@@ -369,11 +379,12 @@ Cost CostModel::modelled(const Kernel& kernel) const {
 
 Seconds CostModel::issue_compute(const Kernel& kernel) const {
   if (stack_.captured) return Seconds(0);
+  const Seconds experts = stack_.issue_expert * further_experts(kernel);
   switch (info(kernel.kind).pass) {
     case KernelPass::kForward:
-      return stack_.issue_forward;
+      return stack_.issue_forward + experts;
     case KernelPass::kBackward:
-      return stack_.issue_backward;
+      return stack_.issue_backward + experts;
     case KernelPass::kUpdate:
       return stack_.issue_update;
   }

@@ -18,8 +18,9 @@ struct Factor {
 constexpr NumberRange kShareOfProfile = {.min = 0.01, .max = 2};
 constexpr NumberRange kOfFusedKernel = {.min = 1, .max = 20};
 constexpr NumberRange kSms = {.min = 0, .max = 64};  // NCCL's most channels (MAXCHANNELS)
-constexpr std::array<Factor, 15> kFactors = {{
+constexpr std::array<Factor, 16> kFactors = {{
     {"gemm_efficiency", &StackProfile::gemm_efficiency, kShareOfProfile},
+    {"expert_efficiency", &StackProfile::expert_efficiency, kShareOfProfile},
     {"attention_efficiency", &StackProfile::attention_efficiency, kShareOfProfile},
     {"memory_efficiency", &StackProfile::memory_efficiency, kShareOfProfile},
     {"network_efficiency", &StackProfile::network_efficiency, kShareOfProfile},
@@ -36,10 +37,11 @@ constexpr std::array<Factor, 15> kFactors = {{
     {"collective_memory_share", &StackProfile::collective_memory_share, {.min = 0, .max = 0.9}},
 }};
 
-constexpr std::array<std::pair<std::string_view, Seconds StackProfile::*>, 10> kTimes = {{
+constexpr std::array<std::pair<std::string_view, Seconds StackProfile::*>, 11> kTimes = {{
     {"issue_forward", &StackProfile::issue_forward},
     {"issue_backward", &StackProfile::issue_backward},
     {"issue_update", &StackProfile::issue_update},
+    {"issue_expert", &StackProfile::issue_expert},
     {"issue_collective", &StackProfile::issue_collective},
     {"issue_p2p", &StackProfile::issue_p2p},
     {"per_microbatch", &StackProfile::per_microbatch},
@@ -143,6 +145,7 @@ StackProfile read_stack_profile(JsonValue value, Problems& problems,
     profile.fitted_plans = read_plans(*plans, problems);
   profile.fitted_seq_len =
       fields.integer("fitted_seq_len", {.min = 0, .max = 1'000'000'000}, profile.fitted_seq_len);
+  profile.fitted_experts = fields.boolean("fitted_experts", profile.fitted_experts);
   profile.attention_implementation =
       fields.text("attention_implementation", profile.attention_implementation);
   profile.captured = fields.boolean("captured", profile.captured);
@@ -176,6 +179,7 @@ void write_stack_profile(JsonWriter& json, const StackProfile& profile, const st
   write_domain(json, profile);
   write_plans(json, profile);
   if (profile.fitted_seq_len > 0) json.member("fitted_seq_len", profile.fitted_seq_len);
+  if (profile.fitted_experts) json.member("fitted_experts", true);
   if (!profile.fitted_figures.empty()) json.member("fitted_figures", profile.fitted_figures);
   if (!profile.attention_implementation.empty())
     json.member("attention_implementation", profile.attention_implementation);

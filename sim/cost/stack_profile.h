@@ -34,10 +34,12 @@ struct StackProfile {
   /// The plans among the rows of the fit. Empty: not said.
   std::vector<PlanShape> fitted_plans;
   std::int64_t fitted_seq_len = 0;  ///< the longest among those rows, in tokens; 0: not said
+  bool fitted_experts = false;      ///< some of those rows had experts
   /// Whose fused attention it runs, by the names that device profiles have for it ("FA2", "FA3",
   /// "cuDNN"); empty: not said, the first of the device profile.
   std::string attention_implementation;
   double gemm_efficiency = 1.0;       ///< of the device profile's sustained GEMM rate
+  double expert_efficiency = 1.0;     ///< rate of grouped products, of that of other products
   double attention_efficiency = 1.0;  ///< of the device profile's flash-attention rate
   double memory_efficiency = 1.0;     ///< of the device profile's rate of memory-bound kernels
   /// Of the network profile's bandwidth between nodes, which is that of a benchmark of collectives
@@ -55,6 +57,7 @@ struct StackProfile {
   Seconds issue_forward{20e-6};     ///< CPU time per kernel issued in forward
   Seconds issue_backward{20e-6};    ///< the same in backward (autograd's thread)
   Seconds issue_update{10e-6};      ///< per optimizer kernel
+  Seconds issue_expert{0};          ///< for each further expert of a grouped product
   Seconds issue_collective{40e-6};  ///< extra CPU time per collective
   Seconds issue_p2p{40e-6};         ///< per send or receive
   Seconds per_microbatch{0.5e-3};   ///< training loop, data

@@ -179,6 +179,7 @@ void set_domain(const FitRows& rows, StackProfile& stack) {
   stack.fitted_precisions.clear();
   stack.fitted_plans.clear();
   stack.fitted_seq_len = 0;
+  stack.fitted_experts = false;
   const auto add = [](auto& list, const auto& value) {
     if (std::ranges::find(list, value) == list.end()) list.push_back(value);
   };
@@ -186,6 +187,7 @@ void set_domain(const FitRows& rows, StackProfile& stack) {
     add(stack.fitted_generations, row.scenario.topology.device.generation);
     add(stack.fitted_precisions, row.scenario.training.precision);
     stack.fitted_seq_len = std::max(stack.fitted_seq_len, row.scenario.training.seq_len);
+    stack.fitted_experts |= row.scenario.model.experts.are_used();
     const Plan& plan = row.scenario.plan;
     add(stack.fitted_plans, PlanShape{.tp = plan.tp, .pp = plan.pp});
   }

@@ -11,6 +11,7 @@ bool unfused_attention(const Scenario& s) { return !s.traits.flash_attention; }
 bool misaligned_heads(const Scenario& s) {
   return unfused_attention(s) && s.model.head_dim % 8 != 0;
 }
+bool routes_tokens(const Scenario& s) { return s.model.experts.are_used(); }
 bool pipelined(const Scenario& s) { return s.plan.pp > 1; }
 bool shards_tensors(const Scenario& s) {
   return s.traits.zero_by_tensor && s.plan.zero_stage > 0 && s.plan.dp > 1;
@@ -29,6 +30,7 @@ using Network = NetworkProfile;
 // clang-format off
 constexpr FitParameter kTable[] = {
     {"stack.gemm_efficiency", &Costs::gemm_efficiency, 0.15, 0.3, 1.5, always, true, "GEMM rate, of the device profile's"},
+    {"stack.expert_efficiency", &Costs::expert_efficiency, 0.3, 0.2, 1.5, routes_tokens, true, "rate of grouped products, of that of others"},
     {"stack.attention_efficiency", &Costs::attention_efficiency, 0.3, 0.1, 2.0, fused_attention, true, "fused attention rate, of the device profile's"},
     {"stack.memory_efficiency", &Costs::memory_efficiency, 0.2, 0.2, 1.3, always, true, "rate of memory-bound kernels, of the device profile's"},
     {"stack.score_bytes", &Costs::score_bytes, 0.3, 4.0, 60.0, unfused_attention, true, "bytes moved per attention score, forward"},
@@ -39,6 +41,7 @@ constexpr FitParameter kTable[] = {
     {"stack.issue_forward", &Costs::issue_forward, 0.7, 1e-6, 500e-6, always, true, "CPU time per kernel, forward"},
     {"stack.issue_backward", &Costs::issue_backward, 0.7, 1e-6, 500e-6, always, true, "CPU time per kernel, backward"},
     {"stack.issue_update", &Costs::issue_update, 0.7, 1e-6, 500e-6, always, false, "CPU time per optimizer kernel"},
+    {"stack.issue_expert", &Costs::issue_expert, 0.7, 1e-6, 500e-6, routes_tokens, true, "CPU time per further expert of a grouped product"},
     {"stack.issue_collective", &Costs::issue_collective, 0.7, 1e-6, 1e-3, communicates, true, "CPU time per collective"},
     {"stack.issue_p2p", &Costs::issue_p2p, 0.7, 1e-6, 2e-3, pipelined, false, "CPU time per message between stages"},
     {"stack.per_microbatch", &Costs::per_microbatch, 0.7, 1e-6, 50e-3, always, false, "CPU time of the training loop per microbatch"},

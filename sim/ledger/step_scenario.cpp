@@ -342,7 +342,13 @@ class Expression {
     const StageBalance balance = s.traits.stage_balance;
     if (balance == StageBalance::kByComputeCost || s.plan.pp < 2) return;
     const std::int64_t parts = s.plan.pp * row_.vp.value_or(1);
-    if (s.model.num_layers % parts == 0 || (s.model.num_layers + 2) % parts != 0) return;
+    if (s.model.num_layers % parts == 0) return;
+    if ((s.model.num_layers + 2) % parts != 0) {
+      // Software that takes microbatches in groups also takes any layout of stages.
+      if (!s.traits.interleaves_groups) return;
+      s.traits.stage_balance = StageBalance::kBalanced;
+      return out_.assumptions.push_back("layers as evenly as goes (not published)");
+    }
     s.traits.stage_balance = StageBalance::kEndsMinusOne;
     out_.assumptions.push_back("first and last stage hold one layer less");
   }

@@ -63,6 +63,11 @@ class StageWriter {
   void alloc(BufferId buffer);
   void free(BufferId buffer);
   void host_wait(Stream stream);
+  /// The CPU waits for the kernels issued so far, amid a pass that goes on.
+  void wait_for_compute_on_host() {
+    waits_for_compute();
+    host_wait(Stream::kCompute);
+  }
   void host_work(HostTask task, std::uint32_t times = 1, std::vector<Compute> kernels = {});
 
   /// What the last compute op of every block signals. Ops of other streams wait for it.

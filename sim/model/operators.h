@@ -216,7 +216,9 @@ struct Operator {
   std::vector<WeightId> weights = {};  ///< whose gradients this operator's backward pass makes
   bool attention_core = false;         ///< what selective recomputation runs again
   bool always_again = false;  ///< its results are never kept, but made again in the backward pass
-  double filled = 1;          ///< of the rows of its products, those that belong to tokens
+  /// The CPU reads how many rows there are from the GPU before it can issue the forward kernels.
+  bool waits_for_counts = false;
+  double filled = 1;  ///< of the rows of its products, those that belong to tokens
 };
 
 struct OperatorGraph {

@@ -70,6 +70,10 @@ bool is_earlier(const std::string& generation, const std::vector<std::string>& f
              fitted, [&](const std::string& other) { return place(generation) < place(other); });
 }
 
+bool has_unfitted_experts(const Scenario& scenario) {
+  return scenario.model.experts.are_used() && !scenario.stack.fitted_experts;
+}
+
 bool spans_nodes(const Scenario& scenario) {
   return scenario.plan.tp > scenario.topology.node.gpus;
 }
@@ -108,12 +112,13 @@ std::string beyond_fitted_domain(const Scenario& scenario) {
 
 Grade stack_grade(const Scenario& scenario) {
   const Grade own = scenario.stack.grade;
-  return beyond_fitted_domain(scenario).empty() ? own : worst(own, Grade::kTransferred);
+  const bool knows = beyond_fitted_domain(scenario).empty() && !has_unfitted_experts(scenario);
+  return knows ? own : worst(own, Grade::kTransferred);
 }
 
 double stack_sigma(const Scenario& scenario) {
   const bool beyond = !beyond_fitted_domain(scenario).empty();
-  double sigma = 0;
+  double sigma = has_unfitted_experts(scenario) ? kUnfittedExpertsSigma : 0;
   bool later = false;
   for (const std::uint32_t device : devices_in_use(scenario)) {
     const StackProfile& stack = stack_on(scenario, device);

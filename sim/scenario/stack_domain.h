@@ -15,6 +15,9 @@ inline constexpr double kEarlierGpuSigma = 0.09;
 /// Of a tensor group that leaves its node, where no run of the stack had one: published runs are
 /// 20 % faster to 60 % slower.
 inline constexpr double kTensorAcrossNodesSigma = 0.3;
+/// Applies to experts under a stack that was fitted to none. Their software changes fast: published
+/// steps of one plan differ by up to a factor of two within a year.
+inline constexpr double kUnfittedExpertsSigma = 0.25;
 
 /// "stack \"megatron-lm\" was fitted on ampere in fp16 and bf16, and this is fp8 on hopper: ...".
 /// Empty where it was fitted on all devices that the scenario uses, in a precision of as many

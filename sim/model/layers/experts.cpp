@@ -175,7 +175,8 @@ class ExpertLayer {
                 .forward = {call(KernelKind::kPermuteForward, hidden_,
                                  {value(tokens, x), slots(), value(rows, all)})},
                 .backward = {call(KernelKind::kPermuteBackward, hidden_,
-                                  {gradient(rows, all), slots(), gradient(tokens, x)})}});
+                                  {gradient(rows, all), slots(), gradient(tokens, x)})},
+                .waits_for_counts = place_.capacity_factor == 0});
     return rows;
   }
 
@@ -259,7 +260,6 @@ class ExpertLayer {
     Operator op{.name = name, .inputs = {tokens}, .outputs = {output}};
     const Layout all = Layout::dense(tokens_, hidden_);
     std::vector<OperandRef> leave, leave_back, arrive, arrive_back;
-    std::int64_t moved = 0;
     const auto add = [&](std::int64_t ranks, double copies, const char* which) {
       if (ranks == 1) return;
       const auto whole = static_cast<std::int64_t>(
@@ -273,7 +273,6 @@ class ExpertLayer {
       leave_back.insert(leave_back.end(), {gradient(output, all), value(sent, copy)});
       arrive = {value(received, copy), value(output, all)};
       arrive_back = {value(received, copy), gradient(tokens, all)};
-      moved += elements;
       for (const When when : {When::kAmidForward, When::kAmidBackward})
         op.exchanges.push_back({.when = when,
                                 .kind = CollectiveKind::kAllToAll,
@@ -285,8 +284,9 @@ class ExpertLayer {
     };
     add(far, groups_reached(far), "far");
     add(near, groups_reached(place_.ranks), "near");
+    // The kernels that send make the copies on the way: besides, a token is read or written once.
     const auto copy = [&](std::vector<OperandRef> operands) {
-      return graph_.streaming(KernelKind::kCopy, moved, 0, std::move(operands));
+      return graph_.streaming(KernelKind::kCopy, all.elements(), 0, std::move(operands));
     };
     op.forward = {copy(std::move(leave)), copy(std::move(arrive))};
     op.backward = {copy(std::move(leave_back)), copy(std::move(arrive_back))};
