@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/lowering/schedules.h"
+#include "sim/model/composition.h"
 #include "sim/model/parts.h"
 #include "sim/plan/expert_grid.h"
 #include "sim/program/channels.h"
@@ -102,6 +103,17 @@ std::vector<GroupRow> table() {
        .exists =
            [](const Model&, const Plan& plan) {
              return plan.sites > 1 && plan.between_sites.pattern != BetweenSites::Pattern::kGossip;
+           }},
+      // Replicas whose samples a contrastive loss compares.
+      {.name = "pairs",
+       .differs_in = {Axis::kData},
+       .report_key = "pairs",
+       .report_line = "embeddings of other replicas",
+       .track = "embeddings of other replicas",
+       .exists =
+           [](const Model& model, const Plan& plan) {
+             return model.composition && model.composition->compares_replicas &&
+                    plan.replicas_of_site() > 1;
            }},
       // Neighbours that share out heads, and the ring of such groups.
       {.name = "context.heads",

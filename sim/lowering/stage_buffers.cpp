@@ -41,11 +41,11 @@ std::int64_t elements_read(const OperatorGraph& graph, OperandRef::Source source
 std::int64_t num_labels(const OperatorGraph& graph) {
   return elements_read(graph, OperandRef::Source::kLabels);
 }
-/// As token ids: 4 bytes each.
+/// Labels take 4 bytes each, as token ids do. A squared error has none.
 BufferId declare_labels(StageWriter& writer, const OperatorGraph& graph) {
-  return writer.program().resident("batch.labels",
-                                   Bytes(4 * elements_read(graph, OperandRef::Source::kLabels)),
-                                   Dtype::kFp32, kWorkspace, AtStart::kLabels, Scope::kMicrobatch);
+  if (num_labels(graph) == 0) return kNone;
+  return writer.program().resident("batch.labels", Bytes(4 * num_labels(graph)), Dtype::kFp32,
+                                   kWorkspace, AtStart::kLabels, Scope::kMicrobatch);
 }
 
 /// The numbers that samples of a microbatch consist of are activations, and there before the step

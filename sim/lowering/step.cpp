@@ -57,7 +57,8 @@ LocalShape shape_of(const Model& model, const Plan& plan, const Training& traini
           // Gradients are means over the sequences of a site.
           .loss_scale = static_cast<double>(plan.sites) /
                         static_cast<double>(training.global_batch_size * training.seq_len),
-          .experts = experts_of(model, plan, training)};
+          .experts = experts_of(model, plan, training),
+          .replicas = plan.replicas_of_site()};
 }
 
 std::uint32_t microbatches_of(const Plan& plan, const Training& training) {

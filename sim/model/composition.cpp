@@ -173,6 +173,7 @@ class CompositionReader {
     composition_.sample = notes.sample;
     composition_.classes = notes.classes;
     composition_.timing_only = std::move(notes.timing_only);
+    composition_.compares_replicas = notes.compares_replicas;
     composition_.tensor_ranks = std::max<std::int64_t>(notes.tensor_ranks, 1);
     sort_by_kind(pieces);
     settle_words(pieces, notes.words);

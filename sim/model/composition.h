@@ -53,6 +53,7 @@ struct Composition {
   std::int64_t tensor_ranks = 1;
   std::int64_t most_elements = 0;  ///< of the largest tensor, for one sample
   std::string timing_only = {};    ///< as Program's, of what a part needs
+  bool compares_replicas = false;  ///< a loss reads the samples of all replicas
 
   /// Pieces of the graph in the order of the forward pass; and of each kind, the first one's
   /// number.

@@ -75,6 +75,7 @@ struct LocalShape {
   const Model* teacher = nullptr;
   double temperature = 1;
   ExpertShape experts = {};
+  std::int64_t replicas = 1;  ///< of a site: a contrastive loss compares the samples of all
 
   bool splits_sequence() const { return sequence_parallel && tp > 1; }
   std::int64_t tokens() const { return batch * seq_len / cp; }

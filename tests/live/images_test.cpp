@@ -85,5 +85,21 @@ TEST(Images, OfSeveralTasksTrainUnderEveryPlanAsOnOneRank) {
   }
 }
 
+/// A new model gives next to nothing, so that its loss is the mean square of its targets.
+TEST(Images, AreLearnedByTheirSquaredErrorUnderEveryPlan) {
+  const std::vector<double> one = losses_under({}, "tiny-autoencoder");
+  const StripesTask task(16, 16, 10, 7);
+  double squares = 0;
+  for (std::int64_t sample = 0; sample < 32; ++sample)
+    for (std::int64_t i = 0; i < 256; ++i)
+      squares += task.number(sample, i) * task.number(sample, i);
+  ASSERT_EQ(one.size(), 12u);
+  EXPECT_NEAR(one.front(), squares / (32 * 256), 0.02);
+  EXPECT_LT(one.back(), one.front());
+  for (const Plan& plan :
+       {Plan{.dp = 2, .zero_stage = 3}, Plan{.pp = 2, .stage_balance = StageBalance::kBalanced}})
+    EXPECT_NEAR(losses_under(plan, "tiny-autoencoder").at(11), one.back(), 1e-4) << to_text(plan);
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -49,6 +49,7 @@ TEST_P(PublishedCounts, AreMet) {
 // Metadata of torchvision's weights.
 INSTANTIATE_TEST_SUITE_P(Torchvision, PublishedCounts,
                          testing::Values(Published{"resnet-50", 25'557'032, 4.089},
+                                         Published{"vgg-16", 138'357'544, 15.47},
                                          Published{"resnext-50-32x4d", 25'028'904, 4.230},
                                          Published{"efficientnet-b0", 5'288'548, 0.386},
                                          Published{"efficientnet-b4", 19'341'616, 4.394},
@@ -174,6 +175,20 @@ TEST(Composition, AUNetReadsEachSizeTwice) {
   EXPECT_THROW(read(R"({"name": "odd", "parts": {"pixels": {"kind": "u_net",
       "image": [1, 5, 4], "widths": [2, 3], "classes": 2}}})"),
                Error);
+}
+
+TEST(Composition, ClipComparesThePairsOfAllReplicas) {
+  const Model model = shipped("clip-vit-large-14");
+  EXPECT_EQ(count_parameters(model).total, 427'616'513);
+  EXPECT_NEAR(gmac(model), 81.01 + 6.65, 0.01);
+  // Both halves of 32,768 pairs are gathered, each 768 numbers of 2 bytes.
+  const OperatorGraph head = pieces_of(model, {.batch = 128, .seq_len = 1, .replicas = 256}).back();
+  Bytes gathered(0);
+  for (const Operator& op : head.operators)
+    for (const SlotExchange& exchange : op.exchanges)
+      if (exchange.kind == CollectiveKind::kAllGather)
+        gathered += head.tensors[exchange.to.tensor].size();
+  EXPECT_EQ(gathered, Bytes(100'663'296));
 }
 
 }  // namespace

@@ -30,6 +30,7 @@ struct GraphNotes {
   std::int64_t classes = 0;
   std::int64_t tensor_ranks = 0;
   std::string timing_only;
+  bool compares_replicas = false;
 };
 
 class GraphBuilder {

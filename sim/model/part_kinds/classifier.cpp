@@ -42,8 +42,7 @@ static Flow add_first_token(GraphBuilder& graph, const Flow& tokens) {
   return flow;
 }
 
-/// A row for each sample.
-static Flow add_summary(GraphBuilder& graph, const Flow& flow) {
+Flow add_summary(GraphBuilder& graph, const Flow& flow) {
   if (flow.positions() == 1) return flow;
   return flow.form == Flow::Form::kTokens ? add_first_token(graph, flow)
                                           : add_mean_of_planes(graph, "pooling", flow);

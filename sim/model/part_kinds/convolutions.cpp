@@ -39,19 +39,21 @@ Function read_function(Fields& fields) {
   return fields.choice("activation", kNames, 0) == 0 ? Function::kRelu : Function::kSilu;
 }
 
-/// Convolution, norm, activation.
+/// Convolution, norm or bias, activation.
 LayerBuild read_convolution(Fields& fields) {
   Convolution layer{.name = "conv", .channels = fields.integer("channels", kChannels)};
   layer.height = layer.width = fields.integer("window", kWindow);
   layer.stride = fields.integer("stride", kWindow, 1);
   layer.groups = fields.integer("groups", kChannels, 1);
   layer.padding = fields.integer("padding", {.min = 0, .max = layer.width}, (layer.width - 1) / 2);
+  layer.bias = fields.boolean("bias", false);
   const Function function = read_function(fields);
   return [layer, function](GraphBuilder& graph, const Flow& input, const Place& place) {
     Convolution own = layer;
     if (!place.first) own.stride = 1;
-    const Flow norm = add_norm_at(graph, "norm", add_convolution(graph, input, own), place);
-    return add_activation(graph, "activation", norm, function);
+    Flow flow = add_convolution(graph, input, own);
+    if (!own.bias) flow = add_norm_at(graph, "norm", flow, place);
+    return add_activation(graph, "activation", flow, function);
   };
 }
 

@@ -19,13 +19,17 @@ PartBuild read_dense(Fields& fields, Problems&) {
     }
   const auto function =
       static_cast<KernelArguments::Function>(fields.choice("activation", kFunctions, 0));
+  const bool flatten = fields.boolean("flatten", false);
+  const bool last_activation = fields.boolean("last_activation", false);
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
     Flow flow = only_input(graph, inputs);
+    if (flatten) flow = {.tensor = flow.tensor, .features = flow.elements()};
     if (flow.form == Flow::Form::kPlanes && flow.positions() > 1)
-      throw Error(ErrorKind::kInput,
-                  "reads tokens, and planes of " + std::to_string(flow.height) + " x " +
-                      std::to_string(flow.width) +
-                      " come; end the part before it in mean_pooling over all of them");
+      throw Error(
+          ErrorKind::kInput,
+          "reads tokens, and planes of " + std::to_string(flow.height) + " x " +
+              std::to_string(flow.width) +
+              " come; set flatten, or end the part before it in mean_pooling over all of them");
     flow.form = Flow::Form::kTokens;
     share_out(graph, 1);
     for (std::size_t i = 0; i < widths.size(); ++i) {
@@ -39,6 +43,7 @@ PartBuild read_dense(Fields& fields, Problems&) {
                                   .bias = true});
       flow.features = widths[i];
     }
+    if (last_activation) flow = add_function(graph, "activation", flow, function);
     return std::vector{flow};
   };
 }

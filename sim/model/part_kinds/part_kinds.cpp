@@ -6,6 +6,8 @@ namespace {
 constexpr PartKind kKinds[] = {
     {"convolutions", read_convolutions, "layers of convolutions on images, with norms and pooling"},
     {"classifier", read_classifier, "classes of each sample, and what they are off by"},
+    {"regression", read_regression, "numbers for each sample, and their squared error"},
+    {"contrastive", read_contrastive, "which samples of two towers belong together, as in CLIP"},
     {"u_net", read_u_net, "a U-Net: a class for every pixel"},
     {"pyramid", read_pyramid, "planes of several sizes, each told what smaller ones have seen"},
     {"detector", read_detector, "classes and places of boxes on planes of several sizes"},

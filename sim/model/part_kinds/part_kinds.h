@@ -27,12 +27,16 @@ std::optional<Flow> read_image(Fields& fields);
 Flow only_input(GraphBuilder& graph, const std::vector<Flow>& inputs,
                 const std::optional<Flow>& image = {});
 
+/// Returns a row for each sample: its first token, or the means of its planes.
+Flow add_summary(GraphBuilder& graph, const Flow& flow);
 /// What classes of `count` things in each sample are off by.
 void add_loss_of_classes(GraphBuilder& graph, TensorId logits, std::int64_t count,
                          std::int64_t classes);
 
 PartBuild read_convolutions(Fields& fields, Problems& problems);
 PartBuild read_classifier(Fields& fields, Problems& problems);
+PartBuild read_regression(Fields& fields, Problems& problems);
+PartBuild read_contrastive(Fields& fields, Problems& problems);
 PartBuild read_u_net(Fields& fields, Problems& problems);
 PartBuild read_pyramid(Fields& fields, Problems& problems);
 PartBuild read_detector(Fields& fields, Problems& problems);

@@ -1,0 +1,112 @@
+// CLIP's loss [Radford et al. 2021, figure 3]: two towers embed the halves of pairs, and each half
+// has to find its partner among those of all replicas. A replica computes its own rows of the
+// similarities, in both directions.
+#include <array>
+
+#include "sim/model/part_kinds/text.h"
+
+namespace stepcast {
+namespace {
+
+/// Returns (samples, width) rows of one length. `learns_scale`: that length is a weight.
+TensorId add_unit_rows(GraphBuilder& graph, const std::string& name, TensorId x, std::int64_t width,
+                       bool learns_scale) {
+  const std::int64_t rows = graph.shape().batch;
+  const Layout all = Layout::dense(rows, width);
+  const TensorId y = graph.activation(name, rows * width);
+  Operator op{.name = name, .inputs = {x}, .outputs = {y}, .saved = {x}};
+  OperandRef scale = absent(), scale_gradient = absent();
+  if (learns_scale) {
+    op.weights = {graph.local_vector("logit_scale", 1, Initial::kOnes)};
+    scale = graph.held(op.weights.front());
+    scale_gradient = graph.gradient_of_weight(op.weights.front());
+  }
+  op.forward = {graph.streaming(KernelKind::kRmsNormForward, rows, width,
+                                {value(x, all), scale, absent(), value(y, all)})};
+  op.backward = {graph.streaming(
+      KernelKind::kRmsNormBackward, rows, width,
+      {value(x, all), scale, gradient(y, all), gradient(x, all), scale_gradient, absent()})};
+  graph.add(std::move(op));
+  return y;
+}
+
+/// Returns the rows of all replicas. Their gradients go back to those who made them.
+TensorId add_rows_of_replicas(GraphBuilder& graph, const std::string& name, TensorId own,
+                              std::int64_t width) {
+  const LocalShape& shape = graph.shape();
+  if (shape.replicas == 1) return own;
+  using enum SlotExchange::When;
+  const TensorId all = graph.activation(name, shape.replicas * shape.batch * width);
+  graph.add({.name = name,
+             .inputs = {own},
+             .outputs = {all},
+             .exchanges = {{.when = kAfterForward,
+                            .kind = CollectiveKind::kAllGather,
+                            .from = {own},
+                            .to = {all},
+                            .over = "pairs"},
+                           {.when = kAfterBackward,
+                            .kind = CollectiveKind::kReduceScatter,
+                            .from = {all, true},
+                            .to = {own, true},
+                            .over = "pairs"}}});
+  return all;
+}
+
+/// Adds the loss of `own` rows that look for their partners among `others`.
+void add_search_for_partners(GraphBuilder& graph, const std::string& name, TensorId own,
+                             TensorId others, std::int64_t width) {
+  using enum KernelKind;
+  const std::int64_t rows = graph.shape().batch, pairs = rows * graph.shape().replicas;
+  const Layout x = Layout::dense(rows, width), w = Layout::dense(pairs, width),
+               y = Layout::dense(rows, pairs);
+  const TensorId logits = graph.activation(name, rows * pairs);
+  const Dtype dtype = graph.product_dtype();
+  graph.add(
+      {.name = name,
+       .inputs = {own, others},
+       .outputs = {logits},
+       .saved = {own, others},
+       .forward =
+           {{.kernel = {.kind = kGemmForward, .dtype = dtype, .dims = {rows, pairs, width, 1}},
+             .operands = {value(own, x), value(others, w), absent(), value(logits, y), absent()}}},
+       .backward = {
+           {.kernel = {.kind = kGemmDgrad, .dtype = dtype, .dims = {rows, width, pairs, 1}},
+            .operands = {gradient(logits, y), value(others, w), gradient(own, x)}},
+           {.kernel = {.kind = kGemmWgrad, .dtype = dtype, .dims = {width, pairs, rows, 1}},
+            .operands = {value(own, x), gradient(logits, y), gradient(others, w), absent()}}}});
+  add_loss_of_classes(graph, logits, 1, pairs);
+}
+
+}  // namespace
+
+PartBuild read_contrastive(Fields& fields, Problems&) {
+  const std::int64_t width = fields.integer("width", {.min = 1, .max = 10'000'000});
+  return [width](GraphBuilder& graph, const std::vector<Flow>& inputs) -> std::vector<Flow> {
+    if (inputs.size() != 2)
+      throw Error(ErrorKind::kInput, "compares two towers, and \"from\" gives " +
+                                         std::to_string(inputs.size()) +
+                                         "; write [\"vision\", \"text\"]");
+    graph.notes().timing_only = "no made-up samples come in pairs";
+    graph.notes().compares_replicas = true;
+    share_out(graph, 1);
+    graph.begin_stretch("head", false);
+    const std::array<std::string, 2> names = {"first", "second"};
+    std::array<TensorId, 2> own{}, all{};
+    for (std::size_t i = 0; i < 2; ++i) {
+      const Flow flow = add_summary(graph, inputs[i]);
+      const TensorId projected = graph.linear({.name = names[i] + ".projection",
+                                               .input = flow.tensor,
+                                               .rows = graph.shape().batch,
+                                               .inputs = flow.features,
+                                               .outputs = width});
+      own[i] = add_unit_rows(graph, names[i] + ".unit", projected, width, i == 0);
+      all[i] = add_rows_of_replicas(graph, names[i] + ".gathered", own[i], width);
+    }
+    for (std::size_t i = 0; i < 2; ++i)
+      add_search_for_partners(graph, names[i] + ".similarities", own[i], all[1 - i], width);
+    return {};
+  };
+}
+
+}  // namespace stepcast
