@@ -29,7 +29,7 @@ Traits traits_under(const Schedule& schedule, const Plan& plan, Traits traits) {
 std::vector<Chunk> all_parts(const Model& model, const Plan& plan, const Training& training,
                              const Traits& traits, const Schedule& schedule) {
   std::vector<Chunk> parts = placed_parts(model, plan, traits.stage_balance, schedule.copies);
-  if (training.teacher) place_teacher(training.teacher->model, plan, schedule.copies, parts);
+  if (training.teacher) place_teacher(*training.teacher, schedule.copies, parts);
   return parts;
 }
 

@@ -320,8 +320,9 @@ void PipelineStage::write_send(Pass pass, std::uint32_t chunk, BufferId leaves, 
   messages.sent = program.event(name + ".sent");
   messages.send = writer_.begin_block("send." + name);
   std::vector<EventId> waits = messages.sent_after;
-  if (!chunk_buffers(chunk).graphs.empty()) waits.push_back(writer_.computed());
   const BufferId of_teacher = taught(pass, chunk, false);
+  if (!chunk_buffers(chunk).graphs.empty() || of_teacher != kNone)
+    waits.push_back(writer_.computed());
   if (of_teacher != kNone)
     program.send(side.stream,
                  {.channel = side.channel,

@@ -1,5 +1,8 @@
 #include "sim/lowering/teacher_graphs.h"
 
+#include <algorithm>
+#include <span>
+
 #include "sim/plan/teacher.h"
 
 namespace stepcast {
@@ -43,13 +46,21 @@ TeacherGraphs::TeacherGraphs(const Step& student)
       step(teaching_step(student, plan)),
       graphs(step, teaching_parts(step.model), {}, {}) {}
 
-void place_teacher(const Model& teacher, const Plan& plan, std::uint32_t copies,
-                   std::vector<Chunk>& parts) {
-  const std::vector<Chunk> own = cut_model(teacher, teaching_plan(plan), StageBalance::kBalanced);
-  for (std::size_t part = 0; part < parts.size(); ++part) {
-    const Chunk& beside = own[part % (parts.size() / copies)];
-    parts[part].first_taught = beside.first_layer;
-    parts[part].num_taught = beside.num_layers;
+void place_teacher(const Teacher& teacher, std::uint32_t copies, std::vector<Chunk>& parts) {
+  const auto takes_layers = [&](const Chunk& part) {
+    return !teacher.own_ranks || part.num_layers == 0;
+  };
+  const std::size_t of_copy = parts.size() / copies;
+  for (std::uint32_t copy = 0; copy < copies; ++copy) {
+    const std::span<Chunk> own = std::span(parts).subspan(copy * of_copy, of_copy);
+    std::int64_t placed = 0, left = std::ranges::count_if(own, takes_layers);
+    for (Chunk& part : own) {
+      part.first_taught = placed;
+      if (!takes_layers(part)) continue;
+      part.num_taught = (teacher.model.num_layers - placed + left - 1) / left;
+      placed += part.num_taught;
+      --left;
+    }
   }
 }
 

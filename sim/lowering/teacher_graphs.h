@@ -20,10 +20,9 @@ struct TeacherGraphs {
   ModelGraphs graphs;
 };
 
-/// Shares out the teacher's layers over the parts of its student, as evenly as goes. `copies` of
-/// the parts lie one behind the other. Throws Error(kUnsupported) for fewer layers than parts.
-void place_teacher(const Model& teacher, const Plan& plan, std::uint32_t copies,
-                   std::vector<Chunk>& parts);
+/// Shares out the teacher's layers over the parts of its student, or over those without layers, as
+/// evenly as goes. `copies` of the parts lie one behind the other.
+void place_teacher(const Teacher& teacher, std::uint32_t copies, std::vector<Chunk>& parts);
 
 /// What the teacher has where its student has these parts.
 std::vector<Chunk> taught_beside(const std::vector<Chunk>& parts);

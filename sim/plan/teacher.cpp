@@ -1,9 +1,12 @@
 #include "sim/plan/teacher.h"
 
+#include <algorithm>
 #include <array>
 #include <string>
 #include <string_view>
 #include <utility>
+
+#include "sim/plan/stage_plan.h"
 
 namespace stepcast {
 
@@ -12,12 +15,9 @@ Teacher read_teacher(const JsonValue& value, Model model, Problems& problems) {
   fields.child("model");
   Teacher teacher{.model = std::move(model)};
   constexpr std::array<std::string_view, 3> kPlaces = {"same_ranks", "own_ranks", "disk"};
-  if (fields.choice("on", kPlaces, 0) == 1)
-    fields.reject_as_unsupported(
-        "on",
-        "= \"own_ranks\" is not expressed: teachers lie on the ranks of their students; leave it "
-        "out, and give plan.tp or plan.pp more ranks where both do not fit");
-  else if (fields.choice("on", kPlaces, 0) == 2)
+  const std::string_view place = kPlaces[fields.choice("on", kPlaces, 0)];
+  teacher.own_ranks = place == "own_ranks";
+  if (place == "disk")
     fields.reject_as_unsupported(
         "on",
         "= \"disk\" is not expressed: logits that were written before training cost a step next to "
@@ -52,7 +52,14 @@ std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const T
   if (teacher.more_predictions > 0 || model.more_predictions > 0)
     add(teacher.more_predictions > 0 ? "teacher.model.mtp_num_layers" : "model.mtp_num_layers",
         "predicts further tokens, which a teacher says nothing of; set it to 0");
-  const std::int64_t parts = plan.pp * plan.virtual_stages;
+  std::int64_t parts = plan.pp * plan.virtual_stages;
+  if (training.teacher->own_ranks)
+    parts = plan.stages ? std::ranges::count(plan.stages->parts, 0, &PartLayers::layers) : 0;
+  if (parts == 0)
+    add("teacher.on",
+        "= \"own_ranks\" needs stages without layers of the student; for three of four say \"pp\": "
+        "4, \"pipeline_layout\": \"E|||t*" +
+            std::to_string(model.num_layers) + "L\" in the plan");
   if (teacher.num_layers < parts)
     add("plan.pp", "has " + std::to_string(parts) + " parts, and the teacher only " +
                        std::to_string(teacher.num_layers) + " layers for them; use fewer stages");

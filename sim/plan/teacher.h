@@ -12,10 +12,13 @@
 namespace stepcast {
 
 struct Teacher {
-  /// Runs forward alone, on the ranks of the student and cut as it: weights in 16 bits (32 where
+  /// Runs forward alone, with the degrees of the student: weights in 16 bits (32 where
   /// training has no others), without gradients or an optimizer's state, whole on every replica.
   Model model;
   double temperature = 1;  ///< logits of both models are divided by it
+  /// Its layers lie on the stages that hold none of the student's, instead of beside those. Its
+  /// last hidden state travels on to the student's loss, where its logits are made.
+  bool own_ranks = false;
 };
 
 /// Reads {"model": ..., "temperature": 2}. `model` is that of the file that the object names.

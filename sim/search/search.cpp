@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "sim/plan/feasibility.h"
+#include "sim/plan/teacher.h"
 #include "sim/report/doubt.h"
 #include "sim/scenario/stack_domain.h"
 #include "sim/search/plan_timer.h"
@@ -135,9 +136,11 @@ class Search {
   void require_plain_sums() const {
     for (const Scenario& scenario : result_.questions) {
       const Plan& plan = scenario.plan;
+      const Teacher* const teacher = scenario.training.teacher.get();
       const char* const other = plan.servers.are_used()               ? "plan.servers"
                                 : plan.sites > 1                      ? "plan.sites"
                                 : plan.gradient_compression.is_used() ? "plan.gradient_compression"
+                                : teacher && teacher->own_ranks       ? "teacher.on"
                                                                       : nullptr;
       if (other != nullptr)
         throw Error(

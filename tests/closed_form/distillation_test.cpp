@@ -89,7 +89,7 @@ TEST(Distillation, SaysWhatTheTeacherLacks) {
             std::string::npos);
   EXPECT_NE(refusal_of("teacher.model=mixtral-8x7b").find("has experts"), std::string::npos);
   EXPECT_NE(refusal_of("teacher.temperature=0").find("teacher.temperature"), std::string::npos);
-  EXPECT_NE(refusal_of("teacher.on=own_ranks").find("is not expressed"), std::string::npos);
+  EXPECT_NE(refusal_of("teacher.on=own_ranks").find("E|||t*32L"), std::string::npos);
   EXPECT_NE(refusal_of("teacher.on=disk").find("leave teacher out"), std::string::npos);
   EXPECT_NE(refusal_of("teacher.sends=logits").find("sends"), std::string::npos);
 }

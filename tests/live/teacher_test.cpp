@@ -6,6 +6,7 @@
 
 #include <cmath>
 
+#include "sim/plan/stage_plan.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {
@@ -51,6 +52,35 @@ TEST(Teacher, TeachesTheSameUnderEveryPlan) {
   expect_same_under(taught(llama()), {plan("dp 2, zero 1, buckets", 2, 1, 1, all(zero, buckets)),
                                       plan("tp 4, sp", 1, 4, 1, sequence_parallel),
                                       plan("pp 2, zb_v", 1, 1, 2, in_a_v)});
+}
+
+auto on_own_ranks(const std::string& layout) {
+  return [layout](TinyTraining& tiny) {
+    Teacher teacher = *tiny.training.teacher;
+    teacher.own_ranks = true;
+    tiny.training.teacher = std::make_shared<const Teacher>(teacher);
+    StagePlan stages;
+    stages.parts = read_layout(layout);
+    tiny.plan.stages = std::make_shared<const StagePlan>(stages);
+  };
+}
+
+TEST(Teacher, TeachesTheSameFromRanksOfItsOwn) {
+  expect_same_under(taught(gpt()),
+                    {plan("three of four", 1, 1, 4, on_own_ranks("E|||t*4L")),
+                     plan("two of four, tp 2", 1, 2, 4, on_own_ranks("E||tt|ttL")),
+                     plan("one of two, dp 2, zero 1", 2, 1, 2, all(zero, on_own_ranks("E|t*4L")))});
+}
+
+TEST(Teacher, OnRanksOfItsOwnHasNoLayerBesideItsStudent) {
+  TinyTraining tiny = taught(gpt());
+  plan("three of four", 1, 1, 4, on_own_ranks("E|||t*4L")).change(tiny);
+  std::vector<std::ptrdiff_t> layers;
+  for (const Program& program : lower(tiny.model, tiny.plan, tiny.training, tiny.traits).programs)
+    layers.push_back(std::ranges::count_if(program.weights, [](const WeightTensor& weight) {
+      return weight.gradients == kNone && weight.name.ends_with("qkv.weight");
+    }));
+  EXPECT_EQ(layers, (std::vector<std::ptrdiff_t>{3, 3, 2, 0}));
 }
 
 TEST(Teacher, TeachesOnPlainLoopsAsOnFastKernels) {
