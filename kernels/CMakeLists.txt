@@ -77,6 +77,13 @@ stepcast_kernel_room(launch ROOMS stepcast_compute stepcast_cpu stepcast_referen
 stepcast_kernel_room(live ROOMS stepcast_ledger stepcast_ranks stepcast_launch LIBRARIES Threads::Threads ${CMAKE_DL_LIBS})
 # What surrounds the steps of a training: saved models, learning rates, evaluations.
 stepcast_kernel_room(training ROOMS stepcast_live stepcast_drawing)
+pkg_check_modules(IMAGES IMPORTED_TARGET GLOBAL libpng libturbojpeg)
+if(IMAGES_FOUND)
+  target_link_libraries(stepcast_training PUBLIC PkgConfig::IMAGES)
+  target_compile_definitions(stepcast_training PUBLIC STEPCAST_HAS_IMAGES)
+else()
+  message(STATUS "without libpng-dev and libturbojpeg0-dev no images are read: live --images")
+endif()
 # Predicted and measured steps, part by part.
 stepcast_kernel_room(compare ROOMS stepcast_live)
 stepcast_kernel_room(profiler ROOMS stepcast_ledger stepcast_cpu stepcast_live)

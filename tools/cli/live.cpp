@@ -7,6 +7,7 @@
 
 #include "kernels/compare/comparison.h"
 #include "kernels/ranks/rank_main.h"
+#include "kernels/training/image_folder.h"
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/quantity_text.h"
@@ -36,7 +37,7 @@ struct LiveArguments {
   std::uint64_t seed = 1;
   std::optional<double> learning_rate;
   double stand_still_s = 10;
-  std::string device = "auto", text, trace, loss_csv, tensorboard, page;
+  std::string device = "auto", text, images, trace, loss_csv, tensorboard, page;
   CourseArguments course;
   const Option* seed_option = nullptr;  ///< says whether it was given
   bool reference = false, through_host = false, json = false, compare = false, local = false;
@@ -44,11 +45,14 @@ struct LiveArguments {
 
 /// What ranks are to have in common beside LiveOptions.
 std::string choices_of(const LiveArguments& arguments, const TrainingCourse& course,
-                       const LiveRanks& ranks) {
+                       const BatchSource& batches, const LiveRanks& ranks) {
   std::string text = "device " + arguments.device + course_text(course);
   if (arguments.through_host) text += ", through the host";
   if (arguments.reference) text += ", plain loops";
-  if (arguments.text.empty() || ranks.on_this_machine()) return text;
+  if (ranks.on_this_machine()) return text;
+  if (const auto* const images = dynamic_cast<const ImageFolder*>(&batches))
+    return text + ", images with fingerprint " + std::to_string(images->print());
+  if (arguments.text.empty()) return text;
   return text + ", a text with fingerprint " +
          std::to_string(fingerprint(read_text_file(arguments.text, kMostTextBytes)));
 }
@@ -241,8 +245,10 @@ int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
   TrainingCourse course = course_of(arguments.course, scenario, run.job, arguments.steps, seed,
                                     arguments.seed_option->given);
   if (!arguments.tensorboard.empty()) course.compared_sites = scenario.plan.sites;
-  const auto batches =
-      live_batches(arguments.text, arguments.course.evaluate_every > 0, scenario, seed);
+  const bool holds_out = arguments.course.evaluate_every > 0;
+  const auto batches = arguments.images.empty()
+                           ? live_batches(arguments.text, holds_out, scenario, seed)
+                           : live_images(arguments.images, holds_out, scenario, seed);
   LiveOptions options = options_of(arguments, scenario, seed, *batches);
   if (!arguments.compare) follow(course, options);
   const auto last_words = [&](const LiveOutcome& outcome, const std::string& device) {
@@ -253,7 +259,7 @@ int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
     conclude(arguments, run);
   };
   if (const auto code = ranks.look_after(run.job, options, last_words)) return *code;
-  ranks.check_agreement(run.job, options, choices_of(arguments, course, ranks));
+  ranks.check_agreement(run.job, options, choices_of(arguments, course, *batches, ranks));
   const ChosenDevice device = choose_device({.device = arguments.device,
                                              .reference = arguments.reference,
                                              .through_host = arguments.through_host},
@@ -304,7 +310,12 @@ void add_live(Options& options, std::function<int()>& run) {
       .add("--learning-rate", arguments->learning_rate,
            "instead of the optimizer's own (stepcast list optimizers)")
       .number_in(0, 1e30);
-  options.add("--text", arguments->text, "train on the bytes of a file, not on a made-up task");
+  const Option& text =
+      options.add("--text", arguments->text, "train on the bytes of a file, not on a made-up task");
+  options
+      .add("--images", arguments->images,
+           "train on a folder that has a folder of PNG or JPEG files for each class")
+      .excludes(text);
   options
       .add("--device", arguments->device,
            "cpu: cores; cuda: GPUs; auto: what the scenario's topology has (auto)")

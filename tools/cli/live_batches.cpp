@@ -2,9 +2,11 @@
 
 #include "kernels/live/image_source.h"
 #include "kernels/live/text_source.h"
+#include "kernels/training/image_folder.h"
 #include "sim/base/error.h"
 #include "sim/base/file_io.h"
 #include "sim/model/composition.h"
+#include "tools/cli/progress.h"
 
 namespace stepcast::cli {
 
@@ -16,8 +18,10 @@ std::unique_ptr<BatchSource> live_batches(const std::string& text, bool holds_ou
       throw Error(ErrorKind::kUnsupported, "--text is for models that read words, and " +
                                                scenario.model.name + " reads " +
                                                composition.samples + "; leave it out");
+    constexpr std::int64_t kPatterns = 10;  // of stripes, where the model has no classes
     return std::make_unique<StripesTask>(composition.sample.height, composition.sample.width,
-                                         composition.classes, seed);
+                                         composition.classes > 0 ? composition.classes : kPatterns,
+                                         seed);
   }
   if (text.empty()) return std::make_unique<CountingTask>(scenario.model.vocab_size, seed);
   if (scenario.model.vocab_size < 256)
@@ -26,6 +30,23 @@ std::unique_ptr<BatchSource> live_batches(const std::string& text, bool holds_ou
                     std::to_string(scenario.model.vocab_size));
   return std::make_unique<TextTask>(read_text_file(text, kMostTextBytes), scenario.training.seq_len,
                                     seed, text, holds_out);
+}
+
+std::unique_ptr<BatchSource> live_images(const std::string& folder, bool holds_out,
+                                         const Scenario& scenario, std::uint64_t seed) {
+  const Model& model = scenario.model;
+  if (counted_in(model) != "images")
+    throw Error(ErrorKind::kUnsupported, "--images is for models that read images, and " +
+                                             model.name + " reads " + counted_in(model) +
+                                             "; leave it out");
+  Progress progress("images");
+  const ImageFolder::Settings settings{
+      .shape = model.composition->sample,
+      .classes = model.composition->classes,
+      .seed = seed,
+      .holds_out = holds_out,
+      .progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); }};
+  return std::make_unique<ImageFolder>(folder, settings);
 }
 
 }  // namespace stepcast::cli

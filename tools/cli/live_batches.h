@@ -1,4 +1,4 @@
-// What ranks of a live run learn from: a text, or a made-up task.
+// What ranks of a live run learn from: a text, images, or a made-up task.
 #pragma once
 
 #include <cstddef>
@@ -18,5 +18,10 @@ inline constexpr std::size_t kMostTextBytes = std::size_t{1} << 30;
 /// Error(kUnsupported) where the model has fewer words than there are bytes.
 std::unique_ptr<BatchSource> live_batches(const std::string& text, bool holds_out,
                                           const Scenario& scenario, std::uint64_t seed);
+
+/// Reads a folder of classes of images, and says how far it is. Throws as ImageFolder does, and
+/// Error(kUnsupported) where the model reads no images.
+std::unique_ptr<BatchSource> live_images(const std::string& folder, bool holds_out,
+                                         const Scenario& scenario, std::uint64_t seed);
 
 }  // namespace stepcast::cli

@@ -1,0 +1,111 @@
+// Folders of images that the libraries themselves have written.
+#include "kernels/training/image_folder.h"
+
+#ifdef STEPCAST_HAS_IMAGES
+#include <gtest/gtest.h>
+#include <png.h>
+#include <turbojpeg.h>
+
+#include <filesystem>
+
+#include "kernels/training/image_file.h"
+#include "sim/base/error.h"
+#include "tests/support/scratch_folder.h"
+
+namespace stepcast {
+namespace {
+
+/// 16 x 48 pixels: a square of one colour between two black ones.
+RgbImage square(std::uint8_t red, std::uint8_t green, std::uint8_t blue) {
+  RgbImage image{16, 48};
+  for (int i = 0; i < 16 * 48; ++i)
+    for (const std::uint8_t value : {red, green, blue})
+      image.pixels.push_back(i % 48 / 16 == 1 ? value : 0);
+  return image;
+}
+
+std::string as_png(const RgbImage& image) {
+  png_image png{};
+  png.version = PNG_IMAGE_VERSION;
+  png.height = image.height;
+  png.width = image.width;
+  png.format = PNG_FORMAT_RGB;
+  std::string bytes(10'000, '\0');
+  png_alloc_size_t size = bytes.size();
+  png_image_write_to_memory(&png, bytes.data(), &size, 0, image.pixels.data(), 0, nullptr);
+  return bytes.substr(0, size);
+}
+
+std::string as_jpeg(const RgbImage& image) {
+  tjhandle encoder = tjInitCompress();
+  unsigned char* data = nullptr;
+  unsigned long size = 0;
+  tjCompress2(encoder, image.pixels.data(), image.width, 0, image.height, TJPF_RGB, &data, &size,
+              TJSAMP_444, 100, 0);
+  std::string bytes(data, data + size);
+  tjFree(data);
+  tjDestroy(encoder);
+  return bytes;
+}
+
+class ImageFolders : public testing::Test {
+ protected:
+  void add(const std::string& name, const std::string& bytes) const {
+    std::filesystem::create_directories(std::filesystem::path(folder_.path(name)).parent_path());
+    folder_.write(name, bytes);
+  }
+  ImageFolder read() const { return {folder_.path(""), settings_}; }
+  void expect_refusal(const std::string& words) const {
+    try {
+      read();
+      ADD_FAILURE() << words;
+    } catch (const Error& error) {
+      EXPECT_NE(std::string(error.what()).find(words), std::string::npos) << error.what();
+    }
+  }
+
+  ScratchFolder folder_;
+  ImageFolder::Settings settings_{.shape = {.features = 3, .height = 2, .width = 2}, .classes = 2};
+};
+
+TEST_F(ImageFolders, GiveTheMiddleOfEachImageAndTheNumberOfItsFolder) {
+  add("red/a.png", as_png(square(255, 0, 0)));
+  add("blue/b.JPG", as_jpeg(square(0, 0, 255)));
+  add("blue/notes.txt", "no image");
+  const ImageFolder images = read();
+  int red = 0;
+  for (int sample = 0; sample < 100; ++sample) {
+    const int bright = images.token(sample, 1) == 0 ? 2 : 0;
+    red += images.token(sample, 1);
+    for (int i = 0; i < 12; ++i)
+      ASSERT_NEAR(images.number(sample, i), i / 4 == bright ? 1 : -1, 0.02);
+  }
+  EXPECT_NEAR(red, 50, 20);
+}
+
+TEST_F(ImageFolders, NeverTrainOnWhatIsHeldOut) {
+  settings_.holds_out = true;
+  for (int i = 0; i < 9; ++i) add("a/" + std::to_string(i) + ".png", as_png(square(0, 0, 0)));
+  expect_refusal("every tenth");
+  add("b/last.png", as_png(square(255, 0, 0)));
+  const ImageFolder images = read();
+  for (int sample = 0; sample < 100; ++sample) {
+    EXPECT_EQ(images.token(sample, 1), 0);
+    EXPECT_EQ(images.token(kHeldOut + sample, 1), 1);
+  }
+}
+
+TEST_F(ImageFolders, NameWhatIsWrong) {
+  expect_refusal("has 0 images");
+  add("a/cut.png", as_png(square(1, 2, 3)).substr(0, 60));
+  expect_refusal("cut.png can't be read");
+  add("b/notes.txt", "");
+  expect_refusal("b is a class without");
+  add("b/1.png", "");
+  add("c/1.png", "");
+  expect_refusal("3 classes, and the model knows 2");
+}
+
+}  // namespace
+}  // namespace stepcast
+#endif
