@@ -44,6 +44,8 @@ add_compile_options("$<$<COMPILE_LANGUAGE:CUDA>:-Xcompiler=${host_warnings};-Wer
 # A unity build includes sources, and gcc takes what their unnamed namespaces hold for parts of a header.
 if(CMAKE_UNITY_BUILD)
   add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-subobject-linkage>)
+  # gcc spends a tenth of such a file's time on collecting its own garbage, unless it may take half a gigabyte first.
+  add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=524288>)
 endif()
 # What is shipped holds no path of the machine that built it. (Caches of compilers have a way of their own, and
 # each folder would compile anew for the option.)
@@ -114,8 +116,9 @@ function(stepcast_room name)
     target_include_directories(stepcast_${name} PUBLIC ${PROJECT_SOURCE_DIR})
     target_link_libraries(stepcast_${name} PUBLIC ${rooms} PRIVATE ${room_LIBRARIES})
     stepcast_precompiled(stepcast_${name})
-    if(CMAKE_UNITY_BUILD AND NOT name IN_LIST rooms_that_simulate)
-      target_compile_options(stepcast_${name} PRIVATE $<$<CONFIG:Release>:-O1>)
+    if(CMAKE_UNITY_BUILD)
+      target_compile_options(
+        stepcast_${name} PRIVATE "$<$<CONFIG:Release>:$<IF:$<IN_LIST:${name},${rooms_that_simulate}>,-O2,-Og>>")
     endif()
   else()
     add_library(stepcast_${name} INTERFACE)
@@ -209,7 +212,7 @@ if(cli_sources)
   endif()
   stepcast_precompiled(stepcast)
   # What is compiled here runs once per process.
-  target_compile_options(stepcast PRIVATE $<$<CONFIG:Release>:-O1>)
+  target_compile_options(stepcast PRIVATE $<$<CONFIG:Release>:-Og>)
 endif()
 
 include(tools/package/install.cmake)
