@@ -156,6 +156,7 @@ stepcast_room(ledger front LIBRARIES Eigen3::Eigen)
 # It is twice as large as any other room; in halves it keeps two cores busy.
 set_target_properties(stepcast_ledger PROPERTIES UNITY_BUILD_BATCH_SIZE 20)
 stepcast_room(stragglers front)
+stepcast_room(chakra front)
 stepcast_room(search front)
 # Tables of prices are read as those of measurements are.
 stepcast_room(offers search ledger)
@@ -196,7 +197,7 @@ if(cli_sources)
   endif()
   target_link_libraries(stepcast PRIVATE stepcast_drawing stepcast_exchange stepcast_ledger
                         stepcast_offers stepcast_frameworks stepcast_pages stepcast_stragglers
-                        stepcast_study)
+                        stepcast_study stepcast_chakra)
   if(TARGET stepcast_live)
     target_link_libraries(stepcast PRIVATE stepcast_training stepcast_compare stepcast_profiler
                                            stepcast_gpu_profiler)

@@ -55,7 +55,7 @@ endfunction()
 
 foreach(room base compute collective topology drawing exchange model plan program lowering memory cost trace
              network engine run scenario report ledger search offers frameworks
-             pages study stragglers)
+             pages study stragglers chakra)
   stepcast_tests(${room} stepcast_${room})
 endforeach()
 # Quotations are predicted again.

@@ -5,6 +5,7 @@
 #include <unistd.h>
 #include <zlib.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <system_error>
 
@@ -71,6 +72,16 @@ bool LineReader::next(std::string& line) {
   }
   line_ += any ? 1 : 0;
   return any;
+}
+
+bool LineReader::next_bytes(std::size_t count, std::string& bytes) {
+  bytes.clear();
+  while (bytes.size() < count && (at_ < block_.size() || refill())) {
+    const std::size_t part = std::min(count - bytes.size(), block_.size() - at_);
+    bytes.append(block_, at_, part);
+    at_ += part;
+  }
+  return bytes.size() == count;
 }
 
 }  // namespace stepcast

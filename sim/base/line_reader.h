@@ -24,6 +24,8 @@ class LineReader {
   /// The next line, without its end; false after the last one. Throws Error: kIo when reading
   /// fails, kInput for broken gzip and for what exceeds the bounds.
   bool next(std::string& line);
+  /// The next `count` bytes, whatever they are; false where fewer are left. Throws likewise.
+  bool next_bytes(std::size_t count, std::string& bytes);
   std::size_t line_number() const { return line_; }  ///< of the last one, from 1
 
  private:

@@ -94,22 +94,6 @@ std::vector<Share> idle_shares(const Scenario& scenario, const Job& job,
   return shares;
 }
 
-std::vector<HotLink> hot_links(const Simulation& simulation) {
-  std::vector<HotLink> links;
-  for (const LinkUse& use : simulation.links) {
-    HotLink& link =
-        links.emplace_back(HotLink{.place = std::string(use.place),
-                                   .name = use.name,
-                                   .alike = use.alike,
-                                   .busy = use.seconds_at_capacity() / simulation.step_time.value(),
-                                   .loads = {}});
-    for (const auto& [whose, bytes] : use.bytes)
-      if (bytes > 0) link.loads.emplace_back(whose, bytes / use.all_bytes());
-    std::ranges::stable_sort(link.loads, std::greater<>(), &std::pair<std::string, double>::second);
-  }
-  return links;
-}
-
 /// GEMM and attention flops that one rank executes in one step.
 Flops executed_flops(const Program& program) {
   std::vector<Flops> of_block(program.blocks.size());
@@ -319,6 +303,22 @@ Report finished(const Scenario& scenario, const Job& job, Report report) {
 }
 
 }  // namespace
+
+std::vector<HotLink> hot_links(const Simulation& simulation) {
+  std::vector<HotLink> links;
+  for (const LinkUse& use : simulation.links) {
+    HotLink& link =
+        links.emplace_back(HotLink{.place = std::string(use.place),
+                                   .name = use.name,
+                                   .alike = use.alike,
+                                   .busy = use.seconds_at_capacity() / simulation.step_time.value(),
+                                   .loads = {}});
+    for (const auto& [whose, bytes] : use.bytes)
+      if (bytes > 0) link.loads.emplace_back(whose, bytes / use.all_bytes());
+    std::ranges::stable_sort(link.loads, std::greater<>(), &std::pair<std::string, double>::second);
+  }
+  return links;
+}
 
 Report make_report(const Scenario& scenario, const Job& job, const Simulation& simulation) {
   return finished(scenario, job,

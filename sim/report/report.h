@@ -100,6 +100,9 @@ Report memory_report(const Scenario& scenario, const Job& job);
 Joules energy_of_step(const Scenario& scenario, Seconds step_time,
                       const std::vector<DeviceUse>& devices);
 
+/// Returns the busiest link of each place, busiest first.
+std::vector<HotLink> hot_links(const Simulation& simulation);
+
 Report make_report(const Scenario& scenario, const Job& job, const Simulation& simulation);
 
 /// A kind of step, as it was simulated.

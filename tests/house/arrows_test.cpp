@@ -85,8 +85,8 @@ TEST(House, EveryRoomIsInThePicture) {
     if (!entry.is_directory()) continue;
     const std::string room = entry.path().filename();
     // These stand on the front door, and may include whatever it does.
-    const std::set<std::string> above{"ledger", "search", "offers",    "frameworks",
-                                      "pages",  "study",  "stragglers"};
+    const std::set<std::string> above{"ledger", "search", "offers",     "frameworks",
+                                      "pages",  "study",  "stragglers", "chakra"};
     EXPECT_TRUE(above.contains(room) || kMayInclude.contains(room))
         << "sim/" << room << " is in no picture";
   }

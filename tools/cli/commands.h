@@ -26,6 +26,7 @@ void add_collective(Options& options, std::function<int()>& run);
 void add_topology(Options& options, std::function<int()>& run);
 void add_import(Options& options, std::function<int()>& run);
 void add_export(Options& options, std::function<int()>& run);
+void add_replay(Options& options, std::function<int()>& run);
 void add_validate(Options& options, std::function<int()>& run);
 void add_fit(Options& options, std::function<int()>& run);
 void add_calibrate_network(Options& options, std::function<int()>& run);

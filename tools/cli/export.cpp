@@ -3,6 +3,7 @@
 #include <array>
 #include <memory>
 
+#include "sim/chakra/chakra_export.h"
 #include "sim/exchange/platform_xml.h"
 #include "sim/frameworks/megatron_command.h"
 #include "sim/frameworks/torchtitan_config.h"
@@ -10,6 +11,7 @@
 #include "sim/scenario/training_step.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/gpus_option.h"
+#include "tools/cli/progress.h"
 
 namespace stepcast::cli {
 namespace {
@@ -21,29 +23,43 @@ struct ExportArguments {
   std::int64_t gpus = 0;  // 0: all
 };
 
-std::string platform(const ExportArguments& arguments) {
+void platform(const ExportArguments& arguments) {
   const Topology topology = load_topology(arguments.name, find_library());
-  return platform_xml(topology, gpus_of_option(arguments.gpus, topology));
+  write_output(arguments.output, platform_xml(topology, gpus_of_option(arguments.gpus, topology)));
 }
 
-template <std::string (*write)(const Scenario&)>
-std::string scenario_for(const ExportArguments& arguments) {
+Scenario exported_scenario(const ExportArguments& arguments) {
   if (arguments.gpus != 0)
     throw Error(ErrorKind::kUsage,
                 "--gpus is of simgrid-platform; a scenario says how many GPUs it takes");
-  return write(load_scenario(arguments.name, find_library()));
+  return load_scenario(arguments.name, find_library());
+}
+
+template <std::string (*text)(const Scenario&)>
+void scenario_for(const ExportArguments& arguments) {
+  write_output(arguments.output, text(exported_scenario(arguments)));
+}
+
+void chakra_traces(const ExportArguments& arguments) {
+  if (arguments.output == "-")
+    throw Error(ErrorKind::kUsage,
+                "export chakra writes a file for each rank; give -o what their names begin with");
+  Progress progress("ranks");
+  export_chakra(exported_scenario(arguments), arguments.output,
+                [&](std::size_t done, std::size_t ranks) { progress.update(done, ranks); });
 }
 
 /// What a scenario or topology becomes for other programs. To add one: a row.
 struct ExportFormat {
   std::string_view name;
-  std::string (*text)(const ExportArguments& arguments);
+  void (*write)(const ExportArguments& arguments);
 };
 constexpr std::array kExportFormats = {
     ExportFormat{"simgrid-platform", platform},
     ExportFormat{"training-step", scenario_for<training_step_json>},
     ExportFormat{"megatron-lm", scenario_for<megatron_command>},
     ExportFormat{"torchtitan", scenario_for<torchtitan_config>},
+    ExportFormat{"chakra", chakra_traces},
 };
 
 int export_command(const ExportArguments& arguments) {
@@ -56,7 +72,7 @@ int export_command(const ExportArguments& arguments) {
     throw Error(ErrorKind::kUsage,
                 "export " + arguments.format + ": unknown format; known: " + known);
   }
-  write_output(arguments.output, format->text(arguments));
+  format->write(arguments);
   return 0;
 }
 
@@ -68,7 +84,7 @@ void add_export(Options& options, std::function<int()>& run) {
       .add("format", arguments->format,
            "simgrid-platform (of a topology, XML of version 4.1), training-step (of a scenario, "
            "JSON with every default filled in), megatron-lm or torchtitan (the command or the "
-           "configuration that runs a scenario)")
+           "configuration that runs a scenario), chakra (a trace of each rank: OUTPUT.0.et, ...)")
       .required();
   options.add("name", arguments->name, "the topology or the scenario: a shipped name or a file")
       .required();

@@ -1,0 +1,60 @@
+// The file of one rank in MLCommons' Chakra format (et_def.proto): protocol buffers, each behind
+// its length, of which the first describes the file and all others are nodes.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "sim/collective/kind.h"
+
+namespace stepcast {
+
+/// All ranks together have no more.
+inline constexpr std::int64_t kMostChakraNodes = 10'000'000;
+
+struct ChakraNode {
+  /// The numbers are the format's; a file may have others.
+  enum class Type : std::int64_t {
+    kMetadata = 1,
+    kCompute = 4,
+    kSend = 5,
+    kReceive = 6,
+    kCollective = 7
+  };
+
+  std::uint64_t id = 0;
+  std::string name = {};
+  Type type{};
+  std::vector<std::uint64_t> after = {};  ///< ids of the nodes that end first (data_deps)
+  std::uint64_t start_us = 0;
+  // The others are attributes, spelled as in the file.
+  std::int64_t duration_ns = 0, is_cpu_op = 0, num_ops = 0, tensor_size = 0;
+  std::int64_t comm_type = 0, comm_size = 0, comm_src = 0, comm_dst = 0, comm_tag = 0;
+  std::int64_t comm_way = 0;  ///< messages between two ranks keep their order within one way
+  std::string pg_name = {};
+};
+
+struct ChakraCollective {
+  std::int64_t comm_type;
+  CollectiveKind kind;
+};
+/// The last one is a barrier: a sum of nothing.
+inline constexpr ChakraCollective kChakraCollectives[] = {
+    {0, CollectiveKind::kAllReduce},     {1, CollectiveKind::kReduce},
+    {2, CollectiveKind::kAllGather},     {5, CollectiveKind::kBroadcast},
+    {6, CollectiveKind::kAllToAll},      {7, CollectiveKind::kReduceScatter},
+    {8, CollectiveKind::kReduceScatter}, {9, CollectiveKind::kAllReduce}};
+
+inline std::string chakra_file_name(const std::string& prefix, std::size_t rank) {
+  return prefix + "." + std::to_string(rank) + ".et";
+}
+
+/// Both throw Error(kUnsupported) in a build without protozero.
+std::string chakra_bytes(const std::vector<ChakraNode>& nodes);
+/// Reads gzip, too. Throws Error: kIo, kInput for what is no such file, and kUnsupported for more
+/// than `most` nodes.
+std::vector<ChakraNode> read_chakra_file(const std::string& file,
+                                         std::int64_t most = kMostChakraNodes);
+
+}  // namespace stepcast
