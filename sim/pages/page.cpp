@@ -4,8 +4,10 @@
 #include <string_view>
 #include <utility>
 
+#include "sim/base/fingerprint.h"
 #include "sim/base/printed.h"
 #include "sim/base/xml_text.h"
+#include "sim/pages/table_filter.h"
 
 namespace stepcast {
 namespace {
@@ -88,6 +90,14 @@ void Page::table(const TableRow& header, const std::vector<TableRow>& rows, std:
   body_ += "</tbody></table></div>\n";
 }
 
+void Page::long_table(const std::string& label, const TableRow& header,
+                      const std::vector<TableRow>& rows, std::size_t text_from) {
+  body_ += table_filter(label, rows);
+  const auto shown = static_cast<std::ptrdiff_t>(std::min(rows.size(), kShownRows));
+  table(header, {rows.begin(), rows.begin() + shown}, text_from);
+  script_ = table_filter_script();
+}
+
 void Page::bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>& rows,
                 double limit) {
   const int length = kDrawingWidth - kNameWidth - 10;
@@ -138,11 +148,16 @@ void Page::picture(const std::string& svg, const std::string& says) {
 }
 
 std::string Page::text() const {
-  return framed(title_,
-                "<meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; "
-                "img-src data:; style-src "
-                "'unsafe-inline'\"/>\n",
-                "<main>\n<h1>" + title_ + "</h1>\n" + body_ + "</main>\n");
+  std::string policy = "default-src 'none'; img-src data:; style-src 'unsafe-inline'";
+  std::string body = "<main>\n<h1>" + title_ + "</h1>\n" + body_ + "</main>\n";
+  if (!script_.empty()) {
+    // The same input has to give the same bytes, so the nonce is made of the page.
+    const std::string nonce = std::to_string(fingerprint(body));
+    policy += "; script-src 'nonce-" + nonce + "'";
+    body += "<script nonce=\"" + nonce + "\">" + script_ + "</script>\n";
+  }
+  return framed(
+      title_, "<meta http-equiv=\"Content-Security-Policy\" content=\"" + policy + "\"/>\n", body);
 }
 
 std::string page_with_script(const std::string& title, const std::string& body,

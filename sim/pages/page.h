@@ -39,6 +39,10 @@ class Page {
   /// again. `colours`: of the pieces of bars that the rows stand for, if they do.
   void table(const TableRow& header, const std::vector<TableRow>& rows,
              std::size_t text_from = std::size_t(-1), const std::vector<std::size_t>& colours = {});
+  /// Shows the first rows, and a field with this label that finds the others. A page has one such
+  /// table at most, and that has a row at least.
+  void long_table(const std::string& label, const TableRow& header,
+                  const std::vector<TableRow>& rows, std::size_t text_from);
   /// One bar over the other, each with its name. A line stands at `limit`, where there is one.
   void bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>& rows,
             double limit = 0);
@@ -53,7 +57,7 @@ class Page {
   std::string text() const;
 
  private:
-  std::string title_, body_;
+  std::string title_, body_, script_;
 };
 
 /// The same frame around a body of the caller's, with a script that runs by its `nonce`. What such

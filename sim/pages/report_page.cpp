@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <utility>
 
 #include "sim/base/plain_text.h"
@@ -9,12 +10,15 @@
 #include "sim/base/version.h"
 #include "sim/model/composition.h"
 #include "sim/pages/page.h"
+#include "sim/pages/plot.h"
 #include "sim/pages/timeline.h"
 #include "sim/plan/composition_rules.h"
 #include "sim/scenario/doubts.h"
 
 namespace stepcast {
 namespace {
+
+constexpr Bytes kGibibyte(std::int64_t{1} << 30);
 
 std::string percent(double share) { return printed("%.1f %%", 100 * share); }
 std::string text_of(Fit fit) { return std::string(name_of(fit)); }
@@ -125,9 +129,88 @@ void add_memory(Page& page, const Report& report) {
   page.table(header, rows, kCategories.size() + 2);
 }
 
+/// Returns seconds and GiB of tensors behind each call of a program that computes.
+std::vector<std::pair<double, double>> memory_over_time(const Prediction& prediction,
+                                                        std::uint32_t number) {
+  const Program& program = prediction.job.programs[number];
+  const Simulation& simulation = prediction.simulation;
+  const Rank rank =
+      std::ranges::find(simulation.ranks, number, &RankReport::program)->representative;
+  std::vector<Seconds> ends(program.calls.size());
+  for (const Span& span : simulation.trace.spans)
+    if (span.rank == rank && std::holds_alternative<Compute>(
+                                 program.blocks[program.calls[span.call].block].ops[span.op].what))
+      ends[span.call] = span.end;
+  const std::vector<Bytes> alive = memory_by_call(program);
+  std::vector<std::pair<double, double>> points = {{0, alive.back() / kGibibyte}};
+  const double pixel = simulation.step_time.value() / kDrawingWidth;
+  for (std::size_t call = 0; call < ends.size(); ++call) {
+    if (ends[call] == Seconds(0)) continue;
+    if (ends[call].value() > points.back().first + pixel)
+      points.emplace_back(ends[call].value(), 0);
+    points.back().second = std::max(points.back().second, alive[call] / kGibibyte);
+  }
+  return points;
+}
+
+void add_memory_over_time(Page& page, const Prediction& prediction) {
+  const std::size_t fullest = prediction.report.fullest_stage;
+  const StageMemory& stage = prediction.report.memory[fullest];
+  page.heading("Memory of " + stage.name + " during the step");
+  Plot plot({0, prediction.simulation.step_time.value()},
+            {0, std::max(stage.capacity, stage.peak.total) / kGibibyte},
+            [](double size) { return printed("%g GiB", size); });
+  plot.limit(stage.capacity / kGibibyte);
+  plot.curve(memory_over_time(prediction, static_cast<std::uint32_t>(fullest)));
+  plot.add_to(page, "tensors that are alive between passes, against what a GPU has");
+  page.paragraph("Drawn are the tensors that are alive between passes. " +
+                 to_text(stage.peak.resident_total) + " stay all the time; the peak is " +
+                 to_text(stage.peak.total) + " (" + stage.peak.cause + ").");
+}
+
+void add_goodput(Page& page, const RunSettings& settings, const WholeRun& run) {
+  const FailureModel failures{.between_failures = run.between_failures,
+                              .restart = settings.restart,
+                              .blocking = settings.checkpoint_blocking};
+  const double chosen = run.checkpoint_interval.value();
+  const double without_stops = 1 - run.planned_stops / run.time;
+  std::vector<std::pair<double, double>> points;
+  Plot::Range shares{1, 1};
+  for (int tenths = 2; tenths <= 40; ++tenths) {
+    const double interval = chosen * tenths / 10;
+    points.emplace_back(interval, without_stops * goodput(failures, Seconds(interval)).progress);
+    shares.low = std::min(shares.low, points.back().second);
+  }
+  Plot plot({0, points.back().first}, shares, share_label);
+  plot.curve(points);
+  plot.dot(chosen, {chosen, chosen}, run.goodput(), 1, "this run");
+  plot.add_to(page, "share of the time that trains, against the time between checkpoints");
+  page.paragraph(
+      "The share of the time that trains, against the time between checkpoints. The dot is this "
+      "run: one every " +
+      to_text(run.checkpoint_interval) + ".");
+}
+
+void add_whole_run(Page& page, const RunSettings& settings, const WholeRun& run) {
+  page.heading("Until the last token");
+  if (!run.ends)
+    return page.paragraph(
+        "The run never ends: it fails more often than it gets from one checkpoint to the next.");
+  if (std::isfinite(run.between_failures.value())) add_goodput(page, settings, run);
+  const Share parts[] = {{"training", run.training},           {"checkpoints", run.saving},
+                         {"done again", run.repeated},         {"restarts", run.restarts},
+                         {"planned stops", run.planned_stops}, {"in all", run.time}};
+  std::vector<TableRow> rows;
+  for (const auto& [name, time] : parts)
+    rows.push_back({name, percent(time / run.time), printed("%.2f", time.value() / 86400),
+                    to_text(run.rent * (time / run.time))});
+  page.table({"the whole run", "share", "days", "rent"}, rows);
+}
+
 void add_links(Page& page, const Report& report) {
   if (report.hot_links.empty()) return;
   page.heading("Busiest links");
+  std::vector<std::pair<std::string, std::vector<BarPart>>> bars;
   std::vector<TableRow> rows;
   for (const HotLink& link : report.hot_links) {
     std::string loads;
@@ -135,7 +218,9 @@ void add_links(Page& page, const Report& report) {
       if (share >= 0.005)
         loads += (loads.empty() ? "" : ", ") + group + printed(" %.0f %%", 100 * share);
     rows.push_back({link.name, percent(link.busy), std::to_string(link.alike), loads});
+    bars.push_back({link.place, {{.name = link.name, .share = link.busy}}});
   }
+  page.bars(bars, 1);
   page.table({"link", "busy", "alike", "loaded by"}, rows, 3);
 }
 
@@ -150,7 +235,9 @@ std::string report_page(const Scenario& scenario, const Prediction& prediction) 
   page.heading("When each stage works");
   add_timeline(page, prediction.job, prediction.simulation);
   add_memory(page, report);
+  add_memory_over_time(page, prediction);
   add_links(page, report);
+  if (report.run) add_whole_run(page, scenario.run, *report.run);
   page.paragraph("stepcast " + std::string(stepcast_version()) + ", profiles " +
                  scenario.device_profile.name + " and " + scenario.network_profile.name);
   return page.text();

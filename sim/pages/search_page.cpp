@@ -7,51 +7,31 @@
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/version.h"
-#include "sim/base/xml_text.h"
 #include "sim/pages/page.h"
-#include "sim/pages/time_axis.h"
+#include "sim/pages/plot.h"
 #include "sim/plan/composition_rules.h"
 #include "sim/search/search_text.h"
 
 namespace stepcast {
 namespace {
 
-constexpr int kHeight = 320, kLeft = 60, kBottom = 40;
-
 /// What is drawn of a plan.
 struct Dot {
-  double time = 0, low = 0, high = 0, memory = 0;
+  double time = 0, low = 0, high = 0, memory = 0, rent = 0;
   std::size_t colour = 0;
   std::string name;
 };
 
-/// Step time to the right, memory upwards; a line shows where the step lies in nine of ten cases.
-void add_scatter(Page& page, const std::vector<Dot>& dots) {
-  double low = dots.front().low, high = dots.front().high;
-  for (const Dot& dot : dots) {
-    low = std::min(low, dot.low);
-    high = std::max(high, dot.high);
-  }
-  const TimeAxis axis(low, high, kLeft);
-  std::string shapes;
-  for (int step = 0; step <= 4; ++step) {
-    const double y = (kHeight - kBottom) * (1 - step / 4.0) + 5;
-    shapes += printed("<line class=\"axis\" x1=\"%d\" x2=\"%d\" y1=\"%.1f\" y2=\"%.1f\"/>", kLeft,
-                      kDrawingWidth, y, y) +
-              printed("<text x=\"0\" y=\"%.1f\">%d %%</text>\n", y + 4, step * 25);
-  }
-  shapes += axis.labels(kHeight - 12);
-  for (const Dot& dot : dots) {
-    const double y = (kHeight - kBottom) * (1 - std::min(dot.memory, 1.0)) + 5;
-    shapes += printed(
-                  "<g fill=\"var(--c%zu)\" stroke=\"var(--c%zu)\"><line x1=\"%.1f\" x2=\"%.1f\" "
-                  "y1=\"%.1f\" y2=\"%.1f\"/><circle cx=\"%.1f\" cy=\"%.1f\" r=\"6\"><title>",
-                  dot.colour, dot.colour, axis.x_of(dot.low), axis.x_of(dot.high), y, y,
-                  axis.x_of(dot.time), y) +
-              xml_escaped(dot.name) + "</title></circle></g>\n";
-  }
-  page.drawing(kDrawingWidth, kHeight, "step time of each plan against the memory that it fills",
-               shapes);
+/// Draws the step to the right, with a line where it lies in nine of ten cases, and a figure from 0
+/// to `most` upwards.
+Plot scatter(const std::vector<Dot>& dots, double Dot::*figure, double most,
+             std::string (*label)(double)) {
+  Plot plot(
+      {std::ranges::min(dots, {}, &Dot::low).low, std::ranges::max(dots, {}, &Dot::high).high},
+      {0, most}, label);
+  for (const Dot& dot : dots)
+    plot.dot(dot.time, {dot.low, dot.high}, std::min(dot.*figure, most), dot.colour, dot.name);
+  return plot;
 }
 
 /// Best, tied with it, behind it, the user's own.
@@ -63,14 +43,15 @@ void add_plan(const SearchResult& result, const FoundPlan& found, Standing stand
   const StageMemory& stage = report.memory[report.fullest_stage];
   const std::int64_t gpus = result.questions[found.question].num_gpus;
   const std::string plan = to_text(found.plan);
+  const Dollars rent = report.rent_per_step * report.steps_per_trillion_tokens;
   dots.push_back({.time = found.step_time.value(),
                   .low = report.step_time_low.value(),
                   .high = report.step_time_high.value(),
                   .memory = stage.share(),
+                  .rent = rent.value(),
                   .colour = standing,
                   .name = counted(gpus, "GPU") + ", " + plan + ": " + to_text(found.step_time)});
   const double behind = found.figure / result.plans.front().figure - 1;
-  const Dollars rent = report.rent_per_step * report.steps_per_trillion_tokens;
   rows.push_back({standing == kOwn    ? "yours"
                   : standing == kBest ? "best"
                   : standing == kTied ? "as good"
@@ -79,6 +60,27 @@ void add_plan(const SearchResult& result, const FoundPlan& found, Standing stand
                   to_text(report.step_time_low) + " to " + to_text(report.step_time_high),
                   printed("%+.1f %%", 100 * behind), rent > Dollars(0) ? to_text(rent) : "",
                   printed("%.0f %%", 100 * stage.share()), plan});
+}
+
+/// On one number of GPUs the rent says no more than the time.
+void add_rents(Page& page, const std::vector<Dot>& dots) {
+  const double most = std::ranges::max(dots, {}, &Dot::rent).rent;
+  if (most == 0) return;
+  page.heading("Step against the rent of 1e12 tokens");
+  const auto label = [](double rent) { return to_text(Dollars(rent)); };
+  scatter(dots, &Dot::rent, most, label).add_to(page, "step time of each plan against its rent");
+}
+
+void add_all_plans(Page& page, const SearchResult& result) {
+  page.heading(printed("All plans within %g %% of the best", 100 * result.within));
+  std::vector<TableRow> rows;
+  for (const FoundPlan& found : result.plans)
+    rows.push_back({counted(result.questions[found.question].num_gpus, "GPU"),
+                    to_text(found.step_time),
+                    printed("%+.1f %%", 100 * (found.figure / result.plans.front().figure - 1)),
+                    to_text(found.plan)});
+  page.long_table("Only those with (tp 4, interleaved)", {"on", "step", "to the best", "plan"},
+                  rows, 3);
 }
 
 }  // namespace
@@ -99,7 +101,8 @@ std::string search_page(const SearchResult& result) {
       add_plan(result, *result.own->found, kOwn, dots, rows);
     const FoundPlan& best = result.plans.front();
     page.cards({{"best plan", to_text(best.step_time), to_text(best.plan)}});
-    add_scatter(page, dots);
+    scatter(dots, &Dot::memory, 1, share_label)
+        .add_to(page, "step time of each plan against the memory that it fills");
     page.legend({{"best", kBest},
                  {"can't be told from it", kTied},
                  {"behind it", kBehind},
@@ -109,6 +112,8 @@ std::string search_page(const SearchResult& result) {
         "GPU's memory is taken.");
     page.table({"", "GPUs", "step", "90 %", "to the best", "1e12 tokens", "memory", "plan"}, rows,
                7);
+    if (result.questions.size() > 1) add_rents(page, dots);
+    if (!result.plans.back().report) add_all_plans(page, result);
   }
   std::istringstream lines(certificate_text(result));
   for (std::string line; std::getline(lines, line);)

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/base/csv_line.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -251,6 +252,32 @@ std::string why_text(const SearchResult& result, const SearchResult& why) {
                         : ", " + percent(behind) + " behind the best of all";
   }
   return text + ":\n  " + to_text(best.plan) + "\n";
+}
+
+std::string search_csv(const SearchResult& result) {
+  std::string text =
+      "num_gpus,tp,pp,dp,cp,ep,virtual_stages,micro_batch_size,zero_stage,schedule,step_time_s,"
+      "step_time_low_s,step_time_high_s,reserved_memory_bytes,rent_per_step_usd,plan\n";
+  for (const FoundPlan& found : result.plans) {
+    const Plan& plan = found.plan;
+    std::vector<std::string> cells;
+    for (const std::int64_t number :
+         {plan.world_size(), plan.tp, plan.pp, plan.dp, plan.cp, plan.experts.ranks,
+          plan.virtual_stages, plan.micro_batch_size, plan.zero_stage})
+      cells.push_back(std::to_string(number));
+    cells.insert(cells.end(), {plan.schedule, number_text(found.step_time.value())});
+    if (const std::optional<Report>& report = found.report)
+      cells.insert(
+          cells.end(),
+          {number_text(report->step_time_low.value()), number_text(report->step_time_high.value()),
+           std::to_string(report->memory[report->fullest_stage].reserved.value()),
+           number_text(report->rent_per_step.value())});
+    else
+      cells.resize(cells.size() + 4);
+    cells.push_back(to_text(plan));
+    text += csv_line(cells);
+  }
+  return text;
 }
 
 std::string search_json(const SearchResult& result) {

@@ -20,4 +20,7 @@ std::string why_text(const SearchResult& result, const SearchResult& why);
 /// scenarios/README.md has the keys.
 std::string search_json(const SearchResult& result);
 
+/// Returns a row for every plan that was found, best first.
+std::string search_csv(const SearchResult& result);
+
 }  // namespace stepcast

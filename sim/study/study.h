@@ -80,4 +80,7 @@ std::vector<StudyAnswer> known_answers(const Study& study, const Library& librar
 std::string study_table(const Study& study, const std::vector<StudyAnswer>& answers);
 std::string study_json(const Study& study, const std::vector<StudyAnswer>& answers);
 
+/// Returns a row for each answer, with a column for each field that varies.
+std::string study_csv(const Study& study, const std::vector<StudyAnswer>& answers);
+
 }  // namespace stepcast

@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "sim/base/csv_line.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -42,6 +43,35 @@ std::string study_table(const Study& study, const std::vector<StudyAnswer>& answ
   for (const StudyAnswer& answer : answers)
     text += printed("  %-*s  %s\n", column, joined(study.changes(answer.number)).c_str(),
                     outcome(answer).c_str());
+  return text;
+}
+
+std::string study_csv(const Study& study, const std::vector<StudyAnswer>& answers) {
+  constexpr const char* kKeys[] = {"step_time_s",
+                                   "relative_sigma",
+                                   "reserved_memory_bytes",
+                                   "time_per_trillion_tokens_s",
+                                   "rent_per_trillion_tokens_usd",
+                                   "energy_per_trillion_tokens_j",
+                                   "plan_text",
+                                   "refused"};
+  std::vector<std::string> cells;
+  for (const std::string& change : study.changes(0))
+    cells.push_back(change.substr(0, change.find('=')));
+  cells.insert(cells.end(), std::begin(kKeys), std::end(kKeys));
+  std::string text = csv_line(cells);
+  for (const StudyAnswer& answer : answers) {
+    cells.clear();
+    for (const std::string& change : study.changes(answer.number))
+      cells.push_back(change.substr(change.find('=') + 1));
+    const JsonValue root = parse_json(answer.answer.value_or("{}"), "answer").root();
+    for (const char* const key : kKeys) {
+      const std::optional<JsonValue> value = root.member(key);
+      cells.push_back(value ? value->as_string().value_or(value->excerpt()) : "");
+    }
+    if (!answer.answer) cells.back() = outcome(answer);
+    text += csv_line(cells);
+  }
   return text;
 }
 

@@ -1,7 +1,9 @@
 // Pages are read back: they are well formed, say what the report says, and show names as text.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <pugixml.hpp>
+#include <sstream>
 
 #include "sim/pages/compare_page.h"
 #include "sim/pages/explain_page.h"
@@ -51,6 +53,29 @@ TEST(Pages, APredictionIsDrawnAndSaidInTables) {
   EXPECT_EQ(page.select_nodes("//td[starts-with(., 'stage ')]").size(), 4U);
   // Four stages run 64 microbatches forwards and backwards.
   EXPECT_GE(page.select_nodes("//rect[contains(title, 'forward, microbatch')]").size(), 4U * 60);
+}
+
+TEST(Pages, MemoryStaysBelowItsLimitAndCheckpointsAreAtTheTopOfTheirCurve) {
+  Scenario scenario = load_scenario("llama3-70b-256xh100", kLibrary);
+  scenario.run.tokens = 1e12;
+  const pugi::xml_document page = parsed(report_page(scenario, predict_with_spans(scenario)));
+  const auto curves = page.select_nodes("//polyline");
+  ASSERT_EQ(curves.size(), 2U);
+  // Returns the heights of a curve, counted from the top.
+  const auto heights = [](const pugi::xml_node& curve) {
+    std::istringstream points(curve.attribute("points").value());
+    std::vector<double> all;
+    for (std::string point; points >> point;)
+      all.push_back(std::stod(point.substr(point.find(',') + 1)));
+    return all;
+  };
+  const std::vector<double> memory = heights(curves[0].node());
+  const pugi::xml_node limit = curves[0].node().parent().find_child_by_attribute("class", "limit");
+  EXPECT_GT(std::ranges::min(memory), limit.attribute("y1").as_double());
+  EXPECT_LT(std::ranges::min(memory), memory.front() - 10);
+  EXPECT_EQ(memory.back(), memory.front());
+  EXPECT_NEAR(page.select_node("//circle/@cy").attribute().as_double(),
+              std::ranges::min(heights(curves[1].node())), 0.11);
 }
 
 TEST(Pages, ATornadoEndsWhereTheTableSays) {
@@ -137,7 +162,7 @@ TEST(Pages, ASearchShowsEveryPlanThatItReports) {
   const pugi::xml_document page = parsed(search_page(result));
   std::size_t reported = result.own && result.own->found && result.own->found->report ? 1 : 0;
   for (const FoundPlan& found : result.plans) reported += found.report ? 1 : 0;
-  EXPECT_EQ(page.select_nodes("//tbody/tr").size(), reported);
+  EXPECT_EQ(page.select_nodes("(//tbody)[1]/tr").size(), reported);
   EXPECT_EQ(page.select_nodes("//circle").size(), reported);
 }
 

@@ -28,7 +28,9 @@ class Browser:
             os.dup2(ends[1], 4)
 
         self._process = subprocess.Popen(
-            [found_chromium(), "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
+            [found_chromium(), "--headless", "--disable-gpu", "--disable-dev-shm-usage", "--disable-quic",
+             "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
+             *(["--no-sandbox"] if os.geteuid() == 0 else []),
              "--remote-debugging-pipe", f"--user-data-dir={self._folder.name}", "about:blank"],
             pass_fds=(3, 4), preexec_fn=take_pipes,
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -73,6 +75,14 @@ class Browser:
         """One key, as a keyboard sends it: press("Tab", 9)."""
         for kind in ("rawKeyDown", "keyUp"):
             self._ask("Input.dispatchKeyEvent", type=kind, key=key, code=key, windowsVirtualKeyCode=code)
+
+    def type(self, text):
+        for letter in text:
+            self._ask("Input.dispatchKeyEvent", type="char", text=letter)
+
+    def prefer(self, scheme):
+        """Chooses "light" or "dark"."""
+        self._ask("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
 
     def names(self, role):
         """What a screen reader calls the things of that role."""

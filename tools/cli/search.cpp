@@ -24,7 +24,7 @@ struct SearchArguments {
   std::optional<double> time_limit, tokens, value_per_day;
   bool exhaustive = false;
   bool json = false;
-  std::string page;
+  std::string page, csv;
   OfferArguments offers;
   StudyArguments study;
 };
@@ -130,10 +130,12 @@ int answer_study(const SearchArguments& arguments) {
                 "a study takes no --gpus, --tokens, --value-per-day, --time-limit, --why, --offers "
                 "or --topologies; "
                 "its \"vary\" may have num_gpus and topology");
+  if (!arguments.page.empty())
+    throw Error(ErrorKind::kUsage, "a study has no page for --report; --csv writes its answers");
   StudyOptions options;
   options.options_for = [&](const Plan& own) { return search_options(arguments, own); };
   options.options_text = options_text(arguments);
-  return search_study(arguments.scenario, options, arguments.study, arguments.json);
+  return search_study(arguments.scenario, options, arguments.study, arguments.json, arguments.csv);
 }
 
 int search_command(const SearchArguments& arguments) {
@@ -152,6 +154,7 @@ int search_command(const SearchArguments& arguments) {
   if (result.plans.empty()) refuse_all(result, options);
   print(arguments.json ? search_json(result) : search_table(result));
   if (!arguments.page.empty()) write_output(arguments.page, search_page(result));
+  if (!arguments.csv.empty()) write_output(arguments.csv, search_csv(result));
   if (arguments.why.empty()) return 0;
   options.pattern = read_plan_pattern(arguments.why);
   options.techniques.add(options.pattern.values);
@@ -208,8 +211,11 @@ void add_search(Options& options, std::function<int()>& run) {
            "USD that it is worth to be done a day earlier: counts beside the money (--goal rent, "
            "--offers, --topologies)")
       .number_in(0, 1e12);
-  options.add("--report", arguments->page,
-              "write a web page with pictures, one file that needs no network");
+  Option& csv =
+      options.add("--csv", arguments->csv,
+                  "write all plans that were found, or the answers of a study, for a spreadsheet");
+  Option& page = options.add("--report", arguments->page,
+                             "write a web page with pictures, one file that needs no network");
   options.add("--exhaustive", arguments->exhaustive, "simulate every plan that fits in memory");
   options.add("--json", arguments->json, "one JSON document instead of the table").excludes(why);
   Option& offers =
@@ -223,7 +229,8 @@ void add_search(Options& options, std::function<int()>& run) {
                                 "the same of clusters at the prices that their files assume")
                            .separated_by(',');
   for (Option* const compared : {&offers, &topologies})
-    compared->excludes(goal).excludes(within).excludes(top).excludes(why);
+    compared->excludes(goal).excludes(within).excludes(top).excludes(why).excludes(csv).excludes(
+        page);
   options.add("--today", arguments->offers.today,
               "the day from which the age of prices is counted (the clock's)");
   options.add("--store", arguments->study.store,

@@ -23,8 +23,10 @@ void merge_stores(const std::string& path, AnswerStore& store) {
       if (!known.contains(key)) store.keep(key, answer);
 }
 
-void report(const Study& study, const std::vector<StudyAnswer>& answers, bool json) {
+void report(const Study& study, const std::vector<StudyAnswer>& answers, bool json,
+            const std::string& csv) {
   print(json ? study_json(study, answers) : study_table(study, answers));
+  if (!csv.empty()) write_output(csv, study_csv(study, answers));
   const auto failed = std::ranges::count_if(
       answers, [](const StudyAnswer& answer) { return !answer.failure.empty(); });
   if (failed > 0)
@@ -36,7 +38,7 @@ void report(const Study& study, const std::vector<StudyAnswer>& answers, bool js
 }  // namespace
 
 int search_study(const std::string& file, StudyOptions options, const StudyArguments& arguments,
-                 bool json) {
+                 bool json, const std::string& csv) {
   const Study study = load_study(file);
   const Library library = find_library();
   options.workers = arguments.workers;
@@ -45,7 +47,7 @@ int search_study(const std::string& file, StudyOptions options, const StudyArgum
       throw Error(ErrorKind::kUsage, "--merge needs --store, the name that the parts began with");
     const std::unique_ptr<AnswerStore> store = open_store(arguments.store);
     merge_stores(arguments.store, *store);
-    report(study, known_answers(study, library, options, *store), json);
+    report(study, known_answers(study, library, options, *store), json, csv);
     return 0;
   }
   options.shard = arguments.shard.empty() ? shard_of_environment() : parse_shard(arguments.shard);
@@ -60,7 +62,7 @@ int search_study(const std::string& file, StudyOptions options, const StudyArgum
     options.progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); };
     answers = run_study(study, library, options, store.get());
   }
-  report(study, answers, json);
+  report(study, answers, json, csv);
   return 0;
 }
 

@@ -17,6 +17,6 @@ struct StudyArguments {
 
 /// `options` has what a search may try.
 int search_study(const std::string& file, StudyOptions options, const StudyArguments& arguments,
-                 bool json);
+                 bool json, const std::string& csv);
 
 }  // namespace stepcast::cli
