@@ -176,7 +176,6 @@ class SiteMeans {
     if (casts) writer_.free(change);
     share_.blend(0.5, SiteShare::kWeights, 0.5, common_, SiteShare::kWeights);
     share_.spread();
-    if (step_.copies() > 1) writer_.host_wait(Stream::kData);
     writer_.end_block();
     return block;
   }

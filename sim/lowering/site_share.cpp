@@ -99,10 +99,9 @@ void SiteShare::blend(double a, BufferId x, double b, BufferId y, BufferId z) {
 
 void SiteShare::spread() {
   if (has_gradients_) {
-    if (step_.copies() == 1 || step_.shards_optimizer()) return;
-    gather(&Piece::weights, &Piece::all, Dtype::kFp32);
-    // The update can't wait for an event that only some steps signal.
-    return writer_.host_wait(Stream::kData);
+    if (step_.copies() > 1 && !step_.shards_optimizer())
+      gather(&Piece::weights, &Piece::all, Dtype::kFp32);
+    return;
   }
   const bool rounds = step_.has_master_copy();
   if (step_.copies() == 1 || step_.shards_optimizer()) {
@@ -135,6 +134,8 @@ void SiteShare::gather(View Piece::*from, View Piece::*to, Dtype dtype) {
                       .dtype = dtype,
                       .parts = std::move(parts)},
                      gathered_);
+  // Blocks that follow can't wait for an event that only some steps signal.
+  writer_.host_wait(Stream::kData);
   writer_.join(gathered_);
 }
 
