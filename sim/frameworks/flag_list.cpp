@@ -23,6 +23,8 @@ std::vector<Flag> flags_of(const ScriptCommand& command) {
       flags.push_back(
           {.name = with_dashes(text.substr(2, equals - 2)), .values = {}, .line = line});
       if (equals < text.size()) flags.back().values.push_back(text.substr(equals + 1));
+    } else if (text.ends_with(".py")) {
+      flags.push_back({.name = kProgramFlag, .values = {text}, .line = line});
     } else if (!flags.empty()) {
       flags.back().values.push_back(text);
     }
@@ -64,27 +66,49 @@ std::vector<Flag> flags_of_log(std::string_view text) {
   return flags;
 }
 
-/// Commands that have the marker, also where a script hands them over as one word (bash -c "...").
+bool only_prints(const ScriptCommand& command) {
+  return command.words.front().text == "echo" || command.words.front().text == "printf";
+}
+
+/// Whether a word of the command is a script of its own, as in bash -c '$LAUNCHER $FLAGS'.
+bool is_inner_script(const ScriptCommand& command, std::size_t index, std::string_view marker) {
+  const std::vector<ScriptWord>& words = command.words;
+  if (index >= 2 && words[index - 1].text == "-c" && words[index - 2].text.ends_with("sh"))
+    return true;
+  return words[index].text.find(std::string(marker) + " ") != std::string::npos &&
+         !words[index].text.starts_with(' ');
+}
+
+/// Returns the commands that have the marker, also those in an inner script. `printed` chooses
+/// between the commands that are run and those that are printed.
 std::vector<std::vector<Flag>> runs_of(const ScriptCommands& script, const std::string& file,
-                                       std::string_view marker,
-                                       const std::map<std::string, std::string>& variables) {
+                                       std::string_view marker, bool printed) {
   std::vector<std::vector<Flag>> runs;
   for (const ScriptCommand& command : script.commands) {
+    if (only_prints(command) != printed) continue;
     std::vector<Flag> flags = flags_of(command);
     if (has_flag(flags, marker)) {
       runs.push_back(std::move(flags));
       continue;
     }
-    for (const ScriptWord& word : command.words)
-      if (word.text.find(std::string(marker) + " ") != std::string::npos &&
-          word.text.find(' ') != 0)
-        for (const ScriptCommand& inner : read_script(word.text, file, variables).commands)
-          if (std::vector<Flag> inside = flags_of(inner); has_flag(inside, marker)) {
+    for (std::size_t i = 0; i < command.words.size(); ++i)
+      if (const ScriptWord& word = command.words[i]; is_inner_script(command, i, marker))
+        for (const ScriptCommand& inner : read_script(word.text, file, script.variables).commands)
+          if (std::vector<Flag> inside = flags_of(inner);
+              has_flag(inside, marker) && !only_prints(inner)) {
             for (Flag& flag : inside) flag.line = word.line;
             runs.push_back(std::move(inside));
           }
   }
   return runs;
+}
+
+std::vector<Flag> with_set_flags(std::vector<Flag> flags,
+                                 const std::map<std::string, std::string>& variables) {
+  for (const auto& [name, value] : variables)
+    if (name.find('-') != std::string::npos)
+      flags.push_back({.name = with_dashes(name), .values = {value}});
+  return flags;
 }
 
 }  // namespace
@@ -149,19 +173,20 @@ std::vector<std::string> FlagList::never_asked() const {
 FlagList read_flags(const std::string& text, const std::string& file, std::string_view marker,
                     const std::map<std::string, std::string>& variables) {
   if (std::vector<Flag> logged = flags_of_log(text); has_flag(logged, marker)) {
-    FlagList flags(file, std::move(logged));
+    FlagList flags(file, with_set_flags(std::move(logged), variables));
     flags.from_log = true;
     return flags;
   }
   const ScriptCommands script = read_script(text, file, variables);
-  std::vector<std::vector<Flag>> runs = runs_of(script, file, marker, variables);
+  std::vector<std::vector<Flag>> runs = runs_of(script, file, marker, /*printed=*/false);
+  if (runs.empty()) runs = runs_of(script, file, marker, /*printed=*/true);
   if (runs.size() != 1)
     throw Error(ErrorKind::kInput,
                 {{.file = file,
                   .message = runs.empty() ? "no command here has " + std::string(marker)
                                           : "several commands have " + std::string(marker) +
                                                 "; keep the one that is asked about"}});
-  FlagList flags(file, std::move(runs.front()));
+  FlagList flags(file, with_set_flags(std::move(runs.front()), variables));
   flags.branches = script.branches;
   return flags;
 }

@@ -12,6 +12,9 @@
 
 namespace stepcast {
 
+/// Names the entry whose value is the Python file that a command starts.
+inline constexpr const char* kProgramFlag = "program";
+
 struct Flag {
   std::string name;                      ///< "--num-layers"
   std::vector<std::string> values = {};  ///< the words up to the next flag
@@ -54,7 +57,8 @@ class FlagList {
 };
 
 /// `marker` is a flag that every run has: it tells the command among others in a script. Throws
-/// Error(kInput) where no command has it, or several do.
+/// Error(kInput) where no command has it, or several do. A name with a dash in `variables`
+/// ("vocab-size") is no variable of a shell, and sets that flag.
 FlagList read_flags(const std::string& text, const std::string& file, std::string_view marker,
                     const std::map<std::string, std::string>& variables);
 

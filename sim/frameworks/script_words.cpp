@@ -1,5 +1,6 @@
 #include "sim/frameworks/script_words.h"
 
+#include <algorithm>
 #include <cctype>
 #include <optional>
 #include <string_view>
@@ -100,6 +101,27 @@ class Arithmetic {
   bool failed_ = false;
 };
 
+/// Evaluates "if [ A = B ]" and its kin. Returns nothing for any other command, and where a side is
+/// unknown or a pattern.
+std::optional<bool> comparison_result(const ScriptCommand& command) {
+  const std::vector<ScriptWord>& words = command.words;
+  if (words.size() != 6 || (words[0].text != "if" && words[0].text != "elif") ||
+      !words[1].text.starts_with('[') || !words[5].text.starts_with(']'))
+    return std::nullopt;
+  const std::string &left = words[2].text, &relation = words[3].text, &right = words[4].text;
+  if ((left + right).find_first_of("$`*?['") != std::string::npos) return std::nullopt;
+  if (relation == "=" || relation == "==" || relation == "-eq") return left == right;
+  if (relation == "!=" || relation == "-ne") return left != right;
+  return std::nullopt;
+}
+
+/// Tracks an "if" whose "fi" has not come yet.
+struct OpenCondition {
+  bool settled = false;  ///< No later branch can be taken.
+  bool skips = false;    ///< The current branch is not taken.
+  int true_line = 0;     ///< The comparison that holds is in this line.
+};
+
 class ScriptReader {
  public:
   ScriptReader(std::string_view text, const std::string& file,
@@ -109,6 +131,7 @@ class ScriptReader {
   ScriptCommands read() && {
     while (at_ < text_.size()) read_word_or_end();
     end_command();
+    result_.variables = std::move(variables_);
     return std::move(result_);
   }
 
@@ -259,8 +282,10 @@ class ScriptReader {
     const bool known = variables_.contains(name) && !variables_.at(name).empty();
     if (known || rest.empty()) return value_of(name, written, quoted);
     if (rest.starts_with(':')) rest.remove_prefix(1);
-    if (rest.starts_with('-') || rest.starts_with('=')) return std::string(rest.substr(1));
-    return written;
+    if (!rest.starts_with('-') && !rest.starts_with('=')) return written;
+    std::string otherwise(rest.substr(1));
+    std::erase(otherwise, '"');
+    return otherwise;
   }
 
   std::string value_of(const std::string& name, const std::string& written, bool quoted) const {
@@ -309,11 +334,41 @@ class ScriptReader {
     }
   }
 
+  bool skips() const { return !conditions_.empty() && conditions_.back().skips; }
+
+  /// Enters or leaves a branch if the first word of a command is such a keyword.
+  void follow_condition(const std::string& word) {
+    if (word == "then" && !std::exchange(after_elif_, false))
+      conditions_.push_back({.settled = skips()});
+    if (conditions_.empty()) return;
+    OpenCondition& open = conditions_.back();
+    if (word == "then") {
+      open.skips = open.settled || !comparison_.value_or(true);
+      if (open.skips) forget_branch(condition_line_);
+      if (!open.skips && comparison_) open = {.settled = true, .true_line = condition_line_};
+    } else if (word == "else" || word == "elif") {
+      after_elif_ = word == "elif";
+      open.skips = open.settled;
+      forget_branch(std::exchange(open.true_line, 0));
+    } else if (word == "fi") {
+      conditions_.pop_back();
+    }
+  }
+
+  void forget_branch(int line) {
+    const auto found = std::ranges::find(result_.branches, line);
+    if (found != result_.branches.end()) result_.branches.erase(found);
+  }
+
   void add_word(std::string word, int line) {
     if (command_.words.empty()) {
+      follow_condition(word);
       for (const char* opens : {"export", "then", "else", "do", "local", "readonly"})
         if (word == opens) return;
-      if (word == "if" || word == "elif" || word == "case") result_.branches.push_back(line);
+      if (word == "if" || word == "elif" || word == "case") {
+        result_.branches.push_back(line);
+        condition_line_ = line;
+      }
     }
     command_.words.push_back({std::move(word), line});
   }
@@ -323,6 +378,7 @@ class ScriptReader {
     while (end < word.size() && in_name(word[end])) ++end;
     const bool more = word.compare(end, 2, "+=") == 0;
     if (end == 0 || (!more && word.compare(end, 1, "=") != 0)) return false;
+    if (skips()) return true;
     std::string& variable = variables_[word.substr(0, end)];
     const std::string value = word.substr(end + (more ? 2 : 1));
     variable = more && !variable.empty() ? variable + kBetween + value : value;
@@ -331,7 +387,9 @@ class ScriptReader {
   }
 
   void end_command() {
-    if (!command_.words.empty()) result_.commands.push_back(std::move(command_));
+    if (command_.words.empty()) return;
+    comparison_ = comparison_result(command_);
+    if (!skips()) result_.commands.push_back(std::move(command_));
     command_ = {};
   }
 
@@ -340,6 +398,10 @@ class ScriptReader {
   std::map<std::string, std::string> variables_;
   std::size_t at_ = 0, total_ = 0;
   int line_ = 1;
+  std::vector<OpenCondition> conditions_;
+  std::optional<bool> comparison_;  ///< Holds the result of the last command, if it is known.
+  int condition_line_ = 0;
+  bool after_elif_ = false;
   ScriptCommand command_;
   ScriptCommands result_;
 };

@@ -19,8 +19,11 @@ struct ScriptCommand {
 
 struct ScriptCommands {
   std::vector<ScriptCommand> commands;
-  /// Lines of "if" and "case", of which every branch is in `commands`.
+  /// Lines of "if" and "case", of which every branch is in `commands`. Only a single comparison of
+  /// known words, such as [ "$SIZE" = 7B ], rules a branch out.
   std::vector<int> branches;
+  /// Holds the variables as they are at the end of the script.
+  std::map<std::string, std::string> variables;
 };
 
 /// Reads sh and bash as launch scripts use them: quotes, comments, continued lines, NAME=value,
