@@ -94,6 +94,8 @@ void read_dispatch(FlagList& flags, ExpertPlan& plan) {
   }
   plan.overlap = flags.has("--overlap-moe-expert-parallel-comm");
   plan.shared_overlap = flags.has("--moe-shared-expert-overlap");
+  // With one expert-parallel rank a plan has no dispatcher, whereas Megatron-LM has a default one.
+  if (plan.ranks == 1) plan.dispatcher = ExpertPlan().dispatcher;
 }
 
 }  // namespace
@@ -104,8 +106,13 @@ void read_megatron_experts(FlagList& flags, FrameworkRun& run) {
   Experts& experts = model.experts;
   experts.count = flags.whole("--num-experts", 0);
   if (!experts.are_used()) return;
-  experts.ffn_hidden_size = flags.whole("--moe-ffn-hidden-size", model.ffn_hidden_size);
-  experts.shared_ffn_hidden_size = flags.whole("--moe-shared-expert-intermediate-size", 0);
+  // The inner flags, and the one for dense layers, are those of the MindSpeed fork.
+  experts.ffn_hidden_size = flags.whole(
+      "--moe-ffn-hidden-size", flags.whole("--moe-intermediate-size", model.ffn_hidden_size));
+  experts.shared_ffn_hidden_size =
+      flags.whole("--moe-shared-expert-intermediate-size",
+                  flags.whole("--n-shared-experts", 0) * experts.ffn_hidden_size);
+  experts.dense_layers = flags.whole("--first-k-dense-replace", 0);
   experts.shared_gate = flags.has("--moe-shared-expert-gate");
   read_layers_with_experts(flags, run);
   read_router(flags, experts);
@@ -114,15 +121,17 @@ void read_megatron_experts(FlagList& flags, FrameworkRun& run) {
 
 void read_megatron_latent_attention(FlagList& flags, Model& model) {
   const bool normalised = flags.has("--qk-layernorm");
-  if (!flags.has("--multi-latent-attention")) {
+  if (!flags.has("--multi-latent-attention") && !flags.has("--multi-head-latent-attention")) {
     if (normalised) model.qk_norm = QkNorm::kPerHead;
     return;
   }
-  model.latent_attention = {.query_rank = flags.whole("--q-lora-rank", 0),
-                            .key_value_rank = flags.whole("--kv-lora-rank", 32),
-                            .head_dim = flags.whole("--qk-head-dim", 128),
-                            .rotary_head_dim = flags.whole("--qk-pos-emb-head-dim", 64),
-                            .value_head_dim = flags.whole("--v-head-dim", 128)};
+  model.latent_attention = {
+      .query_rank = flags.whole("--q-lora-rank", 0),
+      .key_value_rank = flags.whole("--kv-lora-rank", 32),
+      .head_dim = flags.whole("--qk-head-dim", flags.whole("--qk-nope-head-dim", 128)),
+      .rotary_head_dim =
+          flags.whole("--qk-pos-emb-head-dim", flags.whole("--qk-rope-head-dim", 64)),
+      .value_head_dim = flags.whole("--v-head-dim", 128)};
   model.num_kv_heads = model.num_heads;
   model.head_dim = model.latent_attention.head_dim + model.latent_attention.rotary_head_dim;
 }
