@@ -79,7 +79,11 @@ void SettingList::check_size() const {
 FlagList read_settings(const std::string& text, const std::string& file,
                        const std::map<std::string, std::string>& replaced) {
   std::vector<Flag> flags = flags_in(text, file);
-  for (const auto& [name, value] : replaced) flags.push_back({.name = name, .values = {value}});
+  for (const auto& [name, value] : replaced) {
+    Flag setting{.name = name, .values = {plainly(value)}};
+    std::erase_if(flags, [&](const Flag& flag) { return flag.name == setting.name; });
+    if (value != "null") flags.push_back(std::move(setting));
+  }
   return {file, std::move(flags)};
 }
 
@@ -87,7 +91,11 @@ bool is_on(FlagList& settings, std::string_view name, bool otherwise) {
   const std::string value = settings.word(name, otherwise ? "true" : "false");
   const bool on = value == "true" || value == "1";
   if (!on && value != "false" && value != "0")
-    settings.refuse(name, "= \"" + value + "\" must be true or false", /*unsupported=*/false);
+    settings.refuse(
+        name,
+        "= \"" + value + "\" must be true or false" +
+            (value == "auto" ? "; the file leaves it open: add it with --set NAME=VALUE" : ""),
+        /*unsupported=*/false);
   return on;
 }
 
