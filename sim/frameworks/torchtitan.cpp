@@ -1,11 +1,30 @@
 #include "sim/frameworks/torchtitan.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "sim/frameworks/settings.h"
 
 namespace stepcast {
 namespace {
+
+/// These flavors have the sizes of a shipped model. They are read, and never written.
+constexpr TitanFlavor kSimilarFlavors[] = {{"llama4", "17bx16e", "llama4-scout"},
+                                           {"llama4", "17bx128e", "llama4-maverick"},
+                                           {"qwen3", "235B-A22B", "qwen3-235b-a22b"}};
+
+/// Files of 2024 have the settings of [parallelism] in [training] and [experimental].
+FlagList with_current_titan_names(const FlagList& settings) {
+  std::vector<Flag> flags = settings.all();
+  for (Flag& flag : flags) {
+    if (!flag.name.starts_with("training.") && !flag.name.starts_with("experimental.")) continue;
+    std::string key = flag.name.substr(flag.name.find('.') + 1);
+    if (key.find("_parallel") == std::string::npos && key != "fsdp_reshard_after_forward") continue;
+    if (key == "data_parallel_degree") key = "data_parallel_shard_degree";
+    flag.written_as = std::exchange(flag.name, "parallelism." + key);
+  }
+  return {settings.file(), std::move(flags)};
+}
 
 class TorchtitanReader {
  public:
@@ -46,6 +65,8 @@ void TorchtitanReader::read_degrees() {
   plan.pp = settings_.whole("parallelism.pipeline_parallel_degree", 1);
   plan.cp = settings_.whole("parallelism.context_parallel_degree", 1);
   plan.experts.ranks = settings_.whole("parallelism.expert_parallel_degree", 1);
+  if (plan.experts.ranks > 1)
+    plan.experts.tensor_ranks = settings_.whole("parallelism.expert_tensor_parallel_degree", 0);
   plan.sequence_parallel =
       plan.tp > 1 && is_on(settings_, "parallelism.enable_sequence_parallel", true);
   if (plan.sequence_parallel && is_on(settings_, "parallelism.enable_async_tensor_parallel"))
@@ -56,6 +77,12 @@ void TorchtitanReader::read_model(const FrameworkOptions& options) {
   const std::string name = settings_.word("model.name"), flavor = settings_.word("model.flavor");
   if (!options.model.empty()) {
     run_.shipped_model = options.model;
+    return;
+  }
+  for (const TitanFlavor& row : kSimilarFlavors) {
+    if (row.name != name || row.flavor != flavor) continue;
+    run_.shipped_model = row.shipped;
+    run_.assumed.push_back("flavor " + flavor + " has the layers of " + run_.shipped_model);
     return;
   }
   const auto* const known = std::ranges::find_if(kTitanFlavors, [&](const TitanFlavor& row) {
@@ -112,6 +139,7 @@ void TorchtitanReader::read_replicas() {
   plan.overlap_grad_reduce = shards == "1";
   if (shards == "1") return;
   plan.zero_stage = 3;
+  if (is_on(settings_, "training.enable_cpu_offload")) plan.replicas.offload = Offload::kWeights;
   run_.shard_groups = groups;
   const std::string reshard = settings_.word("parallelism.fsdp_reshard_after_forward", "default");
   plan.replicas.reshard_after_forward =
@@ -162,8 +190,20 @@ void TorchtitanReader::read_precision() {
   run_.training.precision = Dtype::kBf16;
   for (const char* list : {"model.converters", "quantize.converters"})
     if (const Flag* const converters = settings_.find(list))
-      for (const std::string& name : converters->values)
-        if (name.find("float8") != std::string::npos) run_.training.precision = Dtype::kFp8;
+      for (const std::string& name : converters->values) {
+        if (name.find("float8") != std::string::npos)
+          run_.training.precision = Dtype::kFp8;
+        else
+          run_.left_out.push_back(std::string(list) + ": " + name + " is taken to change nothing");
+      }
+  for (const char* name : {"float8.enable_float8_linear", "training.enable_float8_linear"})
+    if (is_on(settings_, name)) run_.training.precision = Dtype::kFp8;
+  for (const char* name :
+       {"training.dtype", "training.mixed_precision_reduce", "optimizer.state_dtype"})
+    if (settings_.word(name, "float32") != "float32")
+      run_.left_out.push_back(std::string(name) + ": the stack's number formats are taken");
+  if (!settings_.word("optimizer.name", "AdamW").starts_with("Adam"))
+    run_.left_out.emplace_back("optimizer.name: the prediction is of Adam");
   if (!is_on(settings_, "compile.enable", is_on(settings_, "training.compile")))
     run_.left_out.push_back("compile.enable: the prediction is of compiled models");
 }
@@ -171,7 +211,8 @@ void TorchtitanReader::read_precision() {
 }  // namespace
 
 FrameworkRun read_torchtitan_run(FlagList& settings, const FrameworkOptions& options) {
-  return TorchtitanReader(settings).read(options);
+  FlagList current = with_current_titan_names(settings);
+  return TorchtitanReader(current).read(options);
 }
 
 }  // namespace stepcast
