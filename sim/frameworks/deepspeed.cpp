@@ -17,7 +17,7 @@ class DeepspeedReader {
 
  private:
   /// Of the global batch, the microbatch and their number two give the third.
-  void read_batches();
+  void read_batches(std::int64_t num_gpus);
   void read_sharding();
   void read_offload();
   void read_optimizer();
@@ -32,27 +32,43 @@ FrameworkRun DeepspeedReader::read(const FrameworkOptions& options) {
   run_.shipped_model = options.model;
   run_.training.seq_len = options.seq_len;
   run_.plan.tp = std::max<std::int64_t>(settings_.whole("tensor_parallel.autotp_size", 1), 1);
-  read_batches();
+  read_batches(options.num_gpus);
   read_sharding();
   read_optimizer();
   read_precision();
   run_.assumed.emplace_back(
       "the script keeps all activations; write \"recompute\": \"full\" into the plan where it "
       "checkpoints layers");
+  if (settings_.has("sparse_attention.mode"))
+    run_.left_out.emplace_back("sparse_attention: attention is taken to be dense");
   settings_.raise_problems();
   return std::move(run_);
 }
 
-void DeepspeedReader::read_batches() {
+void DeepspeedReader::read_batches(std::int64_t num_gpus) {
   constexpr const char* kMicro = "train_micro_batch_size_per_gpu";
   constexpr const char* kAccumulation = "gradient_accumulation_steps";
-  run_.training.global_batch_size = settings_.whole("train_batch_size", 0);
-  run_.microbatches = std::max<std::int64_t>(settings_.whole(kAccumulation, 1), 1);
-  if (!settings_.has(kMicro) && run_.training.global_batch_size > 0)
-    return settings_.refuse(
-        kMicro,
-        ": missing; it follows from the number of GPUs: add --set " + std::string(kMicro) + "=N",
-        /*unsupported=*/false);
+  constexpr const char* kGlobal = "train_batch_size";
+  const std::int64_t global = settings_.word(kGlobal) == "auto" ? 0 : settings_.whole(kGlobal, 0);
+  run_.training.global_batch_size = global;
+  if (global == 0 || !settings_.has(kMicro) || settings_.word(kAccumulation) != "auto")
+    run_.microbatches = std::max<std::int64_t>(settings_.whole(kAccumulation, 1), 1);
+  const std::int64_t passes = num_gpus / run_.plan.tp * run_.microbatches;
+  if (settings_.word(kMicro, "auto") == "auto" && settings_.word(kAccumulation) != "auto" &&
+      global > 0 && passes > 0) {
+    if (global % passes != 0)
+      settings_.refuse(kGlobal,
+                       "= " + std::to_string(global) + " must be a multiple of replicas x " +
+                           kAccumulation + " = " + std::to_string(passes),
+                       /*unsupported=*/false);
+    run_.plan.micro_batch_size = global / passes;
+    return;
+  }
+  if (!settings_.has(kMicro) && global > 0)
+    return settings_.refuse(kMicro,
+                            ": missing; it follows from the number of GPUs: add --gpus, or --set " +
+                                std::string(kMicro) + "=N",
+                            /*unsupported=*/false);
   run_.plan.micro_batch_size = settings_.size(kMicro);
 }
 
@@ -77,11 +93,11 @@ void DeepspeedReader::read_sharding() {
   plan.zero_stage = settings_.has("zero_optimization") && is_on(settings_, "zero_optimization")
                         ? 1
                         : settings_.whole("zero_optimization.stage", 0);
-  if (const std::int64_t elements =
-          settings_.whole("zero_optimization.reduce_bucket_size", 500'000'000);
-      plan.zero_stage < 3) {
+  if (plan.zero_stage < 3) {
     plan.overlap_grad_reduce = is_on(settings_, "zero_optimization.overlap_comm");
-    if (plan.overlap_grad_reduce) plan.replicas.bucket_elements = elements;
+    if (plan.overlap_grad_reduce)
+      plan.replicas.bucket_elements =
+          settings_.whole("zero_optimization.reduce_bucket_size", 500'000'000);
   }
   if (plan.zero_stage > 0 && !is_on(settings_, "zero_optimization.reduce_scatter", true))
     plan.replicas.grad_reduction = GradReduction::kAllReduce;

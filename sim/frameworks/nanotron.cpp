@@ -25,6 +25,15 @@ void read_llama(FlagList& settings, Model& model) {
   model.qkv_bias = is_on(settings, "model.model_config.attention_bias");
   model.position_embedding = PositionEmbedding::kRotary;
   model.tied_embeddings = is_on(settings, "model.model_config.tie_word_embeddings");
+  if (const std::int64_t window = settings.whole("model.model_config.sliding_window_size", 0);
+      window > 0)
+    model.layer_runs.push_back({.num_heads = model.num_heads,
+                                .num_kv_heads = model.num_kv_heads,
+                                .ffn_hidden_size = model.ffn_hidden_size,
+                                .window = window});
+  if (is_on(settings, "model.model_config.is_starcoder2_config"))
+    settings.refuse("model.model_config.is_starcoder2_config",
+                    ": only Llama and its kin are read; name the model with --model");
   if (settings.whole("model.model_config.moe_config.num_experts", 1) > 1)
     settings.refuse("model.model_config.moe_config.num_experts",
                     ": experts are not read from this file; write them into the scenario's model");
