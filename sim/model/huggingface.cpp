@@ -53,6 +53,7 @@ constexpr Family kFamilies[] = {
     like_llama("phi3"),
     like_gemma("gemma", QkNorm::kNone, false),
     {"gpt2", false, false, kLearned, true, true, true},
+    {"gpt_bigcode", false, false, kLearned, true, true, true},
     {"gpt_neox", false, false, kRotary, false, true, true},
     {"opt", false, false, kLearned, true, true, true, 2},
     {"bloom", false, false, PositionEmbedding::kAlibi, true, true, true},
@@ -60,6 +61,7 @@ constexpr Family kFamilies[] = {
     like_gemma("gemma2", QkNorm::kNone, true),
     like_gemma("gemma3_text", QkNorm::kPerHead, true),
     like_llama("olmo2", QkNorm::kAllHeads),
+    like_llama("olmo3", QkNorm::kAllHeads),
     like_llama("olmoe", QkNorm::kAllHeads),
     like_llama("mixtral"),
     with_biases(like_llama("qwen2_moe"), false),
@@ -86,10 +88,11 @@ std::string name_of_model(Fields& fields, const std::string& model_type) {
   return stem.empty() || stem == "config" ? model_type : stem.string();
 }
 
-void read_activation(Fields& fields, Model& model) {
+void read_activation(Fields& fields, const std::string& type, Model& model) {
   const std::string_view key =
       first_present(fields, {"hidden_act", "hidden_activation", "activation_function"});
-  const std::string name = key.empty() ? (model.gated_mlp ? "silu" : "gelu") : fields.text(key);
+  const char* const usual = model.gated_mlp && !type.starts_with("gemma") ? "silu" : "gelu";
+  const std::string name = key.empty() ? usual : fields.text(key);
   if (name == "silu" && model.gated_mlp)
     model.activation = Activation::kSwiglu;
   else if (name == "relu")
@@ -100,6 +103,30 @@ void read_activation(Fields& fields, Model& model) {
     fields.reject_as_unsupported(key, "= \"" + name +
                                           "\" is not modelled; known: silu in a gated "
                                           "MLP, gelu, relu");
+}
+
+void read_heads_and_vocabulary(Fields& fields, const std::string& type, Model& model) {
+  if (type == "gemma3_text") {
+    // A text_config omits what equals the defaults of Gemma3TextConfig.
+    model.num_heads = size_named(fields, {"num_attention_heads"}, 8);
+    model.num_kv_heads = size_named(fields, {"num_key_value_heads"}, 4);
+    model.head_dim = size_named(fields, {"head_dim"}, 256);
+    model.vocab_size = size_named(fields, {"vocab_size"}, 262'208);
+    return;
+  }
+  model.num_heads = size_named(fields, {"num_attention_heads", "n_head"});
+  model.num_kv_heads = size_named(fields, {"num_key_value_heads"}, model.num_heads);
+  if (type == "gpt_bigcode" && flag(fields, "multi_query", true)) model.num_kv_heads = 1;
+  model.head_dim = size_named(fields, {"head_dim"}, model.hidden_size / model.num_heads);
+  model.vocab_size = size_named(fields, {"vocab_size"});
+}
+
+void read_opt(Fields& fields, Model& model) {
+  model.final_norm = flag(fields, "do_layer_norm_before", true);
+  model.linear_bias = model.qkv_bias = flag(fields, "enable_bias", true);
+  if (size_named(fields, {"word_embed_proj_dim"}, model.hidden_size) != model.hidden_size)
+    fields.reject_as_unsupported("word_embed_proj_dim",
+                                 "differs from hidden_size: projected embeddings are not modelled");
 }
 
 /// Which heads a BERT has says the class that it is made for.
@@ -144,12 +171,9 @@ Model read_huggingface_model(Fields& fields) {
   model.name = name_of_model(fields, type);
   model.num_layers = size_named(fields, {"num_hidden_layers", "n_layer"});
   model.hidden_size = size_named(fields, {"hidden_size", "n_embd", "n_embed"});
-  model.num_heads = size_named(fields, {"num_attention_heads", "n_head"});
-  model.num_kv_heads = size_named(fields, {"num_key_value_heads"}, model.num_heads);
-  model.head_dim = size_named(fields, {"head_dim"}, model.hidden_size / model.num_heads);
+  read_heads_and_vocabulary(fields, type, model);
   model.ffn_hidden_size =
       size_named(fields, {"intermediate_size", "ffn_dim", "n_inner"}, 4 * model.hidden_size);
-  model.vocab_size = size_named(fields, {"vocab_size"});
   model.position_embedding = family->position;
   if (family->position == kLearned)
     model.max_positions =
@@ -163,7 +187,8 @@ Model read_huggingface_model(Fields& fields) {
   model.embedding_norm = type == "bloom";
   model.qk_norm = family->qk_norm;
   model.post_norms = family->post_norms;
-  read_activation(fields, model);
+  read_activation(fields, type, model);
+  if (type == "opt") read_opt(fields, model);
   if (type == "bert") read_bert(fields, model);
   read_huggingface_layers(fields, type, model);
   return model;

@@ -46,6 +46,12 @@ void read_huggingface_experts(Fields& fields, const std::string& type, Model& mo
   const std::int64_t number =
       size_named(fields, {"num_local_experts", "num_experts", "n_routed_experts"}, 0);
   if (number < 2) return;
+  if (!type.ends_with("moe") && !is_one_of(type, {"mixtral", "gpt_oss", "deepseek_v2",
+                                                  "deepseek_v3", "kimi_k2", "llama4_text"}))
+    return fields.reject_as_unsupported("model_type",
+                                        "= \"" + type +
+                                            "\" has no experts, but the file gives it some; write "
+                                            "its sizes as models/README.md describes");
   experts.count = number;
   experts.per_token = size_named(fields, {"num_experts_per_tok", "experts_per_token"});
   experts.ffn_hidden_size = size_named(fields, {"moe_intermediate_size"}, model.ffn_hidden_size);
@@ -68,6 +74,7 @@ void read_huggingface_experts(Fields& fields, const std::string& type, Model& mo
 /// The last of so many layers in a row sees all tokens before it; 0: all layers do.
 std::int64_t layers_to_a_full_one(Fields& fields, const std::string& type) {
   if (is_one_of(type, {"gpt_oss", "gemma2"})) return 2;
+  if (type == "olmo3") return 4;
   if (type == "gemma3_text") return size_named(fields, {"sliding_window_pattern"}, 6);
   if (type == "llama4_text") return size_named(fields, {"no_rope_layer_interval"}, 4);
   return 0;
