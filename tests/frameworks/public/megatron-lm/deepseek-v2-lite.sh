@@ -1,0 +1,14 @@
+torchrun --nproc_per_node 8 --nnodes 1 pretrain_gpt.py --num-layers 27 --hidden-size 2048 \
+  --num-attention-heads 16 --seq-length 4096 --max-position-embeddings 163840 --micro-batch-size 1 \
+  --global-batch-size 64 --tensor-model-parallel-size 1 --pipeline-model-parallel-size 1 \
+  --use-mcore-models --position-embedding-type rope --normalization RMSNorm \
+  --untie-embeddings-and-output-weights --disable-bias-linear --bf16 --sequence-parallel \
+  --use-distributed-optimizer --expert-model-parallel-size 8 --recompute-granularity full \
+  --recompute-method uniform --recompute-num-layers 1 --ffn-hidden-size 10944 \
+  --tokenizer-type PretrainedFromHF --make-vocab-size-divisible-by 1 \
+  --use-rotary-position-embeddings --swiglu --vocab-size 102400 --padded-vocab-size 102400 \
+  --spec mindspeed_llm.tasks.models.spec.deepseek_spec layer_spec --multi-head-latent-attention \
+  --qk-rope-head-dim 64 --qk-nope-head-dim 128 --kv-lora-rank 512 --v-head-dim 128 --qk-layernorm \
+  --moe-token-dispatcher-type alltoall --first-k-dense-replace 1 --moe-layer-freq 1 \
+  --n-shared-experts 2 --num-experts 64 --moe-router-topk 6 --moe-intermediate-size 1408 \
+  --topk-group 1 --rope-scaling-type yarn

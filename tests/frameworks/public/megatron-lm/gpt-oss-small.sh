@@ -1,0 +1,12 @@
+torchrun --nproc_per_node 8 --nnodes 1 pretrain_gpt.py --num-layers 12 --hidden-size 512 \
+  --num-attention-heads 64 --seq-length 8192 --max-position-embeddings 8192 --micro-batch-size 1 \
+  --global-batch-size 128 --tensor-model-parallel-size 1 --pipeline-model-parallel-size 8 \
+  --use-mcore-models --position-embedding-type rope --normalization RMSNorm \
+  --untie-embeddings-and-output-weights --disable-bias-linear --bf16 --sequence-parallel \
+  --use-distributed-optimizer --group-query-attention --num-query-groups 8 --overlap-grad-reduce \
+  --overlap-param-gather --ffn-hidden-size 2048 --quick-geglu --glu-linear-offset 1.0 \
+  --softmax-type learnable --window-attn-skip-freq 2 --window-size 127,0 --num-experts 4 \
+  --moe-router-topk 2 --moe-token-dispatcher-type alltoall --moe-ffn-hidden-size 2048 \
+  --expert-model-parallel-size 1 --recompute-activations --fp8-format hybrid \
+  --fp8-amax-history-len 1024 --fp8-param-gather --context-parallel-size 1 \
+  --tokenizer-type HuggingFaceTokenizer --vocab-size 128256

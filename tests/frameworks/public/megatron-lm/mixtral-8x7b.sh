@@ -1,0 +1,11 @@
+torchrun --nproc_per_node 8 --nnodes ${SLURM_NNODES:-"1"} pretrain_gpt.py --num-layers 32 \
+  --hidden-size 4096 --num-attention-heads 32 --seq-length 4096 --max-position-embeddings 32768 \
+  --micro-batch-size 1 --global-batch-size 256 --tensor-model-parallel-size 1 \
+  --pipeline-model-parallel-size 4 --use-mcore-models --position-embedding-type rope \
+  --normalization RMSNorm --untie-embeddings-and-output-weights --disable-bias-linear --bf16 \
+  --sequence-parallel --use-distributed-optimizer --group-query-attention --num-query-groups 8 \
+  --overlap-grad-reduce --overlap-param-gather --ffn-hidden-size 14336 --swiglu \
+  --no-position-embedding --num-experts 8 --moe-router-topk 2 \
+  --moe-router-load-balancing-type aux_loss --moe-grouped-gemm \
+  --moe-token-dispatcher-type alltoall --tokenizer-type Llama2Tokenizer \
+  --expert-model-parallel-size 8
