@@ -188,22 +188,26 @@ class Rendezvous {
     return moved;
   }
 
+  /// What must have ended before the host wait at `index` of the current call is over.
+  static Clock awaited_by_host(const Member& member, std::uint32_t index, Stream stream) {
+    const BlockOrder<kStreams>& block = member.order.block();
+    Clock after = member.order.ended(block.before(index));
+    after[stream] = member.order.position(stream, block.ops[index].number);
+    return after;
+  }
+
   /// False: a host wait that is not over.
   static bool issue(Member& member, std::uint32_t index) {
     const Op& op = member.program->blocks[member.program->calls[member.call].block].ops[index];
+    if (std::holds_alternative<HostWait>(op.what))
+      return !member.held_back_by(awaited_by_host(member, index, op.stream));
     const BlockOrder<kStreams>& block = member.order.block();
-    const std::uint32_t position = member.order.position(op.stream, block.ops[index].number);
-    Clock after = member.order.ended(block.before(index));
-    if (std::holds_alternative<HostWait>(op.what)) {
-      after[op.stream] = position;
-      return !member.held_back_by(after);
-    }
     const Channel channel = *channel_of(op.what);
     member.queue(op.stream).push_back(
         {.call = member.call,
          .op = index,
-         .position = position,
-         .after = after,
+         .position = member.order.position(op.stream, block.ops[index].number),
+         .after = member.order.ended(block.before(index)),
          .meeting = {.place = member.places[static_cast<std::size_t>(channel)],
                      .number = member.met[static_cast<std::size_t>(channel)]++}});
     member.waiting |= 1u << static_cast<unsigned>(op.stream);
@@ -291,7 +295,9 @@ class Rendezvous {
       const Stream awaited = partner.program->blocks[call.block].ops[index].stream;
       why += ", whose CPU waits in " + place_of(*partner.program, partner.call, index) +
              " for its stream " + name_of(*partner.program, awaited);
-      return {.member = m, .stream = awaited};
+      // That stream may meet nobody itself, and wait for an event of one that does.
+      const auto holding = partner.held_back_by(awaited_by_host(partner, index, awaited));
+      return {.member = m, .stream = holding.value_or(awaited)};
     }
     STEPCAST_CHECK(false, "everybody came, and nothing happened");
   }

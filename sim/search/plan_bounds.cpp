@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "sim/lowering/host_in_step.h"
 #include "sim/lowering/schedules.h"
 #include "sim/lowering/stage_layout.h"
 #include "sim/model/parts.h"
@@ -308,7 +309,8 @@ PlanBound PlanBounds::sharpened(const Plan& plan, const PlanBound& bound) {
   PipelineTimes times;
   const Traits& traits = scenario_.traits;
   const bool sends_ahead = schedule.sends_ahead || traits.interleaves_groups;
-  times.awaits_sends = messages.awaited && !(sends_ahead && traits.p2p_host_wait);
+  times.awaits_sends =
+      messages.awaited && !(sends_ahead && host_keeps_in_step(scenario_.model, plan, traits));
   times.host_waits = traits.p2p_host_wait && !sends_ahead;
   double first_layers = 0, last_layers = 0;
   for (const Part& part : cut.parts) {

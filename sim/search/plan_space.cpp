@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/lowering/host_in_step.h"
 #include "sim/lowering/schedules.h"
 #include "sim/plan/divisors.h"
 #include "sim/plan/expert_grid.h"
@@ -227,7 +228,7 @@ Plan canonical(Plan plan, const Scenario& scenario) {
   if ((plan.pp == 1 && !takes_chunks(plan.schedule)) || plain) plan.schedule = "one_f_one_b";
   // Two microbatches are too few for a longer warm-up.
   if (plan.schedule == "zb_h2" && microbatches(plan, scenario.training) <= 2 &&
-      !scenario.traits.p2p_host_wait)
+      !host_keeps_in_step(scenario.model, plan, scenario.traits))
     plan.schedule = "zb_h1";
   return plan;
 }

@@ -320,5 +320,22 @@ TEST(ExpertLoad, TheFullestRankCounts) {
   EXPECT_GT(walk_memory(uneven).total, walk_memory(even).total);
 }
 
+TEST(DroplessRouting, LeavesNoScheduleWaitingForEver) {
+  for (const Schedule& schedule : schedule_table()) {
+    SCOPED_TRACE(schedule.name);
+    TinyJob tiny;
+    add_experts(tiny);
+    tiny.model.num_layers = 16;
+    tiny.plan.pp = 8;
+    tiny.plan.dp = tiny.plan.experts.ranks = 2;
+    tiny.plan.schedule = schedule.name;
+    tiny.plan.virtual_stages =
+        schedule.name == "interleaved" || schedule.name.ends_with("_v") ? 2 : 1;
+    tiny.plan.recompute = Recompute::kFull;
+    tiny.training.global_batch_size = 64 * tiny.plan.micro_batch_size;
+    expect_sound(tiny.job());
+  }
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -183,6 +183,14 @@ bool ends(const Job& job) {
   return true;
 }
 
+/// The CPU waits for a stream that meets nobody, but waits for an event.
+void wait_behind_event(ProgramBuilder& builder, EventId event) {
+  const BufferId buffer = builder.buffer("y", Bytes{1}, Dtype::kBf16, BufferCategory::kActivations);
+  builder.alloc(buffer);
+  builder.free(buffer, Stream::kData, {.waits_for = {event}});
+  builder.host_wait(Stream::kData);
+}
+
 /// Messages to the next rank and back in a random order, on one stream or on a stream of their own.
 Program random_stage(std::mt19937& random, std::uint32_t forward, std::uint32_t back) {
   const auto upto = [&](std::uint32_t n) { return random() % n; };
@@ -207,6 +215,7 @@ Program random_stage(std::mt19937& random, std::uint32_t forward, std::uint32_t 
     else
       builder.recv(stream, {.channel = channel, .size = Bytes{1}, .tag = 0, .buffer = x}, order);
     if (upto(12) == 0) builder.host_wait(stream);
+    if (!events.empty() && upto(24) == 0) wait_behind_event(builder, events.back());
   }
   builder.call(block, 0);
   builder.call(block, 1);
