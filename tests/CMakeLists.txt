@@ -172,7 +172,8 @@ endif()
 find_package(Python3 COMPONENTS Interpreter)
 if(Python3_FOUND)
   # Scripts of tools/: tests/tools/<script>_test.py.
-  foreach(script compare_profiles gpu_check gpu_verdicts pages_in_browser python_module pytorch_step)
+  foreach(script compare_profiles gpu_check gpu_verdicts pages_in_browser public_configurations
+                 python_module pytorch_step)
     add_test(NAME Tools.${script} COMMAND Python3::Interpreter -B
                                           ${CMAKE_CURRENT_SOURCE_DIR}/tools/${script}_test.py)
     set_tests_properties(Tools.${script} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1500

@@ -171,7 +171,7 @@ void TorchtitanReader::read_recompute() {
   constexpr const char* kMode = "activation_checkpoint.mode";
   constexpr const char* kOption = "activation_checkpoint.selective_ac_option";
   const std::string mode = settings_.word(kMode, "selective");
-  const std::string option = settings_.word(kOption, "op");
+  const std::string option = settings_.word(kOption, "2");
   std::string text = mode;
   if (mode == "selective") text = option == "op" ? "by_operator" : "every " + option;
   if (text == "every 1") text = "full";

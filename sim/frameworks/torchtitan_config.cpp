@@ -93,6 +93,7 @@ std::string recompute_text_of(const Plan& plan) {
   const bool every = said.starts_with("every ");
   table.add("mode", every || said == "by_operator" ? "selective" : said);
   if (every) table.add("selective_ac_option", said.substr(6));
+  if (said == "by_operator") table.add("selective_ac_option", std::string("op"));
   return table.text();
 }
 

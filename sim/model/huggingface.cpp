@@ -182,7 +182,7 @@ Model read_huggingface_model(Fields& fields) {
   model.norm = family->rms_norm ? Norm::kRmsNorm : Norm::kLayerNorm;
   model.norm_bias = !family->rms_norm;
   model.tied_embeddings = flag(fields, "tie_word_embeddings", family->tied_embeddings);
-  model.linear_bias = family->linear_bias;
+  model.linear_bias = flag(fields, "mlp_bias", family->linear_bias);
   model.qkv_bias = flag(fields, "attention_bias", family->qkv_bias);
   model.embedding_norm = type == "bloom";
   model.qk_norm = family->qk_norm;
