@@ -42,7 +42,8 @@ std::vector<DataParallel::Piece> DataParallel::pieces_of(
 }
 
 View DataParallel::own_part(BufferId buffer, const Piece& piece, bool is_split) const {
-  if (is_split) return WeightBuffers::part_in(buffer, *piece.run, step_.sharers());
+  if (is_split)
+    return WeightBuffers::part_in(buffer, *piece.run, step_.sharers(piece.weights->home));
   View view = WeightBuffers::run_in(buffer, *piece.run);
   if (step_.shards_optimizer(piece.weights->home)) view.own_part = piece.weights->over;
   return view;
@@ -353,7 +354,8 @@ Compute DataParallel::norm_of_gradients(bool of_experts) const {
     if (piece.weights->counted_elsewhere) continue;
     View view = own_gradients(piece);
     if (piece.run->whole) view.first_only = Channel::kTensor;
-    if (of_experts && !view.own_part && step_.copies(WeightHome::kExperts) > 1)
+    if (of_experts && !step_.shards_optimizer(WeightHome::kExperts) &&
+        step_.copies(WeightHome::kExperts) > 1)
       view.first_only = piece.weights->over;
     norm.operands.push_back({.view = view, .access = Access::kRead});
   }

@@ -103,9 +103,11 @@ View GraphWriter::at_home(WeightId id, BufferId WeightBuffers::*buffer) const {
                                                                     : instance_.words;
   // A tied tensor is one of two graphs, and alone in its buffer.
   const bool own = weight.home != WeightHome::kWordEmbedding;
-  // Frozen ones are nowhere shared out.
+  // Frozen ones are nowhere shared out, nor are experts that one rank alone has.
+  const bool in_place =
+      home.frozen || (buffer == &WeightBuffers::gathered && home.gathered == kNone);
   return {
-      .buffer = home.frozen ? home.parameters : home.*buffer,
+      .buffer = in_place ? home.parameters : home.*buffer,
       .layout = Layout::dense(1, weight.shape.elements(), own ? home.placement->offsets[id] : 0)};
 }
 

@@ -195,7 +195,7 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, bool re
   std::vector<std::int64_t> weights;
   std::size_t ops = 0;  // roughly; a list that grows moves all that it has
   for (const GraphInstance& graph : buffers.graphs) {
-    weights.push_back(graph.own.count() + graph.words.count());
+    weights.push_back(graph.own.count() + graph.words.count() + graph.experts.count());
     ops += 3 * graph.entry->steps.of(pass).size() / 2;
   }
   writer_.program().facts().blocks.back().ops.reserve(ops);

@@ -33,7 +33,7 @@ SharedWeights::SharedWeights(StageWriter& writer, const Step& step, const StageB
 
 std::vector<const WeightBuffers*> SharedWeights::weights_of(const GraphInstance& graph) {
   std::vector<const WeightBuffers*> result;
-  for (const WeightBuffers* weights : {&graph.own, &graph.words})
+  for (const WeightBuffers* weights : {&graph.own, &graph.words, &graph.experts})
     if (weights->count() > 0) result.push_back(weights);
   return result;
 }
@@ -57,7 +57,8 @@ void SharedWeights::write(Pass pass, const ChunkStep& step,
     case ChunkStep::Kind::kWaitForWeights:
       return wait(pass, graph);
     case ChunkStep::Kind::kReleaseWeights:
-      for (const WeightBuffers* weights : weights_of(graph)) writer_.free(weights->gathered);
+      for (const WeightBuffers* weights : weights_of(graph))
+        if (weights->gathered != kNone) writer_.free(weights->gathered);
       return;
     case ChunkStep::Kind::kTakeGradients:
       return take_gradients(graph);
@@ -68,16 +69,30 @@ void SharedWeights::write(Pass pass, const ChunkStep& step,
   }
 }
 
+/// Experts come from other ranks, on the same stream: one event tells of both gathers.
 void SharedWeights::gather(Pass pass, const GraphInstance& graph) {
+  std::vector<const WeightBuffers*> dense = weights_of(graph);
+  std::erase(dense, &graph.experts);
+  if (dense.empty()) return;
+  const EventId gathered = gathered_[gathers_++ % gathered_.size()];
+  writer_.collective(gather_of(pass, dense), gathered);
+  if (graph.experts.gathered != kNone)
+    writer_.collective(gather_of(pass, {&graph.experts}), gathered);
+  if (pass != Pass::kForward && step_.has_second_copy()) return;
+  for (const WeightBuffers* weights : dense)
+    if (weights->shard != kNone) writer_.program().free(weights->shard, Stream::kData, {});
+}
+
+CollectiveOp SharedWeights::gather_of(Pass pass, const std::vector<const WeightBuffers*>& all) {
   const bool from_neighbours = pass != Pass::kForward && step_.has_second_copy();
   const std::int64_t ranks =
-      from_neighbours ? step_.plan.replicas.secondary_group : step_.sharers();
+      from_neighbours ? step_.plan.replicas.secondary_group : step_.sharers(all.front()->home);
   const bool rounds = step_.plan.replicas.quantized_weights;
   std::vector<CollectivePart> parts;
   Bytes size{0};
   // The second copy was made in the forward pass.
   EventId ready = from_neighbours ? writer_.computed() : kNone;
-  for (const WeightBuffers* weights : weights_of(graph)) {
+  for (const WeightBuffers* weights : all) {
     writer_.alloc(weights->gathered);
     const bool fetches = weights->shard != kNone && !from_neighbours;
     if (fetches) {
@@ -93,21 +108,13 @@ void SharedWeights::gather(Pass pass, const GraphInstance& graph) {
       parts.push_back({.from = WeightBuffers::part_in(wire.part, run, ranks),
                        .to = WeightBuffers::run_in(wire.all, run)});
   }
-  if (parts.empty()) return;
-  const Dtype dtype = rounds ? Dtype::kFp8 : step_.weight_dtype();
-  const Stream stream = from_neighbours ? groups_.find("secondary").stream : Stream::kData;
-  writer_.collective(
-      {.stream = stream,
-       .channel = from_neighbours ? groups_.find("secondary").channel : Channel::kData,
-       .kind = CollectiveKind::kAllGather,
-       .size = size,
-       .dtype = dtype,
-       .parts = std::move(parts),
-       .after = ready},
-      gathered_[gathers_++ % gathered_.size()]);
-  for (const WeightBuffers* weights : weights_of(graph))
-    if (weights->shard != kNone && !from_neighbours)
-      writer_.program().free(weights->shard, Stream::kData, {});
+  return {.stream = from_neighbours ? groups_.find("secondary").stream : Stream::kData,
+          .channel = from_neighbours ? groups_.find("secondary").channel : all.front()->over,
+          .kind = CollectiveKind::kAllGather,
+          .size = size,
+          .dtype = rounds ? Dtype::kFp8 : step_.weight_dtype(),
+          .parts = std::move(parts),
+          .after = ready};
 }
 
 /// One byte an element. The scales of blocks are left out, a sixty-fourth of that.
@@ -195,33 +202,39 @@ BufferId SharedWeights::wire_of(const WeightBuffers& weights) {
   return wire;
 }
 
+View SharedWeights::own_in(BufferId wire, const WeightBuffers& weights,
+                           const WeightRun& run) const {
+  View own = WeightBuffers::run_in(wire, run);
+  if (step_.sharers(weights.home) > 1) own.own_part = weights.over;
+  return own;
+}
+
 void SharedWeights::reduce(Graphs graphs) {
   writer_.set_origin(Phase::kGradientSync);
   wires_.clear();
-  std::vector<CollectivePart> parts;
-  std::int64_t elements = 0;
+  CollectiveOp dense{.stream = Stream::kData,
+                     .channel = Channel::kData,
+                     .kind = step_.grad_reduction(),
+                     .size = Bytes(0),
+                     .dtype = step_.reduced_dtype()};
+  CollectiveOp experts = dense;
   std::vector<View> shares;
-  const CollectiveKind kind = step_.grad_reduction();
   for (const WeightBuffers* weights : weights_of(graphs)) {
     wires_.push_back(wire_of(*weights));
-    elements += weights->count();
+    if (step_.sharers(weights->home) == 1) continue;
+    CollectiveOp& op = weights->home == WeightHome::kExperts ? experts : dense;
+    op.channel = weights->over;
+    op.size += Bytes(weights->count() * size_of(op.dtype));
     for (const WeightRun& run : weights->placement->runs) {
       const View whole = WeightBuffers::run_in(wires_.back(), run);
-      View own = whole;
-      own.own_part = Channel::kData;
-      shares.push_back(own);
-      parts.push_back({.from = whole, .to = kind == CollectiveKind::kAllReduce ? whole : own});
+      const View& own = shares.emplace_back(own_in(wires_.back(), *weights, run));
+      op.parts.push_back(
+          {.from = whole, .to = op.kind == CollectiveKind::kAllReduce ? whole : own});
     }
   }
-  if (parts.empty()) return;
-  const Dtype dtype = step_.reduced_dtype();
-  writer_.collective({.stream = Stream::kData,
-                      .channel = Channel::kData,
-                      .kind = kind,
-                      .size = Bytes(elements * size_of(dtype)),
-                      .dtype = dtype,
-                      .parts = std::move(parts)},
-                     reduced_);
+  if (dense.parts.empty()) return;
+  if (!experts.parts.empty()) writer_.collective(std::move(experts), reduced_);
+  writer_.collective(std::move(dense), reduced_);
   summed_ = shard_groups_.add_up(shares, reduced_);
 }
 
@@ -237,14 +250,12 @@ void SharedWeights::add(Graphs graphs) {
                          .dtype = dtype}};
   for (std::size_t i = 0; i < all.size(); ++i)
     for (const WeightRun& run : all[i]->placement->runs) {
-      View own = WeightBuffers::run_in(wires_[i], run);
-      own.own_part = Channel::kData;
-      add.kernel.dims[0] += run.count / step_.sharers();
-      add.operands.push_back({.view = own, .access = Access::kRead});
-      add.operands.push_back(
-          {.view = WeightBuffers::part_in(all[i]->gradients, run, step_.sharers()),
-           .access = Access::kWrite,
-           .add = true});
+      const std::int64_t sharers = step_.sharers(all[i]->home);
+      add.kernel.dims[0] += run.count / sharers;
+      add.operands.push_back({.view = own_in(wires_[i], *all[i], run), .access = Access::kRead});
+      add.operands.push_back({.view = WeightBuffers::part_in(all[i]->gradients, run, sharers),
+                              .access = Access::kWrite,
+                              .add = true});
     }
   writer_.compute(std::move(add));
   for (const BufferId wire : wires_) writer_.free(wire);
@@ -254,9 +265,7 @@ void SharedWeights::add_on_host(const std::vector<const WeightBuffers*>& all) {
   std::vector<StateOnHost::Reduced> parts;
   for (std::size_t i = 0; i < all.size(); ++i)
     for (const WeightRun& run : all[i]->placement->runs) {
-      View own = WeightBuffers::run_in(wires_[i], run);
-      own.own_part = Channel::kData;
-      parts.push_back({.gradients = own,
+      parts.push_back({.gradients = own_in(wires_[i], *all[i], run),
                        .sum = WeightBuffers::part_in(all[i]->gradients, run, step_.sharers()),
                        .count = run.count / step_.sharers()});
     }

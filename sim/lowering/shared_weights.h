@@ -32,6 +32,8 @@ class SharedWeights {
   static std::vector<const WeightBuffers*> weights_of(Graphs graphs);
 
   void gather(Pass pass, const GraphInstance& graph);
+  /// Takes the buffers of the gather, and returns it. The weights have the same sharers.
+  CollectiveOp gather_of(Pass pass, const std::vector<const WeightBuffers*>& all);
   void wait(Pass pass, const GraphInstance& graph);
   /// Weights as they travel: a rank's part, and all parts. The same buffers where nothing is
   /// rounded.
@@ -42,6 +44,8 @@ class SharedWeights {
   void keep_second_copy(const GraphInstance& graph);
   void take_gradients(const GraphInstance& graph);
   void reduce(Graphs graphs);
+  /// Returns this rank's part of a run of gradients on their way.
+  View own_in(BufferId wire, const WeightBuffers& weights, const WeightRun& run) const;
   void add(Graphs graphs);
   void add_on_host(const std::vector<const WeightBuffers*>& all);
   /// Where gradients travel in another type than they are made in: a copy for the way.

@@ -376,7 +376,7 @@ WeightBuffers StageBuffers::declare_weights(const std::string& name, const Opera
                             AtStart at_start) {
     const bool split = !weights.frozen && (category == kParameters ? step_.splits_parameters()
                                                                    : step_.splits_gradients());
-    std::int64_t held = split ? step_.updated(placement.size) : placement.size;
+    std::int64_t held = split ? step_.updated(placement.size, home) : placement.size;
     if (category == kParameters && !split && step_.holds_scaled_weights()) held -= placement.scaled;
     const char* const whose = home == WeightHome::kExperts ? ".experts" : "";
     return on_host_from(category == kParameters ? Offload::kWeights : Offload::kGradients,
@@ -422,10 +422,10 @@ void StageBuffers::describe_weights(const WeightBuffers& buffers, const std::str
         table.back().split_over = groups_.find("experts.tensor").channel;
       if (step_.experts.ranks > 1) table.back().dealt_over = groups_.find("experts").channel;
     }
-    if (!step_.splits_gradients() || buffers.frozen) continue;
+    if (!step_.splits_gradients() || buffers.frozen || step_.sharers(home) == 1) continue;
     for (const WeightRun& run : buffers.placement->runs)
       if (table.back().offset >= run.offset && table.back().offset < run.offset + run.count)
-        table.back().shared = {.over = Channel::kData,
+        table.back().shared = {.over = buffers.over,
                                .first = run.offset,
                                .count = run.count,
                                .parameters = step_.splits_parameters()};
@@ -445,7 +445,7 @@ void StageBuffers::share_weights(WeightBuffers& weights, const std::string& name
     return writer_.program().buffer(name + what, Bytes(weights.count() * size_of(dtype)), dtype,
                                     kCommunication, scope);
   };
-  if (step_.splits_parameters())
+  if (step_.splits_parameters() && step_.sharers(weights.home) > 1)
     weights.gathered = writer_.program().buffer(name + ".parameters.gathered",
                                                 gathered_size(*weights.placement, step_),
                                                 step_.weight_dtype(), kCommunication, Scope::kStep);
@@ -564,6 +564,7 @@ void StageBuffers::append(ChunkBuffers& chunk, std::size_t kind, std::int64_t la
     instance.experts = declare_weights(name, graph, entry.experts, WeightHome::kExperts);
   if (entry.words.size > 0) instance.words = word_embedding_weights();
   share_weights(instance.own, name);
+  share_weights(instance.experts, name + ".experts");
   share_weights(instance.words, name + ".words");
   if (teacher_) take_over(instance);
   chunk.graphs.push_back(std::move(instance));

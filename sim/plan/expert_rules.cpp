@@ -165,11 +165,6 @@ class ExpertCheck {
   void check_exchange() {
     const std::string lie =
         " ep = " + whole_text(grid_.ranks) + ", etp = " + whole_text(grid_.tensor_ranks);
-    if (plan_.zero_stage > 1)
-      add("zero_stage", "= " + whole_text(plan_.zero_stage) +
-                            " is not expressed for experts that lie on other ranks than the other "
-                            "weights do, as with" +
-                            lie + "; use 0 or 1");
     const auto refuse = [&](bool is_used, const char* field, const char* what) {
       if (is_used)
         add(field, std::string(what) +
@@ -179,6 +174,7 @@ class ExpertCheck {
     };
     refuse(plan_.sites > 1, "sites", "are");
     refuse(plan_.replicas.shard_group > 0, "shard_group", "is");
+    refuse(plan_.replicas.secondary_group > 0, "secondary_group", "is");
     refuse(plan_.replicas.offload != Offload::kNone, "offload", "is");
     refuse(plan_.gradient_compression.is_used(), "gradient_compression", "is");
     refuse(plan_.servers.are_used(), "servers", "are");

@@ -108,5 +108,17 @@ TEST(Experts, PlantedFaultsAreSeen) {
   }
 }
 
+TEST(Experts, TrainAlikeWhereRanksShareOutWeights) {
+  expect_close(
+      mixture(),
+      {plan("dp 4, ep 2, zero 2", 4, 1, 1, all(experts(2), split_gradients)),
+       plan("dp 4, ep 2, zero 3", 4, 1, 1, all(experts(2), split_weights)),
+       plan("dp 4, ep 4, zero 2", 4, 1, 1, all(experts(4), split_gradients)),
+       plan("dp 4, ep 4, zero 3, recompute full", 4, 1, 1, all(experts(4), split_weights, full)),
+       plan("dp 2, tp 2, etp 1, zero 3", 2, 2, 1,
+            all(sequence_parallel, experts(1, 1), split_weights)),
+       plan("dp 4, pp 2, ep 2, zero 3", 4, 1, 2, all(experts(2), split_weights))});
+}
+
 }  // namespace
 }  // namespace stepcast::live_test

@@ -337,5 +337,19 @@ TEST(DroplessRouting, LeavesNoScheduleWaitingForEver) {
   }
 }
 
+TEST(SharedOutExperts, AreGatheredFromTheRanksThatHaveTheSameOnes) {
+  TinyJob tiny;
+  add_experts(tiny);
+  tiny.plan.dp = 4;
+  tiny.plan.experts.ranks = 2;
+  tiny.plan.zero_stage = 3;
+  const Job job = tiny.job();
+  expect_sound(job);
+  // A rank has four experts a layer, each of three matrices in 16 bits.
+  const std::int64_t bytes = tiny.model.num_layers * 4 * 3 * tiny.model.hidden_size * 256 * 2;
+  for (const char* block : {"forward.chunk0", "backward.chunk0"})
+    EXPECT_EQ(bytes_over(job.programs.front(), block, "experts.data", kAllGather), bytes);
+}
+
 }  // namespace
 }  // namespace stepcast
