@@ -279,6 +279,15 @@ void warn_of_waits_for_experts(Report& report) {
       "--overlap-moe-expert-parallel-comm) may be faster: ep_overlap says so in a plan";
 }
 
+/// Kernels that select and pack are priced by their bytes. The one published timing is of code
+/// that took many times as long (tests/validation/README.md).
+void warn_of_slow_packing(const GradientCompression& compression, Report& report) {
+  if (compression.method != "top_k" && compression.method != "sign") return;
+  report.warning += (report.warning.empty() ? "" : "; ") + compression.method +
+                    " is priced as fused kernels would run it. In plain PyTorch it was measured "
+                    "slower than no compression (Vogels et al. 2019): time yours first";
+}
+
 /// What a simulation says by itself, on top of the memory.
 Report with_times(const Scenario& scenario, const Job& job, const Simulation& simulation,
                   Report report) {
@@ -287,6 +296,7 @@ Report with_times(const Scenario& scenario, const Job& job, const Simulation& si
   report.compute = compute_shares(simulation);
   report.idle = idle_shares(scenario, job, simulation);
   if (!scenario.plan.experts.overlap) warn_of_waits_for_experts(report);
+  warn_of_slow_packing(scenario.plan.gradient_compression, report);
   report.hot_links = hot_links(simulation);
   return report;
 }

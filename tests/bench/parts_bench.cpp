@@ -110,5 +110,12 @@ void BM_PredictLongSequences(benchmark::State& state) {
 }
 BENCHMARK(BM_PredictLongSequences)->Unit(benchmark::kMillisecond);
 
+/// DeepSeek-V3 on 2,048 GPUs, whose passes take turns layer by layer.
+void BM_PredictExperts(benchmark::State& state) {
+  const Scenario scenario = load_scenario("deepseek-v3-2048xh800", find_library());
+  for (auto _ : state) benchmark::DoNotOptimize(predict(scenario));
+}
+BENCHMARK(BM_PredictExperts)->Unit(benchmark::kMillisecond);
+
 }  // namespace
 }  // namespace stepcast

@@ -218,6 +218,28 @@ TEST(LiveCommand, CtrlCKeepsWhatWasDone) {
   EXPECT_GE(losses(document(run)).size(), std::size_t{kSomeSteps});
 }
 
+TEST(LiveCommand, AKilledRankEndsGossipAndTrainingWithServers) {
+  for (const char* scenario : {"live-tiny-gossip-dp4", "live-tiny-servers-dp4"}) {
+    const ScratchFolder folder;
+    const std::string csv = folder.path("losses.csv");
+    std::atomic<bool> over = false;
+    std::thread user([&] {
+      when_seen(
+          csv,
+          [](const SeenProcess& process) {
+            return process.is_rank(1) && process.step() > kSomeSteps;
+          },
+          [&] { return over.load(); }, [](const SeenProcess& rank) { ::kill(rank.id, SIGKILL); });
+    });
+    const ProgramRun run = live({shipped(scenario), "--steps", "100000", "--loss-csv", csv});
+    over = true;
+    user.join();
+    EXPECT_EQ(run.exit_code, 7) << run.err;
+    EXPECT_NE(run.err.find("rank 1"), std::string::npos) << run.err;
+    expect_none_left(csv);
+  }
+}
+
 TEST(LiveCommand, ARunThatIsKilledLeavesTheLossesSoFar) {
   const ScratchFolder folder;
   const std::string csv = folder.path("losses.csv");
