@@ -98,6 +98,7 @@ CollectiveOp SharedWeights::gather_of(Pass pass, const std::vector<const WeightB
     if (fetches) {
       writer_.alloc(weights->shard);
       ready = host_.fetch(weights->parameters, weights->shard);
+      if (rounds) writer_.join(ready);
     }
     const BufferId held = from_neighbours ? weights->second
                           : fetches       ? weights->shard

@@ -610,7 +610,7 @@ void StageBuffers::find_outputs_again() {
 }
 
 const WeightBuffers* StageBuffers::word_embedding_to_reduce() const {
-  const bool both_ends = shared_embedding().tokens != kNone && shared_head().labels != kNone;
+  const bool both_ends = shared_embedding().tokens != kNone && shared_head().loss != kNone;
   const bool shares = ends_share_words(step_.model) && !both_ends && words_;
   return shares && !words_->frozen ? &*words_ : nullptr;
 }

@@ -31,7 +31,7 @@ std::vector<double> losses_under(const Plan& plan, const std::string& name = "ti
   own.micro_batch_size = 4;
   const Training training{
       .global_batch_size = 32, .seq_len = 1, .precision = Dtype::kFp32, .optimizer = "sgd"};
-  const Job job = lower(model, own, training, Traits{});
+  const Job job = lower(model, own, training, Traits{.stage_balance = StageBalance::kBalanced});
   EXPECT_TRUE(verify(job).empty());
   const CpuPlatform cores(cpu_launchers());
   const StripesTask task(16, 16, 10, 7);
@@ -96,8 +96,7 @@ TEST(Images, AreLearnedByTheirSquaredErrorUnderEveryPlan) {
   ASSERT_EQ(one.size(), 12u);
   EXPECT_NEAR(one.front(), squares / (32 * 256), 0.02);
   EXPECT_LT(one.back(), one.front());
-  for (const Plan& plan :
-       {Plan{.dp = 2, .zero_stage = 3}, Plan{.pp = 2, .stage_balance = StageBalance::kBalanced}})
+  for (const Plan& plan : {Plan{.dp = 2, .zero_stage = 3}, Plan{.pp = 2}})
     EXPECT_NEAR(losses_under(plan, "tiny-autoencoder").at(11), one.back(), 1e-4) << to_text(plan);
 }
 

@@ -332,8 +332,7 @@ TEST(DroplessRouting, LeavesNoScheduleWaitingForEver) {
     tiny.plan.virtual_stages =
         schedule.name == "interleaved" || schedule.name.ends_with("_v") ? 2 : 1;
     tiny.plan.recompute = Recompute::kFull;
-    tiny.training.global_batch_size = 64 * tiny.plan.micro_batch_size;
-    expect_sound(tiny.job());
+    expect_sound(tiny.job(32));
   }
 }
 
