@@ -113,10 +113,10 @@ std::string plans_text(const SearchResult& result) {
 }
 
 std::string marks_text(const SearchResult& result) {
-  const std::string days = result.value_per_day > Dollars(0)
-                               ? "  Cheaper counts " + to_text(result.value_per_day) +
-                                     " for each day of the run beside the rent.\n"
-                               : "";
+  std::string days = result.value_per_day > Dollars(0)
+                         ? "  Cheaper counts " + to_text(result.value_per_day) +
+                               " for each day of the run beside the rent.\n"
+                         : "";
   const auto tied = std::ranges::count_if(result.plans, &FoundPlan::tied);
   if (tied < 2) return days;
   return days + "  = can't be told from the best: each would be " + noun(result.goal) +

@@ -2,6 +2,7 @@
 // of the literature.
 #include <gtest/gtest.h>
 
+#include "sim/program/verify.h"
 #include "tests/lowering/job_support.h"
 
 namespace stepcast {
@@ -237,6 +238,15 @@ TEST(GradientBuckets, AreCountedInElementsAndMayBeTheFirstStagesAlone) {
   EXPECT_EQ(reductions_by_stage(tiny.job(2)), (std::vector<int>{3, 2}));
   tiny.plan.replicas.grad_buckets = GradBuckets::kFirstChunk;
   EXPECT_EQ(reductions_by_stage(tiny.job(2)), (std::vector<int>{3, 1}));
+}
+
+TEST(WeightsOnTheHost, HaveComeBeforeTheyAreRounded) {
+  lowering_test::TinyJob tiny;
+  tiny.plan.dp = 4;
+  tiny.plan.zero_stage = 3;
+  tiny.plan.replicas.offload = Offload::kWeights;
+  tiny.plan.replicas.quantized_weights = true;
+  EXPECT_EQ(verify(tiny.job(2)), std::vector<std::string>{});
 }
 
 }  // namespace
