@@ -47,7 +47,7 @@ Job lower(const Model& model, const Plan& plan, const Training& training,
   const Schedule& schedule = rows.schedule ? *rows.schedule : find_schedule(plan);
   const Traits traits = traits_under(schedule, model, plan, stack_traits);
   const std::vector<GroupRow> groups = groups_of(model, plan, rows.groups);
-  const ModelParts model_parts = rows.parts ? *rows.parts : parts_of(model);
+  const ModelParts model_parts = rows.parts ? *rows.parts : trained_parts(model, training);
   const std::vector<Chunk> parts = all_parts(model, plan, training, traits, schedule);
   Job job;
   job.steps_overlap = plan.stages && plan.stages->post_validation && plan.pp > 1;
@@ -81,7 +81,7 @@ Program lower_stage(const Model& model, const Plan& plan, const Training& traini
   const Schedule& schedule = find_schedule(plan);
   const Traits traits = traits_under(schedule, model, plan, stack_traits);
   const Step step(model, plan, training, traits, schedule, context);
-  const ModelParts model_parts = parts_of(model);
+  const ModelParts model_parts = trained_parts(model, training);
   const StagePosition at =
       position_of(plan, traits, schedule, static_cast<std::uint32_t>(stage), step.microbatches);
   const std::vector<Chunk> parts = all_parts(model, plan, training, traits, schedule);

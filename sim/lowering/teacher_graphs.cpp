@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <span>
 
+#include "sim/model/layers/hidden_states.h"
 #include "sim/plan/teacher.h"
 
 namespace stepcast {
@@ -33,9 +34,12 @@ Step teaching_step(const Step& student, const Plan& plan) {
   return step;
 }
 
-ModelParts teaching_parts(const Model& model) {
-  ModelParts parts = parts_of(model);
-  parts.kinds.back() = [&](const LocalShape& shape) { return teaching_head_graph(model, shape); };
+ModelParts teaching_parts(const Teacher& teacher) {
+  ModelParts parts = parts_of(teacher.model);
+  parts.kinds.back() = [&](const LocalShape& shape) {
+    return teacher.hidden_weight > 0 ? head_that_teaches_states(teacher.model, shape)
+                                     : teaching_head_graph(teacher.model, shape);
+  };
   return parts;
 }
 
@@ -44,7 +48,16 @@ ModelParts teaching_parts(const Model& model) {
 TeacherGraphs::TeacherGraphs(const Step& student)
     : plan(teaching_plan(student.plan)),
       step(teaching_step(student, plan)),
-      graphs(step, teaching_parts(step.model), {}, {}) {}
+      graphs(step, teaching_parts(*student.teacher), {}, {}) {}
+
+ModelParts trained_parts(const Model& model, const Training& training) {
+  ModelParts parts = parts_of(model);
+  if (training.teacher && training.teacher->hidden_weight > 0)
+    parts.kinds.back() = [&](const LocalShape& shape) {
+      return head_that_learns_states(model, shape, training.teacher->hidden_weight);
+    };
+  return parts;
+}
 
 void place_teacher(const Teacher& teacher, std::uint32_t copies, std::vector<Chunk>& parts) {
   const auto takes_layers = [&](const Chunk& part) {

@@ -24,6 +24,7 @@ Teacher read_teacher(const JsonValue& value, Model model, Problems& problems) {
         "nothing; leave teacher out to predict it");
   teacher.temperature =
       fields.number("temperature", {.min = 0, .max = 1000, .exclude_min = true}, 1);
+  teacher.hidden_weight = fields.number("hidden_weight", {.min = 0, .max = 1e6}, 0);
   fields.finish();
   return teacher;
 }

@@ -19,6 +19,8 @@ struct Teacher {
   /// Its layers lie on the stages that hold none of the student's, instead of beside those. Its
   /// last hidden state travels on to the student's loss, where its logits are made.
   bool own_ranks = false;
+  /// The squared error of the last hidden states counts so much in the loss. With 0 it has none.
+  double hidden_weight = 0;
 };
 
 /// Reads {"model": ..., "temperature": 2}. `model` is that of the file that the object names.

@@ -72,6 +72,36 @@ TEST(Teacher, TeachesTheSameFromRanksOfItsOwn) {
                      plan("one of two, dp 2, zero 1", 2, 1, 2, all(zero, on_own_ranks("E|t*4L")))});
 }
 
+TinyTraining with_states(TinyTraining tiny, double weight) {
+  Teacher teacher = *tiny.training.teacher;
+  teacher.hidden_weight = weight;
+  tiny.training.teacher = std::make_shared<const Teacher>(teacher);
+  return tiny;
+}
+
+TEST(Teacher, TeachesHiddenStatesTheSameUnderEveryPlan) {
+  for (const bool final_norm : {true, false}) {
+    TinyTraining student = taught(llama());
+    student.model.final_norm = final_norm;
+    expect_same_under(
+        with_states(student, 10),
+        {plan("dp 2, zero 3", 2, 1, 1, split_weights), plan("tp 2", 1, 2, 1),
+         plan("tp 2, sp", 1, 2, 1, sequence_parallel), plan("pp 2, zb_v", 1, 1, 2, in_a_v),
+         plan("three of four", 1, 1, 4, on_own_ranks("E|||t*4L"))});
+  }
+}
+
+TEST(Teacher, HiddenStatesCountByTheirWeightAndAreApproached) {
+  TinyTraining tiny = taught(gpt());
+  tiny.steps = 40;
+  const double words = train(tiny).losses.front();
+  const std::vector<double> once = train(with_states(tiny, 1000)).losses;
+  const double twice = train(with_states(tiny, 2000)).losses.front();
+  EXPECT_GT(once.front(), 10 * words);
+  EXPECT_NEAR((twice - words) / (once.front() - words), 2, 1e-4);
+  EXPECT_LT(once.back(), 0.8 * once.front());
+}
+
 TEST(Teacher, OnRanksOfItsOwnHasNoLayerBesideItsStudent) {
   TinyTraining tiny = taught(gpt());
   plan("three of four", 1, 1, 4, on_own_ranks("E|||t*4L")).change(tiny);
