@@ -19,15 +19,17 @@ class SimgridLinks {
 
   void reset(std::span<const double> capacities) {
     for (std::size_t i = 0; i < capacities.size(); ++i) {
-      if (i == links_.size())
+      if (i == links_.size()) {
         links_.push_back(platform_.add_link("link" + std::to_string(i), capacities[i]));
+        hops_.push_back(links_.back().link->get_impl());
+      }
       links_[i].set_capacity(capacities[i]);
     }
   }
 
   Transfer start(std::span<const std::uint32_t> path, double rate_bound) {
     route_.clear();
-    for (std::uint32_t link : path) route_.push_back(links_[link].link->get_impl());
+    for (std::uint32_t link : path) route_.push_back(hops_[link]);
     // SimGrid ignores the rate of a Comm without actors: a link of its own bounds it.
     const std::int32_t limiter = rate_bound > 0 ? take_limiter(rate_bound) : -1;
     if (limiter >= 0)
@@ -61,6 +63,7 @@ class SimgridLinks {
 
   SimgridPlatform platform_;
   std::vector<PoolLink> links_;
+  SimgridPlatform::Route hops_;  // by link: SimGrid finds each by a dynamic cast
   std::vector<PoolLink> limiters_;
   std::vector<std::int32_t> free_limiters_;
   SimgridPlatform::Route route_;
