@@ -72,7 +72,7 @@ void add_steps(Page& page, const LiveRun& run, std::size_t steps) {
                "median of " + std::to_string(seconds.size())}});
 }
 
-void add_memory(Page& page, const std::vector<ComparedMemory>& memory) {
+void add_compared_memory(Page& page, const std::vector<ComparedMemory>& memory) {
   if (memory.empty()) return;
   page.heading("Memory at its peak");
   std::vector<TableRow> rows;
@@ -95,7 +95,7 @@ std::string live_page(const LiveRun& run) {
   else if (!run.outcome.ranks.empty())
     add_steps(page, run, losses.size());
   add_losses(page, run, losses);
-  add_memory(page, run.memory);
+  add_compared_memory(page, run.memory);
   page.paragraph("stepcast " + std::string(stepcast_version()));
   return page.text();
 }
