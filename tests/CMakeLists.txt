@@ -5,7 +5,7 @@ include(GoogleTest)
 
 # Building the tests takes longer than running them, and tests are not timed: so they are compiled
 # without optimisations (what they test is not), and GoogleTest's headers are read once.
-set(test_options $<$<CONFIG:Release>:-O0>)
+set(test_options -O0)
 add_library(stepcast_test_headers OBJECT support/headers.cpp)
 target_link_libraries(stepcast_test_headers PRIVATE GTest::gtest)
 target_compile_options(stepcast_test_headers PRIVATE ${test_options})
