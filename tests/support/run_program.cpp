@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -26,9 +25,29 @@ struct Pipe {
   }
 };
 
-/// In the child: never returns.
-[[noreturn]] void become(const std::vector<std::string>& arguments, const RunOptions& options,
-                         const Pipe& out, const Pipe& err) {
+/// Returns this process's variables with `changes`. A name without a value is taken out.
+std::vector<std::string> environment_with(const std::vector<std::string>& changes) {
+  std::vector<std::string> variables;
+  for (char** variable = environ; *variable != nullptr; ++variable)
+    variables.emplace_back(*variable);
+  for (const std::string& change : changes) {
+    const std::string name = change.substr(0, change.find('=')) + "=";
+    std::erase_if(variables, [&](const std::string& old) { return old.starts_with(name); });
+    if (change.starts_with(name)) variables.push_back(change);
+  }
+  return variables;
+}
+
+std::vector<char*> pointers_to(const std::vector<std::string>& texts) {
+  std::vector<char*> pointers;
+  for (const std::string& text : texts) pointers.push_back(const_cast<char*>(text.c_str()));
+  pointers.push_back(nullptr);
+  return pointers;
+}
+
+/// Runs in the child, and allocates nothing: another thread may have held the allocator's lock.
+[[noreturn]] void become(const std::vector<char*>& words, const std::vector<char*>& variables,
+                         const RunOptions& options, const Pipe& out, const Pipe& err) {
   ::dup2(err.write_end, STDERR_FILENO);
   if (options.out_to.empty())
     ::dup2(out.write_end, STDOUT_FILENO);
@@ -39,13 +58,7 @@ struct Pipe {
       ::open(options.out_to.c_str(), O_WRONLY) < 0)
     ::_exit(127);
   if (!options.folder.empty() && ::chdir(options.folder.c_str()) != 0) ::_exit(127);
-  for (const std::string& variable : options.environment)
-    ::putenv(const_cast<char*>(variable.c_str()));
-  std::vector<char*> words;
-  for (const std::string& argument : arguments)
-    words.push_back(const_cast<char*>(argument.c_str()));
-  words.push_back(nullptr);
-  ::execv(words[0], words.data());
+  ::execve(words[0], words.data(), variables.data());
   ::_exit(127);
 }
 
@@ -61,9 +74,11 @@ bool read_some(int descriptor, std::string& text) {
 
 ProgramRun run_program(const std::vector<std::string>& arguments, const RunOptions& options) {
   const Pipe out, err;
+  const std::vector<std::string> environment = environment_with(options.environment);
+  const std::vector<char*> words = pointers_to(arguments), variables = pointers_to(environment);
   const pid_t child = ::fork();
   if (child < 0) throw std::runtime_error("no process");
-  if (child == 0) become(arguments, options, out, err);
+  if (child == 0) become(words, variables, options, out, err);
   ::close(out.write_end);
   ::close(err.write_end);
 
