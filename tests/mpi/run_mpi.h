@@ -24,7 +24,8 @@ inline RunOptions environment(const std::string& folder) {
       "OMPI_MCA_odls_base_sigkill_timeout=" + std::to_string(2 * kSlowness),
       // Daemons that write their topology into a hole of their memory crash at times.
       "OMPI_MCA_rtc_hwloc_vmhole=none", "OMPI_MCA_btl_vader_backing_directory=" + folder,
-      "TMPDIR=" + folder};
+      // Under sanitizers: OpenMPI leaks in modules that it unloads, which no suppression can name.
+      "LSAN_OPTIONS=detect_leaks=0", "TMPDIR=" + folder};
   return options;
 }
 
