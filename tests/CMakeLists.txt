@@ -185,6 +185,9 @@ if(Python3_FOUND)
   set_tests_properties(
     Package.Installed PROPERTIES TIMEOUT 600 ENVIRONMENT
     "STEPCAST_BUILD=${PROJECT_BINARY_DIR};$<$<BOOL:${CMAKE_CXX_COMPILER_LAUNCHER}>:STEPCAST_COMPILED_BY_CACHE=1>")
+  if(STEPCAST_SANITIZE)
+    set_property(TEST Package.Installed APPEND PROPERTY ENVIRONMENT LDFLAGS=-fsanitize=${sanitizers})
+  endif()
   add_test(NAME LiveAccuracy.GateOfTheShortestPlans
            COMMAND Python3::Interpreter ${PROJECT_SOURCE_DIR}/tools/live_accuracy
                    --stepcast $<TARGET_FILE:stepcast> --quick --gate)

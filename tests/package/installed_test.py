@@ -49,6 +49,7 @@ class Installed(unittest.TestCase):
         self.assertIn(f"models  ({self.prefix}/share/stepcast/models)", run(self.program, "list", cwd=self.empty))
 
     @unittest.skipIf("STEPCAST_COMPILED_BY_CACHE" in os.environ, "a compiler's cache writes paths its own way")
+    @unittest.skipIf("-fsanitize" in os.environ.get("LDFLAGS", ""), "sanitizers keep paths for their reports")
     def test_knows_nothing_of_the_source_tree(self):
         files = [path for path in self.prefix.rglob("*") if path.is_file()]
         self.assertGreater(len(files), 200)
