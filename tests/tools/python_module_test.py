@@ -85,6 +85,7 @@ class Mistakes(unittest.TestCase):
     def test_a_worker_that_dies_is_an_exception_and_the_next_question_is_answered(self):
         worker = stepcast.Worker()
         os.kill(worker._process.pid, signal.SIGKILL)
+        worker._process.wait()
         with self.assertRaisesRegex(stepcast.StepcastError, "signal 9"):
             worker.predict("live-tiny-1")
         worker.close()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import shutil
@@ -84,7 +85,9 @@ class Worker:
         with self._turn:
             for stream in (self._process.stdin, self._process.stdout):
                 if stream is not None:
-                    stream.close()
+                    # Closing sends a question that a dead process never took, and the stream is closed all the same.
+                    with contextlib.suppress(BrokenPipeError):
+                        stream.close()
             self._process.wait()
             self._messages.close()
 
