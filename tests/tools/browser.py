@@ -18,6 +18,7 @@ class Browser:
 
     def __init__(self):
         self.requests, self.errors, self._answers, self._number, self._rest = [], [], {}, 0, b""
+        self._loaded = set()
         self._folder = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)
         to_browser, self._to = os.pipe()
         self._from, from_browser = os.pipe()
@@ -36,11 +37,11 @@ class Browser:
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         os.close(to_browser)
         os.close(from_browser)
-        targets = self._ask("Target.getTargets", session=None)["targetInfos"]
-        page = next(target["targetId"] for target in targets if target["type"] == "page")
+        page = self._ask("Target.createTarget", session=None, url="about:blank")["targetId"]
         self._session = self._ask("Target.attachToTarget", session=None, targetId=page, flatten=True)["sessionId"]
         for domain in ("Page", "Runtime", "Network", "Log"):
             self._ask(domain + ".enable")
+        self._ask("Page.setLifecycleEventsEnabled", enabled=True)
 
     def __enter__(self):
         return self
@@ -53,7 +54,10 @@ class Browser:
         self._folder.cleanup()
 
     def open(self, address):
-        self._ask("Page.navigate", url=address)
+        """Returns when the new document has loaded, so that scripts find its elements."""
+        loader = self._ask("Page.navigate", url=address)["loaderId"]
+        while loader not in self._loaded:
+            self._read()
 
     def value(self, script):
         """What the script comes to in the page."""
@@ -112,6 +116,8 @@ class Browser:
             what = message["params"]
             if message["method"] == "Network.requestWillBeSent":
                 self.requests.append(what["request"]["url"])
+            elif message["method"] == "Page.lifecycleEvent" and what["name"] == "load":
+                self._loaded.add(what["loaderId"])
             elif message["method"] == "Runtime.exceptionThrown":
                 self.errors.append(what["exceptionDetails"]["text"])
             elif message["method"] == "Log.entryAdded" and what["entry"]["level"] == "error":

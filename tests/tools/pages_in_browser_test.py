@@ -28,7 +28,6 @@ def show(page, file, *words):
     """Opens the page of a command."""
     subprocess.run([BINARY, *words, "--report", str(file)], capture_output=True, check=True)
     page.open(file.as_uri())
-    page.wait_for(f"location.href.endsWith({json.dumps(file.name)}) && document.readyState == 'complete'")
 
 
 def tab_to(page, condition):
@@ -171,7 +170,6 @@ class BrowserTest(unittest.TestCase):
             self.assertEqual(page.value(shown), wanted)
             link = page.value("location.href")
             page.open("about:blank")
-            page.wait_for("location.href == 'about:blank'")
             page.open(link)
             page.wait_for("document.querySelector('#filter input')?.value")
             self.assertEqual(page.value(shown), wanted)
