@@ -36,6 +36,13 @@ class Scratch {
 
 JsonValue document(const std::string& text) { return parse_json(text, "stdout").root(); }
 
+/// Returns a profile that does not name its machine, so that any machine goes on with it. One that
+/// does is recognised by timing a few kernels, which the tests beside this one disturb.
+std::string of_any_machine(const std::string& path) {
+  return std::regex_replace(read_text_file(path, 1 << 24), std::regex(R"("machine": "[^"]*",)"),
+                            "");
+}
+
 TEST(ProfileCommand, WritesAProfileThatIsSoundAndGoesOnWhereItStopped) {
   const Scratch file("profile");
   // One round at the least: two halves are compared, so two samples a kernel.
@@ -47,6 +54,7 @@ TEST(ProfileCommand, WritesAProfileThatIsSoundAndGoesOnWhereItStopped) {
   const ProgramRun checked = run_program({STEPCAST_BINARY, "check", file.path()});
   EXPECT_EQ(checked.exit_code, 0) << checked.err;
   const double points = *document(first.out).member("points")->as_number();
+  write_text_file_atomically(file.path(), of_any_machine(file.path()));
   const ProgramRun again =
       run({"--rounds", "2", "--points-within", "1", "-o", file.path(), "--json"});
   if (points == 0 && again.exit_code == 6) GTEST_SKIP() << again.err;
@@ -57,11 +65,8 @@ TEST(ProfileCommand, WritesAProfileThatIsSoundAndGoesOnWhereItStopped) {
 /// The README's first command on the shipped profile: other scenarios are still predicted.
 TEST(ProfileCommand, ACompletedProfileKeepsTheModelsThatItHad) {
   const Scratch file("completed");
-  std::string shipped = read_text_file(
-      std::string(STEPCAST_SOURCE_DIR) + "/topologies/calibrations/cpu-core.json", 1 << 24);
-  // Of whoever runs this test, now.
-  shipped = std::regex_replace(shipped, std::regex(R"("machine": "[^"]*",)"), "");
-  write_text_file_atomically(file.path(), shipped);
+  write_text_file_atomically(
+      file.path(), of_any_machine(STEPCAST_SOURCE_DIR "/topologies/calibrations/cpu-core.json"));
   const ProgramRun ran =
       run({"--for", "live-tiny-1", "--rounds", "2", "--points-within", "1", "-o", file.path()});
   if (ran.exit_code == 6 && ran.err.find("other work has the cores") != std::string::npos)
