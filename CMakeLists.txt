@@ -86,8 +86,8 @@ pkg_check_modules(TOML IMPORTED_TARGET tomlplusplus)
 file(CONFIGURE OUTPUT headers.cpp CONTENT "// A target needs a source file.\n")
 add_library(stepcast_headers OBJECT ${PROJECT_BINARY_DIR}/headers.cpp)
 target_precompile_headers(
-  stepcast_headers PRIVATE <algorithm> <array> <cmath> <cstdint> <cstdio> <functional> <map> <memory>
-  <optional> <set> <span> <string> <string_view> <utility> <vector>)
+  stepcast_headers PRIVATE <algorithm> <array> <cmath> <cstdint> <cstdio> <filesystem> <functional> <limits> <map>
+  <memory> <numeric> <optional> <ranges> <set> <span> <string> <string_view> <utility> <variant> <vector>)
 # For targets with the compile options of stepcast_headers.
 function(stepcast_precompiled)
   foreach(target ${ARGN})

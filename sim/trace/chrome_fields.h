@@ -10,7 +10,7 @@
 
 namespace stepcast {
 
-inline std::string quoted(std::string_view text) {
+inline std::string json_quoted(std::string_view text) {
   std::string out;
   append_json_string(out, text);
   return out;

@@ -36,12 +36,12 @@ struct Draw {
 
   Drawing operator()(const Compute& compute) const {
     return {info(compute.kernel.kind).name, "kernel",
-            ",\"kernel\":" + quoted(to_text(compute.kernel))};
+            ",\"kernel\":" + json_quoted(to_text(compute.kernel))};
   }
   Drawing operator()(const Collective& collective) const {
     const std::string& group = row_of(program, collective.channel).name;
     return {name_of(collective.kind), "collective",
-            ",\"group\":" + quoted(group) + bytes_argument(collective.size)};
+            ",\"group\":" + json_quoted(group) + bytes_argument(collective.size)};
   }
   Drawing operator()(const Send& send) const { return {"send", "p2p", bytes_argument(send.size)}; }
   Drawing operator()(const Recv& recv) const { return {"recv", "p2p", bytes_argument(recv.size)}; }
@@ -124,22 +124,22 @@ class Writer {
       const std::string pid = "\"pid\":" + std::to_string(rank);
       const std::string name = "rank " + std::to_string(rank) + ", " + program_of(rank).name;
       event("\"ph\":\"M\",\"name\":\"process_name\"," + pid +
-            ",\"args\":{\"name\":" + quoted(name) + "}");
+            ",\"args\":{\"name\":" + json_quoted(name) + "}");
       event("\"ph\":\"M\",\"name\":\"process_sort_index\"," + pid +
             ",\"args\":{\"sort_index\":" + std::to_string(rank) + "}");
     }
     for (const auto& [rank, track] : passes) {
       const std::string place =
           ",\"pid\":" + std::to_string(rank) + ",\"tid\":" + std::to_string(track);
-      event("\"ph\":\"M\",\"name\":\"thread_name\"" + place +
-            ",\"args\":{\"name\":" + quoted(track == kForwardTrack ? "forward" : "backward") + "}");
+      event("\"ph\":\"M\",\"name\":\"thread_name\"" + place + ",\"args\":{\"name\":" +
+            json_quoted(track == kForwardTrack ? "forward" : "backward") + "}");
       event("\"ph\":\"M\",\"name\":\"thread_sort_index\"" + place +
             ",\"args\":{\"sort_index\":" + std::to_string(track - kMaxStreams) + "}");
     }
     for (const auto& [rank, stream] : tracks)
       event("\"ph\":\"M\",\"name\":\"thread_name\"," + place(rank, stream) +
             ",\"args\":{\"name\":" +
-            quoted(program_of(rank).streams[static_cast<std::size_t>(stream)].track) + "}");
+            json_quoted(program_of(rank).streams[static_cast<std::size_t>(stream)].track) + "}");
   }
 
   Stretch stretch_of(const Span& span) const {
@@ -157,7 +157,7 @@ class Writer {
   void edge(char phase, Rank rank, int track, std::int64_t at, const std::string& name = "") {
     event(std::string("\"ph\":\"") + phase + "\",\"pid\":" + std::to_string(rank) +
           ",\"tid\":" + std::to_string(track) + ",\"ts\":" + micros(at) +
-          (name.empty() ? "" : ",\"name\":" + quoted(name)));
+          (name.empty() ? "" : ",\"name\":" + json_quoted(name)));
   }
 
   /// Kernels follow each other on a rank, and so do the passes and layers that they make.
@@ -195,12 +195,13 @@ class Writer {
     if (drawing.name.empty()) return;
     const std::int64_t begin = nanoseconds(span.begin), end = nanoseconds(span.end);
     std::string arguments =
-        "\"phase\":" + quoted(kPhaseNames[static_cast<int>(op.origin.phase)]) +
+        "\"phase\":" + json_quoted(kPhaseNames[static_cast<int>(op.origin.phase)]) +
         ",\"microbatch\":" + std::to_string(program_of(span.rank).calls[span.call].microbatch);
     if (op.origin.layer >= 0) arguments += ",\"layer\":" + std::to_string(op.origin.layer);
-    event("\"ph\":\"X\",\"name\":" + quoted(drawing.name) + ",\"cat\":" + quoted(drawing.category) +
-          "," + place(span.rank, op.stream) + ",\"ts\":" + micros(begin) +
-          ",\"dur\":" + micros(end - begin) + ",\"args\":{" + arguments + drawing.arguments + "}");
+    event("\"ph\":\"X\",\"name\":" + json_quoted(drawing.name) +
+          ",\"cat\":" + json_quoted(drawing.category) + "," + place(span.rank, op.stream) +
+          ",\"ts\":" + micros(begin) + ",\"dur\":" + micros(end - begin) + ",\"args\":{" +
+          arguments + drawing.arguments + "}");
     // An arrow ends inside its slice: at the slice's end, the next one might take it.
     if (const auto* send = std::get_if<Send>(&op.what))
       sent_[{span.rank, job_.ranks[span.rank].at(send->channel), send->tag}].push_back(

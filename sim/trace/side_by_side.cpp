@@ -33,27 +33,27 @@ class PairWriter {
 
   void process_names(std::int64_t process, const std::string& name, const TracedRank& rank) {
     const std::string pid = ",\"pid\":" + std::to_string(process);
-    event("\"ph\":\"M\",\"name\":\"process_name\"" + pid + ",\"args\":{\"name\":" + quoted(name) +
-          "}");
+    event("\"ph\":\"M\",\"name\":\"process_name\"" + pid +
+          ",\"args\":{\"name\":" + json_quoted(name) + "}");
     event("\"ph\":\"M\",\"name\":\"process_sort_index\"" + pid +
           ",\"args\":{\"sort_index\":" + std::to_string(process) + "}");
     std::set<std::size_t> streams;
     for (const TraceSlice& slice : rank.slices) streams.insert(slice.stream);
     for (const std::size_t stream : streams)
       event("\"ph\":\"M\",\"name\":\"thread_name\"" + pid + ",\"tid\":" + std::to_string(stream) +
-            ",\"args\":{\"name\":" + quoted(rank.tracks[stream]) + "}");
+            ",\"args\":{\"name\":" + json_quoted(rank.tracks[stream]) + "}");
   }
 
   void slice(const TraceLabel& label, const TraceSlice& slice, std::int64_t process,
              std::int64_t begin) {
-    std::string arguments = "\"phase\":" + quoted(label.phase) +
+    std::string arguments = "\"phase\":" + json_quoted(label.phase) +
                             ",\"microbatch\":" + std::to_string(slice.microbatch) +
-                            ",\"detail\":" + quoted(label.detail);
+                            ",\"detail\":" + json_quoted(label.detail);
     if (slice.layer >= 0) arguments += ",\"layer\":" + std::to_string(slice.layer);
-    event("\"ph\":\"X\",\"name\":" + quoted(label.name) + ",\"cat\":" + quoted(label.category) +
-          ",\"pid\":" + std::to_string(process) + ",\"tid\":" + std::to_string(slice.stream) +
-          ",\"ts\":" + micros(slice.begin - begin) + ",\"dur\":" + micros(slice.end - slice.begin) +
-          ",\"args\":{" + arguments + "}");
+    event("\"ph\":\"X\",\"name\":" + json_quoted(label.name) +
+          ",\"cat\":" + json_quoted(label.category) + ",\"pid\":" + std::to_string(process) +
+          ",\"tid\":" + std::to_string(slice.stream) + ",\"ts\":" + micros(slice.begin - begin) +
+          ",\"dur\":" + micros(slice.end - slice.begin) + ",\"args\":{" + arguments + "}");
   }
 
   std::string out_ =
