@@ -269,18 +269,21 @@ static std::vector<std::byte> numbers_of(const BatchSource& source, std::int64_t
 void Executor::fill_ids(BufferId buffer, const BatchSource& source, std::int64_t shift) {
   const Batch& batch = program_.batch;
   const std::int64_t replicas = batch.replicas, replica = rank_.place.dp_index;
+  const Buffer& held = program_.buffers[buffer];
+  const std::int64_t tokens = std::min(batch.tokens, held.size.value() / 4 / batch.sequences);
   for (std::uint32_t k = 0; k < program_.num_microbatches; ++k) {
     ids_.clear();
     const std::int64_t first = sequences_ + (k * replicas + replica) * batch.sequences;
-    if (program_.buffers[buffer].category == BufferCategory::kActivations) {
-      device_.write(numbers_of(source, first, batch.sequences, program_.buffers[buffer]),
-                    arena_.at(buffer, k));
+    if (held.category == BufferCategory::kActivations) {
+      device_.write(numbers_of(source, first, batch.sequences, held), arena_.at(buffer, k));
       continue;
     }
     for (const std::int64_t begin : batch.first_tokens)
       for (std::int64_t s = 0; s < batch.sequences; ++s)
-        for (std::int64_t t = 0; t < batch.tokens; ++t)
+        for (std::int64_t t = 0; t < tokens; ++t)
           ids_.push_back(source.token(first + s, begin + t + shift));
+    if (held.classes > 0)
+      for (std::int32_t& id : ids_) id %= held.classes;
     device_.write(std::as_bytes(std::span(ids_)), arena_.at(buffer, k));
   }
 }

@@ -2,17 +2,33 @@
 
 #include <algorithm>
 #include <cmath>
+#include <map>
 #include <set>
+#include <string>
 
 #include "kernels/launch/element_type.h"
 
 namespace stepcast {
 namespace {
 
-std::set<BufferId> buffers_of_weights(const Program& program) {
-  std::set<BufferId> buffers;
-  for (const WeightTensor& tensor : program.weights) buffers.insert(tensor.parameters);
+/// Names each buffer of weights after its first tensor.
+std::map<std::string, BufferId> buffers_of_weights(const Program& program) {
+  std::map<std::string, BufferId> buffers;
+  std::set<BufferId> seen;
+  for (const WeightTensor& tensor : program.weights)
+    if (seen.insert(tensor.parameters).second) buffers[tensor.name] = tensor.parameters;
   return buffers;
+}
+
+/// Returns those of a rank that all sites have: heads of their own tasks are not compared.
+std::map<std::string, BufferId> common_buffers(const Job& job, std::size_t rank,
+                                               std::size_t places) {
+  auto common = buffers_of_weights(job.programs[job.ranks[rank].program]);
+  for (std::size_t other = rank % places; other < job.ranks.size(); other += places) {
+    const auto there = buffers_of_weights(job.programs[job.ranks[other].program]);
+    std::erase_if(common, [&](const auto& buffer) { return !there.contains(buffer.first); });
+  }
+  return common;
 }
 
 void read_widened(const Executor& executor, BufferId buffer, Dtype dtype, std::span<double> to) {
@@ -34,9 +50,11 @@ double disagreement(const RankAtWork& work, std::int64_t sites) {
   const std::size_t places = work.job.ranks.size() / static_cast<std::size_t>(sites);
   double largest = 0;
   for (std::size_t place = 0; place < places; ++place) {
-    const Program& program = work.job.programs[work.job.ranks[place].program];
-    const bool is_here = static_cast<std::size_t>(work.context.rank()) % places == place;
-    for (const BufferId id : buffers_of_weights(program)) {
+    const auto rank = static_cast<std::size_t>(work.context.rank());
+    const std::size_t holder = rank - rank % places + place;
+    const Program& program = work.job.programs[work.job.ranks[holder].program];
+    const bool is_here = holder == rank;
+    for (const auto& [name, id] : common_buffers(work.job, holder, places)) {
       work.context.begin_operation("comparing the weights of sites");
       const Buffer& buffer = program.buffers[id];
       std::vector<double> own(

@@ -2,6 +2,7 @@
 
 #include "sim/lowering/gossip.h"
 #include "sim/lowering/message_ways.h"
+#include "sim/model/tasks.h"
 #include "sim/program/channels.h"
 
 namespace stepcast {
@@ -31,7 +32,10 @@ void place_ranks(Job& job, const Model& model, const Plan& plan, const Schedule&
       return static_cast<Rank>(grid.rank(there));
     };
     RankPlace& place = job.ranks[static_cast<std::size_t>(rank)];
-    place.program = static_cast<std::uint32_t>(stage * of_stage + at[Axis::kContext] % of_stage);
+    const std::int64_t within_stage =
+        plan.between_sites.own_tasks ? task_of(model, plan.sites - 1 - at[Axis::kSite], plan.sites)
+                                     : at[Axis::kContext] % of_stage;
+    place.program = static_cast<std::uint32_t>(stage * of_stage + within_stage);
     place.dp_index =
         static_cast<std::uint32_t>(at[Axis::kSite] * plan.replicas_of_site() + at[Axis::kData]);
     place.tp_index = static_cast<std::uint32_t>(at[Axis::kTensor]);

@@ -29,18 +29,22 @@ KeptOnHost::KeptOnHost(StageWriter& writer, const Step& step, const StageBuffers
   stored_ = program.event("activations.stored", Scope::kStep);
   fetched_ = {program.event("activations.fetched.even", Scope::kStep),
               program.event("activations.fetched.odd", Scope::kStep)};
-  for (const ChunkBuffers& chunk : buffers.chunks()) {
-    const bool has_head = chunk.output == kNone;
-    for (std::size_t i = 0; i < chunk.graphs.size(); ++i) {
-      const GraphInstance& graph = chunk.graphs[i];
-      // The last layer before the head is needed again at once.
-      if (graph.layer < 0 || (has_head && i + 2 == chunk.graphs.size())) continue;
-      for (const BufferId kept : alive_between_passes(graph)) {
-        const Buffer held = program.facts().buffers[kept];
-        if (held.resident || held.size < kLeast) continue;
-        on_host_[kept] = program.buffer("host." + held.name, held.size, held.dtype, held.category);
-        program.put_on_host(on_host_[kept]);
-      }
+  for (std::uint32_t task = 0; task < buffers.tasks(); ++task)
+    for (const ChunkBuffers& chunk : buffers.chunks(task)) declare_copies(chunk);
+}
+
+void KeptOnHost::declare_copies(const ChunkBuffers& chunk) {
+  ProgramBuilder& program = writer_.program();
+  const bool has_head = chunk.output == kNone;
+  for (std::size_t i = 0; i < chunk.graphs.size(); ++i) {
+    const GraphInstance& graph = chunk.graphs[i];
+    // The last layer before the head is needed again at once.
+    if (graph.layer < 0 || (has_head && i + 2 == chunk.graphs.size())) continue;
+    for (const BufferId kept : alive_between_passes(graph)) {
+      const Buffer held = program.facts().buffers[kept];
+      if (held.resident || held.size < kLeast) continue;
+      on_host_[kept] = program.buffer("host." + held.name, held.size, held.dtype, held.category);
+      program.put_on_host(on_host_[kept]);
     }
   }
 }

@@ -31,6 +31,7 @@ class KeptOnHost {
   static constexpr Bytes kLeast{1 << 20};
 
   std::vector<BufferId> kept_by(const GraphInstance& graph) const;
+  void declare_copies(const ChunkBuffers& chunk);
   void begin(const GraphInstance& graph);
 
   StageWriter& writer_;

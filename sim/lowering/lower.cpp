@@ -9,6 +9,7 @@
 #include "sim/lowering/server_groups.h"
 #include "sim/lowering/stage_layout.h"
 #include "sim/lowering/teacher_graphs.h"
+#include "sim/model/tasks.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/plan/teacher.h"
 
@@ -31,8 +32,21 @@ Traits traits_under(const Schedule& schedule, const Model& model, const Plan& pl
 std::vector<Chunk> all_parts(const Model& model, const Plan& plan, const Training& training,
                              const Traits& traits, const Schedule& schedule) {
   std::vector<Chunk> parts = placed_parts(model, plan, traits.stage_balance, schedule.copies);
-  if (training.teacher) place_teacher(*training.teacher, schedule.copies, parts);
+  if (training.teacher && training.teacher->runs())
+    place_teacher(*training.teacher, schedule.copies, parts);
   return parts;
+}
+
+/// Returns the passes of a stage. Where the model draws the order of its tasks, microbatches change
+/// places: each keeps its samples and its task.
+std::vector<Action> actions_of(const Step& step, const StagePosition& at) {
+  std::vector<Action> actions = step.schedule.actions(at);
+  const Composition* const composition = step.model.composition.get();
+  if (!composition || !composition->task_seed || step.own_task) return actions;
+  const std::vector<std::uint32_t> order =
+      drawn_order(static_cast<std::uint64_t>(*composition->task_seed), at.microbatches);
+  for (Action& action : actions) action.microbatch = order[action.microbatch];
+  return actions;
 }
 
 }  // namespace
@@ -51,10 +65,13 @@ Job lower(const Model& model, const Plan& plan, const Training& training,
   const std::vector<Chunk> parts = all_parts(model, plan, training, traits, schedule);
   Job job;
   job.steps_overlap = plan.stages && plan.stages->post_validation && plan.pp > 1;
-  const std::int64_t of_stage = rows.context ? 1 : plan.cp;
+  // A model with tasks has no context parallelism.
+  const bool by_task = plan.between_sites.own_tasks;
+  const std::int64_t of_stage = by_task ? std::ssize(tasks_of(model)) : rows.context ? 1 : plan.cp;
   job.programs.resize(static_cast<std::size_t>(plan.pp * of_stage));
   for (std::int64_t i = 0; i < of_stage; ++i) {
-    Step step(model, plan, training, traits, schedule, rows.context.value_or(i));
+    Step step(model, plan, training, traits, schedule, by_task ? 0 : rows.context.value_or(i));
+    if (by_task) step.own_task = i;
     step.without_operands = rows.without_operands;
     const ModelGraphs graphs(step, model_parts, rows.edits, parts);
     std::optional<PipelineStage> pipeline;  // of the stages that are alike
@@ -65,8 +82,9 @@ Job lower(const Model& model, const Plan& plan, const Training& training,
                            shape_of_stage(step, graphs, parts, stage) !=
                                shape_of_stage(step, graphs, parts, stage + 1);
       Program& program = job.programs[static_cast<std::size_t>(stage * of_stage + i)];
-      program = pipeline->program(at, schedule.actions(at), is_last);
+      program = pipeline->program(at, actions_of(step, at), is_last);
       if (is_last) pipeline.reset();
+      if (step.own_task) program.name += ", " + tasks_of(model)[*step.own_task].name;
       program.timing_only =
           rows.without_operands ? "written without operands" : step.why_timing_only();
     }
@@ -87,7 +105,7 @@ Program lower_stage(const Model& model, const Plan& plan, const Training& traini
   const std::vector<Chunk> parts = all_parts(model, plan, training, traits, schedule);
   const ModelGraphs graphs(step, model_parts, {}, parts);
   const std::vector<GroupRow> groups = groups_of(model, plan, {});
-  return PipelineStage(step, graphs, parts, groups, at).lower(schedule.actions(at));
+  return PipelineStage(step, graphs, parts, groups, at).lower(actions_of(step, at));
 }
 
 }  // namespace stepcast

@@ -6,13 +6,13 @@
 
 #include "sim/lowering/between_sites.h"
 #include "sim/lowering/teacher_graphs.h"
-#include "sim/model/composition.h"
+#include "sim/model/tasks.h"
 #include "sim/program/op_text.h"
 
 namespace stepcast {
 namespace {
 
-std::string chunk_name(const char* what, std::uint32_t chunk, std::uint32_t task = 0) {
+std::string chunk_name(const char* what, std::uint32_t chunk, std::uint32_t task) {
   return std::string(what) + ".chunk" + std::to_string(chunk) +
          (task > 0 ? ".task" + std::to_string(task) : "");
 }
@@ -62,7 +62,8 @@ PipelineStage::PipelineStage(const Step& step, const ModelGraphs& graphs,
       parts_(at.chunks),
       all_parts_(static_cast<std::uint32_t>(parts.size())),
       teacher_(graphs.teacher()) {
-  for (std::vector<Passes>& passes : passes_) passes.resize(at.chunks);
+  for (std::vector<Passes>& passes : passes_)
+    passes.resize(std::size_t{at.chunks} * graphs.tasks());
   find_parts(graphs, parts);
 }
 
@@ -93,9 +94,11 @@ Program PipelineStage::lower(const std::vector<Action>& actions) && {
 void PipelineStage::write_blocks() {
   write_host_waits();
   gather_ = first_gather_.write_block();
-  // From the last chunk to the first, as the backward passes go.
-  for (auto chunk = static_cast<std::uint32_t>(buffers_.chunks().size()); chunk-- > 0;)
-    write_chunk(chunk);
+  for (task_ = 0; task_ < buffers_.tasks(); ++task_) {
+    loss_done_.clear();
+    // From the last chunk to the first, as the backward passes go.
+    for (std::uint32_t chunk = at_.chunks; chunk-- > 0;) write_chunk(chunk);
+  }
   update_ = data_parallel_.write_update_blocks();
   sites_ = write_between_sites(writer_, step_, buffers_, groups_, update_.summed);
 }
@@ -108,7 +111,7 @@ Program PipelineStage::program(const StagePosition& at, const std::vector<Action
   for (std::vector<Passes>& of_pass : passes_)
     for (Passes& of_chunk : of_pass) of_chunk.first_action = nullptr;
   for (const Action& action : actions) {
-    Passes& of_chunk = passes(action.pass, action.chunk);
+    Passes& of_chunk = passes(action);
     of_chunk.last_action = &action;
     if (!of_chunk.first_action) of_chunk.first_action = &action;
   }
@@ -147,8 +150,9 @@ void PipelineStage::write_chunk(std::uint32_t chunk) {
   const bool splits = step_.schedule.splits_backward;
   write_backward(chunk, false);
   if (splits) write_weights(chunk, false);
-  if (step_.buckets_overlap()) splits ? write_weights(chunk, true) : write_backward(chunk, true);
-  write_further_tasks(chunk);
+  // The last microbatch is of the first task (task_of).
+  if (step_.buckets_overlap() && task_ == 0)
+    splits ? write_weights(chunk, true) : write_backward(chunk, true);
   if (part.input && part.gives_gradient)
     write_send(Pass::kBackward, chunk, buffers.input_gradient, part.number - 1,
                part.input->send_gradient);
@@ -167,24 +171,6 @@ BufferId PipelineStage::taught(Pass pass, std::uint32_t chunk, bool arrives) con
   if (!teacher_ || pass != Pass::kForward) return kNone;
   const ChunkBuffers& buffers = buffers_.teacher()->chunks()[chunk];
   return arrives ? buffers.input : buffers.output;
-}
-
-/// The last microbatch is of the first task (task_of), so buckets need no passes of others.
-void PipelineStage::write_further_tasks(std::uint32_t chunk) {
-  if (chunk_buffers(chunk).output != kNone || !step_.model.composition) return;
-  const auto write = [&](Pass pass, auto write_pass) {
-    Passes& of = passes(pass, chunk);
-    const PassParts first_task = of.usual;
-    write_pass();
-    of.of_tasks.push_back(of.usual);
-    of.usual = first_task;
-  };
-  const auto count = static_cast<std::uint32_t>(step_.model.composition->tasks.size());
-  for (task_ = 1; task_ < count; ++task_) {
-    write(Pass::kForward, [&] { write_forward(chunk, false); });
-    write(Pass::kBackward, [&] { write_backward(chunk, false); });
-  }
-  task_ = 0;
 }
 
 /// `reduces`: gradients are complete behind each graph, and may start a bucket. `first`: of the
@@ -266,13 +252,17 @@ void PipelineStage::write_backward(std::uint32_t chunk, bool last_microbatch) {
 
 void PipelineStage::write_weights(std::uint32_t chunk, bool last_microbatch) {
   Passes& weights = passes(Pass::kWeights, chunk);
-  std::string name = chunk_name("weights", chunk);
+  std::string name = chunk_name("weights", chunk, task_);
   if (last_microbatch) name += ".last_microbatch";
-  // It may begin with a gather into a buffer that passes before it have read.
+  // It may begin with a gather into a buffer that passes before it have read. Where its first graph
+  // has no product, it begins with a collective of what they have written.
+  const ChunkBuffers& buffers = chunk_buffers(chunk);
+  const bool only_embeds = buffers.input == kNone && buffers.graphs.size() == 1;
   std::vector<EventId> waits;
-  if (step_.keeps_gather_buffers()) waits.push_back(writer_.computed());
+  if (step_.keeps_gather_buffers() || only_embeds || step_.model.composition)
+    waits.push_back(writer_.computed());
   const BlockId begin = writer_.begin_block(std::move(name), std::move(waits));
-  write_graphs(Pass::kWeights, chunk_buffers(chunk), last_microbatch);
+  write_graphs(Pass::kWeights, buffers, last_microbatch);
   writer_.end_block();
   (last_microbatch ? weights.last : weights.usual) = parts_since(begin);
 }
@@ -283,7 +273,7 @@ void PipelineStage::write_receive(Pass pass, std::uint32_t chunk, BufferId arriv
                                   std::uint32_t tag, const MessageSide& side) {
   Messages& messages = passes(pass, chunk).messages;
   messages.received_on = side.stream;
-  const std::string name = chunk_name(cargo_of(pass), chunk);
+  const std::string name = chunk_name(cargo_of(pass), chunk, task_);
   ProgramBuilder& program = writer_.program();
   messages.received = program.event(name + ".received");
   if (step_.gathers_messages())
@@ -315,7 +305,7 @@ void PipelineStage::write_send(Pass pass, std::uint32_t chunk, BufferId leaves, 
                                const MessageSide& side) {
   Messages& messages = passes(pass, chunk).messages;
   messages.sent_on = side.stream;
-  const std::string name = chunk_name(cargo_of(pass), chunk);
+  const std::string name = chunk_name(cargo_of(pass), chunk, task_);
   ProgramBuilder& program = writer_.program();
   messages.sent = program.event(name + ".sent");
   messages.send = writer_.begin_block("send." + name);
@@ -397,13 +387,17 @@ PassParts PipelineStage::parts_since(BlockId first) {
   return {.first = first, .count = static_cast<std::uint32_t>(blocks - first)};
 }
 
+PipelineStage::Passes& PipelineStage::passes(const Action& action) {
+  const std::uint32_t task =
+      buffers_.tasks() == 1 ? 0 : task_of(step_.model, action.microbatch, at_.microbatches);
+  return passes_[static_cast<int>(action.pass)][task * at_.chunks + action.chunk];
+}
+
 const PassParts& PipelineStage::parts_of(const Action& action) {
-  const Passes& pass = passes(action.pass, action.chunk);
+  const Passes& pass = passes(action);
   if (&action == pass.last_action && pass.last.first != kNone) return pass.last;
   if (&action == pass.first_action && pass.first.first != kNone) return pass.first;
-  if (pass.of_tasks.empty()) return pass.usual;
-  const std::uint32_t task = task_of(*step_.model.composition, action.microbatch, at_.microbatches);
-  return task == 0 ? pass.usual : pass.of_tasks[task - 1];
+  return pass.usual;
 }
 
 void PipelineStage::call_pass(const Action& action) { call_round({&action, 1}); }
@@ -445,7 +439,7 @@ void PipelineStage::call_exchange(std::span<const Action> before, std::span<cons
                                   std::span<const Action> after) {
   ProgramBuilder& program = writer_.program();
   const auto messages_of = [&](const Action& action) -> const Messages& {
-    return passes(action.pass, action.chunk).messages;
+    return passes(action).messages;
   };
   for (const Action& action : before)
     if (const BlockId send = messages_of(action).send; send != kNone)

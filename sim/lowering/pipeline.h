@@ -54,7 +54,6 @@ class PipelineStage {
   };
   struct Passes {
     PassParts usual;
-    std::vector<PassParts> of_tasks;      ///< the same for all tasks of the model but the first
     PassParts last;                       ///< of the last microbatch, where gradient buckets start
     const Action* last_action = nullptr;  ///< that microbatch's
     PassParts first;                      ///< of the first microbatch, where it does more
@@ -71,13 +70,15 @@ class PipelineStage {
     bool gives_gradient = true, gets_gradient = true;
   };
 
-  Passes& passes(Pass pass, std::uint32_t chunk) { return passes_[static_cast<int>(pass)][chunk]; }
+  Passes& passes(Pass pass, std::uint32_t chunk) {
+    return passes_[static_cast<int>(pass)][task_ * at_.chunks + chunk];
+  }
+  Passes& passes(const Action& action);
   const ChunkBuffers& chunk_buffers(std::uint32_t chunk) const {
-    return buffers_.chunk(chunk, task_);
+    return buffers_.chunks(task_)[chunk];
   }
   void find_parts(const ModelGraphs& graphs, const std::vector<Chunk>& parts);
   void write_chunk(std::uint32_t chunk);
-  void write_further_tasks(std::uint32_t chunk);
   void write_forward(std::uint32_t chunk, bool first_microbatch);
   void write_backward(std::uint32_t chunk, bool last_microbatch);
   void write_weights(std::uint32_t chunk, bool last_microbatch);
@@ -124,7 +125,7 @@ class PipelineStage {
   std::vector<PartAt> parts_;    ///< by chunk
   std::uint32_t all_parts_ = 0;  ///< of the model
   const TeacherGraphs* teacher_ = nullptr;
-  std::array<std::vector<Passes>, kNumPasses> passes_;  ///< by Pass, by chunk
+  std::array<std::vector<Passes>, kNumPasses> passes_;  ///< by Pass, by task and chunk
   std::array<BlockId, kMaxStreams> host_waits_{};       ///< by Stream, with p2p_host_wait
   std::vector<EventId> loss_done_;                      ///< what the head's backward pass waits for
   std::uint32_t task_ = 0;                              ///< whose passes are being written

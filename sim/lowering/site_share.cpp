@@ -18,7 +18,7 @@ SiteShare::SiteShare(StageWriter& writer, const Step& step, const StageBuffers& 
   const BufferId master = buffers.optimizer().master;
   std::int64_t in_master = 0, part = 0;
   for (const WeightBuffers& weights : buffers.weights()) {
-    const bool is_here = part++ % fragments == fragment;
+    const bool is_here = !weights.stay_at_site && part++ % fragments == fragment;
     for (const WeightRun& run : weights.placement->runs) {
       if (!is_here) {
         in_master += step.updated(run.count);

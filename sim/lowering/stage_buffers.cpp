@@ -1,18 +1,12 @@
 #include "sim/lowering/stage_buffers.h"
 
 #include <algorithm>
-#include <map>
+#include <limits>
+#include <set>
 #include <string>
-#include <tuple>
 
-#include "sim/lowering/frozen_weights.h"
-#include "sim/lowering/smaller_products.h"
 #include "sim/lowering/teacher_graphs.h"
-#include "sim/lowering/techniques.h"
-#include "sim/model/composition.h"
 #include "sim/model/flow.h"
-#include "sim/model/parts.h"
-#include "sim/plan/smaller_weights.h"
 
 namespace stepcast {
 namespace {
@@ -38,23 +32,25 @@ std::int64_t elements_read(const OperatorGraph& graph, OperandRef::Source source
   return most;
 }
 
-std::int64_t num_labels(const OperatorGraph& graph) {
-  return elements_read(graph, OperandRef::Source::kLabels);
-}
-/// Labels take 4 bytes each, as token ids do. A squared error has none.
-BufferId declare_labels(StageWriter& writer, const OperatorGraph& graph) {
-  if (num_labels(graph) == 0) return kNone;
-  return writer.program().resident("batch.labels", Bytes(4 * num_labels(graph)), Dtype::kFp32,
-                                   kWorkspace, AtStart::kLabels, Scope::kMicrobatch);
+/// Returns the fewest words or classes among which a loss of the graph looks for a label.
+std::int32_t classes_of_labels(const OperatorGraph& graph) {
+  std::int64_t fewest = std::numeric_limits<std::int32_t>::max();
+  for (const Operator& op : graph.operators)
+    for (const KernelCall& call : op.forward)
+      if (call.kernel.kind == KernelKind::kCrossEntropyForward)
+        fewest = std::min(fewest, call.arguments.words);
+  return static_cast<std::int32_t>(fewest);
 }
 
-/// The numbers that samples of a microbatch consist of are activations, and there before the step
-/// begins.
-BufferId declare_samples(StageWriter& writer, const Step& step, const OperatorGraph& graph) {
-  const Dtype dtype = step.shape.storage();
-  const std::int64_t numbers = elements_read(graph, OperandRef::Source::kTokens, kSampleNumbers);
-  return writer.program().resident("batch.samples", Bytes(numbers * size_of(dtype)), dtype,
-                                   kActivations, AtStart::kTokens, Scope::kMicrobatch);
+/// Labels take 4 bytes each, as token ids do. A squared error has none.
+BufferId declare_labels(ProgramBuilder& program, const std::string& name,
+                        const OperatorGraph& graph) {
+  const std::int64_t count = elements_read(graph, OperandRef::Source::kLabels);
+  if (count == 0) return kNone;
+  const BufferId labels = program.resident(name, Bytes(4 * count), Dtype::kFp32, kWorkspace,
+                                           AtStart::kLabels, Scope::kMicrobatch);
+  program.facts().buffers[labels].classes = classes_of_labels(graph);
+  return labels;
 }
 
 /// The first graph that has the word embedding.
@@ -71,130 +67,6 @@ bool is_handed_over(const OperatorGraph& graph, TensorId tensor) {
 
 }  // namespace
 
-ModelGraphs::ModelGraphs(const Step& step, const ModelParts& parts,
-                         const std::vector<StepEdit>& edits, const std::vector<Chunk>& chunks)
-    : order_(parts.in_order()) {
-  STEPCAST_CHECK(order_.size() == static_cast<std::size_t>(step.model.num_layers) + 2,
-                 "the parts are not as many layers as the model has");
-  for (const PartGraph& kind : parts.kinds) {
-    OperatorGraph graph = kind(step.shape);
-    make_products_smaller(step, graph);
-    add(step, std::move(graph), edits);
-  }
-  if (step.shape.scales_products() && step.formats.full_precision_layers > 0)
-    add_full_precision(step, parts, edits);
-  leave_out_frozen(step, edits);
-  if (differs_by_layer(step.plan.recompute)) vary_by_layer(step, edits, chunks);
-  if (step.teacher) teacher_ = std::make_shared<const TeacherGraphs>(step);
-  if (!step.model.composition) return;
-  for (const Task& task : step.model.composition->tasks) {
-    add(step, head_of_task(task, kinds_[parts.runs.back().kind].graph), edits);
-    heads_.push_back(static_cast<std::uint32_t>(kinds_.size() - 1));
-  }
-  if (!heads_.empty()) order_.back() = heads_.front();
-}
-
-/// Adds kinds once more whose backward passes do less: those that are frozen, and the first one
-/// behind them that is not.
-void ModelGraphs::leave_out_frozen(const Step& step, const std::vector<StepEdit>& edits) {
-  const auto is_frozen = [&](std::size_t part) {
-    const SmallerWeights none;
-    const SmallerWeights& smaller = step.smaller_weights ? *step.smaller_weights : none;
-    if (step.teaches || kinds_[order_[part]].graph.frozen) return true;
-    if (part == 0) return smaller.frozen_embedding;
-    return part + 1 < order_.size() && static_cast<std::int64_t>(part) <= smaller.frozen_layers;
-  };
-  bool any = false;
-  for (std::size_t part = 0; part < order_.size(); ++part) any |= is_frozen(part);
-  if (!any) return;
-  const bool words_frozen = is_frozen(0) && kinds_[order_.front()].words.size > 0;
-  std::map<std::tuple<std::uint32_t, bool, bool>, std::uint32_t> known;
-  first_trained_ = std::ssize(order_);
-  for (std::size_t part = 0; part < order_.size(); ++part) {
-    const OperatorGraph& graph = kinds_[order_[part]].graph;
-    const bool frozen = is_frozen(part);
-    const bool behind_trained = trains_before(static_cast<std::int64_t>(part));
-    const bool reads_frozen_words = words_frozen && kinds_[order_[part]].words.size > 0;
-    if (!frozen && !graph.weights.empty())
-      first_trained_ = std::min(first_trained_, static_cast<std::int64_t>(part));
-    if (!frozen && !reads_frozen_words && (behind_trained || part == 0)) continue;
-    const auto [at, is_new] = known.try_emplace({order_[part], frozen, behind_trained},
-                                                static_cast<std::uint32_t>(kinds_.size()));
-    if (is_new) {
-      OperatorGraph less = graph;
-      less.frozen = frozen;
-      leave_out_gradients(less, {.behind_trained = behind_trained, .words_frozen = words_frozen});
-      add(step, std::move(less), edits);
-    }
-    order_[part] = at->second;
-  }
-}
-
-/// Adds every kind once more for each way in which its layers run again, beside those that do so by
-/// themselves.
-void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& edits,
-                                const std::vector<Chunk>& chunks) {
-  const auto kinds = static_cast<std::uint32_t>(kinds_.size());
-  const std::int64_t layers = step.plan.recompute_detail.layers;
-  const bool groups = step.plan.recompute == Recompute::kUniform;
-  constexpr AgainTogether kPlaces[] = {
-      {.last = false}, {.first = false, .last = false}, {.first = false}};
-  for (const AgainTogether& place : std::span(kPlaces).first(groups ? 3 : 1))
-    for (std::uint32_t kind = 0; kind < kinds; ++kind) {
-      OperatorGraph graph = kinds_[kind].graph;
-      graph.recomputes &= groups;
-      add(step, std::move(graph), edits, groups ? place : AgainTogether{});
-    }
-  /// 0: by itself.
-  const auto way = [&](std::int64_t i, std::int64_t count) -> std::uint32_t {
-    if (step.plan.recompute == Recompute::kBlock) return i < layers ? 0 : 1;
-    const bool last = i % layers + 1 == layers;
-    if (!groups) return last ? 0 : 1;
-    const bool first = i % layers == 0;
-    if (last || i + 1 == count) return first ? 0 : 3;
-    return first ? 1 : 2;
-  };
-  for (const Chunk& chunk : chunks)
-    for (std::int64_t i = 0; i < chunk.num_layers; ++i) {
-      std::uint32_t& kind = order_[static_cast<std::size_t>(chunk.first_layer + i + 1)];
-      kind = kind % kinds + kinds * way(i, chunk.num_layers);  // a part may lie on two stages
-    }
-}
-
-void ModelGraphs::add_full_precision(const Step& step, const ModelParts& parts,
-                                     const std::vector<StepEdit>& edits) {
-  const auto kinds = static_cast<std::uint32_t>(kinds_.size());
-  LocalShape shape = step.shape;
-  shape.dtype = shape.storage();
-  for (const PartGraph& kind : parts.kinds) add(step, kind(shape), edits);
-  const std::size_t layers = order_.size() - 2;
-  const std::size_t ends =
-      std::min(static_cast<std::size_t>(step.formats.full_precision_layers), layers);
-  for (std::size_t i = 1; i <= layers; ++i)
-    if (i <= ends || i > layers - ends) order_[i] += kinds;
-}
-
-void ModelGraphs::add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
-                      AgainTogether group) {
-  GraphSteps steps = plain_steps(graph);
-  for (const Technique& technique : technique_table())
-    if (technique.applies(step, graph)) technique.edit(graph, steps);
-  for (const StepEdit& edit : edits) edit(graph, steps);
-  if (!has_backward_pass(graph))
-    for (const Pass pass : {Pass::kBackward, Pass::kWeights}) steps.of(pass).clear();
-  if (!graph.recomputes) group = {};
-  place_memory(graph, steps, group);
-  WeightPlacement own = place_weights(graph, WeightHome::kGraph, step);
-  WeightPlacement words = place_weights(graph, WeightHome::kWordEmbedding, step);
-  WeightPlacement experts = place_weights(graph, WeightHome::kExperts, step);
-  kinds_.push_back({.graph = std::move(graph),
-                    .steps = std::move(steps),
-                    .own = std::move(own),
-                    .words = std::move(words),
-                    .experts = std::move(experts),
-                    .group = group});
-}
-
 StageBuffers::StageBuffers(StageWriter& writer, const Step& step, const ModelGraphs& graphs,
                            const GroupChannels& groups, const std::vector<Chunk>& chunks,
                            BufferId tokens)
@@ -202,51 +74,11 @@ StageBuffers::StageBuffers(StageWriter& writer, const Step& step, const ModelGra
       step_(step),
       graphs_(graphs),
       groups_(groups),
-      shared_(graphs.kinds().size()) {
-  std::vector<bool> here(shared_.size(), false);
-  for (const Chunk& chunk : chunks) {
-    if (chunk.embedding) here[graphs_.embedding()] = true;
-    for (std::int64_t i = 0; i < chunk.num_layers; ++i)
-      here[graphs_.layer(chunk.first_layer + i)] = true;
-    if (!chunk.head) continue;
-    here[graphs_.head()] = true;
-    for (const std::uint32_t head : graphs_.heads_of_tasks()) here[head] = true;
-  }
+      shared_(graphs.kinds().size()),
+      chunks_(graphs.tasks()) {
   if (!step.teaches) declare_held_by_libraries();
-  for (std::size_t kind = 0; kind < here.size(); ++kind)
-    if (here[kind]) shared_[kind] = share(graphs_.kinds()[kind]);
-  for (std::size_t kind = 0; kind < here.size(); ++kind) {
-    const OperatorGraph& graph = graphs_.kinds()[kind].graph;
-    if (!here[kind]) continue;
-    if (elements_read(graph, OperandRef::Source::kTokens) > 0)
-      shared_[kind].tokens = tokens =
-          tokens == kNone ? declare_ids("batch.tokens", AtStart::kTokens) : tokens;
-    else if (elements_read(graph, OperandRef::Source::kTokens, kSampleNumbers) > 0)
-      shared_[kind].tokens = declare_samples(writer_, step_, graph);
-  }
-  if (graphs_.teacher())
-    teacher_ = std::make_unique<const StageBuffers>(writer, graphs_.teacher()->step,
-                                                    graphs_.teacher()->graphs, groups,
-                                                    taught_beside(chunks), tokens);
-  if (here[graphs_.head()] && !step.teaches) {
-    std::size_t most = graphs_.head();  // of tasks: the one with most labels
-    for (const std::uint32_t head : graphs_.heads_of_tasks())
-      if (num_labels(graphs_.kinds()[head].graph) > num_labels(graphs_.kinds()[most].graph))
-        most = head;
-    shared_head().labels = declare_labels(writer_, graphs_.kinds()[most].graph);
-    shared_head().loss = declare_scalar("loss", AtStart::kZero);
-    for (const std::uint32_t head : graphs_.heads_of_tasks()) {
-      shared_[head].labels = shared_head().labels;
-      shared_[head].loss = shared_head().loss;
-    }
-  }
-  for (const Chunk& chunk : chunks) {
-    is_copy_ = chunk.copy;
-    add_chunk(chunk);
-    if (chunk.head) add_heads_of_tasks();
-  }
+  for (task_ = 0; task_ < graphs.tasks(); ++task_) declare_task(chunks, tokens);
   if (step.teaches) return;
-  find_outputs_again();
   declare_optimizer();
   writer_.program().facts().loss = shared_head().loss;
   writer_.program().facts().mean_losses = step_.plan.sites;
@@ -256,16 +88,59 @@ StageBuffers::StageBuffers(StageWriter& writer, const Step& step, const ModelGra
                                      .replicas = step_.plan.dp};
 }
 
-/// Token ids of a microbatch, 4 bytes each: there before the step begins. Where samples have texts
-/// beside them, those say how many.
-BufferId StageBuffers::declare_ids(const char* name, AtStart what) {
-  std::int64_t count = step_.shape.tokens();
-  const auto source =
-      what == AtStart::kTokens ? OperandRef::Source::kTokens : OperandRef::Source::kLabels;
-  for (const ModelGraphs::Entry& kind : graphs_.kinds())
-    count = std::max(count, elements_read(kind.graph, source));
-  return writer_.program().resident(name, Bytes(4 * count), Dtype::kFp32, kWorkspace, what,
-                                    Scope::kMicrobatch);
+void StageBuffers::declare_task(const std::vector<Chunk>& chunks, BufferId tokens) {
+  const std::size_t head = graphs_.head(task_);
+  std::set<std::size_t> here;
+  for (const Chunk& chunk : chunks) {
+    if (chunk.embedding) here.insert(graphs_.embedding(task_));
+    for (std::int64_t i = 0; i < chunk.num_layers; ++i)
+      here.insert(graphs_.layer(chunk.first_layer + i, task_));
+    if (chunk.head) here.insert(head);
+  }
+  for (const std::size_t kind : here) shared_[kind] = share(graphs_.kinds()[kind]);
+  for (const std::size_t kind : here) {
+    const OperatorGraph& graph = graphs_.kinds()[kind].graph;
+    if (elements_read(graph, OperandRef::Source::kTokens) > 0)
+      shared_[kind].tokens = tokens = tokens == kNone ? declare_tokens() : tokens;
+    else if (const auto numbers = elements_read(graph, OperandRef::Source::kTokens, kSampleNumbers))
+      shared_[kind].tokens = samples(numbers);
+  }
+  if (graphs_.teacher())
+    teacher_ = std::make_unique<const StageBuffers>(writer_, graphs_.teacher()->step,
+                                                    graphs_.teacher()->graphs, groups_,
+                                                    taught_beside(chunks), tokens);
+  if (here.contains(head) && !step_.teaches) {
+    shared_[head].labels =
+        declare_labels(writer_.program(), named("batch.labels"), graphs_.kinds()[head].graph);
+    shared_[head].loss = task_ == 0 ? declare_scalar("loss", AtStart::kZero) : shared_head().loss;
+  }
+  for (const Chunk& chunk : chunks) {
+    is_copy_ = chunk.copy;
+    add_chunk(chunk);
+  }
+  if (!step_.teaches) find_outputs_again(chunks_[task_]);
+}
+
+/// Token ids of a microbatch take 4 bytes each, and are there before the step begins.
+BufferId StageBuffers::declare_tokens() {
+  std::int64_t count = 0;
+  const std::vector<std::uint32_t>& order = graphs_.order(task_);
+  for (const std::uint32_t kind : std::set(order.begin(), order.end()))
+    count =
+        std::max(count, elements_read(graphs_.kinds()[kind].graph, OperandRef::Source::kTokens));
+  return writer_.program().resident(named("batch.tokens"), Bytes(4 * count), Dtype::kFp32,
+                                    kWorkspace, AtStart::kTokens, Scope::kMicrobatch);
+}
+
+/// The numbers that samples of a microbatch consist of are activations, and there before the step
+/// begins.
+BufferId StageBuffers::samples(std::int64_t numbers) {
+  const Dtype dtype = step_.shape.storage();
+  const auto [at, is_new] = samples_.try_emplace(numbers);
+  if (is_new)
+    at->second = writer_.program().resident("batch.samples", Bytes(numbers * size_of(dtype)), dtype,
+                                            kActivations, AtStart::kTokens, Scope::kMicrobatch);
+  return at->second;
 }
 
 BufferId StageBuffers::declare_scalar(const char* name, AtStart at_start) {
@@ -278,7 +153,7 @@ std::vector<WeightBuffers> StageBuffers::completed_by(const GraphInstance& insta
   if (instance.own.count() > 0) completed.push_back(instance.own);
   if (instance.experts.count() > 0) completed.push_back(instance.experts);
   const bool embeds = instance.graph().input == kNoTensor;
-  const bool embedded_later = chunks_.front().input == kNone && !embeds &&
+  const bool embedded_later = chunks().front().input == kNone && !embeds &&
                               graphs_.kinds()[graphs_.embedding()].words.size > 0;
   if (instance.words.count() > 0 && !embedded_later) completed.push_back(instance.words);
   return completed;
@@ -302,7 +177,7 @@ bool StageBuffers::has_experts() const {
 
 std::int64_t StageBuffers::weight_tensors() const {
   std::int64_t count = 0;
-  for (const ChunkBuffers& chunk : chunks_)
+  for (const ChunkBuffers& chunk : chunks())
     for (const GraphInstance& instance : chunk.graphs)
       for (const Operator& op : instance.graph().operators) count += op.weights.empty() ? 0 : 1;
   return count;
@@ -400,6 +275,7 @@ WeightBuffers StageBuffers::declare_weights(const std::string& name, const Opera
   weights.counted_elsewhere = is_copy_;
   const bool layer = graph.input != kNoTensor && graph.output != kNoTensor;
   weights.of_layer = layer;
+  weights.stay_at_site = step_.own_task && graph.output == kNoTensor && home == WeightHome::kGraph;
   if (!weights.frozen) weights_.push_back(weights);
   describe_weights(weights, layer ? name + "." : named(""), graph, home);
   return weights;
@@ -477,26 +353,27 @@ const WeightBuffers& StageBuffers::word_embedding_weights() {
 }
 
 void StageBuffers::add_chunk(const Chunk& chunk) {
-  const std::string name = named("chunk" + std::to_string(chunks_.size()));
-  ChunkBuffers& buffers = chunks_.emplace_back();
+  std::vector<ChunkBuffers>& chunks = chunks_[task_];
+  const std::string name = named("chunk" + std::to_string(chunks.size()));
+  ChunkBuffers& buffers = chunks.emplace_back();
   if (chunk.follows) {
-    const ChunkBuffers& before = chunks_[chunks_.size() - 2];
+    const ChunkBuffers& before = chunks[chunks.size() - 2];
     buffers.input = before.output;
     buffers.input_gradient = before.output_gradient;
   } else if (!chunk.embedding) {
-    const OperatorGraph& next = graphs_.kinds()[graphs_.layer(chunk.first_layer)].graph;
+    const OperatorGraph& next = graphs_.kinds()[graphs_.layer(chunk.first_layer, task_)].graph;
     const Tensor& tensor = next.tensors[next.input];
     buffers.input = boundary(writer_, step_, name + ".input", tensor, kActivations);
     if (!step_.teaches)
       buffers.input_gradient =
           boundary(writer_, step_, name + ".input.gradient", tensor, kCommunication);
   } else {
-    append(buffers, graphs_.embedding());
+    append(buffers, graphs_.embedding(task_));
   }
   for (std::int64_t i = 0; i < chunk.num_layers; ++i)
-    append(buffers, graphs_.layer(chunk.first_layer + i), chunk.first_layer + i);
+    append(buffers, graphs_.layer(chunk.first_layer + i, task_), chunk.first_layer + i);
   if (chunk.head) {
-    append(buffers, graphs_.head());
+    append(buffers, graphs_.head(task_));
   } else if (buffers.graphs.empty()) {
     // What comes is passed on.
     buffers.output = buffers.input;
@@ -507,22 +384,8 @@ void StageBuffers::add_chunk(const Chunk& chunk) {
   }
 }
 
-/// All of them have the weights of the first.
-void StageBuffers::add_heads_of_tasks() {
-  const std::vector<std::uint32_t>& heads = graphs_.heads_of_tasks();
-  if (heads.empty()) return;
-  chunk_of_tasks_ = static_cast<std::uint32_t>(chunks_.size() - 1);
-  for (std::size_t task = 1; task < heads.size(); ++task) {
-    ChunkBuffers& chunk = of_tasks_.emplace_back(chunks_.back());
-    const WeightBuffers own = chunk.graphs.back().own;
-    chunk.graphs.pop_back();
-    append(chunk, heads[task], -1, &own);
-  }
-}
-
 /// Strings one more graph behind the last one: its input is the output before it.
-void StageBuffers::append(ChunkBuffers& chunk, std::size_t kind, std::int64_t layer,
-                          const WeightBuffers* own) {
+void StageBuffers::append(ChunkBuffers& chunk, std::size_t kind, std::int64_t layer) {
   const ModelGraphs::Entry& entry = graphs_.kinds()[kind];
   const SharedBuffers& shared = shared_[kind];
   const OperatorGraph& graph = entry.graph;
@@ -558,16 +421,28 @@ void StageBuffers::append(ChunkBuffers& chunk, std::size_t kind, std::int64_t la
       instance.gradients[graph.output] =
           boundary(writer_, step_, name + ".output.gradient", tensor, kCommunication);
   }
+  if (task_ == 0) {
+    give_weights(instance, name);
+  } else {
+    const GraphInstance& first = chunks()[chunks_[task_].size() - 1].graphs[chunk.graphs.size()];
+    instance.own = first.own;
+    instance.words = first.words;
+  }
+  if (teacher_) take_over(instance);
+  chunk.graphs.push_back(std::move(instance));
+}
+
+void StageBuffers::give_weights(GraphInstance& instance, const std::string& name) {
+  const ModelGraphs::Entry& entry = *instance.entry;
+  const OperatorGraph& graph = entry.graph;
   if (entry.own.size > 0)
-    instance.own = own ? *own : declare_weights(name, graph, entry.own, WeightHome::kGraph);
+    instance.own = declare_weights(name, graph, entry.own, WeightHome::kGraph);
   if (entry.experts.size > 0)
     instance.experts = declare_weights(name, graph, entry.experts, WeightHome::kExperts);
   if (entry.words.size > 0) instance.words = word_embedding_weights();
   share_weights(instance.own, name);
   share_weights(instance.experts, name + ".experts");
   share_weights(instance.words, name + ".words");
-  if (teacher_) take_over(instance);
-  chunk.graphs.push_back(std::move(instance));
 }
 
 /// Reads what the teacher's head leaves.
@@ -582,7 +457,7 @@ void StageBuffers::take_over(GraphInstance& instance) const {
 
 /// A product that reads the output of a layer (the logits of a model without a final norm) may have
 /// to do so once more, for its weights, behind the backward pass of that layer.
-void StageBuffers::find_outputs_again() {
+void StageBuffers::find_outputs_again(std::vector<ChunkBuffers>& chunks) {
   if (!step_.schedule.splits_backward) return;
   const auto has = [](const GraphInstance& graph, Pass pass, GraphStep::Kind kind,
                       TensorId tensor) {
@@ -591,12 +466,12 @@ void StageBuffers::find_outputs_again() {
     });
   };
   std::vector<BufferId> read_late;
-  for (const ChunkBuffers& chunk : chunks_)
+  for (const ChunkBuffers& chunk : chunks)
     for (const GraphInstance& graph : chunk.graphs)
       if (const TensorId input = graph.graph().input;
           input != kNoTensor && has(graph, Pass::kWeights, GraphStep::Kind::kGiveBack, input))
         read_late.push_back(graph.tensors[input]);
-  for (ChunkBuffers& chunk : chunks_)
+  for (ChunkBuffers& chunk : chunks)
     for (GraphInstance& graph : chunk.graphs) {
       const TensorId output = graph.graph().output;
       if (output == kNoTensor || std::ranges::find(read_late, graph.output()) == read_late.end() ||

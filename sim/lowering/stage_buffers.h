@@ -2,78 +2,17 @@
 // for its backward pass, and the tensors between layers.
 #pragma once
 
-#include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "sim/lowering/graph_memory.h"
 #include "sim/lowering/groups.h"
-#include "sim/lowering/stage_layout.h"
+#include "sim/lowering/model_graphs.h"
 #include "sim/lowering/stage_writer.h"
-#include "sim/lowering/step.h"
-#include "sim/lowering/weight_placement.h"
-#include "sim/model/parts.h"
 
 namespace stepcast {
-
-struct TeacherGraphs;
-
-/// Changes the steps of a graph, as the caller of lower() wants it.
-using StepEdit = std::function<void(const OperatorGraph&, GraphSteps&)>;
-
-/// The graphs of a model's parts with the steps of their passes; the same for all stages.
-class ModelGraphs {
- public:
-  /// `edits` come after the techniques of the table. `chunks`: how the layers are cut, where some
-  /// of each are run again and others not.
-  ModelGraphs(const Step& step, const ModelParts& parts, const std::vector<StepEdit>& edits,
-              const std::vector<Chunk>& chunks);
-  struct Entry {
-    OperatorGraph graph;
-    GraphSteps steps;
-    WeightPlacement own, words, experts;  ///< WeightHome::kGraph, kWordEmbedding, kExperts
-    AgainTogether group;
-
-    bool outlives(const Slot& slot) const { return steps.outlives[slot_number(graph, slot)]; }
-    /// Gradients come back through it.
-    bool has_backward() const { return !steps.of(Pass::kBackward).empty(); }
-  };
-
-  const std::vector<Entry>& kinds() const { return kinds_; }
-  /// Of every part.
-  const std::vector<std::uint32_t>& order() const { return order_; }
-  /// Indices into kinds().
-  std::size_t embedding() const { return order_.front(); }
-  std::size_t layer(std::int64_t number) const {
-    return order_[static_cast<std::size_t>(number) + 1];
-  }
-  std::size_t head() const { return order_.back(); }
-  /// Of the model that this one learns from; null without.
-  const TeacherGraphs* teacher() const { return teacher_.get(); }
-  /// Whether a part before the one with that number has weights that are trained: gradients come
-  /// back over the boundary between them. The embedding is part 0, layer 0 part 1.
-  bool trains_before(std::int64_t part) const { return first_trained_ < part; }
-  /// One for each task of the model, the first of which is head(). Empty where it has no tasks.
-  const std::vector<std::uint32_t>& heads_of_tasks() const { return heads_; }
-
- private:
-  void add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
-           AgainTogether group = {});
-  /// Once more all kinds, as layers at the ends have them whose products stay in 16 bits.
-  void add_full_precision(const Step& step, const ModelParts& parts,
-                          const std::vector<StepEdit>& edits);
-  void leave_out_frozen(const Step& step, const std::vector<StepEdit>& edits);
-  void vary_by_layer(const Step& step, const std::vector<StepEdit>& edits,
-                     const std::vector<Chunk>& chunks);
-
-  std::vector<Entry> kinds_;
-  std::vector<std::uint32_t> order_;  ///< of every part
-  std::shared_ptr<const TeacherGraphs> teacher_;
-  std::int64_t first_trained_ = 0;  ///< part
-  std::vector<std::uint32_t> heads_;
-};
 
 /// Resident buffers of a group of weights.
 struct WeightBuffers {
@@ -96,7 +35,8 @@ struct WeightBuffers {
   bool frozen = false;
   /// The first stage has the same tied embedding, and counts it in the norm.
   bool counted_elsewhere = false;
-  bool of_layer = false;  ///< not of the embedding or the head
+  bool of_layer = false;      ///< not of the embedding or the head
+  bool stay_at_site = false;  ///< They are the head of a task that the site has for itself.
 
   /// Elements that are trained.
   std::int64_t count() const { return placement && !frozen ? placement->size : 0; }
@@ -159,11 +99,10 @@ class StageBuffers {
                BufferId tokens = kNone);
   StageBuffers(const StageBuffers&) = delete;
 
-  const std::vector<ChunkBuffers>& chunks() const { return chunks_; }
-  /// A chunk as microbatches of that task pass through it.
-  const ChunkBuffers& chunk(std::uint32_t number, std::uint32_t task) const {
-    return task > 0 && number == chunk_of_tasks_ ? of_tasks_[task - 1] : chunks_[number];
-  }
+  std::uint32_t tasks() const { return graphs_.tasks(); }
+  /// Returns the chunks as microbatches of a task pass through them. All tasks have the same
+  /// weights.
+  const std::vector<ChunkBuffers>& chunks(std::uint32_t task = 0) const { return chunks_[task]; }
   /// Every group of weights once.
   const std::vector<WeightBuffers>& weights() const { return weights_; }
   /// The weights whose last gradient a backward pass makes in this graph. Tied on one stage, the
@@ -189,28 +128,27 @@ class StageBuffers {
 
  private:
   std::string named(const std::string& name) const {
+    if (task_ > 0) return "task" + std::to_string(task_) + "." + name;
     return step_.teaches ? "teacher." + name : name;
   }
   void take_over(GraphInstance& instance) const;
   SharedBuffers share(const ModelGraphs::Entry& entry);
-  SharedBuffers& shared_embedding() { return shared_[graphs_.embedding()]; }
-  SharedBuffers& shared_head() { return shared_[graphs_.head()]; }
   const SharedBuffers& shared_embedding() const { return shared_[graphs_.embedding()]; }
   const SharedBuffers& shared_head() const { return shared_[graphs_.head()]; }
   WeightBuffers declare_weights(const std::string& name, const OperatorGraph& graph,
                                 const WeightPlacement& placement, WeightHome home);
   void describe_weights(const WeightBuffers& buffers, const std::string& prefix,
                         const OperatorGraph& graph, WeightHome home);
-  BufferId declare_ids(const char* name, AtStart what);
+  void declare_task(const std::vector<Chunk>& chunks, BufferId tokens);
+  BufferId declare_tokens();
+  BufferId samples(std::int64_t numbers);
   BufferId declare_scalar(const char* name, AtStart at_start);
   const WeightBuffers& word_embedding_weights();
   void add_chunk(const Chunk& chunk);
   void share_weights(WeightBuffers& weights, const std::string& name) const;
-  /// `own`: weights that are declared already.
-  void append(ChunkBuffers& chunk, std::size_t kind, std::int64_t layer = -1,
-              const WeightBuffers* own = nullptr);
-  void add_heads_of_tasks();
-  void find_outputs_again();
+  void append(ChunkBuffers& chunk, std::size_t kind, std::int64_t layer = -1);
+  void give_weights(GraphInstance& instance, const std::string& name);
+  void find_outputs_again(std::vector<ChunkBuffers>& chunks);
   void declare_optimizer();
   void declare_held_by_libraries();
   BufferId on_host_from(Offload what, BufferId buffer) const;
@@ -221,10 +159,9 @@ class StageBuffers {
   const GroupChannels& groups_;
   BufferId gathered_input_ = kNone, gathered_gradient_ = kNone;  ///< keeps_gather_buffers()
   std::vector<SharedBuffers> shared_;                            ///< by kind
-  std::vector<ChunkBuffers> chunks_;
-  std::vector<ChunkBuffers>
-      of_tasks_;  ///< the last chunk of the model, for all tasks but the first
-  std::uint32_t chunk_of_tasks_ = kNone;  ///< its number
+  std::vector<std::vector<ChunkBuffers>> chunks_;                ///< by task
+  std::uint32_t task_ = 0;                    ///< whose buffers are being declared
+  std::map<std::int64_t, BufferId> samples_;  ///< by how many numbers they hold
   std::vector<WeightBuffers> weights_;
   std::optional<WeightBuffers> words_;
   OptimizerBuffers optimizer_;

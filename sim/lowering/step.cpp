@@ -73,6 +73,8 @@ std::uint32_t microbatches_of(const Plan& plan, const Training& training) {
 std::string Step::why_timing_only() const {
   if (model.composition && !model.composition->timing_only.empty())
     return model.composition->timing_only;
+  if (reads_stored_logits)
+    return "no logits of a teacher lie on disk; set teacher.on to \"same_ranks\", without top_k";
   const bool bert = model.mlm_head || model.nsp_head || model.pooler || model.token_types > 0;
   if (bert)
     return "BERT's heads and segments have no data to train on (mlm_head, pooler, nsp_head and "
@@ -149,7 +151,8 @@ Step::Step(const Model& the_model, const Plan& the_plan, const Training& trainin
       shape(shape_of(the_model, the_plan, training, the_traits, context)),
       formats(training.formats),
       microbatches(microbatches_of(the_plan, training)),
-      teacher(training.teacher.get()),
+      teacher(training.teacher && training.teacher->runs() ? training.teacher.get() : nullptr),
+      reads_stored_logits(training.teacher && !teacher),
       smaller_weights(training.smaller_weights.get()) {
   if (!teacher) return;
   shape.teacher = &teacher->model;

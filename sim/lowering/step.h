@@ -32,8 +32,10 @@ struct Step {
   LocalShape shape;
   NumberFormats formats;
   std::uint32_t microbatches = 1;
-  bool without_operands = false;  ///< LoweringRows
-  const Teacher* teacher = nullptr;
+  bool without_operands = false;          ///< LoweringRows
+  const Teacher* teacher = nullptr;       ///< where it runs in the step
+  bool reads_stored_logits = false;       ///< where it has run before
+  std::optional<std::uint32_t> own_task;  ///< of a site that trains no other
   const SmallerWeights* smaller_weights = nullptr;
   /// The model is itself the teacher: all of it runs forward, and nothing is trained.
   bool teaches = false;
@@ -154,7 +156,8 @@ struct Step {
     return plan.tp_overlap ? *plan.tp_overlap != TensorOverlap::kNone : traits.tensor_overlap;
   }
   bool keeps_gather_buffers() const {
-    return traits.gather_buffers_resident && shape.splits_sequence() && !teaches;
+    return traits.gather_buffers_resident && shape.splits_sequence() && !teaches &&
+           !model.composition;
   }
   /// The optimizer does not wait for the norm of all gradients.
   bool validates_later() const { return plan.stages && plan.stages->post_validation; }

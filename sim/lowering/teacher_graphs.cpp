@@ -4,6 +4,7 @@
 #include <span>
 
 #include "sim/model/layers/hidden_states.h"
+#include "sim/model/layers/stored_logits.h"
 #include "sim/plan/teacher.h"
 
 namespace stepcast {
@@ -55,6 +56,10 @@ ModelParts trained_parts(const Model& model, const Training& training) {
   if (training.teacher && training.teacher->hidden_weight > 0)
     parts.kinds.back() = [&](const LocalShape& shape) {
       return head_that_learns_states(model, shape, training.teacher->hidden_weight);
+    };
+  if (training.teacher && !training.teacher->runs())
+    parts.kinds.back() = [&](const LocalShape& shape) {
+      return head_that_learns_stored_logits(model, shape, training.teacher->top_k);
     };
   return parts;
 }

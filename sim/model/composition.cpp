@@ -1,11 +1,13 @@
 #include "sim/model/composition.h"
 
 #include <algorithm>
+#include <map>
 #include <numeric>
 #include <utility>
 
 #include "sim/model/cut_graph.h"
 #include "sim/model/part_kinds/part_kinds.h"
+#include "sim/model/tasks.h"
 
 namespace stepcast {
 namespace {
@@ -55,13 +57,18 @@ class CompositionReader {
  public:
   CompositionReader(Model& model, Problems& problems) : model_(model), problems_(problems) {}
 
-  void read(const JsonValue& parts, const std::optional<JsonValue>& tasks) {
+  void read(const JsonValue& parts, Fields& fields) {
     const std::size_t before = problems_.all().size();
     composition_.written = parts;
     for (const std::string& name : parts.keys()) read_part(name, *parts.member(name));
     if (composition_.parts.empty())
       problems_.add(parts.problem("must be an object of parts {\"name\": {\"kind\", ...}, ...}"));
-    if (tasks) read_tasks(*tasks);
+    if (const auto tasks = fields.child("tasks")) read_tasks(*tasks);
+    if (fields.child("task_seed"))
+      composition_.task_seed =
+          fields.integer("task_seed", {.min = 0, .max = std::int64_t{1} << 53});
+    if (composition_.task_seed && composition_.tasks.empty())
+      fields.reject("task_seed", "draws the order of tasks, and the model has none; leave it out");
     if (problems_.all().size() > before) return;
     try {
       settle();
@@ -121,6 +128,8 @@ class CompositionReader {
         fields.reject("loss", "must name a part of the model that ends in one");
       else
         add_needed(static_cast<std::size_t>(loss - names_.begin()), task);
+      if (fields.child("seq_len"))
+        task.seq_len = fields.integer("seq_len", {.min = 1, .max = 1'000'000'000});
       fields.finish();
       sum += task.share;
       composition_.tasks.push_back(std::move(task));
@@ -137,12 +146,11 @@ class CompositionReader {
 
   /// Tasks part behind everything that they share.
   void check_tasks(const std::vector<OperatorGraph>& pieces) const {
-    for (const Part& part : composition_.parts)
-      if (part.frozen && !composition_.tasks.empty())
-        throw Error(ErrorKind::kInput, part.name +
-                                           " is frozen, which is not expressed for a model "
-                                           "with tasks; leave frozen or the tasks out");
     for (const Task& task : composition_.tasks) {
+      if (task.seq_len && !composition_.samples.empty())
+        throw Error(ErrorKind::kInput, "task " + task.name +
+                                           " has a seq_len, which says nothing of " +
+                                           composition_.samples + "; leave it out");
       for (std::size_t i = 0; i + 1 < pieces.size(); ++i)
         if (head_of_task(task, pieces[i]).operators.size() != pieces[i].operators.size())
           throw Error(
@@ -163,23 +171,60 @@ class CompositionReader {
     GraphNotes notes = std::move(builder.notes());
     const OperatorGraph whole = std::move(builder).finish(kNoTensor);
     const std::vector<OperatorGraph> pieces = cut_graph(whole, notes.stretches);
+    composition_.samples = std::move(notes.samples);
     check_tasks(pieces);
     if (!has_loss(whole)) throw Error(ErrorKind::kInput, "the last part must end in a loss");
     if (pieces.size() < 3)
       throw Error(ErrorKind::kInput, "the model has nothing between its first layer and its loss");
     for (const Tensor& tensor : whole.tensors)
       composition_.most_elements = std::max(composition_.most_elements, tensor.elements);
-    composition_.samples = std::move(notes.samples);
     composition_.sample = notes.sample;
     composition_.classes = notes.classes;
     composition_.timing_only = std::move(notes.timing_only);
     composition_.compares_replicas = notes.compares_replicas;
-    composition_.tensor_ranks = std::max<std::int64_t>(notes.tensor_ranks, 1);
+    if (notes.has_seq_len && notes.classes > 0 && forks())
+      composition_.timing_only =
+          "made-up texts have labels for one loss at a time; give the model tasks";
+    settle_tensor_ranks(pieces, notes);
+    find_last_pieces(pieces);
     sort_by_kind(pieces);
     settle_words(pieces, notes.words);
     model_.num_layers = std::ssize(pieces) - 2;
     model_.num_heads = composition_.tensor_ranks;
     model_.composition = std::make_shared<const Composition>(std::move(composition_));
+  }
+
+  /// Whether a microbatch passes through two parts that read the same one.
+  bool forks() const {
+    const auto forks_among = [&](const std::vector<std::string>& passed) {
+      std::vector<int> readers(names_.size());
+      for (const Part& part : composition_.parts)
+        if (std::ranges::find(passed, part.name) != passed.end())
+          for (const std::size_t from : part.from) ++readers[from];
+      return std::ranges::max(readers) > 1;
+    };
+    if (composition_.tasks.empty()) return forks_among(names_);
+    return std::ranges::any_of(composition_.tasks, forks_among, &Task::parts);
+  }
+
+  /// At a fork, ranks would add up a gradient that each has whole together with partial ones. What
+  /// passes between stages may travel in a part for each rank.
+  void settle_tensor_ranks(const std::vector<OperatorGraph>& pieces, const GraphNotes& notes) {
+    composition_.has_whole_parts = notes.has_whole_parts;
+    if (notes.tensor_ranks == 0 || forks()) return;
+    composition_.tensor_ranks = notes.tensor_ranks;
+    for (const OperatorGraph& piece : pieces)
+      if (piece.output != kNoTensor)
+        composition_.tensor_ranks =
+            std::gcd(composition_.tensor_ranks, piece.tensors[piece.output].elements);
+  }
+
+  void find_last_pieces(const std::vector<OperatorGraph>& pieces) {
+    std::map<std::string, std::int64_t> last;
+    for (std::size_t i = 0; i < pieces.size(); ++i)
+      for (const Operator& op : pieces[i].operators)
+        last[part_of(op)] = static_cast<std::int64_t>(i);
+    for (Part& part : composition_.parts) part.last_piece = last[part.name];
   }
 
   /// Gradients of words are added up where the first piece and the last one have them; elsewhere
@@ -221,30 +266,8 @@ class CompositionReader {
 
 }  // namespace
 
-void read_composition(const JsonValue& parts, const std::optional<JsonValue>& tasks, Model& model,
-                      Problems& problems) {
-  CompositionReader(model, problems).read(parts, tasks);
-}
-
-/// Operators are named after their parts.
-OperatorGraph head_of_task(const Task& task, const OperatorGraph& head) {
-  OperatorGraph own = head;
-  std::erase_if(own.operators, [&](const Operator& op) {
-    const std::string part = op.name.substr(0, op.name.find('.'));
-    return std::ranges::find(task.parts, part) == task.parts.end();
-  });
-  return own;
-}
-
-std::uint32_t task_of(const Composition& composition, std::uint32_t microbatch,
-                      std::uint32_t microbatches) {
-  double left = (microbatches - microbatch - 0.5) / microbatches;
-  const auto count = static_cast<std::uint32_t>(composition.tasks.size());
-  for (std::uint32_t task = 0; task + 1 < count; ++task) {
-    left -= composition.tasks[task].share;
-    if (left < 0) return task;
-  }
-  return count == 0 ? 0 : count - 1;
+void read_composition(const JsonValue& parts, Fields& fields, Model& model, Problems& problems) {
+  CompositionReader(model, problems).read(parts, fields);
 }
 
 std::vector<OperatorGraph> pieces_of(const Model& model, const LocalShape& shape) {

@@ -17,6 +17,7 @@
 
 namespace stepcast {
 
+class Fields;
 class GraphBuilder;
 
 /// Appends a part behind what it reads, and returns what others may read of it; nothing where it
@@ -29,19 +30,22 @@ struct Part {
   bool frozen = false;
   std::int64_t repeat = 1;  ///< so many in a row, each with weights of its own
   PartBuild build = {};
+  std::int64_t last_piece = 0;  ///< of the model, in which this part ends
 };
 
 /// What some microbatches are for. Tasks share all parts but those behind the last tensor that they
 /// all read.
 struct Task {
   std::string name;
-  double share = 1;                     ///< of the microbatches; all shares add up to 1
-  std::vector<std::string> parts = {};  ///< that it needs
+  double share = 1;                          ///< of the microbatches; all shares add up to 1
+  std::vector<std::string> parts = {};       ///< that it needs
+  std::optional<std::int64_t> seq_len = {};  ///< where its texts are shorter than the training's
 };
 
 struct Composition {
   std::vector<Part> parts;
-  std::vector<Task> tasks = {};  ///< empty: every sample has all losses
+  std::vector<Task> tasks = {};                ///< empty: every sample has all losses
+  std::optional<std::int64_t> task_seed = {};  ///< draws the order of microbatches
   std::optional<JsonValue> written = {}, written_tasks = {};  ///< as in the model file
 
   /// What a batch is counted in, several of it: "images". Empty: sequences of tokens, whose length
@@ -49,8 +53,9 @@ struct Composition {
   std::string samples = {};
   Flow sample = {};          ///< one of them
   std::int64_t classes = 0;  ///< of which a sample has one, where it has
-  /// Ranks that can share out every part divide this: 1 where one has to be whole.
+  /// Ranks that can share out the model divide this.
   std::int64_t tensor_ranks = 1;
+  bool has_whole_parts = false;    ///< each of these ranks computes all of some part
   std::int64_t most_elements = 0;  ///< of the largest tensor, for one sample
   std::string timing_only = {};    ///< as Program's, of what a part needs
   bool compares_replicas = false;  ///< a loss reads the samples of all replicas
@@ -61,17 +66,12 @@ struct Composition {
   std::vector<std::size_t> first_of_kind = {};
 };
 
-/// Reads "parts" and "tasks" into `model`: its composition, and what others ask a model for. Every
-/// mistake goes to `problems`.
-void read_composition(const JsonValue& parts, const std::optional<JsonValue>& tasks, Model& model,
-                      Problems& problems);
+/// Reads "parts", and the tasks of the model's `fields`, into `model`: its composition, and what
+/// others ask a model for. Every mistake goes to `problems`.
+void read_composition(const JsonValue& parts, Fields& fields, Model& model, Problems& problems);
 
-/// The last piece of the model without what other tasks need; its weights are those of all.
-OperatorGraph head_of_task(const Task& task, const OperatorGraph& head);
-/// The task of a microbatch, by number. They come one after the other, the first one last, whatever
-/// the number of replicas is.
-std::uint32_t task_of(const Composition& composition, std::uint32_t microbatch,
-                      std::uint32_t microbatches);
+/// Returns the name of the part that has an operator.
+inline std::string part_of(const Operator& op) { return op.name.substr(0, op.name.find('.')); }
 
 /// The pieces of the whole model, one by one.
 std::vector<OperatorGraph> pieces_of(const Model& model, const LocalShape& shape);

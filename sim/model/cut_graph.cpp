@@ -202,6 +202,20 @@ std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
   return pieces;
 }
 
+OperatorGraph without_unread_weights(OperatorGraph graph) {
+  std::set<WeightId> read;
+  for (const Operator& op : graph.operators)
+    for_each_weight(op, [&](WeightId id) { read.insert(id); });
+  const std::vector<Weight> all = std::exchange(graph.weights, {});
+  std::vector<WeightId> moved;
+  for (WeightId id = 0; id < all.size(); ++id) {
+    moved.push_back(static_cast<WeightId>(graph.weights.size()));
+    if (read.contains(id) || all[id].home != WeightHome::kGraph) graph.weights.push_back(all[id]);
+  }
+  for (Operator& op : graph.operators) for_each_weight(op, [&](WeightId& id) { id = moved[id]; });
+  return graph;
+}
+
 bool are_alike(const OperatorGraph& one, const OperatorGraph& other) {
   return one.name == other.name && one.recomputes == other.recomputes &&
          one.frozen == other.frozen && one.input == other.input && one.output == other.output &&

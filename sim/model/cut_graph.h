@@ -24,6 +24,9 @@ struct Stretch {
 std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
                                      const std::vector<Stretch>& stretches);
 
+/// Returns the graph without those of its own weights that no operator reads.
+OperatorGraph without_unread_weights(OperatorGraph graph);
+
 /// Whether two graphs are the same but for names.
 bool are_alike(const OperatorGraph& one, const OperatorGraph& other);
 

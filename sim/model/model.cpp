@@ -4,9 +4,9 @@
 #include <algorithm>
 
 #include "sim/base/quantity_text.h"
-#include "sim/model/composition.h"
 #include "sim/model/part_work.h"
 #include "sim/model/parts.h"
+#include "sim/model/tasks.h"
 
 namespace stepcast {
 namespace {
@@ -56,6 +56,26 @@ std::vector<OperatorGraph> graphs_of(const ModelParts& parts, const LocalShape& 
   return graphs;
 }
 
+/// Returns the work of each kind of part, in the mean over the tasks.
+std::vector<PartWork> work_of_kinds(const Model& model, const ModelParts& parts,
+                                    std::int64_t seq_len) {
+  std::vector<PartWork> work(parts.kinds.size());
+  const auto add = [&](const std::vector<OperatorGraph>& graphs, double share) {
+    for (std::size_t kind = 0; kind < work.size(); ++kind)
+      work[kind] = {.forward = work[kind].forward + Flops(share * forward_flops(graphs[kind])),
+                    .frozen = graphs[kind].frozen,
+                    .has_weights = !graphs[kind].weights.empty()};
+  };
+  if (tasks_of(model).empty()) add(graphs_of(parts, undivided(model, seq_len)), 1);
+  for (const Task& task : tasks_of(model)) {
+    std::vector<OperatorGraph> graphs =
+        graphs_of(parts, undivided(model, std::min(seq_len, task.seq_len.value_or(seq_len))));
+    graphs.back() = head_of_task(task, graphs.back());
+    add(graphs, task.share);
+  }
+  return work;
+}
+
 }  // namespace
 
 ParameterCount count_parameters(const Model& model) {
@@ -99,14 +119,10 @@ std::string parameters_text(std::int64_t parameters) {
 
 Flops forward_flops_per_sequence(const Model& model, std::int64_t seq_len) {
   const ModelParts parts = parts_of(model);
-  const std::vector<OperatorGraph> graphs = graphs_of(parts, undivided(model, seq_len));
+  const std::vector<PartWork> kinds = work_of_kinds(model, parts, seq_len);
   double sum = 0;
   for (const ModelParts::Run& run : parts.runs)
-    sum += static_cast<double>(run.count) * forward_flops(graphs[run.kind]);
-  if (model.composition)  // a microbatch passes through the head of one task
-    for (const Task& task : model.composition->tasks)
-      sum -= task.share *
-             (forward_flops(graphs.back()) - forward_flops(head_of_task(task, graphs.back())));
+    sum += static_cast<double>(run.count) * kinds[run.kind].forward.value();
   // The next-sentence classifier, of two classes for the first token, is too small for a kernel.
   if (model.nsp_head) sum += 2.0 * 2 * static_cast<double>(model.hidden_size);
   return Flops(sum);
@@ -114,12 +130,9 @@ Flops forward_flops_per_sequence(const Model& model, std::int64_t seq_len) {
 
 std::vector<PartWork> work_of_parts(const Model& model, std::int64_t seq_len) {
   const ModelParts parts = parts_of(model);
-  const std::vector<OperatorGraph> graphs = graphs_of(parts, undivided(model, seq_len));
+  const std::vector<PartWork> kinds = work_of_kinds(model, parts, seq_len);
   std::vector<PartWork> work;
-  for (const std::uint32_t kind : parts.in_order())
-    work.push_back({.forward = Flops(forward_flops(graphs[kind])),
-                    .frozen = graphs[kind].frozen,
-                    .has_weights = !graphs[kind].weights.empty()});
+  for (const std::uint32_t kind : parts.in_order()) work.push_back(kinds[kind]);
   return work;
 }
 

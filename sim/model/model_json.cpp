@@ -174,7 +174,7 @@ Model read_composed_model(Fields& fields, Problems& problems) {
   model.name = fields.text("name");
   fields.text("source", "");
   if (const auto parts = fields.required_child("parts"))
-    read_composition(*parts, fields.child("tasks"), model, problems);
+    read_composition(*parts, fields, model, problems);
   fields.finish();
   return model;
 }
@@ -242,6 +242,7 @@ void write_model(JsonWriter& json, const Model& model) {
       json.key("tasks");
       copy_json(json, *tasks);
     }
+    if (const auto seed = model.composition->task_seed) json.member("task_seed", *seed);
     return json.end_object();
   }
   json.member("num_layers", model.num_layers);

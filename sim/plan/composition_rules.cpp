@@ -2,46 +2,11 @@
 
 #include <utility>
 
-#include "sim/model/composition.h"
+#include "sim/base/quantity_text.h"
+#include "sim/model/tasks.h"
 #include "sim/plan/expert_load.h"
-#include "sim/plan/schedule_rules.h"
 
 namespace stepcast {
-namespace {
-
-void check_tasks(const Composition& composition, const Plan& plan, const Training& training,
-                 std::vector<Problem>& problems) {
-  if (composition.tasks.empty()) return;
-  const auto refuse = [&](const char* path, const std::string& why) {
-    problems.push_back({.path = path, .message = why});
-  };
-  if (plan.tp > 1)
-    refuse("plan.tp", "= " + std::to_string(plan.tp) +
-                          " is not expressed for a model with several tasks; use 1, and a larger "
-                          "dp or pp");
-  if (plan.zero_stage > 1)
-    refuse("plan.zero_stage", "= " + std::to_string(plan.zero_stage) +
-                                  " would share out gradients of tasks that a microbatch is not "
-                                  "for; use 1 or 0");
-  if (plan.schedule != "one_f_one_b" && plan.schedule != "gpipe")
-    refuse("plan.schedule",
-           "= \"" + plan.schedule +
-               "\" is not expressed for a model with several tasks; use \"one_f_one_b\"");
-  if (!batch_divides(plan, training)) return;
-  const auto count = static_cast<std::uint32_t>(microbatches(plan, training));
-  for (std::uint32_t task = 0; task < composition.tasks.size(); ++task) {
-    bool has_any = false;
-    for (std::uint32_t i = 0; i < count; ++i) has_any |= task_of(composition, i, count) == task;
-    if (!has_any)
-      return refuse("training.global_batch_size",
-                    "= " + std::to_string(training.global_batch_size) + " gives a replica " +
-                        std::to_string(count) + " microbatches, and none is for task " +
-                        composition.tasks[task].name +
-                        "; use a larger batch, or a smaller dp or micro_batch_size");
-  }
-}
-
-}  // namespace
 
 std::vector<Problem> check_composition(const Model& model, const Plan& plan,
                                        const Training& training) {
@@ -53,10 +18,13 @@ std::vector<Problem> check_composition(const Model& model, const Plan& plan,
   if (composition.tensor_ranks % plan.tp != 0)
     add("plan.tp", plan.tp,
         composition.tensor_ranks == 1
-            ? "can't share out this model, of which a part is whole on every rank; use 1"
+            ? "can't share out this model, as its parts are made and joined; use 1"
             : "must divide " + std::to_string(composition.tensor_ranks) +
                   ", the heads that all parts can share out");
-  check_tasks(composition, plan, training, problems);
+  else if (plan.tp > 1 && plan.sequence_parallel && composition.has_whole_parts)
+    problems.push_back({.path = "plan.sequence_parallel",
+                        .message = "shares out tokens, and a part of this model reads all of them "
+                                   "on every rank; turn it off"});
   if (plan.cp > 1)
     add("plan.cp", plan.cp, "is for sequences of a language model; use 1, and a larger dp");
   if (plan.experts != ExpertPlan{})
@@ -90,6 +58,9 @@ std::vector<Problem> check_composition(const Model& model, const Plan& plan,
 std::string batch_text(const Model& model, const Training& training) {
   const std::string batch = std::to_string(training.global_batch_size);
   if (counts_samples(model)) return batch + " " + model.composition->samples;
+  if (const double mean = mean_seq_len(model, training.seq_len);
+      mean < static_cast<double>(training.seq_len))
+    return batch + " x " + number_text(mean, 6) + " tokens in the mean";
   return batch + " x " + std::to_string(training.seq_len) + " tokens";
 }
 

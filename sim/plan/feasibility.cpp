@@ -16,6 +16,7 @@
 #include "sim/plan/server_rules.h"
 #include "sim/plan/site_rules.h"
 #include "sim/plan/smaller_weights.h"
+#include "sim/plan/task_rules.h"
 #include "sim/plan/teacher.h"
 
 namespace stepcast {
@@ -45,6 +46,7 @@ class PlanCheck {
       add_all(check_composition(model_, plan_, training_));
     else
       check_transformer();
+    add_all(check_tasks(model_, plan_, training_));
     check_tensor_overlap();
     check_recompute();
     if (!model_.composition) add_all(check_attention(model_, plan_, training_));
@@ -144,7 +146,8 @@ class PlanCheck {
   void check_teacher() {
     for (Problem& problem : stepcast::check_teacher(model_, plan_, training_))
       problems_.push_back(std::move(problem));
-    if (!training_.teacher || training_.teacher->model.composition) return;
+    if (!training_.teacher || !training_.teacher->runs() || training_.teacher->model.composition)
+      return;
     const Training alone;
     PlanCheck teacher(training_.teacher->model, plan_, alone, topology_, num_gpus_, traits_);
     teacher.check_tensor_parallel();

@@ -43,6 +43,12 @@ void write_experts(JsonWriter& json, const ExpertPlan& plan) {
 }
 
 void write_stages(JsonWriter& json, const StagePlan& stages) {
+  if (!stages.towers.empty()) {
+    json.key("towers");
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    for (const Tower& tower : stages.towers) json.member(tower.part, tower.stages);
+    json.end_object();
+  }
   if (!stages.layout.empty()) json.member("pipeline_layout", stages.layout);
   if (stages.first_stage_layers) json.member("first_stage_layers", *stages.first_stage_layers);
   if (stages.last_stage_layers) json.member("last_stage_layers", *stages.last_stage_layers);

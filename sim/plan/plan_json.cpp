@@ -17,6 +17,7 @@
 #include "sim/plan/sites_json.h"
 #include "sim/plan/smaller_weights.h"
 #include "sim/plan/stage_plan.h"
+#include "sim/plan/towers.h"
 
 namespace stepcast {
 namespace {
@@ -67,6 +68,7 @@ std::shared_ptr<const StagePlan> read_stage_plan(Fields& fields) {
     return fields.integer(key, {.min = 0, .max = 1'000'000});
   };
   stages.layout = fields.text("pipeline_layout", "");
+  stages.towers = read_towers(fields);
   stages.first_stage_layers = layers("first_stage_layers");
   stages.last_stage_layers = layers("last_stage_layers");
   stages.embedding_as_layer = fields.boolean("embedding_as_layer", false);
@@ -82,6 +84,8 @@ std::shared_ptr<const StagePlan> read_stage_plan(Fields& fields) {
   if (!stages.layout.empty() && (ends || counts))
     fields.reject("pipeline_layout",
                   "says where all layers are; leave out what else says how many the ends have");
+  if (!stages.towers.empty() && (!stages.layout.empty() || ends || counts))
+    fields.reject("towers", "says where all layers are; leave out what else says that");
   if (stages.places_layers() && fields.has("stage_balance"))
     fields.reject("stage_balance",
                   "is for plans that do not say which layers a stage has; leave it "

@@ -12,6 +12,7 @@ std::string text_of(const StagePlan& stages) {
   if (stages.microbatch_group_size > 0)
     number("microbatch_group_size", stages.microbatch_group_size);
   if (!stages.layout.empty()) text += ", pipeline_layout " + stages.layout;
+  for (const Tower& tower : stages.towers) number(("tower " + tower.part).c_str(), tower.stages);
   if (stages.first_stage_layers) number("first_stage_layers", *stages.first_stage_layers);
   if (stages.last_stage_layers) number("last_stage_layers", *stages.last_stage_layers);
   if (stages.embedding_as_layer) text += ", embedding_as_layer";

@@ -131,6 +131,12 @@ BetweenSites read_rule(const JsonValue& value, Problems& problems) {
     fields.reject("fragments", equal_to(rule.fragments) +
                                    " are exchanged in steps of their own, and a period has " +
                                    std::to_string(rule.period) + "; use fewer, or a longer period");
+  rule.own_tasks = fields.boolean("own_tasks", false);
+  if (rule.own_tasks && (rule.pattern != BetweenSites::Pattern::kAllReduce ||
+                         rule.exchange != BetweenSites::Exchange::kWeights || rule.from_step > 1))
+    fields.reject_as_unsupported(
+        "own_tasks",
+        "is expressed for means of weights from the first step on; use the method \"local_sgd\"");
   read_graph(fields, rule);
   if (const auto optimizer = fields.child("optimizer")) {
     read_outer_optimizer(*optimizer, problems, rule);
@@ -155,6 +161,7 @@ std::string to_text(const BetweenSites& rule) {
   if (rule.pattern == BetweenSites::Pattern::kGossip)
     text += rule.distances.empty() ? " " + rule.graph : " on a given graph";
   if (rule.exchange == BetweenSites::Exchange::kGradients) text += " of gradients";
+  if (rule.own_tasks) text += " of trunks";
   if (rule.from_step > 1) text += " from step " + std::to_string(rule.from_step);
   if (rule.fragments > 1) text += " in " + std::to_string(rule.fragments) + " fragments";
   return text +

@@ -41,6 +41,8 @@ struct BetweenSites {
   double learning_rate = 0.7, momentum = 0.9;
   /// Steps before this one sum their gradients over all sites (post-local SGD).
   std::int64_t from_step = 0;
+  /// Each site trains one task of the model. Trunks are merged, and heads stay where they are.
+  bool own_tasks = false;
 
   bool touches_gradients() const { return exchange == Exchange::kGradients || from_step > 1; }
 };

@@ -4,6 +4,7 @@
 #include <numeric>
 
 #include "sim/base/error.h"
+#include "sim/plan/towers.h"
 
 namespace stepcast {
 namespace {
@@ -180,6 +181,7 @@ std::vector<PartLayers> read_layout(const std::string& layout) {
 
 std::vector<PartLayers> planned_parts(const Model& model, const Plan& plan, Problem& why) {
   if (!plan.stages || !plan.stages->places_layers()) return {};
+  if (!plan.stages->towers.empty()) return parts_of_towers(model, plan, why);
   const std::vector<PartLayers>& parts = plan.stages->parts;
   if (parts.empty()) return UnevenEnds(model, plan, why).parts();
   const std::int64_t wanted = plan.pp * plan.virtual_stages;

@@ -21,6 +21,12 @@ struct PartLayers {
   bool operator==(const PartLayers&) const = default;
 };
 
+/// A part of a model file that has stages of its own, together with the parts before it.
+struct Tower {
+  std::string part;
+  std::int64_t stages = 1;
+};
+
 struct ListedSchedule;
 
 struct StagePlan {
@@ -28,6 +34,7 @@ struct StagePlan {
   /// the rules below, or the stack's stage_balance.
   std::string layout;
   std::vector<PartLayers> parts;
+  std::vector<Tower> towers;
   std::optional<std::int64_t> first_stage_layers, last_stage_layers;
   bool embedding_as_layer = false, loss_as_layer = false;
 
@@ -39,8 +46,8 @@ struct StagePlan {
   std::shared_ptr<const ListedSchedule> schedule;
 
   bool places_layers() const {
-    return !parts.empty() || first_stage_layers || last_stage_layers || embedding_as_layer ||
-           loss_as_layer;
+    return !parts.empty() || !towers.empty() || first_stage_layers || last_stage_layers ||
+           embedding_as_layer || loss_as_layer;
   }
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/model/part_work.h"
+#include "sim/model/tasks.h"
 #include "sim/plan/smaller_weights.h"
 #include "sim/plan/teacher.h"
 
@@ -26,7 +27,7 @@ Flops student_flops(const Model& model, const Training& training) {
 }
 
 Flops teacher_flops(const Training& training) {
-  if (!training.teacher) return Flops{};
+  if (!training.teacher || !training.teacher->runs()) return Flops{};
   return forward_flops_per_sequence(training.teacher->model, training.seq_len) *
          static_cast<double>(training.global_batch_size);
 }
@@ -35,6 +36,10 @@ Flops teacher_flops(const Training& training) {
 
 Flops step_flops(const Model& model, const Training& training) {
   return student_flops(model, training) + teacher_flops(training);
+}
+
+double step_tokens(const Model& model, const Training& training) {
+  return static_cast<double>(training.global_batch_size) * mean_seq_len(model, training.seq_len);
 }
 
 double teacher_share(const Model& model, const Training& training) {

@@ -1,4 +1,4 @@
-// What model FLOP/s utilisation counts of a training step.
+// What throughput and model FLOP/s utilisation count of a training step.
 #pragma once
 
 #include "sim/base/quantity.h"
@@ -12,7 +12,10 @@ namespace stepcast {
 /// and a teacher that is training_flops().
 Flops step_flops(const Model& model, const Training& training);
 
-/// What the teacher has of them.
+/// Returns the tokens of a global batch, or its samples where it has no tokens.
+double step_tokens(const Model& model, const Training& training);
+
+/// Returns what the teacher has of the FLOPs.
 double teacher_share(const Model& model, const Training& training);
 
 }  // namespace stepcast

@@ -18,13 +18,18 @@ Teacher read_teacher(const JsonValue& value, Model model, Problems& problems) {
   const std::string_view place = kPlaces[fields.choice("on", kPlaces, 0)];
   teacher.own_ranks = place == "own_ranks";
   if (place == "disk")
-    fields.reject_as_unsupported(
-        "on",
-        "= \"disk\" is not expressed: logits that were written before training cost a step next to "
-        "nothing; leave teacher out to predict it");
+    teacher.top_k = fields.integer("top_k", {.min = 1, .max = 1'000'000});
+  else if (fields.child("top_k"))
+    fields.reject(
+        "top_k",
+        "is for logits that were written before training; set on to \"disk\", or leave it out");
   teacher.temperature =
       fields.number("temperature", {.min = 0, .max = 1000, .exclude_min = true}, 1);
   teacher.hidden_weight = fields.number("hidden_weight", {.min = 0, .max = 1e6}, 0);
+  if (place == "disk" && teacher.hidden_weight > 0)
+    fields.reject("hidden_weight",
+                  "needs the teacher's hidden states, and only logits lie on disk; leave it out, "
+                  "or set on to \"same_ranks\"");
   fields.finish();
   return teacher;
 }
@@ -46,12 +51,16 @@ std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const T
                              std::to_string(model.vocab_size) +
                              ": they are compared word by word; take a teacher with the student's "
                              "vocabulary");
-  if (teacher.experts.are_used())
+  const bool runs = training.teacher->runs();
+  if (training.teacher->top_k > model.vocab_size)
+    add("teacher.top_k", "= " + std::to_string(training.teacher->top_k) + " must be at most the " +
+                             std::to_string(model.vocab_size) + " words of the model; 64 is usual");
+  if (runs && teacher.experts.are_used())
     add("teacher.model",
         "has experts, which are not expressed for a teacher; take a dense one, or one whose dense "
         "layers are as many");
-  if (teacher.more_predictions > 0 || model.more_predictions > 0)
-    add(teacher.more_predictions > 0 ? "teacher.model.mtp_num_layers" : "model.mtp_num_layers",
+  if ((runs && teacher.more_predictions > 0) || model.more_predictions > 0)
+    add(model.more_predictions > 0 ? "model.mtp_num_layers" : "teacher.model.mtp_num_layers",
         "predicts further tokens, which a teacher says nothing of; set it to 0");
   std::int64_t parts = plan.pp * plan.virtual_stages;
   if (training.teacher->own_ranks)
@@ -61,7 +70,7 @@ std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const T
         "= \"own_ranks\" needs stages without layers of the student; for three of four say \"pp\": "
         "4, \"pipeline_layout\": \"E|||t*" +
             std::to_string(model.num_layers) + "L\" in the plan");
-  if (teacher.num_layers < parts)
+  if (runs && teacher.num_layers < parts)
     add("plan.pp", "has " + std::to_string(parts) + " parts, and the teacher only " +
                        std::to_string(teacher.num_layers) + " layers for them; use fewer stages");
   return problems;

@@ -21,6 +21,13 @@ struct Teacher {
   bool own_ranks = false;
   /// The squared error of the last hidden states counts so much in the loss. With 0 it has none.
   double hidden_weight = 0;
+  /// It ran before training, and wrote so many of its likeliest words for each token to disk. With
+  /// 0 it runs in every step.
+  std::int64_t top_k = 0;
+
+  bool runs() const { return top_k == 0; }
+  /// A word on disk is its id in 32 bits and its log-probability in 16.
+  Bytes stored_per_token() const { return Bytes(6 * top_k); }
 };
 
 /// Reads {"model": ..., "temperature": 2}. `model` is that of the file that the object names.

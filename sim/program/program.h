@@ -121,7 +121,8 @@ struct Buffer {
   Scope scope{};
   bool resident = false;  ///< alive from before the first call to after the last
   AtStart at_start = AtStart::kNothing;
-  bool on_host = false;  ///< in the memory of the host: none of the device's
+  bool on_host = false;      ///< in the memory of the host: none of the device's
+  std::int32_t classes = 0;  ///< of labels: each is what its token leaves when divided by this
 };
 
 /// The part of a buffer that an op touches. Offsets and strides count elements of the buffer's
@@ -309,7 +310,7 @@ struct WeightTensor {
 /// all second ones.
 struct Batch {
   std::int64_t sequences = 0;                 ///< of a microbatch
-  std::int64_t tokens = 0;                    ///< of a piece
+  std::int64_t tokens = 0;                    ///< of a piece, where a buffer holds as many
   std::vector<std::int64_t> first_tokens{0};  ///< by piece: where it begins in its sequence
   std::int64_t replicas = 1;
 };

@@ -158,8 +158,7 @@ void add_time(const Scenario& scenario, const Simulation& simulation, Report& re
 }
 
 void add_speed(const Scenario& scenario, const Job& job, Report& report) {
-  const double sequences = static_cast<double>(scenario.training.global_batch_size);
-  const double tokens = sequences * static_cast<double>(scenario.training.seq_len);
+  const double tokens = step_tokens(scenario.model, scenario.training);
   const double gpus = static_cast<double>(num_gpus(report));
   FlopsPerSec peak{};
   for (std::uint32_t d = 0; d < report.devices.size(); ++d)

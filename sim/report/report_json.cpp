@@ -102,6 +102,8 @@ void write_teacher(JsonWriter& json, const Scenario& scenario) {
   json.member("name", teacher.name);
   json.member("parameters", count_parameters(teacher).total);
   json.member("share_of_model_flops", teacher_share(scenario.model, scenario.training));
+  if (!scenario.training.teacher->runs())
+    json.member("stored_bytes_per_token", scenario.training.teacher->stored_per_token().value());
   json.end_object();
 }
 

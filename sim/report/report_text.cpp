@@ -200,15 +200,21 @@ std::string servers_line(const Report& report) {
 }
 
 /// "Llama 3 70B, 70.55 B parameters; its forward pass is 73 % of all FLOPs"
-std::string teacher_line(const Scenario& scenario) {
+std::string teacher_line(const Scenario& scenario, const Report& report) {
   const std::shared_ptr<const Teacher>& teacher = scenario.training.teacher;
   if (!teacher) return "";
-  return "  teacher         " +
-         wrapped(teacher->model.name + ", " +
-                     parameters_text(count_parameters(teacher->model).total) +
-                     printed("; its forward pass is %.0f %% of the model FLOPs",
-                             100 * teacher_share(scenario.model, scenario.training)),
-                 kFigureColumn, " ");
+  std::string text =
+      teacher->model.name + ", " + parameters_text(count_parameters(teacher->model).total);
+  const Bytes stored = teacher->stored_per_token();
+  if (teacher->runs())
+    text += printed("; its forward pass is %.0f %% of the model FLOPs",
+                    100 * teacher_share(scenario.model, scenario.training));
+  else
+    text += "; its " + std::to_string(teacher->top_k) + " likeliest words lie on disk, " +
+            to_text(stored) + " a token, and must come at " +
+            to_text(BytesPerSec(report.tokens_per_s * static_cast<double>(stored.value()))) +
+            "; writing them is not counted";
+  return "  teacher         " + wrapped(text, kFigureColumn, " ");
 }
 
 /// "a site sends 3.3 GB in 500 steps; the dearest one takes 300 s, most others 8.1 s"
@@ -232,7 +238,7 @@ std::string speed_text(const Scenario& scenario, const Report& report) {
               to_text(report.step_time_low).c_str(), to_text(report.step_time_high).c_str(),
               std::string(name_of(report.grade)).c_str());
   text += published_line(report.step_time, scenario.published.step_time);
-  text += teacher_line(scenario);
+  text += teacher_line(scenario, report);
   text += sites_line(report);
   text += servers_line(report);
   if (report.route_draws > 1)

@@ -10,6 +10,7 @@
 #include "sim/base/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/plan/step_flops.h"
 #include "sim/scenario/references.h"
 #include "sim/search/plan_pattern.h"
 #include "sim/search/rates.h"
@@ -30,8 +31,7 @@ struct Side {
   explicit Side(const Scenario& of)
       : scenario(of),
         job(build_programs(of)),
-        steps(kTokens / static_cast<double>(of.training.global_batch_size) /
-              static_cast<double>(of.training.seq_len)) {}
+        steps(kTokens / step_tokens(of.model, of.training)) {}
 
   Seconds time() const { return predict_step_time(scenario, job) * steps; }
   Seconds time_with(const Rate& rate, double factor) const {

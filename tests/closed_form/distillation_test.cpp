@@ -1,6 +1,7 @@
 // A student's step with its teacher on the same ranks: the teacher's forward pass, and its weights.
 #include <gtest/gtest.h>
 
+#include "sim/memory/memory.h"
 #include "sim/plan/step_flops.h"
 #include "sim/plan/teacher.h"
 #include "sim/scenario/written_out.h"
@@ -90,8 +91,25 @@ TEST(Distillation, SaysWhatTheTeacherLacks) {
   EXPECT_NE(refusal_of("teacher.model=mixtral-8x7b").find("has experts"), std::string::npos);
   EXPECT_NE(refusal_of("teacher.temperature=0").find("teacher.temperature"), std::string::npos);
   EXPECT_NE(refusal_of("teacher.on=own_ranks").find("E|||t*32L"), std::string::npos);
-  EXPECT_NE(refusal_of("teacher.on=disk").find("leave teacher out"), std::string::npos);
+  EXPECT_NE(refusal_of("teacher.on=disk").find("top_k"), std::string::npos);
+  EXPECT_NE(refusal_of("teacher.top_k=64").find("set on to"), std::string::npos);
   EXPECT_NE(refusal_of("teacher.sends=logits").find("sends"), std::string::npos);
+}
+
+// A replica has 16 microbatches of 8,192 tokens, and 8 bytes for each of 64 words instead of 4 for
+// one.
+TEST(Distillation, FromDiskCostsTheStoredWordsAndNoTeacher) {
+  const std::string changes[] = {"teacher.on=disk", "teacher.top_k=64"};
+  const Scenario stored = load_changed_scenario("distil-llama3-8b-64xh100", kLibrary, changes);
+  Scenario alone = stored;
+  alone.training.teacher = nullptr;
+  const Prediction with = predict(stored), without = predict(alone);
+  EXPECT_EQ(teacher_share(stored.model, stored.training), 0);
+  EXPECT_EQ(walk_memory(with.job.programs[0]).total - walk_memory(without.job.programs[0]).total,
+            Bytes(16 * 8192 * (8 * 64 - 4)));
+  EXPECT_GT(with.report.step_time, without.report.step_time);
+  EXPECT_LT(with.report.step_time, without.report.step_time * 1.01);
+  EXPECT_NE(with.job.programs[0].timing_only, "");
 }
 
 }  // namespace

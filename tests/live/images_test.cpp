@@ -100,5 +100,17 @@ TEST(Images, AreLearnedByTheirSquaredErrorUnderEveryPlan) {
     EXPECT_NEAR(losses_under(plan, "tiny-autoencoder").at(11), one.back(), 1e-4) << to_text(plan);
 }
 
+TEST(Images, TrainOnTensorParallelRanksThatEachHaveTheEndsWhole) {
+  const std::vector<double> one = losses_under({}, "tiny-vit");
+  ASSERT_EQ(one.size(), 12u);
+  for (const Plan& plan : {Plan{.tp = 4}, Plan{.tp = 2, .pp = 2, .dp = 2, .zero_stage = 1}})
+    EXPECT_NEAR(losses_under(plan, "tiny-vit").at(11), one.back(), 1e-5) << to_text(plan);
+}
+
+TEST(Images, TrainWhereAPassOfWeightsBeginsWithANorm) {
+  const Plan plan{.pp = 2, .dp = 2, .virtual_stages = 2, .zero_stage = 2, .schedule = "zb_v"};
+  EXPECT_NEAR(losses_under(plan, "tiny-vit").at(11), losses_under({}, "tiny-vit").at(11), 1e-5);
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -1,9 +1,10 @@
 // Models made of parts that learn several tasks.
+#include "sim/model/tasks.h"
+
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <string>
-
-#include "sim/model/composition.h"
 
 namespace stepcast {
 namespace {
@@ -23,8 +24,17 @@ TEST(Tasks, HaveHeadsOfTheirOwn) {
   EXPECT_EQ(flops, 2 * 32 * 12.5);
   // Three of four microbatches are for the first task, and they are the last ones.
   std::string drawn;
-  for (std::uint32_t i = 0; i < 8; ++i) drawn += std::to_string(task_of(composition, i, 8));
+  for (std::uint32_t i = 0; i < 8; ++i) drawn += std::to_string(task_of(model, i, 8));
   EXPECT_EQ(drawn, "11000000");
+}
+
+TEST(Tasks, AreDrawnInAnOrderThatKeepsEveryMicrobatch) {
+  std::vector<std::uint32_t> order = drawn_order(1, 8);
+  EXPECT_NE(order, drawn_order(2, 8));
+  EXPECT_EQ(order.back(), 7u);
+  std::ranges::sort(order);
+  EXPECT_EQ(order, (std::vector<std::uint32_t>{0, 1, 2, 3, 4, 5, 6, 7}));
+  EXPECT_EQ(drawn_order(1, 1), std::vector<std::uint32_t>{0});
 }
 
 }  // namespace

@@ -34,12 +34,12 @@ std::string reasons(const Model& model, const Plan& plan, const Training& traini
   return all;
 }
 
-TEST(CompositionRules, AClassifierIsWholeOnEveryRank) {
+TEST(CompositionRules, AClassifierIsWholeOnEveryRankAndReadsAllTokens) {
   const Training training{.global_batch_size = 4, .seq_len = 8};
-  EXPECT_EQ(reasons(text_model(kHead), {.tp = 2}, training), "");
-  EXPECT_NE(reasons(text_model(R"({"kind": "classifier", "from": "t", "classes": 4})"), {.tp = 2},
-                    training)
-                .find("a part is whole on every rank; use 1"),
+  const Model model = text_model(R"({"kind": "classifier", "from": "t", "classes": 4})");
+  EXPECT_EQ(reasons(model, {.tp = 2}, training), "");
+  EXPECT_NE(reasons(model, {.tp = 2, .sequence_parallel = true}, training)
+                .find("reads all of them on every rank; turn it off"),
             std::string::npos);
 }
 

@@ -9,7 +9,7 @@
 #include "kernels/live/live_run.h"
 #include "kernels/live/weights.h"
 #include "kernels/training/course.h"
-#include "tests/live/plans.h"
+#include "tests/live/reader.h"
 #include "tests/support/scratch_folder.h"
 
 namespace stepcast::live_test {
@@ -245,6 +245,16 @@ TEST(ElementRuns, AreTheElementsOneByOne) {
       EXPECT_EQ(local, 36);
     }
   }
+}
+
+TEST(SavedModel, HasTheHeadsOfAllSubModels) {
+  const ScratchFolder folder;
+  const std::string saved = folder.path("merged.safetensors");
+  TinyTraining tiny = reader();
+  plan("two sites", 2, 1, 1, a_task_at_each_site).change(tiny);
+  losses(tiny, kHalf, "", saved);
+  EXPECT_EQ(losses(tiny, 1, saved, "").at(0), losses(tiny, kHalf + 1, "", "").at(kHalf));
+  EXPECT_EQ(losses(reader(), 1, saved, "").size(), 1u) << "one rank goes on with both tasks";
 }
 
 }  // namespace

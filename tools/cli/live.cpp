@@ -12,6 +12,7 @@
 #include "sim/base/fingerprint.h"
 #include "sim/base/quantity_text.h"
 #include "sim/model/optimizers.h"
+#include "sim/plan/step_flops.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/live_batches.h"
@@ -191,10 +192,8 @@ void run_ranks(LiveRanks& ranks, bool compared, const LiveOptions& options, Live
 std::unique_ptr<RunEvents> events_of(const LiveArguments& arguments, const LiveRanks& ranks,
                                      const LiveRun& run) {
   if (arguments.tensorboard.empty() || !ranks.speaks()) return nullptr;
-  const Training& training = run.scenario.training;
-  return std::make_unique<RunEvents>(
-      arguments.tensorboard, run.job,
-      static_cast<double>(training.global_batch_size * training.seq_len));
+  return std::make_unique<RunEvents>(arguments.tensorboard, run.job,
+                                     step_tokens(run.scenario.model, run.scenario.training));
 }
 
 /// While ranks run. What can't be written is no matter here: the end of the run says it.

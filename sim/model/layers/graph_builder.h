@@ -29,6 +29,7 @@ struct GraphNotes {
   Flow sample;
   std::int64_t classes = 0;
   std::int64_t tensor_ranks = 0;
+  bool has_whole_parts = false;
   std::string timing_only;
   bool compares_replicas = false;
 };

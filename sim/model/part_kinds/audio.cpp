@@ -28,7 +28,7 @@ PartBuild read_audio(Fields& fields, Problems& problems) {
     }
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
     Flow flow = begin_with_sound(graph, inputs, sound);
-    share_out(graph, 1);
+    keep_whole(graph);
     for (std::size_t i = 0; i < layers.size(); ++i) {
       const auto& [channels, window, stride] = layers[i];
       const std::string name = "conv" + std::to_string(i + 1);

@@ -14,6 +14,8 @@ void add_loss_of_classes(GraphBuilder& graph, TensorId logits, std::int64_t coun
   Model words = graph.model();
   words.vocab_size = classes;
   LocalShape shape = graph.shape();
+  shape.tp = 1;
+  shape.loss_scale *= static_cast<double>(shape.seq_len);  // A text counts once, as an image does.
   shape.seq_len = count;
   shape.padded_vocab = classes;
   const GraphBuilder::Scope scope(graph, words, shape);
@@ -54,7 +56,7 @@ PartBuild read_classifier(Fields& fields, Problems&) {
     const Flow input = only_input(graph, inputs);
     std::int64_t& fewest = graph.notes().classes;  // all classifiers learn the same ones
     fewest = fewest == 0 ? classes : std::min(fewest, classes);
-    share_out(graph, 1);  // every rank has all logits
+    keep_whole(graph);
     graph.begin_stretch("head", false);
     const Flow flow = add_summary(graph, input);
     const TensorId logits = graph.linear({.name = "classes",

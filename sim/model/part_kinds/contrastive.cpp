@@ -89,7 +89,7 @@ PartBuild read_contrastive(Fields& fields, Problems&) {
                                          "; write [\"vision\", \"text\"]");
     graph.notes().timing_only = "no made-up samples come in pairs";
     graph.notes().compares_replicas = true;
-    share_out(graph, 1);
+    keep_whole(graph);
     graph.begin_stretch("head", false);
     const std::array<std::string, 2> names = {"first", "second"};
     std::array<TensorId, 2> own{}, all{};

@@ -31,7 +31,7 @@ PartBuild read_dense(Fields& fields, Problems&) {
               std::to_string(flow.width) +
               " come; set flatten, or end the part before it in mean_pooling over all of them");
     flow.form = Flow::Form::kTokens;
-    share_out(graph, 1);
+    keep_whole(graph);
     for (std::size_t i = 0; i < widths.size(); ++i) {
       const std::string name = "dense" + std::to_string(i + 1);
       if (i > 0) flow = add_function(graph, name + ".activation", flow, function);

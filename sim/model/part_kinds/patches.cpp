@@ -120,7 +120,7 @@ PartBuild read_patches(Fields& fields, Problems&) {
                                          " must divide height and width of the image, " +
                                          std::to_string(pixels.height) + " and " +
                                          std::to_string(pixels.width));
-    share_out(graph, 1);
+    keep_whole(graph);
     Flow flow = add_rows_of_patches(graph, pixels, side);
     flow.tensor = graph.linear({.name = "projection",
                                 .input = flow.tensor,

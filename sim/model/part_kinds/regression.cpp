@@ -38,7 +38,7 @@ PartBuild read_regression(Fields& fields, Problems&) {
     const Flow input = only_input(graph, inputs);
     if (graph.notes().samples.empty())
       graph.notes().timing_only = "no made-up texts have numbers to learn";
-    share_out(graph, 1);
+    keep_whole(graph);
     graph.begin_stretch("head", false);
     const Flow flow = add_summary(graph, input);
     const TensorId results = graph.linear({.name = "values",

@@ -17,6 +17,9 @@ inline void share_out(GraphBuilder& graph, std::int64_t ranks) {
   graph.notes().tensor_ranks = std::gcd(graph.notes().tensor_ranks, ranks);
 }
 
+/// Every tensor-parallel rank computes all of this part, on all tokens.
+inline void keep_whole(GraphBuilder& graph) { graph.notes().has_whole_parts = true; }
+
 /// Reads "sound": [frequencies, frames], of a part that begins with clips.
 std::optional<Flow> read_sound(Fields& fields);
 /// What a part of one input reads: what comes to it, else the clips that it begins with.

@@ -80,7 +80,7 @@ Flow join_tokens(GraphBuilder& graph, const std::vector<Flow>& inputs, std::int6
   if (inputs.empty())
     throw Error(ErrorKind::kInput, "needs something to read; name a part in \"from\"");
   if (inputs.size() == 1) return inputs.front();
-  share_out(graph, 1);
+  keep_whole(graph);
   const auto rows = [&](std::int64_t first, std::int64_t count, std::int64_t of) {
     return Layout{.offset = first * hidden_size,
                   .rows = count,

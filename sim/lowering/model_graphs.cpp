@@ -1,0 +1,161 @@
+#include "sim/lowering/model_graphs.h"
+
+#include <algorithm>
+#include <map>
+#include <tuple>
+
+#include "sim/lowering/frozen_weights.h"
+#include "sim/lowering/smaller_products.h"
+#include "sim/lowering/teacher_graphs.h"
+#include "sim/lowering/techniques.h"
+#include "sim/model/cut_graph.h"
+#include "sim/model/tasks.h"
+#include "sim/plan/smaller_weights.h"
+
+namespace stepcast {
+
+ModelGraphs::ModelGraphs(const Step& step, const ModelParts& parts,
+                         const std::vector<StepEdit>& edits, const std::vector<Chunk>& chunks) {
+  const std::span<const Task> tasks = tasks_of(step.model);
+  if (tasks.empty()) build(step, parts, edits, chunks);
+  for (const Task& task : step.own_task ? tasks.subspan(*step.own_task, 1) : tasks)
+    add_task(task, step, parts, edits, chunks);
+  if (step.teacher) teacher_ = std::make_shared<const TeacherGraphs>(step);
+}
+
+/// Adds all kinds once more, for texts of the task's length and with its head. Its loss is a mean
+/// over its own tokens.
+void ModelGraphs::add_task(const Task& task, Step step, ModelParts parts,
+                           const std::vector<StepEdit>& edits, const std::vector<Chunk>& chunks) {
+  const std::int64_t seq_len = task.seq_len.value_or(step.shape.seq_len);
+  step.shape.loss_scale *= static_cast<double>(step.shape.seq_len) / static_cast<double>(seq_len);
+  step.shape.seq_len = seq_len;
+  OperatorGraph head = head_of_task(task, parts.kinds.back()(step.shape));
+  if (step.own_task) head = without_unread_weights(std::move(head));
+  parts.kinds.back() = [&](const LocalShape&) { return head; };
+  ModelGraphs own;
+  own.build(step, parts, edits, chunks);
+  for (std::uint32_t& kind : orders_.emplace_back(own.order()))
+    kind += static_cast<std::uint32_t>(kinds_.size());
+  std::ranges::move(own.kinds_, std::back_inserter(kinds_));
+  first_trained_ = own.first_trained_;
+}
+
+void ModelGraphs::build(const Step& step, const ModelParts& parts,
+                        const std::vector<StepEdit>& edits, const std::vector<Chunk>& chunks) {
+  orders_ = {parts.in_order()};
+  STEPCAST_CHECK(order().size() == static_cast<std::size_t>(step.model.num_layers) + 2,
+                 "the parts are not as many layers as the model has");
+  for (const PartGraph& kind : parts.kinds) {
+    OperatorGraph graph = kind(step.shape);
+    make_products_smaller(step, graph);
+    add(step, std::move(graph), edits);
+  }
+  if (step.shape.scales_products() && step.formats.full_precision_layers > 0)
+    add_full_precision(step, parts, edits);
+  leave_out_frozen(step, edits);
+  if (differs_by_layer(step.plan.recompute)) vary_by_layer(step, edits, chunks);
+}
+
+/// Adds kinds once more whose backward passes do less: those that are frozen, and the first one
+/// behind them that is not.
+void ModelGraphs::leave_out_frozen(const Step& step, const std::vector<StepEdit>& edits) {
+  const auto is_frozen = [&](std::size_t part) {
+    const SmallerWeights none;
+    const SmallerWeights& smaller = step.smaller_weights ? *step.smaller_weights : none;
+    if (step.teaches || kinds_[order()[part]].graph.frozen) return true;
+    if (part == 0) return smaller.frozen_embedding;
+    return part + 1 < order().size() && static_cast<std::int64_t>(part) <= smaller.frozen_layers;
+  };
+  bool any = false;
+  for (std::size_t part = 0; part < order().size(); ++part) any |= is_frozen(part);
+  if (!any) return;
+  const bool words_frozen = is_frozen(0) && kinds_[order().front()].words.size > 0;
+  std::map<std::tuple<std::uint32_t, bool, bool>, std::uint32_t> known;
+  first_trained_ = std::ssize(order());
+  for (std::size_t part = 0; part < order().size(); ++part) {
+    const OperatorGraph& graph = kinds_[order()[part]].graph;
+    const bool frozen = is_frozen(part);
+    const bool behind_trained = trains_before(static_cast<std::int64_t>(part));
+    const bool reads_frozen_words = words_frozen && kinds_[order()[part]].words.size > 0;
+    if (!frozen && !graph.weights.empty())
+      first_trained_ = std::min(first_trained_, static_cast<std::int64_t>(part));
+    if (!frozen && !reads_frozen_words && (behind_trained || part == 0)) continue;
+    const auto [at, is_new] = known.try_emplace({order()[part], frozen, behind_trained},
+                                                static_cast<std::uint32_t>(kinds_.size()));
+    if (is_new) {
+      OperatorGraph less = graph;
+      less.frozen = frozen;
+      leave_out_gradients(less, {.behind_trained = behind_trained, .words_frozen = words_frozen});
+      add(step, std::move(less), edits);
+    }
+    orders_.front()[part] = at->second;
+  }
+}
+
+/// Adds every kind once more for each way in which its layers run again, beside those that do so by
+/// themselves.
+void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& edits,
+                                const std::vector<Chunk>& chunks) {
+  const auto kinds = static_cast<std::uint32_t>(kinds_.size());
+  const std::int64_t layers = step.plan.recompute_detail.layers;
+  const bool groups = step.plan.recompute == Recompute::kUniform;
+  constexpr AgainTogether kPlaces[] = {
+      {.last = false}, {.first = false, .last = false}, {.first = false}};
+  for (const AgainTogether& place : std::span(kPlaces).first(groups ? 3 : 1))
+    for (std::uint32_t kind = 0; kind < kinds; ++kind) {
+      OperatorGraph graph = kinds_[kind].graph;
+      graph.recomputes &= groups;
+      add(step, std::move(graph), edits, groups ? place : AgainTogether{});
+    }
+  /// 0: by itself.
+  const auto way = [&](std::int64_t i, std::int64_t count) -> std::uint32_t {
+    if (step.plan.recompute == Recompute::kBlock) return i < layers ? 0 : 1;
+    const bool last = i % layers + 1 == layers;
+    if (!groups) return last ? 0 : 1;
+    const bool first = i % layers == 0;
+    if (last || i + 1 == count) return first ? 0 : 3;
+    return first ? 1 : 2;
+  };
+  for (const Chunk& chunk : chunks)
+    for (std::int64_t i = 0; i < chunk.num_layers; ++i) {
+      std::uint32_t& kind = orders_.front()[static_cast<std::size_t>(chunk.first_layer + i + 1)];
+      kind = kind % kinds + kinds * way(i, chunk.num_layers);  // a part may lie on two stages
+    }
+}
+
+void ModelGraphs::add_full_precision(const Step& step, const ModelParts& parts,
+                                     const std::vector<StepEdit>& edits) {
+  const auto kinds = static_cast<std::uint32_t>(kinds_.size());
+  LocalShape shape = step.shape;
+  shape.dtype = shape.storage();
+  for (const PartGraph& kind : parts.kinds) add(step, kind(shape), edits);
+  const std::size_t layers = order().size() - 2;
+  const std::size_t ends =
+      std::min(static_cast<std::size_t>(step.formats.full_precision_layers), layers);
+  for (std::size_t i = 1; i <= layers; ++i)
+    if (i <= ends || i > layers - ends) orders_.front()[i] += kinds;
+}
+
+void ModelGraphs::add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
+                      AgainTogether group) {
+  GraphSteps steps = plain_steps(graph);
+  for (const Technique& technique : technique_table())
+    if (technique.applies(step, graph)) technique.edit(graph, steps);
+  for (const StepEdit& edit : edits) edit(graph, steps);
+  if (!has_backward_pass(graph))
+    for (const Pass pass : {Pass::kBackward, Pass::kWeights}) steps.of(pass).clear();
+  if (!graph.recomputes) group = {};
+  place_memory(graph, steps, group);
+  WeightPlacement own = place_weights(graph, WeightHome::kGraph, step);
+  WeightPlacement words = place_weights(graph, WeightHome::kWordEmbedding, step);
+  WeightPlacement experts = place_weights(graph, WeightHome::kExperts, step);
+  kinds_.push_back({.graph = std::move(graph),
+                    .steps = std::move(steps),
+                    .own = std::move(own),
+                    .words = std::move(words),
+                    .experts = std::move(experts),
+                    .group = group});
+}
+
+}  // namespace stepcast

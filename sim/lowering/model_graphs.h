@@ -1,0 +1,78 @@
+// The graphs of a model as a plan runs them, before any stage gives them buffers.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "sim/lowering/graph_memory.h"
+#include "sim/lowering/stage_layout.h"
+#include "sim/lowering/step.h"
+#include "sim/lowering/weight_placement.h"
+#include "sim/model/parts.h"
+
+namespace stepcast {
+
+struct Task;
+struct TeacherGraphs;
+
+/// Changes the steps of a graph, as the caller of lower() wants it.
+using StepEdit = std::function<void(const OperatorGraph&, GraphSteps&)>;
+
+/// The graphs of a model's parts with the steps of their passes; the same for all stages.
+class ModelGraphs {
+ public:
+  /// `edits` come after the techniques of the table. `chunks`: how the layers are cut, where some
+  /// of each are run again and others not.
+  ModelGraphs(const Step& step, const ModelParts& parts, const std::vector<StepEdit>& edits,
+              const std::vector<Chunk>& chunks);
+  struct Entry {
+    OperatorGraph graph;
+    GraphSteps steps;
+    WeightPlacement own, words, experts;  ///< WeightHome::kGraph, kWordEmbedding, kExperts
+    AgainTogether group;
+
+    bool outlives(const Slot& slot) const { return steps.outlives[slot_number(graph, slot)]; }
+    /// Gradients come back through it.
+    bool has_backward() const { return !steps.of(Pass::kBackward).empty(); }
+  };
+
+  const std::vector<Entry>& kinds() const { return kinds_; }
+  /// Counts the tasks that are trained; a model without any has one.
+  std::uint32_t tasks() const { return static_cast<std::uint32_t>(orders_.size()); }
+  /// Returns the kind of every part, as microbatches of a task pass through them.
+  const std::vector<std::uint32_t>& order(std::uint32_t task = 0) const { return orders_[task]; }
+  /// Indices into kinds().
+  std::size_t embedding(std::uint32_t task = 0) const { return order(task).front(); }
+  std::size_t layer(std::int64_t number, std::uint32_t task = 0) const {
+    return order(task)[static_cast<std::size_t>(number) + 1];
+  }
+  std::size_t head(std::uint32_t task = 0) const { return order(task).back(); }
+  /// Of the model that this one learns from; null without.
+  const TeacherGraphs* teacher() const { return teacher_.get(); }
+  /// Whether a part before the one with that number has weights that are trained: gradients come
+  /// back over the boundary between them. The embedding is part 0, layer 0 part 1.
+  bool trains_before(std::int64_t part) const { return first_trained_ < part; }
+
+ private:
+  ModelGraphs() = default;
+  void build(const Step& step, const ModelParts& parts, const std::vector<StepEdit>& edits,
+             const std::vector<Chunk>& chunks);
+  void add_task(const Task& task, Step step, ModelParts parts, const std::vector<StepEdit>& edits,
+                const std::vector<Chunk>& chunks);
+  void add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
+           AgainTogether group = {});
+  /// Once more all kinds, as layers at the ends have them whose products stay in 16 bits.
+  void add_full_precision(const Step& step, const ModelParts& parts,
+                          const std::vector<StepEdit>& edits);
+  void leave_out_frozen(const Step& step, const std::vector<StepEdit>& edits);
+  void vary_by_layer(const Step& step, const std::vector<StepEdit>& edits,
+                     const std::vector<Chunk>& chunks);
+
+  std::vector<Entry> kinds_;
+  std::vector<std::vector<std::uint32_t>> orders_;  ///< by task
+  std::shared_ptr<const TeacherGraphs> teacher_;
+  std::int64_t first_trained_ = 0;  ///< part
+};
+
+}  // namespace stepcast

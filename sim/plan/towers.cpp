@@ -1,0 +1,84 @@
+#include "sim/plan/towers.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "sim/model/composition.h"
+
+namespace stepcast {
+namespace {
+
+/// Returns why the towers are not those of this model and plan, or nothing.
+std::string why_not_towers(const Model& model, const Plan& plan) {
+  if (!model.composition) return "names parts, and the model has none; use pipeline_layout";
+  if (plan.virtual_stages > 1) return "would share ranks with virtual_stages; set those to 1";
+  const std::vector<Part>& parts = model.composition->parts;
+  std::int64_t stages = 0;
+  for (const Tower& tower : plan.stages->towers) {
+    stages += tower.stages;
+    if (std::ranges::find(parts, tower.part, &Part::name) != parts.end()) continue;
+    std::string known;
+    for (const Part& part : parts) known += (known.empty() ? "" : ", ") + part.name;
+    return "names \"" + tower.part + "\", which is no part of the model; it has " + known;
+  }
+  if (stages == plan.pp) return "";
+  return "has " + std::to_string(stages) +
+         " stages, and must have pp = " + std::to_string(plan.pp) + "; change one of them";
+}
+
+}  // namespace
+
+std::vector<Tower> read_towers(Fields& plan) {
+  const auto value = plan.child("towers");
+  if (!value) return {};
+  std::vector<Tower> towers;
+  for (const std::string& name : value->keys())
+    if (const auto stages = value->member(name))
+      towers.push_back({.part = name, .stages = stages->as_integer().value_or(0)});
+  const auto is_count = [](const Tower& tower) {
+    return tower.stages >= 1 && tower.stages <= 1'000'000;
+  };
+  if (!towers.empty() && std::ranges::all_of(towers, is_count)) return towers;
+  plan.reject("towers",
+              R"(must give parts of the model 1 stage or more, as {"vision": 3, "text": 1})");
+  return {};
+}
+
+std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Problem& why) {
+  const auto refuse = [&](std::string message) {
+    why = {.path = "plan.towers", .message = std::move(message)};
+    return std::vector<PartLayers>{};
+  };
+  if (std::string wrong = why_not_towers(model, plan); !wrong.empty())
+    return refuse(std::move(wrong));
+  const std::vector<Tower>& towers = plan.stages->towers;
+  std::vector<PartLayers> stages;
+  std::int64_t placed = 0;  // counts pieces, of which the embedding and the head are two
+  for (const Part& part : model.composition->parts) {
+    const auto tower = std::ranges::find(towers, part.name, &Tower::part);
+    if (tower == towers.end()) continue;
+    const bool is_last = std::ssize(stages) + tower->stages == plan.pp;
+    const std::int64_t pieces = (is_last ? model.num_layers + 2 : part.last_piece + 1) - placed;
+    if (pieces == 0)
+      return refuse("has \"" + part.name +
+                    "\", which can't be cut from the tower before it; leave it out");
+    if (pieces < tower->stages)
+      return refuse("gives \"" + part.name + "\" " + std::to_string(tower->stages) +
+                    " stages, and it can be cut into " + std::to_string(pieces) +
+                    " at the most; give it fewer");
+    // The ends of a tower are small pieces, so that its first and last stages take what is left.
+    const std::int64_t left = pieces % tower->stages;
+    for (std::int64_t i = 0; i < tower->stages; ++i) {
+      const bool takes_more = i < (left + 1) / 2 || i >= tower->stages - left / 2;
+      stages.push_back({.layers = pieces / tower->stages + (takes_more ? 1 : 0)});
+    }
+    placed += pieces;
+  }
+  stages.front().embedding = stages.back().head = true;
+  --stages.front().layers;
+  --stages.back().layers;
+  return stages;
+}
+
+}  // namespace stepcast
