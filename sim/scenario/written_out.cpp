@@ -216,6 +216,17 @@ class Copy {
   std::vector<UsedFile>& files_;
 };
 
+/// What was published holds for a run; only what is assumed of its software and cluster may change.
+bool is_another_run(std::span<const std::string> changes) {
+  const auto touch = [&](std::string_view field) {
+    return std::ranges::any_of(
+        changes, [&](const std::string& change) { return change.starts_with(field); });
+  };
+  constexpr std::string_view kOfTheRun[] = {"model",    "teacher",  "plan",
+                                            "training", "num_gpus", "topology="};
+  return std::ranges::any_of(kOfTheRun, touch) && !touch("published");
+}
+
 }  // namespace
 
 WrittenScenario write_out(const std::string& name_or_path, const Library& library,
@@ -231,7 +242,9 @@ Scenario load_changed_scenario(const std::string& name_or_path, const Library& l
   if (changes.empty()) return load_scenario(name_or_path, library);
   const std::string text = write_out(name_or_path, library, changes).text;
   try {
-    return parse_scenario(text, library, name_or_path);
+    Scenario scenario = parse_scenario(text, library, name_or_path);
+    if (is_another_run(changes)) scenario.published = {};
+    return scenario;
   } catch (const Error& error) {
     // Nobody sees the lines of the changed text.
     std::vector<Problem> problems = error.problems();

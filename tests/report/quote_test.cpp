@@ -78,6 +78,15 @@ Scenario changed(const std::vector<std::string>& changes) {
   return load_changed_scenario("llama3-70b-256xh100", kShipped, changes);
 }
 
+TEST(ChangedScenario, KeepsWhatWasPublishedOnlyForTheSameRun) {
+  const auto published = [](const std::string& change) {
+    return load_changed_scenario("gpt3-175b-1024xa100", kShipped, {&change, 1}).published.source;
+  };
+  EXPECT_NE(published("stack.gemm_efficiency=0.5"), "");
+  EXPECT_EQ(published("training.global_batch_size=2048"), "");
+  EXPECT_EQ(published("topology=dgx-h100"), "");
+}
+
 TEST(ChangedScenario, HasTheFieldsThatWereSet) {
   const Scenario plain = load_scenario("llama3-70b-256xh100", kShipped);
   EXPECT_EQ(changed({"topology.node.nic_bandwidth=200 Gb/s"}).topology.node.nic_bandwidth,
