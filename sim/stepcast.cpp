@@ -97,12 +97,13 @@ std::vector<SimulatedStep> simulate_kinds(const Scenario& scenario, const Job& j
   return on_cluster(scenario, job, options, [&](const Job& all, const auto&... rest) {
     std::vector<SimulatedStep> steps;
     for (const AlikeSteps& kind : kinds_of_steps(all)) {
-      SimulatedStep& step =
-          steps.emplace_back(SimulatedStep{.job = job_of_step(all, kind.first), .simulation = {}});
-      if (scenario.plan.servers.are_used())
+      SimulatedStep& step = steps.emplace_back();
+      const bool has_servers = scenario.plan.servers.are_used();
+      if (has_servers || !runs_all_blocks(all, kind.first)) step.job = job_of_step(all, kind.first);
+      if (has_servers)
         step.servers = servers_report(
-            step.job, settle_server_pace(step.job, rest..., scenario.plan.replicas_of_site()));
-      step.simulation = simulate_draws(topology_of(scenario), step.job, rest...);
+            *step.job, settle_server_pace(*step.job, rest..., scenario.plan.replicas_of_site()));
+      step.simulation = simulate_draws(topology_of(scenario), step.job ? *step.job : all, rest...);
       step.times = kind.times;
     }
     return steps;
@@ -287,7 +288,7 @@ Prediction predict(const Scenario& scenario, Job job, const SimulateOptions& opt
     Report report = make_report(scenario, job, steps);
     SimulatedStep& dearest = *std::ranges::max_element(
         steps, {}, [](const SimulatedStep& step) { return step.simulation.step_time; });
-    return Prediction{.job = std::move(dearest.job),
+    return Prediction{.job = std::move(dearest.job ? *dearest.job : job),
                       .simulation = std::move(dearest.simulation),
                       .report = std::move(report)};
   });

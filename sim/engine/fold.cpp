@@ -1,6 +1,7 @@
 #include "sim/engine/fold.h"
 
 #include <bit>
+#include <unordered_map>
 
 #include "sim/base/error.h"
 
@@ -32,33 +33,28 @@ Colour next_colour(const Colour& own, const Colour& sum) {
   return {mix(own.a * 3 + sum.a), mix(own.b + std::rotl(sum.b, 23) + 0x632be59bd9b4e019ULL)};
 }
 
-/// Distinct colours, numbered by first occurrence. Open addressing; nothing depends on slot order.
+/// Distinct colours, numbered by first occurrence. Most things are alike, so that the table stays
+/// small. Nothing depends on its order.
 class ColourIndex {
  public:
-  explicit ColourIndex(std::size_t things)
-      : mask_(std::bit_ceil(2 * things + 2) - 1), keys_(mask_ + 1), ids_(mask_ + 1, kFree) {}
-
   std::uint32_t id_of(const Colour& colour) {
-    std::size_t slot = colour.a & mask_;
-    while (ids_[slot] != kFree && !(keys_[slot] == colour)) slot = (slot + 1) & mask_;
-    if (ids_[slot] == kFree) {
-      keys_[slot] = colour;
-      ids_[slot] = count_++;
-    }
-    return ids_[slot];
+    if (!ids_.empty() && colour == last_) return last_id_;
+    last_ = colour;
+    return last_id_ = ids_.try_emplace(colour, count()).first->second;
   }
-  std::uint32_t count() const { return count_; }
+  std::uint32_t count() const { return static_cast<std::uint32_t>(ids_.size()); }
 
  private:
-  static constexpr std::uint32_t kFree = 0xffffffffu;
-  std::size_t mask_;
-  std::uint32_t count_ = 0;
-  std::vector<Colour> keys_;
-  std::vector<std::uint32_t> ids_;
+  struct FirstHalf {
+    std::size_t operator()(const Colour& colour) const noexcept { return colour.a; }
+  };
+  std::unordered_map<Colour, std::uint32_t, FirstHalf> ids_;
+  Colour last_;  // Neighbours often have one colour.
+  std::uint32_t last_id_ = 0;
 };
 
 std::uint32_t count_distinct(const std::vector<Colour>& colours) {
-  ColourIndex index(colours.size());
+  ColourIndex index;
   for (const Colour& colour : colours) index.id_of(colour);
   return index.count();
 }
@@ -73,7 +69,7 @@ std::vector<Colour> initial(const std::vector<std::uint64_t>& colours) {
 
 Classes number(const std::vector<Colour>& colours) {
   Classes classes;
-  ColourIndex index(colours.size());
+  ColourIndex index;
   classes.of.reserve(colours.size());
   for (std::uint32_t thing = 0; thing < colours.size(); ++thing) {
     const std::uint32_t id = index.id_of(colours[thing]);

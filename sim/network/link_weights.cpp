@@ -4,6 +4,23 @@
 #include <limits>
 
 namespace stepcast {
+namespace {
+
+/// Returns each link of `uses` once, by ascending id, with the sum of its weights.
+LinkWeights added_up(LinkWeights uses) {
+  std::sort(uses.begin(), uses.end(),
+            [](const LinkWeight& a, const LinkWeight& b) { return a.link < b.link; });
+  LinkWeights sum;
+  sum.reserve(uses.size());
+  for (const LinkWeight& use : uses) {
+    if (sum.empty() || sum.back().link != use.link) sum.push_back({use.link, 0});
+    sum.back().weight += use.weight;
+  }
+  sum.shrink_to_fit();
+  return sum;
+}
+
+}  // namespace
 
 bool is_inter_node(LinkKind kind) {
   switch (kind) {
@@ -42,19 +59,8 @@ void LinkCounter::add_path(std::span<const LinkId> path, std::uint32_t times) {
 
 LinkWeights LinkCounter::take() {
   // Few uses are sorted, many are counted in a table of all links.
-  LinkWeights weights = uses_.size() * 8 < fabric_.links().size() ? sorted() : counted();
+  LinkWeights weights = uses_.size() * 8 < fabric_.links().size() ? added_up(uses_) : counted();
   uses_.clear();
-  return weights;
-}
-
-LinkWeights LinkCounter::sorted() {
-  std::sort(uses_.begin(), uses_.end(),
-            [](const LinkWeight& a, const LinkWeight& b) { return a.link < b.link; });
-  LinkWeights weights;
-  for (const LinkWeight& use : uses_) {
-    if (weights.empty() || weights.back().link != use.link) weights.push_back({use.link, 0});
-    weights.back().weight += use.weight;
-  }
   return weights;
 }
 
@@ -87,14 +93,7 @@ LinkWeights scaled(const Fabric& fabric, LinkWeights weights, std::uint32_t intr
 LinkWeights merged(const LinkWeights& a, const LinkWeights& b) {
   LinkWeights all(a);
   all.insert(all.end(), b.begin(), b.end());
-  std::stable_sort(all.begin(), all.end(),
-                   [](const LinkWeight& x, const LinkWeight& y) { return x.link < y.link; });
-  LinkWeights sum;
-  for (const LinkWeight& use : all) {
-    if (sum.empty() || sum.back().link != use.link) sum.push_back({use.link, 0});
-    sum.back().weight += use.weight;
-  }
-  return sum;
+  return added_up(std::move(all));
 }
 
 LinkWeights averaged(LinkWeights weights, std::size_t rounds) {

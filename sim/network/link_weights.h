@@ -34,7 +34,6 @@ class LinkCounter {
   LinkWeights take();
 
  private:
-  LinkWeights sorted();
   LinkWeights counted() const;
 
   const Fabric& fabric_;

@@ -1,7 +1,7 @@
 #include "sim/network/tree_loads.h"
 
 #include <algorithm>
-#include <map>
+#include <numeric>
 #include <utility>
 
 #include "sim/collective/tree_shape.h"
@@ -77,9 +77,12 @@ void add_trees(const ChannelLayout& layout, LinkCounter& counter) {
       if (parents[node] == kTreeRoot) continue;
       const std::vector<std::uint32_t>& own = layout.rails[node];
       const std::vector<std::uint32_t>& above = layout.rails[parents[node]];
-      for (std::uint32_t c = 0; c < layout.channels; ++c) {
-        counter.add_route(own[c % own.size()], above[c % above.size()]);
-        counter.add_route(above[c % above.size()], own[c % own.size()]);
+      // Channels go round the rails of both nodes, so that their routes repeat.
+      const auto period = static_cast<std::uint32_t>(std::lcm(own.size(), above.size()));
+      for (std::uint32_t c = 0; c < std::min(period, layout.channels); ++c) {
+        const std::uint32_t times = (layout.channels - c + period - 1) / period;
+        counter.add_route(own[c % own.size()], above[c % above.size()], times);
+        counter.add_route(above[c % above.size()], own[c % own.size()], times);
       }
     }
   }
@@ -91,18 +94,22 @@ bool is_between_switches(LinkKind kind) {
 
 /// Links of one kind and capacity all weigh as much as the busiest.
 void level(const Fabric& fabric, LinkWeights& weights) {
-  std::map<std::pair<LinkKind, double>, std::uint32_t> most;
-  const auto place_of = [&](const LinkWeight& use) {
+  LinkWeights busiest;  // There are few kinds, and a link stands for each.
+  const auto most = [&](const LinkWeight& use) -> std::uint32_t& {
     const Link& link = fabric.links()[use.link];
-    return std::pair{link.kind, link.capacity.value()};
+    for (LinkWeight& known : busiest) {
+      const Link& other = fabric.links()[known.link];
+      if (other.kind == link.kind && other.capacity == link.capacity) return known.weight;
+    }
+    return busiest.emplace_back(use).weight;
   };
   for (const LinkWeight& use : weights) {
-    std::uint32_t& weight = most[place_of(use)];
+    std::uint32_t& weight = most(use);
     weight = std::max(weight, use.weight);
   }
+  const bool hashes = fabric.hashes();
   for (LinkWeight& use : weights)
-    if (!fabric.hashes() || !is_between_switches(fabric.links()[use.link].kind))
-      use.weight = most[place_of(use)];
+    if (!hashes || !is_between_switches(fabric.links()[use.link].kind)) use.weight = most(use);
 }
 
 TreeLoads bandwidths_of(const Fabric& fabric, const ChannelLayout& layout, LinkWeights halves) {

@@ -33,6 +33,13 @@ std::vector<AlikeSteps> kinds_of_steps(const Job& job) {
   return kinds;
 }
 
+bool runs_all_blocks(const Job& job, std::int64_t step) {
+  return std::ranges::all_of(job.programs, [&](const Program& program) {
+    return std::ranges::all_of(program.blocks,
+                               [&](const Block& block) { return runs_in(block, step); });
+  });
+}
+
 Program program_of_step(Program program, std::int64_t step) {
   std::erase_if(program.calls,
                 [&](const Call& call) { return !runs_in(program.blocks[call.block], step); });

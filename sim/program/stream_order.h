@@ -25,8 +25,12 @@ template <int kStreams>
 struct StreamClock {
   std::array<std::uint32_t, kStreams> ended{};
 
-  void join(const StreamClock& other) {
-    for (int s = 0; s < kStreams; ++s) ended[s] = std::max(ended[s], other.ended[s]);
+  /// Takes a copy, and compares signed numbers, so that the loop becomes a few vector instructions.
+  /// No stream has 2^31 ops.
+  void join(StreamClock other) {
+    for (int s = 0; s < kStreams; ++s)
+      ended[s] = static_cast<std::uint32_t>(
+          std::max(static_cast<std::int32_t>(ended[s]), static_cast<std::int32_t>(other.ended[s])));
   }
   std::uint32_t& operator[](Stream stream) { return ended[static_cast<int>(stream)]; }
   std::uint32_t operator[](Stream stream) const { return ended[static_cast<int>(stream)]; }

@@ -107,7 +107,7 @@ Report make_report(const Scenario& scenario, const Job& job, const Simulation& s
 
 /// A kind of step, as it was simulated.
 struct SimulatedStep {
-  Job job;
+  std::optional<Job> job;  ///< as this step runs it; nothing where that is the job of all steps
   Simulation simulation;
   std::int64_t times = 1;  ///< in a period
   std::optional<ServersReport> servers = {};
