@@ -79,6 +79,7 @@ StageBuffers::StageBuffers(StageWriter& writer, const Step& step, const ModelGra
   if (!step.teaches) declare_held_by_libraries();
   for (task_ = 0; task_ < graphs.tasks(); ++task_) declare_task(chunks, tokens);
   if (step.teaches) return;
+  if (step.traits.stand_in_gradients) declare_stand_in_gradients();
   declare_optimizer();
   writer_.program().facts().loss = shared_head().loss;
   writer_.program().facts().mean_losses = step_.plan.sites;
@@ -503,6 +504,29 @@ void StageBuffers::declare_held_by_libraries() {
   const Bytes whole(step_.shape.tokens() * step_.model.hidden_size * size_of(dtype));
   gathered_input_ = resident("gathered_input", whole);
   gathered_gradient_ = resident("gathered_gradient", whole);
+}
+
+/// One tensor serves all trained matrices of a shape, also those of several experts.
+void StageBuffers::declare_stand_in_gradients() {
+  const auto is_product = [](const KernelCall& call) {
+    return call.kernel.kind == KernelKind::kGemmWgrad;
+  };
+  std::set<std::pair<std::int64_t, std::int64_t>> shapes;
+  for (const ChunkBuffers& chunk : chunks())
+    for (const GraphInstance& instance : chunk.graphs) {
+      const OperatorGraph& graph = instance.graph();
+      for (const Operator& op : graph.operators) {
+        if (std::ranges::none_of(op.wgrad, is_product)) continue;
+        const WeightShape& matrix = graph.weights[op.weights.front()].shape;
+        shapes.emplace(matrix.rows, matrix.columns);
+      }
+    }
+  std::int64_t elements = 0;
+  for (const auto& [rows, columns] : shapes) elements += rows * columns;
+  if (elements == 0) return;
+  const Dtype dtype = step_.shape.storage();
+  writer_.program().resident("stand_in_gradients", Bytes(elements * size_of(dtype)), dtype,
+                             kWorkspace, AtStart::kNothing);
 }
 
 bool StageBuffers::counts_gradients() const {

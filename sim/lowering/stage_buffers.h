@@ -151,6 +151,7 @@ class StageBuffers {
   void find_outputs_again(std::vector<ChunkBuffers>& chunks);
   void declare_optimizer();
   void declare_held_by_libraries();
+  void declare_stand_in_gradients();
   BufferId on_host_from(Offload what, BufferId buffer) const;
 
   StageWriter& writer_;

@@ -51,6 +51,7 @@ LocalShape shape_of(const Model& model, const Plan& plan, const Training& traini
           .gate_apart = plan.recompute == Recompute::kByOperator && size_of(training.precision) > 1,
           .fused_norm = traits.fused_norm,
           .fused_loss = traits.fused_loss,
+          .fp32_probabilities = traits.fp32_probabilities,
           .gathered_inputs_kept = traits.gathered_inputs_kept,
           .pipelines_outputs = plan.tp_overlap >= TensorOverlap::kPipelined,
           .rings_inputs = plan.tp_overlap >= TensorOverlap::kRing,
@@ -116,6 +117,8 @@ std::string Step::why_timing_only() const {
     return "the casts of unfused norms are timed only; set fused_norm of the stack's traits";
   if (!traits.fused_loss)
     return "the cast of the logits is timed only; set fused_loss of the stack's traits";
+  if (!traits.fp32_probabilities && shape.storage() != Dtype::kFp32)
+    return "probabilities in 16 bits are timed only; set fp32_probabilities of the stack's traits";
   if (!traits.fused_bias_gelu && (model.gated_mlp || model.linear_bias))
     return "the parts of an unfused activation are timed only; set fused_bias_gelu of the stack's "
            "traits";

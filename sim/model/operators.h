@@ -65,6 +65,7 @@ struct LocalShape {
   bool gate_apart = false;         ///< a gate is a product and a tensor of its own
   bool fused_norm = true;
   bool fused_loss = true;             ///< reads the 16-bit logits
+  bool fp32_probabilities = true;     ///< else the loss keeps them in the type of the logits
   bool gathered_inputs_kept = false;  ///< sequence parallel: gathered inputs are saved as well
   /// Sequence parallel: products in parts (layers/overlapped_products.cpp). Sums of outputs are
   /// scattered part by part; and what products gather goes round in parts, too.

@@ -112,7 +112,11 @@ struct Traits {
   bool zero_by_tensor = false;
   bool grad_norm_clip = true;  ///< global norm over the model group, read by the host
   bool fused_bias_gelu = true, fused_norm = true;
-  bool fused_loss = true;            ///< else logits are cast to fp32 by a kernel of its own
+  bool fused_loss = true;          ///< else logits are cast to fp32 by a kernel of its own
+  bool fp32_probabilities = true;  ///< else the loss keeps them in the type of the logits
+  /// Products add up weight gradients themselves, and hand autograd a tensor that nobody reads.
+  /// Transformer Engine keeps one for each shape of matrix (get_dummy_wgrad).
+  bool stand_in_gradients = false;
   bool layer_graphs = false;         ///< each pass of a layer is launched as one CUDA graph
   std::int64_t vocab_divisor = 128;  ///< vocabulary is padded to this times tp
   Bytes gemm_workspace{0};  ///< of cuBLAS, when the framework's allocator holds it (PyTorch)

@@ -51,7 +51,7 @@ std::string read_optimizer(Fields& fields) {
 }
 
 std::string read_order(Fields& fields, std::string otherwise) {
-  const std::string order = fields.text("rank_order", otherwise);
+  std::string order = fields.text("rank_order", otherwise);
   if (read_rank_order(order)) return order;
   fields.reject("rank_order", "= \"" + order +
                                   "\" must name tp, cp, dp and pp once each, neighbours first; use "
@@ -250,6 +250,8 @@ Traits read_traits(JsonValue value, Problems& problems, const Traits& otherwise)
   flag("fused_bias_gelu", traits.fused_bias_gelu);
   flag("fused_norm", traits.fused_norm);
   flag("fused_loss", traits.fused_loss);
+  flag("fp32_probabilities", traits.fp32_probabilities);
+  flag("stand_in_gradients", traits.stand_in_gradients);
   flag("layer_graphs", traits.layer_graphs);
   traits.vocab_divisor =
       fields.integer("vocab_divisor", {.min = 1, .max = 1'000'000}, traits.vocab_divisor);

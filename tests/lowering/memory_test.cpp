@@ -307,6 +307,42 @@ TEST(HeadActivations, OfAnUnfusedLossPeakAtEightBytesPerLogit) {
   EXPECT_EQ(highest(1 << 18) - highest(1 << 17), tiny.tokens() * (1 << 17) * 8);
 }
 
+TEST(HeadActivations, WithoutFp32ProbabilitiesAreTwoBytesPerLogitFewer) {
+  TinyJob tiny;
+  const auto kept = [&] {
+    return left_by(tiny.job().programs.front(), "forward.chunk0", kActivations);
+  };
+  const std::int64_t in_fp32 = kept();
+  tiny.traits.fp32_probabilities = false;
+  EXPECT_EQ(in_fp32 - kept(), tiny.tokens() * tiny.model.vocab_size * 2);
+}
+
+// All layers share the stand-ins of their four matrices; the logits have one, the embedding none.
+TEST(StaticMemory, StandInGradientsAreThereOnceForEachShape) {
+  TinyJob tiny;
+  tiny.plan.pp = 2;
+  const Job without = tiny.job();
+  tiny.traits.stand_in_gradients = true;
+  const Job with = tiny.job();
+  const auto more = [&](std::size_t stage) {
+    return resident(with.programs[stage], kWorkspace) -
+           resident(without.programs[stage], kWorkspace);
+  };
+  const std::int64_t h = tiny.model.hidden_size;
+  const std::int64_t layer = 4 * h * h + 2 * h * tiny.model.ffn_hidden_size;
+  EXPECT_EQ(more(0), 2 * layer);
+  EXPECT_EQ(more(1), 2 * (layer + tiny.model.vocab_size * h));
+}
+
+TEST(Activations, OfSwappedHeadsKeepQueriesKeysAndValuesOnce) {
+  TinyJob tiny;
+  tiny.plan.cp = 2;
+  tiny.plan.cp_exchange = ContextExchange::kUlysses;
+  const std::int64_t unrotated = kept_by_a_layer(tiny);
+  tiny.model.position_embedding = PositionEmbedding::kRotary;
+  EXPECT_EQ(kept_by_a_layer(tiny), unrotated);
+}
+
 // Whatever a pass takes is given back by the end of the step, so only what is kept in between
 // counts.
 TEST(Activations, NoWorkspaceOutlivesItsPass) {

@@ -104,12 +104,14 @@ TensorId add_attention(GraphBuilder& graph, TensorId input) {
   if (!shape.flash_attention)
     qkv = add_copy(graph, "attention.split", qkv, shape.tokens() * heads.projection());
   if (normal) qkv = add_qk_norm(graph, qkv, heads);
+  // Values are a view of the projection and keep it alive, unless a copy has taken their place.
+  const bool copies_values = normal || shape.head_ranks > 1;
   if (model.position_embedding == PositionEmbedding::kRotary && !latent)
     qkv = add_rotary(graph, "attention.rotary", qkv,
                      {.width = heads.projection(),
                       .rotated = (heads.query + heads.key) * heads.dim,
                       .head_dim = heads.dim,
-                      .keeps_input = !normal});
+                      .keeps_input = !copies_values});
   TensorId context = kNoTensor;
   if (shape.cp > 1)
     context =

@@ -103,6 +103,7 @@ std::vector<SlotExchange> exchanges_of_loss(TensorId row_maximum, TensorId targe
 /// The loss works on an fp32 copy of the logits, which becomes the probabilities in place and stays
 /// for the backward pass; the logits themselves go when the loss is known. Unfused, the
 /// copy is a tensor beside the probabilities: 8 bytes per logit.
+/// Without `fp32_probabilities` they stay in 16 bits, as in Transformer Engine's loss.
 /// The statistics are 8 bytes per token, and with a split vocabulary 4 more for each row's maximum,
 /// which the product that makes the logits leaves behind (`row_maximum`; kNoTensor: the loss finds
 /// it itself).
@@ -111,7 +112,9 @@ void add_loss(GraphBuilder& graph, TensorId logits, TensorId row_maximum) {
   const std::int64_t tokens = shape.tokens(), columns = shape.padded_vocab / shape.tp;
   const bool split = shape.tp > 1;
   if (!shape.fused_loss) logits = add_cast_to_fp32(graph, logits, tokens * columns);
-  const TensorId probabilities = graph.tensor("head.probabilities", tokens * columns, Dtype::kFp32);
+  const TensorId probabilities =
+      graph.tensor("head.probabilities", tokens * columns,
+                   shape.fp32_probabilities ? Dtype::kFp32 : shape.storage());
   const TensorId sums = graph.tensor("head.loss.sums", tokens, Dtype::kFp32);
   const TensorId targets = graph.tensor("head.loss.targets", tokens, Dtype::kFp32);
   Operator op{.name = "head.loss",
