@@ -39,10 +39,11 @@ std::string stem_of(const std::string& name_or_path) {
   return std::filesystem::path(name_or_path).stem().string();
 }
 
-bool takes_part(const StepRow& row, const FitOptions& options) {
+/// `stack` names the one that predicts the row.
+bool takes_part(const StepRow& row, const std::string& stack, const FitOptions& options) {
   if (row.out_of_memory || !row.step_time_s || row.quality == "C") return false;
   const std::vector<std::string>& names = options.frameworks;
-  if (names.empty() ? row.framework != options.stack && row.framework != stem_of(options.stack)
+  if (names.empty() ? stack != options.stack && stack != stem_of(options.stack)
                     : std::find(names.begin(), names.end(), row.framework) == names.end())
     return false;
   return std::all_of(options.where.begin(), options.where.end(), [&](const auto& condition) {
@@ -86,7 +87,7 @@ FitRows prepare_rows(const std::string& ledger, const Library& library, const Fi
   rows.notes = columns_without_effect(table);
   for (const CsvRecord& record : table.records) {
     const StepRow row = read_step_row(table, record);
-    if (takes_part(row, options)) take_row(row, files, own, rows);
+    if (takes_part(row, files.stack_name(row), options)) take_row(row, files, own, rows);
   }
   if (rows.prepared.empty())
     throw Error(ErrorKind::kUnsupported,

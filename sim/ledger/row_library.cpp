@@ -1,9 +1,11 @@
 #include "sim/ledger/row_library.h"
 
+#include <algorithm>
 #include <charconv>
 #include <cstdlib>
 #include <filesystem>
 
+#include "sim/ledger/step_notes.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
 
@@ -58,6 +60,17 @@ const Stack* RowLibrary::stack(const std::string& framework, const std::string& 
                [&](const std::string& file, const Library& library) {
                  return load_stack(file, library, generation);
                });
+}
+
+std::string RowLibrary::stack_name(const StepRow& row) const {
+  const std::string release = noted_release(row.notes), prefix = row.framework + "-";
+  std::string latest = row.framework;
+  if (release.empty()) return latest;
+  for (const auto& [name, file] : shipped_files(library_, &Library::stack_file))
+    if (name.starts_with(prefix) && is_release(name.substr(prefix.size())) &&
+        name <= prefix + release)
+      latest = std::max(latest, name);
+  return latest;
 }
 
 std::string RowLibrary::nearest_year(const std::string& framework, std::int64_t& years) {

@@ -29,6 +29,9 @@ class RowLibrary {
   const Cluster* cluster(const std::string& name);
   /// The software on that generation of GPU.
   const Stack* stack(const std::string& framework, const std::string& generation);
+  /// Returns the name of a row's stack. That is its framework, unless a shipped stack is of the
+  /// release in its notes or of an earlier one: "megatron-bridge-26.06" for NeMo 26.08.
+  std::string stack_name(const StepRow& row) const;
   /// The shipped stack of the same software from the nearest year: "megatron-deepspeed-2024" for
   /// "megatron-deepspeed-2025"; `years` apart. Empty: the name has no year, or no stack has that
   /// software.

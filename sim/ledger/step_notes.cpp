@@ -51,6 +51,21 @@ Stack as_noted(Stack stack, const std::string& notes, std::vector<std::string>& 
   return stack;
 }
 
+std::string noted_release(const std::string& notes) {
+  constexpr std::string_view kName = "NeMo ";
+  const std::size_t at = notes.find(kName);
+  if (at == std::string::npos) return "";
+  std::string release = notes.substr(at + kName.size(), 5);
+  return is_release(release) ? release : "";
+}
+
+bool is_release(std::string_view text) {
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+  return text.size() == 5 && text[2] == '.' && std::ranges::count_if(text, is_digit) == 4;
+}
+
+bool notes_dropped_tokens(const std::string& notes) { return contains(notes, "token-drop"); }
+
 ContextExchange noted_context_exchange(const std::string& notes) {
   return contains(notes, "CP all-to-all") ? ContextExchange::kUlysses : ContextExchange::kAllGather;
 }

@@ -15,6 +15,12 @@ namespace stepcast {
 /// the stack was fitted to, its doubt grows. Uses are written to `assumptions`.
 Stack as_noted(Stack stack, const std::string& notes, std::vector<std::string>& assumptions);
 
+/// "NeMo 26.04.01": "26.04", the year and month of the release that ran. Empty where none is named.
+std::string noted_release(const std::string& notes);
+/// Returns whether the text is such a year and month.
+bool is_release(std::string_view text);
+/// "token-drop": experts take no more than their even share of the tokens.
+bool notes_dropped_tokens(const std::string& notes);
 /// "CP all-to-all": ranks that share sequences swap tokens for heads.
 ContextExchange noted_context_exchange(const std::string& notes);
 

@@ -282,6 +282,7 @@ class Expression {
       take_node_of_experts(out_.scenario);
       out_.assumptions.push_back("tokens dispatched by node (not published)");
     }
+    if (out_.scenario.model.experts.are_used() && notes_dropped_tokens(row_.notes)) drop_tokens();
     // Ranks that share a layer with experts route tokens of their own; and user buffers, which run
     // tensor-parallel collectives beside products, are for split sequences.
     const bool splits = p.tp > 1 && (out_.scenario.model.experts.are_used() || is_tuned());
@@ -310,6 +311,16 @@ class Expression {
     set_schedule();
     set_recompute();
     set_gradient_buckets();
+  }
+
+  /// Experts that drop tokens have shapes that are known before the step, so that tuned recipes
+  /// launch their layers as CUDA graphs.
+  void drop_tokens() {
+    out_.scenario.plan.experts.capacity_factor = 1;
+    out_.assumptions.emplace_back("capacity_factor 1 (notes)");
+    if (!is_tuned()) return;
+    out_.scenario.traits.layer_graphs = true;
+    out_.assumptions.emplace_back("layers as CUDA graphs (not published)");
   }
 
   /// Schedulers give such jobs as many GPUs of every node: 64 of the 72 that NVLink joins.
@@ -448,7 +459,7 @@ std::variant<ExpressedRow, SkipReason> express(const StepRow& row, RowLibrary& l
     return SkipReason{"cluster \"" + row.cluster +
                       "\" has nodes of several devices, and tables of "
                       "step times are predicted with one"};
-  const std::string& name = stack_name.empty() ? row.framework : stack_name;
+  const std::string name = stack_name.empty() ? library.stack_name(row) : stack_name;
   const std::string& generation = cluster->topology.device.generation;
   const Stack* known = library.stack(name, generation);
   std::int64_t years = 0;

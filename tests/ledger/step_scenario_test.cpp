@@ -203,6 +203,33 @@ TEST(StepScenario, TheVendorsRecipesHoldWeightsInEightBitsAndSplitSequences) {
   EXPECT_EQ(expressed(row).scenario.training.precision, Dtype::kFp4);
 }
 
+TEST(StepScenario, NotesNameTheReleaseWhoseStackItIs) {
+  const auto stack_of = [](const std::string& notes) {
+    StepRow row = plain_row();
+    row.framework = "megatron-bridge";
+    row.notes = notes;
+    return expressed(row).scenario.stack.name;
+  };
+  EXPECT_EQ(stack_of("NeMo 26.04.01; dropless"), "megatron-bridge");
+  EXPECT_EQ(stack_of("NeMo 26.06"), "megatron-bridge-26.06");
+  EXPECT_EQ(stack_of("in NeMo 27.02"), "megatron-bridge-26.06");
+  EXPECT_EQ(stack_of("NeMo 3"), "megatron-bridge");
+}
+
+TEST(StepScenario, ExpertsThatDropTokensHaveACapacity) {
+  StepRow row = plain_row();
+  row.framework = "megatron-bridge";
+  row.gated_mlp = true;
+  row.num_experts = 8;
+  row.experts_per_token = 2;
+  row.moe_ffn_hidden_size = 1024;
+  EXPECT_EQ(expressed(row).scenario.plan.experts.capacity_factor, 0);
+  row.notes = "balanced routing (token-drop)";
+  const Scenario dropping = expressed(row).scenario;
+  EXPECT_EQ(dropping.plan.experts.capacity_factor, 1);
+  EXPECT_TRUE(dropping.traits.layer_graphs);
+}
+
 TEST(StepScenario, EachUnsupportedTraitHasItsReason) {
   const auto with = [](auto change) {
     StepRow row = plain_row();

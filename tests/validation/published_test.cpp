@@ -15,16 +15,22 @@ namespace {
 const Library kShipped{STEPCAST_SOURCE_DIR};
 const std::string kLedger = STEPCAST_SOURCE_DIR "/tests/validation/published.csv";
 
-const Validation& published() {
-  static const Validation validation = validate(kLedger, kShipped);
-  return validation;
-}
-
-GroupSummary framework(const std::string& name) {
-  for (const GroupSummary& group : published().groups)
+GroupSummary framework(const Validation& validation, const std::string& name) {
+  for (const GroupSummary& group : validation.groups)
     if (group.by == "framework" && group.name == name) return group;
   ADD_FAILURE() << "no rows of " << name;
   return {};
+}
+
+/// Returns the mean absolute error of the rows whose ids begin so.
+double mean_error(const Validation& validation, std::string_view begin) {
+  double sum = 0, rows = 0;
+  for (const RowAnswer& row : validation.answers) {
+    if (!row.id.starts_with(begin)) continue;
+    sum += std::abs(row.predicted_s.value() / row.measured_s.value() - 1);
+    ++rows;
+  }
+  return sum / rows;
 }
 
 TEST(Published, ThroughputsWithinFifteenPercentAndTheirGrowthWithinFive) {
@@ -36,35 +42,27 @@ TEST(Published, ThroughputsWithinFifteenPercentAndTheirGrowthWithinFive) {
   EXPECT_LT(replicas.scaling.median_abs, 0.05);
 }
 
-TEST(Published, EveryRowIsPredicted) {
-  std::cout << to_table(published(), true);
-  EXPECT_EQ(published().coverage, 1);
-  for (const RowAnswer& row : published().answers) EXPECT_EQ(row.skipped, "") << row.id;
-}
-
-TEST(Published, MegatronOnA100WithinSixPercent) {
-  EXPECT_LT(framework("megatron-lm-2022").error.mean_abs, 0.06);
-  EXPECT_LT(framework("megatron-deepspeed").error.mean_abs, 0.06);
-}
-
-TEST(Published, WhereSomethingWasAssumedWithinTwelvePercent) {
-  EXPECT_LT(framework("megatron-lm-2021").error.mean_abs, 0.12);
-  EXPECT_LT(framework("megatron-lm-2023").error.mean_abs, 0.12);
-}
-
-TEST(Published, ScaledProductsWithinTenPercent) {
-  EXPECT_LT(framework("nemo").error.mean_abs, 0.1);
-  EXPECT_LT(framework("megatron-bridge").error.mean_abs, 0.1);
-}
-
-TEST(Published, NanotronOnH100WithinFifteenPercent) {
-  EXPECT_LT(framework("nanotron").error.median_abs, 0.15);
-}
-
-// Of some runs nobody published what they ran again to fit.
-TEST(Published, MemoryWithinFivePercentAndNearlyEveryVerdictRight) {
-  EXPECT_LT(published().memory.median_abs, 0.05);
-  EXPECT_GE(published().oom.accuracy(), 0.95);
+// One test, since predicting all rows takes seconds.
+TEST(Published, EveryRowIsPredictedAndEveryGroupWithinItsBar) {
+  const Validation steps = validate(kLedger, kShipped);
+  std::cout << to_table(steps, true);
+  EXPECT_EQ(steps.coverage, 1);
+  for (const RowAnswer& row : steps.answers) EXPECT_EQ(row.skipped, "") << row.id;
+  // Megatron-LM on A100.
+  EXPECT_LT(framework(steps, "megatron-lm-2022").error.mean_abs, 0.06);
+  EXPECT_LT(framework(steps, "megatron-deepspeed").error.mean_abs, 0.06);
+  // Something was assumed of these.
+  EXPECT_LT(framework(steps, "megatron-lm-2021").error.mean_abs, 0.12);
+  EXPECT_LT(framework(steps, "megatron-lm-2023").error.mean_abs, 0.12);
+  EXPECT_LT(framework(steps, "nanotron").error.median_abs, 0.15);
+  // Dense models with scaled products, and mixtures of experts.
+  EXPECT_LT(framework(steps, "nemo").error.mean_abs, 0.1);
+  EXPECT_LT(mean_error(steps, "megatron-bridge-"), 0.1);
+  EXPECT_LT(mean_error(steps, "experts-"), 0.22);
+  // Of some runs nobody published what they ran again to fit.
+  EXPECT_LT(steps.memory.median_abs, 0.05);
+  EXPECT_GE(steps.oom.accuracy(), 0.95);
+  EXPECT_LT(framework(steps, "megatron-lm-2026").memory.median_abs, 0.01);
 }
 
 /// published_software.csv: a run of each framework that has a stack by what its kernels move, not
