@@ -101,8 +101,8 @@ function(stepcast_precompiled)
   endforeach()
 endfunction()
 
-# What the time of a long simulation is spent in. Where compiling has to be quick, the other rooms, which run once per
-# process, do with fewer optimisations.
+# What the time of a long simulation is spent in. Where compiling has to be quick (a unity build without tests), the
+# other rooms, which run once per process, do with fewer optimisations.
 set(rooms_that_simulate collective topology program lowering memory cost network engine)
 
 # A room is a folder of sim/ and one target. It links, and so may include, only the rooms named here;
@@ -116,7 +116,7 @@ function(stepcast_room name)
     target_include_directories(stepcast_${name} PUBLIC ${PROJECT_SOURCE_DIR})
     target_link_libraries(stepcast_${name} PUBLIC ${rooms} PRIVATE ${room_LIBRARIES})
     stepcast_precompiled(stepcast_${name})
-    if(CMAKE_UNITY_BUILD)
+    if(CMAKE_UNITY_BUILD AND NOT STEPCAST_TESTS)
       target_compile_options(
         stepcast_${name} PRIVATE "$<$<CONFIG:Release>:$<IF:$<IN_LIST:${name},${rooms_that_simulate}>,-O2,-Og>>")
     endif()
