@@ -120,10 +120,10 @@ STEPCAST_VECTORIZED void store_row(std::int64_t n, const float* sum, T* y, bool 
   if (add) {
 #pragma omp simd
     for (std::int64_t c = 0; c < n; ++c) store(y[c], widened(y[c]) + sum[c]);
-  } else {
-#pragma omp simd
-    for (std::int64_t c = 0; c < n; ++c) store(y[c], sum[c]);
+    return;
   }
+#pragma omp simd
+  for (std::int64_t c = 0; c < n; ++c) store(y[c], sum[c]);
 }
 
 template <typename T>

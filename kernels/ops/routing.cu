@@ -53,7 +53,7 @@ struct Choice {
   float* scores;     ///< of all experts
   unsigned* orders;  ///< by which they are chosen
   int* experts;      ///< the chosen ones, best first
-  float share;       ///< 1 over the sum of the chosen scores, where weights are normalised
+  float share = 1;   ///< 1 over the sum of the chosen scores, where weights are normalised
 
   static __host__ __device__ std::size_t bytes(const RouteShape& shape) {
     return static_cast<std::size_t>(2 * shape.experts + shape.chosen) * 4;
@@ -61,8 +61,7 @@ struct Choice {
   __device__ explicit Choice(const RouteShape& shape)
       : scores(reinterpret_cast<float*>(dynamic_shared() + threadIdx.x / kWarp * bytes(shape))),
         orders(reinterpret_cast<unsigned*>(scores + shape.experts)),
-        experts(reinterpret_cast<int*>(orders + shape.experts)),
-        share(1) {}
+        experts(reinterpret_cast<int*>(orders + shape.experts)) {}
   __device__ float score(std::int64_t j) const { return scores[experts[j]]; }
 };
 
@@ -155,9 +154,9 @@ __global__ void __launch_bounds__(kThreads)
 struct ChunkExperts {
   std::int64_t first;
   int count;
-  const int* experts;
+  const int* experts = nullptr;
   __device__ ChunkExperts(const RouteShape& shape, const std::int32_t* all)
-      : first(blockIdx.x * kChunk * shape.chosen), experts(nullptr) {
+      : first(blockIdx.x * kChunk * shape.chosen) {
     const std::int64_t left = shape.tokens * shape.chosen - first, most = kChunk * shape.chosen;
     count = static_cast<int>(left < most ? left : most);
     int* const own = reinterpret_cast<int*>(dynamic_shared());

@@ -23,8 +23,8 @@ double cosine(double done, std::int64_t /*step*/, const RateSettings& settings) 
 }
 
 double stairs(double /*done*/, std::int64_t step, const RateSettings& settings) {
-  return std::max(settings.lowest,
-                  std::pow(settings.factor, static_cast<double>((step - 1) / settings.every)));
+  const std::int64_t stair = (step - 1) / settings.every;
+  return std::max(settings.lowest, std::pow(settings.factor, static_cast<double>(stair)));
 }
 
 constexpr RateSchedule kTable[] = {

@@ -75,7 +75,7 @@ void DeepspeedReader::read_batches(std::int64_t num_gpus) {
 void DeepspeedReader::read_offload() {
   const auto device = [&](const char* what) {
     const std::string name = "zero_optimization." + std::string(what) + ".device";
-    const std::string value = settings_.word(name, "none");
+    std::string value = settings_.word(name, "none");
     if (value == "nvme")
       settings_.refuse(name, "= \"nvme\": only the host's memory is modelled; known: none, cpu");
     return value;

@@ -273,7 +273,7 @@ class ScriptReader {
 
   std::string braced(std::size_t begin, bool quoted) {
     const std::string inside = until_closed('}');
-    const std::string written(text_.substr(begin, at_ - begin));
+    std::string written(text_.substr(begin, at_ - begin));
     std::size_t end = 1;
     while (in_name(inside[end])) ++end;
     const std::string name = inside.substr(1, end - 1);
@@ -304,14 +304,12 @@ class ScriptReader {
     std::string elements;
     for (next(); at_ < text_.size() && text_[at_] != ')';) {
       const char letter = text_[at_];
-      if (is_blank(letter) || letter == '\n')
+      if (is_blank(letter) || std::string_view("\n;|&(<>").find(letter) != std::string_view::npos)
         next();
       else if (continues_line())
         skip_line_end();
       else if (letter == '#')
         while (at_ < text_.size() && text_[at_] != '\n') ++at_;
-      else if (std::string_view(";|&(<>").find(letter) != std::string_view::npos)
-        next();
       else
         elements += (elements.empty() ? "" : std::string(1, kBetween)) + read_word();
       if (elements.size() > kMaxExpanded) too_long();

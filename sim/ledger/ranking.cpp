@@ -51,9 +51,9 @@ RankingSummary rank(const std::map<std::string, std::vector<RankedRun>>& groups)
     const auto third = runs.begin() + std::min<std::ptrdiff_t>(3, std::ssize(runs));
     regrets.push_back(runs.front().measured / best - 1);
     regrets_of_3.push_back(least_measured(runs.begin(), third) / best - 1);
-    const auto tied = std::ranges::stable_partition(runs, [&](const RankedRun& run) {
-                        return chance_of_better(runs.front().predicted, run.predicted) >= kTiedFrom;
-                      }).begin();
+    const auto tied = std::stable_partition(runs.begin(), runs.end(), [&](const RankedRun& run) {
+      return chance_of_better(runs.front().predicted, run.predicted) >= kTiedFrom;
+    });
     holds_best.push_back(least_measured(runs.begin(), tied) == best ? 1 : 0);
     ties.push_back(static_cast<double>(tied - runs.begin()));
   }

@@ -110,7 +110,7 @@ class CompressedSum {
         {{.view = {}, .access = Access::kRead}, {.view = whole(sum_), .access = Access::kWrite}});
   }
 
-  void gather(std::vector<std::pair<BufferId, BufferId>> buffers, Dtype dtype) {
+  void gather(const std::vector<std::pair<BufferId, BufferId>>& buffers, Dtype dtype) {
     std::vector<CollectivePart> parts;
     Bytes size(0);
     for (const auto& [from, to] : buffers) {

@@ -1,7 +1,6 @@
 #include "sim/lowering/first_gather.h"
 
 #include <algorithm>
-#include <ranges>
 #include <string>
 
 namespace stepcast {
@@ -10,8 +9,10 @@ FirstGather::FirstGather(StageWriter& writer, const Step& step, const StageBuffe
                          const GroupChannels& groups)
     : writer_(writer), step_(step), buffers_(buffers), groups_(groups) {
   if (!step.gathers_at_start()) return;
-  for (const ChunkBuffers& chunk : buffers.chunks())
-    std::ranges::move(buckets_of(chunk) | std::views::reverse, std::back_inserter(buckets_));
+  for (const ChunkBuffers& chunk : buffers.chunks()) {
+    std::vector<Bucket> of_chunk = buckets_of(chunk);
+    std::move(of_chunk.rbegin(), of_chunk.rend(), std::back_inserter(buckets_));
+  }
   for (std::size_t i = 0; i < buckets_.size(); ++i)
     buckets_[i].gathered =
         writer.program().event("weights.gathered." + std::to_string(i), Scope::kStep);
@@ -21,12 +22,12 @@ FirstGather::FirstGather(StageWriter& writer, const Step& step, const StageBuffe
 std::vector<FirstGather::Bucket> FirstGather::buckets_of(const ChunkBuffers& chunk) const {
   std::vector<Bucket> buckets;
   const bool several = step_.has_several_buckets(chunk.input == kNone);
-  for (const GraphInstance& graph : chunk.graphs | std::views::reverse) {
+  for (auto graph = chunk.graphs.rbegin(); graph != chunk.graphs.rend(); ++graph) {
     // What fills up with this graph takes no more from the next one.
     std::vector<bool> full;
     for (const Bucket& bucket : buckets)
       full.push_back(several && step_.fills_bucket(bucket.elements));
-    for (WeightBuffers& weights : buffers_.completed_by(graph)) {
+    for (WeightBuffers& weights : buffers_.completed_by(*graph)) {
       const bool experts = weights.home == WeightHome::kExperts;
       if (!step_.shards_optimizer(weights.home)) continue;
       std::size_t at = buckets.size();

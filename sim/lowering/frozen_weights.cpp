@@ -22,7 +22,7 @@ class Pruner {
   /// `wanted`: by tensor, whether somebody reads its gradient.
   Pruner(const OperatorGraph& graph, const Surroundings& around, const std::vector<bool>& wanted,
          Operator& op)
-      : graph_(graph), around_(around), wanted_(wanted), op_(op), alive_(2 * graph.tensors.size()) {
+      : graph_(graph), around_(around), op_(op), alive_(2 * graph.tensors.size()) {
     for (const TensorId input : op.inputs)
       if (wanted[input]) alive_[slot({input, true})] = true;
     // What collectives move on is wanted where they bring it.
@@ -106,7 +106,6 @@ class Pruner {
 
   const OperatorGraph& graph_;
   const Surroundings& around_;
-  const std::vector<bool>& wanted_;
   Operator& op_;
   std::vector<bool> alive_;  ///< by slot: somebody reads it behind the kernel at hand
 };
@@ -134,10 +133,10 @@ void leave_out_gradients(OperatorGraph& graph, const Surroundings& around) {
       std::erase_if(op.exchanges, [](const SlotExchange& e) { return is_backward(e.when); });
     }
     // Their gradients are not made: they are read like constants.
-    const auto unread =
-        std::ranges::stable_partition(op.inputs, [&](TensorId t) { return wanted[t]; });
-    op.constants.insert(op.constants.end(), unread.begin(), unread.end());
-    op.inputs.erase(unread.begin(), unread.end());
+    const auto unread = std::stable_partition(op.inputs.begin(), op.inputs.end(),
+                                              [&](TensorId t) { return wanted[t]; });
+    op.constants.insert(op.constants.end(), unread, op.inputs.end());
+    op.inputs.erase(unread, op.inputs.end());
   }
   if (!has_backward_pass(graph)) graph.recomputes = false;
 }

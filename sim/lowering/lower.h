@@ -33,6 +33,7 @@ struct LoweringRows {
 
 /// The plan must have passed check_plan (plan/feasibility.h). Throws Error(kUnsupported) for what
 /// can't be expressed yet.
+// NOLINTNEXTLINE(readability-redundant-declaration): stepcast.h has it too, without this header.
 Job lower(const Model& model, const Plan& plan, const Training& training, const Traits& traits);
 Job lower(const Model& model, const Plan& plan, const Training& training, const Traits& traits,
           const LoweringRows& rows);

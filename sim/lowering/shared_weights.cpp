@@ -1,7 +1,6 @@
 #include "sim/lowering/shared_weights.h"
 
 #include <algorithm>
-#include <ranges>
 #include <utility>
 
 namespace stepcast {
@@ -40,8 +39,8 @@ std::vector<const WeightBuffers*> SharedWeights::weights_of(const GraphInstance&
 
 std::vector<const WeightBuffers*> SharedWeights::weights_of(Graphs graphs) {
   std::vector<const WeightBuffers*> result;
-  for (const GraphInstance& graph : graphs | std::views::reverse)
-    for (const WeightBuffers* weights : weights_of(graph)) result.push_back(weights);
+  for (auto graph = graphs.rbegin(); graph != graphs.rend(); ++graph)
+    for (const WeightBuffers* weights : weights_of(*graph)) result.push_back(weights);
   return result;
 }
 

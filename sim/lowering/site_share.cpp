@@ -45,7 +45,7 @@ SiteShare::SiteShare(StageWriter& writer, const Step& step, const StageBuffers& 
         piece.weights = step.shards_optimizer() ? piece.all : own_part(piece.all);
         in_master += kept;
       }
-      pieces_.push_back(std::move(piece));
+      pieces_.push_back(piece);
     }
   }
 }

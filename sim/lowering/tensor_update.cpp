@@ -41,10 +41,10 @@ void update_tensors(StageWriter& writer, const Step& step, const OptimizerBuffer
                     "\" works on fp32 gradients, and the stack has 16-bit ones; set fp32_gradients "
                     "of its traits");
   // Tensor-parallel ranks add up what they know of tensors that are split between them.
-  const auto whole = std::ranges::stable_partition(
-      tensors, [](const UpdatedTensor& tensor) { return !tensor.whole; });
+  const auto whole = std::stable_partition(
+      tensors.begin(), tensors.end(), [](const UpdatedTensor& tensor) { return !tensor.whole; });
   const auto all = static_cast<std::int64_t>(tensors.size());
-  const std::int64_t split = all - static_cast<std::int64_t>(whole.size());
+  const std::int64_t split = whole - tensors.begin();
   const BufferId figures =
       writer.program().buffer("optimizer.norms", Bytes(kFigures * all * size_of(Dtype::kFp32)),
                               Dtype::kFp32, BufferCategory::kWorkspace, Scope::kStep);

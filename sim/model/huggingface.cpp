@@ -150,7 +150,7 @@ bool is_huggingface_config(const JsonValue& value) {
   return value.member("model_type") || value.member("architectures");
 }
 
-JsonValue text_part(JsonValue value) {
+JsonValue text_part(const JsonValue& value) {
   const auto type = value.member("model_type"), text = value.member("text_config");
   const std::string name = type ? type->as_string().value_or("") : "";
   return text && (name == "llama4" || name == "gemma3") ? *text : value;

@@ -12,7 +12,7 @@ bool is_huggingface_config(const JsonValue& value);
 
 /// Models that read images as well (llama4, gemma3) say their text model in an object of its own:
 /// returns that object, and for all other models the value itself.
-JsonValue text_part(JsonValue value);
+JsonValue text_part(const JsonValue& value);
 
 /// Reads the sizes and fills in what the family has. Keys that say nothing of a training step are
 /// passed over. Reports a family that is not in the table as unsupported.

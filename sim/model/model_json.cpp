@@ -220,7 +220,7 @@ Model read_model(JsonValue value, Problems& problems) {
     return model;
   }
   const bool is_ours = !is_huggingface_config(value);
-  if (!is_ours) value = text_part(std::move(value));
+  if (!is_ours) value = text_part(value);
   Fields fields(std::move(value), problems);
   const Model model = is_ours ? read_own_model(fields, problems) : read_huggingface_model(fields);
   // Comparing values that were not understood would only add noise.

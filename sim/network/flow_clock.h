@@ -65,7 +65,7 @@ class FlowClock final : public FlowSolver {
     }
   };
 
-  void enqueue(double date, std::uint64_t order, Callback callback);
+  void enqueue(double date, std::uint64_t order, Callback&& callback);
   void share();
   void end_flows();
   void call_due();
@@ -126,7 +126,7 @@ void FlowClock<Links>::at(double date, Callback callback) {
 }
 
 template <typename Links>
-void FlowClock<Links>::enqueue(double date, std::uint64_t order, Callback callback) {
+void FlowClock<Links>::enqueue(double date, std::uint64_t order, Callback&& callback) {
   due_.push_back({.date = date, .order = order, .callback = std::move(callback)});
   std::push_heap(due_.begin(), due_.end(), std::greater<>());
 }

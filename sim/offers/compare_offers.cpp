@@ -168,9 +168,9 @@ Dollars cost_of(const OfferComparison& comparison, const Bill& bill) {
 
 void rank_by_money(OfferComparison& comparison) {
   std::vector<PricedPlan>& plans = comparison.plans;
-  const auto refused =
-      std::ranges::stable_partition(plans, [](const PricedPlan& p) { return p.refused.empty(); });
-  const std::span<PricedPlan> priced(plans.begin(), refused.begin());
+  const auto refused = std::stable_partition(plans.begin(), plans.end(),
+                                             [](const PricedPlan& p) { return p.refused.empty(); });
+  const std::span<PricedPlan> priced(plans.begin(), refused);
   const auto cost = [&](const PricedPlan& p) { return cost_of(comparison, p.bill); };
   std::ranges::stable_sort(priced, {}, cost);
   for (PricedPlan& plan : priced) {

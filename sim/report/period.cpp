@@ -53,10 +53,11 @@ double sent_between_sites(const Program& program, double sites, std::int64_t per
   for (const Call& call : program.calls) {
     const Block& block = program.blocks[call.block];
     if (block.last != 0) continue;  // It runs in the first steps alone.
+    const std::int64_t times = period / block.period;
     for (const Op& op : block.ops)
       if (const auto channel = channel_of(op.what);
           channel && row_of(program, *channel).report_key == "sites")
-        sum += sent(op.what, sites) * static_cast<double>(period / block.period);
+        sum += sent(op.what, sites) * static_cast<double>(times);
   }
   return sum;
 }

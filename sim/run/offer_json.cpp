@@ -54,7 +54,7 @@ void reject_fields_of_other_terms(Fields& fields, Term term) {
 }
 
 std::string required_text(Fields& fields, std::string_view key) {
-  const std::string text = fields.text(key);
+  std::string text = fields.text(key);
   if (fields.has(key) && (text.empty() || has_control_characters(text)))
     fields.reject(key, "must be a line of text");
   return text;

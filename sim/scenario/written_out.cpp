@@ -192,7 +192,7 @@ class Copy {
 
   /// The root of the file that is named, which is noted; mistakes are gathered.
   std::optional<JsonValue> follow(const JsonValue& value, const Reference& reference) {
-    const auto root = references_.follow(value, reference.shipped);
+    auto root = references_.follow(value, reference.shipped);
     if (!root || value.is_object()) return root;
     const std::string file = file_of(*root);
     if (std::ranges::find(files_, file, &UsedFile::file) == files_.end())

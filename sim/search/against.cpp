@@ -131,7 +131,7 @@ std::string meaning(const Scenario& scenario, const TurningPoint& point) {
                            : point.rate == "bandwidth inside nodes" ? node.intra_bandwidth
                                                                     : BytesPerSec{};
   const double factor = *point.factor;
-  const std::string change =
+  std::string change =
       factor > 2 || factor < 0.5
           ? printed("%.3g times as fast", factor)
           : printed("%.1f %% %s", 100 * std::abs(factor - 1), factor > 1 ? "faster" : "slower");

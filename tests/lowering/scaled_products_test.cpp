@@ -13,7 +13,6 @@ namespace {
 using lowering_test::block_named;
 using lowering_test::collective_bytes;
 using lowering_test::kept_by_a_layer;
-using lowering_test::left_by;
 using lowering_test::resident;
 using lowering_test::TinyJob;
 using enum BufferCategory;

@@ -44,7 +44,8 @@ OperatorGraph layer(const Model& model, const LocalShape& shape, std::int64_t as
     form.asks = {.tensor = graph.activation("encoder", shape.batch * asked * model.hidden_size),
                  .tokens = asked,
                  .width = model.hidden_size};
-  return std::move(graph).finish(add_layer_of_form(graph, graph.begin_with_input(), form));
+  const auto output = add_layer_of_form(graph, graph.begin_with_input(), form);
+  return std::move(graph).finish(output);
 }
 
 // Queries and results of S tokens, keys and values of A: 2 (2 S + 2 A) H^2, and 4 S A H for scores
@@ -77,8 +78,8 @@ TEST(RelativeAttention, HasAProjectionOfDistancesAndTwoVectors) {
   model.qkv_bias = false;
   const LocalShape shape = shape_of(16);
   GraphBuilder builder("layer", model, shape);
-  const OperatorGraph graph = std::move(builder).finish(
-      add_relative_attention(builder, builder.begin_with_input(), {.memory = 16}));
+  const auto output = add_relative_attention(builder, builder.begin_with_input(), {.memory = 16});
+  const OperatorGraph graph = std::move(builder).finish(output);
   EXPECT_EQ(graph.parameters(WeightHome::kGraph), 5 * 512 * 512 + 2 * 512);
   // Of two sequences: projections of 32 tokens with memory, results of 16; scores of contents and
   // of distances, and values: 2 x 16 x 32 x 512 each. Distances are projected once for both.

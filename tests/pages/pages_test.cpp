@@ -135,10 +135,9 @@ TEST(Pages, NothingIsLoadedAndNothingRuns) {
 }
 
 TEST(Pages, NamesOfStrangersAreText) {
-  for (const char* name : {"</title><script>alert(1)</script>", "\" onload=\"alert(1)",
-                           "<svg/onload=x>", "&lt;b&gt;", "]]>", "<!--", "' x='", "\x1b[31m",
-                           "\xe2\x80\xae"
-                           "txt.exe"}) {
+  for (const char* name :
+       {"</title><script>alert(1)</script>", "\" onload=\"alert(1)", "<svg/onload=x>", "&lt;b&gt;",
+        "]]>", "<!--", "' x='", "\x1b[31m", "\xe2\x80\xaetxt.exe"}) {
     Page page(name);
     page.heading(name);
     page.paragraph(name);

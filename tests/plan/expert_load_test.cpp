@@ -13,7 +13,7 @@ namespace {
 ExpertLoad read(const char* text) {
   Problems problems;
   const JsonDocument document = parse_json(text, "load.json");
-  const ExpertLoad load = read_expert_load(document.root(), problems);
+  ExpertLoad load = read_expert_load(document.root(), problems);
   problems.raise_if_any();
   return load;
 }

@@ -7,9 +7,9 @@ namespace {
 
 constexpr double kDay = 86400;
 
-Offer offer(const std::string& rest, std::string term = "on_demand") {
+Offer offer(const std::string& rest, const std::string& term = "on_demand") {
   Problems problems;
-  const Offer read =
+  Offer read =
       read_offer(parse_json(R"({"name": "o", "topology": "dgx-h100", "term": ")" + term + "\", " +
                                 rest + R"(, "valid_on": "2026-06-01", "source": "a quotation"})",
                             "o.json")

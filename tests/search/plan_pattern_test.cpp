@@ -9,7 +9,7 @@ namespace {
 
 Plan read(const std::string& text) {
   Problems problems;
-  const Plan plan = read_plan(parse_json(text, "plan").root(), problems);
+  Plan plan = read_plan(parse_json(text, "plan").root(), problems);
   EXPECT_TRUE(problems.empty()) << text << "\n"
                                 << (problems.empty() ? "" : problems.all().front().text());
   return plan;

@@ -24,7 +24,8 @@ MethodCurves two_methods() {
   slow.step = Seconds(1);
   for (int step = 0; step < 10; ++step) {
     quick.losses.push_back(20 - step);
-    slow.losses.push_back(20 - step / 2);
+    const int half = step / 2;
+    slow.losses.push_back(20 - half);
     quick.sent.push_back(100 * (step + 1));
     slow.sent.push_back(10 * (step + 1));
   }
