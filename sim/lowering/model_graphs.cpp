@@ -108,19 +108,24 @@ void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& e
       graph.recomputes &= groups;
       add(step, std::move(graph), edits, groups ? place : AgainTogether{});
     }
-  /// 0: by itself.
-  const auto way = [&](std::int64_t i, std::int64_t count) -> std::uint32_t {
+  // A group ends with its chunk, and at a piece of the model that never runs again.
+  const auto can_join = [&](const Chunk& chunk, std::int64_t i) {
+    return i >= 0 && i < chunk.num_layers &&
+           kinds_[layer(chunk.first_layer + i) % kinds].graph.recomputes;
+  };
+  // Way 0 is that of a layer by itself.
+  const auto way = [&](const Chunk& chunk, std::int64_t i) -> std::uint32_t {
     if (step.plan.recompute == Recompute::kBlock) return i < layers ? 0 : 1;
     const bool last = i % layers + 1 == layers;
     if (!groups) return last ? 0 : 1;
-    const bool first = i % layers == 0;
-    if (last || i + 1 == count) return first ? 0 : 3;
+    const bool first = i % layers == 0 || !can_join(chunk, i - 1);
+    if (last || !can_join(chunk, i + 1)) return first ? 0 : 3;
     return first ? 1 : 2;
   };
   for (const Chunk& chunk : chunks)
     for (std::int64_t i = 0; i < chunk.num_layers; ++i) {
       std::uint32_t& kind = orders_.front()[static_cast<std::size_t>(chunk.first_layer + i + 1)];
-      kind = kind % kinds + kinds * way(i, chunk.num_layers);  // a part may lie on two stages
+      kind = kind % kinds + kinds * way(chunk, i);  // a part may lie on two stages
     }
 }
 

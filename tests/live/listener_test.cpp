@@ -35,8 +35,14 @@ TEST(Listener, TrainsUnderEveryPlanAsOnOneRank) {
   const std::vector<double> one = listen_under(model, {});
   ASSERT_EQ(one.size(), 30u);
   EXPECT_LT(one.back(), one.front());
+  // Groups of layers that run again end at the pieces around the encoder, which do not.
+  const auto in_groups_of = [](std::int64_t layers) {
+    Plan plan{.recompute = Recompute::kUniform};
+    plan.recompute_detail.layers = layers;
+    return plan;
+  };
   for (const Plan& plan : {Plan{.dp = 2}, Plan{.dp = 2, .zero_stage = 3}, Plan{.pp = 2},
-                           Plan{.recompute = Recompute::kFull}}) {
+                           Plan{.recompute = Recompute::kFull}, in_groups_of(2), in_groups_of(3)}) {
     const std::vector<double> other = listen_under(model, plan);
     ASSERT_EQ(other.size(), one.size());
     for (std::size_t step = 0; step < 6; ++step)
