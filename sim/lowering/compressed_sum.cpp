@@ -227,6 +227,7 @@ class CompressedSum {
       first += weights.count();
     }
     for (const WeightTensor& tensor : writer_.program().facts().weights) {
+      if (tensor.gradients == kNone) continue;  // It is frozen, or a teacher's.
       const std::int64_t at = begins.at(tensor.gradients) + tensor.offset;
       const auto [rows, columns] = std::pair(tensor.shape.rows, tensor.shape.columns);
       if (rows == 1) {

@@ -25,10 +25,14 @@ class Pruner {
       : graph_(graph), around_(around), op_(op), alive_(2 * graph.tensors.size()) {
     for (const TensorId input : op.inputs)
       if (wanted[input]) alive_[slot({input, true})] = true;
-    // What collectives move on is wanted where they bring it.
-    for (const SlotExchange& exchange : op.exchanges)
+    // What collectives move on is wanted where they bring it. Those amid the kernels all stay.
+    for (const SlotExchange& exchange : op.exchanges) {
       if (exchange.when == When::kAfterBackward && alive_[slot(exchange.to)])
         alive_[slot(exchange.from)] = true;
+      if (exchange.when != When::kAmidBackward) continue;
+      for (const Slot& sent : {exchange.from, exchange.more_from})
+        if (sent.tensor != kNoTensor) alive_[slot(sent)] = true;
+    }
   }
 
   void run() {

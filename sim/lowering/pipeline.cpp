@@ -257,10 +257,10 @@ void PipelineStage::write_weights(std::uint32_t chunk, bool last_microbatch) {
   // It may begin with a gather into a buffer that passes before it have read. Where its first graph
   // has no product, it begins with a collective of what they have written.
   const ChunkBuffers& buffers = chunk_buffers(chunk);
-  const bool only_embeds = buffers.input == kNone && buffers.graphs.size() == 1;
+  const bool has_no_product =
+      !buffers.graphs.empty() && buffers.graphs.back().entry->steps.of(Pass::kWeights).empty();
   std::vector<EventId> waits;
-  if (step_.keeps_gather_buffers() || only_embeds || step_.model.composition)
-    waits.push_back(writer_.computed());
+  if (step_.keeps_gather_buffers() || has_no_product) waits.push_back(writer_.computed());
   const BlockId begin = writer_.begin_block(std::move(name), std::move(waits));
   write_graphs(Pass::kWeights, buffers, last_microbatch);
   writer_.end_block();

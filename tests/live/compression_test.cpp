@@ -4,6 +4,7 @@
 
 #include <cmath>
 
+#include "sim/plan/smaller_weights.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {
@@ -38,6 +39,14 @@ TEST(Compression, OfAllElementsAndOfFullRankChangesRoundingAlone) {
                         plan("power_sgd", 2, 1, 1, compressed(full)),
                         plan("power_sgd, tp 2", 2, 2, 1, compressed(full))})
     EXPECT_LE(loss_distance(tiny, c), 3e-6) << c.name;
+}
+
+TEST(Compression, LeavesFrozenWeightsOut) {
+  TinyTraining tiny = long_enough();
+  tiny.training.smaller_weights =
+      std::make_shared<const SmallerWeights>(SmallerWeights{.frozen_layers = 2});
+  const GradientCompression full{.method = "power_sgd", .rank = 1024};
+  EXPECT_LE(loss_distance(tiny, plan("power_sgd", 2, 1, 1, compressed(full))), 3e-6);
 }
 
 using Shapes = std::vector<std::pair<std::int64_t, std::int64_t>>;

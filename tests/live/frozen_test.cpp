@@ -43,10 +43,14 @@ const std::vector<Case> kPlans = {
     plan("dp 2, zero 1", 2, 1, 1, zero),
     plan("dp 2, zero 2", 2, 1, 1, split_gradients),
     plan("tp 2, sp", 1, 2, 1, sequence_parallel),
+    plan("cp 2", 1, 1, 1, share_sequences),
+    plan("ring 4", 1, 1, 1, in_a_ring<4>),
+    plan("heads 2", 1, 1, 1, share_heads<2>),
     plan("pp 2, recompute full", 1, 1, 2, full),
     plan("pp 4", 1, 1, 4),
     plan("pp 2, interleaved", 1, 1, 2, interleaved),
     plan("pp 2, zb_h1", 1, 1, 2, zero_bubble),
+    plan("dp 2, pp 2, zb_h1, zero 2", 2, 1, 2, all(zero_bubble, split_gradients)),
     plan("tp 2, pp 2", 1, 2, 2),
 };
 

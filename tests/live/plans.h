@@ -40,6 +40,16 @@ inline void zero(TinyTraining& tiny) { tiny.plan.zero_stage = 1; }
 inline void split_gradients(TinyTraining& tiny) { tiny.plan.zero_stage = 2; }
 inline void split_weights(TinyTraining& tiny) { tiny.plan.zero_stage = 3; }
 inline void share_sequences(TinyTraining& tiny) { tiny.plan.cp = 2; }
+template <int ranks>
+void in_a_ring(TinyTraining& tiny) {
+  tiny.plan.cp = ranks;
+  tiny.plan.cp_exchange = ContextExchange::kRing;
+}
+template <int ranks>
+void share_heads(TinyTraining& tiny) {
+  tiny.plan.cp = ranks;
+  tiny.plan.cp_exchange = ContextExchange::kUlysses;
+}
 inline void zero_bubble(TinyTraining& tiny) { tiny.plan.schedule = "zb_h1"; }
 inline void in_a_v(TinyTraining& tiny) {
   tiny.plan.schedule = "zb_v";

@@ -33,16 +33,6 @@ void two_levels(TinyTraining& tiny) {
   tiny.plan.cp_exchange = ContextExchange::kTwoLevel;
   tiny.plan.cp_heads = 2;
 }
-template <int ranks>
-void in_a_ring(TinyTraining& tiny) {
-  tiny.plan.cp = ranks;
-  tiny.plan.cp_exchange = ContextExchange::kRing;
-}
-template <int ranks>
-void share_heads(TinyTraining& tiny) {
-  tiny.plan.cp = ranks;
-  tiny.plan.cp_exchange = ContextExchange::kUlysses;
-}
 void pairs_of_sequences(TinyTraining& tiny) { tiny.plan.micro_batch_size = 2; }
 
 const std::vector<Case> kExchanges = {
