@@ -231,18 +231,20 @@ class CompressedSum {
       const std::int64_t at = begins.at(tensor.gradients) + tensor.offset;
       const auto [rows, columns] = std::pair(tensor.shape.rows, tensor.shape.columns);
       if (rows == 1) {
-        vectors_.push_back({.first = at, .count = columns, .sent = 0});
+        vectors_.push_back({.first = at, .count = tensor.shape.elements(), .sent = 0});
         continue;
       }
       const std::int64_t own = std::min({rank, rows, columns});
-      matrices_.push_back({.first = at,
-                           .rows = rows,
-                           .columns = columns,
-                           .rank = own,
-                           .p = size_of_p_,
-                           .q = size_of_q_});
-      size_of_p_ += own * rows;
-      size_of_q_ += own * columns;
+      for (std::int64_t expert = 0; expert < tensor.shape.matrices; ++expert) {
+        matrices_.push_back({.first = at + expert * rows * columns,
+                             .rows = rows,
+                             .columns = columns,
+                             .rank = own,
+                             .p = size_of_p_,
+                             .q = size_of_q_});
+        size_of_p_ += own * rows;
+        size_of_q_ += own * columns;
+      }
     }
     for (Vector& vector : vectors_)
       vector.sent = std::exchange(size_of_p_, size_of_p_ + vector.count);

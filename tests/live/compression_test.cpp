@@ -43,10 +43,23 @@ TEST(Compression, OfAllElementsAndOfFullRankChangesRoundingAlone) {
 
 TEST(Compression, LeavesFrozenWeightsOut) {
   TinyTraining tiny = long_enough();
+  tiny.training.optimizer = "sgd";
   tiny.training.smaller_weights =
       std::make_shared<const SmallerWeights>(SmallerWeights{.frozen_layers = 2});
   const GradientCompression full{.method = "power_sgd", .rank = 1024};
   EXPECT_LE(loss_distance(tiny, plan("power_sgd", 2, 1, 1, compressed(full))), 3e-6);
+}
+
+TEST(Compression, TakesTheMatrixOfEveryExpert) {
+  TinyTraining tiny = long_enough();
+  tiny.become_llama();
+  tiny.training.optimizer = "sgd";
+  tiny.model.experts = {.count = 4, .per_token = 2, .ffn_hidden_size = 24};
+  tiny.plan.experts.capacity_factor = 2;
+  const Outcome whole = train(tiny);
+  plan("power_sgd", 2, 1, 1, compressed({.method = "power_sgd", .rank = 1024})).change(tiny);
+  const Distance d = distance(whole, train(tiny));
+  EXPECT_TRUE(d.small()) << d;
 }
 
 using Shapes = std::vector<std::pair<std::int64_t, std::int64_t>>;
