@@ -420,13 +420,11 @@ void DataParallel::update() {
                 "plan.offload is not expressed for training.optimizer = \"" +
                     std::string(step_.optimizer.name) +
                     "\", which keeps little; leave it out, or use \"adam\"");
-  if (keeps_own_state && updates_by_tensor(step_))
-    for (const WeightBuffers& weights : buffers_.weights())
-      if (weights.home == WeightHome::kExperts)
-        throw Error(ErrorKind::kUnsupported,
-                    "training.optimizer = \"" + std::string(step_.optimizer.name) +
-                        "\" works on whole matrices, which is not expressed for experts; use "
-                        "\"adam\"");
+  if (keeps_own_state && updates_by_tensor(step_) && step_.model.experts.are_used())
+    throw Error(ErrorKind::kUnsupported,
+                "training.optimizer = \"" + std::string(step_.optimizer.name) +
+                    "\" works on whole matrices, which is not expressed for experts; use "
+                    "\"adam\"");
   std::vector<UpdatedTensor> tensors = updated_tensors();
   if (step_.keeps_on_host(Offload::kOptimizer))
     return host_.update(std::move(tensors), [this](const auto& there) { return update_of(there); });

@@ -146,8 +146,8 @@ TEST(Adam8Bit, BeginsAsAdamAndStaysClose) {
   EXPECT_LT(other.losses.back(), other.losses.front() - 0.1);
 }
 
-void expect_same_losses(const std::string& optimizer, const std::vector<Case>& cases) {
-  TinyTraining tiny = gpt();
+void expect_same_losses(const std::string& optimizer, const std::vector<Case>& cases,
+                        TinyTraining tiny = gpt()) {
   tiny.training.optimizer = optimizer;
   tiny.model.vocab_size = 32;  // what pads a vocabulary would count in its norm
   tiny.steps = 12;
@@ -166,6 +166,21 @@ TEST(Muon, TrainsAlikeUnderEveryPlan) {
   expect_same_losses("muon", {plan("dp 2", 2, 1, 1), plan("dp 4, zero 1", 4, 1, 1, zero),
                               plan("dp 2, zero 3", 2, 1, 1, split_weights), plan("tp 2", 1, 2, 1),
                               plan("dp 2, tp 2, pp 2, zero 1", 2, 2, 2, zero)});
+}
+
+TEST(Muon, TellsSquareMatricesApartByHowTheyAreSplit) {
+  TinyTraining square = gpt();
+  square.model.ffn_hidden_size = square.model.hidden_size;
+  expect_same_losses("muon", {plan("dp 2, tp 2", 2, 2, 1)}, square);
+}
+
+TEST(Optimizers, OfWholeMatricesAreRefusedForExpertsWhereverTheyLie) {
+  for (const char* optimizer : {"muon", "adafactor"}) {
+    TinyTraining tiny = llama();
+    tiny.model.experts = {.count = 4, .per_token = 2, .ffn_hidden_size = 24};
+    tiny.training.optimizer = optimizer;
+    EXPECT_THROW(lower(tiny.model, tiny.plan, tiny.training, tiny.traits), Error) << optimizer;
+  }
 }
 
 TEST(Adafactor, TrainsAlikeUnderEveryPlan) {

@@ -14,6 +14,7 @@
 #include <cmath>
 #include <map>
 #include <string>
+#include <tuple>
 #include <utility>
 
 #include "sim/lowering/updates/newton_schulz.h"
@@ -114,12 +115,14 @@ class Muon {
     writer_.compute(std::move(adam));
   }
 
-  /// Matrices of one batch have the same shape.
+  /// Matrices of one batch have the same shape, and tensor-parallel ranks split them alike.
   void make_batches() {
-    std::map<std::pair<std::vector<std::int64_t>, std::int64_t>, std::vector<const UpdatedTensor*>>
-        alike;
-    for (const UpdatedTensor* matrix : matrices_)
-      alike[{rows_of(*matrix), columns_of(*matrix)}].push_back(matrix);
+    using Shape = std::tuple<std::vector<std::int64_t>, std::int64_t, SplitAxis>;
+    std::map<Shape, std::vector<const UpdatedTensor*>> alike;
+    for (const UpdatedTensor* matrix : matrices_) {
+      const SplitAxis split = step_.plan.tp > 1 ? matrix->tensor->shape.split : SplitAxis::kWhole;
+      alike[{rows_of(*matrix), columns_of(*matrix), split}].push_back(matrix);
+    }
     std::int64_t momentum = 0;
     for (const auto& [shape, all] : alike)
       for (std::size_t first = 0; first < all.size(); first += static_cast<std::size_t>(owners_)) {
