@@ -27,7 +27,7 @@ std::vector<FirstGather::Bucket> FirstGather::buckets_of(const ChunkBuffers& chu
     std::vector<bool> full;
     for (const Bucket& bucket : buckets)
       full.push_back(several && step_.fills_bucket(bucket.elements));
-    for (WeightBuffers& weights : buffers_.completed_by(*graph)) {
+    for (const WeightBuffers& weights : buffers_.completed_by(*graph)) {
       const bool experts = weights.home == WeightHome::kExperts;
       if (!step_.shards_optimizer(weights.home)) continue;
       std::size_t at = buckets.size();
@@ -38,7 +38,7 @@ std::vector<FirstGather::Bucket> FirstGather::buckets_of(const ChunkBuffers& chu
         buckets.emplace_back();
       }
       buckets[at].elements += weights.count();
-      buckets[at].weights.push_back(std::move(weights));
+      buckets[at].weights.push_back(weights);
     }
   }
   return buckets;
