@@ -103,14 +103,18 @@ TEST(LiveFaultsUnderMpi, StepsUntilAnotherRankWasKilledAreKept) {
   expect_incomplete_steps(ran);
 }
 
-/// The daemon of another node started it.
+/// The daemon of another node started it. What rank 0 prints passes through a daemon, too, which is
+/// being ended by then: the steps are looked for in the file.
 TEST(LiveFaultsUnderMpi, StepsUntilARankOfAnotherNodeWasKilledAreKept) {
   const ScratchFolder folder;
   const ProgramRun ran = train_and_strike(Target::kRank, 1, SIGKILL, folder,
                                           joined(two_nodes(folder), live("live-tiny-dp2")));
   EXPECT_EQ(ran.exit_code, 7) << ran.err;
   expect_named(ran.err, 1, "was killed by SIGKILL");
-  expect_incomplete_steps(ran);
+  const std::string losses = text_of(folder.path("losses.csv"));
+  EXPECT_NE(losses.find("\n1,5."), std::string::npos) << losses;
+  EXPECT_TRUE(losses.ends_with("# incomplete: the run ended early\n")) << losses;
+  if (ran.out.ends_with("}\n")) expect_incomplete_steps(ran);
 }
 
 TEST(LiveFaultsUnderMpi, StepsUntilARankWasStoppedAreKept) {
