@@ -1,17 +1,16 @@
 // What replicas do together: gradients are summed, in buckets beside the last backward passes or in
-// one piece after them; then norm, clipping and the optimizer's step, on all parameters or on this
-// rank's share.
+// one piece after them. The optimizer's step follows (optimizer_step.h).
 #pragma once
 
 #include <vector>
 
 #include "sim/lowering/groups.h"
+#include "sim/lowering/optimizer_step.h"
 #include "sim/lowering/shard_groups.h"
 #include "sim/lowering/stage_buffers.h"
 #include "sim/lowering/stage_writer.h"
 #include "sim/lowering/state_on_host.h"
 #include "sim/lowering/step.h"
-#include "sim/lowering/tensor_update.h"
 
 namespace stepcast {
 
@@ -44,39 +43,14 @@ class DataParallel {
     std::vector<WeightBuffers> gradients;
     std::int64_t updated = 0;  ///< elements of which this rank needs the sum
   };
-  /// A run of some weights.
-  struct Piece {
-    const WeightBuffers* weights;
-    const WeightRun* run;
-  };
 
   BlockId write_update_block(bool compresses);
   /// Returns what a block waits for whose first op reads gradients.
   std::vector<EventId> gradients_made() const;
-  /// Whether 1-bit Adam exchanges its first moment instead of gradients.
-  bool sums_moments(bool compresses) const {
-    return compresses && step_.plan.gradient_compression.method == "one_bit_adam";
-  }
   void sum_gradients(bool compresses);
-  void step_optimizer(bool compresses);
-  static std::vector<Piece> pieces_of(const std::vector<WeightBuffers>& weights);
-  /// What this rank updates of a run, and has the sums of.
-  View own_parameters(const Piece& piece) const;
-  View own_gradients(const Piece& piece) const;
-  View own_part(BufferId buffer, const Piece& piece, bool is_split) const;
   std::vector<CollectivePart> gradient_parts(const std::vector<WeightBuffers>& weights) const;
   std::vector<CollectivePart> wire_parts(BufferId wire,
                                          const std::vector<WeightBuffers>& weights) const;
-  /// The ranks that train these weights, which are all of one home.
-  struct Exchange {
-    WeightHome home{};
-    Stream stream = Stream::kData;
-    Channel channel = Channel::kData;
-    EventId reduced = kNone, gathered = kNone;
-  };
-  Exchange exchange_of(const std::vector<WeightBuffers>& weights) const;
-  /// Weights of experts apart from the others, where they lie on ranks of their own.
-  static std::vector<std::vector<WeightBuffers>> by_home(const std::vector<WeightBuffers>& weights);
   void reduce_bucket(std::vector<WeightBuffers>& bucket);
   void reduce(const std::vector<WeightBuffers>& weights);
   BufferId cast_to_wire(const std::vector<WeightBuffers>& weights, std::int64_t elements);
@@ -85,25 +59,15 @@ class DataParallel {
   void reduce_partial_gradients();
   void reduce_tied_embedding();
   void reduce_copies();
-  void clip();
-  /// Of experts on ranks of their own, or of all other weights.
-  Compute norm_of_gradients(bool of_experts) const;
-  void add_norm_of_experts();
-  void reduce_norm(BufferId norm, Stream stream, Channel channel, EventId done);
-  std::vector<UpdatedTensor> updated_tensors() const;
-  void update();
-  View norm_of_all() const;
-  Compute update_of(const std::vector<UpdatedTensor>& tensors) const;
-  void gather_parameters();
-  void gather(const std::vector<WeightBuffers>& weights);
 
   StageWriter& writer_;
   const Step& step_;
   const StageBuffers& buffers_;
   const GroupChannels& groups_;
-  EventId reduced_, embedding_reduced_, norm_reduced_, partial_reduced_;
+  EventId reduced_, embedding_reduced_;
+  OptimizerStep optimizer_;
+  EventId partial_reduced_;
   ShardGroups shard_groups_;
-  StateOnHost& host_;
   std::vector<EventId> summed_;  ///< reached by the last reductions that were started
   std::vector<WeightBuffers> bucket_, expert_bucket_;
   std::vector<Cast> casts_;
