@@ -327,12 +327,11 @@ void GroupGeometry::load_rings(const Fabric& fabric) {
     const std::size_t walks = walks_[node].size();
     for (std::size_t w = 0; w < std::min(walks, channels); ++w) {
       const std::vector<std::uint32_t>& walk = walks_[node][w];
-      const std::size_t times = (channels - w + walks - 1) / walks;  // channels c = w, w + walks...
+      const std::uint32_t times = channels_alike(channels, w, walks);
       RingLatency latency;
       if (walk.size() > 1)
         for (std::size_t i = 0; i < walk.size(); ++i)
-          latency.add(counter.add_route(walk[i], walk[(i + 1) % walk.size()],
-                                        static_cast<std::uint32_t>(times)));
+          latency.add(counter.add_route(walk[i], walk[(i + 1) % walk.size()], times));
       for (std::size_t c = w; c < channels; c += walks) latencies[c].add(latency);
     }
     if (nodes_.size() == 1) continue;

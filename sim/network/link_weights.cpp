@@ -6,18 +6,18 @@
 namespace stepcast {
 namespace {
 
-/// Returns each link of `uses` once, by ascending id, with the sum of its weights.
-LinkWeights added_up(LinkWeights uses) {
+/// Leaves each link of `uses` once, by ascending id, with the sum of its weights.
+void add_up(LinkWeights& uses) {
   std::sort(uses.begin(), uses.end(),
             [](const LinkWeight& a, const LinkWeight& b) { return a.link < b.link; });
-  LinkWeights sum;
-  sum.reserve(uses.size());
-  for (const LinkWeight& use : uses) {
-    if (sum.empty() || sum.back().link != use.link) sum.push_back({use.link, 0});
-    sum.back().weight += use.weight;
+  std::size_t links = 0;
+  for (const LinkWeight use : uses) {
+    if (links > 0 && uses[links - 1].link == use.link)
+      uses[links - 1].weight += use.weight;
+    else
+      uses[links++] = use;
   }
-  sum.shrink_to_fit();
-  return sum;
+  uses.resize(links);
 }
 
 }  // namespace
@@ -59,7 +59,9 @@ void LinkCounter::add_path(std::span<const LinkId> path, std::uint32_t times) {
 
 LinkWeights LinkCounter::take() {
   // Few uses are sorted, many are counted in a table of all links.
-  LinkWeights weights = uses_.size() * 8 < fabric_.links().size() ? added_up(uses_) : counted();
+  const bool few = uses_.size() * 8 < fabric_.links().size();
+  if (few) add_up(uses_);
+  LinkWeights weights = few ? uses_ : counted();
   uses_.clear();
   return weights;
 }
@@ -93,7 +95,9 @@ LinkWeights scaled(const Fabric& fabric, LinkWeights weights, std::uint32_t intr
 LinkWeights merged(const LinkWeights& a, const LinkWeights& b) {
   LinkWeights all(a);
   all.insert(all.end(), b.begin(), b.end());
-  return added_up(std::move(all));
+  add_up(all);
+  all.shrink_to_fit();
+  return all;
 }
 
 LinkWeights averaged(LinkWeights weights, std::size_t rounds) {

@@ -22,6 +22,12 @@ using LinkWeights = std::vector<LinkWeight>;
 /// Whether a link joins nodes (NICs, switches between them) or is inside one.
 bool is_inter_node(LinkKind kind);
 
+/// Returns how many of `channels` take the route of channel `first`, where routes repeat with
+/// `period`.
+inline std::uint32_t channels_alike(std::size_t channels, std::size_t first, std::size_t period) {
+  return static_cast<std::uint32_t>((channels - first + period - 1) / period);
+}
+
 /// Counts uses of links.
 class LinkCounter {
  public:

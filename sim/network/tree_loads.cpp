@@ -80,7 +80,7 @@ void add_trees(const ChannelLayout& layout, LinkCounter& counter) {
       // Channels go round the rails of both nodes, so that their routes repeat.
       const auto period = static_cast<std::uint32_t>(std::lcm(own.size(), above.size()));
       for (std::uint32_t c = 0; c < std::min(period, layout.channels); ++c) {
-        const std::uint32_t times = (layout.channels - c + period - 1) / period;
+        const std::uint32_t times = channels_alike(layout.channels, c, period);
         counter.add_route(own[c % own.size()], above[c % above.size()], times);
         counter.add_route(above[c % above.size()], own[c % own.size()], times);
       }
