@@ -103,7 +103,7 @@ std::vector<SimulatedStep> simulate_kinds(const Scenario& scenario, const Job& j
       if (has_servers)
         step.servers = servers_report(
             *step.job, settle_server_pace(*step.job, rest..., scenario.plan.replicas_of_site()));
-      step.simulation = simulate_draws(topology_of(scenario), step.job ? *step.job : all, rest...);
+      step.simulation = simulate_draws(topology_of(scenario), step.job_or(all), rest...);
       step.times = kind.times;
     }
     return steps;

@@ -354,7 +354,7 @@ Report make_report(const Scenario& scenario, const Job& job,
   std::vector<StepReport> reports;
   for (const SimulatedStep& step : steps)
     reports.push_back(
-        {with_times(scenario, step.job ? *step.job : job, step.simulation, memory), step.times});
+        {with_times(scenario, step.job_or(job), step.simulation, memory), step.times});
   Report report = mean_over_period(reports);
   report.sites = sites_report(scenario, job, reports);
   report.servers = steps.front().servers;

@@ -111,6 +111,9 @@ struct SimulatedStep {
   Simulation simulation;
   std::int64_t times = 1;  ///< in a period
   std::optional<ServersReport> servers = {};
+
+  /// Returns the job that this step runs; `all` is that of all steps.
+  const Job& job_or(const Job& all) const { return job ? *job : all; }
 };
 /// Nothing without servers.
 std::optional<ServersReport> servers_report(const Job& job, const std::optional<ServerPace>& pace);
