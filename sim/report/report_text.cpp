@@ -75,31 +75,46 @@ std::string shares_text(const std::vector<Share>& shares, Seconds step) {
   return text;
 }
 
-double gib(Bytes size) { return static_cast<double>(size.value()) / (1 << 30); }
+struct MemoryUnit {
+  const char* name;
+  double bytes;
+  double of(Bytes size) const { return static_cast<double>(size.value()) / bytes; }
+};
+constexpr MemoryUnit kMebibytes{"MiB", 1 << 20}, kGibibytes{"GiB", 1 << 30};
 
-std::string stage_line(const StageMemory& stage, int name_width) {
+/// Two decimals of a GiB would show nothing of a tiny model.
+MemoryUnit unit_for(const std::vector<StageMemory>& stages) {
+  const auto is_tiny = [](const StageMemory& stage) {
+    return kGibibytes.of(stage.peak.total) < 0.5;
+  };
+  return std::ranges::all_of(stages, is_tiny) ? kMebibytes : kGibibytes;
+}
+
+std::string stage_line(const StageMemory& stage, int name_width, MemoryUnit unit) {
   const auto at_peak = [&](BufferCategory category) {
-    return gib(stage.peak.at_peak[static_cast<std::size_t>(category)]);
+    return unit.of(stage.peak.at_peak[static_cast<std::size_t>(category)]);
   };
   return printed(
       "  %-*s %6.2f %6.2f %6.2f %6.2f %6.2f %6.2f %8.2f %s\n", name_width, stage.name.c_str(),
       at_peak(BufferCategory::kParameters), at_peak(BufferCategory::kGradients),
       at_peak(BufferCategory::kOptimizerState), at_peak(BufferCategory::kActivations),
       at_peak(BufferCategory::kWorkspace) + at_peak(BufferCategory::kCommunication),
-      gib(stage.peak.total), gib(stage.reserved), std::string(name_of(stage.fit)).c_str());
+      unit.of(stage.peak.total), unit.of(stage.reserved), std::string(name_of(stage.fit)).c_str());
 }
 
 std::string stages_table(const Report& report) {
   std::size_t width = 14;  // "stage 10 of 16"
   for (const StageMemory& stage : report.memory) width = std::max(width, stage.name.size());
   const int name_width = static_cast<int>(width);
-  std::string text = printed("  %-*s %6s %6s %6s %6s %6s %6s %8s\n", name_width, "GiB", "params",
-                             "grads", "optim", "activ", "other", "peak", "reserved");
-  for (const StageMemory& stage : report.memory) text += stage_line(stage, name_width);
+  const MemoryUnit unit = unit_for(report.memory);
+  std::string text = printed("  %-*s %6s %6s %6s %6s %6s %6s %8s\n", name_width, unit.name,
+                             "params", "grads", "optim", "activ", "other", "peak", "reserved");
+  for (const StageMemory& stage : report.memory) text += stage_line(stage, name_width, unit);
   for (const StageMemory& stage : report.memory)
     if (stage.on_host > Bytes(0))
-      text += printed("  %s, on the host: %.2f of %.2f GiB that a rank has there\n",
-                      stage.name.c_str(), gib(stage.on_host), gib(stage.host_capacity));
+      text +=
+          printed("  %s, on the host: %.2f of %.2f %s that a rank has there\n", stage.name.c_str(),
+                  unit.of(stage.on_host), unit.of(stage.host_capacity), unit.name);
   return text;
 }
 

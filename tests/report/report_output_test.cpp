@@ -46,6 +46,14 @@ TEST(ReportTable, SaysWhosePricesTheyAreAndLeavesOutWhatHasNone) {
   expect_parts(report_table(small.scenario, small.report()), {"(prices: the scenario's)"});
 }
 
+TEST(ReportTable, CountsTheMemoryOfTinyModelsInMebibytes) {
+  const SmallReport small = small_report();
+  Report report = small.report();
+  expect_parts(report_table(small.scenario, report), {"  GiB            params", " 4.66 "});
+  report.memory[0].peak.total = Bytes{3 << 19};
+  expect_parts(report_table(small.scenario, report), {"  MiB            params", " 1.50 "});
+}
+
 TEST(ReportTable, FitsOnEightyColumns) {
   SmallReport small = small_report();
   small.scenario.plan = {.tp = 8, .pp = 16, .dp = 128, .sequence_parallel = true, .zero_stage = 1};
