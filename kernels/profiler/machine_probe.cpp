@@ -72,6 +72,13 @@ double off_here(const DeviceProfile& profile, const Device& core) {
   return ratios.empty() ? 1 : median(ratios);
 }
 
+double least_off(const std::function<double()>& probe) {
+  double least = probe();
+  for (int again = 1; again < kProbes && least > kMostOff; ++again)
+    least = std::min(least, probe());
+  return least;
+}
+
 std::string unlike_this_machine(const DeviceProfile& profile, const Device& core) {
   const auto machine =
       std::ranges::find(profile.provenance, "machine", [](const auto& fact) { return fact.first; });
@@ -81,10 +88,12 @@ std::string unlike_this_machine(const DeviceProfile& profile, const Device& core
       if (key == earlier_key && there != here && (key == "caches" || key == "blas"))
         return "is of another \"" + machine->second + "\" than this one: " + key + " \"" + there +
                "\" there, \"" + here + "\" here";
-  const double off = off_here(profile, core);
+  const double off = least_off([&] { return off_here(profile, core); });
   if (off <= kMostOff) return "";
-  return printed("is of another \"%s\" than this one: kernels take %.1f times as long, or as short",
-                 machine->second.c_str(), off);
+  return printed(
+      "is of another \"%s\" than this one, or other work keeps this one busy: kernels take %.1f "
+      "times as long, or as short",
+      machine->second.c_str(), off);
 }
 
 }  // namespace stepcast

@@ -38,6 +38,15 @@ TEST_F(MachineProbe, SoAreKernelsThatTakeTenTimesAsLong) {
             std::string::npos);
 }
 
+TEST(LeastOff, WaitsForAQuietMomentAndNotForEver) {
+  int asked = 0;
+  EXPECT_EQ(least_off([&] { return ++asked < 3 ? 1.4 : 1.1; }), 1.1);
+  EXPECT_EQ(asked, 3);
+  asked = 0;
+  EXPECT_EQ(least_off([&] { return ++asked == 2 ? 1.45 : 1.6; }), 1.45);
+  EXPECT_EQ(asked, kProbes);
+}
+
 TEST_F(MachineProbe, AProfileThatDoesNotSayItsMachineIsTakenAsItIs) {
   profile_.provenance = {{"blas", "OpenBLAS of another core"}};
   EXPECT_EQ(unlike_this_machine(profile_, core_), "");
