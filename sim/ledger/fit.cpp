@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <cmath>
 #include <filesystem>
+#include <map>
 #include <set>
 
+#include "sim/base/plain_text.h"
 #include "sim/ledger/prepared_row_model.h"
 #include "sim/ledger/step_columns.h"
 #include "sim/ledger/step_scenario.h"
@@ -85,10 +87,19 @@ FitRows prepare_rows(const std::string& ledger, const Library& library, const Fi
   const std::string own = anchored(options.stack);
   FitRows rows;
   rows.notes = columns_without_effect(table);
+  std::map<std::string, std::int64_t> of_later_releases;
   for (const CsvRecord& record : table.records) {
     const StepRow row = read_step_row(table, record);
-    if (takes_part(row, files.stack_name(row), options)) take_row(row, files, own, rows);
+    const std::string stack = files.stack_name(row);
+    if (takes_part(row, stack, options))
+      take_row(row, files, own, rows);
+    else if (takes_part(row, row.framework, options))
+      ++of_later_releases[stack];
   }
+  for (const auto& [stack, count] : of_later_releases)
+    rows.notes.push_back(
+        "left out for the release that their notes name: " + counted(count, "row") +
+        " of stack \"" + stack + "\"; --framework takes them in");
   if (rows.prepared.empty())
     throw Error(ErrorKind::kUnsupported,
                 ledger + ": no row of stack \"" + options.stack + "\" can be predicted" +

@@ -104,6 +104,18 @@ TEST_F(LedgerCommand, FitWritesAStackThatPredictsTheRows) {
             number(root.member("parameters")->elements()[0], "value"));
 }
 
+TEST_F(LedgerCommand, FitSaysWhichRowsItLeavesToALaterRelease) {
+  const std::string run_of = ",megatron-bridge,dgx-h100,1,2,1024,8,512,bf16,1,1,4,0.02,";
+  const std::string mine = folder_.write(
+      "mine.csv",
+      "id,framework,cluster,n_gpus,num_layers,hidden_size,num_heads,seq_len,precision,tp,pp,"
+      "global_batch_size,step_time_s,notes\nearly" +
+          run_of + "NeMo 26.02\nlate" + run_of + "NeMo 26.08\n");
+  const ProgramRun ran = run({"fit", mine, "--stack", "megatron-bridge", "--leave-out", "none"});
+  ASSERT_EQ(ran.exit_code, 0) << ran.err;
+  EXPECT_NE(ran.err.find("1 row of stack \"megatron-bridge-26.06\""), std::string::npos) << ran.err;
+}
+
 TEST_F(LedgerCommand, TwoRowsThatTheFitMeetsDoNotMakeASureStack) {
   const std::string file = folder_.path("mine.json");
   ASSERT_EQ(run({"fit", ledger_, "--stack", "megatron-lm-2022", "--leave-out", "none", "-o", file})
