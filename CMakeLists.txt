@@ -104,6 +104,12 @@ endfunction()
 # What the time of a long simulation is spent in. Where compiling has to be quick (a unity build without tests), the
 # other rooms, which run once per process, do with fewer optimisations.
 set(rooms_that_simulate collective topology program lowering memory cost network engine)
+function(stepcast_optimised name)
+  if(CMAKE_UNITY_BUILD AND NOT STEPCAST_TESTS)
+    target_compile_options(
+      stepcast_${name} PRIVATE "$<$<CONFIG:Release>:$<IF:$<IN_LIST:${name},${rooms_that_simulate}>,-O2,-Og>>")
+  endif()
+endfunction()
 
 # A room is a folder of sim/ and one target. It links, and so may include, only the rooms named here;
 # tests/house/arrows_test.cpp compares the #include lines with this picture.
@@ -116,10 +122,7 @@ function(stepcast_room name)
     target_include_directories(stepcast_${name} PUBLIC ${PROJECT_SOURCE_DIR})
     target_link_libraries(stepcast_${name} PUBLIC ${rooms} PRIVATE ${room_LIBRARIES})
     stepcast_precompiled(stepcast_${name})
-    if(CMAKE_UNITY_BUILD AND NOT STEPCAST_TESTS)
-      target_compile_options(
-        stepcast_${name} PRIVATE "$<$<CONFIG:Release>:$<IF:$<IN_LIST:${name},${rooms_that_simulate}>,-O2,-Og>>")
-    endif()
+    stepcast_optimised(${name})
   else()
     add_library(stepcast_${name} INTERFACE)
     target_include_directories(stepcast_${name} INTERFACE ${PROJECT_SOURCE_DIR})
@@ -152,6 +155,7 @@ add_library(stepcast_front STATIC sim/stepcast.cpp)
 target_include_directories(stepcast_front PUBLIC ${PROJECT_SOURCE_DIR})
 target_link_libraries(stepcast_front PUBLIC stepcast_scenario stepcast_lowering stepcast_report)
 stepcast_precompiled(stepcast_front)
+stepcast_optimised(front)
 stepcast_room(ledger front LIBRARIES Eigen3::Eigen)
 # It is twice as large as any other room; in halves it keeps two cores busy.
 set_target_properties(stepcast_ledger PROPERTIES UNITY_BUILD_BATCH_SIZE 20)
