@@ -3,12 +3,12 @@
 // unit and range, gathers every mistake, and reports keys that nobody asked for.
 //
 //   Problems problems;
-//   JsonDocument document = read_json_file("models/gpt3-175b.json");   // throws Error on bad
-//   syntax Fields fields(document.root(), problems); model.num_layers =
-//   fields.integer("num_layers", {.min = 1, .max = 100'000}); model.tied_embeddings =
-//   fields.boolean("tied_embeddings", true);      // with default: optional fields.finish(); //
-//   unknown keys problems.raise_if_any();                                               // one
-//   Error with them all
+//   JsonDocument document = read_json_file("models/gpt3-175b.json");  // throws on bad syntax
+//   Fields fields(document.root(), problems);
+//   model.num_layers = fields.integer("num_layers", {.min = 1, .max = 100'000});
+//   model.tied_embeddings = fields.boolean("tied_embeddings", true);  // a default: optional
+//   fields.finish();                                                  // notes unknown keys
+//   problems.raise_if_any();                                          // one Error with them all
 #pragma once
 
 #include <cstdint>
