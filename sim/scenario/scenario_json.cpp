@@ -61,6 +61,11 @@ class ScenarioReader {
   }
 
   Scenario read() && {
+    if (fields_.has("jobs") && !fields_.has("model")) {
+      fields_.reject("jobs",
+                     "makes this a shared cluster, and no scenario; `stepcast jobs` predicts it");
+      problems_.raise_if_any();
+    }
     const std::string stem = std::filesystem::path(scenario_.file).stem().string();
     scenario_.name = fields_.text("name", stem);
     fields_.text("description", "");

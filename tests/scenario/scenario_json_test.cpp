@@ -69,6 +69,17 @@ TEST_F(LoadScenario, PartsAreObjectsInPlaceOrShippedNames) {
   EXPECT_EQ(scenario.num_gpus, 8) << "as many as the plan takes";
 }
 
+TEST_F(LoadScenario, ASharedClusterIsToldItsCommandAndNothingElse) {
+  try {
+    parse_scenario(R"({"topology": "dgx-h100", "jobs": []})", kShipped);
+    ADD_FAILURE() << "loaded";
+  } catch (const Error& error) {
+    EXPECT_EQ(error.kind(), ErrorKind::kInput);
+    EXPECT_EQ(error.problems().size(), 1u);
+    EXPECT_TRUE(std::string(error.what()).ends_with("`stepcast jobs` predicts it")) << error.what();
+  }
+}
+
 TEST_F(LoadScenario, PartsAreFilesBesideTheScenario) {
   folder_.write("models/mine.json", kTinyModel);
   EXPECT_EQ(load({.model = R"("models/mine.json")"}).model.name, "tiny");
