@@ -69,6 +69,9 @@ foreach(parser json quantity table log matrix xml)
   set_source_files_properties(fuzz/${parser}_fuzz.cpp
                               PROPERTIES COMPILE_DEFINITIONS LLVMFuzzerTestOneInput=fuzz_${parser})
 endforeach()
+# The command line is no library, and its one thread is tested alone.
+stepcast_tests(progress stepcast_base Threads::Threads)
+target_sources(test_progress PRIVATE ${PROJECT_SOURCE_DIR}/tools/cli/progress.cpp)
 # Exported platforms are loaded by SimGrid.
 if(TARGET test_exchange)
   target_link_libraries(test_exchange PRIVATE PkgConfig::SIMGRID)
