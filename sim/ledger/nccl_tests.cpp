@@ -135,13 +135,11 @@ std::optional<BenchOp> op_by_file(const std::string& file, const std::vector<Fou
 /// Ranks as the program lists them, counted host by host: the positions of each group. Empty when
 /// all are one.
 std::vector<std::vector<std::int64_t>> groups_of(const std::vector<FoundRun::Rank>& ranks) {
-  std::vector<std::string> hosts;
+  std::map<std::string_view, std::size_t> hosts;              // numbered as they appear
   std::vector<std::pair<std::size_t, std::int64_t>> by_host;  // host, group
-  for (const FoundRun::Rank& rank : ranks) {
-    const auto host = std::ranges::find(hosts, rank.host);
-    by_host.emplace_back(host - hosts.begin(), rank.group);
-    if (host == hosts.end()) hosts.push_back(rank.host);
-  }
+  by_host.reserve(ranks.size());
+  for (const FoundRun::Rank& rank : ranks)
+    by_host.emplace_back(hosts.try_emplace(rank.host, hosts.size()).first->second, rank.group);
   std::ranges::stable_sort(by_host, {}, &std::pair<std::size_t, std::int64_t>::first);
   std::map<std::int64_t, std::vector<std::int64_t>> groups;
   for (std::size_t i = 0; i < by_host.size(); ++i)

@@ -51,9 +51,6 @@ void read_result(const JsonValue& result, FoundRun& run, std::vector<Problem>& p
     run.add_bandwidths(algbw->as_number().value_or(0), busbw->as_number().value_or(0));
 }
 
-/// Says that the file has more ranks than any program.
-constexpr std::int64_t kMostRanksOfAProcess = 1024;
-
 void read_devices(const JsonValue& root, FoundRun& run, std::vector<Problem>& problems) {
   const auto config = at(root, "config");
   auto devices = config ? at(*config, "devices") : std::nullopt;
@@ -61,9 +58,14 @@ void read_devices(const JsonValue& root, FoundRun& run, std::vector<Problem>& pr
   if (devices) {
     threads = integer_at(*config, "nthreads", 1);
     gpus = integer_at(*config, "ngpus", 1);
-    if (threads < 1 || gpus < 1 || threads > kMostRanksOfAProcess || gpus > kMostRanksOfAProcess)
-      return problems.push_back(config->problem("must hold nthreads and ngpus of 1 to " +
-                                                std::to_string(kMostRanksOfAProcess)));
+    if (!is_one_process(threads, gpus))
+      return problems.push_back(
+          config->problem("must hold nthreads and ngpus whose product is 1 to " +
+                          std::to_string(kMostRanksOfAProcess)));
+    if (std::ssize(devices->elements()) * (threads * gpus - 1) > kMostUnlistedRanks)
+      return problems.push_back(devices->problem("must stand for at most " +
+                                                 std::to_string(kMostUnlistedRanks) +
+                                                 " further ranks; check nthreads and ngpus"));
   } else {
     devices = at(root, "devices");  // an entry for each rank
   }

@@ -22,6 +22,16 @@ std::optional<NamedProgram> program_in(std::string_view line);
 /// allreduce on 2 nodes".
 std::optional<NamedProgram> title_in(std::string_view line);
 
+/// One entry of a log may stand for all ranks of a process. These limits keep a few lines from
+/// becoming gigabytes: the ranks of one process, and those of a log that have no entry of their
+/// own.
+inline constexpr std::int64_t kMostRanksOfAProcess = 256, kMostUnlistedRanks = 1'000'000;
+
+/// Whether one process can have so many threads, each with so many GPUs.
+inline bool is_one_process(std::int64_t threads, std::int64_t gpus) {
+  return threads >= 1 && gpus >= 1 && threads <= kMostRanksOfAProcess / gpus;
+}
+
 /// A run while it is read.
 struct FoundRun {
   struct Rank {

@@ -61,8 +61,9 @@ bool cut_message(std::vector<std::string>& words) {
 /// What one task wrote.
 class TaskReader {
  public:
-  TaskReader(const std::string& file, std::vector<Problem>& problems)
-      : file_(file), problems_(problems) {}
+  /// `unlisted` counts the ranks without a line of their own, of all tasks.
+  TaskReader(const std::string& file, std::vector<Problem>& problems, std::int64_t& unlisted)
+      : file_(file), problems_(problems), unlisted_(unlisted) {}
 
   void read(const LogLine& line) {
     std::vector<std::string> words = words_of(line.text);
@@ -127,8 +128,16 @@ class TaskReader {
   /// Of a process with many GPUs the first ones are listed, and then "...".
   void list_ranks_up_to(std::int64_t number) {
     while (per_process_ > 0 && !run_.ranks.empty() && std::ssize(run_.ranks) < number &&
-           std::ssize(run_.ranks) % per_process_ != 0)
+           std::ssize(run_.ranks) % per_process_ != 0) {
+      if (++unlisted_ > kMostUnlistedRanks)
+        throw Error(
+            ErrorKind::kInput,
+            {{.file = file_,
+              .line = run_.line,
+              .message = "nThread and nGpus make more than " + std::to_string(kMostUnlistedRanks) +
+                         " ranks that the log does not list; check them, or split the log"}});
       run_.ranks.push_back(run_.ranks.back());
+    }
   }
 
   /// `words` behind the hash: "nThread 1 nGpus 8 ..."; "Rank  0 Group  0 Pid 1 on host device 0
@@ -140,8 +149,12 @@ class TaskReader {
       const std::int64_t threads = number_of<std::int64_t>(words[1]).value_or(1);
       const std::int64_t gpus = number_of<std::int64_t>(words[3]).value_or(1);
       if (gpus > 1) run_.launch = BenchLaunch::kSingleProcess;
-      per_process_ =
-          std::clamp<std::int64_t>(threads, 1, 1024) * std::clamp<std::int64_t>(gpus, 1, 1024);
+      per_process_ = 1;
+      if (is_one_process(threads, gpus))
+        per_process_ = threads * gpus;
+      else
+        run_.useless = "nThread " + words[1] + " times nGpus " + words[3] + " must be 1 to " +
+                       std::to_string(kMostRanksOfAProcess) + " ranks of a process; mend the line";
     } else if (words[0] == "Rank" && words.size() > 4) {
       read_rank(words, line);
     } else if (words[0] == "size" || words[0] == "bytes") {
@@ -293,6 +306,7 @@ class TaskReader {
 
   const std::string& file_;
   std::vector<Problem>& problems_;
+  std::int64_t& unlisted_;
   std::vector<FoundRun> runs_;
   FoundRun run_;
   std::vector<std::string> columns_;  ///< of the table, as its header names them; empty: no header
@@ -312,9 +326,10 @@ class TaskReader {
 NcclTestsLog parse_nccl_tests_text(const std::string& text, const std::string& name,
                                    const NcclTestsHints& hints) {
   std::vector<Problem> problems;
+  std::int64_t unlisted = 0;
   std::map<std::string, TaskReader> tasks;
   for (const LogLine& line : log_lines(text, name))
-    tasks.try_emplace(line.task, name, problems).first->second.read(line);
+    tasks.try_emplace(line.task, name, problems, unlisted).first->second.read(line);
   std::vector<FoundRun> runs;
   for (auto& [task, reader] : tasks)
     for (FoundRun& run : reader.take_runs()) runs.push_back(std::move(run));

@@ -37,6 +37,34 @@ std::string refused(const std::string& text, const std::string& name = "run.log"
   return "";
 }
 
+/// A log whose processes each list their first rank alone.
+std::string of_processes(int processes, int threads, int gpus) {
+  std::string text = "all_reduce_perf\n# nThread " + std::to_string(threads) + " nGpus " +
+                     std::to_string(gpus) + " minBytes 8\n";
+  for (int i = 0; i < processes; ++i)
+    text += "# Rank " + std::to_string(i * threads * gpus) + " Pid 1 on a device 0\n";
+  return text + "1024 256 float sum -1 16.63 0.06 0.09 0\n";
+}
+
+TEST(NcclTestsText, AFewLinesDoNotBecomeMillionsOfRanks) {
+  EXPECT_EQ(parse(of_processes(2, 16, 16)).ranks, 512);
+  EXPECT_NE(
+      refused(of_processes(1, 4'444'441, 1)).find("nThread 4444441 times nGpus 1 must be 1 to 256"),
+      std::string::npos);
+  EXPECT_NE(refused(of_processes(4000, 16, 16)).find("more than 1000000 ranks"), std::string::npos);
+}
+
+TEST(NcclTestsJson, AFewEntriesDoNotBecomeMillionsOfRanks) {
+  const auto log_of = [](int processes, const std::string& threads) {
+    std::string devices = "{}";
+    for (int i = 1; i < processes; ++i) devices += ", {}";
+    return R"({"config": {"ngpus": 16, "nthreads": )" + threads + R"(, "devices": [)" + devices +
+           R"(]}, "results": []})";
+  };
+  EXPECT_NE(refused(log_of(1, "1024")).find("whose product is 1 to 256"), std::string::npos);
+  EXPECT_NE(refused(log_of(4000, "16")).find("at most 1000000 further ranks"), std::string::npos);
+}
+
 TEST(NcclTestsText, OperationRanksHostsAndTimesAreRead) {
   const NcclTestsRun run = parse(std::string(kHeader) +
                                  "1024 256 float sum -1 16.63 0.06 0.09 0 16.11 0.06 0.10 0\r\n"
