@@ -25,6 +25,7 @@
 #include "sim/model/optimizers.h"
 #include "sim/program/verify.h"
 #include "tests/support/rounding.h"
+#include "tests/support/slowness.h"
 
 namespace stepcast::live_test {
 
@@ -180,6 +181,7 @@ inline void run_rank_of(const TinyTraining& tiny, const Job& job, RankContext& c
   std::vector<double> figures(1), norms;
   std::vector<KeptElement> gradients;
   for (int step = 0; step < tiny.steps; ++step) {
+    context.begin_operation("step " + std::to_string(step));
     executor.run_step(task);
     // All tensor-parallel ranks of the last stage know the loss.
     figures.push_back(rank.index(Channel::kTensor) == 0 ? executor.loss() : 0);
@@ -240,7 +242,9 @@ inline Outcome train(const TinyTraining& tiny) {
     for (int rank = 0; rank < ranks; ++rank) add_kept(group.kept(rank), job, rank, outcome);
     return outcome;
   };
-  return tiny.fast_kernels ? run_in(ProcessGroup({.sizes = sizes})) : run_in(ThreadGroup(sizes));
+  // Here a rank shows life once a step, and in a live run with every op.
+  const ProcessGroupOptions options = {.sizes = sizes, .stand_still_s = 10.0 * kSlowness};
+  return tiny.fast_kernels ? run_in(ProcessGroup(options)) : run_in(ThreadGroup(sizes));
 }
 
 }  // namespace stepcast::live_test
