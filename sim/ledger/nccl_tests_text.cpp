@@ -1,11 +1,11 @@
 // The table that nccl-tests prints, among whatever else stands in a log.
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <limits>
 #include <map>
 #include <utility>
 
+#include "sim/base/words.h"
 #include "sim/ledger/log_lines.h"
 #include "sim/ledger/nccl_tests_runs.h"
 
@@ -13,14 +13,6 @@ namespace stepcast {
 namespace {
 
 constexpr std::int64_t kLargestSize = std::int64_t{1} << 50;
-
-template <typename Number>
-std::optional<Number> number_of(std::string_view word) {
-  Number value{};
-  const auto [stop, error] = std::from_chars(word.data(), word.data() + word.size(), value);
-  if (error != std::errc() || stop != word.data() + word.size()) return {};
-  return value;
-}
 
 bool is_figure(const std::string& word) { return word == "N/A" || number_of<double>(word); }
 

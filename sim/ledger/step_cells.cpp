@@ -2,8 +2,9 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <vector>
+
+#include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
@@ -60,7 +61,7 @@ class Objections {
       require(row_.experts_per_token, "experts_per_token");
       require(row_.moe_ffn_hidden_size, "moe_ffn_hidden_size");
     }
-    if (!row_.num_kv_heads.empty() && !whole_number(row_.num_kv_heads))
+    if (!row_.num_kv_heads.empty() && !number_of<std::int64_t>(row_.num_kv_heads))
       add("attention of kind " + row_.num_kv_heads + " is not modelled");
   }
 
@@ -88,18 +89,6 @@ class Objections {
 const Precision* precision_of(const std::string& name) {
   const auto row = std::ranges::find(precisions(), name, &Precision::name);
   return row == precisions().end() ? nullptr : &*row;
-}
-
-std::optional<std::int64_t> whole_number(const std::string& text) {
-  std::int64_t number = 0;
-  const char* end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, number);
-  if (error != std::errc() || stop != end) return std::nullopt;
-  return number;
-}
-
-bool is_one_of(const std::string& text, std::initializer_list<std::string_view> names) {
-  return std::find(names.begin(), names.end(), text) != names.end();
 }
 
 std::optional<std::int64_t> zero_stage_of(const std::string& sharding) {

@@ -1,9 +1,8 @@
-// What the cells of a published step mean in the words of a scenario, and which rows say something
-// that no scenario can. Each function gives nothing for a cell that it does not know.
+// Translates the cells of a table of step times ("zero1", "zb-1p") into values of a scenario, and
+// says why a row can't become a scenario. A function returns nothing for text that it doesn't know.
 #pragma once
 
 #include <cstdint>
-#include <initializer_list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -13,8 +12,6 @@
 
 namespace stepcast {
 
-bool is_one_of(const std::string& text, std::initializer_list<std::string_view> names);
-std::optional<std::int64_t> whole_number(const std::string& text);
 const Precision* precision_of(const std::string& name);
 std::optional<std::int64_t> zero_stage_of(const std::string& sharding);
 /// Reads what plans spell, and the table's own names for torchtitan's two kinds of selective

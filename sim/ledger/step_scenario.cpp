@@ -4,6 +4,7 @@
 #include <numeric>
 
 #include "sim/base/quantity_text.h"
+#include "sim/base/words.h"
 #include "sim/ledger/step_cells.h"
 #include "sim/ledger/step_notes.h"
 #include "sim/plan/feasibility.h"
@@ -80,7 +81,7 @@ class Expression {
     m.num_layers = *row_.num_layers;
     m.hidden_size = *row_.hidden_size;
     m.num_heads = *row_.num_heads;
-    m.num_kv_heads = whole_number(row_.num_kv_heads).value_or(m.num_heads);
+    m.num_kv_heads = number_of<std::int64_t>(row_.num_kv_heads).value_or(m.num_heads);
     m.head_dim = noted_head_dim(row_.notes).value_or(m.hidden_size / m.num_heads);
     m.ffn_hidden_size = otherwise(row_.ffn_hidden_size, 4 * m.hidden_size, "ffn_hidden_size 4 h");
     m.vocab_size = otherwise(row_.vocab_size, kAssumedVocabulary,

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "sim/base/words.h"
+
 namespace stepcast {
 namespace {
 
@@ -11,10 +13,6 @@ constexpr IntegerRange kSize = {.min = 1, .max = 1'000'000'000};
 std::int64_t count(Fields& fields, std::string_view name, std::int64_t otherwise) {
   if (first_present(fields, {name}).empty()) return otherwise;
   return fields.integer(name, {.min = 0, .max = kSize.max});
-}
-
-bool is_one_of(std::string_view type, std::initializer_list<std::string_view> types) {
-  return std::ranges::find(types, type) != types.end();
 }
 
 /// DeepSeek-V2 Lite and others leave q_lora_rank null: queries are made from the hidden state.
