@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "sim/lowering/compressed_sum.h"
-#include "sim/lowering/weight_pieces.h"
 
 namespace stepcast {
 namespace {
@@ -14,12 +13,6 @@ std::int64_t count_of(const std::vector<WeightBuffers>& weights) {
   std::int64_t sum = 0;
   for (const WeightBuffers& group : weights) sum += group.count();
   return sum;
-}
-
-/// Returns all gradients of the run that this rank has room for.
-View held_gradients(const WeightPiece& piece, const Step& step) {
-  return step.splits_gradients() ? own_gradients(piece, step)
-                                 : WeightBuffers::run_in(piece.weights->gradients, *piece.run);
 }
 
 }  // namespace
@@ -199,25 +192,9 @@ void DataParallel::finish_reduction() {
 /// With a split sequence each tensor-parallel rank has seen its own tokens only where weights are
 /// held whole (norms, positions): Megatron-LM's all-reduce of layer-norm gradients.
 void DataParallel::reduce_partial_gradients() {
-  const Dtype dtype = step_.sum_dtype();
-  std::vector<CollectivePart> parts;
-  std::int64_t elements = 0;
-  for (const WeightPiece& piece : weight_pieces(buffers_.weights())) {
-    if (!piece.run->partial) continue;
-    const View view = held_gradients(piece, step_);
-    parts.push_back({.from = view, .to = view});
-    elements += view.layout.columns;
-  }
-  if (parts.empty()) return;
-  writer_.set_origin(Phase::kGradientSync);
-  writer_.collective({.stream = Stream::kTensor,
-                      .channel = Channel::kTensor,
-                      .kind = CollectiveKind::kAllReduce,
-                      .size = Bytes(elements * size_of(dtype)),
-                      .dtype = dtype,
-                      .parts = std::move(parts)},
-                     partial_reduced_);
-  writer_.join(partial_reduced_);
+  std::vector<WeightPiece> pieces = weight_pieces(buffers_.weights());
+  std::erase_if(pieces, [](const WeightPiece& piece) { return !piece.run->partial; });
+  if (!pieces.empty()) sum_in_place(pieces, Stream::kTensor, Channel::kTensor, partial_reduced_);
 }
 
 void DataParallel::reduce_tied_embedding() {
@@ -239,23 +216,31 @@ void DataParallel::reduce_tied_embedding() {
 void DataParallel::reduce_copies() {
   if (step_.schedule.copies == 1) return;
   const GroupChannel& copies = groups_.find("copies");
+  sum_in_place(weight_pieces(buffers_.weights()), copies.stream, copies.channel, copies.reduced);
+}
+
+/// All-reduces those gradients of `pieces` that this rank holds, and waits for the sum.
+void DataParallel::sum_in_place(const std::vector<WeightPiece>& pieces, Stream stream,
+                                Channel channel, EventId done) {
   const Dtype dtype = step_.sum_dtype();
   std::vector<CollectivePart> parts;
   std::int64_t elements = 0;
-  for (const WeightPiece& piece : weight_pieces(buffers_.weights())) {
-    const View view = held_gradients(piece, step_);
+  for (const WeightPiece& piece : pieces) {
+    const View view = step_.splits_gradients()
+                          ? own_gradients(piece, step_)
+                          : WeightBuffers::run_in(piece.weights->gradients, *piece.run);
     parts.push_back({.from = view, .to = view});
     elements += view.layout.columns;
   }
   writer_.set_origin(Phase::kGradientSync);
-  writer_.collective({.stream = copies.stream,
-                      .channel = copies.channel,
+  writer_.collective({.stream = stream,
+                      .channel = channel,
                       .kind = CollectiveKind::kAllReduce,
                       .size = Bytes(elements * size_of(dtype)),
                       .dtype = dtype,
                       .parts = std::move(parts)},
-                     copies.reduced);
-  writer_.join(copies.reduced);
+                     done);
+  writer_.join(done);
 }
 
 }  // namespace stepcast

@@ -11,6 +11,7 @@
 #include "sim/lowering/stage_writer.h"
 #include "sim/lowering/state_on_host.h"
 #include "sim/lowering/step.h"
+#include "sim/lowering/weight_pieces.h"
 
 namespace stepcast {
 
@@ -59,6 +60,8 @@ class DataParallel {
   void reduce_partial_gradients();
   void reduce_tied_embedding();
   void reduce_copies();
+  void sum_in_place(const std::vector<WeightPiece>& pieces, Stream stream, Channel channel,
+                    EventId done);
 
   StageWriter& writer_;
   const Step& step_;

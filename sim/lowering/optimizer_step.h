@@ -1,5 +1,5 @@
-// What follows the sum of gradients: their norm, clipping and the optimizer's update, of all
-// parameters or of this rank's share, and the gather of the shares.
+// Writes the optimizer's step, once gradients are summed: it clips them by their norm, updates the
+// parameters (all of them, or this rank's share), and gathers the shares of the other replicas.
 #pragma once
 
 #include <vector>
