@@ -1,29 +1,7 @@
-# The parts that compute for real. A room is a folder of kernels/ and one target, as in sim/; it may
-# include the rooms of sim/ and the kernel rooms named here.
-function(stepcast_kernel_room name)
-  cmake_parse_arguments(room "" "" "FIRST;ROOMS;LIBRARIES" ${ARGN})
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${name}/*.cpp
-       ${CMAKE_CURRENT_SOURCE_DIR}/${name}/*.cu)
-  if(sources)
-    add_library(stepcast_${name} STATIC ${sources})
-    target_include_directories(stepcast_${name} PUBLIC ${PROJECT_SOURCE_DIR})
-    target_link_libraries(stepcast_${name} PUBLIC ${room_FIRST} ${room_ROOMS}
-                          PRIVATE ${room_LIBRARIES})
-    if(name IN_LIST separate_modules)
-      set_target_properties(stepcast_${name} PROPERTIES UNITY_BUILD OFF)
-      stepcast_developed(stepcast_${name} ${name})
-    else()
-      stepcast_module_options(stepcast_${name} ${name})
-    endif()
-  else()
-    add_library(stepcast_${name} INTERFACE)
-    target_include_directories(stepcast_${name} INTERFACE ${PROJECT_SOURCE_DIR})
-    target_link_libraries(stepcast_${name} INTERFACE ${room_ROOMS})
-  endif()
-endfunction()
+# The modules that run kernels.
 
 # These modules have their own compiler options, so they use neither the unity build nor the precompiled headers.
-set(separate_modules cpu onednn cuda ops device cuda_profiler)
+set(separate_modules cpu onednn wrappers ops device cuda_profiler)
 
 # The build for one thread: ranks are processes, and none starts threads of its own. By full path,
 # since the name alone may be the build for many threads.
@@ -38,8 +16,10 @@ add_library(stepcast_openblas INTERFACE)
 target_include_directories(stepcast_openblas SYSTEM INTERFACE ${OPENBLAS_INCLUDE})
 target_link_libraries(stepcast_openblas INTERFACE ${OPENBLAS_LIBRARY})
 
-stepcast_kernel_room(cpu ROOMS stepcast_base stepcast_compute LIBRARIES stepcast_openblas ${CMAKE_DL_LIBS})
-# kernels/cpu/vectorize.h says why.
+# The arguments of kernels, which the CPU, reference and CUDA implementations share.
+stepcast_module(kernels/shapes base)
+stepcast_module(kernels/cpu shapes compute LIBRARIES stepcast_openblas ${CMAKE_DL_LIBS})
+# kernels/shapes/vectorize.h says why.
 get_target_property(cpu_sources stepcast_cpu SOURCES)
 set_source_files_properties(
   ${cpu_sources} PROPERTIES COMPILE_OPTIONS
@@ -60,7 +40,7 @@ if(STEPCAST_ONEDNN)
     add_library(stepcast_dnnl INTERFACE)
     target_include_directories(stepcast_dnnl SYSTEM INTERFACE ${ONEDNN_INCLUDE})
     target_link_libraries(stepcast_dnnl INTERFACE ${ONEDNN_LIBRARY})
-    stepcast_kernel_room(onednn ROOMS stepcast_base stepcast_cpu LIBRARIES stepcast_dnnl OpenMP::OpenMP_CXX)
+    stepcast_module(kernels/onednn base cpu LIBRARIES stepcast_dnnl OpenMP::OpenMP_CXX)
     set_target_properties(stepcast_onednn PROPERTIES POSITION_INDEPENDENT_CODE ON)
     add_library(stepcast_onednn_module MODULE $<TARGET_OBJECTS:stepcast_onednn>)
     target_link_libraries(stepcast_onednn_module PRIVATE stepcast_dnnl OpenMP::OpenMP_CXX)
@@ -73,16 +53,16 @@ if(STEPCAST_ONEDNN)
     message(STATUS "no oneDNN 2: convolutions and bf16 products of cores go by OpenBLAS")
   endif()
 endif()
-# The same functions as plain loops, on the shapes of kernels/cpu/.
-stepcast_kernel_room(reference ROOMS stepcast_base stepcast_cpu)
+# The same functions as plain loops, against which the others are tested.
+stepcast_module(kernels/reference base cpu)
 # Processes and threads that are ranks, and how they talk.
-stepcast_kernel_room(ranks ROOMS stepcast_network stepcast_cpu LIBRARIES Threads::Threads)
+stepcast_module(kernels/runtime/ranks network cpu LIBRARIES Threads::Threads)
 # Ops of a program as calls of kernels, on a core and as plain loops.
-stepcast_kernel_room(launch ROOMS stepcast_compute stepcast_cpu stepcast_reference)
+stepcast_module(kernels/launch compute cpu reference)
 # The executor: runs the program of a rank.
-stepcast_kernel_room(live ROOMS stepcast_ledger stepcast_ranks stepcast_launch LIBRARIES Threads::Threads ${CMAKE_DL_LIBS})
+stepcast_module(kernels/runtime/live front ranks launch LIBRARIES Threads::Threads ${CMAKE_DL_LIBS})
 # What surrounds the steps of a training: saved models, learning rates, evaluations.
-stepcast_kernel_room(training ROOMS stepcast_live stepcast_drawing)
+stepcast_module(kernels/runtime/training live drawing)
 pkg_check_modules(IMAGES IMPORTED_TARGET GLOBAL libpng libturbojpeg)
 if(IMAGES_FOUND)
   target_link_libraries(stepcast_training PUBLIC PkgConfig::IMAGES)
@@ -91,16 +71,16 @@ else()
   message(STATUS "without libpng-dev and libturbojpeg0-dev no images are read: live --images")
 endif()
 # Predicted and measured steps, part by part.
-stepcast_kernel_room(compare ROOMS stepcast_live)
-stepcast_kernel_room(profiler ROOMS stepcast_ledger stepcast_cpu stepcast_live)
+stepcast_module(kernels/runtime/compare live)
+stepcast_module(kernels/profiler live)
 # What is decided about a GPU that is measured; needs no GPU and no CUDA.
-stepcast_kernel_room(gpu_profiler ROOMS stepcast_profiler LIBRARIES ${CMAKE_DL_LIBS})
+stepcast_module(kernels/gpu_profiler profiler LIBRARIES ${CMAKE_DL_LIBS})
 if(STEPCAST_MPI)
   find_package(MPI QUIET COMPONENTS CXX GLOBAL)
   if(MPI_CXX_FOUND)
     # Before SimGrid's library, which has functions of the same names for MPI programs that it
     # simulates: the loader takes the first.
-    stepcast_kernel_room(mpi FIRST MPI::MPI_CXX ROOMS stepcast_live)
+    stepcast_module(kernels/runtime/mpi live FIRST MPI::MPI_CXX)
   endif()
 endif()
 
@@ -110,23 +90,23 @@ function(stepcast_gpu_module name)
   set_target_properties(${name} PROPERTIES PREFIX lib LINKER_LANGUAGE CXX)
 endfunction()
 
-# On GPUs. Only these rooms, and tests of them, include CUDA.
+# On GPUs. Only these modules, and tests of them, include CUDA.
 if(STEPCAST_HAS_CUDA)
-  stepcast_kernel_room(cuda ROOMS stepcast_base)
-  target_link_libraries(stepcast_cuda PUBLIC CUDA::cudart_static)
-  stepcast_kernel_room(ops ROOMS stepcast_base stepcast_cuda stepcast_cpu LIBRARIES CUDA::cublasLt
+  stepcast_module(kernels/cuda/wrappers base)
+  target_link_libraries(stepcast_wrappers PUBLIC CUDA::cudart_static)
+  stepcast_module(kernels/cuda/ops wrappers shapes LIBRARIES CUDA::cublasLt
                        stepcast_cudnn)
-  stepcast_kernel_room(device ROOMS stepcast_ops stepcast_live LIBRARIES stepcast_nccl)
-  stepcast_kernel_room(cuda_profiler ROOMS stepcast_gpu_profiler stepcast_device LIBRARIES CUDA::cublasLt stepcast_cudnn)
-  # What stepcast loads when it is told to use a GPU (live/gpu_module.h,
+  stepcast_module(kernels/cuda/device ops live LIBRARIES stepcast_nccl)
+  stepcast_module(kernels/cuda/cuda_profiler gpu_profiler device LIBRARIES CUDA::cublasLt stepcast_cudnn)
+  # What stepcast loads when it is told to use a GPU (runtime/live/gpu_module.h,
   # gpu_profiler/profiler_module.h). Everything that is not CUDA's is the program's own.
-  stepcast_gpu_module(stepcast_cuda_module $<TARGET_OBJECTS:stepcast_cuda>
+  stepcast_gpu_module(stepcast_cuda_module $<TARGET_OBJECTS:stepcast_wrappers>
                       $<TARGET_OBJECTS:stepcast_ops> $<TARGET_OBJECTS:stepcast_device>
                       $<TARGET_OBJECTS:stepcast_cuda_profiler>)
   target_link_libraries(stepcast_cuda_module PRIVATE CUDA::cudart_static CUDA::cublasLt
                                                      stepcast_cudnn stepcast_nccl)
   set_target_properties(stepcast_cuda_module PROPERTIES OUTPUT_NAME stepcast_cuda
                         LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
-  set_target_properties(stepcast_cuda stepcast_ops stepcast_device stepcast_cuda_profiler
+  set_target_properties(stepcast_wrappers stepcast_ops stepcast_device stepcast_cuda_profiler
                         PROPERTIES POSITION_INDEPENDENT_CODE ON)
 endif()

@@ -5,8 +5,8 @@
 
 #include "sim/engine/server_pace.h"
 #include "sim/lowering/lower.h"
-#include "sim/plan/feasibility.h"
-#include "sim/plan/server_rules.h"
+#include "sim/plan/rules/feasibility.h"
+#include "sim/plan/rules/server_rules.h"
 #include "sim/program/place_together.h"
 #include "sim/program/split_by_device.h"
 #include "sim/program/step_kinds.h"

@@ -39,7 +39,7 @@ Job build_timed_programs(const Scenario& scenario);
 Job write_programs(const Scenario& scenario);
 
 /// The same of parts that belong to no scenario: the plan must have passed check_plan()
-/// (plan/feasibility.h), and nothing is verified.
+/// (plan/rules/feasibility.h), and nothing is verified.
 Job lower(const Model& model, const Plan& plan, const Training& training, const Traits& traits);
 
 /// By number of the device, as Program::device.

@@ -1,4 +1,4 @@
-# One executable per folder of tests: tests/<room>/*_test.cpp.
+# One executable per folder of tests: tests/<module>/*_test.cpp.
 find_package(GTest REQUIRED)
 # CMake's unity build would mix the helpers of different test files; support/join_tests.cmake keeps them apart.
 set(join_tests ${CMAKE_UNITY_BUILD})
@@ -54,22 +54,22 @@ target_compile_options(stepcast_test_support PRIVATE ${test_options})
 
 # Tests that run the command line as a user does.
 function(stepcast_program_tests folder)
-  stepcast_tests(${folder} stepcast_ledger stepcast_test_support)
+  stepcast_tests(${folder} stepcast_calibration stepcast_test_support)
   target_compile_definitions(test_${folder} PRIVATE STEPCAST_BINARY="$<TARGET_FILE:stepcast>")
   add_dependencies(test_${folder} stepcast)
 endfunction()
 
-foreach(room base compute collective topology drawing exchange model plan program lowering memory cost trace
-             network engine run scenario report ledger search offers frameworks
+foreach(module base compute collective topology drawing topologies model plan program lowering memory cost trace
+             network engine run scenario report calibration search offers frameworks
              pages study stragglers chakra)
-  stepcast_tests(${room} stepcast_${room})
+  stepcast_tests(${module} stepcast_${module})
 endforeach()
 # Quotations are predicted again.
 target_link_libraries(test_report PRIVATE stepcast_front)
 # Tests say what a layer keeps.
 target_link_libraries(test_lowering PRIVATE stepcast_memory)
 # Fuzz targets, a short seeded run of each: libFuzzer's function has a name for every parser here.
-stepcast_tests(fuzz stepcast_exchange stepcast_ledger)
+stepcast_tests(fuzz stepcast_topologies stepcast_calibration)
 foreach(parser json quantity table log matrix xml)
   target_sources(test_fuzz PRIVATE fuzz/${parser}_fuzz.cpp)
   set_source_files_properties(fuzz/${parser}_fuzz.cpp
@@ -77,10 +77,10 @@ foreach(parser json quantity table log matrix xml)
 endforeach()
 # The command line is no library, and its one thread is tested alone.
 stepcast_tests(progress stepcast_base Threads::Threads)
-target_sources(test_progress PRIVATE ${PROJECT_SOURCE_DIR}/tools/cli/progress.cpp)
+target_sources(test_progress PRIVATE ${PROJECT_SOURCE_DIR}/tools/cli/common/progress.cpp)
 # Exported platforms are loaded by SimGrid.
-if(TARGET test_exchange)
-  target_link_libraries(test_exchange PRIVATE PkgConfig::SIMGRID)
+if(TARGET test_topologies)
+  target_link_libraries(test_topologies PRIVATE PkgConfig::SIMGRID)
 endif()
 # Drawings and pages are read back.
 foreach(folder drawing pages)
@@ -92,11 +92,11 @@ if(NOT TARGET stepcast_live)
   message(STATUS "without kernels only the tests of sim/ are built")
   return()
 endif()
-foreach(room reference ranks profiler compare training)
-  stepcast_tests(${room} stepcast_${room})
+foreach(module reference ranks profiler compare training)
+  stepcast_tests(${module} stepcast_${module})
 endforeach()
 # Comparisons with tables that are not in the repository are a command, not a part of the suite.
-stepcast_test_executable(check_kernel_tables kernel_tables stepcast_profiler)
+stepcast_test_executable(check_kernel_tables kernel_tables stepcast_profiler stepcast_validation)
 set_target_properties(check_kernel_tables PROPERTIES EXCLUDE_FROM_ALL ON)
 # The memory of live runs is held against that of the walk.
 stepcast_tests(live stepcast_compare)
@@ -127,7 +127,7 @@ foreach(folder cpu live)
   target_link_libraries(test_${folder} PRIVATE stepcast_openblas)
 endforeach()
 foreach(folder house closed_form)
-  stepcast_tests(${folder} stepcast_ledger)
+  stepcast_tests(${folder} stepcast_validation)
 endforeach()
 foreach(folder golden cli validation)
   stepcast_program_tests(${folder})

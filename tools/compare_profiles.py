@@ -61,7 +61,7 @@ def class_of(key):
 
 
 def quantile(values, p):
-    """By linear interpolation between order statistics, as sim/base/statistics.h."""
+    """By linear interpolation between order statistics, as sim/base/numerics/statistics.h."""
     values = sorted(values)
     place = p * (len(values) - 1)
     low = int(place)

@@ -148,7 +148,7 @@ def fit_gemm(table, *hardware):
 
 
 def settled(row):
-    """As measured_as_in_training() of sim/ledger/kernel_rows.cpp."""
+    """As measured_as_in_training() of sim/validation/tables/kernel_rows.cpp."""
     return float('long run' in row['notes'] or '_proj' in row['notes'])
 
 
@@ -201,7 +201,7 @@ WIDTH = np.array([1.5, 0.3, 0.15, 1.5])  # of their logarithms; backward / forwa
 
 
 def implementation_of(row):
-    """As attention_implementation() of sim/ledger/kernel_rows.cpp."""
+    """As attention_implementation() of sim/validation/tables/kernel_rows.cpp."""
     return row['impl'] + (', deterministic' if 'deterministic' in row['notes'] else '')
 
 

@@ -1,7 +1,7 @@
 #include "kernels/cpu/activation.h"
 
-#include "kernels/cpu/element.h"
 #include "kernels/cpu/vector_math.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cpu {
 namespace {

@@ -1,7 +1,7 @@
 // Attention on 16-bit tensors, by way of fp32 copies of one sequence.
 #include "kernels/cpu/attention.h"
-#include "kernels/cpu/element.h"
 #include "kernels/cpu/elementwise.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cpu {
 namespace {

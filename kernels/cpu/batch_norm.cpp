@@ -2,7 +2,7 @@
 
 #include <cmath>
 
-#include "kernels/cpu/vectorize.h"
+#include "kernels/shapes/vectorize.h"
 
 namespace stepcast::cpu {
 namespace {

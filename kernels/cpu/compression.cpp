@@ -5,7 +5,7 @@
 #include <bit>
 #include <cmath>
 
-#include "kernels/cpu/vectorize.h"
+#include "kernels/shapes/vectorize.h"
 
 namespace stepcast::cpu {
 namespace {

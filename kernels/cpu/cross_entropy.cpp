@@ -4,8 +4,8 @@
 #include <cmath>
 #include <limits>
 
-#include "kernels/cpu/element.h"
 #include "kernels/cpu/vector_math.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cpu {
 namespace {

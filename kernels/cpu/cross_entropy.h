@@ -1,30 +1,11 @@
-// Cross-entropy of logits, whole or split over ranks by columns of the vocabulary.
-//
-// The split form is that of Megatron-LM (Shoeybi et al. 2019, section 3), with a reduction over the
-// ranks after each of the first two steps; on one rank the steps simply follow each other:
-//   1. row_maxima          m[t]                         reduce with maximum
-//   2. exp_sums            sums[t] and picked[t]        reduce with sum
-//   3. losses              log(sums[t]) - picked[t]
-//   backward               from m and sums, without communication
+// The CPU kernels of kernels/shapes/cross_entropy.h.
 #pragma once
 
 #include <cstdint>
 
-namespace stepcast {
+#include "kernels/shapes/cross_entropy.h"
 
-/// This rank holds columns first .. last - 1 of the logits: logits (tokens, last - first), dense.
-/// targets (tokens) are columns of the whole vocabulary; a negative target is left out: its loss
-/// and its gradient are 0.
-struct CrossEntropyShape {
-  std::int64_t tokens = 0;
-  std::int32_t first = 0;
-  std::int32_t last = 0;
-
-  std::int64_t columns() const { return last - first; }
-  bool holds(std::int32_t target) const { return target >= first && target < last; }
-};
-
-namespace cpu {
+namespace stepcast::cpu {
 
 /// maxima (tokens).
 template <typename T>
@@ -73,5 +54,4 @@ void cross_entropy_gradient(const CrossEntropyShape& shape, const float* exponen
 /// Sum of log(sums[t]) - picked[t], in fp64.
 double sum_of_losses(std::int64_t tokens, const float* sums, const float* picked);
 
-}  // namespace cpu
-}  // namespace stepcast
+}  // namespace stepcast::cpu

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "kernels/cpu/element.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast {
 namespace {
@@ -111,10 +111,6 @@ std::uint64_t DropoutShape::index_of_row(std::int64_t r) const {
 
 void philox(std::uint64_t counter, std::uint64_t key, std::uint32_t words[4]) {
   philox_rounds(counter, key, words);
-}
-
-std::uint32_t dropout_threshold(double probability) {
-  return static_cast<std::uint32_t>(std::min(probability * 4294967296.0, 4294967295.0));
 }
 
 namespace cpu {

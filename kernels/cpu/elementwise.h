@@ -1,20 +1,11 @@
-// Kernels that only move, add or scale.
+// The CPU kernels of kernels/shapes/elementwise.h.
 #pragma once
 
 #include <cstdint>
 
-namespace stepcast {
+#include "kernels/shapes/elementwise.h"
 
-/// A block of `rows` by `cols` elements inside wider rows: cuts a tensor along its last dimension,
-/// or pastes it together again.
-struct CopyShape {
-  std::int64_t rows = 0;
-  std::int64_t cols = 0;
-  std::int64_t from_stride = 0;  ///< elements from row to row
-  std::int64_t to_stride = 0;
-};
-
-namespace cpu {
+namespace stepcast::cpu {
 
 template <typename T>
 void copy(const CopyShape& shape, const T* from, T* to);
@@ -51,5 +42,4 @@ void scale(std::int64_t n, float factor, T* x);
 template <typename T>
 void add_column_sums(std::int64_t rows, std::int64_t cols, const T* x, float* sums);
 
-}  // namespace cpu
-}  // namespace stepcast
+}  // namespace stepcast::cpu

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "kernels/cpu/element.h"
 #include "kernels/cpu/elementwise.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cpu {
 

@@ -1,23 +1,11 @@
-// Table lookup and its gradient, for word, position and segment embeddings, whole or split over
-// ranks by rows.
+// The CPU kernels of kernels/shapes/embedding.h.
 #pragma once
 
 #include <cstdint>
 
-namespace stepcast {
+#include "kernels/shapes/embedding.h"
 
-/// This rank holds rows first .. last - 1 of the table. ids (tokens); y and dy (tokens, width);
-/// table and dtable (last - first, width); all dense.
-struct EmbeddingShape {
-  std::int64_t tokens = 0;
-  std::int64_t width = 0;
-  std::int32_t first = 0;
-  std::int32_t last = 0;
-
-  bool holds(std::int32_t id) const { return id >= first && id < last; }
-};
-
-namespace cpu {
+namespace stepcast::cpu {
 
 /// Row t of y is row ids[t] of the table, or zeros when another rank holds it, so that the sum over
 /// ranks is the embedding [Shoeybi et al. 2019, section 3]. With `add`, adds to y instead of
@@ -32,5 +20,4 @@ template <typename T>
 void embedding_backward(const EmbeddingShape& shape, const std::int32_t* ids, const T* dy,
                         float* dtable);
 
-}  // namespace cpu
-}  // namespace stepcast
+}  // namespace stepcast::cpu

@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <limits>
 
-#include "kernels/cpu/element.h"
 #include "kernels/cpu/elementwise.h"
 #include "kernels/cpu/tuned_kernels.h"
-#include "kernels/cpu/vectorize.h"
+#include "kernels/shapes/element.h"
+#include "kernels/shapes/vectorize.h"
 #include "sim/base/error.h"
 
 namespace stepcast::cpu {

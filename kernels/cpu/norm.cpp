@@ -2,7 +2,7 @@
 
 #include <cmath>
 
-#include "kernels/cpu/element.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cpu {
 namespace {

@@ -1,19 +1,11 @@
-// Layer norm and RMS norm over the last dimension. The backward passes compute their statistics
-// again from x, so that nothing but x is kept between the passes.
+// The CPU kernels of kernels/shapes/norm.h.
 #pragma once
 
 #include <cstdint>
 
-namespace stepcast {
+#include "kernels/shapes/norm.h"
 
-/// x, y and their gradients (rows, cols), dense; gain, bias and their gradients (cols).
-struct NormShape {
-  std::int64_t rows = 0;
-  std::int64_t cols = 0;
-  float epsilon = 1e-5f;
-};
-
-namespace cpu {
+namespace stepcast::cpu {
 
 /// y = gain * (x - mean) / sqrt(variance + epsilon) + bias; the variance divides by cols. bias may
 /// be null; y may be x.
@@ -35,5 +27,4 @@ template <typename T>
 void rms_norm_backward(const NormShape& shape, const T* x, const T* gain, const T* dy, T* dx,
                        bool add_dx, float* dgain);
 
-}  // namespace cpu
-}  // namespace stepcast
+}  // namespace stepcast::cpu

@@ -2,7 +2,7 @@
 
 #include <cmath>
 
-#include "kernels/cpu/element.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast {
 namespace cpu {
@@ -148,15 +148,5 @@ template double sum_of_squares(std::int64_t, const Bf16*);
 template double sum_of_squares(std::int64_t, const Fp16*);
 
 }  // namespace cpu
-
-float trust_ratio(const LambNorms& norms) {
-  if (norms.weights == 0 || norms.direction == 0) return 1;
-  return static_cast<float>(std::sqrt(norms.weights / norms.direction));
-}
-
-float clip_factor(double norm, double max_norm) {
-  const double factor = max_norm / (norm + 1e-6);
-  return factor < 1 ? static_cast<float>(factor) : 1.0f;
-}
 
 }  // namespace stepcast

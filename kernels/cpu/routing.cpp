@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <limits>
 
-#include "kernels/cpu/element.h"
 #include "kernels/cpu/vector_math.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cpu {
 namespace {

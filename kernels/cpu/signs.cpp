@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "kernels/cpu/vectorize.h"
+#include "kernels/shapes/vectorize.h"
 
 namespace stepcast::cpu {
 namespace {

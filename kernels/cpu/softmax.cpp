@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "kernels/cpu/element.h"
 #include "kernels/cpu/vector_math.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cpu {
 namespace {

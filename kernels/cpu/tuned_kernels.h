@@ -7,8 +7,8 @@
 #include <cstdint>
 
 #include "kernels/cpu/convolution.h"
-#include "kernels/cpu/element.h"
 #include "kernels/cpu/gemm.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cpu {
 

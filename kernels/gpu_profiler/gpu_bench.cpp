@@ -6,7 +6,7 @@
 #include <random>
 #include <tuple>
 
-#include "kernels/cpu/element.h"
+#include "kernels/shapes/element.h"
 #include "sim/base/error.h"
 
 namespace stepcast {

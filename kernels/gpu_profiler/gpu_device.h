@@ -1,4 +1,4 @@
-// What the profiler needs of a GPU. kernels/cuda_profiler/ has it on CUDA; a simulated one
+// What the profiler needs of a GPU. kernels/cuda/cuda_profiler/ has it on CUDA; a simulated one
 // (tests/gpu_profiler/simulated_gpu.h) lets everything that is decided above it be tested without.
 //
 // There are two lanes, streams whose work may run at the same time. Calls that issue work return

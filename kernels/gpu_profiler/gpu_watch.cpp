@@ -4,7 +4,7 @@
 #include <cmath>
 
 #include "sim/base/error.h"
-#include "sim/base/statistics.h"
+#include "sim/base/numerics/statistics.h"
 
 namespace stepcast {
 namespace {

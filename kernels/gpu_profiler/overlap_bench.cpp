@@ -7,7 +7,7 @@
 
 #include "kernels/gpu_profiler/gpu_bench.h"
 #include "sim/base/error.h"
-#include "sim/base/statistics.h"
+#include "sim/base/numerics/statistics.h"
 
 namespace stepcast {
 namespace {

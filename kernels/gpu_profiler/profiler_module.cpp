@@ -1,6 +1,6 @@
 #include "kernels/gpu_profiler/profiler_module.h"
 
-#include "kernels/live/gpu_module.h"
+#include "kernels/runtime/live/gpu_module.h"
 #include "sim/base/error.h"
 
 namespace stepcast {

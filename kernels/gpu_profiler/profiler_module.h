@@ -1,4 +1,4 @@
-// What the part of stepcast for GPUs (kernels/live/gpu_module.h) has for the profiler.
+// What the part of stepcast for GPUs (kernels/runtime/live/gpu_module.h) has for the profiler.
 //
 //   const ProfilerModule& module = load_profiler_module();
 //   require_gpu(module.presence(), 0);

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "sim/base/error.h"
-#include "sim/base/statistics.h"
+#include "sim/base/numerics/statistics.h"
 
 namespace stepcast {
 

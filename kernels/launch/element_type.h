@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "kernels/cpu/element.h"
 #include "kernels/launch/launch.h"
+#include "kernels/shapes/element.h"
 #include "sim/base/error.h"
 
 namespace stepcast {

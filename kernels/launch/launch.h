@@ -26,7 +26,7 @@ struct LiveOperand {
   std::uint8_t* bytes() const { return reinterpret_cast<std::uint8_t*>(memory) + layout.offset; }
 };
 
-/// Stream, scratch memory and libraries of a GPU (kernels/ops/device_context.h).
+/// Stream, scratch memory and libraries of a GPU (kernels/cuda/ops/device_context.h).
 class DeviceContext;
 
 struct AdamSettings {

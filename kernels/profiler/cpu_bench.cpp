@@ -5,8 +5,8 @@
 #include <random>
 #include <utility>
 
-#include "kernels/cpu/element.h"
 #include "kernels/profiler/bench_placement.h"
+#include "kernels/shapes/element.h"
 #include "sim/base/error.h"
 
 namespace stepcast {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "kernels/profiler/kernel_fit.h"
-#include "sim/base/statistics.h"
+#include "sim/base/numerics/statistics.h"
 
 namespace stepcast {
 namespace {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "kernels/profiler/profile_fit.h"
-#include "sim/ledger/log_fit.h"
+#include "sim/base/numerics/log_fit.h"
 
 namespace stepcast {
 

@@ -7,7 +7,7 @@
 
 #include "kernels/cpu/blas.h"
 #include "kernels/cpu/tuned_kernels.h"
-#include "kernels/ranks/rank_main.h"
+#include "kernels/runtime/ranks/rank_main.h"
 
 namespace stepcast {
 namespace {

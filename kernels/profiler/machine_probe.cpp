@@ -7,8 +7,8 @@
 #include "kernels/profiler/cpu_bench.h"
 #include "kernels/profiler/machine.h"
 #include "kernels/profiler/timing.h"
+#include "sim/base/numerics/statistics.h"
 #include "sim/base/printed.h"
-#include "sim/base/statistics.h"
 #include "sim/cost/cost_model.h"
 
 namespace stepcast {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "kernels/profiler/kernel_fit.h"
-#include "sim/base/statistics.h"
+#include "sim/base/numerics/statistics.h"
 
 namespace stepcast {
 namespace {

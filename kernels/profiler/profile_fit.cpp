@@ -9,7 +9,7 @@
 #include "kernels/profiler/kernel_fit.h"
 #include "kernels/profiler/model_fits.h"
 #include "sim/base/error.h"
-#include "sim/base/statistics.h"
+#include "sim/base/numerics/statistics.h"
 
 namespace stepcast {
 namespace {

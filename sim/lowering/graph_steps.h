@@ -9,7 +9,7 @@
 #include <span>
 #include <vector>
 
-#include "sim/lowering/schedules.h"
+#include "sim/lowering/pipeline/schedules.h"
 #include "sim/model/operators.h"
 
 namespace stepcast {

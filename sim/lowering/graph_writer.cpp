@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/lowering/pass_turns.h"
+#include "sim/lowering/pipeline/pass_turns.h"
 
 namespace stepcast {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "sim/lowering/schedules.h"
+#include "sim/lowering/pipeline/schedules.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
 #include "sim/plan/expert_grid.h"

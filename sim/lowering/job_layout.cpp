@@ -1,7 +1,7 @@
 #include "sim/lowering/job_layout.h"
 
-#include "sim/lowering/gossip.h"
-#include "sim/lowering/message_ways.h"
+#include "sim/lowering/pipeline/message_ways.h"
+#include "sim/lowering/replicas/gossip.h"
 #include "sim/model/tasks.h"
 #include "sim/program/channels.h"
 

@@ -4,7 +4,7 @@
 #include <span>
 
 #include "sim/lowering/groups.h"
-#include "sim/lowering/schedules.h"
+#include "sim/lowering/pipeline/schedules.h"
 
 namespace stepcast {
 

@@ -2,13 +2,13 @@
 
 #include <optional>
 
-#include "sim/lowering/alike_stages.h"
-#include "sim/lowering/host_in_step.h"
 #include "sim/lowering/job_layout.h"
-#include "sim/lowering/pipeline.h"
-#include "sim/lowering/server_groups.h"
-#include "sim/lowering/stage_layout.h"
-#include "sim/lowering/teacher_graphs.h"
+#include "sim/lowering/pipeline/alike_stages.h"
+#include "sim/lowering/pipeline/host_in_step.h"
+#include "sim/lowering/pipeline/pipeline.h"
+#include "sim/lowering/pipeline/stage_layout.h"
+#include "sim/lowering/replicas/server_groups.h"
+#include "sim/lowering/transforms/teacher_graphs.h"
 #include "sim/model/tasks.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/plan/teacher.h"

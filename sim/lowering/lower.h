@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "sim/lowering/groups.h"
-#include "sim/lowering/schedules.h"
+#include "sim/lowering/pipeline/schedules.h"
 #include "sim/lowering/stage_buffers.h"
 #include "sim/model/model.h"
 #include "sim/model/parts.h"
@@ -31,8 +31,8 @@ struct LoweringRows {
   bool without_operands = false;
 };
 
-/// The plan must have passed check_plan (plan/feasibility.h). Throws Error(kUnsupported) for what
-/// can't be expressed yet.
+/// The plan must have passed check_plan (plan/rules/feasibility.h). Throws Error(kUnsupported) for
+/// what can't be expressed yet.
 // NOLINTNEXTLINE(readability-redundant-declaration): stepcast.h has it too, without this header.
 Job lower(const Model& model, const Plan& plan, const Training& training, const Traits& traits);
 Job lower(const Model& model, const Plan& plan, const Training& training, const Traits& traits,

@@ -4,10 +4,10 @@
 #include <map>
 #include <tuple>
 
-#include "sim/lowering/frozen_weights.h"
-#include "sim/lowering/smaller_products.h"
-#include "sim/lowering/teacher_graphs.h"
-#include "sim/lowering/techniques.h"
+#include "sim/lowering/transforms/frozen_weights.h"
+#include "sim/lowering/transforms/smaller_products.h"
+#include "sim/lowering/transforms/teacher_graphs.h"
+#include "sim/lowering/transforms/techniques.h"
 #include "sim/model/cut_graph.h"
 #include "sim/model/tasks.h"
 #include "sim/plan/smaller_weights.h"

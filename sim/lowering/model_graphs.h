@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "sim/lowering/graph_memory.h"
-#include "sim/lowering/stage_layout.h"
+#include "sim/lowering/pipeline/stage_layout.h"
 #include "sim/lowering/step.h"
 #include "sim/lowering/weight_placement.h"
 #include "sim/model/parts.h"

@@ -5,7 +5,7 @@
 #include <set>
 #include <string>
 
-#include "sim/lowering/teacher_graphs.h"
+#include "sim/lowering/transforms/teacher_graphs.h"
 #include "sim/model/flow.h"
 
 namespace stepcast {

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <string>
 
-#include "sim/lowering/schedules.h"
-#include "sim/lowering/sharding.h"
+#include "sim/lowering/pipeline/schedules.h"
+#include "sim/lowering/replicas/sharding.h"
 #include "sim/model/model.h"
 #include "sim/model/operators.h"
 #include "sim/model/optimizers.h"

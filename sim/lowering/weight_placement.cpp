@@ -1,6 +1,6 @@
 #include "sim/lowering/weight_placement.h"
 
-#include "sim/lowering/tensor_update.h"
+#include "sim/lowering/optimizer/tensor_update.h"
 
 namespace stepcast {
 namespace {

@@ -16,7 +16,7 @@ struct Optimizer {
   /// Its operands: the norm; then for each piece weight, gradient, `moments` times a moment, copy.
   KernelKind update{};
   /// fp32 numbers per parameter that steps hand on. 0: what it keeps is of another form
-  /// (lowering/updates/updates.h).
+  /// (lowering/optimizer/updates.h).
   std::int64_t moments = 0;
   double learning_rate = 0;  ///< of live runs, unless they are told
   std::string_view description;

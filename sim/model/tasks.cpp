@@ -4,7 +4,7 @@
 #include <numeric>
 #include <utility>
 
-#include "sim/base/random_draws.h"
+#include "sim/base/numerics/random_draws.h"
 
 namespace stepcast {
 

@@ -5,8 +5,8 @@
 #include <limits>
 #include <utility>
 
+#include "sim/base/numerics/portable_math.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/portable_math.h"
 #include "sim/model/optimizers.h"
 #include "sim/report/doubt.h"
 #include "sim/report/run_step.h"

@@ -5,9 +5,9 @@
 #include <filesystem>
 #include <utility>
 
+#include "sim/base/csv/csv.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/quantity_text.h"
-#include "sim/ledger/csv.h"
 #include "sim/scenario/resolve.h"
 
 namespace stepcast {

@@ -6,7 +6,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/plan/composition_rules.h"
+#include "sim/plan/rules/composition_rules.h"
 
 namespace stepcast {
 namespace {

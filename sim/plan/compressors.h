@@ -1,5 +1,5 @@
 // Ways to send gradients smaller than they are, as a table. What a way runs and keeps is
-// lowering/compressed_sum.cpp's.
+// lowering/replicas/compressed_sum.cpp's.
 #pragma once
 
 #include <span>

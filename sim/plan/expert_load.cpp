@@ -4,9 +4,9 @@
 #include <numeric>
 #include <string>
 
-#include "sim/base/portable_math.h"
+#include "sim/base/numerics/portable_math.h"
+#include "sim/base/numerics/random_draws.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/random_draws.h"
 
 namespace stepcast {
 namespace {

@@ -4,7 +4,7 @@
 #include <complex>
 
 #include "sim/base/named_table.h"
-#include "sim/base/portable_math.h"
+#include "sim/base/numerics/portable_math.h"
 
 namespace stepcast {
 namespace {

@@ -13,7 +13,7 @@
 #include "sim/plan/further_fields.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/rank_grid.h"
-#include "sim/plan/server_rules.h"
+#include "sim/plan/rules/server_rules.h"
 #include "sim/plan/sites_json.h"
 #include "sim/plan/smaller_weights.h"
 #include "sim/plan/stage_plan.h"

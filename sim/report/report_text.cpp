@@ -12,7 +12,7 @@
 #include "sim/base/version.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
-#include "sim/plan/composition_rules.h"
+#include "sim/plan/rules/composition_rules.h"
 #include "sim/plan/step_flops.h"
 #include "sim/plan/teacher.h"
 #include "sim/report/rank_load.h"

@@ -2,7 +2,7 @@
 
 #include <cmath>
 
-#include "sim/base/portable_math.h"
+#include "sim/base/numerics/portable_math.h"
 
 namespace stepcast {
 namespace {

@@ -4,7 +4,7 @@
 #include <cmath>
 #include <limits>
 
-#include "sim/base/portable_math.h"
+#include "sim/base/numerics/portable_math.h"
 
 namespace stepcast {
 namespace {

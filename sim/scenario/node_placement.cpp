@@ -5,8 +5,8 @@
 #include <set>
 #include <utility>
 
+#include "sim/base/numerics/random_draws.h"
 #include "sim/base/plain_text.h"
-#include "sim/base/random_draws.h"
 
 namespace stepcast {
 namespace {

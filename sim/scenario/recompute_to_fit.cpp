@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "sim/lowering/stage_layout.h"
+#include "sim/lowering/pipeline/stage_layout.h"
 #include "sim/scenario/stage_memory.h"
 
 namespace stepcast {

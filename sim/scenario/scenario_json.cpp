@@ -5,12 +5,12 @@
 #include <string>
 #include <utility>
 
-#include "sim/lowering/schedules.h"
+#include "sim/lowering/pipeline/schedules.h"
 #include "sim/model/composition.h"
 #include "sim/plan/expert_load.h"
-#include "sim/plan/feasibility.h"
 #include "sim/plan/further_fields.h"
 #include "sim/plan/listed_schedule.h"
+#include "sim/plan/rules/feasibility.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/plan/teacher.h"
 #include "sim/scenario/cluster.h"

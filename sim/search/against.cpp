@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "sim/base/json_writer.h"
-#include "sim/base/portable_math.h"
+#include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/plan/step_flops.h"

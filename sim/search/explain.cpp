@@ -5,7 +5,7 @@
 #include <functional>
 
 #include "sim/base/json_writer.h"
-#include "sim/base/portable_math.h"
+#include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/search/rates.h"

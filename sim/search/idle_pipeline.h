@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "sim/lowering/schedules.h"
+#include "sim/lowering/pipeline/schedules.h"
 
 namespace stepcast {
 

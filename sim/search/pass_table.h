@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "sim/cost/cost_model.h"
-#include "sim/lowering/schedules.h"
+#include "sim/lowering/pipeline/schedules.h"
 #include "sim/model/parts.h"
 #include "sim/scenario/scenario.h"
 #include "sim/search/idle_stretch.h"

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <limits>
 
-#include "sim/lowering/host_in_step.h"
-#include "sim/lowering/schedules.h"
-#include "sim/lowering/stage_layout.h"
+#include "sim/lowering/pipeline/host_in_step.h"
+#include "sim/lowering/pipeline/schedules.h"
+#include "sim/lowering/pipeline/stage_layout.h"
 #include "sim/model/parts.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/scenario/stage_memory.h"

@@ -6,7 +6,7 @@
 #include "sim/base/error.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/nearest_name.h"
-#include "sim/lowering/schedules.h"
+#include "sim/lowering/pipeline/schedules.h"
 #include "sim/plan/further_fields.h"
 
 namespace stepcast {

@@ -5,12 +5,12 @@
 #include <utility>
 #include <vector>
 
-#include "sim/lowering/host_in_step.h"
-#include "sim/lowering/schedules.h"
-#include "sim/plan/divisors.h"
+#include "sim/lowering/pipeline/host_in_step.h"
+#include "sim/lowering/pipeline/schedules.h"
 #include "sim/plan/expert_grid.h"
-#include "sim/plan/feasibility.h"
-#include "sim/plan/replica_rules.h"
+#include "sim/plan/rules/divisors.h"
+#include "sim/plan/rules/feasibility.h"
+#include "sim/plan/rules/replica_rules.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/scenario/rank_placement.h"
 

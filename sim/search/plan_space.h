@@ -1,6 +1,6 @@
 // Every plan that lowering knows for a model on so many GPUs. Two plans are one when lowering
 // writes the same programs for them; each such class is visited once. What can run is
-// check_plan()'s answer (plan/feasibility.h): no rule stands here a second time.
+// check_plan()'s answer (plan/rules/feasibility.h): no rule stands here a second time.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/plan/schedule_rules.h"
+#include "sim/plan/rules/schedule_rules.h"
 #include "sim/scenario/scenario.h"
 #include "sim/search/plan_pattern.h"
 

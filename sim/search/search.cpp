@@ -11,7 +11,7 @@
 #include <queue>
 #include <utility>
 
-#include "sim/plan/feasibility.h"
+#include "sim/plan/rules/feasibility.h"
 #include "sim/plan/teacher.h"
 #include "sim/report/doubt.h"
 #include "sim/scenario/rank_placement.h"

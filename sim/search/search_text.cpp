@@ -2,12 +2,12 @@
 
 #include <algorithm>
 
-#include "sim/base/csv_line.h"
+#include "sim/base/csv/csv_line.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/plan/composition_rules.h"
+#include "sim/plan/rules/composition_rules.h"
 
 namespace stepcast {
 namespace {

@@ -5,7 +5,7 @@
 #include <cmath>
 #include <utility>
 
-#include "sim/base/random_draws.h"
+#include "sim/base/numerics/random_draws.h"
 #include "sim/program/step_kinds.h"
 #include "sim/scenario/step_limits.h"
 #include "sim/stragglers/slow_part.h"

@@ -8,7 +8,7 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/printed.h"
 #include "sim/base/version.h"
-#include "sim/ledger/worker_pool.h"
+#include "sim/base/worker_pool.h"
 #include "sim/scenario/scenario_reader.h"
 #include "sim/scenario/written_out.h"
 #include "sim/search/plan_pattern.h"

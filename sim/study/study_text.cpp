@@ -1,6 +1,6 @@
 #include <algorithm>
 
-#include "sim/base/csv_line.h"
+#include "sim/base/csv/csv_line.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"

@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "sim/base/error.h"
-#include "sim/base/portable_math.h"
+#include "sim/base/numerics/portable_math.h"
+#include "sim/base/numerics/random_draws.h"
 #include "sim/base/printed.h"
-#include "sim/base/random_draws.h"
 
 namespace stepcast {
 namespace {

@@ -1,4 +1,4 @@
-#include "sim/base/csv_line.h"
+#include "sim/base/csv/csv_line.h"
 
 #include <gtest/gtest.h>
 

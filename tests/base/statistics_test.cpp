@@ -1,4 +1,4 @@
-#include "sim/base/statistics.h"
+#include "sim/base/numerics/statistics.h"
 
 #include <gtest/gtest.h>
 

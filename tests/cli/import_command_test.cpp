@@ -7,7 +7,7 @@
 namespace stepcast {
 namespace {
 
-const std::string kSamples = STEPCAST_SOURCE_DIR "/tests/exchange/samples/";
+const std::string kSamples = STEPCAST_SOURCE_DIR "/tests/topologies/samples/";
 
 ProgramRun run(std::vector<std::string> arguments) {
   arguments.insert(arguments.begin(), STEPCAST_BINARY);

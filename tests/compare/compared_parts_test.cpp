@@ -1,14 +1,14 @@
 // The pipeline bubble against its textbook formula, of a step that never ran: every layer takes the
 // same time, and nothing else takes any.
-#include "kernels/compare/compared_parts.h"
+#include "kernels/runtime/compare/compared_parts.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <map>
 
-#include "kernels/compare/comparison.h"
-#include "kernels/live/program_bench.h"
+#include "kernels/runtime/compare/comparison.h"
+#include "kernels/runtime/live/program_bench.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

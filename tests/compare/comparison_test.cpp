@@ -1,13 +1,13 @@
 // Predictions against runs that never happened: with the times of pieces and steps made up, the
 // right answer is a sum.
-#include "kernels/compare/comparison.h"
+#include "kernels/runtime/compare/comparison.h"
 
 #include <gtest/gtest.h>
 
 #include <map>
 
-#include "kernels/compare/period.h"
-#include "kernels/live/program_bench.h"
+#include "kernels/runtime/compare/period.h"
+#include "kernels/runtime/live/program_bench.h"
 #include "sim/base/error.h"
 #include "sim/stepcast.h"
 

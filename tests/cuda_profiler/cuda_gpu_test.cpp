@@ -1,6 +1,6 @@
 // The profiler's view of a GPU, on an emulated one: that what is asked for happens. Its times say
 // nothing.
-#include "kernels/cuda_profiler/cuda_gpu.h"
+#include "kernels/cuda/cuda_profiler/cuda_gpu.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-# The sources of kernels/cuda and kernels/ops as C++: emulated blocks of threads, and the few calls
+# The sources of kernels/cuda/wrappers and ops as C++: emulated blocks of threads, and the few calls
 # of the CUDA runtime that they make. Builds without CUDA.
 add_library(stepcast_emulation STATIC block.cpp runtime.cpp)
 target_include_directories(stepcast_emulation PUBLIC ${PROJECT_SOURCE_DIR}
@@ -6,8 +6,8 @@ target_include_directories(stepcast_emulation PUBLIC ${PROJECT_SOURCE_DIR}
 target_compile_definitions(stepcast_emulation PUBLIC STEPCAST_EMULATED)
 target_link_libraries(stepcast_emulation PUBLIC stepcast_base)
 
-file(GLOB emulated CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/kernels/cuda/*.cpp
-     ${PROJECT_SOURCE_DIR}/kernels/ops/*.cpp ${PROJECT_SOURCE_DIR}/kernels/ops/*.cu)
+set(cuda ${PROJECT_SOURCE_DIR}/kernels/cuda)
+file(GLOB_RECURSE emulated CONFIGURE_DEPENDS ${cuda}/wrappers/*.cpp ${cuda}/ops/*.cpp ${cuda}/ops/*.cu)
 # What calls cuBLASLt and cuDNN has a plain counterpart here.
 list(FILTER emulated EXCLUDE REGEX "_(cublaslt|cudnn)\\.cpp$")
 file(GLOB plain CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_plain.cpp)
@@ -22,23 +22,23 @@ target_compile_options(stepcast_ops_emulated PRIVATE $<$<CONFIG:Release>:-O1>)
 target_link_libraries(stepcast_ops_emulated PUBLIC stepcast_emulation stepcast_cpu)
 
 # Programs on emulated kernels.
-file(GLOB launchers CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/kernels/device/cuda_*.cpp)
+file(GLOB launchers CONFIGURE_DEPENDS ${cuda}/device/cuda_*.cpp)
 add_library(stepcast_launchers_emulated STATIC
-            ${launchers} ${PROJECT_SOURCE_DIR}/kernels/device/nccl_exchange.cpp nccl_files.cpp)
+            ${launchers} ${cuda}/device/nccl_exchange.cpp nccl_files.cpp)
 target_compile_options(stepcast_launchers_emulated PRIVATE $<$<CONFIG:Release>:-O1>)
 target_link_libraries(stepcast_launchers_emulated PUBLIC stepcast_ops_emulated stepcast_live)
 
 # The profiler's view of a GPU, on an emulated one.
-set(reduction ${PROJECT_SOURCE_DIR}/kernels/cuda_profiler/occupying_reduction.cu)
+set(reduction ${cuda}/cuda_profiler/occupying_reduction.cu)
 set_source_files_properties(${reduction} PROPERTIES LANGUAGE CXX COMPILE_OPTIONS
                             "-Wno-unknown-pragmas")
 add_library(stepcast_cuda_profiler_emulated STATIC
-            ${PROJECT_SOURCE_DIR}/kernels/cuda_profiler/cuda_gpu.cpp ${reduction})
+            ${cuda}/cuda_profiler/cuda_gpu.cpp ${reduction})
 target_link_libraries(stepcast_cuda_profiler_emulated PUBLIC stepcast_launchers_emulated
                                                              stepcast_gpu_profiler)
 
 # A part for GPUs that stepcast can load, with emulated ones.
-stepcast_gpu_module(stepcast_emulated_module ${PROJECT_SOURCE_DIR}/kernels/device/gpu_module.cpp
+stepcast_gpu_module(stepcast_emulated_module ${cuda}/device/gpu_module.cpp
                     $<TARGET_OBJECTS:stepcast_emulation>
                     $<TARGET_OBJECTS:stepcast_ops_emulated>
                     $<TARGET_OBJECTS:stepcast_launchers_emulated>)

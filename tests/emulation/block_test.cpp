@@ -5,7 +5,7 @@
 
 #include <vector>
 
-#include "kernels/ops/launch.h"
+#include "kernels/cuda/ops/primitives/launch.h"
 #include "sim/base/error.h"
 
 namespace stepcast::cuda {

@@ -1,10 +1,10 @@
-// cuDNN's side of kernels/ops/convolution.h as plain loops over dense NCHW extents, straight from
-// its documentation: a cross-correlation, and its gradients.
+// cuDNN's side of kernels/cuda/ops/convolution.h as plain loops over dense NCHW extents, straight
+// from its documentation: a cross-correlation, and its gradients.
 #include <algorithm>
 #include <vector>
 
-#include "kernels/cpu/element.h"
-#include "kernels/ops/convolution.h"
+#include "kernels/cuda/ops/convolution.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cuda {
 namespace {

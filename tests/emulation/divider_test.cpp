@@ -1,4 +1,4 @@
-#include "kernels/ops/divider.h"
+#include "kernels/cuda/ops/primitives/divider.h"
 
 #include <gtest/gtest.h>
 

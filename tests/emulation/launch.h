@@ -1,7 +1,7 @@
-// kernels/ops/launch.h on the CPU.
+// kernels/cuda/ops/primitives/launch.h on the CPU.
 #pragma once
 
-#include "kernels/cuda/check.h"
+#include "kernels/cuda/wrappers/check.h"
 #include "tests/emulation/block.h"
 
 namespace stepcast::cuda {

@@ -1,6 +1,7 @@
-// cuDNN's side of kernels/ops/library_attention.h: it has no kernel, so that ours run.
-#include "kernels/cpu/element.h"
-#include "kernels/ops/library_attention.h"
+// cuDNN's side of kernels/cuda/ops/libraries/library_attention.h: it has no kernel, so that ours
+// run.
+#include "kernels/cuda/ops/libraries/library_attention.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cuda {
 

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "kernels/ranks/element.h"
+#include "kernels/runtime/ranks/element.h"
 
 namespace fs = std::filesystem;
 

@@ -1,10 +1,10 @@
-// cuBLASLt's side of kernels/ops/products.h as plain loops over column-major matrices, straight
-// from its documentation: D = epilogue(alpha * op(A) op(B) + beta * C).
+// cuBLASLt's side of kernels/cuda/ops/libraries/products.h as plain loops over column-major
+// matrices, straight from its documentation: D = epilogue(alpha * op(A) op(B) + beta * C).
 #include <cmath>
 
-#include "kernels/cpu/element.h"
-#include "kernels/ops/fp8.h"
-#include "kernels/ops/products.h"
+#include "kernels/cuda/ops/fp8.h"
+#include "kernels/cuda/ops/libraries/products.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::cuda {
 namespace {

@@ -1,9 +1,9 @@
-// kernels/ops/tensor_cores.h, lane by lane.
+// kernels/cuda/ops/primitives/tensor_cores.h, lane by lane.
 #pragma once
 
 #include <cstring>
 
-#include "kernels/cpu/element.h"
+#include "kernels/shapes/element.h"
 #include "tests/emulation/block.h"
 
 namespace stepcast::cuda {

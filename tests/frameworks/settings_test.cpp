@@ -1,16 +1,16 @@
 // Runs of other frameworks come in by their files of settings.
-#include "sim/frameworks/settings.h"
+#include "sim/interop/frameworks/settings.h"
 
 #include <gtest/gtest.h>
 
 #include "sim/base/file_io.h"
-#include "sim/frameworks/deepspeed.h"
-#include "sim/frameworks/megatron_flags.h"
-#include "sim/frameworks/nanotron.h"
-#include "sim/frameworks/nemo.h"
-#include "sim/frameworks/recognise.h"
-#include "sim/frameworks/torchtitan.h"
-#include "sim/frameworks/torchtitan_config.h"
+#include "sim/interop/frameworks/deepspeed.h"
+#include "sim/interop/frameworks/megatron_flags.h"
+#include "sim/interop/frameworks/nanotron.h"
+#include "sim/interop/frameworks/nemo.h"
+#include "sim/interop/frameworks/recognise.h"
+#include "sim/interop/frameworks/torchtitan.h"
+#include "sim/interop/frameworks/torchtitan_config.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

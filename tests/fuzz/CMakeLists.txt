@@ -13,14 +13,14 @@ function(fuzzed_library name)
   target_compile_options(fuzzed_${name} PRIVATE ${instrumented} -fsanitize=fuzzer-no-link)
   target_compile_definitions(fuzzed_${name} PRIVATE STEPCAST_VERSION="${PROJECT_VERSION}")
 endfunction()
-fuzzed_library(base FILES base/*.cpp LIBRARIES nlohmann_json::nlohmann_json ZLIB::ZLIB)
-fuzzed_library(ledger FILES ledger/csv*.cpp ledger/log_lines.cpp ledger/nccl_tests*.cpp network/bench_ops.cpp
+fuzzed_library(base FILES base/*.cpp LIBRARIES nlohmann_json::nlohmann_json ZLIB::ZLIB Eigen3::Eigen)
+fuzzed_library(calibration FILES calibration/log_lines.cpp calibration/nccl_tests*.cpp network/bench/bench_ops.cpp
                LIBRARIES fuzzed_base)
-fuzzed_library(exchange FILES topology/*.cpp exchange/bounded_xml.cpp exchange/n*.cpp exchange/pcie_slots.cpp
-                              exchange/topology_text.cpp
+fuzzed_library(topologies FILES topology/*.cpp interop/topologies/bounded_xml.cpp interop/topologies/n*.cpp
+                                interop/topologies/pcie_slots.cpp interop/topologies/topology_text.cpp
                LIBRARIES fuzzed_base PkgConfig::PUGIXML)
 
-foreach(parser json:base quantity:base table:ledger log:ledger matrix:exchange xml:exchange)
+foreach(parser json:base quantity:base table:base log:calibration matrix:topologies xml:topologies)
   string(REPLACE ":" ";" pair ${parser})
   list(GET pair 0 name)
   list(GET pair 1 library)

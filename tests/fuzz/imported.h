@@ -2,7 +2,7 @@
 // ourselves.
 #pragma once
 
-#include "sim/exchange/node_sketch.h"
+#include "sim/interop/topologies/node_sketch.h"
 
 namespace stepcast {
 

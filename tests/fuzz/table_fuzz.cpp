@@ -1,7 +1,7 @@
 // Tables as spreadsheets save them, and every cell read in every way.
 #include <cmath>
 
-#include "sim/ledger/csv.h"
+#include "sim/base/csv/csv.h"
 #include "tests/fuzz/fuzz.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

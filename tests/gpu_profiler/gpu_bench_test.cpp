@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "kernels/cpu/element.h"
+#include "kernels/shapes/element.h"
 #include "sim/base/error.h"
 #include "tests/gpu_profiler/simulated_gpu.h"
 

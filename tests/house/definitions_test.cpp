@@ -190,7 +190,10 @@ TEST(House, NoTwoFilesOfARoomHaveOwnThingsOfOneName) {
     }
   };
   for (const auto& room : fs::directory_iterator(fs::path(STEPCAST_SOURCE_DIR) / "sim"))
-    if (room.is_directory()) add_room(room.path());
+    if (room.path().filename() == "interop" || room.path().filename() == "html")
+      for (const auto& inner : fs::directory_iterator(room)) add_room(inner.path());
+    else if (room.is_directory())
+      add_room(room.path());
   add_room(fs::path(STEPCAST_SOURCE_DIR) / "tools/cli");
   EXPECT_GT(found.size(), 1000U);
   for (const auto& [name, files] : found)

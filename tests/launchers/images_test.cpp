@@ -2,9 +2,9 @@
 // the emulated GPU, against plain loops, on the operands that the profiler gives them.
 #include <gtest/gtest.h>
 
-#include "kernels/cpu/element.h"
-#include "kernels/cuda/stream.h"
-#include "kernels/device/cuda_launchers.h"
+#include "kernels/cuda/device/cuda_launchers.h"
+#include "kernels/cuda/wrappers/stream.h"
+#include "kernels/shapes/element.h"
 #include "sim/base/error.h"
 #include "tests/support/case_operands.h"
 #include "tests/support/small_kernels.h"

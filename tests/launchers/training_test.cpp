@@ -5,9 +5,9 @@
 
 #include <set>
 
-#include "kernels/device/cuda_launchers.h"
-#include "kernels/device/cuda_platform.h"
-#include "kernels/device/nccl_exchange.h"
+#include "kernels/cuda/device/cuda_launchers.h"
+#include "kernels/cuda/device/cuda_platform.h"
+#include "kernels/cuda/device/nccl_exchange.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {

@@ -1,10 +1,10 @@
-#include "kernels/live/arena.h"
+#include "kernels/runtime/live/arena.h"
 
 #include <gtest/gtest.h>
 
-#include "kernels/live/cpu_device.h"
-#include "kernels/live/step_plan.h"
-#include "kernels/live/weights.h"
+#include "kernels/runtime/live/cpu_device.h"
+#include "kernels/runtime/live/step_plan.h"
+#include "kernels/runtime/live/weights.h"
 #include "sim/memory/memory.h"
 #include "sim/program/builder.h"
 

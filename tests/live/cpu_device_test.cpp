@@ -1,10 +1,10 @@
 // A core as a device: what a rank shows while the machine gives it memory.
-#include "kernels/live/cpu_device.h"
+#include "kernels/runtime/live/cpu_device.h"
 
 #include <gtest/gtest.h>
 
 #include "kernels/launch/cpu_launchers.h"
-#include "kernels/ranks/process_facts.h"
+#include "kernels/runtime/ranks/process_facts.h"
 
 namespace stepcast {
 namespace {

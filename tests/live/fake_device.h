@@ -16,8 +16,8 @@
 #include <string>
 #include <vector>
 
-#include "kernels/live/cpu_device.h"
-#include "kernels/live/live_rank.h"
+#include "kernels/runtime/live/cpu_device.h"
+#include "kernels/runtime/live/live_rank.h"
 #include "sim/base/error.h"
 #include "sim/program/channels.h"
 

@@ -16,7 +16,7 @@
 #include <set>
 #include <thread>
 
-#include "kernels/ranks/process_group.h"
+#include "kernels/runtime/ranks/process_group.h"
 #include "sim/base/error.h"
 #include "tests/support/slowness.h"
 

@@ -1,4 +1,4 @@
-#include "kernels/live/gpu_placement.h"
+#include "kernels/runtime/live/gpu_placement.h"
 
 #include <gtest/gtest.h>
 

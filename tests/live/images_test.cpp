@@ -2,11 +2,11 @@
 // so that all plans have microbatches of one size.
 #include <gtest/gtest.h>
 
-#include "kernels/compare/comparison.h"
 #include "kernels/launch/cpu_launchers.h"
-#include "kernels/live/cpu_device.h"
-#include "kernels/live/image_source.h"
-#include "kernels/live/live_run.h"
+#include "kernels/runtime/compare/comparison.h"
+#include "kernels/runtime/live/cpu_device.h"
+#include "kernels/runtime/live/image_source.h"
+#include "kernels/runtime/live/live_run.h"
 #include "sim/lowering/lower.h"
 #include "sim/memory/memory.h"
 #include "sim/model/composition.h"

@@ -1,14 +1,14 @@
 // Runs of whole jobs in processes: what they train, what they keep when they fail, what they
 // refuse.
-#include "kernels/live/live_run.h"
+#include "kernels/runtime/live/live_run.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <cmath>
 
-#include "kernels/compare/comparison.h"
-#include "kernels/live/program_bench.h"
+#include "kernels/runtime/compare/comparison.h"
+#include "kernels/runtime/live/program_bench.h"
 #include "sim/base/error.h"
 #include "tests/live/train.h"
 

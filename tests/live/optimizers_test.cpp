@@ -4,7 +4,7 @@
 
 #include <cmath>
 
-#include "sim/lowering/updates/newton_schulz.h"
+#include "sim/lowering/optimizer/newton_schulz.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {

@@ -3,7 +3,7 @@
 
 #include <random>
 
-#include "sim/plan/replica_rules.h"
+#include "sim/plan/rules/replica_rules.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {

@@ -1,12 +1,12 @@
 // Kernels that only say that they were called: which ones a bench runs, and in which order.
-#include "kernels/live/step_kernel_bench.h"
+#include "kernels/runtime/live/step_kernel_bench.h"
 
 #include <gtest/gtest.h>
 
 #include <vector>
 
-#include "kernels/live/batch_source.h"
-#include "kernels/live/program_bench.h"
+#include "kernels/runtime/live/batch_source.h"
+#include "kernels/runtime/live/program_bench.h"
 #include "tests/live/train.h"
 
 namespace stepcast::live_test {

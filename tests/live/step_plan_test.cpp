@@ -1,4 +1,4 @@
-#include "kernels/live/step_plan.h"
+#include "kernels/runtime/live/step_plan.h"
 
 #include <gtest/gtest.h>
 

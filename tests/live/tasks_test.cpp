@@ -3,7 +3,7 @@
 
 #include <cmath>
 
-#include "sim/base/random_draws.h"
+#include "sim/base/numerics/random_draws.h"
 #include "sim/model/composition.h"
 #include "sim/plan/stage_plan.h"
 #include "tests/live/reader.h"

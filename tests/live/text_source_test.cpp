@@ -1,4 +1,4 @@
-#include "kernels/live/text_source.h"
+#include "kernels/runtime/live/text_source.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "sim/lowering/schedules.h"
+#include "sim/lowering/pipeline/schedules.h"
 
 #include <gtest/gtest.h>
 
@@ -10,7 +10,7 @@
 #include <tuple>
 
 #include "sim/base/error.h"
-#include "sim/plan/schedule_rules.h"
+#include "sim/plan/rules/schedule_rules.h"
 
 namespace stepcast {
 namespace {
@@ -279,7 +279,7 @@ TEST(Schedules, TakeAsLongAsWorkedOutWithUnequalPasses) {
   EXPECT_NEAR(walk.step_time(), 1293.577, 5e-4);
 }
 
-/// What plan/feasibility.cpp allows.
+/// What plan/rules/feasibility.cpp allows.
 bool is_allowed(const Schedule& schedule, const StagePosition& at) {
   if (schedule.name == "interleaved") return at.microbatches % at.stages == 0;
   if (schedule.name == "dualpipe" && (at.stages % 2 != 0 || at.microbatches % 2 != 0)) return false;

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "sim/lowering/server_groups.h"
+#include "sim/lowering/replicas/server_groups.h"
 
 namespace stepcast {
 namespace {

@@ -1,4 +1,4 @@
-#include "sim/lowering/stage_layout.h"
+#include "sim/lowering/pipeline/stage_layout.h"
 
 #include <gtest/gtest.h>
 

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "kernels/ranks/rank_context.h"
+#include "kernels/runtime/ranks/rank_context.h"
 #include "sim/base/fingerprint.h"
 
 namespace stepcast {

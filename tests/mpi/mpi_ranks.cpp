@@ -22,10 +22,10 @@
 #include <string_view>
 #include <vector>
 
-#include "kernels/live/batch_source.h"
-#include "kernels/mpi/mpi_group.h"
-#include "kernels/mpi/mpi_live_run.h"
-#include "kernels/mpi/rank_watch.h"
+#include "kernels/runtime/live/batch_source.h"
+#include "kernels/runtime/mpi/mpi_group.h"
+#include "kernels/runtime/mpi/mpi_live_run.h"
+#include "kernels/runtime/mpi/rank_watch.h"
 #include "sim/base/error.h"
 #include "tests/live/train.h"
 #include "tests/mpi/exchange.h"

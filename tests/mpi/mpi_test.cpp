@@ -5,7 +5,7 @@
 #include <regex>
 #include <thread>
 
-#include "kernels/ranks/thread_group.h"
+#include "kernels/runtime/ranks/thread_group.h"
 #include "tests/mpi/exchange.h"
 #include "tests/mpi/run_mpi.h"
 #include "tests/support/processes.h"

@@ -1,5 +1,5 @@
 // What is said, and how all ranks end, when some of them can't go on.
-#include "kernels/mpi/rank_words.h"
+#include "kernels/runtime/mpi/rank_words.h"
 
 #include <gtest/gtest.h>
 

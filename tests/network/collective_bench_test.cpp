@@ -1,5 +1,5 @@
 // nccl-tests as predictions: its definitions of bandwidth, its send/recv ring, forced choices.
-#include "sim/network/collective_bench.h"
+#include "sim/network/bench/collective_bench.h"
 
 #include <gtest/gtest.h>
 

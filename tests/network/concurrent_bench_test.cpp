@@ -1,4 +1,4 @@
-#include "sim/network/concurrent_bench.h"
+#include "sim/network/bench/concurrent_bench.h"
 
 #include <gtest/gtest.h>
 

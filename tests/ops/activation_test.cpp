@@ -1,4 +1,4 @@
-#include "kernels/ops/activation.h"
+#include "kernels/cuda/ops/activation.h"
 
 #include "kernels/reference/activation.h"
 #include "tests/ops/on_device.h"

@@ -1,4 +1,4 @@
-#include "kernels/ops/attention.h"
+#include "kernels/cuda/ops/attention.h"
 
 #include <cmath>
 #include <limits>

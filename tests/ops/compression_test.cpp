@@ -1,5 +1,5 @@
 // To the bit what kernels/cpu/compression.h computes, which tests/cpu compares with its definition.
-#include "kernels/ops/compression.h"
+#include "kernels/cuda/ops/compression.h"
 
 #include "tests/ops/on_device.h"
 

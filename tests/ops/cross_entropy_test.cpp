@@ -1,4 +1,4 @@
-#include "kernels/ops/cross_entropy.h"
+#include "kernels/cuda/ops/cross_entropy.h"
 
 #include <cmath>
 

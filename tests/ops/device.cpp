@@ -1,7 +1,7 @@
 // Every test of this folder needs a device; the emulation always has one.
 #include <gtest/gtest.h>
 
-#include "kernels/cuda/check.h"
+#include "kernels/cuda/wrappers/check.h"
 
 namespace stepcast {
 namespace {

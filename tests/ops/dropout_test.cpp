@@ -1,4 +1,4 @@
-#include "kernels/ops/dropout.h"
+#include "kernels/cuda/ops/dropout.h"
 
 #include "kernels/reference/dropout.h"
 #include "tests/ops/on_device.h"

@@ -1,4 +1,4 @@
-#include "kernels/ops/elementwise.h"
+#include "kernels/cuda/ops/elementwise.h"
 
 #include "tests/ops/on_device.h"
 

@@ -1,4 +1,4 @@
-#include "kernels/ops/embedding.h"
+#include "kernels/cuda/ops/embedding.h"
 
 #include "kernels/reference/embedding.h"
 #include "tests/ops/on_device.h"

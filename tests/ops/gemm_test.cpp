@@ -1,11 +1,11 @@
 // What cuBLASLt is told comes to the product of kernels/reference/gemm.h: in the emulation its side
 // is plain loops over column-major matrices.
-#include "kernels/ops/gemm.h"
+#include "kernels/cuda/ops/gemm.h"
 
 #include <cmath>
 
-#include "kernels/ops/fp8.h"
-#include "kernels/ops/lt_arguments.h"
+#include "kernels/cuda/ops/fp8.h"
+#include "kernels/cuda/ops/libraries/lt_arguments.h"
 #include "kernels/reference/gemm.h"
 #include "sim/base/error.h"
 #include "tests/ops/on_device.h"

@@ -1,9 +1,9 @@
 // Kernels of images: convolution, batch norm, pooling.
 #include <array>
 
-#include "kernels/ops/batch_norm.h"
-#include "kernels/ops/convolution.h"
-#include "kernels/ops/pooling.h"
+#include "kernels/cuda/ops/batch_norm.h"
+#include "kernels/cuda/ops/convolution.h"
+#include "kernels/cuda/ops/pooling.h"
 #include "kernels/reference/batch_norm.h"
 #include "kernels/reference/convolution.h"
 #include "kernels/reference/pooling.h"

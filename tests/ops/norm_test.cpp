@@ -1,4 +1,4 @@
-#include "kernels/ops/norm.h"
+#include "kernels/cuda/ops/norm.h"
 
 #include "kernels/reference/norm.h"
 #include "sim/base/error.h"

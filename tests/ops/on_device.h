@@ -4,7 +4,7 @@
 #include <type_traits>
 #include <vector>
 
-#include "kernels/ops/device_context.h"
+#include "kernels/cuda/ops/device_context.h"
 #include "tests/support/tensors.h"
 
 namespace stepcast {

@@ -1,4 +1,4 @@
-#include "kernels/ops/optimizer.h"
+#include "kernels/cuda/ops/optimizer.h"
 
 #include <cmath>
 

@@ -1,4 +1,4 @@
-#include "kernels/ops/rotary.h"
+#include "kernels/cuda/ops/rotary.h"
 
 #include "kernels/reference/rotary.h"
 #include "tests/ops/on_device.h"

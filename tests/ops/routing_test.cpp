@@ -1,5 +1,5 @@
 // As kernels/cpu/routing.h computes it, which tests/cpu compares with plain loops.
-#include "kernels/ops/routing.h"
+#include "kernels/cuda/ops/routing.h"
 
 #include "tests/ops/on_device.h"
 

@@ -1,4 +1,4 @@
-#include "kernels/ops/softmax.h"
+#include "kernels/cuda/ops/softmax.h"
 
 #include "kernels/reference/softmax.h"
 #include "tests/ops/on_device.h"

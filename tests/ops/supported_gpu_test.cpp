@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "kernels/cuda/check.h"
+#include "kernels/cuda/wrappers/check.h"
 #include "sim/base/error.h"
 
 namespace stepcast {

@@ -1,5 +1,5 @@
 // Choices of a page become changes of a scenario, or a sentence.
-#include "sim/pages/controls.h"
+#include "sim/html/pages/controls.h"
 
 #include <gtest/gtest.h>
 

@@ -5,11 +5,11 @@
 #include <pugixml.hpp>
 #include <sstream>
 
-#include "sim/pages/compare_page.h"
-#include "sim/pages/explain_page.h"
-#include "sim/pages/page.h"
-#include "sim/pages/report_page.h"
-#include "sim/pages/search_page.h"
+#include "sim/html/pages/compare_page.h"
+#include "sim/html/pages/explain_page.h"
+#include "sim/html/pages/page.h"
+#include "sim/html/pages/report_page.h"
+#include "sim/html/pages/search_page.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

@@ -1,5 +1,5 @@
 // What plans for models made of parts are refused for.
-#include "sim/plan/composition_rules.h"
+#include "sim/plan/rules/composition_rules.h"
 
 #include <gtest/gtest.h>
 

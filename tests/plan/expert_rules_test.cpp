@@ -1,5 +1,5 @@
 // Where experts may lie: a second grid over the ranks of a stage.
-#include "sim/plan/expert_rules.h"
+#include "sim/plan/rules/expert_rules.h"
 
 #include <gtest/gtest.h>
 

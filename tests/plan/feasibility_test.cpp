@@ -1,12 +1,12 @@
 // Each rule, the wording of what a user sees, and the search for the nearest plan against brute
 // force.
-#include "sim/plan/feasibility.h"
+#include "sim/plan/rules/feasibility.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
-#include "sim/plan/divisors.h"
+#include "sim/plan/rules/divisors.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {

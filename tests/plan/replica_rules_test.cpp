@@ -1,5 +1,5 @@
 // What a plan may say of its replicas, in the words that a user sees.
-#include "sim/plan/replica_rules.h"
+#include "sim/plan/rules/replica_rules.h"
 
 #include <gtest/gtest.h>
 

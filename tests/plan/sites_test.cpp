@@ -6,8 +6,8 @@
 #include "sim/plan/gossip_graphs.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/rank_grid.h"
+#include "sim/plan/rules/site_rules.h"
 #include "sim/plan/site_methods.h"
-#include "sim/plan/site_rules.h"
 
 namespace stepcast {
 namespace {

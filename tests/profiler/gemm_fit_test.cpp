@@ -7,7 +7,7 @@
 
 #include "kernels/profiler/kernel_fit.h"
 #include "kernels/profiler/sweep.h"
-#include "sim/base/statistics.h"
+#include "sim/base/numerics/statistics.h"
 
 namespace stepcast {
 namespace {

@@ -1,5 +1,5 @@
 // What a person at a terminal sees of long work.
-#include "tools/cli/progress.h"
+#include "tools/cli/common/progress.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>

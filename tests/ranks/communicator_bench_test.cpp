@@ -1,10 +1,10 @@
 // The benchmark of communicators: sizes as nccl-tests counts them, and results that are right. How
 // fast is the business of whoever runs it.
-#include "kernels/ranks/communicator_bench.h"
+#include "kernels/runtime/ranks/communicator_bench.h"
 
 #include <gtest/gtest.h>
 
-#include "kernels/ranks/thread_group.h"
+#include "kernels/runtime/ranks/thread_group.h"
 
 namespace stepcast {
 namespace {

@@ -1,5 +1,5 @@
 // Ranks as threads that the test pins: who shares a core is known.
-#include "kernels/ranks/core_share.h"
+#include "kernels/runtime/ranks/core_share.h"
 
 #include <gtest/gtest.h>
 #include <sched.h>
@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "kernels/ranks/thread_group.h"
+#include "kernels/runtime/ranks/thread_group.h"
 
 namespace stepcast {
 namespace {

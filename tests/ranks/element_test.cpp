@@ -1,5 +1,5 @@
 // Sums and maxima of every element type, and the rounding of halves against fp32's own arithmetic.
-#include "kernels/ranks/element.h"
+#include "kernels/runtime/ranks/element.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 #include <span>
 #include <vector>
 
-#include "kernels/cpu/element.h"
+#include "kernels/shapes/element.h"
 #include "sim/base/error.h"
 
 namespace stepcast {

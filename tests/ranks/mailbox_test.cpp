@@ -1,5 +1,5 @@
 // Messages between one writer and one reader: order, room that is used again, and bounds.
-#include "kernels/ranks/mailbox.h"
+#include "kernels/runtime/ranks/mailbox.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Ranks as processes: they talk, keep results, and every way to fail is noticed and named.
-#include "kernels/ranks/process_group.h"
+#include "kernels/runtime/ranks/process_group.h"
 
 #include <gtest/gtest.h>
 #include <signal.h>

@@ -1,6 +1,6 @@
 // Collectives on real numbers, between 2 to 9 ranks that are threads of this process. Integers as
 // floats: sums below 2^24 are exact, so results are compared with ==.
-#include "kernels/ranks/shared_communicator.h"
+#include "kernels/runtime/ranks/shared_communicator.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 #include <numeric>
 #include <random>
 
-#include "kernels/ranks/thread_group.h"
+#include "kernels/runtime/ranks/thread_group.h"
 #include "sim/base/error.h"
 #include "sim/collective/algorithms.h"
 #include "sim/collective/verify.h"

@@ -10,8 +10,8 @@
 #include <span>
 #include <vector>
 
-#include "kernels/cpu/element.h"
 #include "kernels/reference/tolerance.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast {
 

@@ -1,4 +1,4 @@
-#include "kernels/training/halving.h"
+#include "kernels/runtime/training/halving.h"
 
 #include <gtest/gtest.h>
 

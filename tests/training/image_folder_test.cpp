@@ -1,5 +1,5 @@
 // Folders of images that the libraries themselves have written.
-#include "kernels/training/image_folder.h"
+#include "kernels/runtime/training/image_folder.h"
 
 #ifdef STEPCAST_HAS_IMAGES
 #include <gtest/gtest.h>
@@ -8,7 +8,7 @@
 
 #include <filesystem>
 
-#include "kernels/training/image_file.h"
+#include "kernels/runtime/training/image_file.h"
 #include "sim/base/error.h"
 #include "tests/support/scratch_folder.h"
 

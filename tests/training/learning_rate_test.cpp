@@ -1,10 +1,10 @@
-#include "kernels/training/learning_rate.h"
+#include "kernels/runtime/training/learning_rate.h"
 
 #include <gtest/gtest.h>
 
 #include <cmath>
 
-#include "kernels/training/plateau.h"
+#include "kernels/runtime/training/plateau.h"
 
 namespace stepcast {
 namespace {

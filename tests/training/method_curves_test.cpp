@@ -1,10 +1,10 @@
-#include "kernels/training/method_curves.h"
+#include "kernels/runtime/training/method_curves.h"
 
 #include <gtest/gtest.h>
 
 #include "sim/base/json_document.h"
 #include "sim/base/json_merge.h"
-#include "sim/drawing/chart.h"
+#include "sim/html/drawing/chart.h"
 
 namespace stepcast {
 namespace {

@@ -1,8 +1,8 @@
-#include "kernels/training/run_events.h"
+#include "kernels/runtime/training/run_events.h"
 
 #include <gtest/gtest.h>
 
-#include "kernels/live/live_run.h"
+#include "kernels/runtime/live/live_run.h"
 #include "sim/program/traffic.h"
 #include "tests/live/train.h"
 #include "tests/support/event_reader.h"

@@ -1,4 +1,4 @@
-#include "kernels/training/safetensors.h"
+#include "kernels/runtime/training/safetensors.h"
 
 #include <gtest/gtest.h>
 

@@ -1,14 +1,14 @@
 // A training that is saved and goes on under another plan has the losses of one that never stopped.
-#include "kernels/training/saved_model.h"
+#include "kernels/runtime/training/saved_model.h"
 
 #include <gtest/gtest.h>
 
 #include <cmath>
 #include <optional>
 
-#include "kernels/live/live_run.h"
-#include "kernels/live/weights.h"
-#include "kernels/training/course.h"
+#include "kernels/runtime/live/live_run.h"
+#include "kernels/runtime/live/weights.h"
+#include "kernels/runtime/training/course.h"
 #include "tests/live/reader.h"
 #include "tests/support/scratch_folder.h"
 

@@ -5,9 +5,9 @@
 #include <iostream>
 #include <map>
 
-#include "sim/ledger/validate.h"
-#include "sim/ledger/validation_text.h"
 #include "sim/stepcast.h"
+#include "sim/validation/validate.h"
+#include "sim/validation/validation_text.h"
 #include "tests/support/scratch_folder.h"
 
 namespace stepcast {

@@ -5,14 +5,14 @@
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
-#include "sim/ledger/collective_calibration.h"
-#include "sim/ledger/collective_fit_text.h"
-#include "sim/ledger/collective_one_sweep.h"
+#include "sim/calibration/collective_calibration.h"
+#include "sim/calibration/collective_fit_text.h"
+#include "sim/calibration/collective_one_sweep.h"
 #include "sim/scenario/resolve.h"
 #include "sim/topology/chip_name.h"
 #include "tools/cli/collective_setup.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/named_by.h"
+#include "tools/cli/common/named_by.h"
 
 namespace stepcast::cli {
 namespace {

@@ -11,8 +11,8 @@
 #include "sim/scenario/resolve.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/memory_fit.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/memory_fit.h"
+#include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
 namespace {

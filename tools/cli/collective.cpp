@@ -6,10 +6,10 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
-#include "tools/cli/collective_live.h"
 #include "tools/cli/collective_sweep.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/sizes.h"
+#include "tools/cli/common/sizes.h"
+#include "tools/cli/live/collective_live.h"
 
 namespace stepcast::cli {
 namespace {

@@ -7,8 +7,8 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
+#include "sim/network/bench/concurrent_bench.h"
 #include "sim/network/busy_links.h"
-#include "sim/network/concurrent_bench.h"
 #include "tools/cli/collective_setup.h"
 
 namespace stepcast::cli {

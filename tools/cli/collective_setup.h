@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/network/collective_bench.h"
+#include "sim/network/bench/collective_bench.h"
 #include "sim/topology/topology.h"
 
 namespace stepcast::cli {

@@ -5,8 +5,8 @@
 #include <functional>
 #include <string>
 
-#include "tools/cli/failure.h"
-#include "tools/cli/options.h"
+#include "tools/cli/common/failure.h"
+#include "tools/cli/common/options.h"
 
 namespace stepcast::cli {
 

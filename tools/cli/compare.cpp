@@ -5,10 +5,10 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/pages/compare_page.h"
+#include "sim/html/pages/compare_page.h"
 #include "sim/trace/compare_traces.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
 namespace {

@@ -3,10 +3,10 @@
 #include <memory>
 #include <utility>
 
-#include "sim/pages/explain_page.h"
+#include "sim/html/pages/explain_page.h"
 #include "sim/search/against.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
 namespace {

@@ -4,15 +4,15 @@
 #include <memory>
 
 #include "sim/base/file_io.h"
-#include "sim/chakra/chakra_export.h"
-#include "sim/exchange/platform_xml.h"
-#include "sim/frameworks/megatron_command.h"
-#include "sim/frameworks/torchtitan_config.h"
+#include "sim/interop/chakra/chakra_export.h"
+#include "sim/interop/frameworks/megatron_command.h"
+#include "sim/interop/frameworks/torchtitan_config.h"
+#include "sim/interop/topologies/platform_xml.h"
 #include "sim/scenario/scenario.h"
 #include "sim/scenario/training_step.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/gpus_option.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/gpus_option.h"
+#include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
 namespace {

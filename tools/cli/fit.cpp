@@ -1,4 +1,4 @@
-#include "sim/ledger/fit.h"
+#include "sim/calibration/fit.h"
 
 #include <filesystem>
 #include <memory>
@@ -8,8 +8,8 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/progress.h"
-#include "tools/cli/stack_file.h"
+#include "tools/cli/common/progress.h"
+#include "tools/cli/common/stack_file.h"
 
 namespace stepcast::cli {
 namespace {

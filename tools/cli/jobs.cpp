@@ -10,9 +10,9 @@
 #include "sim/report/report_text.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/memory_fit.h"
-#include "tools/cli/progress.h"
-#include "tools/cli/trace_file.h"
+#include "tools/cli/common/memory_fit.h"
+#include "tools/cli/common/progress.h"
+#include "tools/cli/common/trace_file.h"
 
 namespace stepcast::cli {
 namespace {

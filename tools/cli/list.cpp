@@ -7,7 +7,7 @@
 #include "sim/base/json_writer.h"
 #include "sim/collective/algorithms.h"
 #include "sim/compute/kernels.h"
-#include "sim/lowering/schedules.h"
+#include "sim/lowering/pipeline/schedules.h"
 #include "sim/model/optimizers.h"
 #include "sim/plan/compressors.h"
 #include "sim/plan/gossip_graphs.h"

@@ -6,7 +6,7 @@
 #include <csignal>
 #include <exception>
 
-#include "tools/cli/failure.h"
+#include "tools/cli/common/failure.h"
 #include "tools/cli/run_command.h"
 
 namespace stepcast::cli {

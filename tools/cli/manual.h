@@ -4,7 +4,7 @@
 #include <deque>
 #include <string>
 
-#include "tools/cli/parser.h"
+#include "tools/cli/common/parser.h"
 
 namespace stepcast::cli {
 

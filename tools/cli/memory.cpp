@@ -4,7 +4,7 @@
 #include "sim/report/report_text.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
 namespace {

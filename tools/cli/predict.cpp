@@ -5,7 +5,7 @@
 #include <memory>
 #include <utility>
 
-#include "sim/pages/report_page.h"
+#include "sim/html/pages/report_page.h"
 #include "sim/report/predicted_events.h"
 #include "sim/report/quote.h"
 #include "sim/report/report_json.h"
@@ -14,10 +14,10 @@
 #include "sim/stepcast.h"
 #include "sim/stragglers/report.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/memory_fit.h"
-#include "tools/cli/progress.h"
-#include "tools/cli/simulation_arguments.h"
-#include "tools/cli/trace_file.h"
+#include "tools/cli/common/memory_fit.h"
+#include "tools/cli/common/progress.h"
+#include "tools/cli/common/simulation_arguments.h"
+#include "tools/cli/common/trace_file.h"
 
 namespace stepcast::cli {
 namespace {

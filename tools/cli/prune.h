@@ -3,7 +3,7 @@
 
 #include <functional>
 
-#include "tools/cli/options.h"
+#include "tools/cli/common/options.h"
 
 namespace stepcast::cli {
 

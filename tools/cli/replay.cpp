@@ -1,5 +1,5 @@
 // stepcast replay: Chakra traces on the network of a cluster.
-#include "sim/chakra/replay.h"
+#include "sim/interop/chakra/replay.h"
 
 #include <memory>
 
@@ -9,7 +9,7 @@
 #include "sim/report/report_json.h"
 #include "sim/report/report_text.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
 namespace {

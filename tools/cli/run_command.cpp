@@ -11,8 +11,8 @@
 #include "sim/base/input_guard.h"
 #include "sim/base/nearest_name.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/parser.h"
 #include "tools/cli/manual.h"
-#include "tools/cli/parser.h"
 #include "tools/cli/prune.h"
 
 namespace stepcast::cli {

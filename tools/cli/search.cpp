@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "sim/base/plain_text.h"
-#include "sim/pages/search_page.h"
+#include "sim/html/pages/search_page.h"
 #include "sim/search/search_text.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/progress.h"
 #include "tools/cli/search_offers.h"
 #include "tools/cli/search_study.h"
 

@@ -7,7 +7,7 @@
 #include "sim/offers/offer_files.h"
 #include "sim/offers/offers_text.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
 namespace {

@@ -6,7 +6,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/study/sqlite_store.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
 namespace {

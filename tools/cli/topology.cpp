@@ -12,14 +12,14 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/drawing/topology_svg.h"
-#include "sim/pages/topology_page.h"
+#include "sim/html/drawing/topology_svg.h"
+#include "sim/html/pages/topology_page.h"
 #include "sim/scenario/scenario.h"
 #include "sim/topology/inspect.h"
 #include "sim/topology/switchgear.h"
 #include "sim/topology/upkeep.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/gpus_option.h"
+#include "tools/cli/common/gpus_option.h"
 
 namespace stepcast::cli {
 namespace {

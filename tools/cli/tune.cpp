@@ -3,8 +3,8 @@
 
 #include "sim/study/tuning.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/live_tune.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/progress.h"
+#include "tools/cli/live/live_tune.h"
 
 namespace stepcast::cli {
 namespace {

@@ -1,4 +1,4 @@
-#include "sim/ledger/validate.h"
+#include "sim/validation/validate.h"
 
 #include <algorithm>
 #include <cstdio>
@@ -7,10 +7,10 @@
 
 #include "sim/base/input_guard.h"
 #include "sim/base/plain_text.h"
-#include "sim/ledger/scenario_folder.h"
-#include "sim/ledger/validation_text.h"
+#include "sim/validation/scenario_folder.h"
+#include "sim/validation/validation_text.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
 namespace {

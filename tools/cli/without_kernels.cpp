@@ -1,8 +1,8 @@
 // The commands that run kernels, in a build that leaves kernels out.
 #include "sim/base/error.h"
-#include "tools/cli/collective_live.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/live_tune.h"
+#include "tools/cli/live/collective_live.h"
+#include "tools/cli/live/live_tune.h"
 
 namespace stepcast::cli {
 namespace {

@@ -12,7 +12,7 @@
 #include "sim/base/json_fields.h"
 #include "sim/base/json_writer.h"
 #include "tools/cli/commands.h"
-#include "tools/cli/output.h"
+#include "tools/cli/common/output.h"
 #include "tools/cli/run_command.h"
 
 namespace stepcast::cli {

@@ -3,10 +3,10 @@
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
-# The rooms that the front door needs, as one archive.
-set(rooms base compute collective topology model plan program lowering memory cost trace network engine run scenario
+# The modules behind sim/stepcast.h, as one archive.
+set(modules base compute collective topology model plan program lowering memory cost trace network engine run scenario
           report front)
-list(TRANSFORM rooms REPLACE "(.+)" "$<TARGET_OBJECTS:stepcast_\\1>" OUTPUT_VARIABLE objects)
+list(TRANSFORM modules REPLACE "(.+)" "$<TARGET_OBJECTS:stepcast_\\1>" OUTPUT_VARIABLE objects)
 add_library(stepcast_library STATIC ${objects})
 add_library(stepcast::stepcast ALIAS stepcast_library)
 set_target_properties(stepcast_library PROPERTIES OUTPUT_NAME stepcast LINKER_LANGUAGE CXX)

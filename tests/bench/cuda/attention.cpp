@@ -1,7 +1,7 @@
 // Our fused attention beside cuDNN's, causal, bf16. 16,384 tokens in sequences of three lengths, 32
 // heads of 64 or 128, with keys' heads of their own or one for four. Half of the scores of a causal
 // mask are products of two (forward) or five (backward) matrices [Dao 2023, section 4.1].
-#include "kernels/ops/attention.h"
+#include "kernels/cuda/ops/attention.h"
 
 #include <array>
 #include <cmath>

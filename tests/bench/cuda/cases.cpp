@@ -7,9 +7,9 @@
 #include <random>
 #include <vector>
 
-#include "kernels/ops/fp8.h"
+#include "kernels/cuda/ops/fp8.h"
 #include "sim/base/error.h"
-#include "sim/base/statistics.h"
+#include "sim/base/numerics/statistics.h"
 
 namespace stepcast::bench {
 namespace {

@@ -12,8 +12,8 @@
 #include <functional>
 #include <string>
 
-#include "kernels/cpu/element.h"
-#include "kernels/ops/device_context.h"
+#include "kernels/cuda/ops/device_context.h"
+#include "kernels/shapes/element.h"
 
 namespace stepcast::bench {
 

@@ -1,7 +1,7 @@
 // Attention over tensors without gaps, token by token, as the graphs of cuDNN are told of them.
 #pragma once
 
-#include "kernels/ops/attention_graph_cudnn.h"
+#include "kernels/cuda/ops/libraries/attention_graph_cudnn.h"
 
 namespace stepcast::bench {
 

@@ -1,9 +1,9 @@
 // Activations, rotary embedding, residual and dropout: kernels that work by element.
 #include <memory>
 
-#include "kernels/ops/activation.h"
-#include "kernels/ops/dropout.h"
-#include "kernels/ops/rotary.h"
+#include "kernels/cuda/ops/activation.h"
+#include "kernels/cuda/ops/dropout.h"
+#include "kernels/cuda/ops/rotary.h"
 #include "tests/bench/cuda/cases.h"
 
 namespace stepcast::bench {

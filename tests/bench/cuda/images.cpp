@@ -1,8 +1,8 @@
 // Convolution (by cuDNN), batch norm and pooling of images, in fp32: layers of ResNet-50 [He et al.
 // 2016, table 1] on 64 and more images.
-#include "kernels/ops/batch_norm.h"
-#include "kernels/ops/convolution.h"
-#include "kernels/ops/pooling.h"
+#include "kernels/cuda/ops/batch_norm.h"
+#include "kernels/cuda/ops/convolution.h"
+#include "kernels/cuda/ops/pooling.h"
 #include "tests/bench/cuda/cases.h"
 
 namespace stepcast::bench {

@@ -6,7 +6,7 @@
 #include <exception>
 #include <string>
 
-#include "kernels/cuda/check.h"
+#include "kernels/cuda/wrappers/check.h"
 #include "tests/bench/cuda/cases.h"
 
 namespace stepcast::bench {

@@ -4,10 +4,10 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "kernels/cuda/check.h"
-#include "kernels/ops/compression.h"
-#include "kernels/ops/elementwise.h"
-#include "kernels/ops/fp8.h"
+#include "kernels/cuda/ops/compression.h"
+#include "kernels/cuda/ops/elementwise.h"
+#include "kernels/cuda/ops/fp8.h"
+#include "kernels/cuda/wrappers/check.h"
 #include "tests/bench/cuda/cases.h"
 
 namespace stepcast::bench {

@@ -7,7 +7,8 @@
 namespace stepcast::bench {
 namespace {
 
-constexpr std::size_t kWorkspace = 32 << 20;  ///< as ours (kernels/ops/products_cublaslt.cpp)
+constexpr std::size_t kWorkspace =
+    32 << 20;  ///< as ours (kernels/cuda/ops/libraries/products_cublaslt.cpp)
 
 void check(cublasStatus_t status, const char* call) {
   if (status != CUBLAS_STATUS_SUCCESS)

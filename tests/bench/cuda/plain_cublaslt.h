@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <memory>
 
-#include "kernels/ops/device_context.h"
+#include "kernels/cuda/ops/device_context.h"
 
 namespace stepcast::bench {
 

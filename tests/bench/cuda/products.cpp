@@ -1,8 +1,8 @@
-// Matrix products through kernels/ops/gemm.h, beside a bare cublasLtMatmul of the same work.
+// Matrix products through kernels/cuda/ops/gemm.h, beside a bare cublasLtMatmul of the same work.
 #include <array>
 #include <memory>
 
-#include "kernels/ops/gemm.h"
+#include "kernels/cuda/ops/gemm.h"
 #include "tests/bench/cuda/cases.h"
 #include "tests/bench/cuda/plain_cublaslt.h"
 
@@ -87,7 +87,7 @@ void add_layouts(Bench& bench, const std::string& name, Dtype dtype, Dtype resul
   const Gemm square{.m = kN, .n = kN, .k = kN};
   Gemm nt = square, tn = square;
   nt.transpose_b = tn.transpose_a = true;
-  // fp8 products have this one layout (kernels/ops/gemm.h).
+  // fp8 products have this one layout (kernels/cuda/ops/gemm.h).
   if (dtype != Dtype::kFp8) {
     product(bench, name + " NN", {.shape = square, .dtype = dtype, .result = result});
     product(bench, name + " TN", {.shape = tn, .dtype = dtype, .result = result});

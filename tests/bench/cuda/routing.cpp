@@ -1,5 +1,5 @@
 // Experts: their choice, and tokens as rows of 64 experts, eight for each, there and back.
-#include "kernels/ops/routing.h"
+#include "kernels/cuda/ops/routing.h"
 
 #include <memory>
 

@@ -1,8 +1,8 @@
 // Norms, softmax, cross-entropy, embedding: kernels that work by row.
-#include "kernels/ops/cross_entropy.h"
-#include "kernels/ops/embedding.h"
-#include "kernels/ops/norm.h"
-#include "kernels/ops/softmax.h"
+#include "kernels/cuda/ops/cross_entropy.h"
+#include "kernels/cuda/ops/embedding.h"
+#include "kernels/cuda/ops/norm.h"
+#include "kernels/cuda/ops/softmax.h"
 #include "tests/bench/cuda/cases.h"
 
 namespace stepcast::bench {

@@ -2,8 +2,8 @@
 // heads of 128, each head dense. The products are of whole matrices, with what the mask hides.
 #include <cmath>
 
-#include "kernels/ops/gemm.h"
-#include "kernels/ops/softmax.h"
+#include "kernels/cuda/ops/gemm.h"
+#include "kernels/cuda/ops/softmax.h"
 #include "tests/bench/cuda/cases.h"
 
 namespace stepcast::bench {

@@ -1,5 +1,5 @@
 // Optimizers, the norm of the gradient and its clipping, on flat fp32 buffers.
-#include "kernels/ops/optimizer.h"
+#include "kernels/cuda/ops/optimizer.h"
 #include "tests/bench/cuda/cases.h"
 
 namespace stepcast::bench {

@@ -1,4 +1,4 @@
-// The words of CUDA C++ that kernels/ops/ uses, for a C++ compiler. What a word does is in
+// The words of CUDA C++ that kernels/cuda/ops/ uses, for a C++ compiler. What a word does is in
 // tests/emulation/block.h: threads of a block are fibers that give way where they wait for others.
 #pragma once
 

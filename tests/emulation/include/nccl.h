@@ -1,8 +1,8 @@
-// The calls of NCCL that kernels/device/ makes, between threads or processes of one machine, which
-// leave each other files in a folder (in TMPDIR) that the unique id names. As everything in the
-// emulation, a call is done when it returns; a send returns as soon as its bytes are copied. With
-// STEPCAST_EMULATED_SENDS_WAIT in the environment, a send or its group returns only when the bytes
-// have been received, as happens with large messages.
+// The calls of NCCL that kernels/cuda/device/ makes, between threads or processes of one machine,
+// which leave each other files in a folder (in TMPDIR) that the unique id names. As everything in
+// the emulation, a call is done when it returns; a send returns as soon as its bytes are copied.
+// With STEPCAST_EMULATED_SENDS_WAIT in the environment, a send or its group returns only when the
+// bytes have been received, as happens with large messages.
 #pragma once
 
 // The names are NCCL's. NOLINTBEGIN(readability-identifier-naming)

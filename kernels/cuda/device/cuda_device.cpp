@@ -1,0 +1,152 @@
+#include "kernels/cuda/device/cuda_device.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "kernels/cuda/device/cuda_launchers.h"
+#include "kernels/cuda/ops/spin.h"
+#include "kernels/runtime/ranks/core_clock.h"
+#include "sim/base/error.h"
+#include "sim/base/quantity_text.h"
+
+namespace stepcast {
+namespace {
+
+/// Waiting shows what earlier work did wrong.
+template <typename Wait>
+void wait_for_work(Wait wait) {
+  try {
+    wait();
+  } catch (const Error& error) {
+    throw Error(error.kind(),
+                std::string(error.what()) +
+                    "; an op that was issued before did it: CUDA_LAUNCH_BLOCKING=1 in the "
+                    "environment makes the op at fault report it, with --through-host where there "
+                    "are several ranks: a send of NCCL would wait for its receive");
+  }
+}
+
+}  // namespace
+
+CudaDevice::CudaDevice(int number) : current_(number) {}
+
+CudaDevice::~CudaDevice() = default;
+
+LauncherTable CudaDevice::launchers() const { return cuda_launchers(); }
+
+DeviceBlock CudaDevice::allocate(Bytes size) {
+  const auto bytes = static_cast<std::size_t>(size.value());
+  if (const MemoryRoom room = memory_room(); bytes > room.free)
+    throw Error(ErrorKind::kInfeasible, "GPU " + std::to_string(current_.number) + " has " +
+                                            to_text(Bytes(static_cast<std::int64_t>(room.free))) +
+                                            " of its " +
+                                            to_text(Bytes(static_cast<std::int64_t>(room.total))) +
+                                            " free, and the rank's tensors need " + to_text(size) +
+                                            "; use a smaller model or batch, or recompute");
+  auto memory = std::make_shared<DeviceMemory>(bytes);
+  return {memory->data(), [memory](std::byte*) mutable { memory.reset(); }};
+}
+
+DeviceBlock CudaDevice::allocate_host(Bytes size) {
+  auto memory = std::make_shared<PinnedMemory>(static_cast<std::size_t>(size.value()));
+  return {memory->data(), [memory](std::byte*) mutable { memory.reset(); }};
+}
+
+void CudaDevice::write(std::span<const std::byte> from, std::byte* to) {
+  copy_bytes(from.data(), to, from.size(), copies_.handle());
+  wait_for_work([&] { copies_.synchronize(); });
+}
+
+void CudaDevice::read(const std::byte* from, std::span<std::byte> to) const {
+  copy_bytes(from, to.data(), to.size(), copies_.handle());
+  wait_for_work([&] { copies_.synchronize(); });
+}
+
+DeviceContext& CudaDevice::context_of(Stream stream) {
+  std::unique_ptr<DeviceContext>& context = contexts_[static_cast<std::size_t>(stream)];
+  if (!context) context = std::make_unique<DeviceContext>(handle(stream));
+  return *context;
+}
+
+void CudaDevice::postpone(Stream stream, std::function<void()> issue) {
+  postponed_streams_.set(static_cast<std::size_t>(stream));
+  issue_postponed_ = std::move(issue);
+}
+
+void CudaDevice::issue_postponed() {
+  if (postponed_streams_.none()) return;
+  postponed_streams_.reset();
+  issue_postponed_();
+  for (const auto& [stamp, stream] : std::exchange(postponed_stamps_, {}))
+    stamps_[stamp].record(handle(stream));
+  for (const auto& [mark, stream] : std::exchange(postponed_marks_, {}))
+    marks_[mark].record(handle(stream));
+}
+
+void CudaDevice::launch(Stream stream, const Launch& launch) {
+  issue_postponed();
+  Launch here = launch;
+  here.device = &context_of(stream);
+  launchers()[static_cast<std::size_t>(launch.kernel.kind)](here);
+}
+
+void CudaDevice::zero(Stream stream, std::span<std::byte> memory) {
+  issue_postponed();
+  fill_zero(memory.data(), memory.size(), handle(stream));
+}
+
+void CudaDevice::mark(Stream stream, Mark mark) {
+  while (marks_.size() <= mark) marks_.emplace_back(DeviceEvent::Timing::kNo);
+  if (is_postponed(stream))
+    postponed_marks_.emplace_back(mark, stream);
+  else
+    marks_[mark].record(handle(stream));
+}
+
+void CudaDevice::hold(Stream stream, Mark mark) {
+  const auto is_this_mark = [&](const auto& postponed) { return postponed.first == mark; };
+  if (is_postponed(stream) || std::ranges::any_of(postponed_marks_, is_this_mark))
+    issue_postponed();
+  marks_.at(mark).hold(handle(stream));
+}
+
+void CudaDevice::wait(Stream stream) {
+  issue_postponed();
+  wait_for_work([&] { of(stream).synchronize(); });
+}
+
+void CudaDevice::wait_for_all() {
+  issue_postponed();
+  wait_for_work([&] {
+    for (const DeviceStream& stream : streams_) stream.synchronize();
+  });
+}
+
+void CudaDevice::occupy(Stream stream, double seconds) {
+  issue_postponed();
+  cuda::spin(seconds, handle(stream));
+}
+
+void CudaDevice::begin_stamps() {
+  num_stamps_ = 0;
+  base_.record(handle(Stream::kCompute));
+  wait_for_work([&] { base_.synchronize(); });
+  base_seconds_ = wall_seconds();
+}
+
+Stamp CudaDevice::stamp(Stream stream) {
+  if (num_stamps_ == stamps_.size()) stamps_.emplace_back(DeviceEvent::Timing::kYes);
+  if (is_postponed(stream))
+    postponed_stamps_.emplace_back(num_stamps_, stream);
+  else
+    stamps_[num_stamps_].record(handle(stream));
+  return num_stamps_++;
+}
+
+double CudaDevice::seconds(Stamp stamp) const {
+  const DeviceEvent& event = stamps_[stamp];
+  return event.reached() ? base_seconds_ + elapsed(base_, event).value() : 0;
+}
+
+}  // namespace stepcast

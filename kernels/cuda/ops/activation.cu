@@ -1,0 +1,243 @@
+#include <cmath>
+
+#include "kernels/cuda/ops/activation.h"
+#include "kernels/cuda/ops/primitives/approximate.h"
+#include "kernels/cuda/ops/primitives/columns.h"
+#include "kernels/cuda/ops/primitives/each.h"
+
+namespace stepcast::cuda {
+namespace {
+
+// The tanh form is x * sigmoid(2 u) with u = sqrt(2/pi) (x + 0.044715 x^3), since
+// (1 + tanh u) / 2 = sigmoid(2 u), which does not cancel where it is small. Exponents are in units
+// of log 2, and negative: e^-2u = 2^(x (kLinear + kCubic x^2)).
+constexpr float kTwiceRootTwoOverPi = 1.5957691216f;
+constexpr float kLinear = -kTwiceRootTwoOverPi * kLog2E, kCubic = 0.044715f * kLinear;
+constexpr float kCubicOfSlope = 3 * 0.044715f * kTwiceRootTwoOverPi;
+constexpr float kRootHalf = 0.7071067812f;
+constexpr float kOneOverRootTwoPi = 0.3989422804f;
+
+/// 1 / (1 + 2^exponent): the sigmoid of -exponent / kLog2E.
+__device__ __forceinline__ float sigmoid(float exponent) {
+  return reciprocal_approximate(1 + exp2_approximate(exponent));
+}
+
+struct Sigmoid {
+  float value, rest;  ///< rest = 1 - value, which does not cancel
+};
+/// Beyond 2^126 the value would be 0, and the rest no number.
+__device__ __forceinline__ Sigmoid sigmoid_and_rest(float exponent) {
+  const float power = exp2_approximate(fminf(exponent, 126));
+  const float value = reciprocal_approximate(1 + power);
+  return {value, power * value};
+}
+
+__device__ __forceinline__ float normal_cdf(float x) { return 0.5f * erfcf(-x * kRootHalf); }
+
+// A kernel for each function: what the error function takes of registers, the others don't pay for.
+using enum ActivationFunction;
+
+/// x becomes activation(x).
+template <ActivationFunction kKind, int N>
+__device__ __forceinline__ void activate(float (&x)[N]) {
+#pragma unroll
+  for (int i = 0; i < N; ++i) {
+    if constexpr (kKind == kGeluTanh)
+      x[i] *= sigmoid(x[i] * (kLinear + kCubic * (x[i] * x[i])));
+    else if constexpr (kKind == kGeluErf)
+      x[i] *= normal_cdf(x[i]);
+    else
+      x[i] = x[i] > 0 ? x[i] : 0;
+  }
+}
+
+/// The slope of the activation at x.
+template <ActivationFunction kKind>
+__device__ __forceinline__ float slope(float x) {
+  const float square = x * x;
+  if constexpr (kKind == kGeluTanh) {
+    const Sigmoid s = sigmoid_and_rest(x * (kLinear + kCubic * square));
+    return s.value * (1 + s.rest * (x * (kTwiceRootTwoOverPi + kCubicOfSlope * square)));
+  } else if constexpr (kKind == kGeluErf) {
+    return normal_cdf(x) + x * kOneOverRootTwoPi * exp2_approximate(-0.5f * kLog2E * square);
+  } else {
+    return x > 0 ? 1 : 0;
+  }
+}
+
+/// run.operator()<kKind>()
+template <typename Run>
+void with_function(ActivationFunction kind, Run run) {
+  switch (kind) {
+    case kGeluTanh:
+      return run.template operator()<kGeluTanh>();
+    case kGeluErf:
+      return run.template operator()<kGeluErf>();
+    case kRelu:
+      return run.template operator()<kRelu>();
+  }
+}
+
+template <int N, typename T>
+__device__ __forceinline__ void add_bias(const T* bias, std::int64_t col, float (&values)[N]) {
+  if (bias == nullptr) return;
+  float shifts[N];
+  load<N>(bias + col, shifts);
+  for (int i = 0; i < N; ++i) values[i] += shifts[i];
+}
+
+template <ActivationFunction kKind, typename T>
+struct ForwardBody {
+  std::int64_t cols;
+  const T *x, *bias;
+  T* y;
+  template <int N>
+  __device__ void run(std::int64_t row, std::int64_t col) const {
+    float values[N];
+    load<N>(x + row * cols + col, values);
+    add_bias(bias, col, values);
+    activate<kKind>(values);
+    save<N>(y + row * cols + col, values);
+  }
+  /// Of a flat array, which has no bias.
+  template <int N>
+  __device__ void run(std::int64_t i) const {
+    float values[N];
+    load<N>(x + i, values);
+    activate<kKind>(values);
+    save<N>(y + i, values);
+  }
+};
+
+template <ActivationFunction kKind, typename T>
+struct BackwardBody {
+  std::int64_t cols;
+  const T *x, *bias, *dy;
+  T* dx;
+  /// `gradients` get dx in fp32.
+  template <int N>
+  __device__ void run(std::int64_t row, std::int64_t col, float (&gradients)[N]) const {
+    float values[N];
+    load<N>(x + row * cols + col, values);
+    load<N>(dy + row * cols + col, gradients);
+    add_bias(bias, col, values);
+    for (int j = 0; j < N; ++j) gradients[j] *= slope<kKind>(values[j]);
+    save<N>(dx + row * cols + col, gradients);
+  }
+  template <int N>
+  __device__ void run(std::int64_t row, std::int64_t col) const {
+    float values[N];
+    run<N>(row, col, values);
+  }
+  /// Of a flat array, which has no bias.
+  template <int N>
+  __device__ void run(std::int64_t i) const {
+    float values[N], gradients[N];
+    load<N>(x + i, values);
+    load<N>(dy + i, gradients);
+    for (int j = 0; j < N; ++j) gradients[j] *= slope<kKind>(values[j]);
+    save<N>(dx + i, gradients);
+  }
+};
+
+template <typename T>
+struct SwigluBody {
+  SwigluShape shape;
+  const T *gate, *up;
+  T* y;
+  template <int N>
+  __device__ void run(std::int64_t row, std::int64_t col) const {
+    float gates[N], values[N];
+    load<N>(gate + row * shape.stride + col, gates);
+    load<N>(up + row * shape.stride + col, values);
+    for (int i = 0; i < N; ++i) values[i] *= gates[i] * sigmoid(-kLog2E * gates[i]);
+    save<N>(y + row * shape.cols + col, values);
+  }
+};
+
+template <typename T>
+struct SwigluBackwardBody {
+  SwigluShape shape;
+  const T *gate, *up, *dy;
+  T *dgate, *dup;
+  template <int N>
+  __device__ void run(std::int64_t row, std::int64_t col) const {
+    float gates[N], values[N], gradients[N];
+    load<N>(gate + row * shape.stride + col, gates);
+    load<N>(up + row * shape.stride + col, values);
+    load<N>(dy + row * shape.cols + col, gradients);
+    for (int i = 0; i < N; ++i) {
+      const Sigmoid s = sigmoid_and_rest(-kLog2E * gates[i]);
+      const float scaled = gradients[i] * s.value, of_up = scaled * gates[i];
+      gates[i] = scaled * values[i] * (1 + gates[i] * s.rest);
+      values[i] = of_up;
+    }
+    save<N>(dgate + row * shape.stride + col, gates);
+    save<N>(dup + row * shape.stride + col, values);
+  }
+};
+
+}  // namespace
+
+template <typename T>
+void activation_forward(const ActivationShape& shape, const T* x, const T* bias, T* y,
+                        DeviceContext& context) {
+  constexpr int kWidth = kWidest<T>;
+  const bool vectors = aligned(x) && aligned(bias) && aligned(y);
+  with_function(shape.kind, [&]<ActivationFunction kKind>() {
+    const ForwardBody<kKind, T> body{shape.cols, x, bias, y};
+    if (bias == nullptr)
+      each_element<kWidth>(shape.rows * shape.cols, vectors, body, context.stream());
+    else
+      each_in_rows<kWidth>(shape.rows, shape.cols, vectors, body, context.stream());
+  });
+}
+
+template <typename T>
+void activation_backward(const ActivationShape& shape, const T* x, const T* bias, const T* dy,
+                         T* dx, float* dbias, DeviceContext& context) {
+  constexpr int kWidth = kWidest<T>;
+  const bool vectors = aligned(x) && aligned(bias) && aligned(dy) && aligned(dx);
+  with_function(shape.kind, [&]<ActivationFunction kKind>() {
+    const BackwardBody<kKind, T> body{shape.cols, x, bias, dy, dx};
+    if (dbias != nullptr)
+      add_column_sums_of<kWidth>(shape.rows, shape.cols, vectors, body, dbias, context);
+    else if (bias != nullptr)
+      each_in_rows<kWidth>(shape.rows, shape.cols, vectors, body, context.stream());
+    else
+      each_element<kWidth>(shape.rows * shape.cols, vectors, body, context.stream());
+  });
+}
+
+template <typename T>
+void swiglu_forward(const SwigluShape& shape, const T* gate, const T* up, T* y,
+                    DeviceContext& context) {
+  constexpr int kWidth = kWidest<T>;
+  each_in_rows<kWidth>(shape.rows, shape.cols,
+                       aligned(gate) && aligned(up) && aligned(y) && shape.stride % kWidth == 0,
+                       SwigluBody<T>{shape, gate, up, y}, context.stream());
+}
+
+template <typename T>
+void swiglu_backward(const SwigluShape& shape, const T* gate, const T* up, const T* dy, T* dgate,
+                     T* dup, DeviceContext& context) {
+  constexpr int kWidth = kWidest<T>;
+  const bool vectors = aligned(gate) && aligned(up) && aligned(dy) && aligned(dgate) &&
+                       aligned(dup) && shape.stride % kWidth == 0;
+  each_in_rows<kWidth>(shape.rows, shape.cols, vectors,
+                       SwigluBackwardBody<T>{shape, gate, up, dy, dgate, dup}, context.stream());
+}
+
+#define STEPCAST_OF(T)                                                                        \
+  template void activation_forward(const ActivationShape&, const T*, const T*, T*,            \
+                                   DeviceContext&);                                           \
+  template void activation_backward(const ActivationShape&, const T*, const T*, const T*, T*, \
+                                    float*, DeviceContext&);                                  \
+  template void swiglu_forward(const SwigluShape&, const T*, const T*, T*, DeviceContext&);   \
+  template void swiglu_backward(const SwigluShape&, const T*, const T*, const T*, T*, T*,     \
+                                DeviceContext&);
+STEPCAST_OF(float)
+STEPCAST_OF(Bf16)
+STEPCAST_OF(Fp16)
+
+}  // namespace stepcast::cuda

@@ -1,0 +1,307 @@
+#include "kernels/cuda/ops/elementwise.h"
+#include "kernels/cuda/ops/primitives/columns.h"
+#include "kernels/cuda/ops/primitives/each.h"
+
+namespace stepcast::cuda {
+namespace {
+
+template <typename To, typename From>
+struct CopyBody {
+  const From* from;
+  To* to;
+  std::int64_t from_stride, to_stride;
+  bool add;
+
+  template <int N>
+  __device__ void run(std::int64_t row, std::int64_t col) const {
+    float values[N];
+    load<N>(from + row * from_stride + col, values);
+    To* const at = to + row * to_stride + col;
+    if (add) {
+      float old[N];
+      load<N>(at, old);
+      for (int i = 0; i < N; ++i) values[i] += old[i];
+    }
+    save<N>(at, values);
+  }
+  template <int N>
+  __device__ void run(std::int64_t i) const {
+    run<N>(0, i);
+  }
+};
+
+template <typename T>
+struct AddBody {
+  const T *a, *b;
+  T* y;
+  template <int N>
+  __device__ void run(std::int64_t i) const {
+    float left[N], right[N];
+    load<N>(a + i, left);
+    load<N>(b + i, right);
+    for (int j = 0; j < N; ++j) left[j] += right[j];
+    save<N>(y + i, left);
+  }
+};
+
+template <typename T>
+struct BlendBody {
+  float of_x, of_y;
+  const T *x, *y;
+  T* z;
+  template <int N>
+  __device__ void run(std::int64_t i) const {
+    float left[N], right[N];
+    load<N>(x + i, left);
+    load<N>(y + i, right);
+    for (int j = 0; j < N; ++j) left[j] = of_x * left[j] + of_y * right[j];
+    save<N>(z + i, left);
+  }
+};
+
+template <typename T>
+struct ScaleBody {
+  float factor;
+  const float* device_factor;
+  const T* x;
+  T* y;
+  template <int N>
+  __device__ void run(std::int64_t i) const {
+    const float by = device_factor != nullptr ? factor * *device_factor : factor;
+    float values[N];
+    load<N>(x + i, values);
+    for (int j = 0; j < N; ++j) values[j] *= by;
+    save<N>(y + i, values);
+  }
+};
+
+template <typename T>
+struct ClearBody {
+  T* x;
+  std::int64_t stride;
+  template <int N>
+  __device__ void run(std::int64_t row, std::int64_t col) const {
+    const float zeros[N] = {};
+    save<N>(x + row * stride + col, zeros);
+  }
+};
+
+struct FillBody {
+  std::uint8_t* to;
+  std::uint8_t value;
+  template <int N>
+  __device__ void run(std::int64_t i) const {
+    if constexpr (N == 1) {
+      to[i] = value;
+    } else {
+      Pack<std::uint8_t, N> pack;
+      for (std::uint32_t& word : pack.words) word = value * 0x01010101U;
+      pack.write(to + i);
+    }
+  }
+};
+
+template <typename T>
+struct ColumnBody {
+  const T* x;
+  std::int64_t stride;
+  template <int N>
+  __device__ void run(std::int64_t row, std::int64_t col, float (&values)[N]) const {
+    load<N>(x + row * stride + col, values);
+  }
+};
+
+/// Warps of a block that adds slices: so many that none waits for more than a few.
+constexpr int kSlicesDown = 32;
+
+/// A block per 32 columns: each warp sums every 32nd slice, then their sums are added in order.
+__global__ void __launch_bounds__(kColumnsAcross* kSlicesDown)
+    slices_kernel(std::int64_t slices, std::int64_t cols, std::int64_t stride, const float* partial,
+                  float* sums) {
+  __shared__ float of_row[kSlicesDown][kColumnsAcross];
+  const std::int64_t col = static_cast<std::int64_t>(blockIdx.x) * kColumnsAcross + threadIdx.x;
+  float sum = 0;
+  if (col < cols)
+    for (std::int64_t slice = threadIdx.y; slice < slices; slice += kSlicesDown)
+      sum += partial[slice * stride + col];
+  of_row[threadIdx.y][threadIdx.x] = sum;
+  __syncthreads();
+  if (threadIdx.y != 0 || col >= cols) return;
+  for (int row = 1; row < kSlicesDown; ++row) sum += of_row[row][threadIdx.x];
+  sums[col] += sum;
+}
+
+constexpr int kTile = 32;
+
+/// A tile is read along rows and written along columns. The odd width of a row of the tile in
+/// shared memory keeps threads of a warp on different banks.
+template <typename T>
+__global__ void __launch_bounds__(kTile * 8)
+    transpose_kernel(CopyShape shape, const T* from, T* to) {
+  __shared__ T tile[kTile][kTile + 1];
+  const std::int64_t col = static_cast<std::int64_t>(blockIdx.x) * kTile;
+  for (std::int64_t row = static_cast<std::int64_t>(blockIdx.y) * kTile; row < shape.rows;
+       row += static_cast<std::int64_t>(gridDim.y) * kTile) {
+    for (int i = static_cast<int>(threadIdx.y); i < kTile; i += 8)
+      if (row + i < shape.rows && col + threadIdx.x < shape.cols)
+        tile[i][threadIdx.x] = from[(row + i) * shape.from_stride + col + threadIdx.x];
+    __syncthreads();
+    for (int i = static_cast<int>(threadIdx.y); i < kTile; i += 8)
+      if (col + i < shape.cols && row + threadIdx.x < shape.rows)
+        to[(col + i) * shape.to_stride + row + threadIdx.x] = tile[threadIdx.x][i];
+    __syncthreads();
+  }
+}
+
+/// The same by packs of 16 bytes, where they are whole on both sides. A tile is eight packs wide
+/// and as many elements high. In shared memory pack p of row r lies at p xor (r / elements of a
+/// pack): so the eight packs that a warp gathers, of four columns, come from different banks.
+template <typename T>
+struct PackedTile {
+  static constexpr int kPack = 16 / sizeof(T), kPacks = 8, kSide = kPack * kPacks;
+  alignas(16) T elements[kSide * kSide];
+
+  /// Of the rows from `pack` * kPack on: where element `column` of the first one is.
+  __device__ __forceinline__ T* at(int pack, int column) {
+    return elements + pack * kPack * kSide + ((column / kPack) ^ pack) * kPack + column % kPack;
+  }
+};
+
+template <typename T>
+__global__ void __launch_bounds__(kThreads)
+    transpose_packs_kernel(CopyShape shape, const T* from, T* to) {
+  using Tile = PackedTile<T>;
+  constexpr int kPack = Tile::kPack, kLines = kThreads / Tile::kPacks;
+  __shared__ Tile tile;
+  const int own_line = static_cast<int>(threadIdx.x) / Tile::kPacks,
+            pack = static_cast<int>(threadIdx.x) % Tile::kPacks;
+  const std::int64_t col = static_cast<std::int64_t>(blockIdx.x) * Tile::kSide;
+  for (std::int64_t row = static_cast<std::int64_t>(blockIdx.y) * Tile::kSide; row < shape.rows;
+       row += static_cast<std::int64_t>(gridDim.y) * Tile::kSide) {
+#pragma unroll
+    for (int line = own_line; line < own_line + Tile::kSide; line += kLines)
+      if (row + line < shape.rows && col + pack * kPack < shape.cols) {
+        Pack<T, kPack> copied;
+        copied.read(from + (row + line) * shape.from_stride + col + pack * kPack);
+        std::memcpy(tile.at(line / kPack, pack * kPack) + line % kPack * Tile::kSide, copied.words,
+                    sizeof(copied.words));
+      }
+    __syncthreads();
+    // A line is a column of the tile now, and the pack is of its rows.
+#pragma unroll
+    for (int line = own_line; line < own_line + Tile::kSide; line += kLines) {
+      if (col + line >= shape.cols || row + pack * kPack >= shape.rows) continue;
+      const T* const first = tile.at(pack, line);
+      T gathered[kPack];
+#pragma unroll
+      for (int i = 0; i < kPack; ++i) gathered[i] = first[i * Tile::kSide];
+      Pack<T, kPack> result;
+      std::memcpy(result.words, gathered, sizeof(gathered));
+      result.write(to + (col + line) * shape.to_stride + row + pack * kPack);
+    }
+    __syncthreads();
+  }
+}
+
+}  // namespace
+
+template <typename To, typename From>
+void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceContext& context) {
+  constexpr int kWidth = kWidest<To, From>;
+  const CopyBody<To, From> body{from, to, shape.from_stride, shape.to_stride, add};
+  const bool vectors = aligned(from) && aligned(to);
+  const bool flat =
+      shape.rows == 1 || (shape.from_stride == shape.cols && shape.to_stride == shape.cols);
+  if (flat)
+    each_element<kWidth>(shape.rows * shape.cols, vectors, body, context.stream());
+  else
+    each_in_rows<kWidth>(
+        shape.rows, shape.cols,
+        vectors && shape.from_stride % kWidth == 0 && shape.to_stride % kWidth == 0, body,
+        context.stream());
+}
+
+template <typename T>
+void transpose(const CopyShape& shape, const T* from, T* to, DeviceContext& context) {
+  const auto run = [&](auto kernel, int side, dim3 threads) {
+    const auto tiles = [&](std::int64_t n) { return (n + side - 1) / side; };
+    const std::int64_t down = tiles(shape.rows);
+    launch(kernel,
+           dim3(static_cast<unsigned>(tiles(shape.cols)),
+                static_cast<unsigned>(down < 65535 ? down : 65535)),
+           threads, 0, context.stream(), shape, from, to);
+  };
+  constexpr int kPack = PackedTile<T>::kPack;
+  const auto whole = [](std::int64_t n) { return n % kPack == 0; };
+  if (aligned(from) && aligned(to) && whole(shape.rows) && whole(shape.cols) &&
+      whole(shape.from_stride) && whole(shape.to_stride))
+    run(transpose_packs_kernel<T>, PackedTile<T>::kSide, dim3(kThreads));
+  else
+    run(transpose_kernel<T>, kTile, dim3(kTile, 8));
+}
+
+template <typename T>
+void add(std::int64_t n, const T* a, const T* b, T* y, DeviceContext& context) {
+  each_element<kWidest<T>>(n, aligned(a) && aligned(b) && aligned(y), AddBody<T>{a, b, y},
+                           context.stream());
+}
+
+template <typename T>
+void blend(std::int64_t n, float a, const T* x, float b, const T* y, T* z, DeviceContext& context) {
+  each_element<kWidest<T>>(n, aligned(x) && aligned(y) && aligned(z), BlendBody<T>{a, b, x, y, z},
+                           context.stream());
+}
+
+template <typename T>
+void scale(std::int64_t n, float factor, const float* device_factor, const T* x, T* y,
+           DeviceContext& context) {
+  each_element<kWidest<T>>(n, aligned(x) && aligned(y), ScaleBody<T>{factor, device_factor, x, y},
+                           context.stream());
+}
+
+template <typename T>
+void add_column_sums(std::int64_t rows, std::int64_t cols, std::int64_t stride, const T* x,
+                     float* sums, DeviceContext& context) {
+  constexpr int kWidth = kWidest<T>;
+  add_column_sums_of<kWidth>(rows, cols, aligned(x) && stride % kWidth == 0,
+                             ColumnBody<T>{x, stride}, sums, context);
+}
+
+void add_slices(std::int64_t slices, std::int64_t cols, std::int64_t stride, const float* partial,
+                float* sums, StreamHandle stream) {
+  launch(slices_kernel, dim3(static_cast<unsigned>((cols + kColumnsAcross - 1) / kColumnsAcross)),
+         dim3(kColumnsAcross, kSlicesDown), 0, stream, slices, cols, stride, partial, sums);
+}
+
+template <typename T>
+void clear(std::int64_t rows, std::int64_t cols, std::int64_t stride, T* x,
+           DeviceContext& context) {
+  constexpr int kWidth = kWidest<T>;
+  if (rows == 1 || stride == cols)
+    return fill_zero(x, static_cast<std::size_t>(rows * cols) * sizeof(T), context.stream());
+  each_in_rows<kWidth>(rows, cols, aligned(x) && stride % kWidth == 0, ClearBody<T>{x, stride},
+                       context.stream());
+}
+
+void fill_bytes(std::int64_t n, std::uint8_t value, std::uint8_t* to, DeviceContext& context) {
+  each_element<16>(n, aligned(to), FillBody{to, value}, context.stream());
+}
+
+#define STEPCAST_COPY(To, From) \
+  template void copy(const CopyShape&, const From*, To*, bool, DeviceContext&);
+#define STEPCAST_OF(T)                                                                      \
+  STEPCAST_COPY(T, float)                                                                   \
+  STEPCAST_COPY(T, Bf16)                                                                    \
+  STEPCAST_COPY(T, Fp16)                                                                    \
+  template void transpose(const CopyShape&, const T*, T*, DeviceContext&);                  \
+  template void clear(std::int64_t, std::int64_t, std::int64_t, T*, DeviceContext&);        \
+  template void add(std::int64_t, const T*, const T*, T*, DeviceContext&);                  \
+  template void blend(std::int64_t, float, const T*, float, const T*, T*, DeviceContext&);  \
+  template void scale(std::int64_t, float, const float*, const T*, T*, DeviceContext&);     \
+  template void add_column_sums(std::int64_t, std::int64_t, std::int64_t, const T*, float*, \
+                                DeviceContext&);
+STEPCAST_OF(float)
+STEPCAST_OF(Bf16)
+STEPCAST_OF(Fp16)
+
+}  // namespace stepcast::cuda

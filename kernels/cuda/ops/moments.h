@@ -1,0 +1,57 @@
+// Optimizers whose moments are smaller than two numbers per weight, on a GPU: kernels/cpu/ says
+// what is computed (adam_8bit.h, adafactor.h, and optimizer.h for momentum and frozen_adam).
+// Weights, gradients and directions are fp32 unless a type is named.
+#pragma once
+
+#include <vector>
+
+#include "kernels/cuda/ops/optimizer.h"
+#include "kernels/shapes/adafactor.h"
+#include "kernels/shapes/adam_8bit.h"
+
+namespace stepcast::cuda {
+
+/// What the bytes of first and second moments stand for, in device memory.
+class DeviceByteScales {
+ public:
+  explicit DeviceByteScales(DeviceContext& /*context*/)
+      : scales_(std::vector{byte_scale(true), byte_scale(false)}) {}
+  const ByteScale* data() const { return scales_.data(); }
+
+ private:
+  DeviceArray<ByteScale> scales_;
+};
+
+/// Moments lie in device memory.
+template <typename G>
+void adam_8bit(const Adam& settings, const Clip& clip, const QuantizeShape& shape,
+               const DeviceByteScales& scales, const G* gradient, float* weights,
+               const ByteMoments& moments, DeviceContext& context);
+
+void factor_sums(const FactoredShape& shape, const float* gradient, float* row_sums,
+                 float* column_sums, DeviceContext& context);
+
+/// `norms` (2) gets the sums of squares of weights and direction.
+void factor_direction(const FactoredShape& shape, std::int64_t step, bool splits_rows,
+                      const float* weights, const float* row_sums, const float* column_sums,
+                      float* row_moments, float* column_moments, float* gradient, float* norms,
+                      DeviceContext& context);
+
+void frozen_adam(const Adam& settings, std::int64_t n, const float* moment1, const float* moment2,
+                 float* weights, DeviceContext& context);
+
+template <typename G, typename D>
+void momentum(const Sgd& settings, const Clip& clip, std::int64_t n, const G* gradient, float* u,
+              D* direction, DeviceContext& context);
+
+/// y = x / |x|, 0 where x is.
+template <typename T>
+void normalize(std::int64_t n, const T* x, T* y, DeviceContext& context);
+
+/// w = decay * w - step * ratio * direction. The ratio is Adafactor's where there are `norms`, of a
+/// tensor of `elements`; else 1.
+template <typename D>
+void apply_direction(float step, float decay, const float* norms, std::int64_t elements,
+                     std::int64_t n, const D* direction, float* weights, DeviceContext& context);
+
+}  // namespace stepcast::cuda

@@ -1,0 +1,33 @@
+// Powers and quotients as a GPU's special function units compute them: one instruction each, where
+// the exact functions take eight to twenty. Errors are a few units of the last place of fp32, far
+// below what a 16-bit result shows; results below the smallest normal number are 0.
+#pragma once
+
+#include <cmath>
+
+#include "kernels/cuda/ops/primitives/launch.h"
+
+namespace stepcast::cuda {
+
+/// e^x is exp2_approximate(x * kLog2E).
+inline constexpr float kLog2E = 1.4426950409f;
+
+#ifdef STEPCAST_EMULATED
+inline float exp2_approximate(float x) { return std::exp2(x); }
+inline float reciprocal_approximate(float x) { return 1 / x; }
+#else
+/// 2^x within 2 units [PTX ISA, ex2.approx.ftz.f32]; 0 for -infinity.
+__device__ __forceinline__ float exp2_approximate(float x) {
+  float result;
+  asm("ex2.approx.ftz.f32 %0, %1;" : "=f"(result) : "f"(x));
+  return result;
+}
+/// 1 / x within 1 unit [PTX ISA, rcp.approx.ftz.f32]; 0 for infinity.
+__device__ __forceinline__ float reciprocal_approximate(float x) {
+  float result;
+  asm("rcp.approx.ftz.f32 %0, %1;" : "=f"(result) : "f"(x));
+  return result;
+}
+#endif
+
+}  // namespace stepcast::cuda

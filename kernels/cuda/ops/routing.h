@@ -1,0 +1,32 @@
+// Experts on a GPU: kernels/cpu/routing.h says what is computed. T is float, Bf16 or Fp16.
+#pragma once
+
+#include "kernels/cuda/ops/device_context.h"
+#include "kernels/shapes/routing.h"
+
+namespace stepcast::cuda {
+
+/// At most 64 groups.
+template <typename T>
+void route_forward(const RouteShape& shape, const T* logits, const float* bias, float* weights,
+                   std::int32_t* slots, DeviceContext& context);
+template <typename T>
+void route_backward(const RouteShape& shape, const T* logits, const float* bias,
+                    const std::int32_t* slots, const float* dweights, T* dlogits,
+                    DeviceContext& context);
+
+template <typename T>
+void permute_forward(const DispatchShape& shape, const T* x, const std::int32_t* slots, T* rows,
+                     DeviceContext& context);
+template <typename T>
+void permute_backward(const DispatchShape& shape, const T* drows, const std::int32_t* slots, T* dx,
+                      bool add, DeviceContext& context);
+template <typename T>
+void unpermute_forward(const DispatchShape& shape, const T* rows, const std::int32_t* slots,
+                       const float* weights, T* y, bool add, DeviceContext& context);
+template <typename T>
+void unpermute_backward(const DispatchShape& shape, const T* dy, const T* rows,
+                        const std::int32_t* slots, const float* weights, T* drows, float* dweights,
+                        DeviceContext& context);
+
+}  // namespace stepcast::cuda

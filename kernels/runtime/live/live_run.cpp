@@ -1,0 +1,308 @@
+#include "kernels/runtime/live/live_run.h"
+
+#include <algorithm>
+#include <array>
+#include <cmath>
+
+#include "kernels/runtime/live/kept_state.h"
+#include "kernels/runtime/live/program_bench.h"
+#include "kernels/runtime/ranks/core_clock.h"
+#include "kernels/runtime/ranks/core_share.h"
+#include "kernels/runtime/ranks/process_facts.h"
+#include "kernels/runtime/ranks/process_group.h"
+#include "sim/base/error.h"
+#include "sim/program/step_kinds.h"
+
+namespace stepcast {
+namespace {
+
+/// The life of one rank.
+class RankRun {
+ public:
+  RankRun(RankContext& context, const Job& job, const LiveOptions& options)
+      : context_(context),
+        job_(job),
+        options_(options),
+        program_(job.programs[job.ranks[static_cast<std::size_t>(context.rank())].program]),
+        rank_(connect(job, context, *options.platform)),
+        share_(options.platform->share(context, *rank_.world)),
+        recorder_(job, context, *rank_.device),
+        executor_(program_, rank_,
+                  {.adam = options.adam, .seed = options.seed, .observer = &recorder_}) {}
+
+  void run() {
+    const BeginRecord start{
+        .sharing = share_.ranks, .processor = share_.first, .lost_known = lost_.known()};
+    keep_record(context_, RecordKind::kBegin, std::as_bytes(std::span(&start, 1)));
+    try {
+      if (options_.companion) companion_ = options_.companion({job_, context_, rank_, executor_});
+      for (std::int64_t i = 0; i < options_.steps; ++i) {
+        if (companion_) companion_->before_step();
+        // Stamps take time of a device that would run on, so only the step that is shown has them.
+        recorder_.record_times(!rank_.device->asynchronous() || i + 1 == options_.steps);
+        step(-1, i >= kWarmUpSteps);
+        if (options_.keeps_channels) keep_channels();
+        recorder_.record_times(false);
+        if (companion_) companion_->after_step();
+      }
+      if (options_.rounds > 0) {
+        recorder_.record_times(true);
+        compare();
+      }
+    } catch (...) {
+      keep_ops();
+      throw;
+    }
+    keep_ops();
+    const EndRecord end{.peak_memory_bytes = executor_.peak().value()};
+    keep_record(context_, RecordKind::kEnd, std::as_bytes(std::span(&end, 1)));
+  }
+
+ private:
+  void step(std::int64_t round, bool timed) {
+    barrier(*rank_.world);
+    const double waited = waited_seconds();
+    const CoreTimes before = lost_.times();
+    show_step(context_.rank(), executor_.steps() + 1);
+    recorder_.begin_step(executor_.steps() + 1);
+    const double begin = wall_seconds();
+    executor_.run_step(*options_.batches);
+    const double wall = wall_seconds() - begin;
+    const CoreTimes now = lost_.times();
+    const StepRecord record{.step = executor_.steps(),
+                            .round = round,
+                            .timed = timed,
+                            .loss = executor_.loss(),
+                            .begin = begin,
+                            .wall = wall,
+                            .lost = now.lost - before.lost,
+                            .waited = waited_seconds() - waited,
+                            .on_core = now.on_core - before.on_core,
+                            .outside = std::max(0.0, wall - seconds_in_ops()),
+                            .learning_rate = executor_.learning_rate()};
+    keep_record(context_, RecordKind::kStep, std::as_bytes(std::span(&record, 1)));
+    if (round >= 0 && timed) keep_op_times(begin);
+    if (!std::isfinite(record.loss))
+      throw Error(ErrorKind::kLiveRank, "the loss of step " + std::to_string(record.step) +
+                                            " is no number any more; try a lower learning rate");
+  }
+
+  /// Of the last step; when it did not end, the op at hand lasts until now.
+  void keep_ops() {
+    std::vector<TimedOp> ops = recorder_.ops();
+    if (!ops.empty() && ops.back().end == 0) ops.back().end = wall_seconds();
+    keep_record(context_, RecordKind::kOps, std::as_bytes(std::span(ops)));
+  }
+
+  double seconds_in_ops() const {
+    double sum = 0;
+    for (const TimedOp& op : recorder_.ops()) sum += op.end - op.begin;
+    return sum;
+  }
+
+  /// Of the step that has ended. Behind a device that runs on by itself waits are not known.
+  void keep_channels() {
+    std::vector<ChannelUse> use;
+    for (std::size_t c = 0; c < program_.channels.size(); ++c) {
+      const Communicator* const communicator =
+          rank_.groups[c] ? rank_.groups[c].get() : rank_.ways[c].get();
+      const double waited = communicator ? communicator->waited_seconds() : 0;
+      use.push_back({.waited = rank_.device->asynchronous() ? -1 : waited - waited_before_[c],
+                     .sent = recorder_.sent()[c]});
+      waited_before_[c] = waited;
+    }
+    keep_record(context_, RecordKind::kChannels, std::as_bytes(std::span(use)));
+  }
+
+  void keep_op_times(double step_begin) {
+    std::vector<OpTime> times;
+    for (const TimedOp& op : recorder_.ops())
+      times.push_back({.begin = op.begin - step_begin, .end = op.end - step_begin});
+    keep_record(context_, RecordKind::kOpTimes, std::as_bytes(std::span(times)));
+  }
+
+  double waited_seconds() const {
+    double sum = rank_.world->waited_seconds();
+    for (const auto* communicators : {&rank_.groups, &rank_.ways})
+      for (const auto& communicator : *communicators)
+        if (communicator) sum += communicator->waited_seconds();
+    return sum;
+  }
+
+  void compared_step(std::int64_t round, bool timed) {
+    if (options_.repeated_step > 0)
+      executor_.go_to(
+          {.steps = options_.repeated_step - 1, .sequences = executor_.position().sequences});
+    step(round, timed);
+  }
+
+  void compare() {
+    recorder_.record_memory(true);
+    compared_step(-1, false);
+    recorder_.record_memory(false);
+    ProgramBench bench(job_with_blocks_of_step(job_, executor_.steps()), context_.rank(), rank_,
+                       share_, recorder_, options_.adam);
+    KeptState kept(program_, executor_, *rank_.device, context_);
+    for (std::int64_t round = 0; round < options_.rounds; ++round) {
+      kept.take();
+      context_.begin_operation("timing kernels and collectives by themselves");
+      const std::vector<double> times = bench.run_round();
+      keep_record(context_, RecordKind::kRound, std::as_bytes(std::span(times)));
+      kept.restore();
+      for (std::int64_t i = 0; i < options_.steps_per_round; ++i) compared_step(round, i > 0);
+    }
+  }
+
+  RankContext& context_;
+  const Job& job_;
+  const LiveOptions& options_;
+  const Program& program_;
+  LiveRank rank_;
+  CoreShare share_;
+  StepRecorder recorder_;
+  Executor executor_;
+  LostTime lost_;
+  std::array<double, kMaxChannels> waited_before_{};  ///< by Channel, before the step
+  std::unique_ptr<StepCompanion> companion_;
+};
+
+/// A neighbour may be a whole batch of messages behind.
+std::size_t room_for_messages(const Job& job) {
+  std::size_t most = 0;
+  for (const Program& program : job.programs) {
+    std::size_t sum = 0;
+    for (const Call& call : program.calls)
+      for (const Op& op : program.blocks[call.block].ops)
+        if (const auto* send = std::get_if<Send>(&op.what))
+          sum += static_cast<std::size_t>(send->size.value()) + 4096;
+    most = std::max(most, sum);
+  }
+  return (std::size_t{1} << 20) + (2 * most + 4095) / 4096 * 4096;
+}
+
+void check_local(const Job& job) {
+  if (job.ranks.size() > kMostRanks)
+    throw Error(ErrorKind::kUnsupported, std::to_string(job.ranks.size()) +
+                                             " ranks are too many for one machine: live runs " +
+                                             "have at most " + std::to_string(kMostRanks));
+}
+
+std::vector<double> losses_of(const RankRecords& rank) {
+  std::vector<double> losses;
+  for (const StepRecord& step : rank.steps) losses.push_back(step.loss);
+  return losses;
+}
+
+/// Of the steps that all ranks have done, from each rank's share.
+std::vector<double> mean_losses(const Job& job, const std::vector<std::vector<double>>& of_ranks) {
+  std::size_t steps = of_ranks.empty() ? 0 : of_ranks.front().size();
+  for (const std::vector<double>& losses : of_ranks) steps = std::min(steps, losses.size());
+  std::vector<double> sums(steps);
+  // Tensor-parallel ranks of the last stage all know the loss.
+  for (std::size_t r = 0; r < of_ranks.size(); ++r)
+    if (job.ranks[r].tp_index == 0)
+      for (std::size_t s = 0; s < steps; ++s) sums[s] += of_ranks[r][s];
+  return sums;
+}
+
+/// One more shows a comparison where memory lies.
+std::size_t steps_of(const LiveOptions& options) {
+  const std::int64_t compared =
+      options.rounds > 0 ? 1 + options.rounds * options.steps_per_round : 0;
+  return static_cast<std::size_t>(options.steps + compared);
+}
+
+/// Tells the caller of run_live() how far the ranks are.
+class Meanwhile {
+ public:
+  Meanwhile(const Job& job, const LiveOptions& options)
+      : job_(job), options_(options), readers_(job.ranks.size()) {}
+
+  void tell(const ProcessGroup& group) {
+    for (std::size_t r = 0; r < readers_.size(); ++r)
+      if (r == 0 || options_.losses || options_.records)
+        readers_[r].read(group.kept(static_cast<int>(r)));
+    if (options_.progress) options_.progress(readers_.front().steps(), steps_of(options_));
+    if (options_.losses) {
+      std::vector<std::vector<double>> losses;
+      for (const StepReader& reader : readers_) losses.push_back(losses_of(reader.records()));
+      options_.losses(mean_losses(job_, losses));
+    }
+    if (options_.records) {
+      std::vector<const RankRecords*> ranks;
+      for (const StepReader& reader : readers_) ranks.push_back(&reader.records());
+      options_.records(ranks);
+    }
+  }
+
+ private:
+  const Job& job_;
+  const LiveOptions& options_;
+  std::vector<StepReader> readers_;
+};
+
+}  // namespace
+
+std::size_t room_to_keep(const Job& job, const LiveOptions& options) {
+  std::size_t ops = 0;
+  for (const Program& program : job.programs) {
+    std::size_t sum = 0;
+    for (const Call& call : program.calls) sum += program.blocks[call.block].ops.size();
+    ops = std::max(ops, sum);
+  }
+  const auto rounds = static_cast<std::size_t>(options.rounds);
+  const std::size_t bytes =
+      steps_of(options) * (options.keeps_channels ? 192 + kMaxChannels * sizeof(ChannelUse) : 160) +
+      static_cast<std::size_t>(options.tellings) * (kMostWords + 64) + ops * sizeof(TimedOp) +
+      rounds * (static_cast<std::size_t>(options.steps_per_round) + 2) * (ops * 16 + 64);
+  return (std::size_t{1} << 20) + (bytes + 63) / 64 * 64;
+}
+
+void check_live(const Job& job, const LiveOptions& options) {
+  for (const Program& program : job.programs) {
+    check_runnable(program, options.platform->launchers());
+    if (!options.platform->on_cores() && program.batch.first_tokens.size() > 1)
+      throw Error(
+          ErrorKind::kUnsupported,
+          "ranks that share sequences train on cores only, as kernels of GPUs know one piece "
+          "of a sequence; set plan.cp to 1, or use --device cpu");
+    if (!options.platform->on_cores() &&
+        std::ranges::any_of(program.buffers, [](const Buffer& buffer) { return buffer.on_host; }))
+      throw Error(ErrorKind::kUnsupported,
+                  "tensors in the memory of the host train on cores only, where that is the only "
+                  "memory; leave offload and offload_activations out of the plan, or use --device "
+                  "cpu");
+  }
+}
+
+void run_live_rank(RankContext& context, const Job& job, const LiveOptions& options) {
+  RankRun(context, job, options).run();
+}
+
+std::vector<double> LiveOutcome::losses(const Job& job) const {
+  std::vector<std::vector<double>> of_ranks;
+  for (const RankRecords& rank : ranks) of_ranks.push_back(losses_of(rank));
+  return mean_losses(job, of_ranks);
+}
+
+LiveOutcome run_live(const Job& job, const LiveOptions& options) {
+  check_local(job);
+  check_live(job, options);
+  Meanwhile teller(job, options);
+  const ProcessGroup* watched = nullptr;
+  const auto meanwhile = [&] { teller.tell(*watched); };
+  ProcessGroup group({.sizes = {.ranks = static_cast<int>(job.ranks.size()),
+                                .mailbox_bytes = room_for_messages(job),
+                                .kept_bytes = room_to_keep(job, options)},
+                      .stand_still_s = options.stand_still_s,
+                      .meanwhile = meanwhile,
+                      .pinned = options.platform->on_cores()});
+  watched = &group;
+  LiveOutcome outcome;
+  outcome.failure = run_ranks(group, job, options);
+  for (std::size_t r = 0; r < job.ranks.size(); ++r)
+    outcome.ranks.push_back(read_records(group.kept(static_cast<int>(r))));
+  return outcome;
+}
+
+}  // namespace stepcast

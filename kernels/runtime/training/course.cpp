@@ -1,0 +1,126 @@
+#include "kernels/runtime/training/course.h"
+
+#include <cmath>
+#include <cstdlib>
+
+#include "kernels/runtime/live/kept_state.h"
+#include "kernels/runtime/live/live_records.h"
+#include "kernels/runtime/training/disagreement.h"
+#include "sim/base/printed.h"
+
+namespace stepcast {
+namespace {
+
+constexpr const char* kBest = "best_evaluation";
+constexpr const char* kWaited = "evaluations_since";
+constexpr const char* kFactor = "learning_rate_factor";
+
+class Companion final : public StepCompanion {
+ public:
+  Companion(const TrainingCourse& course, const RankAtWork& work)
+      : course_(course), work_(work), plateau_(course.before) {
+    if (course_.resumed)
+      load_model(course_.resumed->file, course_.layout, course_.resumed->progress, work_);
+  }
+
+  void before_step() override {
+    const std::int64_t step = work_.executor.steps() + 1;
+    work_.executor.set_learning_rate(plateau_.factor * learning_rate_at(step, course_.rate));
+  }
+
+  void after_step() override {
+    const std::int64_t step = work_.executor.steps();
+    const bool last = step == course_.last_step;
+    if (course_.compared_sites > 1) {
+      const double apart = disagreement(work_, course_.compared_sites);
+      keep_record(work_.context, RecordKind::kDisagreement, std::as_bytes(std::span(&apart, 1)));
+    }
+    if (course_.evaluate_every > 0 && (last || step % course_.evaluate_every == 0)) evaluate();
+    if (!course_.save.empty() &&
+        (last || (course_.save_every > 0 && step % course_.save_every == 0)))
+      save();
+  }
+
+ private:
+  const Program& program() const { return work_.job.programs[work_.rank.place.program]; }
+
+  /// A step's loss is that of the weights before it, so an evaluation is a step on other data whose
+  /// changes are taken back.
+  void evaluate() {
+    const Executor::Position position = work_.executor.position();
+    if (!kept_) kept_.emplace(program(), work_.executor, *work_.rank.device, work_.context);
+    kept_->take();
+    work_.executor.go_to({.steps = position.steps, .sequences = kHeldOut});
+    double loss = 0;
+    for (std::int64_t i = 0; i < course_.evaluation_steps; ++i) {
+      if (i > 0) kept_->restore();
+      work_.context.begin_operation("evaluating on held-out data");
+      work_.executor.run_step(*course_.batches);
+      loss += shared_loss() / static_cast<double>(course_.evaluation_steps);
+    }
+    kept_->restore();
+    work_.executor.go_to(position);
+    const bool lowered = plateau_.add(loss, course_.plateau);
+    const EvaluationRecord record{.step = position.steps, .loss = loss, .lowered = lowered};
+    keep_record(work_.context, RecordKind::kEvaluation, std::as_bytes(std::span(&record, 1)));
+  }
+
+  /// Each tensor-parallel rank of the last stage knows its replica's share.
+  double shared_loss() const {
+    double loss = work_.rank.place.tp_index == 0 ? work_.executor.loss() : 0;
+    const auto bytes = std::as_writable_bytes(std::span(&loss, 1));
+    work_.rank.world->run(CollectiveKind::kAllReduce, bytes, bytes, Element::kFp64);
+    return loss;
+  }
+
+  void save() {
+    const Executor::Position position = work_.executor.position();
+    Metadata metadata = course_.metadata;
+    metadata["steps"] = std::to_string(position.steps);
+    metadata["sequences"] = std::to_string(position.sequences);
+    if (std::isfinite(plateau_.best)) {
+      metadata[kBest] = printed("%.17g", plateau_.best);
+      metadata[kWaited] = std::to_string(plateau_.waited);
+      metadata[kFactor] = printed("%.17g", plateau_.factor);
+    }
+    const std::string wrong = save_model(course_.save, course_.layout, metadata, work_);
+    if (!wrong.empty())
+      keep_record(work_.context, RecordKind::kNotWritten,
+                  std::as_bytes(std::span(wrong).first(std::min(wrong.size(), kMostWords))));
+  }
+
+  const TrainingCourse& course_;
+  RankAtWork work_;
+  Plateau plateau_;
+  std::optional<KeptState> kept_;
+};
+
+double number_in(const Metadata& metadata, const char* key, double otherwise) {
+  const auto found = metadata.find(key);
+  if (found == metadata.end()) return otherwise;
+  char* end = nullptr;
+  const double number = std::strtod(found->second.c_str(), &end);
+  return end != found->second.c_str() && std::isfinite(number) ? number : otherwise;
+}
+
+}  // namespace
+
+MakeCompanion companion_of(const TrainingCourse& course) {
+  return [&course](const RankAtWork& work) { return std::make_unique<Companion>(course, work); };
+}
+
+std::int64_t tellings(const TrainingCourse& course, std::int64_t steps) {
+  std::int64_t count = 2;
+  for (const std::int64_t every : {course.save_every, course.evaluate_every})
+    if (every > 0) count += steps / every + 1;
+  return count;
+}
+
+Plateau plateau_in(const Metadata& metadata) {
+  const Plateau none;
+  return {.best = number_in(metadata, kBest, none.best),
+          .waited = static_cast<std::int64_t>(number_in(metadata, kWaited, 0)),
+          .factor = number_in(metadata, kFactor, 1)};
+}
+
+}  // namespace stepcast

@@ -1,0 +1,13 @@
+// How far sites are apart that do not sum their gradients in every step.
+#pragma once
+
+#include "kernels/runtime/live/step_companion.h"
+
+namespace stepcast {
+
+/// Returns the largest distance of any weight from its mean over the sites. All ranks call it
+/// together, between steps, and get the same number. Sites lie one behind the other in the order of
+/// ranks.
+double disagreement(const RankAtWork& work, std::int64_t sites);
+
+}  // namespace stepcast

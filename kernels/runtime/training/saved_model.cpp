@@ -1,0 +1,303 @@
+#include "kernels/runtime/training/saved_model.h"
+
+#include <algorithm>
+#include <limits>
+#include <optional>
+#include <set>
+
+#include "kernels/launch/element_type.h"
+#include "kernels/runtime/live/weights.h"
+#include "kernels/runtime/training/held_numbers.h"
+#include "sim/lowering/lower.h"
+
+namespace stepcast {
+namespace {
+
+/// Elements that are gathered at once: 12 MiB of sums and counts.
+constexpr std::int64_t kPiece = 1 << 20;
+
+/// A vector is one row.
+std::vector<std::int64_t> shape_of(const WeightShape& shape) {
+  std::vector<std::int64_t> sides;
+  if (shape.matrices > 1) sides.push_back(shape.matrices);
+  if (shape.rows > 1) sides.push_back(shape.rows);
+  sides.push_back(shape.columns);
+  return sides;
+}
+
+/// The model on one rank, with no word more than it has.
+Program undivided(const Scenario& scenario) {
+  Traits traits = scenario.traits;
+  traits.vocab_divisor = 1;
+  return lower_stage(scenario.model, Plan{}, scenario.training, traits, 0);
+}
+
+const Program& program_of(const RankAtWork& work) {
+  return work.job.programs[work.rank.place.program];
+}
+
+bool is_of(const HeldNumbers& held, const ModelLayout::Entry& entry, const Program& program) {
+  return held.what == entry.what && program.weights[held.tensor].name == entry.weight;
+}
+
+/// Calls visit(run) for elements that this rank holds and the whole tensor has: padding of a
+/// vocabulary stands behind all others.
+template <typename Visit>
+void for_runs(const HeldNumbers& held, const RankAtWork& work, std::int64_t elements, Visit visit) {
+  const WeightTensor& weight = program_of(work).weights[held.tensor];
+  for (ElementRun run :
+       element_runs(weight.shape, shard_place(weight, work.rank), held.first, held.count)) {
+    run.count = std::min(run.count, elements - run.global);
+    if (run.count > 0) visit(run);
+  }
+}
+
+std::byte* place_of(const HeldNumbers& held, const RankAtWork& work) {
+  const int size = size_of(program_of(work).buffers[held.buffer].dtype);
+  return work.executor.memory(held.buffer).data() + held.at * size;
+}
+
+/// Numbers of one entry that this rank has, in memory of the host.
+struct Contribution {
+  std::vector<float> values;
+  std::vector<ElementRun> runs;  ///< `local` counts in `values`
+};
+
+Contribution contribution_of(const HeldNumbers& held, const RankAtWork& work,
+                             std::int64_t elements) {
+  Contribution mine;
+  mine.values.resize(static_cast<std::size_t>(held.count));
+  work.rank.device->read(place_of(held, work), std::as_writable_bytes(std::span(mine.values)));
+  for_runs(held, work, elements, [&](ElementRun run) {
+    run.local -= held.first;
+    mine.runs.push_back(run);
+  });
+  return mine;
+}
+
+/// Adds what lies between two elements of the whole tensor.
+void add(const Contribution& mine, std::int64_t begin, std::int64_t end, std::span<double> sums,
+         std::span<std::int32_t> counts) {
+  for (const ElementRun& run : mine.runs)
+    for (std::int64_t e = std::max(begin, run.global); e < std::min(end, run.global + run.count);
+         ++e) {
+      sums[static_cast<std::size_t>(e - begin)] +=
+          static_cast<double>(mine.values[static_cast<std::size_t>(run.local + e - run.global)]);
+      ++counts[static_cast<std::size_t>(e - begin)];
+    }
+}
+
+/// The file as rank 0 writes it. What goes wrong is kept: the other ranks go on, and so does the
+/// training.
+class Output {
+ public:
+  Output(const std::string& path, bool writes) {
+    if (writes) attempt([&] { file_.emplace(path); });
+  }
+  void write(std::string_view bytes) {
+    if (file_) attempt([&] { file_->write(bytes); });
+  }
+  void commit() {
+    if (file_) attempt([&] { file_->commit(); });
+  }
+  const std::string& wrong() const { return wrong_; }
+
+ private:
+  template <typename Deed>
+  void attempt(Deed deed) {
+    try {
+      deed();
+    } catch (const Error& error) {
+      wrong_ = error.what();
+      file_.reset();
+    }
+  }
+  std::optional<ReplacingFile> file_;
+  std::string wrong_;
+};
+
+/// Each piece is a sign of life of the rank. Sums of n equal fp32 numbers are exact in fp64, so the
+/// mean of ranks that agree is what they have.
+void write_entry(const ModelLayout::Entry& entry, const std::vector<Contribution>& mine,
+                 const RankAtWork& work, Output& output) {
+  Communicator& world = *work.rank.world;
+  const std::int64_t elements = entry.stored.elements();
+  std::vector<double> sums;
+  std::vector<std::int32_t> counts;
+  std::vector<float> values;
+  for (std::int64_t begin = 0; begin < elements; begin += kPiece) {
+    const std::int64_t end = std::min(begin + kPiece, elements);
+    work.context.begin_operation("saving " + entry.stored.name);
+    sums.assign(static_cast<std::size_t>(end - begin), 0);
+    counts.assign(sums.size(), 0);
+    for (const Contribution& part : mine) add(part, begin, end, sums, counts);
+    const auto sum_bytes = std::as_writable_bytes(std::span(sums)),
+               count_bytes = std::as_writable_bytes(std::span(counts));
+    world.run(CollectiveKind::kReduce, sum_bytes, sum_bytes, Element::kFp64);
+    world.run(CollectiveKind::kReduce, count_bytes, count_bytes, Element::kInt32);
+    if (world.index() != 0) continue;
+    STEPCAST_CHECK(std::ranges::min(counts) > 0, "no rank has all of " + entry.stored.name);
+    values.resize(sums.size());
+    for (std::size_t i = 0; i < sums.size(); ++i)
+      values[i] = static_cast<float>(sums[i] / counts[i]);
+    output.write({reinterpret_cast<const char*>(values.data()), values.size() * sizeof(float)});
+  }
+}
+
+std::int64_t number_in(const Safetensors& file, const std::string& path, const char* key) {
+  const auto found = file.metadata().find(key);
+  std::int64_t number = -1;
+  if (found != file.metadata().end() && !found->second.empty() && found->second.size() < 19 &&
+      std::ranges::all_of(found->second, [](char c) { return c >= '0' && c <= '9'; }))
+    number = std::stoll(found->second);
+  if (number < 0)
+    throw Error(ErrorKind::kInput,
+                {{.file = path,
+                  .path = std::string("__metadata__.") + key,
+                  .message = ": missing, or no whole number; stepcast live --save writes it"}});
+  return number;
+}
+
+std::string text_of(const std::vector<std::int64_t>& shape) {
+  std::string text;
+  for (const std::int64_t extent : shape)
+    text += (text.empty() ? "" : " x ") + std::to_string(extent);
+  return text;
+}
+
+}  // namespace
+
+ModelLayout layout_of(const Scenario& scenario, const Job& job) {
+  const Program whole = undivided(scenario);
+  std::vector<std::string> kept = kept_beside_weights(whole);
+  for (const Program& program : job.programs) {
+    if (const BufferId other = kept_by_itself(program); other != kNone)
+      throw Error(ErrorKind::kUnsupported,
+                  scenario.file + ": steps hand on " + program.buffers[other].name +
+                      ", which is part of no weight: a saved model has no place for it");
+    for (const std::string& name : kept_beside_weights(program))
+      if (std::ranges::find(kept, name) == kept.end())
+        throw Error(ErrorKind::kUnsupported,
+                    scenario.file + ": the plan keeps \"" + name +
+                        "\" beside weights, which another plan could not go on with");
+  }
+  std::erase(kept, kMasterCopy);
+  kept.insert(kept.begin(), std::string(kWeightItself));
+  ModelLayout layout;
+  for (const std::string& what : kept)
+    for (const WeightTensor& tensor : whole.weights)
+      layout.entries.push_back(
+          {.weight = tensor.name,
+           .what = what,
+           .stored = {.name = what == kWeightItself ? tensor.name
+                                                    : "optimizer." + what + "." + tensor.name,
+                      .shape = shape_of(tensor.shape)}});
+  std::set<KeptBySites> by_sites;
+  for (const Program& program : job.programs)
+    for (const KeptBySites& kept_there : kept_by_sites(program)) by_sites.insert(kept_there);
+  using enum ModelLayout::Entry::Otherwise;
+  for (const KeptBySites& kept_there : by_sites)
+    for (const WeightTensor& tensor : whole.weights)
+      layout.entries.push_back(
+          {.weight = tensor.name,
+           .what = kept_there.name,
+           .stored = {.name = kept_there.name + "." + tensor.name, .shape = shape_of(tensor.shape)},
+           .otherwise = kept_there.begins_as_weights ? kWeights : kZeros});
+  return layout;
+}
+
+SavedProgress check_saved(const Safetensors& file, const std::string& path,
+                          const ModelLayout& layout, const Scenario& scenario) {
+  const auto trained = file.metadata().find("optimizer");
+  std::vector<Problem> problems;
+  std::string lacks;
+  for (const ModelLayout::Entry& entry : layout.entries) {
+    const auto found = file.tensors().find(entry.stored.name);
+    if (found == file.tensors().end() && entry.otherwise != ModelLayout::Entry::Otherwise::kMissing)
+      continue;
+    if (found == file.tensors().end() && entry.what != kWeightItself) {
+      if (entry.what == lacks) continue;  // once for all weights
+      lacks = entry.what;
+      problems.push_back(
+          {.file = path,
+           .message = "has no " + entry.what + ", which training.optimizer = \"" +
+                      scenario.training.optimizer + "\" keeps" +
+                      (trained == file.metadata().end()
+                           ? std::string()
+                           : "; the model was trained with \"" + trained->second + "\"")});
+    } else if (found == file.tensors().end()) {
+      problems.push_back({.file = path,
+                          .path = entry.stored.name,
+                          .message = ": missing; " + scenario.file + " has such a weight"});
+    } else if (found->second.shape != entry.stored.shape) {
+      problems.push_back({.file = path,
+                          .path = entry.stored.name,
+                          .message = "is " + text_of(found->second.shape) + ", and the model of " +
+                                     scenario.file + " has " + text_of(entry.stored.shape)});
+    }
+  }
+  if (!problems.empty()) throw Error(ErrorKind::kInput, std::move(problems));
+  return {.position = {.steps = number_in(file, path, "steps"),
+                       .sequences = number_in(file, path, "sequences")},
+          .seed = static_cast<std::uint64_t>(number_in(file, path, "seed"))};
+}
+
+void load_model(const Safetensors& file, const ModelLayout& layout, const SavedProgress& progress,
+                const RankAtWork& work) {
+  const Program& program = program_of(work);
+  std::vector<float> values;
+  for (const HeldNumbers& held : held_numbers(program, work.rank)) {
+    if (held.what == kUpdated) continue;  // it is among the weights
+    const std::string& name = program.weights[held.tensor].name;
+    work.context.begin_operation("reading " + name);
+    const std::string what = held.what == kMasterCopy ? std::string(kWeightItself) : held.what;
+    const auto entry = std::ranges::find_if(layout.entries, [&](const ModelLayout::Entry& e) {
+      return e.what == what && e.weight == name;
+    });
+    STEPCAST_CHECK(entry != layout.entries.end(), "a weight that the whole model has not");
+    auto found = file.tensors().find(entry->stored.name);
+    if (found == file.tensors().end()) {
+      if (entry->otherwise == ModelLayout::Entry::Otherwise::kZeros) continue;
+      found = file.tensors().find(name);
+    }
+    const StoredTensor& stored = found->second;
+    with_element_type(program.buffers[held.buffer].dtype, [&]<typename T>() {
+      std::vector<T> narrow;
+      for_runs(held, work, stored.elements(), [&](const ElementRun& run) {
+        values.resize(static_cast<std::size_t>(run.count));
+        narrow.resize(values.size());
+        file.read(stored, run.global, values);
+        for (std::size_t i = 0; i < values.size(); ++i) store(narrow[i], values[i]);
+        work.rank.device->write(
+            std::as_bytes(std::span(narrow)),
+            place_of(held, work) + (run.local - held.first) * static_cast<int>(sizeof(T)));
+      });
+    });
+  }
+  work.executor.go_to(progress.position);
+}
+
+std::string save_model(const std::string& path, const ModelLayout& layout, const Metadata& metadata,
+                       const RankAtWork& work) {
+  const Program& program = program_of(work);
+  const std::vector<HeldNumbers> all = held_numbers(program, work.rank);
+  const std::vector<std::string> kept = kept_beside_weights(program);
+  const bool has_master = std::ranges::find(kept, kMasterCopy) != kept.end();
+  std::vector<StoredTensor> tensors;
+  for (const ModelLayout::Entry& entry : layout.entries) tensors.push_back(entry.stored);
+  Output output(path, work.rank.world->index() == 0);
+  output.write(safetensors_header(tensors, metadata));
+  for (ModelLayout::Entry entry : layout.entries) {
+    if (entry.what == kWeightItself) entry.what = has_master ? kMasterCopy : kUpdated;
+    std::vector<Contribution> mine;
+    for (const HeldNumbers& held : all)
+      if (is_of(held, entry, program))
+        mine.push_back(contribution_of(held, work, entry.stored.elements()));
+    write_entry(entry, mine, work, output);
+  }
+  work.context.begin_operation("giving the saved model its name");
+  output.commit();
+  return output.wrong();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,27 @@
+// Cross-entropy of logits, whole or split over ranks by columns of the vocabulary.
+//
+// The split form is that of Megatron-LM (Shoeybi et al. 2019, section 3), with a reduction over the
+// ranks after each of the first two steps; on one rank the steps simply follow each other:
+//   1. row_maxima          m[t]                         reduce with maximum
+//   2. exp_sums            sums[t] and picked[t]        reduce with sum
+//   3. losses              log(sums[t]) - picked[t]
+//   backward               from m and sums, without communication
+#pragma once
+
+#include <cstdint>
+
+namespace stepcast {
+
+/// This rank holds columns first .. last - 1 of the logits: logits (tokens, last - first), dense.
+/// targets (tokens) are columns of the whole vocabulary; a negative target is left out: its loss
+/// and its gradient are 0.
+struct CrossEntropyShape {
+  std::int64_t tokens = 0;
+  std::int32_t first = 0;
+  std::int32_t last = 0;
+
+  std::int64_t columns() const { return last - first; }
+  bool holds(std::int32_t target) const { return target >= first && target < last; }
+};
+
+}  // namespace stepcast

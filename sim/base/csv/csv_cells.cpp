@@ -1,0 +1,83 @@
+// Cells of a table as text, numbers and flags.
+#include <charconv>
+#include <cmath>
+
+#include "sim/base/csv/csv.h"
+#include "sim/base/text_encoding.h"
+
+namespace stepcast {
+namespace {
+
+std::string shorten(const std::string& text) {
+  return text.size() <= 40 ? text : text.substr(0, 37) + "...";
+}
+
+/// "1.42 s" in a column step_time_s is 1.42: people type the unit that the column's name ends in.
+std::string without_unit(std::string cell, std::string_view column) {
+  const std::size_t blank = cell.find_last_of(' ');
+  if (blank != std::string::npos && blank + 1 < cell.size() &&
+      column.ends_with("_" + lower_case(cell.substr(blank + 1))))
+    cell.resize(blank);
+  return cell;
+}
+
+}  // namespace
+
+void CsvCells::reject(std::string_view column, const std::string& rule) const {
+  throw Error(ErrorKind::kInput,
+              {Problem{.file = table_.file,
+                       .line = record_.line,
+                       .path = std::string(column),
+                       .message = "= \"" + shorten(text(column)) + "\" " + rule}});
+}
+
+std::string CsvCells::text(std::string_view column) const {
+  const std::optional<std::size_t> index = table_.column(column);
+  return index ? record_.fields[*index] : std::string();
+}
+
+std::string CsvCells::keyword(std::string_view column) const { return lower_case(text(column)); }
+
+std::optional<double> CsvCells::figure(std::string_view column, const std::string& kind) const {
+  const std::string cell = without_unit(text(column), column);
+  if (cell.empty()) return std::nullopt;
+  const ParsedNumber number = parse_table_number(cell, table_.decimal_mark);
+  if (number.bad == BadNumber::kAmbiguous)
+    reject(column,
+           "may hold thousands or a decimal mark, and the table does not say which; write it "
+           "without a mark between thousands, and a point for the decimals");
+  if (number.bad == BadNumber::kNoNumber)
+    reject(column, "must be " + kind + ", or empty when it was not published");
+  return number.value;
+}
+
+std::optional<std::int64_t> CsvCells::integer(std::string_view column) const {
+  constexpr double kExact = 9007199254740992.0;  // 2^53: up to here doubles hold every integer
+  const std::string kind = "a whole number";
+  const std::string cell = text(column);
+  std::int64_t whole = 0;
+  const char* end = cell.data() + cell.size();
+  const auto [stop, error] = std::from_chars(cell.data(), end, whole);
+  if (!cell.empty() && error == std::errc() && stop == end) return whole;
+  const std::optional<double> number = figure(column, kind);
+  if (!number) return std::nullopt;
+  if (*number != std::trunc(*number) || std::abs(*number) > kExact)
+    reject(column, "must be " + kind + ", or empty when it was not published");
+  return static_cast<std::int64_t>(*number);
+}
+
+std::optional<double> CsvCells::number(std::string_view column) const {
+  return figure(column, "a number");
+}
+
+std::optional<bool> CsvCells::flag(std::string_view column) const {
+  const std::string cell = keyword(column);
+  if (cell.empty()) return std::nullopt;
+  for (const std::string_view word : {"1", "1.0", "true", "yes"})
+    if (cell == word) return true;
+  for (const std::string_view word : {"0", "0.0", "false", "no"})
+    if (cell == word) return false;
+  reject(column, "must be 1, 0, or empty when it was not published");
+}
+
+}  // namespace stepcast

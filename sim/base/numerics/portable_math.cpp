@@ -1,0 +1,52 @@
+#include "sim/base/numerics/portable_math.h"
+
+#include <cmath>
+#include <limits>
+
+namespace stepcast {
+namespace {
+
+constexpr double kLog2 = 0.693147180559945309417;
+
+}  // namespace
+
+double exponential(double x) {
+  if (x > 709.7) return std::numeric_limits<double>::infinity();
+  if (x < -744.5) return 0;
+  const double halvings = std::floor(x / kLog2 + 0.5);
+  const double rest = x - halvings * kLog2;  // at most 0.35
+  double term = 1, sum = 1;
+  for (int n = 1; n < 20; ++n) sum += term *= rest / n;
+  return std::ldexp(sum, static_cast<int>(halvings));
+}
+
+double natural_log(double x) {
+  int exponent = 0;
+  double mantissa = std::frexp(x, &exponent);  // 0.5 to 1
+  if (mantissa < 0.70710678118654752) {
+    mantissa *= 2;
+    --exponent;
+  }
+  const double part = (mantissa - 1) / (mantissa + 1), square = part * part;  // at most 0.03
+  double term = part, sum = 0;
+  for (int n = 1; n < 24; n += 2) {
+    sum += term / n;
+    term *= square;
+  }
+  return 2 * sum + exponent * kLog2;
+}
+
+double normal_below(double x) {
+  constexpr double kFactors[] = {0.319381530, -0.356563782, 1.781477937, -1.821255978, 1.330274429};
+  constexpr double kDensityAtMean = 0.39894228040143268;
+  const double t = 1 / (1 + 0.2316419 * std::abs(x));
+  double power = t, sum = 0;
+  for (const double factor : kFactors) {
+    sum += factor * power;
+    power *= t;
+  }
+  const double above = kDensityAtMean * exponential(-x * x / 2) * sum;
+  return x > 0 ? 1 - above : above;
+}
+
+}  // namespace stepcast

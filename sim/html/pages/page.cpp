@@ -1,0 +1,170 @@
+#include "sim/html/pages/page.h"
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+#include "sim/base/fingerprint.h"
+#include "sim/base/printed.h"
+#include "sim/base/xml_text.h"
+#include "sim/html/pages/table_filter.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::string_view kStyle = R"css(
+:root { color-scheme: light dark; --ground: #fff; --text: #1c1c1c; --quiet: #5a5a5a; --line: #d0d0d0; --card: #f4f5f7;
+  --c0: #0067a5; --c1: #d98200; --c2: #00856a; --c3: #b5488a; --c4: #7a5cc7; --c5: #4aa3df; --c6: #8a8a8a; --c7: #c43c1e; }
+@media (prefers-color-scheme: dark) { :root { --ground: #16181b; --text: #ececec; --quiet: #a9adb3; --line: #3d4147;
+  --card: #22252a; --c0: #4f9fd8; --c1: #f0a93c; --c2: #35b898; --c3: #d982b5; --c4: #a48fe6; --c5: #8cc8f0; --c6: #9a9ea5; --c7: #ee7355; } }
+body { background: var(--ground); color: var(--text); font: 16px/1.5 system-ui, sans-serif; max-width: 62rem; margin: 2rem auto; padding: 0 1rem; }
+h1 { font-size: 1.6rem; margin-bottom: .2rem; } h2 { font-size: 1.15rem; margin: 2.2rem 0 .6rem; }
+p { margin: .4rem 0; color: var(--quiet); overflow-wrap: anywhere; }
+.cards { display: flex; flex-wrap: wrap; gap: .8rem; margin: 1.2rem 0; }
+.cards div { background: var(--card); border-radius: .5rem; padding: .7rem 1rem; flex: 1 1 11rem; }
+.cards span { color: var(--quiet); font-size: .85rem; display: block; } .cards b { font-size: 1.4rem; }
+.wide { overflow-x: auto; } table { border-collapse: collapse; font-variant-numeric: tabular-nums; width: 100%; font-size: .92rem; }
+th, td { text-align: right; padding: .3rem .6rem; border-bottom: 1px solid var(--line); vertical-align: top; } th { color: var(--quiet); font-weight: 600; }
+td { white-space: nowrap; } th:first-child, td:first-child, .t { text-align: left; white-space: normal; }
+img { max-width: 100%; height: auto; }
+svg { width: 100%; height: auto; display: block; } svg rect { stroke: var(--ground); stroke-width: .5; } svg text { fill: var(--text); font: 12px system-ui, sans-serif; } .axis { stroke: var(--line); }
+.limit { stroke: var(--text); stroke-width: 1.5; stroke-dasharray: 4 3; }
+.k { display: inline-block; width: .8rem; height: .8rem; border-radius: .15rem; margin: 0 .35rem 0 .9rem; }
+td .k { margin-left: 0; }
+#controls { display: grid; grid-template-columns: repeat(auto-fill, minmax(17rem, 1fr)); gap: .3rem 1.4rem; background: var(--card); border-radius: .5rem; padding: .8rem 1rem; }
+#controls label { display: grid; grid-template-columns: 1fr auto; font-size: .88rem; } #controls input { grid-column: 1 / 3; width: 100%; }
+#controls output { grid-area: 1 / 2; }
+.old { opacity: .45; }
+@media print { #controls { display: none; } body { margin: 0; max-width: none; } h2 { break-after: avoid; } }
+)css";
+
+constexpr int kNameWidth = 150, kRowHeight = 24;
+
+std::string swatch(std::size_t colour) {
+  return printed("<span class=\"k\" style=\"background:var(--c%zu)\"></span>",
+                 colour % kPageColours);
+}
+
+/// `before`: markup that the first cell begins with.
+std::string row_text(const TableRow& cells, const char* tag, std::size_t text_from,
+                     const std::string& before = "") {
+  std::string text = "<tr>";
+  for (std::size_t column = 0; column < cells.size(); ++column)
+    text += printed("<%s%s>", tag, column >= text_from ? " class=\"t\"" : "") +
+            (column == 0 ? before : "") + xml_escaped(cells[column]) + "</" + tag + ">";
+  return text + "</tr>\n";
+}
+
+/// `title` and `body` are markup.
+std::string framed(const std::string& title, const std::string& policy, const std::string& body) {
+  return "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>\n" + policy +
+         "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>\n<title>" +
+         title + "</title>\n<style>" + std::string(kStyle) + "</style>\n</head>\n<body>\n" + body +
+         "</body>\n</html>\n";
+}
+
+}  // namespace
+
+Page::Page(const std::string& title) : title_(xml_escaped(title)) {}
+
+void Page::heading(const std::string& text) { body_ += "<h2>" + xml_escaped(text) + "</h2>\n"; }
+
+void Page::paragraph(const std::string& text) { body_ += "<p>" + xml_escaped(text) + "</p>\n"; }
+
+void Page::cards(const std::vector<Card>& cards) {
+  body_ += "<div class=\"cards\">\n";
+  for (const Card& card : cards)
+    body_ += "<div><span>" + xml_escaped(card.label) + "</span><b>" + xml_escaped(card.value) +
+             "</b><span>" + xml_escaped(card.note) + "</span></div>\n";
+  body_ += "</div>\n";
+}
+
+void Page::table(const TableRow& header, const std::vector<TableRow>& rows, std::size_t text_from,
+                 const std::vector<std::size_t>& colours) {
+  // Wide tables scroll on small screens, by keyboard too.
+  body_ += "<div class=\"wide\" tabindex=\"0\" role=\"region\" aria-label=\"" +
+           xml_escaped(header.front()) + "\"><table><thead>" + row_text(header, "th", text_from) +
+           "</thead><tbody>\n";
+  for (std::size_t row = 0; row < rows.size(); ++row)
+    body_ += row_text(rows[row], "td", text_from, row < colours.size() ? swatch(colours[row]) : "");
+  body_ += "</tbody></table></div>\n";
+}
+
+void Page::long_table(const std::string& label, const TableRow& header,
+                      const std::vector<TableRow>& rows, std::size_t text_from) {
+  body_ += table_filter(label, rows);
+  const auto shown = static_cast<std::ptrdiff_t>(std::min(rows.size(), kShownRows));
+  table(header, {rows.begin(), rows.begin() + shown}, text_from);
+  script_ = table_filter_script();
+}
+
+void Page::bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>& rows,
+                double limit) {
+  const int length = kDrawingWidth - kNameWidth - 10;
+  std::string shapes, title;
+  int y = 0;
+  for (const auto& [name, parts] : rows) {
+    shapes += printed("<text x=\"0\" y=\"%d\">", y + 16) + xml_escaped(name) + "</text>\n";
+    title += (title.empty() ? "" : "; ") + name;
+    double x = kNameWidth;
+    for (const BarPart& part : parts) {
+      const double width = part.share * length;
+      if (width < 0.05) continue;
+      shapes +=
+          printed(
+              "<rect x=\"%.1f\" y=\"%d\" width=\"%.1f\" height=\"%d\" fill=\"var(--c%zu)\"><title>",
+              x, y + 2, width, kRowHeight - 5, part.colour % kPageColours) +
+          xml_escaped(part.name) + printed(", %.1f %%</title></rect>\n", 100 * part.share);
+      x += width;
+    }
+    y += kRowHeight;
+  }
+  if (limit > 0) {
+    const double x = kNameWidth + limit * length;
+    shapes +=
+        printed("<line class=\"limit\" x1=\"%.1f\" x2=\"%.1f\" y1=\"0\" y2=\"%d\"/>\n", x, x, y);
+  }
+  drawing(kDrawingWidth, y, title, shapes);
+}
+
+void Page::legend(const std::vector<std::pair<std::string, std::size_t>>& colours) {
+  body_ += "<p>";
+  for (const auto& [name, colour] : colours) body_ += swatch(colour) + xml_escaped(name);
+  body_ += "</p>\n";
+}
+
+void Page::drawing(int width, int height, const std::string& title, const std::string& svg) {
+  body_ += printed("<svg viewBox=\"0 0 %d %d\" role=\"img\" aria-label=\"", width, height) +
+           xml_escaped(title) + "\">\n" + svg + "</svg>\n";
+}
+
+void Page::picture(const std::string& svg, const std::string& says) {
+  std::string address;
+  for (const char c : svg)
+    address += std::string_view("%#\"<>&\n").find(c) == std::string_view::npos
+                   ? std::string(1, c)
+                   : printed("%%%02X", static_cast<unsigned>(c));
+  body_ += "<img src=\"data:image/svg+xml," + address + "\" alt=\"" + xml_escaped(says) + "\"/>\n";
+}
+
+std::string Page::text() const {
+  std::string policy = "default-src 'none'; img-src data:; style-src 'unsafe-inline'";
+  std::string body = "<main>\n<h1>" + title_ + "</h1>\n" + body_ + "</main>\n";
+  if (!script_.empty()) {
+    // The same input has to give the same bytes, so the nonce is made of the page.
+    const std::string nonce = std::to_string(fingerprint(body));
+    policy += "; script-src 'nonce-" + nonce + "'";
+    body += "<script nonce=\"" + nonce + "\">" + script_ + "</script>\n";
+  }
+  return framed(
+      title_, "<meta http-equiv=\"Content-Security-Policy\" content=\"" + policy + "\"/>\n", body);
+}
+
+std::string page_with_script(const std::string& title, const std::string& body,
+                             const std::string& script, const std::string& nonce) {
+  return framed(
+      xml_escaped(title), "",
+      "<main>\n" + body + "</main>\n<script nonce=\"" + nonce + "\">" + script + "</script>\n");
+}
+
+}  // namespace stepcast

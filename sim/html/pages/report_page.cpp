@@ -1,0 +1,246 @@
+#include "sim/html/pages/report_page.h"
+
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <utility>
+
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/version.h"
+#include "sim/html/pages/page.h"
+#include "sim/html/pages/plot.h"
+#include "sim/html/pages/timeline.h"
+#include "sim/model/composition.h"
+#include "sim/plan/rules/composition_rules.h"
+#include "sim/scenario/doubts.h"
+
+namespace stepcast {
+namespace {
+
+constexpr Bytes kGibibyte(std::int64_t{1} << 30);
+
+std::string percent(double share) { return printed("%.1f %%", 100 * share); }
+std::string text_of(Fit fit) { return std::string(name_of(fit)); }
+
+void add_question(Page& page, const Scenario& scenario) {
+  page.paragraph(scenario.model.name + " (" +
+                 parameters_text(count_parameters(scenario.model).total) + ") on " +
+                 counted(scenario.num_gpus, "GPU") + " of " + scenario.topology.name + ", " +
+                 scenario.stack.name + ": " + to_text(scenario.plan) + "; global batch " +
+                 batch_text(scenario.model, scenario.training) + ", " +
+                 std::string(name_of(scenario.training.precision)));
+}
+
+void add_answer(Page& page, const Scenario& scenario, const Report& report) {
+  const StageMemory& fullest = report.memory[report.fullest_stage];
+  std::vector<Card> cards = {
+      {"step time", to_text(report.step_time),
+       "90 %: " + to_text(report.step_time_low) + " to " + to_text(report.step_time_high) + ", " +
+           std::string(name_of(report.grade))},
+      {"memory of the fullest GPU", to_text(fullest.reserved),
+       "of " + to_text(report.memory_capacity) + ", " + text_of(report.fit)},
+      {counted_in(scenario.model) + " per second", with_thousands(report.tokens_per_s),
+       percent(report.model_flops_utilization) + " of peak, " + to_text(report.achieved_per_gpu) +
+           " per GPU"}};
+  const double steps = report.steps_per_trillion_tokens;
+  const std::string days = printed("%.3g days", (report.step_time * steps).value() / 86400);
+  if (report.rent_per_step > Dollars(0))
+    cards.push_back({"a trillion " + counted_in(scenario.model),
+                     to_text(report.rent_per_step * steps),
+                     days + " of rent, " + to_text(report.energy_per_step * steps)});
+  else
+    cards.push_back({"a trillion " + counted_in(scenario.model), days,
+                     to_text(report.energy_per_step * steps)});
+  page.cards(cards);
+  if (scenario.published.step_time > Seconds(0))
+    page.paragraph(
+        "Published: " + to_text(scenario.published.step_time) + ", predicted " +
+        printed("%+.1f %%", 100 * (report.step_time / scenario.published.step_time - 1)) + " (" +
+        scenario.published.source + ")");
+  if (!report.warning.empty()) page.paragraph("Beware: " + report.warning);
+  for (const Problem& doubt : doubts(scenario)) page.paragraph("Doubtful: " + doubt.text());
+}
+
+/// Shares below this are in no picture and in no table.
+constexpr double kLeastShare = 0.0005;
+
+void add_step(Page& page, const Report& report) {
+  page.heading("Where the step goes");
+  std::vector<TableRow> rows;
+  std::vector<std::size_t> colours;
+  std::vector<std::pair<std::string, std::vector<BarPart>>> bars = {{"computing", {}},
+                                                                    {"idle", {}}};
+  for (const auto* const shares : {&report.compute, &report.idle}) {
+    std::vector<BarPart>& parts = bars[shares == &report.compute ? 0 : 1].second;
+    for (const Share& share : *shares) {
+      const double part = share.time / report.step_time;
+      if (part < kLeastShare) continue;
+      colours.push_back(parts.size());
+      parts.push_back({.name = share.name, .share = part, .colour = parts.size()});
+      rows.push_back({share.name, percent(part), to_text(share.time),
+                      shares == &report.compute ? "computing" : "idle"});
+    }
+  }
+  page.bars(bars);
+  page.table({"mean over all GPUs", "share", "time", ""}, rows, 3, colours);
+}
+
+constexpr std::array<const char*, kNumBufferCategories> kCategories = {
+    "weights", "gradients", "optimizer", "activations", "workspace", "communication"};
+
+void add_memory(Page& page, const Report& report) {
+  page.heading("Memory of each stage");
+  double most = 0;
+  for (const StageMemory& stage : report.memory)
+    most = std::max({most, stage.share(), stage.reserved / report.memory_capacity});
+  const double scale = std::max(most, 1.0) * 1.02;
+  std::vector<std::pair<std::string, std::vector<BarPart>>> bars;
+  std::vector<TableRow> rows;
+  for (const StageMemory& stage : report.memory) {
+    std::vector<BarPart> parts;
+    TableRow row{stage.name};
+    Bytes counted_bytes(0);
+    for (std::size_t category = 0; category < kCategories.size(); ++category) {
+      const Bytes size = stage.peak.at_peak[category];
+      counted_bytes += size;
+      parts.push_back({kCategories[category], size / stage.capacity / scale, category});
+      row.push_back(to_text(size));
+    }
+    if (stage.reserved > counted_bytes)
+      parts.push_back({"held by the allocator and the driver",
+                       (stage.reserved - counted_bytes) / stage.capacity / scale, 6});
+    row.push_back(to_text(stage.reserved));
+    row.push_back(text_of(stage.fit));
+    bars.emplace_back(stage.name, std::move(parts));
+    rows.push_back(std::move(row));
+  }
+  page.bars(bars, 1 / scale);
+  std::vector<std::pair<std::string, std::size_t>> colours;
+  TableRow header{"stage"};
+  for (std::size_t category = 0; category < kCategories.size(); ++category) {
+    colours.emplace_back(kCategories[category], category);
+    header.emplace_back(kCategories[category]);
+  }
+  colours.emplace_back("allocator and driver", 6);
+  page.legend(colours);
+  page.paragraph("The dashed line is what a GPU has: " + to_text(report.memory_capacity) + ".");
+  header.insert(header.end(), {"in all", ""});
+  page.table(header, rows, kCategories.size() + 2);
+}
+
+/// Returns seconds and GiB of tensors behind each call of a program that computes.
+std::vector<std::pair<double, double>> memory_over_time(const Prediction& prediction,
+                                                        std::uint32_t number) {
+  const Program& program = prediction.job.programs[number];
+  const Simulation& simulation = prediction.simulation;
+  const Rank rank =
+      std::ranges::find(simulation.ranks, number, &RankReport::program)->representative;
+  std::vector<Seconds> ends(program.calls.size());
+  for (const Span& span : simulation.trace.spans)
+    if (span.rank == rank && std::holds_alternative<Compute>(
+                                 program.blocks[program.calls[span.call].block].ops[span.op].what))
+      ends[span.call] = span.end;
+  const std::vector<Bytes> alive = memory_by_call(program);
+  std::vector<std::pair<double, double>> points = {{0, alive.back() / kGibibyte}};
+  const double pixel = simulation.step_time.value() / kDrawingWidth;
+  for (std::size_t call = 0; call < ends.size(); ++call) {
+    if (ends[call] == Seconds(0)) continue;
+    if (ends[call].value() > points.back().first + pixel)
+      points.emplace_back(ends[call].value(), 0);
+    points.back().second = std::max(points.back().second, alive[call] / kGibibyte);
+  }
+  return points;
+}
+
+void add_memory_over_time(Page& page, const Prediction& prediction) {
+  const std::size_t fullest = prediction.report.fullest_stage;
+  const StageMemory& stage = prediction.report.memory[fullest];
+  page.heading("Memory of " + stage.name + " during the step");
+  Plot plot({0, prediction.simulation.step_time.value()},
+            {0, std::max(stage.capacity, stage.peak.total) / kGibibyte},
+            [](double size) { return printed("%g GiB", size); });
+  plot.limit(stage.capacity / kGibibyte);
+  plot.curve(memory_over_time(prediction, static_cast<std::uint32_t>(fullest)));
+  plot.add_to(page, "tensors that are alive between passes, against what a GPU has");
+  page.paragraph("Drawn are the tensors that are alive between passes. " +
+                 to_text(stage.peak.resident_total) + " stay all the time; the peak is " +
+                 to_text(stage.peak.total) + " (" + stage.peak.cause + ").");
+}
+
+void add_goodput(Page& page, const RunSettings& settings, const WholeRun& run) {
+  const FailureModel failures{.between_failures = run.between_failures,
+                              .restart = settings.restart,
+                              .blocking = settings.checkpoint_blocking};
+  const double chosen = run.checkpoint_interval.value();
+  const double without_stops = 1 - run.planned_stops / run.time;
+  std::vector<std::pair<double, double>> points;
+  Plot::Range shares{1, 1};
+  for (int tenths = 2; tenths <= 40; ++tenths) {
+    const double interval = chosen * tenths / 10;
+    points.emplace_back(interval, without_stops * goodput(failures, Seconds(interval)).progress);
+    shares.low = std::min(shares.low, points.back().second);
+  }
+  Plot plot({0, points.back().first}, shares, share_label);
+  plot.curve(points);
+  plot.dot(chosen, {chosen, chosen}, run.goodput(), 1, "this run");
+  plot.add_to(page, "share of the time that trains, against the time between checkpoints");
+  page.paragraph(
+      "The share of the time that trains, against the time between checkpoints. The dot is this "
+      "run: one every " +
+      to_text(run.checkpoint_interval) + ".");
+}
+
+void add_whole_run(Page& page, const RunSettings& settings, const WholeRun& run) {
+  page.heading("Until the last token");
+  if (!run.ends)
+    return page.paragraph(
+        "The run never ends: it fails more often than it gets from one checkpoint to the next.");
+  if (std::isfinite(run.between_failures.value())) add_goodput(page, settings, run);
+  const Share parts[] = {{"training", run.training},           {"checkpoints", run.saving},
+                         {"done again", run.repeated},         {"restarts", run.restarts},
+                         {"planned stops", run.planned_stops}, {"in all", run.time}};
+  std::vector<TableRow> rows;
+  for (const auto& [name, time] : parts)
+    rows.push_back({name, percent(time / run.time), printed("%.2f", time.value() / 86400),
+                    to_text(run.rent * (time / run.time))});
+  page.table({"the whole run", "share", "days", "rent"}, rows);
+}
+
+void add_links(Page& page, const Report& report) {
+  if (report.hot_links.empty()) return;
+  page.heading("Busiest links");
+  std::vector<std::pair<std::string, std::vector<BarPart>>> bars;
+  std::vector<TableRow> rows;
+  for (const HotLink& link : report.hot_links) {
+    std::string loads;
+    for (const auto& [group, share] : link.loads)
+      if (share >= 0.005)
+        loads += (loads.empty() ? "" : ", ") + group + printed(" %.0f %%", 100 * share);
+    rows.push_back({link.name, percent(link.busy), std::to_string(link.alike), loads});
+    bars.push_back({link.place, {{.name = link.name, .share = link.busy}}});
+  }
+  page.bars(bars, 1);
+  page.table({"link", "busy", "alike", "loaded by"}, rows, 3);
+}
+
+}  // namespace
+
+std::string report_page(const Scenario& scenario, const Prediction& prediction) {
+  const Report& report = prediction.report;
+  Page page(scenario.name);
+  add_question(page, scenario);
+  add_answer(page, scenario, report);
+  add_step(page, report);
+  page.heading("When each stage works");
+  add_timeline(page, prediction.job, prediction.simulation);
+  add_memory(page, report);
+  add_memory_over_time(page, prediction);
+  add_links(page, report);
+  if (report.run) add_whole_run(page, scenario.run, *report.run);
+  page.paragraph("stepcast " + std::string(stepcast_version()) + ", profiles " +
+                 scenario.device_profile.name + " and " + scenario.network_profile.name);
+  return page.text();
+}
+
+}  // namespace stepcast

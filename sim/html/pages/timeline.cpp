@@ -1,0 +1,140 @@
+#include "sim/html/pages/timeline.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+#include <vector>
+
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/xml_text.h"
+
+namespace stepcast {
+namespace {
+
+/// More of them in one row are too narrow to be told apart.
+constexpr std::size_t kMostPasses = 140;
+constexpr int kStageWidth = 110, kStageHeight = 22;
+
+/// What a stage does between two moments: the kernels of one call.
+struct DrawnPass {
+  Seconds begin, end;
+  std::uint32_t call = 0;
+  Phase phase{};
+};
+
+constexpr std::array<std::pair<const char*, std::size_t>, 6> kPhases = {{
+    {"forward", 0},
+    {"backward", 1},
+    {"computed again", 5},
+    {"gradients of data parallelism", 2},
+    {"optimizer", 3},
+    {"other", 6},
+}};
+
+/// Whether the next kernel of a call belongs to what is drawn as one piece. Between two kernels of
+/// a layer lies a short wait; the optimizer may wait for other stages longer than it works.
+bool goes_on(const DrawnPass& pass, Seconds next, Seconds step) {
+  const Seconds gap = next - pass.end;
+  return gap <= pass.end - pass.begin || gap <= step / 200;
+}
+
+/// What a rank does, in the order of time. Recomputation belongs to the backward pass that needs
+/// it.
+std::vector<DrawnPass> passes_of(const Program& program, const Simulation& simulation, Rank rank) {
+  std::vector<DrawnPass> passes;
+  const std::vector<Span>& spans = simulation.trace.spans;
+  auto span = std::ranges::lower_bound(spans, rank, {}, &Span::rank);
+  for (; span != spans.end() && span->rank == rank; ++span) {
+    const Op& op = program.blocks[program.calls[span->call].block].ops[span->op];
+    if (op.stream != Stream::kCompute || !std::holds_alternative<Compute>(op.what)) continue;
+    const Phase phase = op.origin.phase == Phase::kRecompute ? Phase::kBackward : op.origin.phase;
+    if (!passes.empty() && passes.back().call == span->call && passes.back().phase == phase &&
+        goes_on(passes.back(), span->begin, simulation.step_time))
+      passes.back().end = std::max(passes.back().end, span->end);
+    else
+      passes.push_back({span->begin, span->end, span->call, phase});
+  }
+  return passes;
+}
+
+/// A rank that runs the program, of those that have spans.
+Rank one_with(const Simulation& simulation, std::uint32_t program) {
+  for (const RankReport& ranks : simulation.ranks)
+    if (ranks.program == program) return ranks.representative;
+  return 0;
+}
+
+/// The stages between two moments.
+class Window {
+ public:
+  Window(Seconds from, Seconds until) : from_(from), until_(until) {}
+
+  void add(const Program& program, const std::vector<DrawnPass>& passes) {
+    shapes_ +=
+        printed("<text x=\"0\" y=\"%d\">", y_ + 15) + xml_escaped(program.name) + "</text>\n";
+    for (const DrawnPass& pass : passes)
+      if (pass.end > from_ && pass.begin < until_) add(pass, program.calls[pass.call].microbatch);
+    y_ += kStageHeight;
+  }
+
+  void draw(Page& page) const {
+    page.paragraph(to_text(from_) + " to " + to_text(until_));
+    page.drawing(kDrawingWidth, y_, "when each stage works on which microbatch", shapes_);
+  }
+
+ private:
+  void add(const DrawnPass& pass, std::uint32_t microbatch) {
+    const double scale = (kDrawingWidth - kStageWidth) / (until_ - from_).value();
+    const Seconds begin = std::max(pass.begin, from_), end = std::min(pass.end, until_);
+    const auto& [name, colour] = kPhases[static_cast<std::size_t>(pass.phase)];
+    shapes_ += printed(
+        "<rect x=\"%.1f\" y=\"%d\" width=\"%.1f\" height=\"%d\" fill=\"var(--c%zu)\"><title>%s, "
+        "microbatch %u: "
+        "%s</title></rect>\n",
+        kStageWidth + (begin - from_).value() * scale, y_ + 2,
+        std::max((end - begin).value() * scale, 0.1), kStageHeight - 5, colour, name, microbatch,
+        to_text(pass.end - pass.begin).c_str());
+  }
+
+  Seconds from_, until_;
+  int y_ = 0;
+  std::string shapes_;
+};
+
+}  // namespace
+
+void add_timeline(Page& page, const Job& job, const Simulation& simulation) {
+  std::vector<std::vector<DrawnPass>> stages;
+  Seconds first_end = simulation.step_time, last_begin(0);
+  bool whole = true;
+  for (std::uint32_t program = 0; program < job.programs.size(); ++program) {
+    stages.push_back(passes_of(job.programs[program], simulation, one_with(simulation, program)));
+    const std::vector<DrawnPass>& passes = stages.back();
+    if (passes.size() <= kMostPasses) continue;
+    whole = false;
+    first_end = std::min(first_end, passes[kMostPasses].begin);
+    last_begin = std::max(last_begin, passes[passes.size() - kMostPasses / 2].begin);
+  }
+  std::vector<Window> windows;
+  if (whole) windows.emplace_back(Seconds(0), simulation.step_time);
+  if (!whole && first_end > Seconds(0)) windows.emplace_back(Seconds(0), first_end);
+  if (!whole && last_begin < simulation.step_time)
+    windows.emplace_back(std::max(last_begin, first_end), simulation.step_time);
+  for (Window& window : windows) {
+    for (std::size_t program = 0; program < stages.size(); ++program)
+      window.add(job.programs[program], stages[program]);
+    window.draw(page);
+  }
+  std::vector<std::pair<std::string, std::size_t>> colours;
+  for (std::size_t phase = 0; phase < kPhases.size(); ++phase)
+    if (std::ranges::any_of(stages, [&](const std::vector<DrawnPass>& passes) {
+          return std::ranges::find(passes, static_cast<Phase>(phase), &DrawnPass::phase) !=
+                 passes.end();
+        }))
+      colours.emplace_back(kPhases[phase].first, kPhases[phase].second);
+  page.legend(colours);
+  page.paragraph("Where nothing is drawn, the stage waits. predict --trace has every kernel.");
+}
+
+}  // namespace stepcast

@@ -1,0 +1,73 @@
+#include "sim/html/pages/topology_page.h"
+
+#include <vector>
+
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/version.h"
+#include "sim/html/drawing/topology_svg.h"
+#include "sim/html/pages/page.h"
+
+namespace stepcast {
+namespace {
+
+std::string rate_or_dash(BytesPerSec rate) { return rate > BytesPerSec{} ? to_text(rate) : "-"; }
+
+void add_levels(Page& page, const FabricReport& fabric) {
+  if (fabric.levels.empty()) return;
+  page.heading("Switches");
+  std::vector<TableRow> rows;
+  for (std::size_t level = 0; level < fabric.levels.size(); ++level) {
+    const SwitchLevel& one = fabric.levels[level];
+    rows.push_back(
+        {"level " + std::to_string(level + 1), std::to_string(one.switches),
+         rate_or_dash(one.from_below), rate_or_dash(one.to_peers), rate_or_dash(one.to_above),
+         one.oversubscription > 0 ? number_text(one.oversubscription, 3) + " : 1" : "-"});
+  }
+  page.table({"", "switches", "from below", "to peers", "to above", "oversubscription"}, rows);
+}
+
+void add_links(Page& page, const FabricReport& fabric) {
+  page.heading("Links");
+  std::vector<TableRow> rows;
+  for (const LinkCount& link : fabric.links)
+    rows.push_back({std::string(name_of(link.kind)), std::to_string(link.count),
+                    to_text(link.slowest), to_text(link.fastest)});
+  page.table({"each direction", "number", "slowest", "fastest"}, rows);
+}
+
+void add_gear(Page& page, const Switchgear& gear) {
+  if (gear.switches == 0) return;
+  page.heading("What the network needs");
+  page.table({"", "number"}, {{"switches", std::to_string(gear.switches)},
+                              {"ports in use", std::to_string(gear.ports)},
+                              {"cables", std::to_string(gear.cables)},
+                              {"transceivers", std::to_string(gear.transceivers)}});
+}
+
+}  // namespace
+
+std::string topology_page(const Topology& topology, const FabricReport& fabric,
+                          const Switchgear& gear, const Upkeep& upkeep) {
+  Page page(topology.name);
+  page.paragraph(counted(fabric.gpus, "GPU") + " in " + counted(fabric.nodes, "node") + " with " +
+                 counted(fabric.nics, "NIC") +
+                 (fabric.connected ? "" : ". NOT CONNECTED: some GPUs can't reach others"));
+  const auto half = static_cast<double>(fabric.smaller_half_gpus);
+  page.cards({{"bisection", to_text(fabric.bisection),
+               half > 0 ? to_text(fabric.bisection / half) + " a GPU of the smaller half" : ""},
+              {"longest way", counted(fabric.diameter_hops, "hop"), ""},
+              {"price", printed("%.2f USD/h", upkeep.rent.value()),
+               printed("and electricity of %.2f USD/h at peak", upkeep.peak_electricity.value())},
+              {"power at peak", to_text(upkeep.peak), to_text(upkeep.idle) + " with idle GPUs"}});
+  page.picture(topology_svg(topology, fabric.gpus),
+               "switches by level on top, nodes with NICs and GPUs below");
+  add_levels(page, fabric);
+  add_links(page, fabric);
+  add_gear(page, gear);
+  page.paragraph("stepcast " + std::string(stepcast_version()) + ". " + topology.source);
+  return page.text();
+}
+
+}  // namespace stepcast

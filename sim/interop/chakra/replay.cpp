@@ -1,0 +1,25 @@
+#include "sim/interop/chakra/replay.h"
+
+namespace stepcast {
+
+Simulation replay(const TracedJob& traced, const Cluster& cluster) {
+  const Topology& topology = cluster.topology;
+  const std::int64_t ranks = std::ssize(traced.job.ranks);
+  if (ranks > topology.num_gpus())
+    throw Error(ErrorKind::kInfeasible,
+                "the trace has " + std::to_string(ranks) + " ranks, and " + topology.name +
+                    " has " + std::to_string(topology.num_gpus()) + " GPUs; take a larger cluster");
+  if (!topology.has_one_device())
+    throw Error(
+        ErrorKind::kUnsupported,
+        topology.name +
+            " has nodes of several devices, and a trace is replayed on one; take another cluster");
+  DeviceProfile profile = cluster.device_profile;
+  profile.points = traced.kernels;
+  StackProfile stack;
+  stack.captured = true;
+  const CostModel costs(topology.device, profile, cluster.network_profile, stack);
+  return simulate(traced.job, Fabric(topology, ranks), costs, with_sharing({}, topology, ranks));
+}
+
+}  // namespace stepcast

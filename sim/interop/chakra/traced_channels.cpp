@@ -1,0 +1,94 @@
+#include "sim/interop/chakra/traced_channels.h"
+
+#include <algorithm>
+#include <set>
+
+#include "sim/base/json_fields.h"
+
+namespace stepcast {
+
+TracedChannels::TracedChannels(Job& job, const std::string& groups_file) : job_(job) {
+  for (Rank rank = 0; rank < job.ranks.size(); ++rank) groups_["0"].ranks.push_back(rank);
+  if (groups_file.empty()) return;
+  const JsonValue root = read_json_file(groups_file).root();
+  Problems problems;
+  if (!root.is_object()) problems.add(root.problem("must be an object of groups: {\"1\": [0, 1]}"));
+  for (const std::string& name : root.keys()) {
+    Group& group = groups_[name] = {};
+    std::set<std::int64_t> seen;
+    for (const JsonValue& value : root.member(name)->elements()) {
+      const std::int64_t rank = value.as_integer().value_or(-1);
+      if (rank < 0 || rank >= std::ssize(job.ranks) || !seen.insert(rank).second)
+        problems.add(
+            value.problem("= " + value.excerpt() + " must be a rank that has a file, 0 to " +
+                          std::to_string(job.ranks.size() - 1) + ", and stand once in its group"));
+      group.ranks.push_back(static_cast<Rank>(rank));
+    }
+  }
+  problems.raise_if_any();
+}
+
+template <typename IsFree>
+Channel TracedChannels::free_channel(ChannelKind kind, IsFree is_free) {
+  for (std::size_t row = 0; row < rows_.size(); ++row)
+    if (rows_[row].kind == kind && is_free(static_cast<Channel>(row), rows_[row].meets))
+      return static_cast<Channel>(row);
+  const auto own = static_cast<Channel>(rows_.size()),
+             next = static_cast<Channel>(rows_.size() + 1);
+  if (kind == ChannelKind::kGroup) {
+    rows_.push_back({"collectives", kind, own, "collectives", "collectives"});
+  } else {
+    rows_.push_back({"a peer", ChannelKind::kSend, next, "messages", "messages"});
+    rows_.push_back({"a peer", ChannelKind::kReceive, own, "messages", "messages"});
+  }
+  // Each has a stream, beside that of kernels.
+  if (rows_.size() >= kMaxStreams)
+    throw Error(ErrorKind::kUnsupported, "needs more than " + std::to_string(kMaxStreams - 1) +
+                                             " groups and directions of messages on a rank; trace "
+                                             "an exchange with many peers as one all_to_all");
+  return own;
+}
+
+const Group& TracedChannels::group(const std::string& name, Rank member) {
+  const auto found = groups_.find(name.empty() ? "0" : name);
+  if (found == groups_.end())
+    throw Error(ErrorKind::kInput,
+                "has pg_name \"" + name +
+                    "\", whose ranks are not known; list them in a file for --groups: {\"" + name +
+                    "\": [0, 1]}");
+  Group& group = found->second;
+  if (group.ranks == std::vector{member}) return group;  // A rank alone needs no channel.
+  const auto [place, is_new] =
+      placed_.emplace(found->first, static_cast<std::uint32_t>(job_.groups.size()));
+  if (is_new) {
+    group.channel = free_channel(ChannelKind::kGroup, [&](Channel channel, Channel) {
+      return std::ranges::all_of(group.ranks,
+                                 [&](Rank rank) { return job_.ranks[rank].at(channel) == kNone; });
+    });
+    for (const Rank rank : group.ranks) job_.ranks[rank].at(group.channel) = place->second;
+    job_.groups.push_back(group);
+  }
+  if (job_.ranks[member].at(group.channel) != place->second)
+    throw Error(ErrorKind::kInput, "has pg_name \"" + name + "\", and rank " +
+                                       std::to_string(member) +
+                                       " is not in that group; mend the file of groups");
+  return group;
+}
+
+Channel TracedChannels::way(std::int64_t from, std::int64_t to, std::int64_t number) {
+  if (from == to || std::min(from, to) < 0 || std::max(from, to) >= std::ssize(job_.ranks))
+    throw Error(ErrorKind::kInput,
+                "goes from rank " + std::to_string(from) + " to rank " + std::to_string(to) +
+                    "; comm_src and comm_dst must be two ranks that have a file");
+  if (const auto known = ways_.find({from, to, number}); known != ways_.end()) return known->second;
+  RankPlace &sender = job_.ranks[static_cast<Rank>(from)],
+            &receiver = job_.ranks[static_cast<Rank>(to)];
+  const Channel channel = free_channel(ChannelKind::kSend, [&](Channel out, Channel in) {
+    return sender.at(out) == kNone && receiver.at(in) == kNone;
+  });
+  sender.at(channel) = static_cast<Rank>(to);
+  receiver.at(rows_[static_cast<std::size_t>(channel)].meets) = static_cast<Rank>(from);
+  return ways_[{from, to, number}] = channel;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,11 @@
+// Runs of DeepSpeed by its JSON, which says nothing of the model.
+#pragma once
+
+#include "sim/interop/frameworks/flag_list.h"
+#include "sim/interop/frameworks/framework_run.h"
+
+namespace stepcast {
+
+FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& options);
+
+}  // namespace stepcast

@@ -1,0 +1,60 @@
+#include "sim/interop/frameworks/framework_run.h"
+
+#include "sim/base/json_writer.h"
+#include "sim/plan/further_fields.h"
+#include "sim/search/plan_pattern.h"
+
+namespace stepcast {
+
+std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
+  Plan& plan = run.plan;
+  if (options.num_gpus != 0) run.num_gpus = options.num_gpus;
+  if (!options.model.empty()) run.shipped_model = options.model;
+  if (options.seq_len != 0) run.training.seq_len = options.seq_len;
+  if (run.num_gpus == 0)
+    throw Error(ErrorKind::kUsage,
+                "the file does not say on how many GPUs it runs; add it with --gpus");
+  const std::int64_t replica = plan.tp * plan.cp * plan.pp;
+  if (run.num_gpus % replica != 0)
+    throw Error(ErrorKind::kInfeasible, std::to_string(run.num_gpus) +
+                                            " GPUs are no multiple of the " +
+                                            std::to_string(replica) +
+                                            " that tensor, context and pipeline parallelism take");
+  plan.dp = run.num_gpus / replica;
+  if (run.shard_groups > 1) plan.replicas.shard_group = plan.dp * plan.cp / run.shard_groups;
+  if (run.training.global_batch_size == 0)
+    run.training.global_batch_size = plan.dp * plan.micro_batch_size * run.microbatches;
+
+  JsonWriter json;
+  json.begin_object();
+  if (!options.name.empty()) json.member("name", options.name);
+  json.key("model");
+  if (run.shipped_model.empty())
+    write_model(json, run.model);
+  else
+    json.value(run.shipped_model);
+  json.member("topology", options.topology);
+  json.member("num_gpus", run.num_gpus);
+  if (run.launch.empty()) {
+    json.member("stack", run.stack);
+  } else {
+    json.key("stack");
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("like", run.stack);
+    json.member("launch", run.launch);
+    json.end_object();
+  }
+  json.key("plan");
+  write_plan(json, plan);
+  json.key("training");
+  json.begin_object();
+  json.member("global_batch_size", run.training.global_batch_size);
+  json.member("seq_len", run.training.seq_len);
+  write_precision(json, run.training);
+  json.member("optimizer", run.training.optimizer);
+  json.end_object();
+  json.end_object();
+  return json.text();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,192 @@
+#include "sim/interop/frameworks/megatron_experts.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <cmath>
+#include <utility>
+
+#include "sim/base/printed.h"
+
+namespace stepcast {
+namespace {
+
+/// By ExpertPlan::Dispatcher.
+constexpr std::array<std::string_view, 3> kDispatchers = {"alltoall", "allgather", "flex"};
+
+/// Which layers have experts, as "([0]*3+[1]*58)" says it; empty where it is no such list.
+std::vector<bool> listed_layers(std::string_view text) {
+  constexpr std::int64_t kMostListedLayers = 100'000;
+  std::vector<bool> layers;
+  std::vector<bool> part;
+  while (!text.empty()) {
+    const char letter = text.front();
+    if (letter == '0' || letter == '1') part.push_back(letter == '1');
+    text.remove_prefix(1);
+    if (letter != ']') continue;
+    std::int64_t times = 1;
+    if (text.starts_with('*')) {
+      const auto [end, error] = std::from_chars(text.data() + 1, text.data() + text.size(), times);
+      if (error != std::errc{} || times < 1 || times > 10'000) return {};
+      text.remove_prefix(static_cast<std::size_t>(end - text.data()));
+    }
+    if (std::ssize(layers) + times * std::ssize(part) > kMostListedLayers) return {};
+    for (; times > 0; --times) layers.insert(layers.end(), part.begin(), part.end());
+    part.clear();
+  }
+  return layers;
+}
+
+/// --moe-layer-freq is a list, or N: the first of every N layers has experts.
+void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
+  constexpr const char* kFlag = "--moe-layer-freq";
+  Experts& experts = run.model.experts;
+  const std::string text = flags.word(kFlag, "1");
+  if (text.find('[') == std::string::npos) {
+    experts.every = std::max<std::int64_t>(flags.whole(kFlag, 1), 1);
+    if (experts.every > 1)
+      run.assumed.push_back("the last of every " + std::to_string(experts.every) +
+                            " layers has experts, not the first");
+    return;
+  }
+  const std::vector<bool> layers = listed_layers(text);
+  const auto first = std::ranges::find(layers, true);
+  const auto second = first == layers.end() ? first : std::find(first + 1, layers.end(), true);
+  experts.every = second == layers.end() ? 1 : second - first;
+  experts.dense_layers = first - layers.begin() - (experts.every - 1);
+  for (std::int64_t layer = 0; layer < std::ssize(layers); ++layer) {
+    const std::int64_t behind = layer - experts.dense_layers;
+    if (experts.dense_layers < 0 || std::ssize(layers) != run.model.num_layers ||
+        layers[static_cast<std::size_t>(layer)] !=
+            (behind >= 0 && (behind + 1) % experts.every == 0))
+      return flags.refuse(kFlag, "= " + text +
+                                     " can't be expressed: behind the first layers every so "
+                                     "many-th may have experts, to the last of " +
+                                     std::to_string(run.model.num_layers));
+  }
+}
+
+void read_router(FlagList& flags, Experts& experts) {
+  experts.per_token = flags.whole("--moe-router-topk", 2);
+  const std::string score = flags.word("--moe-router-score-function", "softmax");
+  if (score != "softmax" && score != "sigmoid")
+    flags.refuse("--moe-router-score-function", "= " + score + "; known: softmax, sigmoid");
+  experts.score = score == "sigmoid" ? Experts::Score::kSigmoid : Experts::Score::kSoftmax;
+  experts.balance_bias = flags.has("--moe-router-enable-expert-bias");
+  experts.groups = std::max<std::int64_t>(flags.whole("--moe-router-num-groups", 1), 1);
+  experts.groups_per_token = flags.whole("--moe-router-group-topk", experts.groups);
+}
+
+void read_dispatch(FlagList& flags, ExpertPlan& plan) {
+  plan.ranks = flags.whole("--expert-model-parallel-size", 1);
+  plan.tensor_ranks = flags.whole("--expert-tensor-parallel-size", 0);
+  const std::string dispatcher = flags.word("--moe-token-dispatcher-type", "allgather");
+  const auto* const known = std::ranges::find(kDispatchers, dispatcher);
+  if (known == kDispatchers.end())
+    flags.refuse("--moe-token-dispatcher-type",
+                 "= " + dispatcher + "; known: allgather, alltoall, flex");
+  else
+    plan.dispatcher = static_cast<ExpertPlan::Dispatcher>(known - kDispatchers.begin());
+  if (const std::string factor = flags.word("--moe-expert-capacity-factor", "None");
+      factor != "None") {
+    const auto [end, error] =
+        std::from_chars(factor.data(), factor.data() + factor.size(), plan.capacity_factor);
+    if (error != std::errc{} || end != factor.data() + factor.size() ||
+        !std::isfinite(plan.capacity_factor) || plan.capacity_factor <= 0)
+      flags.refuse("--moe-expert-capacity-factor", "= " + factor + " must be a positive number",
+                   /*unsupported=*/false);
+  }
+  plan.overlap = flags.has("--overlap-moe-expert-parallel-comm");
+  plan.shared_overlap = flags.has("--moe-shared-expert-overlap");
+  // With one expert-parallel rank a plan has no dispatcher, whereas Megatron-LM has a default one.
+  if (plan.ranks == 1) plan.dispatcher = ExpertPlan().dispatcher;
+}
+
+}  // namespace
+
+void read_megatron_experts(FlagList& flags, FrameworkRun& run) {
+  Model& model = run.model;
+  model.more_predictions = flags.whole("--mtp-num-layers", 0);
+  Experts& experts = model.experts;
+  experts.count = flags.whole("--num-experts", 0);
+  if (!experts.are_used()) return;
+  // The inner flags, and the one for dense layers, are those of the MindSpeed fork.
+  experts.ffn_hidden_size = flags.whole(
+      "--moe-ffn-hidden-size", flags.whole("--moe-intermediate-size", model.ffn_hidden_size));
+  experts.shared_ffn_hidden_size =
+      flags.whole("--moe-shared-expert-intermediate-size",
+                  flags.whole("--n-shared-experts", 0) * experts.ffn_hidden_size);
+  experts.dense_layers = flags.whole("--first-k-dense-replace", 0);
+  experts.shared_gate = flags.has("--moe-shared-expert-gate");
+  read_layers_with_experts(flags, run);
+  read_router(flags, experts);
+  read_dispatch(flags, run.plan.experts);
+}
+
+void read_megatron_latent_attention(FlagList& flags, Model& model) {
+  const bool normalised = flags.has("--qk-layernorm");
+  if (!flags.has("--multi-latent-attention") && !flags.has("--multi-head-latent-attention")) {
+    if (normalised) model.qk_norm = QkNorm::kPerHead;
+    return;
+  }
+  model.latent_attention = {
+      .query_rank = flags.whole("--q-lora-rank", 0),
+      .key_value_rank = flags.whole("--kv-lora-rank", 32),
+      .head_dim = flags.whole("--qk-head-dim", flags.whole("--qk-nope-head-dim", 128)),
+      .rotary_head_dim =
+          flags.whole("--qk-pos-emb-head-dim", flags.whole("--qk-rope-head-dim", 64)),
+      .value_head_dim = flags.whole("--v-head-dim", 128)};
+  model.num_kv_heads = model.num_heads;
+  model.head_dim = model.latent_attention.head_dim + model.latent_attention.rotary_head_dim;
+}
+
+std::vector<std::string> megatron_expert_flags(const Model& model, const Plan& plan) {
+  std::vector<std::string> flags;
+  const auto add = [&](const char* flag, std::int64_t value) {
+    flags.push_back(flag + (" " + std::to_string(value)));
+  };
+  if (const LatentAttention& latent = model.latent_attention; latent.is_used()) {
+    flags.emplace_back("--multi-latent-attention --qk-layernorm");
+    if (latent.query_rank > 0) add("--q-lora-rank", latent.query_rank);
+    add("--kv-lora-rank", latent.key_value_rank);
+    add("--qk-head-dim", latent.head_dim);
+    add("--qk-pos-emb-head-dim", latent.rotary_head_dim);
+    add("--v-head-dim", latent.value_head_dim);
+  }
+  if (model.more_predictions > 0) add("--mtp-num-layers", model.more_predictions);
+  const Experts& experts = model.experts;
+  if (!experts.are_used()) return flags;
+  add("--num-experts", experts.count);
+  add("--moe-router-topk", experts.per_token);
+  add("--moe-ffn-hidden-size", experts.ffn_hidden_size);
+  if (experts.shared_ffn_hidden_size > 0)
+    add("--moe-shared-expert-intermediate-size", experts.shared_ffn_hidden_size);
+  if (experts.shared_gate) flags.emplace_back("--moe-shared-expert-gate");
+  if (experts.dense_layers > 0 || experts.every > 1) {
+    std::string period;
+    for (std::int64_t layer = 1; layer < experts.every; ++layer) period += "0,";
+    flags.push_back(
+        "--moe-layer-freq \"([0]*" + std::to_string(experts.dense_layers) + "+[" + period + "1]*" +
+        std::to_string((model.num_layers - experts.dense_layers) / experts.every) + ")\"");
+  }
+  if (experts.score == Experts::Score::kSigmoid)
+    flags.emplace_back("--moe-router-score-function sigmoid");
+  if (experts.balance_bias) flags.emplace_back("--moe-router-enable-expert-bias");
+  if (experts.groups > 1) {
+    add("--moe-router-num-groups", experts.groups);
+    add("--moe-router-group-topk", experts.groups_per_token);
+  }
+  add("--expert-model-parallel-size", plan.experts.ranks);
+  if (plan.experts.tensor_ranks > 0)
+    add("--expert-tensor-parallel-size", plan.experts.tensor_ranks);
+  flags.push_back("--moe-token-dispatcher-type " +
+                  std::string(kDispatchers.at(static_cast<std::size_t>(plan.experts.dispatcher))));
+  if (plan.experts.capacity_factor > 0)
+    flags.push_back(printed("--moe-expert-capacity-factor %.17g --moe-pad-expert-input-to-capacity",
+                            plan.experts.capacity_factor));
+  if (plan.experts.overlap) flags.emplace_back("--overlap-moe-expert-parallel-comm");
+  if (plan.experts.shared_overlap) flags.emplace_back("--moe-shared-expert-overlap");
+  return flags;
+}
+
+}  // namespace stepcast

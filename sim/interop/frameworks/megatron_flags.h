@@ -1,0 +1,40 @@
+// Runs of Megatron-LM by its flags, and back.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "sim/interop/frameworks/flag_list.h"
+#include "sim/interop/frameworks/framework_run.h"
+
+namespace stepcast {
+
+/// Values of --cp-comm-type, by ContextExchange.
+inline constexpr std::string_view kContextTypes[] = {"all_gather", "p2p", "a2a", "a2a+p2p"};
+
+/// How products of 8 bits are scaled, by the names of --fp8-recipe.
+inline constexpr std::pair<std::string_view, ScaleRecipe> kScaleRecipes[] = {
+    {"delayed", ScaleRecipe::kDelayed},
+    {"tensorwise", ScaleRecipe::kCurrent},
+    {"blockwise", ScaleRecipe::kBlockwise},
+    {"mxfp8", ScaleRecipe::kMxfp8},
+};
+
+/// Reads what people have of a run: its launch script, a list of flags, or the table of arguments
+/// that it prints into its log ("tensor_model_parallel_size ..... 8"). `variables` are those of the
+/// machine that a script uses. Throws Error: kInput with every value that can't be read,
+/// kUnsupported for what changes the step and can't be expressed.
+FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
+                               const std::map<std::string, std::string>& variables = {});
+
+/// Reads the table of arguments at the head of a log of any size. Throws as read_megatron_run()
+/// does, Error(kIo) if the file cannot be read, and Error(kInput) if its head has no such table.
+FrameworkRun read_long_megatron_log(const std::string& file,
+                                    const std::map<std::string, std::string>& variables);
+
+/// The same of flags at hand.
+FrameworkRun read_megatron_flags(FlagList& flags);
+
+}  // namespace stepcast

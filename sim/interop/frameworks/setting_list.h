@@ -1,0 +1,48 @@
+// What readers of YAML, TOML and JSON have in common: nested objects become a list of flags.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/interop/frameworks/flag_list.h"
+
+namespace stepcast {
+
+class SettingList {
+ public:
+  explicit SettingList(std::string file) : file_(std::move(file)) {}
+
+  /// Counts a map, list or value at `depth` towards the limits; readers call it for every node.
+  /// YAML aliases let a few lines stand for any number of nodes, and for cycles. Throws
+  /// Error(kInput) past a limit.
+  void count_node(const std::string& name, int depth, int line);
+  /// Throws Error(kInput) if `depth` exceeds the limit on nesting.
+  void check_depth(int depth, int line) const;
+  /// Throws Error(kInput) if `nodes` exceeds the limit on nodes.
+  void check_nodes(std::size_t nodes, int line) const;
+  void add(const std::string& name, std::string value, int line);
+  /// One more element of a list of plain values.
+  void add_element(const std::string& name, std::string value, int line);
+  std::vector<Flag> take() && { return std::move(flags_); }
+  const std::string& file() const { return file_; }
+
+ private:
+  void count_bytes(std::size_t bytes, int line);
+  [[noreturn]] void reject(int line, const std::string& message) const;
+
+  std::string file_;
+  std::vector<Flag> flags_;
+  std::size_t nodes_ = 0, bytes_ = 0;
+};
+
+/// "parallelism" and "tp" are "parallelism.tp".
+inline std::string name_below(const std::string& object, const std::string& key) {
+  return object.empty() ? key : object + "." + key;
+}
+
+/// Each throws Error(kInput) with the line of a mistake, and kUnsupported where this program was
+/// built without the library that reads such files.
+void read_yaml(const std::string& text, SettingList& settings);
+void read_toml(const std::string& text, SettingList& settings);
+
+}  // namespace stepcast

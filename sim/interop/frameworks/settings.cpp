@@ -1,0 +1,133 @@
+#include "sim/interop/frameworks/settings.h"
+
+#include <charconv>
+#include <cmath>
+#include <filesystem>
+#include <utility>
+
+#include "sim/base/json_document.h"
+#include "sim/interop/frameworks/setting_list.h"
+
+namespace stepcast {
+namespace {
+
+constexpr int kMaxSettingDepth = 64;
+constexpr std::size_t kMaxSettingNodes = 200'000;
+constexpr std::size_t kMaxSettingMebibytes = 32;
+/// The YAML and TOML libraries build a whole tree first, with several hundred bytes for each node.
+constexpr std::size_t kMaxParsedBytes = std::size_t{1} << 20;
+
+/// One way to write each value. "5e8" and "1.0" are whole numbers, too, and frameworks take them
+/// for such.
+std::string plainly(std::string text) {
+  if (text == "True") return "true";
+  if (text == "False") return "false";
+  double value = 0;
+  const char* const end = text.data() + text.size();
+  const auto [read, error] = std::from_chars(text.data(), end, value);
+  if (error != std::errc{} || read != end || text.find_first_of(".eE") == std::string::npos ||
+      value != std::floor(value) || std::abs(value) > 1e15)
+    return text;
+  return std::to_string(static_cast<std::int64_t>(value));
+}
+
+void read_json(const JsonValue& value, const std::string& name, int depth, SettingList& settings) {
+  const int line = value.problem("").line;
+  settings.count_node(name, depth, line);
+  if (value.is_object()) {
+    for (const std::string& key : value.keys())
+      read_json(*value.member(key), name_below(name, key), depth + 1, settings);
+  } else if (value.is_array()) {
+    const std::vector<JsonValue> elements = value.elements();
+    for (std::size_t i = 0; i < elements.size(); ++i)
+      if (elements[i].is_object() || elements[i].is_array())
+        read_json(elements[i], name_below(name, std::to_string(i)), depth + 1, settings);
+      else
+        settings.add_element(name, elements[i].as_string().value_or(elements[i].excerpt()), line);
+  } else if (!value.is_null()) {
+    settings.add(name, value.as_string().value_or(value.excerpt()), line);
+  }
+}
+
+std::vector<Flag> flags_in(const std::string& text, const std::string& file) {
+  SettingList settings(file);
+  const std::size_t begin = text.find_first_not_of(" \t\r\n\xef\xbb\xbf");
+  if (begin != std::string::npos && text[begin] == '{')
+    read_json(parse_json(text, file).root(), "", 0, settings);
+  else if (text.size() > kMaxParsedBytes)
+    throw Error(ErrorKind::kInput,
+                {{.file = file, .message = "is larger than 1 MiB, the limit for YAML and TOML"}});
+  else if (std::filesystem::path(file).extension() == ".toml")
+    read_toml(text, settings);
+  else
+    read_yaml(text, settings);
+  return std::move(settings).take();
+}
+
+}  // namespace
+
+void SettingList::add(const std::string& name, std::string value, int line) {
+  count_bytes(value.size(), line);
+  flags_.push_back({.name = name, .values = {plainly(std::move(value))}, .line = line});
+}
+
+void SettingList::add_element(const std::string& name, std::string value, int line) {
+  count_node(name, 0, line);
+  count_bytes(value.size(), line);
+  if (flags_.empty() || flags_.back().name != name)
+    flags_.push_back({.name = name, .values = {}, .line = line});
+  flags_.back().values.push_back(plainly(std::move(value)));
+}
+
+void SettingList::count_node(const std::string& name, int depth, int line) {
+  check_depth(depth, line);
+  check_nodes(++nodes_, line);
+  count_bytes(name.size(), line);
+}
+
+void SettingList::check_nodes(std::size_t nodes, int line) const {
+  if (nodes > kMaxSettingNodes)
+    reject(line, "has more than " + std::to_string(kMaxSettingNodes) +
+                     " maps, lists and values, counting every use of an alias");
+}
+
+void SettingList::check_depth(int depth, int line) const {
+  if (depth > kMaxSettingDepth)
+    reject(line, "is nested too deeply: more than " + std::to_string(kMaxSettingDepth) + " levels");
+}
+
+void SettingList::count_bytes(std::size_t bytes, int line) {
+  bytes_ += bytes;
+  if (bytes_ > kMaxSettingMebibytes << 20)
+    reject(line, "has more than " + std::to_string(kMaxSettingMebibytes) +
+                     " MiB of names and values, counting every use of an alias");
+}
+
+void SettingList::reject(int line, const std::string& message) const {
+  throw Error(ErrorKind::kInput, {{.file = file_, .line = line, .message = message}});
+}
+
+FlagList read_settings(const std::string& text, const std::string& file,
+                       const std::map<std::string, std::string>& replaced) {
+  std::vector<Flag> flags = flags_in(text, file);
+  for (const auto& [name, value] : replaced) {
+    Flag setting{.name = name, .values = {plainly(value)}};
+    std::erase_if(flags, [&](const Flag& flag) { return flag.name == setting.name; });
+    if (value != "null") flags.push_back(std::move(setting));
+  }
+  return {file, std::move(flags)};
+}
+
+bool is_on(FlagList& settings, std::string_view name, bool otherwise) {
+  const std::string value = settings.word(name, otherwise ? "true" : "false");
+  const bool on = value == "true" || value == "1";
+  if (!on && value != "false" && value != "0")
+    settings.refuse(
+        name,
+        "= \"" + value + "\" must be true or false" +
+            (value == "auto" ? "; the file leaves it open: add it with --set NAME=VALUE" : ""),
+        /*unsupported=*/false);
+  return on;
+}
+
+}  // namespace stepcast

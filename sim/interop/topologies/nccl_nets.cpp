@@ -1,0 +1,51 @@
+#include "sim/interop/topologies/nccl_nets.h"
+
+#include <algorithm>
+#include <set>
+
+#include "sim/base/quantity_text.h"
+#include "sim/interop/topologies/pcie_slots.h"
+
+namespace stepcast {
+namespace {
+
+void drop_virtual_functions(std::vector<NcclNet>& nets, std::vector<std::string>& notes) {
+  std::set<std::string> cards;  // that show a port of their own
+  for (const NcclNet& net : nets)
+    if (net.pci && !is_virtual_function(net.pci)) cards.insert(net.card);
+  std::erase_if(nets, [&](const NcclNet& net) {
+    const bool is_virtual = net.pci && is_virtual_function(net.pci) && cards.count(net.card) > 0;
+    if (is_virtual)
+      notes.push_back("NIC " + net.name +
+                      " is left out: a virtual function, which has no port of its own");
+    return is_virtual;
+  });
+}
+
+}  // namespace
+
+std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets, const BoundedXml& xml,
+                                   std::vector<std::string>& notes, Problems& problems) {
+  drop_virtual_functions(nets, notes);
+  BytesPerSec fastest;
+  for (const NcclNet& net : nets) fastest = std::max(fastest, net.port);
+  std::erase_if(nets, [&](const NcclNet& net) {
+    if (net.port < fastest) notes.push_back("NIC " + net.name + " is left out: slower than others");
+    return net.port < fastest;
+  });
+  BytesPerSec least = fastest;
+  for (const NcclNet& net : nets) {
+    if (!net.pci) continue;
+    const PcieSlot slot = read_slot(xml, net.pci, problems);
+    const auto ports = static_cast<double>(std::ranges::count(nets, net.card, &NcclNet::card));
+    if (slot.giga_transfers > 0) least = std::min(least, slot.bandwidth() * (1 / ports));
+  }
+  if (least < fastest)
+    notes.push_back("the PCIe slots of the NICs let through less than their ports, " +
+                    number_text(fastest.value() / 1e9) + " GB/s");
+  std::vector<NicSketch> nics;
+  for (const NcclNet& net : nets) nics.push_back({net.name, least});
+  return nics;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,319 @@
+// NCCL's XML of a node -> NodeSketch. Elements are system > cpu > pci > ... > gpu | nic > net, with
+// nvlink below gpu; c2c, pcilink and whatever newer versions add say nothing that a topology needs.
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "sim/base/text_encoding.h"
+#include "sim/interop/topologies/nccl_nets.h"
+#include "sim/interop/topologies/node_sketch.h"
+#include "sim/interop/topologies/pcie_slots.h"
+
+namespace stepcast {
+namespace {
+
+struct Gpu {
+  pugi::xml_node element;
+  std::size_t host = 0;  ///< in order of appearance
+  std::int64_t dev = 0;  ///< of its host, later of the node
+  std::string bus;
+  std::string root;  ///< bus of the outermost PCIe switch above it; its own without one
+  pugi::xml_node cpu;
+};
+
+bool has_prefix(const std::string& pci_class, std::string_view prefix) {
+  return lower_case(pci_class).starts_with(prefix);
+}
+
+bool is(pugi::xml_node element, std::string_view name) { return element.name() == name; }
+
+/// The nearest element of this name above another.
+pugi::xml_node above(pugi::xml_node element, std::string_view name) {
+  for (element = element.parent(); element && !is(element, name);) element = element.parent();
+  return element;
+}
+
+class NcclReader {
+ public:
+  NcclReader(const std::string& text, const std::string& file) : xml_(text, file), file_(file) {
+    sketch_.source =
+        "imported from " + file.substr(file.find_last_of('/') + 1) + " (NCCL topology of one node)";
+  }
+
+  NodeSketch read() {
+    check_system();
+    collect(xml_.root());
+    check_numbers();
+    problems_.raise_if_any();
+    read_compute_capability();
+    read_nvlinks();
+    problems_.raise_if_any();
+    if (sketch_.joints == Joints::kPcie) read_pcie();
+    sketch_.nics = usable_nics(std::move(nets_), xml_, sketch_.notes, problems_);
+    problems_.raise_if_any();
+    return std::move(sketch_);
+  }
+
+ private:
+  void check_system() {
+    const pugi::xml_node root = xml_.root();
+    if (!is(root, "system"))
+      throw Error(ErrorKind::kInput,
+                  {{.file = file_,
+                    .line = 1,
+                    .message = "is no NCCL topology: its root is <" + std::string(root.name()) +
+                               ">, not <system>; write one with NCCL_TOPO_DUMP_FILE"}});
+    const std::string version = xml_.text(root, "version", problems_);
+    if (root.attribute("version") && version != "1")
+      xml_.reject(root, "version", "= \"" + version.substr(0, 20) + "\" is unknown; known: 1",
+                  problems_);
+  }
+
+  /// GPUs and NICs in file order. Depth is bounded by the reader of the document.
+  void collect(pugi::xml_node element) {
+    for (const pugi::xml_node child : element.children()) {
+      if (is(child, "gpu")) add_gpu(child);
+      if (is(child, "net")) add_nic(child);
+      collect(child);
+    }
+  }
+
+  /// NCCL fuses the topologies of hosts that share an NVLink domain, and marks their CPUs.
+  std::size_t host_of(pugi::xml_node element) {
+    const std::string hash = above(element, "cpu").attribute("host_hash").value();
+    const auto known = std::ranges::find(hosts_, hash);
+    const auto host = static_cast<std::size_t>(known - hosts_.begin());
+    if (known == hosts_.end()) hosts_.push_back(hash);
+    return host;
+  }
+
+  void add_gpu(pugi::xml_node element) {
+    const pugi::xml_node pci = element.parent();
+    if (!is(pci, "pci")) return xml_.reject(element, "", ": must stand in a <pci>", problems_);
+    Gpu gpu;
+    gpu.element = element;
+    gpu.host = host_of(element);
+    gpu.dev = xml_.integer(element, "dev", 0, 1023, problems_);
+    gpu.bus = lower_case(xml_.text(pci, "busid", problems_));
+    gpu.root = gpu.bus;
+    gpu.cpu = above(element, "cpu");
+    for (pugi::xml_node bridge = pci.parent(); is(bridge, "pci"); bridge = bridge.parent())
+      gpu.root = lower_case(xml_.text(bridge, "busid", problems_));
+    gpus_.push_back(gpu);
+  }
+
+  /// Speeds are in Mb/s; NCCL writes 0 or -1 when it does not know. NICs without a number, and
+  /// those that are parts of a merged one (net="0"), are not used. One that is no PCI device stands
+  /// below every CPU.
+  void add_nic(pugi::xml_node element) {
+    if (!element.attribute("dev") || std::string_view(element.attribute("net").value()) == "0")
+      return;
+    const std::int64_t megabits = xml_.integer(element, "speed", -1, 100'000'000, problems_);
+    NcclNet net{
+        .name = xml_.text(element, "name", problems_),
+        .port = BytesPerSec(static_cast<double>(std::max<std::int64_t>(megabits, 0)) * 1e6 / 8),
+        .card = {},
+        .pci = above(element, "pci")};
+    const std::string host = std::to_string(host_of(element));
+    if (!names_of_nics_.insert(host + " " + net.name).second) return;
+    if (net.pci) {
+      const std::string bus = lower_case(net.pci.attribute("busid").value());
+      net.card = host + " " + bus.substr(0, bus.rfind(':'));
+    }
+    nets_.push_back(std::move(net));
+  }
+
+  void check_numbers() {
+    if (gpus_.empty() && problems_.empty())
+      xml_.reject(xml_.root(), "", ": names no <gpu>; dump it from a job that uses all GPUs",
+                  problems_);
+    std::ranges::stable_sort(gpus_, {},
+                             [](const Gpu& gpu) { return std::pair(gpu.host, gpu.dev); });
+    std::set<std::pair<std::size_t, std::string>> buses;
+    std::int64_t next = 0;  // of the host
+    for (std::size_t i = 0; i < gpus_.size(); ++i) {
+      if (i > 0 && gpus_[i].host != gpus_[i - 1].host) next = 0;
+      if (gpus_[i].dev != next)
+        return xml_.reject(gpus_[i].element, "dev",
+                           "= " + std::to_string(gpus_[i].dev) + ", but the GPUs of one host are " +
+                               "numbered 0, 1, ...: GPU " + std::to_string(next) +
+                               " is missing or one is there twice",
+                           problems_);
+      ++next;
+      if (!buses.emplace(gpus_[i].host, gpus_[i].bus).second)
+        xml_.reject(gpus_[i].element.parent(), "busid", "= \"" + gpus_[i].bus + "\" is there twice",
+                    problems_);
+    }
+    for (std::size_t i = 0; i < gpus_.size(); ++i) gpus_[i].dev = static_cast<std::int64_t>(i);
+    sketch_.gpus = static_cast<std::int64_t>(gpus_.size());
+    const std::size_t hosts = gpus_.empty() ? 0 : gpus_.back().host + 1;
+    if (hosts > 1)
+      sketch_.notes.push_back(std::to_string(hosts) +
+                              " hosts are one NVLink domain, and so one node");
+  }
+
+  void read_compute_capability() {
+    std::vector<std::int64_t> capabilities;
+    for (const Gpu& gpu : gpus_)
+      capabilities.push_back(xml_.integer(gpu.element, "sm", 10, 999, problems_));
+    problems_.raise_if_any();
+    sketch_.compute_capability = capabilities.front();
+    for (std::size_t i = 0; i < gpus_.size(); ++i)
+      if (capabilities[i] != capabilities.front())
+        xml_.reject(gpus_[i].element, "sm",
+                    "= " + std::to_string(capabilities[i]) + ", but GPU 0 has " +
+                        std::to_string(capabilities.front()) +
+                        "; the GPUs of an imported node must be alike",
+                    problems_);
+  }
+
+  /// The GPU at a bus of a host, by its number.
+  std::optional<std::int64_t> gpu_at(std::size_t host, const std::string& bus) const {
+    const auto gpu = std::ranges::find_if(
+        gpus_, [&](const Gpu& other) { return other.host == host && other.bus == bus; });
+    if (gpu == gpus_.end()) return std::nullopt;
+    return gpu->dev;
+  }
+
+  void read_nvlinks() {
+    std::vector<std::int64_t> to_switches(gpus_.size(), 0);
+    std::map<std::pair<std::int64_t, std::int64_t>, std::int64_t> pairs;
+    for (const Gpu& gpu : gpus_)
+      for (const pugi::xml_node nvlink : gpu.element.children("nvlink")) {
+        const std::int64_t count = xml_.integer(nvlink, "count", 1, 1024, problems_);
+        const std::string kind = xml_.text(nvlink, "tclass", problems_);
+        const std::string target = lower_case(xml_.text(nvlink, "target", problems_));
+        const auto peer = gpu_at(gpu.host, target);
+        if (has_prefix(kind, "0x068000"))
+          to_switches[static_cast<std::size_t>(gpu.dev)] += count;
+        else if (has_prefix(kind, "0x03") && peer && *peer != gpu.dev)
+          pairs[{gpu.dev, *peer}] += count;
+        else if (has_prefix(kind, "0x03"))
+          xml_.reject(nvlink, "target",
+                      "= \"" + target.substr(0, 40) + "\" must be the busid of another GPU",
+                      problems_);
+        else if (!has_prefix(kind, "0x068001"))
+          xml_.reject(
+              nvlink, "tclass",
+              "= \"" + kind.substr(0, 20) +
+                  "\" is unknown; known: 0x068000 (NVSwitch), 0x068001 (CPU), 0x03... (GPU)",
+              problems_);
+        else
+          add_note("NVLinks to the CPU are left out");
+      }
+    if (problems_.empty()) settle_joints(to_switches, pairs);
+  }
+
+  void settle_joints(const std::vector<std::int64_t>& to_switches,
+                     const std::map<std::pair<std::int64_t, std::int64_t>, std::int64_t>& pairs) {
+    const std::int64_t first = to_switches.front();
+    if (std::ranges::any_of(to_switches, [&](std::int64_t count) { return count != first; }))
+      throw unsupported("its GPUs have different numbers of NVLinks to NVSwitches");
+    if (first > 0 && !pairs.empty())
+      throw unsupported("it has NVLinks to NVSwitches and between GPUs");
+    for (const auto& [ends, count] : pairs) {
+      const auto back = pairs.find({ends.second, ends.first});
+      if (back == pairs.end() || back->second != count)
+        xml_.reject(gpus_[static_cast<std::size_t>(ends.first)].element, "nvlink",
+                    ": has " + std::to_string(count) + " to GPU " + std::to_string(ends.second) +
+                        ", which has " + std::to_string(back == pairs.end() ? 0 : back->second) +
+                        " back; both ends must say the same",
+                    problems_);
+      if (ends.first < ends.second) sketch_.nvlinks.push_back({ends.first, ends.second, count});
+    }
+    sketch_.switch_nvlinks = first;
+    if (first == 0 && gpus_.back().host > 0)
+      throw unsupported("its GPUs are those of several hosts that no NVSwitch joins");
+    sketch_.joints = first > 0                              ? Joints::kNvswitch
+                     : !pairs.empty() && joins_all(sketch_) ? Joints::kPairs
+                                                            : Joints::kPcie;
+  }
+
+  void add_note(const std::string& note) {
+    if (std::ranges::find(sketch_.notes, note) == sketch_.notes.end())
+      sketch_.notes.push_back(note);
+  }
+
+  /// GPUs under one outermost PCIe switch share it.
+  void read_pcie() {
+    std::vector<std::int64_t> sizes;  // of runs of GPUs with one root
+    for (std::size_t i = 0; i < gpus_.size(); ++i) {
+      if (i == 0 || gpus_[i].root != gpus_[i - 1].root) sizes.push_back(0);
+      ++sizes.back();
+    }
+    std::set<std::string> roots;
+    for (const Gpu& gpu : gpus_) roots.insert(gpu.root);
+    if (roots.size() != sizes.size() ||
+        std::ranges::count(sizes, sizes.front()) != static_cast<std::ptrdiff_t>(sizes.size()))
+      throw unsupported("its PCIe switches hold different numbers of GPUs, or GPUs out of order");
+    sketch_.gpus_per_pcie_switch = sizes.front();
+    read_slots();
+    read_sockets();
+  }
+
+  /// Slots run at the rate of the narrowest. An idle GPU lowers the speed of its link, not the
+  /// width, so the fastest one tells the speed of all.
+  void read_slots() {
+    constexpr double kSlowestOfVolta = 8;  // GT/s; every GPU since Volta has Gen3 at least
+    std::vector<PcieSlot> slots;
+    for (const Gpu& gpu : gpus_) slots.push_back(read_slot(xml_, gpu.element.parent(), problems_));
+    const double fastest = std::ranges::max(slots, {}, &PcieSlot::giga_transfers).giga_transfers;
+    const bool all_idle =
+        fastest > 0 && fastest < kSlowestOfVolta && sketch_.compute_capability >= 70;
+    if (all_idle) return;  // the rate is asked for
+    for (std::size_t i = 0; i < slots.size(); ++i) {
+      if (slots[i].giga_transfers > 0 && slots[i].giga_transfers < fastest)
+        add_note("GPU " + std::to_string(i) +
+                 " shows a lower PCIe speed than others, as idle GPUs do; it counts as they do");
+      slots[i].giga_transfers = fastest;
+      const BytesPerSec slot = slots[i].bandwidth();
+      if (i == 0 || slot < sketch_.pcie_bandwidth) sketch_.pcie_bandwidth = slot;
+    }
+    if (fastest == 0) add_note("NCCL did not know the speed of the PCIe slots, and takes Gen3");
+  }
+
+  void read_sockets() {
+    std::vector<pugi::xml_node> cpus;  // of runs of GPUs
+    for (const Gpu& gpu : gpus_)
+      if (cpus.empty() || cpus.back() != gpu.cpu) cpus.push_back(gpu.cpu);
+    sketch_.sockets = std::ssize(cpus);
+    sketch_.socket_bandwidth = socket_link(cpus.front());
+    const std::int64_t each = sketch_.gpus / sketch_.sockets;
+    for (std::size_t i = 0; i < gpus_.size(); ++i)
+      if (gpus_[i].cpu != cpus[std::min(i / static_cast<std::size_t>(each), cpus.size() - 1)])
+        sketch_.sockets = 1;
+    if (std::ssize(cpus) > 1 && sketch_.sockets == 1)
+      add_note("the links between CPUs are left out: they have different numbers of GPUs");
+  }
+
+  Error unsupported(const std::string& why) const {
+    return Error(ErrorKind::kUnsupported,
+                 {{.file = file_, .message = "can't be described as one node: " + why}});
+  }
+
+  BoundedXml xml_;
+  std::string file_;
+  Problems problems_;
+  NodeSketch sketch_;
+  std::vector<Gpu> gpus_;
+  std::vector<NcclNet> nets_;
+  std::vector<std::string> hosts_;       ///< their hashes, in order of appearance
+  std::set<std::string> names_of_nics_;  ///< with the host
+};
+
+}  // namespace
+
+NodeSketch read_nccl_topology(const std::string& text, const std::string& file) {
+  const std::string plain = utf8_text(text, file);
+  const std::size_t first = plain.find_first_not_of(" \t\r\n");
+  if (first != std::string::npos && plain[first] != '<' && plain.find("GPU0") != std::string::npos)
+    throw Error(ErrorKind::kInput,
+                {{.file = file,
+                  .message = "is no XML but a matrix, as `nvidia-smi topo -m` prints it; run "
+                             "`stepcast import nvidia-smi-topo`"}});
+  return NcclReader(plain, file).read();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,154 @@
+//   sums = squares of the gradient by row and by column     of a split tensor, over its ranks
+//   moments move towards sums; gradient = direction         and its norms, likewise
+//   weights -= rate x their root mean square x direction
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "sim/base/error.h"
+#include "sim/lowering/optimizer/updates.h"
+
+namespace stepcast {
+namespace {
+
+class Adafactor {
+ public:
+  explicit Adafactor(const OwnUpdate& update) : update_(update), writer_(update.writer) {
+    if (update.step.shards_optimizer())
+      throw Error(ErrorKind::kUnsupported,
+                  "training.optimizer = \"adafactor\" sums the rows and columns of whole matrices, "
+                  "and plan.zero_stage = " +
+                      std::to_string(update.step.plan.zero_stage) +
+                      " cuts through them; use 0: there is little state to share out");
+    if (update.step.sum_dtype() != Dtype::kFp32)
+      throw Error(ErrorKind::kUnsupported,
+                  "training.optimizer = \"adafactor\" works on fp32 gradients, and the stack has "
+                  "16-bit ones; set fp32_gradients of its traits");
+  }
+
+  void write() {
+    std::int64_t size = 0;
+    for (const UpdatedTensor& tensor : update_.tensors) {
+      first_.push_back(size);
+      size += shape(tensor).rows + shape(tensor).columns;
+    }
+    moments_ = writer_.program().resident("optimizer.factors", Bytes(4 * size), Dtype::kFp32,
+                                          BufferCategory::kOptimizerState);
+    sums_ = temporary("optimizer.sums", size);
+    norms_ = temporary("optimizer.norms", 2 * std::ssize(update_.tensors));
+    const EventId added = writer_.program().event("sums.added", Scope::kStep);
+    for (std::size_t t = 0; t < first_.size(); ++t) sum_squares(t);
+    add_up(added, [&](std::size_t t) {
+      const WeightShape& of = shape(update_.tensors[t]);
+      return of.split == SplitAxis::kRows ? columns(sums_, t) : rows(sums_, t);
+    });
+    for (std::size_t t = 0; t < first_.size(); ++t) find_direction(t);
+    add_up(added, [&](std::size_t t) { return norms(t); });
+    for (std::size_t t = 0; t < first_.size(); ++t) apply(t);
+    writer_.free(sums_);
+    writer_.free(norms_);
+  }
+
+ private:
+  static const WeightShape& shape(const UpdatedTensor& tensor) { return tensor.tensor->shape; }
+  bool is_split(std::size_t t) const {
+    return update_.step.plan.tp > 1 && shape(update_.tensors[t]).split != SplitAxis::kWhole;
+  }
+  BufferId temporary(const char* name, std::int64_t count) {
+    return writer_.temporary(name, count, Dtype::kFp32, BufferCategory::kWorkspace);
+  }
+
+  View rows(BufferId buffer, std::size_t t) const {
+    return {.buffer = buffer,
+            .layout = Layout::dense(1, shape(update_.tensors[t]).rows, first_[t])};
+  }
+  View columns(BufferId buffer, std::size_t t) const {
+    const WeightShape& of = shape(update_.tensors[t]);
+    return {.buffer = buffer, .layout = Layout::dense(1, of.columns, first_[t] + of.rows)};
+  }
+  View norms(std::size_t t) const {
+    return {.buffer = norms_, .layout = Layout::dense(1, 2, 2 * static_cast<std::int64_t>(t))};
+  }
+  /// What pads the tensor is left out.
+  View matrix(View view, std::size_t t) const {
+    const WeightShape& of = shape(update_.tensors[t]);
+    view.layout = Layout::dense(of.rows, of.columns, view.layout.offset);
+    return view;
+  }
+  View weights(std::size_t t) const {
+    const UpdatedTensor& tensor = update_.tensors[t];
+    if (update_.state.master == kNone) return tensor.parameters;
+    return {.buffer = update_.state.master, .layout = Layout::dense(1, tensor.count, tensor.state)};
+  }
+
+  /// Over the ranks that have parts of a tensor.
+  template <typename ViewOf>
+  void add_up(EventId added, ViewOf view_of) {
+    std::vector<CollectivePart> parts;
+    std::int64_t elements = 0;
+    for (std::size_t t = 0; t < first_.size(); ++t)
+      if (is_split(t)) {
+        const View view = view_of(t);
+        parts.push_back({.from = view, .to = view});
+        elements += view.layout.columns;
+      }
+    if (parts.empty()) return;
+    writer_.collective({.stream = Stream::kTensor,
+                        .channel = Channel::kTensor,
+                        .kind = CollectiveKind::kAllReduce,
+                        .size = Bytes(4 * elements),
+                        .dtype = Dtype::kFp32,
+                        .parts = std::move(parts)},
+                       added);
+    writer_.join(added);
+  }
+
+  void compute(KernelKind kind, std::size_t t, std::vector<Operand> operands,
+               KernelArguments arguments = {}) {
+    const WeightShape& of = shape(update_.tensors[t]);
+    writer_.compute({.kernel = {.kind = kind, .dtype = Dtype::kFp32, .dims = {of.rows, of.columns}},
+                     .operands = std::move(operands),
+                     .arguments = arguments});
+  }
+  void sum_squares(std::size_t t) {
+    compute(KernelKind::kFactorSums, t,
+            {{.view = matrix(update_.tensors[t].gradients, t), .access = Access::kRead},
+             {.view = rows(sums_, t), .access = Access::kWrite},
+             {.view = columns(sums_, t), .access = Access::kWrite}});
+  }
+  void find_direction(std::size_t t) {
+    compute(KernelKind::kFactorDirection, t,
+            {{.view = matrix(weights(t), t), .access = Access::kRead},
+             {.view = rows(sums_, t), .access = Access::kRead},
+             {.view = columns(sums_, t), .access = Access::kRead},
+             {.view = rows(moments_, t), .access = Access::kReadWrite},
+             {.view = columns(moments_, t), .access = Access::kReadWrite},
+             {.view = matrix(update_.tensors[t].gradients, t), .access = Access::kReadWrite},
+             {.view = norms(t), .access = Access::kWrite}},
+            {.splits_rows = is_split(t) && shape(update_.tensors[t]).split == SplitAxis::kRows});
+  }
+  void apply(std::size_t t) {
+    const UpdatedTensor& tensor = update_.tensors[t];
+    writer_.compute({.kernel = {.kind = KernelKind::kLambApply,
+                                .dtype = update_.step.weight_dtype(),
+                                .dims = {tensor.count}},
+                     .operands = {{.view = norms(t), .access = Access::kRead},
+                                  {.view = tensor.gradients, .access = Access::kRead},
+                                  {.view = tensor.parameters, .access = Access::kReadWrite},
+                                  {.view = update_.state.master == kNone ? View{} : weights(t),
+                                   .access = Access::kReadWrite}},
+                     .arguments = {.elements = shape(tensor).elements() *
+                                               (is_split(t) ? update_.step.plan.tp : 1)}});
+  }
+
+  const OwnUpdate& update_;
+  StageWriter& writer_;
+  std::vector<std::int64_t> first_;  ///< by tensor: where its rows begin in sums and moments
+  BufferId moments_ = kNone, sums_ = kNone, norms_ = kNone;
+};
+
+}  // namespace
+
+void write_adafactor(const OwnUpdate& update) { Adafactor(update).write(); }
+
+}  // namespace stepcast

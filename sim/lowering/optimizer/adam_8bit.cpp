@@ -1,0 +1,50 @@
+#include <utility>
+
+#include "sim/lowering/optimizer/updates.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::int64_t kElementsOfScale = 256;  ///< [torchao/optim/README.md]
+
+std::int64_t blocks_of(std::int64_t count) {
+  return (count + kElementsOfScale - 1) / kElementsOfScale;
+}
+
+}  // namespace
+
+void write_adam_8bit(const OwnUpdate& update) {
+  ProgramBuilder& program = update.writer.program();
+  std::int64_t blocks = 0;
+  for (const UpdatedTensor& tensor : update.tensors) blocks += blocks_of(tensor.count);
+  const BufferId codes = program.resident("optimizer.codes", Bytes(2 * update.total), Dtype::kFp8,
+                                          BufferCategory::kOptimizerState),
+                 scales = program.resident("optimizer.scales", Bytes(2 * 4 * blocks), Dtype::kFp32,
+                                           BufferCategory::kOptimizerState);
+  Compute adam{.kernel = {.kind = KernelKind::kAdam8Bit,
+                          .dtype = update.step.weight_dtype(),
+                          .dims = {update.total, kElementsOfScale}}};
+  const auto operand = [&](const View& view, Access access) {
+    adam.operands.push_back({.view = view, .access = access});
+  };
+  const auto kept = [](BufferId buffer, std::int64_t count, std::int64_t first) {
+    if (buffer == kNone) return View{};
+    return View{.buffer = buffer, .layout = Layout::dense(1, count, first)};
+  };
+  operand(update.norm, Access::kRead);
+  std::int64_t block = 0;
+  for (const UpdatedTensor& tensor : update.tensors) {
+    const std::int64_t own = blocks_of(tensor.count);
+    operand(tensor.parameters, Access::kReadWrite);
+    operand(tensor.gradients, Access::kRead);
+    for (const std::int64_t moment : {0, 1}) {
+      operand(kept(codes, tensor.count, moment * update.total + tensor.state), Access::kReadWrite);
+      operand(kept(scales, own, moment * blocks + block), Access::kReadWrite);
+    }
+    operand(kept(update.state.master, tensor.count, tensor.state), Access::kReadWrite);
+    block += own;
+  }
+  update.writer.compute(std::move(adam));
+}
+
+}  // namespace stepcast

@@ -1,0 +1,323 @@
+// Muon [Jordan et al. 2024] on several ranks as Dion does it [dion/muon.py]: as many matrices as
+// there are ranks are worked on at once, a whole one on each.
+//
+//   momentum        of all matrices of a batch, as far as this rank has them
+//   there           where ranks share out optimizer state: all_to_all; each then has a whole one
+//   orthogonalise   the own matrix (newton_schulz.h)
+//   back            all_to_all; where every rank keeps all, all_gather of the results
+//   apply           weights -= rate x 0.2 sqrt(longer side) x direction [Liu et al. 2025]
+//
+// Collectives of one batch run beside the work on the next. Embeddings, the head, and vectors are
+// Adam's. Tensor-parallel ranks gather a matrix, and each of them does all of it: Megatron-LM's
+// --muon-tp-mode duplicated.
+#include <algorithm>
+#include <cmath>
+#include <map>
+#include <string>
+#include <tuple>
+#include <utility>
+
+#include "sim/lowering/optimizer/newton_schulz.h"
+#include "sim/lowering/optimizer/updates.h"
+
+namespace stepcast {
+namespace {
+
+View row_of_elements(BufferId buffer, std::int64_t count, std::int64_t first = 0) {
+  return {.buffer = buffer, .layout = Layout::dense(1, count, first)};
+}
+
+class Muon {
+ public:
+  explicit Muon(const OwnUpdate& update)
+      : update_(update),
+        step_(update.step),
+        writer_(update.writer),
+        program_(update.writer.program()),
+        stored_(update.step.weight_dtype()),
+        owners_(update.step.sharers()),
+        tensor_gathered_(program_.event("muon.tensor_gathered", Scope::kStep)) {
+    for (std::size_t i = 0; i < kUnderWay; ++i) {
+      there_.push_back(program_.event("muon.there" + std::to_string(i), Scope::kStep));
+      back_.push_back(program_.event("muon.back" + std::to_string(i), Scope::kStep));
+    }
+  }
+
+  void write() {
+    for (const UpdatedTensor& tensor : update_.tensors)
+      (tensor.of_layer && tensor.tensor->shape.rows > 1 ? matrices_ : others_).push_back(&tensor);
+    if (!others_.empty()) update_by_adam();
+    if (matrices_.empty()) return;
+    make_batches();
+    std::int64_t elements = 0, side = 0;
+    for (const UpdatedTensor* matrix : matrices_)
+      for (const std::int64_t rows : rows_of(*matrix)) {
+        elements = std::max(elements, rows * columns_of(*matrix));
+        side = std::max(side, std::min(rows, columns_of(*matrix)));
+      }
+    const bool few_bits = size_of(step_.shape.dtype) < 2;
+    NewtonSchulz products(writer_, few_bits ? stored_ : step_.shape.dtype, stored_, elements, side);
+    // Three at a time: one comes, one is worked on, one goes back.
+    for (std::size_t i = 0; i < batches_.size() + 2; ++i) {
+      if (i < batches_.size()) find_directions(i);
+      if (i >= 1 && i - 1 < batches_.size()) orthogonalize(i - 1, products);
+      if (i >= 2) apply(i - 2);
+    }
+    products.free();
+  }
+
+ private:
+  static constexpr std::size_t kUnderWay = 3;
+  struct Batch {
+    std::vector<const UpdatedTensor*> matrices;  ///< alike; as many as owners at the most
+    std::int64_t momentum = 0;                   ///< where that of the first one begins
+    BufferId directions = kNone;  ///< of each owner's matrix, what this rank has of it
+    BufferId own = kNone;         ///< this rank's matrix
+  };
+
+  /// Of a whole one: tensor-parallel ranks have parts.
+  std::vector<std::int64_t> rows_of(const UpdatedTensor& matrix) const {
+    const WeightShape& shape = matrix.tensor->shape;
+    std::vector<std::int64_t> rows = shape.joined;
+    if (rows.empty()) rows = {shape.rows};
+    for (std::int64_t& count : rows) count *= shape.split == SplitAxis::kRows ? step_.plan.tp : 1;
+    return rows;
+  }
+  std::int64_t columns_of(const UpdatedTensor& matrix) const {
+    const WeightShape& shape = matrix.tensor->shape;
+    return shape.columns * (shape.split == SplitAxis::kColumns ? step_.plan.tp : 1);
+  }
+  View master(const UpdatedTensor& tensor) const {
+    return update_.state.master == kNone
+               ? View{}
+               : row_of_elements(update_.state.master, tensor.count, tensor.state);
+  }
+
+  void update_by_adam() {
+    std::int64_t total = 0;
+    for (const UpdatedTensor* tensor : others_) total += tensor->count;
+    const BufferId moments = program_.resident("optimizer.moments_of_others", Bytes(8 * total),
+                                               Dtype::kFp32, BufferCategory::kOptimizerState);
+    Compute adam{.kernel = {.kind = KernelKind::kAdam, .dtype = stored_, .dims = {total}}};
+    adam.operands.push_back({.view = update_.norm, .access = Access::kRead});
+    std::int64_t first = 0;
+    for (const UpdatedTensor* tensor : others_) {
+      const auto operand = [&](const View& view, Access access) {
+        adam.operands.push_back({.view = view, .access = access});
+      };
+      operand(tensor->parameters, Access::kReadWrite);
+      operand(tensor->gradients, Access::kRead);
+      operand(row_of_elements(moments, tensor->count, first), Access::kReadWrite);
+      operand(row_of_elements(moments, tensor->count, total + first), Access::kReadWrite);
+      operand(master(*tensor), Access::kReadWrite);
+      first += tensor->count;
+    }
+    writer_.compute(std::move(adam));
+  }
+
+  /// Matrices of one batch have the same shape, and tensor-parallel ranks split them alike.
+  void make_batches() {
+    using Shape = std::tuple<std::vector<std::int64_t>, std::int64_t, SplitAxis>;
+    std::map<Shape, std::vector<const UpdatedTensor*>> alike;
+    for (const UpdatedTensor* matrix : matrices_) {
+      const SplitAxis split = step_.plan.tp > 1 ? matrix->tensor->shape.split : SplitAxis::kWhole;
+      alike[{rows_of(*matrix), columns_of(*matrix), split}].push_back(matrix);
+    }
+    std::int64_t momentum = 0;
+    for (const auto& [shape, all] : alike)
+      for (std::size_t first = 0; first < all.size(); first += static_cast<std::size_t>(owners_)) {
+        const std::size_t last = std::min(all.size(), first + static_cast<std::size_t>(owners_));
+        Batch& batch = batches_.emplace_back();
+        batch.matrices.assign(all.begin() + static_cast<std::ptrdiff_t>(first),
+                              all.begin() + static_cast<std::ptrdiff_t>(last));
+        batch.momentum = momentum;
+        momentum += std::ssize(batch.matrices) * batch.matrices.front()->count;
+      }
+    momentum_ = program_.resident("optimizer.momentum", Bytes(4 * momentum), Dtype::kFp32,
+                                  BufferCategory::kOptimizerState);
+  }
+
+  BufferId temporary(const std::string& name, std::int64_t count) {
+    return writer_.temporary(name, count, stored_, BufferCategory::kCommunication);
+  }
+
+  void find_directions(std::size_t b) {
+    writer_.set_origin(Phase::kOptimizer);
+    Batch& batch = batches_[b];
+    const std::int64_t count = batch.matrices.front()->count,
+                       there = std::ssize(batch.matrices) * count;
+    batch.directions = temporary("muon.directions" + std::to_string(b), owners_ * count);
+    Compute momentum{.kernel = {.kind = KernelKind::kMomentum, .dtype = stored_, .dims = {there}}};
+    momentum.operands.push_back({.view = update_.norm, .access = Access::kRead});
+    std::int64_t first = 0;
+    for (const UpdatedTensor* matrix : batch.matrices) {
+      momentum.operands.push_back({.view = matrix->gradients, .access = Access::kRead});
+      momentum.operands.push_back(
+          {.view = row_of_elements(momentum_, count, batch.momentum + first),
+           .access = Access::kReadWrite});
+      momentum.operands.push_back(
+          {.view = row_of_elements(batch.directions, count, first), .access = Access::kWrite});
+      first += count;
+    }
+    writer_.compute(std::move(momentum));
+    if (there < owners_ * count)  // the last owners have nothing to do
+      copy({}, row_of_elements(batch.directions, owners_ * count - there, there));
+    batch.own = batch.directions;
+    if (owners_ == 1) return;
+    const std::int64_t whole = step_.shards_optimizer() ? owners_ * count : count;
+    batch.own = temporary("muon.own" + std::to_string(b), whole);
+    if (step_.shards_optimizer())
+      exchange(CollectiveKind::kAllToAll, program_.whole(batch.directions),
+               program_.whole(batch.own), owners_ * count, there_[b % kUnderWay]);
+  }
+
+  void orthogonalize(std::size_t b, NewtonSchulz& products) {
+    writer_.set_origin(Phase::kOptimizer);
+    const Batch& batch = batches_[b];
+    const std::int64_t count = batch.matrices.front()->count;
+    View mine = row_of_elements(batch.directions, owners_ * count);
+    mine.own_part = Channel::kData;
+    if (owners_ > 1 && step_.shards_optimizer())
+      writer_.join(there_[b % kUnderWay]);
+    else if (owners_ > 1)
+      copy(mine, program_.whole(batch.own));
+    const UpdatedTensor& like = *batch.matrices.front();
+    if (step_.plan.tp > 1 && like.tensor->shape.split != SplitAxis::kWhole)
+      orthogonalize_split(batch, like, products);
+    else
+      orthogonalize_whole(batch, like, products);
+    if (owners_ == 1) return;
+    if (step_.shards_optimizer()) {
+      exchange(CollectiveKind::kAllToAll, program_.whole(batch.own),
+               program_.whole(batch.directions), owners_ * count, back_[b % kUnderWay]);
+    } else {
+      copy(program_.whole(batch.own), mine);
+      exchange(CollectiveKind::kAllGather, mine, program_.whole(batch.directions), owners_ * count,
+               back_[b % kUnderWay]);
+    }
+  }
+
+  void orthogonalize_whole(const Batch& batch, const UpdatedTensor& like, NewtonSchulz& products) {
+    std::int64_t first = 0;
+    for (const std::int64_t rows : rows_of(like)) {
+      const std::int64_t columns = columns_of(like);
+      const View here{.buffer = batch.own, .layout = Layout::dense(rows, columns, first)};
+      copy(here, products.matrix(rows, columns));
+      products.run(rows, columns);
+      copy(products.matrix(rows, columns), here);
+      first += rows * columns;
+    }
+  }
+
+  /// Every tensor-parallel rank has the whole matrix for as long, and keeps its part of it.
+  void orthogonalize_split(const Batch& batch, const UpdatedTensor& like, NewtonSchulz& products) {
+    const WeightShape& shape = like.tensor->shape;
+    const std::int64_t tp = step_.plan.tp, local = shape.elements();
+    const BufferId all = temporary("muon.of_tensor_ranks", tp * local);
+    writer_.collective(
+        {.stream = Stream::kTensor,
+         .channel = Channel::kTensor,
+         .kind = CollectiveKind::kAllGather,
+         .size = Bytes(tp * local * size_of(stored_)),
+         .dtype = stored_,
+         .parts = {{.from = row_of_elements(batch.own, local), .to = program_.whole(all)}}},
+        tensor_gathered_);
+    writer_.join(tensor_gathered_);
+    const bool by_rows = shape.split == SplitAxis::kRows;
+    std::int64_t first = 0;  // of the section, in each rank's part
+    for (const std::int64_t rows : rows_of(like)) {
+      const std::int64_t columns = columns_of(like), own = rows * columns / tp;
+      const View whole = products.matrix(rows, columns);
+      // A rank's part of the whole matrix, and where it lies among those of all ranks.
+      const auto in_whole = [&](std::int64_t rank) {
+        View view = whole;
+        view.layout = by_rows
+                          ? Layout::dense(rows / tp, columns, rank * own)
+                          : Layout::columns_of(rows, columns, rank * columns / tp, columns / tp);
+        return view;
+      };
+      const auto in_all = [&](std::int64_t offset) {
+        return View{.buffer = all,
+                    .layout = by_rows ? Layout::dense(rows / tp, columns, offset)
+                                      : Layout::dense(rows, columns / tp, offset)};
+      };
+      for (std::int64_t rank = 0; rank < tp; ++rank)
+        copy(in_all(rank * local + first), in_whole(rank));
+      products.run(rows, columns);
+      // One part behind the other, so that a rank's index finds its own.
+      const BufferId parts = temporary("muon.parts", rows * columns);
+      for (std::int64_t rank = 0; rank < tp; ++rank) {
+        View to = in_all(rank * own);
+        to.buffer = parts;
+        copy(in_whole(rank), to);
+      }
+      View mine = row_of_elements(parts, rows * columns);
+      mine.own_part = Channel::kTensor;
+      copy(mine, row_of_elements(batch.own, own, first));
+      writer_.free(parts);
+      first += own;
+    }
+    writer_.free(all);
+  }
+
+  void apply(std::size_t b) {
+    writer_.set_origin(Phase::kOptimizer);
+    const Batch& batch = batches_[b];
+    const UpdatedTensor& like = *batch.matrices.front();
+    if (owners_ > 1) writer_.join(back_[b % kUnderWay]);
+    const std::int64_t longest = std::max(std::ranges::max(rows_of(like)), columns_of(like));
+    Compute apply{.kernel = {.kind = KernelKind::kLambApply,
+                             .dtype = stored_,
+                             .dims = {std::ssize(batch.matrices) * like.count}}};
+    apply.arguments.scale = 0.2 * std::sqrt(static_cast<double>(longest));
+    std::int64_t first = 0;
+    for (const UpdatedTensor* matrix : batch.matrices) {
+      apply.operands.push_back({.view = {}, .access = Access::kRead});
+      apply.operands.push_back({.view = row_of_elements(batch.directions, matrix->count, first),
+                                .access = Access::kRead});
+      apply.operands.push_back({.view = matrix->parameters, .access = Access::kReadWrite});
+      apply.operands.push_back({.view = master(*matrix), .access = Access::kReadWrite});
+      first += matrix->count;
+    }
+    writer_.compute(std::move(apply));
+    if (batch.own != batch.directions) writer_.free(batch.own);
+    writer_.free(batch.directions);
+  }
+
+  void copy(const View& from, const View& to) {
+    const std::int64_t count =
+        from.own_part ? to.layout.elements()
+                      : (from.buffer == kNone ? to.layout.elements() : from.layout.elements());
+    writer_.compute({.kernel = {.kind = KernelKind::kCopy, .dtype = stored_, .dims = {count}},
+                     .operands = {{.view = from, .access = Access::kRead},
+                                  {.view = to, .access = Access::kWrite}}});
+  }
+  void exchange(CollectiveKind kind, const View& from, const View& to, std::int64_t elements,
+                EventId done) {
+    writer_.collective({.stream = Stream::kData,
+                        .channel = Channel::kData,
+                        .kind = kind,
+                        .size = Bytes(elements * size_of(stored_)),
+                        .dtype = stored_,
+                        .parts = {{.from = from, .to = to}}},
+                       done);
+  }
+
+  const OwnUpdate& update_;
+  const Step& step_;
+  StageWriter& writer_;
+  ProgramBuilder& program_;
+  Dtype stored_;
+  std::int64_t owners_;  ///< ranks that share out matrices
+  EventId tensor_gathered_;
+  std::vector<EventId> there_, back_;  ///< by batch, in turn
+  std::vector<const UpdatedTensor*> matrices_, others_;
+  std::vector<Batch> batches_;
+  BufferId momentum_ = kNone;
+};
+
+}  // namespace
+
+void write_muon(const OwnUpdate& update) { Muon(update).write(); }
+
+}  // namespace stepcast

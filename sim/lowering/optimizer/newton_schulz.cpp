@@ -1,0 +1,82 @@
+#include "sim/lowering/optimizer/newton_schulz.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace stepcast {
+
+Flops newton_schulz_flops(std::int64_t rows, std::int64_t columns) {
+  const auto m = static_cast<double>(std::min(rows, columns)),
+             n = static_cast<double>(std::max(rows, columns));
+  return Flops(kNewtonSchulzSteps * (4 * m * m * n + 2 * m * m * m));
+}
+
+NewtonSchulz::NewtonSchulz(StageWriter& writer, Dtype products, Dtype stored, std::int64_t elements,
+                           std::int64_t side)
+    : writer_(writer), products_(products), stored_(stored) {
+  const auto take = [&](const char* name, std::int64_t count) {
+    return writer.temporary(name, count, stored, BufferCategory::kWorkspace);
+  };
+  x_ = take("muon.matrix", elements);
+  product_ = take("muon.product", elements);
+  gram_ = take("muon.gram", side * side);
+  square_ = take("muon.gram_squared", side * side);
+}
+
+View NewtonSchulz::matrix(std::int64_t rows, std::int64_t columns) const {
+  return {.buffer = x_, .layout = Layout::dense(rows, columns)};
+}
+
+void NewtonSchulz::product(KernelKind kind, KernelDims dims, std::vector<Operand> operands) {
+  writer_.compute({.kernel = {.kind = kind, .dtype = products_, .dims = dims},
+                   .operands = std::move(operands)});
+}
+
+void NewtonSchulz::blend(double a, const View& x, double b, const View& y, const View& z) {
+  const auto flat = [](View view) {
+    view.layout = Layout::dense(1, view.layout.elements());
+    return view;
+  };
+  writer_.compute(
+      {.kernel = {.kind = KernelKind::kBlend, .dtype = stored_, .dims = {x.layout.elements()}},
+       .operands = {{.view = flat(x), .access = Access::kRead},
+                    {.view = flat(y), .access = Access::kRead},
+                    {.view = flat(z), .access = Access::kWrite}},
+       .arguments = {.scale = a, .other_scale = b}});
+}
+
+/// Of a tall matrix x' x is the smaller product, and stands behind it.
+void NewtonSchulz::run(std::int64_t rows, std::int64_t columns) {
+  using enum KernelKind;
+  const bool tall = rows > columns;
+  const std::int64_t side = std::min(rows, columns);
+  const View x = matrix(rows, columns),
+             product_view{.buffer = product_, .layout = Layout::dense(rows, columns)},
+             gram{.buffer = gram_, .layout = Layout::dense(side, side)},
+             square{.buffer = square_, .layout = Layout::dense(side, side)};
+  const auto read = [](const View& view) { return Operand{.view = view, .access = Access::kRead}; };
+  const auto written = [](const View& view) {
+    return Operand{.view = view, .access = Access::kWrite};
+  };
+  writer_.compute({.kernel = {.kind = kNormalize, .dtype = stored_, .dims = {rows * columns}},
+                   .operands = {read(x), written(x)}});
+  for (int step = 0; step < kNewtonSchulzSteps; ++step) {
+    if (tall)
+      product(kGemmWgrad, {side, side, rows}, {read(x), read(x), written(gram), {}});
+    else
+      product(kGemmForward, {side, side, columns}, {read(x), read(x), {}, written(gram), {}});
+    product(kGemmForward, {side, side, side}, {read(gram), read(gram), {}, written(square), {}});
+    blend(-4.7750, gram, 2.0315, square, gram);
+    if (tall)
+      product(kGemmDgrad, {rows, columns, side}, {read(x), read(gram), written(product_view)});
+    else
+      product(kGemmDgrad, {rows, columns, side}, {read(gram), read(x), written(product_view)});
+    blend(3.4445, x, 1, product_view, x);
+  }
+}
+
+void NewtonSchulz::free() {
+  for (const BufferId buffer : {x_, product_, gram_, square_}) writer_.free(buffer);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,49 @@
+// Writes the optimizer's step, once gradients are summed: it clips them by their norm, updates the
+// parameters (all of them, or this rank's share), and gathers the shares of the other replicas.
+#pragma once
+
+#include <vector>
+
+#include "sim/lowering/groups.h"
+#include "sim/lowering/optimizer/tensor_update.h"
+#include "sim/lowering/stage_buffers.h"
+#include "sim/lowering/stage_writer.h"
+#include "sim/lowering/step.h"
+#include "sim/lowering/transforms/state_on_host.h"
+
+namespace stepcast {
+
+/// Whether 1-bit Adam exchanges its first moment instead of gradients, in a step that `compresses`.
+bool sums_moments(const Step& step, bool compresses);
+
+class OptimizerStep {
+ public:
+  /// Keeps the references. The gather among replicas reaches `gathered`.
+  OptimizerStep(StageWriter& writer, const Step& step, const StageBuffers& buffers,
+                const GroupChannels& groups, StateOnHost& host, EventId gathered);
+
+  /// Writes the step into the block that is open.
+  void write(bool compresses);
+
+ private:
+  void clip();
+  /// Returns the kernel for experts on ranks of their own, or that for all other weights.
+  Compute norm_of_gradients(bool of_experts) const;
+  void add_norm_of_experts();
+  void reduce_norm(BufferId norm, Stream stream, Channel channel, EventId done);
+  std::vector<UpdatedTensor> updated_tensors() const;
+  void update();
+  View norm_of_all() const;
+  Compute update_of(const std::vector<UpdatedTensor>& tensors) const;
+  void gather_parameters();
+  void gather(const std::vector<WeightBuffers>& weights);
+
+  StageWriter& writer_;
+  const Step& step_;
+  const StageBuffers& buffers_;
+  const GroupChannels& groups_;
+  StateOnHost& host_;
+  EventId gathered_, norm_reduced_;
+};
+
+}  // namespace stepcast

@@ -1,0 +1,37 @@
+#include "sim/lowering/pipeline/alike_stages.h"
+
+#include "sim/model/parts.h"
+#include "sim/plan/teacher.h"
+
+namespace stepcast {
+
+std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& graphs,
+                                          const std::vector<Chunk>& parts, std::uint32_t stage) {
+  std::vector<std::uint32_t> shape;
+  // Mirrored stages have sums of their own.
+  if (step.schedule.copies > 1) shape.push_back(stage);
+  const auto stages = static_cast<std::uint32_t>(step.plan.pp);
+  const auto place = [&](std::uint32_t part) { return step.schedule.place(part, stages); };
+  const auto count = static_cast<std::uint32_t>(parts.size());
+  for (std::uint32_t part = 0; part < count; ++part) {
+    const PartPlace here = place(part);
+    if (here.stage != stage) continue;
+    const Chunk& chunk = parts[part];
+    // Tensors that come from another stage or go there, and which way.
+    const bool comes = part > 0 && place(part - 1).stage != stage;
+    const bool goes = part + 1 < count && place(part + 1).stage != stage;
+    shape.insert(shape.end(),
+                 {here.chunk, comes ? 1u + here.back : 0u, goes ? 1u + place(part + 1).back : 0u,
+                  chunk.embedding, chunk.head, chunk.copy, part == 0,
+                  static_cast<std::uint32_t>(chunk.num_layers)});
+    // Where the teacher has layers of several kinds, stages count as different.
+    if (step.teacher)
+      shape.insert(shape.end(), {static_cast<std::uint32_t>(chunk.num_taught),
+                                 layer_kinds(step.teacher->model).size() > 1 ? stage : 0});
+    for (std::int64_t layer = 0; layer < chunk.num_layers; ++layer)
+      shape.push_back(static_cast<std::uint32_t>(graphs.layer(chunk.first_layer + layer)));
+  }
+  return shape;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,45 @@
+#include "sim/lowering/pipeline/pass_turns.h"
+
+#include "sim/lowering/groups.h"
+
+namespace stepcast {
+namespace {
+
+using Kind = GraphStep::Kind;
+
+/// Where several exchanges are waited for at once, the first wait is the stop.
+bool is_stop(const StepList& list, std::size_t i) {
+  return list[i].kind == Kind::kWait && leads_to_experts(list[i].exchange.over) &&
+         (i == 0 || list[i - 1].kind != Kind::kWait);
+}
+
+std::vector<std::uint32_t> stops_within(const StepList& list) {
+  std::vector<std::uint32_t> before(list.size() + 1);
+  std::uint32_t stops = 0;
+  for (std::size_t i = 0; i < list.size(); ++i) before[i] = stops += is_stop(list, i) ? 1 : 0;
+  before.back() = stops;
+  return before;
+}
+
+}  // namespace
+
+std::vector<std::uint32_t> stops_before(const GraphSteps& steps, Pass pass) {
+  if (pass != Pass::kWeights) return stops_within(steps.of(pass));
+  const StepList &weights = steps.of(pass), &inputs = steps.of(Pass::kBackward);
+  const std::vector<std::uint32_t> of_inputs = stops_within(inputs);
+  std::vector<std::uint32_t> before(weights.size() + 1);
+  std::uint32_t stops = 0;
+  for (std::size_t i = 0; i < weights.size(); ++i) {
+    // Behind the last step of the same operator.
+    for (std::size_t k = inputs.size(); k-- > 0;)
+      if (inputs[k].op == weights[i].op && !inputs[k].again) {
+        stops = std::max(stops, of_inputs[k]);
+        break;
+      }
+    before[i] = stops;
+  }
+  before.back() = of_inputs.back();
+  return before;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,496 @@
+#include "sim/lowering/pipeline/pipeline.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "sim/lowering/replicas/between_sites.h"
+#include "sim/lowering/transforms/teacher_graphs.h"
+#include "sim/model/tasks.h"
+#include "sim/program/op_text.h"
+
+namespace stepcast {
+namespace {
+
+std::string chunk_name(const char* what, std::uint32_t chunk, std::uint32_t task) {
+  return std::string(what) + ".chunk" + std::to_string(chunk) +
+         (task > 0 ? ".task" + std::to_string(task) : "");
+}
+
+/// The parts that lie on a stage, by chunk.
+std::vector<Chunk> chunks_of(const std::vector<Chunk>& parts, const Schedule& schedule,
+                             const StagePosition& at) {
+  std::vector<Chunk> chunks(at.chunks);
+  for (std::uint32_t part = 0; part < parts.size(); ++part) {
+    const PartPlace place = schedule.place(part, at.stages);
+    if (place.stage != at.stage) continue;
+    chunks[place.chunk] = parts[part];
+    chunks[place.chunk].follows =
+        part > 0 && !parts[part].embedding && schedule.place(part - 1, at.stages).stage == at.stage;
+  }
+  return chunks;
+}
+
+/// A message of either kind of pass waits for what both end in.
+void add_new(const std::vector<EventId>& events, std::vector<EventId>& known) {
+  for (const EventId event : events)
+    if (std::ranges::find(known, event) == known.end()) known.push_back(event);
+}
+
+/// Returns whether the step gathers or releases weights that no kernel of a backward pass reads. An
+/// embedding launches none there when its weight gradient has a pass of its own.
+bool moves_unread_weights(const ChunkStep& step, Pass pass, const GraphInstance& instance) {
+  using enum ChunkStep::Kind;
+  if (pass != Pass::kBackward ||
+      (step.kind != kGatherWeights && step.kind != kWaitForWeights && step.kind != kReleaseWeights))
+    return false;
+  return std::ranges::none_of(instance.entry->steps.of(pass), [&](const GraphStep& of_graph) {
+    return of_graph.kind == GraphStep::Kind::kKernels &&
+           !kernels_of(instance.graph().operators[of_graph.op], of_graph).empty();
+  });
+}
+
+const char* cargo_of(Pass pass) { return pass == Pass::kForward ? "activation" : "gradient"; }
+
+std::string stage_name(const StagePosition& at) {
+  return "stage " + std::to_string(at.stage) + " of " + std::to_string(at.stages);
+}
+
+}  // namespace
+
+PipelineStage::PipelineStage(const Step& step, const ModelGraphs& graphs,
+                             const std::vector<Chunk>& parts, std::span<const GroupRow> groups,
+                             const StagePosition& at)
+    : step_(step),
+      at_(at),
+      writer_(stage_name(at), at.microbatches),
+      groups_(writer_.program(), groups, step.within_pass()),
+      buffers_(writer_, step, graphs, groups_, chunks_of(parts, step.schedule, at)),
+      host_(writer_, step, buffers_),
+      kept_on_host_(writer_, step, buffers_, host_),
+      data_parallel_(writer_, step, buffers_, groups_, host_),
+      shared_weights_(writer_, step, buffers_, groups_, host_),
+      scaled_weights_(writer_, step, groups_),
+      first_gather_(writer_, step, buffers_, groups_),
+      parts_(at.chunks),
+      all_parts_(static_cast<std::uint32_t>(parts.size())),
+      teacher_(graphs.teacher()) {
+  for (std::vector<Passes>& passes : passes_)
+    passes.resize(std::size_t{at.chunks} * graphs.tasks());
+  find_parts(graphs, parts);
+}
+
+void PipelineStage::find_parts(const ModelGraphs& graphs, const std::vector<Chunk>& parts) {
+  const std::uint32_t count = all_parts_;
+  const auto place = [&](std::uint32_t part) { return step_.schedule.place(part, at_.stages); };
+  ways_ = {way_there()};
+  for (std::uint32_t part = 0; part < count; ++part)
+    if (place(part).back && ways_.size() == 1) ways_.push_back(declare_way_back(writer_.program()));
+  for (std::uint32_t part = 0; part < count; ++part) {
+    if (place(part).stage != at_.stage) continue;
+    PartAt& here = parts_[place(part).chunk];
+    here.number = part;
+    const std::int64_t first = parts[part].embedding ? 0 : parts[part].first_layer + 1;
+    here.gives_gradient = graphs.trains_before(first);
+    here.gets_gradient = graphs.trains_before(parts[part].first_layer + parts[part].num_layers + 1);
+    if (part > 0 && place(part - 1).stage != at_.stage) here.input = &ways_[place(part).back];
+    if (part + 1 < count && place(part + 1).stage != at_.stage)
+      here.output = &ways_[place(part + 1).back];
+  }
+}
+
+Program PipelineStage::lower(const std::vector<Action>& actions) && {
+  write_blocks();
+  return program(at_, actions, true);
+}
+
+void PipelineStage::write_blocks() {
+  write_host_waits();
+  gather_ = first_gather_.write_block();
+  for (task_ = 0; task_ < buffers_.tasks(); ++task_) {
+    loss_done_.clear();
+    // From the last chunk to the first, as the backward passes go.
+    for (std::uint32_t chunk = at_.chunks; chunk-- > 0;) write_chunk(chunk);
+  }
+  update_ = data_parallel_.write_update_blocks();
+  sites_ = write_between_sites(writer_, step_, buffers_, groups_, update_.summed);
+}
+
+Program PipelineStage::program(const StagePosition& at, const std::vector<Action>& actions,
+                               bool is_last) {
+  writer_.program().facts().name = stage_name(at);
+  writer_.program().facts().calls.clear();
+  if (gather_ != kNone) writer_.program().call(gather_, 0);
+  for (std::vector<Passes>& of_pass : passes_)
+    for (Passes& of_chunk : of_pass) of_chunk.first_action = nullptr;
+  for (const Action& action : actions) {
+    Passes& of_chunk = passes(action);
+    of_chunk.last_action = &action;
+    if (!of_chunk.first_action) of_chunk.first_action = &action;
+  }
+  for (const BlockId block : sites_.before) writer_.program().call(block, 0);
+  std::span<const Action> before, rest = actions;
+  while (!rest.empty()) {
+    const std::span<const Action> meanwhile = weight_passes_at(rest);
+    rest = rest.subspan(meanwhile.size());
+    const std::span<const Action> round = round_at(rest);
+    call_exchange(before, meanwhile, round);
+    call_round(round);
+    before = round;
+    rest = rest.subspan(round.size());
+  }
+  call_exchange(before, {}, {});
+  if (update_.sum != kNone) writer_.program().call(update_.sum, at_.microbatches - 1);
+  for (const auto* const blocks : {&sites_.amid, &update_.updates, &sites_.after})
+    for (const BlockId block : *blocks) writer_.program().call(block, at_.microbatches - 1);
+  return is_last ? std::move(writer_).finish() : writer_.program().facts();
+}
+
+void PipelineStage::write_chunk(std::uint32_t chunk) {
+  const ChunkBuffers& buffers = chunk_buffers(chunk);
+  const PartAt& part = parts_[chunk];
+  if (part.input)
+    write_receive(Pass::kForward, chunk, buffers.input, part.number - 1,
+                  part.input->receive_activation);
+  write_forward(chunk, false);
+  if (scaled_weights_.are_made_once()) write_forward(chunk, true);
+  if (part.output) {
+    write_send(Pass::kForward, chunk, buffers.output, part.number, part.output->send_activation);
+    if (part.gets_gradient)
+      write_receive(Pass::kBackward, chunk, buffers.output_gradient, part.number,
+                    part.output->receive_gradient);
+  }
+  const bool splits = step_.schedule.splits_backward;
+  write_backward(chunk, false);
+  if (splits) write_weights(chunk, false);
+  // The last microbatch is of the first task (task_of).
+  if (step_.buckets_overlap() && task_ == 0)
+    splits ? write_weights(chunk, true) : write_backward(chunk, true);
+  if (part.input && part.gives_gradient)
+    write_send(Pass::kBackward, chunk, buffers.input_gradient, part.number - 1,
+               part.input->send_gradient);
+}
+
+/// Before its student, in the same pass.
+void PipelineStage::write_teacher(std::uint32_t chunk) {
+  if (!teacher_) return;
+  for (const GraphInstance& graph : buffers_.teacher()->chunks()[chunk].graphs)
+    GraphWriter(writer_, teacher_->step, groups_, graph).write(Pass::kForward);
+}
+
+/// What the teacher has between two stages, where its student gets or sends the like; kNone without
+/// a teacher, and on the way back.
+BufferId PipelineStage::taught(Pass pass, std::uint32_t chunk, bool arrives) const {
+  if (!teacher_ || pass != Pass::kForward) return kNone;
+  const ChunkBuffers& buffers = buffers_.teacher()->chunks()[chunk];
+  return arrives ? buffers.input : buffers.output;
+}
+
+/// `reduces`: gradients are complete behind each graph, and may start a bucket. `first`: of the
+/// step.
+void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, bool reduces, bool first) {
+  if (buffers.graphs.empty()) return;
+  scaled_weights_.share_maxima(buffers, pass);
+  std::vector<std::int64_t> weights;
+  std::size_t ops = 0;  // roughly; a list that grows moves all that it has
+  for (const GraphInstance& graph : buffers.graphs) {
+    weights.push_back(graph.own.count() + graph.words.count() + graph.experts.count());
+    ops += 3 * graph.entry->steps.of(pass).size() / 2;
+  }
+  writer_.program().facts().blocks.back().ops.reserve(ops);
+  for (const ChunkStep& step : chunk_steps(pass, weights, step_)) {
+    const GraphInstance& graph = buffers.graphs[step.graph];
+    if (step.kind != ChunkStep::Kind::kGraph) {
+      if (!moves_unread_weights(step, pass, graph))
+        shared_weights_.write(pass, step, buffers.graphs);
+      continue;
+    }
+    if (pass == Pass::kForward) first_gather_.wait_for(graph);
+    if (pass == Pass::kBackward) kept_on_host_.fetch(buffers, step.graph);
+    scaled_weights_.make(graph, pass, first);
+    if (pass == Pass::kBackward) run_group_again(buffers, step.graph);
+    GraphWriter(writer_, step_, groups_, graph).write(pass);
+    scaled_weights_.give_back(graph, pass);
+    if (pass == Pass::kForward) kept_on_host_.store(graph);
+    if (reduces)
+      data_parallel_.gradients_ready(graph, step_.has_several_buckets(buffers.input == kNone));
+  }
+  if (reduces) data_parallel_.end_of_chunk();
+}
+
+/// Before the backward pass of the last one of layers that run again together.
+void PipelineStage::run_group_again(const ChunkBuffers& buffers, std::size_t last) {
+  const auto place = [&](std::size_t graph) { return buffers.graphs[graph].entry->group; };
+  if (place(last).alone() || !place(last).last) return;
+  std::size_t first = last;
+  while (!place(first).first) --first;
+  for (std::size_t graph = first; graph <= last; ++graph)
+    GraphWriter(writer_, step_, groups_, buffers.graphs[graph]).write_again();
+}
+
+void PipelineStage::write_forward(std::uint32_t chunk, bool first_microbatch) {
+  Passes& forward = passes(Pass::kForward, chunk);
+  const ChunkBuffers& buffers = chunk_buffers(chunk);
+  std::vector<EventId> waits = arrivals(forward.messages);
+  // A loss alone may begin with a gather into a buffer that passes before it have read.
+  if (chunk > 0 && buffers.graphs.size() == 1 && step_.keeps_gather_buffers())
+    waits.push_back(writer_.computed());
+  const std::string name =
+      chunk_name("forward", chunk, task_) + (first_microbatch ? ".first_microbatch" : "");
+  const BlockId begin = writer_.begin_block(name, std::move(waits));
+  if (chunk == 0) writer_.host_work(HostTask::kMicrobatch);
+  write_teacher(chunk);
+  gather_arrival(forward.messages, buffers.input);
+  write_graphs(Pass::kForward, buffers, false, first_microbatch);
+  std::vector<EventId> left = writer_.end_block();
+  (first_microbatch ? forward.first : forward.usual) = parts_since(begin);
+  STEPCAST_CHECK(left.empty() || buffers.output == kNone || parts_[chunk].output,
+                 "a chunk ends in a collective, and hands its result over");
+  add_new(left, buffers.output == kNone ? loss_done_ : forward.messages.sent_after);
+}
+
+void PipelineStage::write_backward(std::uint32_t chunk, bool last_microbatch) {
+  Passes& backward = passes(Pass::kBackward, chunk);
+  const ChunkBuffers& buffers = chunk_buffers(chunk);
+  std::string name = chunk_name("backward", chunk, task_);
+  if (last_microbatch) name += ".last_microbatch";
+  std::vector<EventId> waits = arrivals(backward.messages);
+  if (buffers.output == kNone) waits = loss_done_;
+  // An embedding alone begins with a gather into a buffer that passes before it have read.
+  if (step_.keeps_gather_buffers() && !buffers.graphs.empty()) add_new({writer_.computed()}, waits);
+  const BlockId begin = writer_.begin_block(std::move(name), std::move(waits));
+  gather_arrival(backward.messages, buffers.output_gradient);
+  write_graphs(Pass::kBackward, buffers, last_microbatch);
+  // One send serves both kinds of backward pass, which may end differently: it waits for either's.
+  add_new(writer_.end_block(), backward.messages.sent_after);
+  (last_microbatch ? backward.last : backward.usual) = parts_since(begin);
+}
+
+void PipelineStage::write_weights(std::uint32_t chunk, bool last_microbatch) {
+  Passes& weights = passes(Pass::kWeights, chunk);
+  std::string name = chunk_name("weights", chunk, task_);
+  if (last_microbatch) name += ".last_microbatch";
+  // It may begin with a gather into a buffer that passes before it have read. Where its first graph
+  // has no product or is the embedding, it begins with a collective of what they have written.
+  const ChunkBuffers& buffers = chunk_buffers(chunk);
+  const bool has_no_product =
+      !buffers.graphs.empty() && (buffers.graphs.back().entry->steps.of(Pass::kWeights).empty() ||
+                                  buffers.graphs.back().graph().input == kNoTensor);
+  std::vector<EventId> waits;
+  if (step_.keeps_gather_buffers() || has_no_product) waits.push_back(writer_.computed());
+  // A backward pass without kernels has not waited for the gradient that it received.
+  const Messages& backward = passes(Pass::kBackward, chunk).messages;
+  if (std::ranges::count(backward.sent_after, backward.received) > 0)
+    add_new(backward.sent_after, waits);
+  const BlockId begin = writer_.begin_block(std::move(name), std::move(waits));
+  write_graphs(Pass::kWeights, buffers, last_microbatch);
+  writer_.end_block();
+  (last_microbatch ? weights.last : weights.usual) = parts_since(begin);
+}
+
+/// The receive buffer is taken when the receive is posted. A tensor in parts arrives in a buffer of
+/// its own, and the pass gathers it.
+void PipelineStage::write_receive(Pass pass, std::uint32_t chunk, BufferId arrives,
+                                  std::uint32_t tag, const MessageSide& side) {
+  Messages& messages = passes(pass, chunk).messages;
+  messages.received_on = side.stream;
+  const std::string name = chunk_name(cargo_of(pass), chunk, task_);
+  ProgramBuilder& program = writer_.program();
+  messages.received = program.event(name + ".received");
+  if (step_.gathers_messages())
+    messages.part = program.buffer(name + ".part", message_size(arrives), step_.shape.storage(),
+                                   BufferCategory::kCommunication);
+  const BufferId buffer = step_.gathers_messages() ? messages.part : arrives;
+  messages.receive = writer_.begin_block("receive." + name);
+  // First, so that one event tells of both: messages of a channel keep their order.
+  if (const BufferId of_teacher = taught(pass, chunk, true); of_teacher != kNone) {
+    program.alloc(of_teacher);
+    program.recv(side.stream,
+                 {.channel = side.channel,
+                  .size = program.size_of(of_teacher),
+                  .tag = all_parts_ + tag,
+                  .buffer = of_teacher},
+                 {});
+  }
+  program.alloc(buffer);
+  program.recv(
+      side.stream,
+      {.channel = side.channel, .size = message_size(arrives), .tag = tag, .buffer = buffer},
+      {.waits_for = {}, .signals = messages.received});
+  writer_.end_block();
+}
+
+/// What was sent is freed when it has gone. Unless messages overlap, that free stands on the
+/// compute stream: later compute waits for the send, as after Work.wait() of torch.distributed.
+void PipelineStage::write_send(Pass pass, std::uint32_t chunk, BufferId leaves, std::uint32_t tag,
+                               const MessageSide& side) {
+  Messages& messages = passes(pass, chunk).messages;
+  messages.sent_on = side.stream;
+  const std::string name = chunk_name(cargo_of(pass), chunk, task_);
+  ProgramBuilder& program = writer_.program();
+  messages.sent = program.event(name + ".sent");
+  messages.send = writer_.begin_block("send." + name);
+  std::vector<EventId> waits = messages.sent_after;
+  const BufferId of_teacher = taught(pass, chunk, false);
+  if (!chunk_buffers(chunk).graphs.empty() || of_teacher != kNone)
+    waits.push_back(writer_.computed());
+  if (of_teacher != kNone)
+    program.send(side.stream,
+                 {.channel = side.channel,
+                  .size = program.size_of(of_teacher),
+                  .tag = all_parts_ + tag,
+                  .buffer = of_teacher},
+                 {.waits_for = waits});
+  program.send(side.stream,
+               {.channel = side.channel,
+                .size = message_size(leaves),
+                .tag = tag,
+                .buffer = leaves,
+                .own_part = part_sent()},
+               {.waits_for = std::move(waits), .signals = messages.sent});
+  if (step_.traits.p2p_overlap) {
+    program.free(leaves, side.stream, {});
+    if (of_teacher != kNone) program.free(of_teacher, side.stream, {});
+  } else {
+    writer_.end_block();
+    messages.release = writer_.begin_block("release." + name);
+    program.free(leaves, Stream::kCompute, {.waits_for = {messages.sent}, .signals = kNone});
+    if (of_teacher != kNone) program.free(of_teacher);
+  }
+  writer_.end_block();
+}
+
+void PipelineStage::write_host_waits() {
+  host_waits_.fill(kNone);
+  if (!step_.traits.p2p_host_wait || at_.stages == 1) return;
+  for (const MessageWay& way : ways_)
+    for (const Stream stream : {way.send_activation.stream, way.receive_activation.stream,
+                                way.send_gradient.stream, way.receive_gradient.stream}) {
+      host_waits_[static_cast<std::size_t>(stream)] =
+          writer_.begin_block("wait." + name_of(writer_.program().facts(), stream));
+      writer_.host_wait(stream);
+      writer_.end_block();
+    }
+}
+
+std::vector<EventId> PipelineStage::arrivals(const Messages& messages) const {
+  if (messages.received == kNone) return {};
+  return {messages.received};
+}
+
+void PipelineStage::gather_arrival(const Messages& messages, BufferId whole) {
+  if (messages.part == kNone) return;
+  writer_.alloc(whole);
+  const GroupChannel& tensor = groups_.find("tensor");
+  writer_.collective({.stream = tensor.stream,
+                      .channel = tensor.channel,
+                      .kind = CollectiveKind::kAllGather,
+                      .size = writer_.program().size_of(whole),
+                      .dtype = step_.shape.storage(),
+                      .parts = {writer_.whole_part(messages.part, whole)}},
+                     tensor.gathered);
+  writer_.join(tensor.gathered);
+  writer_.free(messages.part);
+}
+
+std::optional<Channel> PipelineStage::part_sent() const {
+  if (step_.gathers_messages()) return Channel::kTensor;
+  return {};
+}
+
+Bytes PipelineStage::message_size(BufferId whole) {
+  const Bytes size = writer_.program().size_of(whole);
+  return step_.gathers_messages() ? size / step_.plan.tp : size;
+}
+
+PassParts PipelineStage::parts_since(BlockId first) {
+  const std::size_t blocks = writer_.program().facts().blocks.size();
+  return {.first = first, .count = static_cast<std::uint32_t>(blocks - first)};
+}
+
+PipelineStage::Passes& PipelineStage::passes(const Action& action) {
+  const std::uint32_t task =
+      buffers_.tasks() == 1 ? 0 : task_of(step_.model, action.microbatch, at_.microbatches);
+  return passes_[static_cast<int>(action.pass)][task * at_.chunks + action.chunk];
+}
+
+const PassParts& PipelineStage::parts_of(const Action& action) {
+  const Passes& pass = passes(action);
+  if (&action == pass.last_action && pass.last.first != kNone) return pass.last;
+  if (&action == pass.first_action && pass.first.first != kNone) return pass.first;
+  return pass.usual;
+}
+
+void PipelineStage::call_pass(const Action& action) { call_round({&action, 1}); }
+
+void PipelineStage::call_round(std::span<const Action> round) {
+  const auto call = [&](const Action& action, std::uint32_t part) {
+    writer_.program().call(parts_of(action).first + part, action.microbatch);
+  };
+  const bool forward = std::ranges::find(round, Pass::kForward, &Action::pass) != round.end();
+  if (round.size() > 1 && forward && step_.takes_turns()) {
+    std::vector<PassParts> parts;
+    for (const Action& action : round) parts.push_back(parts_of(action));
+    // The loss comes last, as in Megatron-LM: a backward pass that recomputes has more parts than
+    // the forward pass, and its activations would otherwise be alive together with the logits.
+    std::vector<std::size_t> losses;
+    in_turn(round, parts, [&](std::size_t i, std::uint32_t part) {
+      const bool is_loss = round[i].pass == Pass::kForward && part + 1 == parts[i].count &&
+                           buffers_.chunks()[round[i].chunk].output == kNone;
+      is_loss ? losses.push_back(i) : call(round[i], part);
+    });
+    for (const std::size_t i : losses) call(round[i], parts[i].count - 1);
+    return;
+  }
+  for (const Action& action : round)
+    for (std::uint32_t part = 0; part < parts_of(action).count; ++part) call(action, part);
+}
+
+/// Passes that make weight gradients need no message: they run while messages travel.
+std::span<const Action> PipelineStage::weight_passes_at(std::span<const Action> rest) {
+  std::size_t count = 0;
+  while (count < rest.size() && rest[count].pass == Pass::kWeights) ++count;
+  return rest.first(count);
+}
+
+std::span<const Action> PipelineStage::round_at(std::span<const Action> rest) const {
+  if (rest.empty()) return rest;
+  std::size_t count = 1;
+  // Messages that overlap leave at once: nobody waits for them.
+  const auto goes_on = [&](const Action& action) {
+    return action.one_with_next || (action.exchanges_with_next && !step_.traits.p2p_overlap);
+  };
+  while (goes_on(rest[count - 1])) ++count;
+  return rest.first(count);
+}
+
+void PipelineStage::call_exchange(std::span<const Action> before, std::span<const Action> meanwhile,
+                                  std::span<const Action> after) {
+  ProgramBuilder& program = writer_.program();
+  const auto messages_of = [&](const Action& action) -> const Messages& {
+    return passes(action).messages;
+  };
+  for (const Action& action : before)
+    if (const BlockId send = messages_of(action).send; send != kNone)
+      program.call(send, action.microbatch);
+  for (const Action& action : after)
+    if (const BlockId receive = messages_of(action).receive; receive != kNone)
+      program.call(receive, action.microbatch);
+  for (const Action& action : meanwhile) call_pass(action);
+  for (const Action& action : before)
+    if (messages_of(action).release != kNone)  // compute waits for this send, and so may the CPU
+      call_host_wait(messages_of(action).sent_on, action.microbatch);
+  for (const Action& action : after)
+    if (messages_of(action).receive != kNone)
+      call_host_wait(messages_of(action).received_on, action.microbatch);
+  for (const Action& action : before)
+    if (const BlockId release = messages_of(action).release; release != kNone)
+      program.call(release, action.microbatch);
+}
+
+void PipelineStage::call_host_wait(Stream stream, std::uint32_t microbatch) {
+  const BlockId wait = host_waits_[static_cast<std::size_t>(stream)];
+  if (wait != kNone) writer_.program().call(wait, microbatch);
+}
+
+}  // namespace stepcast

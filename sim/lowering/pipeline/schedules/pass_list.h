@@ -1,0 +1,40 @@
+// A list of passes in which each kind of pass of a chunk takes the microbatches in their order.
+#pragma once
+
+#include <array>
+#include <utility>
+#include <vector>
+
+#include "sim/lowering/pipeline/schedules.h"
+
+namespace stepcast {
+
+class PassList {
+ public:
+  /// Chunk c has `microbatches` microbatches, beginning with first[c]. Passes beyond them are left
+  /// out.
+  explicit PassList(std::uint32_t microbatches, std::array<std::uint32_t, 2> first = {0, 0})
+      : microbatches_(microbatches), first_(first) {}
+
+  /// `one_with_next`: as Action's.
+  void add(Pass pass, std::uint32_t chunk, bool one_with_next = false) {
+    const std::uint32_t microbatch = next_[static_cast<std::size_t>(pass)][chunk]++;
+    if (microbatch < microbatches_)
+      actions_.push_back({.pass = pass,
+                          .chunk = chunk,
+                          .microbatch = first_[chunk] + microbatch,
+                          .one_with_next = one_with_next});
+  }
+  std::uint32_t count(Pass pass, std::uint32_t chunk) const {
+    return next_[static_cast<std::size_t>(pass)][chunk];
+  }
+  std::vector<Action> take() { return std::move(actions_); }
+
+ private:
+  std::uint32_t microbatches_;
+  std::array<std::uint32_t, 2> first_;
+  std::array<std::array<std::uint32_t, 2>, kNumPasses> next_{};
+  std::vector<Action> actions_;
+};
+
+}  // namespace stepcast

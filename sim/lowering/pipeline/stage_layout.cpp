@@ -1,0 +1,146 @@
+#include "sim/lowering/pipeline/stage_layout.h"
+
+#include <numeric>
+#include <string>
+
+#include "sim/base/error.h"
+#include "sim/model/composition.h"
+#include "sim/model/parts.h"
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast {
+namespace {
+
+using LayerCounts = std::vector<std::int64_t>;
+
+/// `spared` layers fewer on the first and on the last part than on the others.
+LayerCounts even_counts(std::int64_t layers, std::int64_t parts, std::int64_t spared) {
+  const std::int64_t slots = layers + 2 * spared;
+  if (slots % parts != 0 || slots / parts < spared)
+    throw Error(ErrorKind::kUnsupported,
+                "num_layers = " + std::to_string(layers) + " cannot be cut into " +
+                    std::to_string(parts) + " parts (pp * virtual_stages)" +
+                    (spared > 0 ? ", the first and last one layer shorter" : " of equal length") +
+                    "; change plan.pp or plan.virtual_stages");
+  LayerCounts counts(static_cast<std::size_t>(parts), slots / parts);
+  counts.front() -= spared;
+  counts.back() -= spared;
+  return counts;
+}
+
+/// Lengths that differ by one at most, the longer parts first.
+LayerCounts balanced_counts(std::int64_t layers, std::int64_t parts) {
+  if (layers < parts)
+    throw Error(ErrorKind::kUnsupported, std::to_string(layers) + " layers cannot be cut into " +
+                                             std::to_string(parts) + " stages; lower plan.pp");
+  LayerCounts counts(static_cast<std::size_t>(parts), layers / parts);
+  for (std::int64_t part = 0; part < layers % parts; ++part)
+    ++counts[static_cast<std::size_t>(part)];
+  return counts;
+}
+
+/// Of what lies between the first part and the last.
+std::vector<std::int64_t> weights_of_parts(const Model& model) {
+  const std::vector<OperatorGraph> pieces = pieces_of(model, {.batch = 1, .seq_len = 1});
+  std::vector<std::int64_t> weights;
+  for (std::size_t i = 1; i + 1 < pieces.size(); ++i)
+    weights.push_back(pieces[i].parameters(WeightHome::kGraph));
+  return weights;
+}
+
+/// nanotron's 4 h^2 + 3 h f of every layer, by its kind; of experts those that a token uses. These
+/// are a layer's weights, and so are the costs of models made of parts.
+std::vector<std::int64_t> layer_costs(const Model& model) {
+  if (model.composition) return weights_of_parts(model);
+  const std::vector<LayerKind> kinds = layer_kinds(model);
+  std::vector<std::int64_t> costs;
+  for (const std::uint32_t kind : parts_of(model).in_order()) {
+    if (kind == 0 || kind > kinds.size()) continue;  // embedding, head
+    const LayerKind& run = kinds[kind - 1];
+    const Model layer = as_layer(model, run);
+    const bool dense = !layer.experts.are_used();
+    const std::int64_t hidden = model.hidden_size;
+    const std::int64_t ffn = dense ? layer.ffn_hidden_size
+                                   : layer.experts.per_token * layer.experts.ffn_hidden_size +
+                                         layer.experts.shared_ffn_hidden_size;
+    costs.push_back((run.attention ? 4 * hidden * hidden : 0) + (run.mlp ? 3 * hidden * ffn : 0));
+  }
+  return costs;
+}
+
+/// nanotron: blocks (embedding, layers, head) in order; a part takes blocks until the running cost
+/// reaches its share of the total, the reaching block included. The embedding costs nothing, the
+/// head V h. Every part gets at least one block, so the head is always on the last.
+LayerCounts counts_by_cost(const Model& model, std::int64_t parts) {
+  const std::int64_t layers = model.num_layers;
+  const std::vector<std::int64_t> costs = layer_costs(model);
+  const std::int64_t total = std::accumulate(costs.begin(), costs.end(), std::int64_t{0}) +
+                             model.vocab_size * model.hidden_size;
+  if (parts > layers + 1)
+    throw Error(ErrorKind::kUnsupported, "a model of " + std::to_string(layers) +
+                                             " layers and a head cannot be cut into " +
+                                             std::to_string(parts) + " stages; lower plan.pp");
+  LayerCounts counts(static_cast<std::size_t>(parts), 0);
+  std::int64_t part = 0, cost = 0;
+  for (std::int64_t layer = 0; layer < layers; ++layer) {
+    ++counts[static_cast<std::size_t>(part)];
+    cost += costs[static_cast<std::size_t>(layer)];
+    const std::int64_t blocks_left = layers - layer;  // layers after this one, and the head
+    const std::int64_t parts_left = parts - part - 1;
+    const bool reached = cost * parts >= (part + 1) * total;
+    if (parts_left > 0 && (reached || blocks_left <= parts_left)) ++part;
+  }
+  return counts;
+}
+
+LayerCounts layer_counts(const Model& model, std::int64_t parts, StageBalance balance) {
+  switch (balance) {
+    case StageBalance::kUniform:
+      return even_counts(model.num_layers, parts, 0);
+    case StageBalance::kEndsMinusOne:
+      return even_counts(model.num_layers, parts, parts > 1 ? 1 : 0);
+    case StageBalance::kBalanced:
+      return balanced_counts(model.num_layers, parts);
+    case StageBalance::kByComputeCost:
+      return counts_by_cost(model, parts);
+  }
+  STEPCAST_CHECK(false, "stage balance out of range");
+}
+
+}  // namespace
+
+std::vector<Chunk> cut_model(const Model& model, const Plan& plan, StageBalance balance) {
+  std::vector<Chunk> chunks;
+  std::int64_t first = 0;
+  Problem why;
+  for (const PartLayers& part : planned_parts(model, plan, why)) {
+    chunks.push_back({.first_layer = first,
+                      .num_layers = part.layers,
+                      .embedding = part.embedding,
+                      .head = part.head});
+    first += part.layers;
+  }
+  if (!why.message.empty()) throw Error(ErrorKind::kUnsupported, {why});
+  if (!chunks.empty()) return chunks;
+  for (const std::int64_t count : layer_counts(model, plan.pp * plan.virtual_stages, balance)) {
+    chunks.push_back({.first_layer = first, .num_layers = count});
+    first += count;
+  }
+  chunks.front().embedding = true;
+  chunks.back().head = true;
+  return chunks;
+}
+
+std::vector<Chunk> placed_parts(const Model& model, const Plan& plan, StageBalance balance,
+                                std::uint32_t copies) {
+  const std::vector<Chunk> parts = cut_model(model, plan, balance);
+  std::vector<Chunk> placed;
+  for (std::uint32_t copy = 0; copy < copies; ++copy)
+    for (const Chunk& part : parts) {
+      placed.push_back(part);
+      placed.back().copy = copy > 0;
+    }
+  return placed;
+}
+
+}  // namespace stepcast

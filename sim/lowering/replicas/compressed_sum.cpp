@@ -1,0 +1,350 @@
+// Every replica sends a part of what it has, and keeps the rest for the next step (error feedback,
+// Karimireddy et al. 2019), without which models don't learn well from what is sent:
+//
+//   error += gradient
+//   sent = what the method makes of `error`
+//   error -= what others will read in `sent`
+//   gradient = sum over replicas of what is read there
+#include "sim/lowering/replicas/compressed_sum.h"
+
+#include <algorithm>
+#include <cmath>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "sim/lowering/replicas/signed_sum.h"
+
+namespace stepcast {
+namespace {
+
+using enum BufferCategory;
+
+constexpr std::int64_t kBlock = 256;  ///< elements of int8 that share a scale
+
+class CompressedSum {
+ public:
+  CompressedSum(StageWriter& writer, const Step& step, const StageBuffers& buffers)
+      : writer_(writer),
+        step_(step),
+        buffers_(buffers),
+        elements_(buffers.parameters()),
+        held_(step.plan.gradient_compression.method == "sign"
+                  ? padded_for_signs(elements_, step.copies())
+                  : elements_),
+        gathered_(writer.program().event("gradients.gathered", Scope::kStep)) {}
+
+  void write() {
+    const GradientCompression& how = step_.plan.gradient_compression;
+    writer_.set_origin(Phase::kGradientSync);
+    error_ = how.error_feedback
+                 ? writer_.program().resident("gradients.error", Bytes(4 * held_), Dtype::kFp32,
+                                              kOptimizerState, AtStart::kKept)
+                 : temporary("gradients.flat", held_, Dtype::kFp32);
+    take_gradients(how.error_feedback);
+    sum_ = temporary("gradients.sum", held_, Dtype::kFp32);
+    if (how.method == "top_k") send_largest(how.density);
+    if (how.method == "int8") send_bytes();
+    if (how.method == "power_sgd") send_factors(how.rank);
+    if (how.method == "sign")
+      write_signed_sum(writer_,
+                       {.from = error_,
+                        .sum = sum_,
+                        .elements = held_,
+                        .ranks = step_.copies(),
+                        .keeps_rest = how.error_feedback},
+                       gathered_);
+    copy_back();
+    writer_.free(sum_);
+    if (!how.error_feedback) writer_.free(error_);
+  }
+
+ private:
+  BufferId temporary(const std::string& name, std::int64_t elements, Dtype dtype) {
+    return writer_.temporary(name, elements, dtype, kCommunication);
+  }
+  static View part(BufferId buffer, std::int64_t count, std::int64_t first = 0) {
+    return {.buffer = buffer, .layout = Layout::dense(1, count, first)};
+  }
+  View whole(BufferId buffer) const { return part(buffer, elements_); }
+
+  using Operands = std::vector<Operand>;
+  void compute(KernelKind kind, KernelDims dims, Operands operands,
+               KernelArguments arguments = {}) {
+    writer_.compute({.kernel = {.kind = kind, .dtype = Dtype::kFp32, .dims = dims},
+                     .operands = std::move(operands),
+                     .arguments = arguments});
+  }
+
+  /// Of every run of gradients, and where it lies in one row of all.
+  template <typename Visit>
+  void for_runs(Visit visit) const {
+    std::int64_t first = 0;
+    for (const WeightBuffers& weights : buffers_.weights())
+      for (const WeightRun& run : weights.placement->runs) {
+        visit(WeightBuffers::run_in(weights.gradients, run), first, run.count);
+        first += run.count;
+      }
+  }
+
+  void take_gradients(bool add) {
+    Operands operands;
+    for_runs([&](const View& gradient, std::int64_t first, std::int64_t count) {
+      operands.push_back({.view = gradient, .access = Access::kRead});
+      operands.push_back(
+          {.view = part(error_, count, first), .access = Access::kWrite, .add = add});
+    });
+    compute(add ? KernelKind::kAddGradient : KernelKind::kCopy, {elements_}, std::move(operands));
+  }
+  void copy_back() {
+    Operands operands;
+    for_runs([&](const View& gradient, std::int64_t first, std::int64_t count) {
+      operands.push_back({.view = part(sum_, count, first), .access = Access::kRead});
+      operands.push_back({.view = gradient, .access = Access::kWrite});
+    });
+    compute(KernelKind::kCopy, {elements_}, std::move(operands));
+  }
+  void clear_sum() {
+    compute(
+        KernelKind::kCopy, {elements_},
+        {{.view = {}, .access = Access::kRead}, {.view = whole(sum_), .access = Access::kWrite}});
+  }
+
+  void gather(const std::vector<std::pair<BufferId, BufferId>>& buffers, Dtype dtype) {
+    std::vector<CollectivePart> parts;
+    Bytes size(0);
+    for (const auto& [from, to] : buffers) {
+      parts.push_back(writer_.whole_part(from, to));
+      size += writer_.program().size_of(to);
+    }
+    writer_.collective({.stream = Stream::kData,
+                        .channel = Channel::kData,
+                        .kind = CollectiveKind::kAllGather,
+                        .size = size,
+                        .dtype = dtype,
+                        .parts = std::move(parts)},
+                       gathered_);
+    writer_.join(gathered_);
+  }
+
+  /// What was sent is taken out of the error by adding its negative, which leaves exact zeros.
+  void send_largest(double density) {
+    const std::int64_t ranks = step_.copies();
+    const std::int64_t kept = std::clamp<std::int64_t>(
+        std::llround(density * static_cast<double>(elements_)), 1, elements_);
+    const BufferId indices = temporary("top_k.indices", kept, Dtype::kFp32),
+                   values = temporary("top_k.values", kept, Dtype::kFp32),
+                   negative = temporary("top_k.negative", kept, Dtype::kFp32);
+    compute(KernelKind::kTopK, {elements_, kept},
+            {{.view = whole(error_), .access = Access::kRead},
+             {.view = part(indices, kept), .access = Access::kWrite},
+             {.view = part(values, kept), .access = Access::kWrite}});
+    compute(KernelKind::kBlend, {kept},
+            {{.view = part(values, kept), .access = Access::kRead},
+             {.view = part(values, kept), .access = Access::kRead},
+             {.view = part(negative, kept), .access = Access::kWrite}},
+            {.scale = -1, .other_scale = 0});
+    add_sparse(indices, negative, 0, kept, error_);
+    writer_.free(negative);
+    const BufferId all_indices = temporary("top_k.all_indices", ranks * kept, Dtype::kFp32),
+                   all_values = temporary("top_k.all_values", ranks * kept, Dtype::kFp32);
+    gather({{indices, all_indices}, {values, all_values}}, Dtype::kFp32);
+    clear_sum();
+    for (std::int64_t rank = 0; rank < ranks; ++rank)
+      add_sparse(all_indices, all_values, rank * kept, kept, sum_);
+    for (const BufferId buffer : {indices, values, all_indices, all_values}) writer_.free(buffer);
+  }
+  void add_sparse(BufferId indices, BufferId values, std::int64_t first, std::int64_t kept,
+                  BufferId to) {
+    compute(KernelKind::kAddSparse, {elements_, kept},
+            {{.view = part(indices, kept, first), .access = Access::kRead},
+             {.view = part(values, kept, first), .access = Access::kRead},
+             {.view = whole(to), .access = Access::kReadWrite}});
+  }
+
+  void send_bytes() {
+    const std::int64_t ranks = step_.copies(), scales = (elements_ + kBlock - 1) / kBlock;
+    const BufferId codes = temporary("int8.codes", elements_, Dtype::kFp8),
+                   scale = temporary("int8.scales", scales, Dtype::kFp32);
+    compute(KernelKind::kQuantize, {elements_, kBlock},
+            {{.view = whole(error_), .access = Access::kRead},
+             {.view = whole(codes), .access = Access::kWrite},
+             {.view = part(scale, scales), .access = Access::kWrite}});
+    dequantize(codes, scale, 0, false);
+    compute(KernelKind::kBlend, {elements_},
+            {{.view = whole(error_), .access = Access::kRead},
+             {.view = whole(sum_), .access = Access::kRead},
+             {.view = whole(error_), .access = Access::kWrite}},
+            {.scale = 1, .other_scale = -1});
+    const BufferId all_codes = temporary("int8.all_codes", ranks * elements_, Dtype::kFp8),
+                   all_scales = temporary("int8.all_scales", ranks * scales, Dtype::kFp32);
+    gather({{codes, all_codes}}, Dtype::kFp8);
+    gather({{scale, all_scales}}, Dtype::kFp32);
+    for (std::int64_t rank = 0; rank < ranks; ++rank)
+      dequantize(all_codes, all_scales, rank, rank > 0);
+    for (const BufferId buffer : {codes, scale, all_codes, all_scales}) writer_.free(buffer);
+  }
+  /// What a rank sent, into the sum.
+  void dequantize(BufferId codes, BufferId scale, std::int64_t rank, bool add) {
+    const std::int64_t scales = (elements_ + kBlock - 1) / kBlock;
+    compute(KernelKind::kDequantize, {elements_, kBlock},
+            {{.view = part(codes, elements_, rank * elements_), .access = Access::kRead},
+             {.view = part(scale, scales, rank * scales), .access = Access::kRead},
+             {.view = whole(sum_), .access = Access::kWrite, .add = add}});
+  }
+
+  // PowerSGD [Vogels et al. 2019, algorithm 1]. A matrix M (rows, columns) is sent as p (rank,
+  // rows) and q (rank, columns), of which q is kept: it is a better start than chance. Vectors are
+  // summed as they are, beside the p.
+  //   q orthonormal   p = q M'   sum over replicas
+  //   p orthonormal   q = p M    sum over replicas   sum of M = p' q
+
+  struct Matrix {
+    std::int64_t first = 0;  ///< in one row of all gradients
+    std::int64_t rows = 0, columns = 0, rank = 0;
+    std::int64_t p = 0, q = 0;  ///< where its factors begin
+  };
+  struct Vector {
+    std::int64_t first = 0, count = 0, sent = 0;
+  };
+
+  /// Gradients of 16-bit training are multiplied as fp32 or tf32: GPUs that multiply bf16 have both
+  /// or the latter.
+  Dtype product_dtype() const {
+    return step_.shape.dtype == Dtype::kBf16 || step_.shape.dtype == Dtype::kFp8 ? Dtype::kTf32
+                                                                                 : Dtype::kFp32;
+  }
+  static View matrix_in(BufferId buffer, std::int64_t first, std::int64_t rows,
+                        std::int64_t columns) {
+    return {.buffer = buffer, .layout = Layout::dense(rows, columns, first)};
+  }
+
+  void find_matrices(std::int64_t rank) {
+    std::map<BufferId, std::int64_t> begins;
+    std::int64_t first = 0;
+    for (const WeightBuffers& weights : buffers_.weights()) {
+      begins[weights.gradients] = first;
+      first += weights.count();
+    }
+    for (const WeightTensor& tensor : writer_.program().facts().weights) {
+      if (tensor.gradients == kNone) continue;  // It is frozen, or a teacher's.
+      const std::int64_t at = begins.at(tensor.gradients) + tensor.offset;
+      const auto [rows, columns] = std::pair(tensor.shape.rows, tensor.shape.columns);
+      if (rows == 1) {
+        vectors_.push_back({.first = at, .count = tensor.shape.elements(), .sent = 0});
+        continue;
+      }
+      const std::int64_t own = std::min({rank, rows, columns});
+      for (std::int64_t expert = 0; expert < tensor.shape.matrices; ++expert) {
+        matrices_.push_back({.first = at + expert * rows * columns,
+                             .rows = rows,
+                             .columns = columns,
+                             .rank = own,
+                             .p = size_of_p_,
+                             .q = size_of_q_});
+        size_of_p_ += own * rows;
+        size_of_q_ += own * columns;
+      }
+    }
+    for (Vector& vector : vectors_)
+      vector.sent = std::exchange(size_of_p_, size_of_p_ + vector.count);
+  }
+
+  void product(KernelKind kind, KernelDims dims, Operands operands) {
+    writer_.compute({.kernel = {.kind = kind, .dtype = product_dtype(), .dims = dims},
+                     .operands = std::move(operands)});
+  }
+
+  void reduce(BufferId buffer) {
+    writer_.collective({.stream = Stream::kData,
+                        .channel = Channel::kData,
+                        .kind = CollectiveKind::kAllReduce,
+                        .size = writer_.program().size_of(buffer),
+                        .dtype = Dtype::kFp32,
+                        .parts = {writer_.whole_part(buffer, buffer)}},
+                       gathered_);
+    writer_.join(gathered_);
+  }
+
+  /// Of all vectors, between one row of all gradients and what is sent.
+  void copy_vectors(BufferId from, BufferId to, bool back) {
+    if (vectors_.empty()) return;
+    Operands operands;
+    std::int64_t count = 0;
+    for (const Vector& vector : vectors_) {
+      operands.push_back({.view = part(from, vector.count, back ? vector.sent : vector.first),
+                          .access = Access::kRead});
+      operands.push_back({.view = part(to, vector.count, back ? vector.first : vector.sent),
+                          .access = Access::kWrite});
+      count += vector.count;
+    }
+    compute(KernelKind::kCopy, {count}, std::move(operands));
+  }
+
+  void send_factors(std::int64_t rank) {
+    using enum KernelKind;
+    find_matrices(rank);
+    const BufferId p = temporary("power_sgd.p", size_of_p_, Dtype::kFp32);
+    const BufferId q = writer_.program().resident("power_sgd.q", Bytes(4 * size_of_q_),
+                                                  Dtype::kFp32, kOptimizerState, AtStart::kKept);
+    const auto p_of = [&](const Matrix& m) { return matrix_in(p, m.p, m.rank, m.rows); };
+    const auto q_of = [&](const Matrix& m) { return matrix_in(q, m.q, m.rank, m.columns); };
+    const auto in = [&](BufferId all, const Matrix& m) {
+      return matrix_in(all, m.first, m.rows, m.columns);
+    };
+    for (const Matrix& m : matrices_) {
+      // At first there are only zeros, for which the kernel has a start that all replicas share.
+      compute(kOrthogonalize, {m.rank, m.columns},
+              {{.view = q_of(m), .access = Access::kReadWrite}});
+      product(kGemmForward, {m.rank, m.rows, m.columns},
+              {{.view = q_of(m), .access = Access::kRead},
+               {.view = in(error_, m), .access = Access::kRead},
+               {},
+               {.view = p_of(m), .access = Access::kWrite},
+               {}});
+    }
+    copy_vectors(error_, p, false);
+    reduce(p);
+    for (const Matrix& m : matrices_) {
+      compute(kOrthogonalize, {m.rank, m.rows}, {{.view = p_of(m), .access = Access::kReadWrite}});
+      product(kGemmDgrad, {m.rank, m.columns, m.rows},
+              {{.view = p_of(m), .access = Access::kRead},
+               {.view = in(error_, m), .access = Access::kRead},
+               {.view = q_of(m), .access = Access::kWrite}});
+    }
+    reduce(q);
+    for (const Matrix& m : matrices_)
+      product(kGemmWgrad, {m.columns, m.rows, m.rank},
+              {{.view = q_of(m), .access = Access::kRead},
+               {.view = p_of(m), .access = Access::kRead},
+               {.view = in(sum_, m), .access = Access::kWrite},
+               {}});
+    copy_vectors(p, sum_, true);
+    // What others read is this replica's part of the sum: the same for all.
+    compute(kBlend, {elements_},
+            {{.view = whole(error_), .access = Access::kRead},
+             {.view = whole(sum_), .access = Access::kRead},
+             {.view = whole(error_), .access = Access::kWrite}},
+            {.scale = 1, .other_scale = -1 / static_cast<double>(step_.copies())});
+    writer_.free(p);
+  }
+
+  StageWriter& writer_;
+  const Step& step_;
+  const StageBuffers& buffers_;
+  std::vector<Matrix> matrices_;
+  std::vector<Vector> vectors_;
+  std::int64_t size_of_p_ = 0, size_of_q_ = 0;
+  std::int64_t elements_;
+  std::int64_t held_;  ///< with what pads them
+  EventId gathered_;
+  BufferId error_ = kNone, sum_ = kNone;
+};
+
+}  // namespace
+
+void write_compressed_sum(StageWriter& writer, const Step& step, const StageBuffers& buffers) {
+  CompressedSum(writer, step, buffers).write();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,248 @@
+#include "sim/lowering/replicas/data_parallel.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "sim/lowering/replicas/compressed_sum.h"
+
+namespace stepcast {
+namespace {
+
+std::int64_t count_of(const std::vector<WeightBuffers>& weights) {
+  std::int64_t sum = 0;
+  for (const WeightBuffers& group : weights) sum += group.count();
+  return sum;
+}
+
+}  // namespace
+
+DataParallel::DataParallel(StageWriter& writer, const Step& step, const StageBuffers& buffers,
+                           const GroupChannels& groups, StateOnHost& host)
+    : writer_(writer),
+      step_(step),
+      buffers_(buffers),
+      groups_(groups),
+      reduced_(writer.program().event("gradients.reduced", Scope::kStep)),
+      embedding_reduced_(writer.program().event("embedding.reduced", Scope::kStep)),
+      optimizer_(writer, step, buffers, groups, host, reduced_),
+      partial_reduced_(writer.program().event("partial.reduced", Scope::kStep)),
+      shard_groups_(writer, step, groups) {}
+
+void DataParallel::gradients_ready(const GraphInstance& instance, bool several_buckets) {
+  for (const WeightBuffers& weights : buffers_.completed_by(instance))
+    (weights.home == WeightHome::kExperts ? expert_bucket_ : bucket_).push_back(weights);
+  for (std::vector<WeightBuffers>* const bucket : {&bucket_, &expert_bucket_})
+    if (several_buckets && step_.fills_bucket(count_of(*bucket))) reduce_bucket(*bucket);
+}
+
+void DataParallel::end_of_chunk() {
+  reduce_bucket(bucket_);
+  reduce_bucket(expert_bucket_);
+}
+
+void DataParallel::reduce_bucket(std::vector<WeightBuffers>& bucket) {
+  const std::vector<WeightBuffers> weights = std::exchange(bucket, {});
+  if (!weights.empty() && step_.copies(weights.front().home) > 1) reduce(weights);
+}
+
+/// All-reduced where they lie. ZeRO-1 needs its share of the sum only (Rajbhandari et al. 2020,
+/// section 7.2): every run is scattered by itself, so that the share of a weight does not depend on
+/// the bucket.
+std::vector<CollectivePart> DataParallel::gradient_parts(
+    const std::vector<WeightBuffers>& weights) const {
+  std::vector<CollectivePart> parts;
+  for (const WeightPiece& piece : weight_pieces(weights))
+    parts.push_back({.from = WeightBuffers::run_in(piece.weights->gradients, *piece.run),
+                     .to = own_gradients(piece, step_)});
+  return parts;
+}
+
+std::vector<CollectivePart> DataParallel::wire_parts(
+    BufferId wire, const std::vector<WeightBuffers>& weights) const {
+  std::vector<CollectivePart> parts = gradient_parts(weights);
+  std::int64_t offset = 0;
+  for (CollectivePart& part : parts)
+    for (View* view : {&part.from, &part.to}) {
+      view->buffer = wire;
+      view->layout.offset = offset;
+      if (view == &part.to) offset += view->layout.columns;
+    }
+  return parts;
+}
+
+void DataParallel::reduce(const std::vector<WeightBuffers>& weights) {
+  writer_.set_origin(Phase::kGradientSync);
+  const std::int64_t elements = count_of(weights);
+  const Dtype dtype = step_.reduced_dtype();
+  const bool casts = dtype != step_.gradient_dtype();
+  std::vector<CollectivePart> parts =
+      casts ? wire_parts(cast_to_wire(weights, elements), weights) : gradient_parts(weights);
+  const ReplicaChannel replicas = replica_channel(weights, groups_, reduced_);
+  const CollectiveKind kind = step_.grad_reduction(replicas.home);
+  std::vector<View> own;
+  for (CollectivePart& part : parts) {
+    own.push_back(part.to);
+    if (kind == CollectiveKind::kAllReduce) part.to = part.from;
+  }
+  writer_.collective({.stream = replicas.stream,
+                      .channel = replicas.channel,
+                      .kind = kind,
+                      .size = Bytes(elements * size_of(dtype)),
+                      .dtype = dtype,
+                      .parts = std::move(parts)},
+                     replicas.reduced);
+  const EventId summed = replicas.home == WeightHome::kExperts
+                             ? replicas.reduced
+                             : shard_groups_.add_up(own, replicas.reduced);
+  if (std::ranges::find(summed_, summed) == summed_.end()) summed_.push_back(summed);
+}
+
+BufferId DataParallel::cast_to_wire(const std::vector<WeightBuffers>& weights,
+                                    std::int64_t elements) {
+  const Dtype dtype = step_.reduced_dtype();
+  const BufferId wire = writer_.program().buffer("gradient_bucket" + std::to_string(casts_.size()),
+                                                 Bytes(elements * size_of(dtype)), dtype,
+                                                 BufferCategory::kCommunication, Scope::kStep);
+  writer_.alloc(wire);
+  Compute cast{.kernel = {.kind = KernelKind::kCopy, .dtype = dtype, .dims = {elements}}};
+  const std::vector<CollectivePart> sums = gradient_parts(weights),
+                                    copies = wire_parts(wire, weights);
+  for (std::size_t i = 0; i < sums.size(); ++i) {
+    cast.operands.push_back({.view = sums[i].from, .access = Access::kRead});
+    cast.operands.push_back({.view = copies[i].from, .access = Access::kWrite});
+  }
+  writer_.compute(std::move(cast));
+  casts_.push_back({.wire = wire,
+                    .gradients = weights,
+                    .updated = step_.updated(elements, weights.front().home)});
+  return wire;
+}
+
+void DataParallel::cast_back(const Cast& cast) {
+  Compute copy{.kernel = {.kind = KernelKind::kCopy,
+                          .dtype = step_.reduced_dtype(),
+                          .dims = {cast.updated}}};
+  const std::vector<CollectivePart> sums = gradient_parts(cast.gradients),
+                                    copies = wire_parts(cast.wire, cast.gradients);
+  for (std::size_t i = 0; i < sums.size(); ++i) {
+    copy.operands.push_back({.view = copies[i].to, .access = Access::kRead});
+    copy.operands.push_back({.view = sums[i].to, .access = Access::kWrite});
+  }
+  writer_.compute(std::move(copy));
+  writer_.free(cast.wire);
+}
+
+DataParallel::UpdateBlocks DataParallel::write_update_blocks() {
+  if (step_.plan.sites > 1 && step_.plan.between_sites.touches_gradients()) {
+    UpdateBlocks apart{.sum = writer_.begin_block("sum gradients", gradients_made())};
+    sum_gradients(false);
+    apart.summed = writer_.end_block();
+    apart.updates = {writer_.begin_block("update", apart.summed)};
+    optimizer_.write(false);
+    writer_.end_block();
+    return apart;
+  }
+  const GradientCompression& compression = step_.plan.gradient_compression;
+  if (!compression.is_used() || compression.from_step < 2)
+    return {.updates = {write_update_block(compression.is_used())}};
+  const BlockId plain = write_update_block(false);
+  summed_.clear();
+  casts_.clear();
+  const BlockId compressed = write_update_block(true);
+  std::vector<Block>& blocks = writer_.program().facts().blocks;
+  blocks[compressed].first = static_cast<std::uint32_t>(compression.from_step);
+  blocks[plain].last = blocks[compressed].first - 1;
+  return {.updates = {plain, compressed}};
+}
+
+BlockId DataParallel::write_update_block(bool compresses) {
+  const BlockId block = writer_.begin_block("update", gradients_made());
+  sum_gradients(compresses);
+  optimizer_.write(compresses);
+  // The block for later steps stands behind this one, and may begin with a collective.
+  if (!compresses && step_.plan.gradient_compression.is_used()) writer_.host_wait(Stream::kCompute);
+  writer_.end_block();
+  return block;
+}
+
+std::vector<EventId> DataParallel::gradients_made() const {
+  if (buffers_.parameters() == 0) return {};  // A stage may hold nothing.
+  return {writer_.computed()};
+}
+
+void DataParallel::sum_gradients(bool compresses) {
+  const bool has_weights = buffers_.parameters() > 0;
+  if (has_weights && compresses) {
+    if (!sums_moments(step_, compresses)) write_compressed_sum(writer_, step_, buffers_);
+  } else if (has_weights && !step_.buckets_overlap() && !step_.splits_gradients()) {
+    for (std::vector<WeightBuffers>& weights : by_home(buffers_.weights())) reduce_bucket(weights);
+  }
+  finish_reduction();
+  reduce_partial_gradients();
+  reduce_tied_embedding();
+  reduce_copies();
+}
+
+void DataParallel::finish_reduction() {
+  if (summed_.empty()) return;
+  writer_.set_origin(Phase::kGradientSync);
+  for (const EventId summed : summed_) writer_.join(summed);
+  for (const Cast& cast : casts_) cast_back(cast);
+}
+
+/// With a split sequence each tensor-parallel rank has seen its own tokens only where weights are
+/// held whole (norms, positions): Megatron-LM's all-reduce of layer-norm gradients.
+void DataParallel::reduce_partial_gradients() {
+  std::vector<WeightPiece> pieces = weight_pieces(buffers_.weights());
+  std::erase_if(pieces, [](const WeightPiece& piece) { return !piece.run->partial; });
+  if (!pieces.empty()) sum_in_place(pieces, Stream::kTensor, Channel::kTensor, partial_reduced_);
+}
+
+void DataParallel::reduce_tied_embedding() {
+  const WeightBuffers* const words = buffers_.word_embedding_to_reduce();
+  if (!words) return;
+  writer_.set_origin(Phase::kGradientSync);
+  writer_.collective({.stream = Stream::kEmbedding,
+                      .channel = Channel::kEmbedding,
+                      .kind = CollectiveKind::kAllReduce,
+                      .size = writer_.program().size_of(words->gradients),
+                      .dtype = step_.sum_dtype(),
+                      .parts = {writer_.whole_part(words->gradients, words->gradients)}},
+                     embedding_reduced_);
+  writer_.join(embedding_reduced_);
+}
+
+/// Where the model lies on the stages twice, each copy has seen half of the microbatches. Both
+/// stages hold the same weights in the same order.
+void DataParallel::reduce_copies() {
+  if (step_.schedule.copies == 1) return;
+  const GroupChannel& copies = groups_.find("copies");
+  sum_in_place(weight_pieces(buffers_.weights()), copies.stream, copies.channel, copies.reduced);
+}
+
+/// All-reduces those gradients of `pieces` that this rank holds, and waits for the sum.
+void DataParallel::sum_in_place(const std::vector<WeightPiece>& pieces, Stream stream,
+                                Channel channel, EventId done) {
+  const Dtype dtype = step_.sum_dtype();
+  std::vector<CollectivePart> parts;
+  std::int64_t elements = 0;
+  for (const WeightPiece& piece : pieces) {
+    const View view = step_.splits_gradients()
+                          ? own_gradients(piece, step_)
+                          : WeightBuffers::run_in(piece.weights->gradients, *piece.run);
+    parts.push_back({.from = view, .to = view});
+    elements += view.layout.columns;
+  }
+  writer_.set_origin(Phase::kGradientSync);
+  writer_.collective({.stream = stream,
+                      .channel = channel,
+                      .kind = CollectiveKind::kAllReduce,
+                      .size = Bytes(elements * size_of(dtype)),
+                      .dtype = dtype,
+                      .parts = std::move(parts)},
+                     done);
+  writer_.join(done);
+}
+
+}  // namespace stepcast

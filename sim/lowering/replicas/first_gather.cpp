@@ -1,0 +1,86 @@
+#include "sim/lowering/replicas/first_gather.h"
+
+#include <algorithm>
+#include <string>
+
+namespace stepcast {
+
+FirstGather::FirstGather(StageWriter& writer, const Step& step, const StageBuffers& buffers,
+                         const GroupChannels& groups)
+    : writer_(writer), step_(step), buffers_(buffers), groups_(groups) {
+  if (!step.gathers_at_start()) return;
+  for (const ChunkBuffers& chunk : buffers.chunks()) {
+    std::vector<Bucket> of_chunk = buckets_of(chunk);
+    std::move(of_chunk.rbegin(), of_chunk.rend(), std::back_inserter(buckets_));
+  }
+  for (std::size_t i = 0; i < buckets_.size(); ++i)
+    buckets_[i].gathered =
+        writer.program().event("weights.gathered." + std::to_string(i), Scope::kStep);
+}
+
+/// From the last one to the first.
+std::vector<FirstGather::Bucket> FirstGather::buckets_of(const ChunkBuffers& chunk) const {
+  std::vector<Bucket> buckets;
+  const bool several = step_.has_several_buckets(chunk.input == kNone);
+  for (auto graph = chunk.graphs.rbegin(); graph != chunk.graphs.rend(); ++graph) {
+    // What fills up with this graph takes no more from the next one.
+    std::vector<bool> full;
+    for (const Bucket& bucket : buckets)
+      full.push_back(several && step_.fills_bucket(bucket.elements));
+    for (const WeightBuffers& weights : buffers_.completed_by(*graph)) {
+      const bool experts = weights.home == WeightHome::kExperts;
+      if (!step_.shards_optimizer(weights.home)) continue;
+      std::size_t at = buckets.size();
+      while (at-- > 0)
+        if (buckets[at].of_experts() == experts) break;
+      if (at >= buckets.size() || (at < full.size() && full[at])) {
+        at = buckets.size();
+        buckets.emplace_back();
+      }
+      buckets[at].elements += weights.count();
+      buckets[at].weights.push_back(weights);
+    }
+  }
+  return buckets;
+}
+
+BlockId FirstGather::write_block() {
+  if (buckets_.empty()) return kNone;
+  const BlockId block = writer_.begin_block("gather");
+  for (const Bucket& bucket : buckets_) gather(bucket);
+  writer_.end_block();
+  return block;
+}
+
+void FirstGather::gather(const Bucket& bucket) {
+  const Dtype dtype = step_.weight_dtype();
+  const GroupChannel* const experts = bucket.of_experts() ? &groups_.find("experts.data") : nullptr;
+  CollectiveOp op{.stream = experts ? experts->stream : Stream::kData,
+                  .channel = experts ? experts->channel : Channel::kData,
+                  .kind = CollectiveKind::kAllGather,
+                  .size = Bytes(0),
+                  .dtype = dtype};
+  for (const WeightBuffers& weights : bucket.weights) {
+    op.size += gathered_size(*weights.placement, step_);
+    for (const WeightRun& run : weights.placement->runs) {
+      const View whole = WeightBuffers::run_in(weights.parameters, run);
+      View own = whole;
+      own.own_part = weights.over;
+      op.parts.push_back({.from = own, .to = whole});
+    }
+  }
+  writer_.collective(std::move(op), bucket.gathered);
+}
+
+void FirstGather::wait_for(const GraphInstance& graph) {
+  for (const Bucket& bucket : buckets_) {
+    const bool holds = std::ranges::any_of(bucket.weights, [&](const WeightBuffers& weights) {
+      return weights.parameters == graph.own.parameters ||
+             weights.parameters == graph.words.parameters ||
+             weights.parameters == graph.experts.parameters;
+    });
+    if (holds) writer_.join(bucket.gathered);
+  }
+}
+
+}  // namespace stepcast

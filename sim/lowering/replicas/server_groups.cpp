@@ -1,0 +1,108 @@
+#include "sim/lowering/replicas/server_groups.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/program/channels.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::int64_t kPartBytes = 4'096'000;
+
+/// Of the decimal digits of a key.
+std::uint64_t djb2(std::uint64_t key) {
+  std::uint64_t hash = 5381;
+  for (const char digit : std::to_string(key)) hash = hash * 33 + static_cast<std::uint64_t>(digit);
+  return hash;
+}
+
+std::vector<double> shares_of(const Program& program, const ParameterServers& servers) {
+  if (!servers.hashed)
+    return std::vector(static_cast<std::size_t>(servers.count),
+                       1 / static_cast<double>(servers.count));
+  std::vector<std::pair<std::string, Bytes>> tensors;
+  for (const WeightTensor& tensor : program.weights)
+    if (tensor.gradients != kNone)  // Frozen ones do not travel.
+      tensors.emplace_back(tensor.name, Bytes(tensor.shape.elements() *
+                                              size_of(program.buffers[tensor.gradients].dtype)));
+  return hashed_shares(tensors, servers.count);
+}
+
+}  // namespace
+
+std::vector<double> hashed_shares(const std::vector<std::pair<std::string, Bytes>>& tensors,
+                                  std::int64_t servers) {
+  std::vector<std::pair<std::string, Bytes>> by_name = tensors;
+  std::ranges::sort(by_name);
+  std::vector<double> shares(static_cast<std::size_t>(servers));
+  double all = 0;
+  for (std::uint64_t tensor = 0; tensor < by_name.size(); ++tensor) {
+    std::int64_t left = by_name[tensor].second.value();
+    all += static_cast<double>(left);
+    for (std::uint64_t part = 0; left > 0; ++part, left -= kPartBytes)
+      shares[djb2((tensor << 16) + part) % shares.size()] +=
+          static_cast<double>(std::min(left, kPartBytes));
+  }
+  for (double& share : shares) share /= all;
+  return shares;
+}
+
+void place_servers(Job& job, const Plan& plan) {
+  if (!plan.servers.are_used()) return;
+  for (Group& group : job.groups) {
+    const Program& program = job.programs[job.ranks[group.ranks.front()].program];
+    const bool sums = plan.servers.waits ? group.channel == Channel::kData
+                                         : row_of(program, group.channel).report_key == "sites";
+    if (!sums) continue;
+    if (plan.servers.count > 0) group.servers.apart = shares_of(program, plan.servers);
+    group.servers.on_nodes = plan.servers.on_workers;
+    group.servers.waits = plan.servers.waits;
+  }
+}
+
+//   remember   common = weights                  before the first step
+//   exchange   change = weights - common         behind the optimizer's own step
+//              change = sum of all that servers have got since
+//              weights = common = common + change
+//
+// Run for real, replicas begin together and are equally fast: all give their changes before any
+// takes the sum. That is one of the orders in which servers may be asked, and the same every time.
+BlocksBetweenSites write_server_exchange(StageWriter& writer, const Step& step, SiteShare& share,
+                                         const GroupChannels& groups) {
+  const GroupChannel& sites = groups.find("sites");
+  ProgramBuilder& program = writer.program();
+  const BufferId common =
+      program.resident("servers.common_weights", share.size(Dtype::kFp32), Dtype::kFp32,
+                       BufferCategory::kOptimizerState, AtStart::kKept);
+  const BlockId remember = writer.begin_block("remember weights");
+  program.facts().blocks[remember].last = 1;
+  writer.set_origin(Phase::kGradientSync);
+  share.copy(SiteShare::kWeights, common);
+  writer.end_block();
+
+  const BlockId exchange = writer.begin_block("exchange with servers");
+  writer.set_origin(Phase::kGradientSync);
+  // The weights' gather within the site has a stream of its own.
+  if (step.shards_optimizer() && !step.splits_parameters()) writer.host_wait(Stream::kData);
+  const BufferId change = program.buffer("servers.change", share.size(Dtype::kFp32), Dtype::kFp32,
+                                         BufferCategory::kCommunication, Scope::kStep);
+  writer.alloc(change);
+  share.blend(1, SiteShare::kWeights, -1, common, change);
+  writer.collective({.stream = sites.stream,
+                     .channel = sites.channel,
+                     .kind = CollectiveKind::kAllReduce,
+                     .size = share.size(Dtype::kFp32),
+                     .dtype = Dtype::kFp32,
+                     .parts = {writer.whole_part(change, change)}},
+                    sites.reduced);
+  writer.join(sites.reduced);
+  share.blend(1, common, 1, change, common);
+  share.copy(common, SiteShare::kWeights);
+  writer.free(change);
+  share.spread();
+  writer.end_block();
+  return {.before = {remember}, .after = {exchange}};
+}
+
+}  // namespace stepcast

@@ -1,0 +1,293 @@
+#include "sim/lowering/replicas/shared_weights.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace stepcast {
+namespace {
+
+std::string name_of_turn(std::size_t turn, std::size_t turns) {
+  if (turns == 2) return turn == 0 ? "even" : "odd";
+  return std::to_string(turn);
+}
+
+/// Returns, by WeightId, whether a kernel of the graph writes the weight's gradient.
+std::vector<bool> gradients_written(const OperatorGraph& graph) {
+  std::vector<bool> written(graph.weights.size());
+  for (const Operator& op : graph.operators)
+    for (const auto* const calls : {&op.backward, &op.wgrad})
+      for (const KernelCall& call : *calls)
+        for (const OperandRef& ref : call.operands)
+          if (ref.source == OperandRef::Source::kWeightGradient) written[ref.id] = true;
+  return written;
+}
+
+}  // namespace
+
+SharedWeights::SharedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
+                             const GroupChannels& groups, StateOnHost& host)
+    : writer_(writer),
+      step_(step),
+      groups_(groups),
+      shard_groups_(writer, step, groups),
+      host_(host) {
+  ProgramBuilder& program = writer.program();
+  std::size_t graphs = 0;
+  for (const ChunkBuffers& chunk : buffers.chunks()) graphs = std::max(graphs, chunk.graphs.size());
+  const std::size_t at_once = std::min(step.gathers_ahead(), graphs) + 1;
+  for (std::size_t i = 0; step.splits_parameters() && i < at_once; ++i)
+    gathered_.push_back(
+        program.event("weights.gathered." + name_of_turn(i, at_once), Scope::kStep));
+  if (step.splits_gradients()) reduced_ = program.event("weights.reduced", Scope::kStep);
+}
+
+std::vector<const WeightBuffers*> SharedWeights::weights_of(const GraphInstance& graph) {
+  std::vector<const WeightBuffers*> result;
+  for (const WeightBuffers* weights : {&graph.own, &graph.words, &graph.experts})
+    if (weights->count() > 0) result.push_back(weights);
+  return result;
+}
+
+std::vector<const WeightBuffers*> SharedWeights::weights_of(Graphs graphs) {
+  std::vector<const WeightBuffers*> result;
+  for (auto graph = graphs.rbegin(); graph != graphs.rend(); ++graph)
+    for (const WeightBuffers* weights : weights_of(*graph)) result.push_back(weights);
+  return result;
+}
+
+void SharedWeights::write(Pass pass, const ChunkStep& step,
+                          const std::vector<GraphInstance>& graphs) {
+  const GraphInstance& graph = graphs[step.graph];
+  const Graphs several = Graphs(graphs).subspan(step.graph, step.count);
+  switch (step.kind) {
+    case ChunkStep::Kind::kGraph:
+      return;
+    case ChunkStep::Kind::kGatherWeights:
+      return gather(pass, graph);
+    case ChunkStep::Kind::kWaitForWeights:
+      return wait(pass, graph);
+    case ChunkStep::Kind::kReleaseWeights:
+      for (const WeightBuffers* weights : weights_of(graph))
+        if (weights->gathered != kNone) writer_.free(weights->gathered);
+      return;
+    case ChunkStep::Kind::kTakeGradients:
+      return take_gradients(graph);
+    case ChunkStep::Kind::kReduceGradients:
+      return reduce(several);
+    case ChunkStep::Kind::kAddGradients:
+      return add(several);
+  }
+}
+
+/// Experts come from other ranks, on the same stream: one event tells of both gathers.
+void SharedWeights::gather(Pass pass, const GraphInstance& graph) {
+  std::vector<const WeightBuffers*> dense = weights_of(graph);
+  std::erase(dense, &graph.experts);
+  if (dense.empty()) return;
+  const EventId gathered = gathered_[gathers_++ % gathered_.size()];
+  writer_.collective(gather_of(pass, dense), gathered);
+  if (graph.experts.gathered != kNone)
+    writer_.collective(gather_of(pass, {&graph.experts}), gathered);
+  if (pass != Pass::kForward && step_.has_second_copy()) return;
+  for (const WeightBuffers* weights : dense)
+    if (weights->shard != kNone) writer_.program().free(weights->shard, Stream::kData, {});
+}
+
+CollectiveOp SharedWeights::gather_of(Pass pass, const std::vector<const WeightBuffers*>& all) {
+  const bool from_neighbours = pass != Pass::kForward && step_.has_second_copy();
+  const std::int64_t ranks =
+      from_neighbours ? step_.plan.replicas.secondary_group : step_.sharers(all.front()->home);
+  const bool rounds = step_.plan.replicas.quantized_weights;
+  std::vector<CollectivePart> parts;
+  Bytes size{0};
+  // The second copy was made in the forward pass.
+  EventId ready = from_neighbours ? writer_.computed() : kNone;
+  for (const WeightBuffers* weights : all) {
+    writer_.alloc(weights->gathered);
+    const bool fetches = weights->shard != kNone && !from_neighbours;
+    if (fetches) {
+      writer_.alloc(weights->shard);
+      ready = host_.fetch(weights->parameters, weights->shard);
+      if (rounds) writer_.join(ready);
+    }
+    const BufferId held = from_neighbours ? weights->second
+                          : fetches       ? weights->shard
+                                          : weights->parameters;
+    const Wire wire = rounds ? rounded(*weights, held, ranks) : Wire{held, weights->gathered};
+    size += rounds ? Bytes(weights->count()) : gathered_size(*weights->placement, step_);
+    for (const WeightRun& run : weights->placement->runs)
+      parts.push_back({.from = WeightBuffers::part_in(wire.part, run, ranks),
+                       .to = WeightBuffers::run_in(wire.all, run)});
+  }
+  return {.stream = from_neighbours ? groups_.find("secondary").stream : Stream::kData,
+          .channel = from_neighbours ? groups_.find("secondary").channel : all.front()->over,
+          .kind = CollectiveKind::kAllGather,
+          .size = size,
+          .dtype = rounds ? Dtype::kFp8 : step_.weight_dtype(),
+          .parts = std::move(parts),
+          .after = ready};
+}
+
+/// One byte an element. The scales of blocks are left out, a sixty-fourth of that.
+SharedWeights::Wire SharedWeights::rounded(const WeightBuffers& weights, BufferId held,
+                                           std::int64_t ranks) {
+  const std::string name = writer_.program().facts().buffers[weights.gathered].name;
+  const auto take = [&](const char* what, std::int64_t elements) {
+    return writer_.temporary(name + what, elements, Dtype::kFp8, BufferCategory::kCommunication);
+  };
+  const std::int64_t part = weights.count() / ranks;
+  const Wire wire{.part = take(".rounded.part", part), .all = take(".rounded", weights.count())};
+  writer_.compute(
+      {.kernel = {.kind = KernelKind::kCopy, .dtype = step_.weight_dtype(), .dims = {part}},
+       .operands = {{.view = writer_.program().whole(held), .access = Access::kRead},
+                    {.view = writer_.program().whole(wire.part), .access = Access::kWrite}}});
+  rounded_[weights.gathered] = wire;
+  return wire;
+}
+
+void SharedWeights::wait(Pass pass, const GraphInstance& graph) {
+  if (weights_of(graph).empty()) return;
+  writer_.join(gathered_[waits_++ % gathered_.size()]);
+  for (const WeightBuffers* weights : weights_of(graph)) {
+    const auto found = rounded_.find(weights->gathered);
+    if (found == rounded_.end()) continue;
+    const auto [part, all] = found->second;
+    rounded_.erase(found);
+    writer_.compute({.kernel = {.kind = KernelKind::kCopy,
+                                .dtype = step_.weight_dtype(),
+                                .dims = {weights->count()}},
+                     .operands = {{.view = writer_.program().whole(all), .access = Access::kRead},
+                                  {.view = writer_.program().whole(weights->gathered),
+                                   .access = Access::kWrite}}});
+    writer_.free(part);
+    writer_.free(all);
+  }
+  if (pass == Pass::kForward && step_.has_second_copy()) keep_second_copy(graph);
+}
+
+/// This rank's part of what came, for the backward pass.
+void SharedWeights::keep_second_copy(const GraphInstance& graph) {
+  const std::int64_t ranks = step_.plan.replicas.secondary_group;
+  Compute copy{.kernel = {.kind = KernelKind::kCopy, .dtype = step_.weight_dtype()}};
+  for (const WeightBuffers* weights : weights_of(graph))
+    for (const WeightRun& run : weights->placement->runs) {
+      View own = WeightBuffers::run_in(weights->gathered, run);
+      own.own_part = groups_.find("secondary").channel;
+      copy.kernel.dims[0] += run.count / ranks;
+      copy.operands.push_back({.view = own, .access = Access::kRead});
+      copy.operands.push_back(
+          {.view = WeightBuffers::part_in(weights->second, run, ranks), .access = Access::kWrite});
+    }
+  writer_.compute(std::move(copy));
+}
+
+/// Zeroes what no kernel writes: the padding of the runs, and weights without a gradient.
+void SharedWeights::take_gradients(const GraphInstance& graph) {
+  const std::vector<bool> written = gradients_written(graph.graph());
+  for (const WeightBuffers* weights : weights_of(graph)) {
+    writer_.alloc(weights->made);
+    Compute zero{.kernel = {.kind = KernelKind::kCopy, .dtype = step_.gradient_dtype()}};
+    const auto add = [&](std::int64_t offset, std::int64_t count) {
+      zero.kernel.dims[0] += count;
+      zero.operands.push_back({.view = {}, .access = Access::kRead});
+      zero.operands.push_back(
+          {.view = {.buffer = weights->made, .layout = Layout::dense(1, count, offset)},
+           .access = Access::kWrite});
+    };
+    for (const WeightRun& run : weights->placement->runs)
+      if (run.padding > 0) add(run.offset + run.count - run.padding, run.padding);
+    for (WeightId id = 0; id < written.size(); ++id)
+      if (const Weight& weight = graph.graph().weights[id];
+          !written[id] && weight.home == weights->home)
+        add(weight.home == WeightHome::kWordEmbedding ? 0 : weights->placement->offsets[id],
+            weight.shape.elements());
+    if (!zero.operands.empty()) writer_.compute(std::move(zero));
+  }
+}
+
+BufferId SharedWeights::wire_of(const WeightBuffers& weights) {
+  const Dtype dtype = step_.reduced_dtype();
+  if (dtype == step_.gradient_dtype()) return weights.made;
+  const BufferId wire =
+      writer_.program().buffer("gradients.wire", Bytes(weights.count() * size_of(dtype)), dtype,
+                               BufferCategory::kCommunication, Scope::kStep);
+  writer_.alloc(wire);
+  writer_.compute(
+      {.kernel = {.kind = KernelKind::kCopy, .dtype = dtype, .dims = {weights.count()}},
+       .operands = {{.view = writer_.program().whole(weights.made), .access = Access::kRead},
+                    {.view = writer_.program().whole(wire), .access = Access::kWrite}}});
+  writer_.free(weights.made);
+  return wire;
+}
+
+View SharedWeights::own_in(BufferId wire, const WeightBuffers& weights,
+                           const WeightRun& run) const {
+  View own = WeightBuffers::run_in(wire, run);
+  if (step_.sharers(weights.home) > 1) own.own_part = weights.over;
+  return own;
+}
+
+void SharedWeights::reduce(Graphs graphs) {
+  writer_.set_origin(Phase::kGradientSync);
+  wires_.clear();
+  CollectiveOp dense{.stream = Stream::kData,
+                     .channel = Channel::kData,
+                     .kind = step_.grad_reduction(),
+                     .size = Bytes(0),
+                     .dtype = step_.reduced_dtype()};
+  CollectiveOp experts = dense;
+  std::vector<View> shares;
+  for (const WeightBuffers* weights : weights_of(graphs)) {
+    wires_.push_back(wire_of(*weights));
+    if (step_.sharers(weights->home) == 1) continue;
+    CollectiveOp& op = weights->home == WeightHome::kExperts ? experts : dense;
+    op.channel = weights->over;
+    op.size += Bytes(weights->count() * size_of(op.dtype));
+    for (const WeightRun& run : weights->placement->runs) {
+      const View whole = WeightBuffers::run_in(wires_.back(), run);
+      const View& own = shares.emplace_back(own_in(wires_.back(), *weights, run));
+      op.parts.push_back(
+          {.from = whole, .to = op.kind == CollectiveKind::kAllReduce ? whole : own});
+    }
+  }
+  if (dense.parts.empty()) return;
+  if (!experts.parts.empty()) writer_.collective(std::move(experts), reduced_);
+  writer_.collective(std::move(dense), reduced_);
+  summed_ = shard_groups_.add_up(shares, reduced_);
+}
+
+void SharedWeights::add(Graphs graphs) {
+  const std::vector<const WeightBuffers*> all = weights_of(graphs);
+  if (all.empty()) return;
+  writer_.set_origin(Phase::kGradientSync);
+  if (step_.keeps_on_host(Offload::kGradients)) return add_on_host(all);
+  writer_.join(summed_);
+  const Dtype dtype = step_.reduced_dtype();
+  const bool same_type = dtype == step_.sum_dtype();
+  Compute add{.kernel = {.kind = same_type ? KernelKind::kAddGradient : KernelKind::kAccumulate,
+                         .dtype = dtype}};
+  for (std::size_t i = 0; i < all.size(); ++i)
+    for (const WeightRun& run : all[i]->placement->runs) {
+      const std::int64_t sharers = step_.sharers(all[i]->home);
+      add.kernel.dims[0] += run.count / sharers;
+      add.operands.push_back({.view = own_in(wires_[i], *all[i], run), .access = Access::kRead});
+      add.operands.push_back({.view = WeightBuffers::part_in(all[i]->gradients, run, sharers),
+                              .access = Access::kWrite,
+                              .add = true});
+    }
+  writer_.compute(std::move(add));
+  for (const BufferId wire : wires_) writer_.free(wire);
+}
+
+void SharedWeights::add_on_host(const std::vector<const WeightBuffers*>& all) {
+  std::vector<StateOnHost::Reduced> parts;
+  for (std::size_t i = 0; i < all.size(); ++i)
+    for (const WeightRun& run : all[i]->placement->runs) {
+      parts.push_back({.gradients = own_in(wires_[i], *all[i], run),
+                       .sum = WeightBuffers::part_in(all[i]->gradients, run, step_.sharers()),
+                       .count = run.count / step_.sharers()});
+    }
+  host_.add_gradients(parts, wires_, summed_);
+}
+
+}  // namespace stepcast

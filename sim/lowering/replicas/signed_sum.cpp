@@ -1,0 +1,125 @@
+//   codes, scales = signs of `from`          a scale for each rank's part
+//   from -= codes x scales
+//   all_to_all                               everybody's signs of this rank's part
+//   part = sum of them + rest
+//   codes, scale = signs of `part`
+//   rest = part - codes x scale
+//   all_gather                               into `sum`
+#include "sim/lowering/replicas/signed_sum.h"
+
+#include <string>
+#include <utility>
+
+namespace stepcast {
+namespace {
+
+class SignsWriter {
+ public:
+  SignsWriter(StageWriter& writer, const SignedSum& what, EventId exchanged)
+      : writer_(writer), what_(what), exchanged_(exchanged), part_(what.elements / what.ranks) {}
+
+  void write() {
+    const BufferId codes = codes_for("signs.codes", what_.elements),
+                   scales = floats("signs.scales", what_.ranks),
+                   their_codes = codes_for("signs.of_part", what_.elements),
+                   their_scales = floats("signs.scales_of_part", what_.ranks);
+    pack(what_.from, what_.elements, codes, scales);
+    unpack(codes, scales, what_.ranks, what_.sum);
+    take_away(what_.from, what_.sum, what_.elements, what_.from);
+    exchange(CollectiveKind::kAllToAll, codes, their_codes, Dtype::kFp8);
+    exchange(CollectiveKind::kAllToAll, scales, their_scales, Dtype::kFp32);
+
+    const BufferId rest =
+        what_.keeps_rest ? writer_.program().resident("signs.rest", Bytes(4 * part_), Dtype::kFp32,
+                                                      BufferCategory::kOptimizerState)
+                         : floats("signs.part", part_);
+    for (std::int64_t rank = 0; rank < what_.ranks; ++rank)
+      unpack(their_codes, their_scales, 1, rest, rank, what_.keeps_rest || rank > 0);
+    const BufferId own_codes = codes_for("signs.own_codes", part_),
+                   own_scale = floats("signs.own_scale", 1);
+    pack(rest, part_, own_codes, own_scale);
+    if (what_.keeps_rest) {
+      const BufferId sent = floats("signs.sent", part_);
+      unpack(own_codes, own_scale, 1, sent);
+      take_away(rest, sent, part_, rest);
+      writer_.free(sent);
+    } else {
+      writer_.free(rest);
+    }
+    exchange(CollectiveKind::kAllGather, own_codes, codes, Dtype::kFp8);
+    exchange(CollectiveKind::kAllGather, own_scale, scales, Dtype::kFp32);
+    unpack(codes, scales, what_.ranks, what_.sum);
+    for (const BufferId buffer : {codes, scales, their_codes, their_scales, own_codes, own_scale})
+      writer_.free(buffer);
+  }
+
+ private:
+  BufferId temporary(const char* name, std::int64_t count, Dtype dtype) {
+    return writer_.temporary(name, count, dtype, BufferCategory::kCommunication);
+  }
+  BufferId floats(const char* name, std::int64_t count) {
+    return temporary(name, count, Dtype::kFp32);
+  }
+  BufferId codes_for(const char* name, std::int64_t elements) {
+    return temporary(name, elements / 8, Dtype::kFp8);
+  }
+  static View part_of(BufferId buffer, std::int64_t count, std::int64_t first = 0) {
+    return {.buffer = buffer, .layout = Layout::dense(1, count, first)};
+  }
+
+  void compute(KernelKind kind, KernelDims dims, std::vector<Operand> operands,
+               KernelArguments arguments = {}) {
+    writer_.compute({.kernel = {.kind = kind, .dtype = Dtype::kFp32, .dims = dims},
+                     .operands = std::move(operands),
+                     .arguments = arguments});
+  }
+  void pack(BufferId x, std::int64_t elements, BufferId codes, BufferId scales) {
+    compute(KernelKind::kPackSigns, {elements, part_},
+            {{.view = part_of(x, elements), .access = Access::kRead},
+             {.view = part_of(codes, elements / 8), .access = Access::kWrite},
+             {.view = part_of(scales, elements / part_), .access = Access::kWrite}});
+  }
+  /// `parts` parts, one behind the other, from the one with number `first` on.
+  void unpack(BufferId codes, BufferId scales, std::int64_t parts, BufferId x,
+              std::int64_t first = 0, bool add = false) {
+    compute(
+        KernelKind::kUnpackSigns, {parts * part_, part_},
+        {{.view = part_of(codes, parts * part_ / 8, first * part_ / 8), .access = Access::kRead},
+         {.view = part_of(scales, parts, first), .access = Access::kRead},
+         {.view = part_of(x, parts * part_), .access = Access::kWrite, .add = add}});
+  }
+  void take_away(BufferId x, BufferId y, std::int64_t elements, BufferId to) {
+    compute(KernelKind::kBlend, {elements},
+            {{.view = part_of(x, elements), .access = Access::kRead},
+             {.view = part_of(y, elements), .access = Access::kRead},
+             {.view = part_of(to, elements), .access = Access::kWrite}},
+            {.scale = 1, .other_scale = -1});
+  }
+  void exchange(CollectiveKind kind, BufferId from, BufferId to, Dtype dtype) {
+    writer_.collective({.stream = Stream::kData,
+                        .channel = Channel::kData,
+                        .kind = kind,
+                        .size = writer_.program().size_of(to),
+                        .dtype = dtype,
+                        .parts = {writer_.whole_part(from, to)}},
+                       exchanged_);
+    writer_.join(exchanged_);
+  }
+
+  StageWriter& writer_;
+  const SignedSum& what_;
+  EventId exchanged_;
+  std::int64_t part_;  ///< elements that each rank sums
+};
+
+}  // namespace
+
+std::int64_t padded_for_signs(std::int64_t elements, std::int64_t ranks) {
+  return (elements + 8 * ranks - 1) / (8 * ranks) * (8 * ranks);
+}
+
+void write_signed_sum(StageWriter& writer, const SignedSum& what, EventId exchanged) {
+  SignsWriter(writer, what, exchanged).write();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,218 @@
+// Sites take the mean of their weights, or step along the mean of their changes.
+//
+// In fragments, each of them goes this way by itself, at another step of the period, and remembers
+// its weights where an exchange has ended.
+//
+//   remember   common = weights                  at the start of a period
+//   exchange   change = common - weights         behind the optimizer's step that ends it
+//              change = sum over sites
+//              weights = common - rate (change / k + momentum velocity), by Nesterov's rule
+//
+// Douillard et al. 2023, algorithm 1: the outer optimizer takes the mean change for a gradient.
+//
+// With a delay of d steps training goes on: a d-th of the change is summed beside each of them.
+// Behind the last one the outer step moves the common weights, and each site goes half of the way
+// from its own weights to them (Douillard et al. 2025, algorithm 2).
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "sim/lowering/replicas/between_sites.h"
+
+namespace stepcast {
+namespace {
+
+using enum BufferCategory;
+
+class SiteMeans {
+ public:
+  SiteMeans(StageWriter& writer, const Step& step, SiteShare& share, const GroupChannels& groups,
+            std::int64_t fragment)
+      : writer_(writer),
+        step_(step),
+        rule_(step.plan.between_sites),
+        share_(share),
+        fragment_(fragment),
+        sites_(groups.find("sites")),
+        wire_dtype_(dtype_of(rule_.wire)) {}
+
+  BlocksBetweenSites write() && {
+    if (rule_.exchange == BetweenSites::Exchange::kWeights)
+      return {.after = {write_mean(begin_exchange())}};
+    common_ = resident("sites.common_weights");
+    if (rule_.momentum > 0) velocity_ = resident("sites.velocity");
+    const BlockId remember = begin("remember weights", 1);
+    if (rule_.fragments > 1 || rule_.delay > 0) {
+      Block& first = block_of(remember);
+      first.period = first.last = 1;
+      first.turn = 0;
+    }
+    share_.copy(SiteShare::kWeights, common_);
+    writer_.end_block();
+    if (rule_.delay > 0) return write_delayed(remember);
+    return {.before = {remember}, .after = {write_outer_step()}};
+  }
+
+  BlockId write_first_steps(const std::vector<EventId>& summed) && {
+    const BlockId block = writer_.begin_block("gradients between sites", summed);
+    block_of(block).last = static_cast<std::uint32_t>(rule_.from_step - 1);
+    writer_.set_origin(Phase::kGradientSync);
+    return write_mean(block);
+  }
+
+ private:
+  Block& block_of(BlockId id) { return writer_.program().facts().blocks[id]; }
+  BufferId resident(std::string name, Dtype dtype = Dtype::kFp32) {
+    if (rule_.fragments > 1) name += std::to_string(fragment_);
+    return writer_.program().resident(std::move(name), share_.size(dtype), dtype, kOptimizerState,
+                                      AtStart::kKept);
+  }
+  BufferId temporary(const char* name, Dtype dtype) {
+    const BufferId buffer =
+        writer_.program().buffer(name, share_.size(dtype), dtype, kCommunication, Scope::kStep);
+    writer_.alloc(buffer);
+    return buffer;
+  }
+
+  /// Runs in the steps with this number in their period, from 1 on; a larger one is of the next.
+  BlockId begin(const char* name, std::int64_t number) {
+    const BlockId id = writer_.begin_block(name);
+    Block& block = block_of(id);
+    block.first =
+        static_cast<std::uint32_t>(std::max(number > rule_.period ? number : 1, rule_.from_step));
+    block.period = static_cast<std::uint32_t>(rule_.period);
+    block.turn = static_cast<std::uint32_t>(number % rule_.period);
+    writer_.set_origin(Phase::kGradientSync);
+    return id;
+  }
+  std::int64_t exchange_step() const { return rule_.period * (fragment_ + 1) / rule_.fragments; }
+  BlockId begin_exchange(std::int64_t steps_later = 0) {
+    const BlockId id = begin(steps_later == 0 ? "exchange between sites" : "merge with other sites",
+                             exchange_step() + steps_later);
+    // The weights' gather within the site has a stream of its own.
+    if (step_.shards_optimizer() && !step_.splits_parameters()) writer_.host_wait(Stream::kData);
+    return id;
+  }
+
+  void start_sum(const View& view) {
+    writer_.collective({.stream = sites_.stream,
+                        .channel = sites_.channel,
+                        .kind = CollectiveKind::kAllReduce,
+                        .size = Bytes(view.layout.elements() * size_of(wire_dtype_)),
+                        .dtype = wire_dtype_,
+                        .parts = {{.from = view, .to = view}}},
+                       sites_.reduced);
+  }
+  /// Adds up over the sites what `buffer` holds.
+  void reduce(BufferId buffer) {
+    const bool casts = wire_dtype_ != Dtype::kFp32;
+    const BufferId wire = casts ? temporary("sites.wire", wire_dtype_) : buffer;
+    if (casts) share_.copy(buffer, wire);
+    start_sum(writer_.program().whole(wire));
+    writer_.join(sites_.reduced);
+    if (!casts) return;
+    share_.copy(wire, buffer);
+    writer_.free(wire);
+  }
+
+  BlockId write_mean(BlockId block) {
+    const BufferId sum = temporary("sites.sum", Dtype::kFp32);
+    share_.copy(SiteShare::kWeights, sum);
+    reduce(sum);
+    share_.blend(1 / static_cast<double>(step_.plan.sites), sum, 0, sum, SiteShare::kWeights);
+    writer_.free(sum);
+    share_.spread();
+    writer_.end_block();
+    return block;
+  }
+
+  /// Steps from the common weights along the sum of changes; `result` may be those weights.
+  void step_along(BufferId change, BufferId result) {
+    const double part = 1 / static_cast<double>(step_.plan.sites), rate = rule_.learning_rate;
+    const bool moves = velocity_ != kNone;
+    if (moves) share_.blend(rule_.momentum, velocity_, part, change, velocity_);
+    if (moves && rule_.optimizer == BetweenSites::Optimizer::kSgd)
+      return share_.blend(1, common_, -rate, velocity_, result);
+    share_.blend(1, common_, -rate * part, change, result);
+    if (moves) share_.blend(1, result, -rate * rule_.momentum, velocity_, result);
+  }
+
+  BlockId write_outer_step() {
+    const BlockId block = begin_exchange();
+    const BufferId change = temporary("sites.change", Dtype::kFp32);
+    share_.blend(1, common_, -1, SiteShare::kWeights, change);
+    reduce(change);
+    step_along(change, SiteShare::kWeights);
+    writer_.free(change);
+    if (rule_.fragments > 1) share_.copy(SiteShare::kWeights, common_);
+    share_.spread();
+    writer_.end_block();
+    return block;
+  }
+
+  BlocksBetweenSites write_delayed(BlockId remember) {
+    const BufferId travelling = resident("sites.travelling", wire_dtype_);
+    BlocksBetweenSites blocks{.before = {remember}};
+    for (std::int64_t i = 0; i < rule_.delay; ++i) {
+      const std::int64_t first = share_.elements() * i / rule_.delay;
+      const std::int64_t count = share_.elements() * (i + 1) / rule_.delay - first;
+      if (count == 0) continue;
+      blocks.before.push_back(begin("sum between sites", exchange_step() + i + 1));
+      start_sum({.buffer = travelling, .layout = Layout::dense(1, count, first)});
+      writer_.end_block();
+    }
+    // The merge comes first: one step may end an exchange and begin the next.
+    blocks.after = {write_merge(travelling), write_departure(travelling)};
+    return blocks;
+  }
+
+  BlockId write_merge(BufferId travelling) {
+    const BlockId block = begin_exchange(rule_.delay);
+    writer_.join(sites_.reduced);
+    const bool casts = wire_dtype_ != Dtype::kFp32;
+    const BufferId change = casts ? temporary("sites.sum", Dtype::kFp32) : travelling;
+    if (casts) share_.copy(travelling, change);
+    step_along(change, common_);
+    if (casts) writer_.free(change);
+    share_.blend(0.5, SiteShare::kWeights, 0.5, common_, SiteShare::kWeights);
+    share_.spread();
+    writer_.end_block();
+    return block;
+  }
+
+  BlockId write_departure(BufferId travelling) {
+    const BlockId block = begin_exchange();
+    const bool casts = wire_dtype_ != Dtype::kFp32;
+    const BufferId change = casts ? temporary("sites.change", Dtype::kFp32) : travelling;
+    share_.blend(1, common_, -1, SiteShare::kWeights, change);
+    if (casts) {
+      share_.copy(change, travelling);
+      writer_.free(change);
+    }
+    writer_.end_block();
+    return block;
+  }
+
+  StageWriter& writer_;
+  const Step& step_;
+  const BetweenSites& rule_;
+  SiteShare& share_;
+  std::int64_t fragment_;
+  const GroupChannel& sites_;
+  Dtype wire_dtype_;
+  BufferId common_ = kNone, velocity_ = kNone;
+};
+
+}  // namespace
+
+BlocksBetweenSites write_site_means(StageWriter& writer, const Step& step, SiteShare& share,
+                                    const GroupChannels& groups, std::int64_t fragment) {
+  return SiteMeans(writer, step, share, groups, fragment).write();
+}
+
+BlockId write_mean_of_gradients(StageWriter& writer, const Step& step, SiteShare& gradients,
+                                const GroupChannels& groups, const std::vector<EventId>& summed) {
+  return SiteMeans(writer, step, gradients, groups, 0).write_first_steps(summed);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,153 @@
+#include "sim/lowering/transforms/frozen_weights.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "sim/lowering/graph_steps.h"
+
+namespace stepcast {
+namespace {
+
+using Source = OperandRef::Source;
+using When = SlotExchange::When;
+
+bool is_backward(When when) {
+  return when == When::kBeforeBackward || when == When::kAfterBackward ||
+         when == When::kAmidBackward;
+}
+
+/// The kernels of one operator's backward pass.
+class Pruner {
+ public:
+  /// `wanted`: by tensor, whether somebody reads its gradient.
+  Pruner(const OperatorGraph& graph, const Surroundings& around, const std::vector<bool>& wanted,
+         Operator& op)
+      : graph_(graph), around_(around), op_(op), alive_(2 * graph.tensors.size()) {
+    for (const TensorId input : op.inputs)
+      if (wanted[input]) alive_[slot({input, true})] = true;
+    // What collectives move on is wanted where they bring it. Those amid the kernels all stay.
+    for (const SlotExchange& exchange : op.exchanges) {
+      if (exchange.when == When::kAfterBackward && alive_[slot(exchange.to)])
+        alive_[slot(exchange.from)] = true;
+      if (exchange.when != When::kAmidBackward) continue;
+      for (const Slot& sent : {exchange.from, exchange.more_from})
+        if (sent.tensor != kNoTensor) alive_[slot(sent)] = true;
+    }
+  }
+
+  void run() {
+    const std::vector<bool> read_before = reads();
+    prune(op_.wgrad);
+    prune(op_.backward);
+    const std::vector<bool> read_now = reads();
+    std::erase_if(op_.saved, [&](TensorId t) {
+      return read_before[slot({t})] && !read_now[slot({t})] && !is_gathered_from(t, read_now);
+    });
+    std::erase_if(op_.exchanges, [&](const SlotExchange& exchange) {
+      if (exchange.when == When::kAfterBackward) return !alive_[slot(exchange.to)];
+      return exchange.when == When::kBeforeBackward && !read_now[slot(exchange.to)];
+    });
+  }
+
+ private:
+  std::size_t slot(const Slot& s) const {
+    return s.tensor + (s.gradient ? graph_.tensors.size() : 0);
+  }
+
+  bool is_frozen(const OperandRef& weight) const {
+    return graph_.frozen ||
+           (around_.words_frozen && graph_.weights[weight.id].home == WeightHome::kWordEmbedding);
+  }
+
+  /// Slots that kernels which are left read.
+  std::vector<bool> reads() const {
+    std::vector<bool> read(alive_.size());
+    for (const std::vector<KernelCall>* const calls : {&op_.backward, &op_.wgrad})
+      for (const KernelCall& call : *calls)
+        for (std::size_t i = 0; i < call.operands.size(); ++i)
+          if (const OperandRef& ref = call.operands[i];
+              is_slot(ref) && signature_of(call.kernel.kind).slot(i).access != Access::kWrite)
+            read[slot({ref.id, ref.source == Source::kGradient})] = true;
+    return read;
+  }
+  static bool is_slot(const OperandRef& ref) {
+    return ref.source == Source::kTensor || ref.source == Source::kGradient;
+  }
+  bool is_gathered_from(TensorId tensor, const std::vector<bool>& read) const {
+    return std::ranges::any_of(op_.exchanges, [&](const SlotExchange& exchange) {
+      return exchange.when == When::kBeforeBackward && exchange.from == Slot{tensor, false} &&
+             read[slot(exchange.to)];
+    });
+  }
+
+  bool is_wanted(const OperandRef& ref) const {
+    if (ref.source == Source::kWeightGradient) return !is_frozen(ref);
+    if (is_slot(ref)) return alive_[slot({ref.id, ref.source == Source::kGradient})];
+    return ref.source == Source::kLoss;
+  }
+
+  /// From the last kernel to the first, since each may make what those behind it read.
+  void prune(std::vector<KernelCall>& calls) {
+    for (std::size_t i = calls.size(); i-- > 0;) {
+      KernelCall& call = calls[i];
+      const Signature& signature = signature_of(call.kernel.kind);
+      bool any = false;
+      for (std::size_t o = 0; o < call.operands.size(); ++o)
+        any |= signature.slot(o).access != Access::kRead && is_wanted(call.operands[o]);
+      if (!any) {
+        calls.erase(calls.begin() + static_cast<std::ptrdiff_t>(i));
+        continue;
+      }
+      for (std::size_t o = 0; o < call.operands.size(); ++o) {
+        OperandRef& ref = call.operands[o];
+        const OperandSlot& place = signature.slot(o);
+        if (place.access == Access::kWrite && place.optional && !is_wanted(ref)) ref = {};
+        if (place.access != Access::kWrite && is_slot(ref))
+          alive_[slot({ref.id, ref.source == Source::kGradient})] = true;
+      }
+    }
+  }
+
+  const OperatorGraph& graph_;
+  const Surroundings& around_;
+  Operator& op_;
+  std::vector<bool> alive_;  ///< by slot: somebody reads it behind the kernel at hand
+};
+
+}  // namespace
+
+void leave_out_gradients(OperatorGraph& graph, const Surroundings& around) {
+  std::vector<bool> wanted(graph.tensors.size());
+  if (graph.input != kNoTensor) wanted[graph.input] = around.behind_trained;
+  for (Operator& op : graph.operators) {
+    std::erase_if(op.weights, [&](WeightId id) {
+      return graph.frozen ||
+             (around.words_frozen && graph.weights[id].home == WeightHome::kWordEmbedding);
+    });
+    const bool learns = !op.weights.empty() ||
+                        std::ranges::any_of(op.inputs, [&](TensorId t) { return wanted[t]; });
+    for (const TensorId output : op.outputs) wanted[output] = learns;
+    if (learns && op.backward.empty() && op.wgrad.empty()) continue;  // it only moves tensors
+    if (learns) {
+      Pruner(graph, around, wanted, op).run();
+    } else {
+      op.backward.clear();
+      op.wgrad.clear();
+      op.saved.clear();
+      std::erase_if(op.exchanges, [](const SlotExchange& e) { return is_backward(e.when); });
+    }
+    // Their gradients are not made: they are read like constants.
+    const auto unread = std::stable_partition(op.inputs.begin(), op.inputs.end(),
+                                              [&](TensorId t) { return wanted[t]; });
+    op.constants.insert(op.constants.end(), unread, op.inputs.end());
+    op.inputs.erase(unread, op.inputs.end());
+  }
+  if (!has_backward_pass(graph)) graph.recomputes = false;
+}
+
+bool has_backward_pass(const OperatorGraph& graph) {
+  return std::ranges::any_of(graph.operators,
+                             [](const Operator& op) { return has_backward_pass(op); });
+}
+
+}  // namespace stepcast

@@ -1,0 +1,94 @@
+#include "sim/lowering/transforms/kept_on_host.h"
+
+#include <algorithm>
+
+namespace stepcast {
+namespace {
+
+/// The tensors of a layer that are alive between its passes; its output is the next one's.
+std::vector<BufferId> alive_between_passes(const GraphInstance& graph) {
+  std::vector<TensorId> alive = {graph.graph().input};
+  for (const GraphStep& step : graph.entry->steps.of(Pass::kForward)) {
+    if (step.slot.gradient) continue;
+    if (step.kind == GraphStep::Kind::kTake) alive.push_back(step.slot.tensor);
+    if (step.kind == GraphStep::Kind::kGiveBack) std::erase(alive, step.slot.tensor);
+  }
+  std::vector<BufferId> buffers;
+  for (const TensorId tensor : alive)
+    if (tensor != graph.graph().output) buffers.push_back(graph.tensors[tensor]);
+  return buffers;
+}
+
+}  // namespace
+
+KeptOnHost::KeptOnHost(StageWriter& writer, const Step& step, const StageBuffers& buffers,
+                       const StateOnHost& host)
+    : writer_(writer), host_(host) {
+  if (!step.plan.replicas.offload_activations) return;
+  ProgramBuilder& program = writer.program();
+  stored_ = program.event("activations.stored", Scope::kStep);
+  fetched_ = {program.event("activations.fetched.even", Scope::kStep),
+              program.event("activations.fetched.odd", Scope::kStep)};
+  for (std::uint32_t task = 0; task < buffers.tasks(); ++task)
+    for (const ChunkBuffers& chunk : buffers.chunks(task)) declare_copies(chunk);
+}
+
+void KeptOnHost::declare_copies(const ChunkBuffers& chunk) {
+  ProgramBuilder& program = writer_.program();
+  const bool has_head = chunk.output == kNone;
+  for (std::size_t i = 0; i < chunk.graphs.size(); ++i) {
+    const GraphInstance& graph = chunk.graphs[i];
+    // The last layer before the head is needed again at once.
+    if (graph.layer < 0 || (has_head && i + 2 == chunk.graphs.size())) continue;
+    for (const BufferId kept : alive_between_passes(graph)) {
+      const Buffer held = program.facts().buffers[kept];
+      if (held.resident || held.size < kLeast) continue;
+      on_host_[kept] = program.buffer("host." + held.name, held.size, held.dtype, held.category);
+      program.put_on_host(on_host_[kept]);
+    }
+  }
+}
+
+std::vector<BufferId> KeptOnHost::kept_by(const GraphInstance& graph) const {
+  if (on_host_.empty() || graph.layer < 0) return {};
+  std::vector<BufferId> kept = alive_between_passes(graph);
+  std::erase_if(kept, [&](BufferId buffer) { return !on_host_.contains(buffer); });
+  return kept;
+}
+
+void KeptOnHost::store(const GraphInstance& graph) {
+  for (const BufferId kept : kept_by(graph)) {
+    const BufferId there = on_host_.at(kept);
+    writer_.alloc(there);
+    writer_.host_copy(host_.down(),
+                      {.from = writer_.program().whole(kept),
+                       .to = writer_.program().whole(there),
+                       .size = writer_.program().size_of(kept)},
+                      stored_);
+    writer_.program().free(kept, host_.down(), {});
+  }
+}
+
+void KeptOnHost::begin(const GraphInstance& graph) {
+  is_under_way_ = false;
+  for (const BufferId kept : kept_by(graph)) {
+    const BufferId there = on_host_.at(kept);
+    writer_.alloc(kept);
+    writer_.host_copy(host_.up(),
+                      {.from = writer_.program().whole(there),
+                       .to = writer_.program().whole(kept),
+                       .size = writer_.program().size_of(kept)},
+                      fetched_[fetches_ % 2], stored_);
+    writer_.program().free(there, host_.up(), {});
+    is_under_way_ = true;
+  }
+}
+
+void KeptOnHost::fetch(const ChunkBuffers& chunk, std::size_t number) {
+  if (on_host_.empty()) return;
+  if (number + 1 == chunk.graphs.size()) begin(chunk.graphs[number]);
+  if (is_under_way_) writer_.join(fetched_[fetches_++ % 2]);
+  if (number > 0) begin(chunk.graphs[number - 1]);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,76 @@
+#include "sim/lowering/transforms/scaled_weights.h"
+
+#include <algorithm>
+
+namespace stepcast {
+namespace {
+
+bool reads_weights(Pass pass) { return pass != Pass::kWeights; }
+
+}  // namespace
+
+ScaledWeights::ScaledWeights(StageWriter& writer, const Step& step, const GroupChannels& groups)
+    : writer_(writer), step_(step), groups_(groups) {}
+
+void ScaledWeights::make(const GraphInstance& graph, Pass pass, bool first_of_step) {
+  if (!reads_weights(pass) || (are_made_once() && !first_of_step)) return;
+  for (const WeightBuffers* const weights : {&graph.own, &graph.experts}) {
+    if (weights->scaled == kNone) continue;
+    writer_.set_origin(pass == Pass::kForward ? Phase::kForward : Phase::kBackward, graph.layer);
+    writer_.alloc(weights->scaled);
+    for (const Weight& weight : graph.graph().weights)
+      if (weight.scaled && weight.home == weights->home) cast(*weights, weight);
+  }
+}
+
+void ScaledWeights::give_back(const GraphInstance& graph, Pass pass) {
+  for (const WeightBuffers* const weights : {&graph.own, &graph.experts})
+    if (weights->scaled != kNone && reads_weights(pass)) writer_.free(weights->scaled);
+}
+
+void ScaledWeights::cast(const WeightBuffers& weights, const Weight& weight) {
+  const ScaledFormat& format = format_of(step_.shape.recipe);
+  const std::int64_t rows = weight.shape.matrices * weight.shape.rows;
+  const std::int64_t columns = weight.shape.columns;
+  const std::int64_t numbers = rows * columns;
+  const auto run = [&](const Kernel& kernel) {
+    const ProgramBuilder& program = writer_.program();
+    const BufferId held = weights.gathered == kNone ? weights.parameters : weights.gathered;
+    writer_.compute(
+        {.kernel = kernel,
+         .operands = {{.view = program.whole(held), .access = Access::kRead},
+                      {.view = program.whole(weights.scaled), .access = Access::kWrite}}});
+  };
+  // What came in 8 bits is transposed, byte by byte.
+  if (step_.gathers_scaled_weights()) return run(cast_kernel(numbers / 2, Bytes(numbers)));
+  const std::int64_t copies = step_.splits_parameters() ? 1 : step_.scaled_copies();
+  if (format.needs_maximum) run(cast_kernel(numbers, Bytes(0)));
+  run(cast_kernel(numbers, scaled_size(format, rows, columns, true) * copies));
+}
+
+void ScaledWeights::share_maxima(const ChunkBuffers& chunk, Pass pass) {
+  const bool delayed = step_.shape.scales_products() &&
+                       step_.shape.recipe == ScaleRecipe::kDelayed && step_.plan.tp > 1;
+  if (!delayed || !reads_weights(pass)) return;
+  std::int64_t products = 0;
+  for (const GraphInstance& graph : chunk.graphs)
+    products += std::ranges::count_if(graph.graph().weights, &Weight::scaled);
+  if (products == 0) return;
+  if (maxima_ == kNone)
+    maxima_ = writer_.program().resident("maxima", Bytes(3 * products * size_of(Dtype::kFp32)),
+                                         Dtype::kFp32, BufferCategory::kWorkspace, AtStart::kKept);
+  // Of inputs and weights forward, of gradients backward.
+  const std::int64_t numbers = products * (pass == Pass::kForward ? 2 : 1);
+  const GroupChannel& tensor = groups_.find("tensor");
+  writer_.collective({.stream = tensor.stream,
+                      .channel = tensor.channel,
+                      .kind = CollectiveKind::kAllReduce,
+                      .size = Bytes(numbers * size_of(Dtype::kFp32)),
+                      .dtype = Dtype::kFp32,
+                      .parts = {writer_.whole_part(maxima_, maxima_)},
+                      .reduce = ReduceOp::kMax},
+                     tensor.reduced);
+  writer_.join(tensor.reduced);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,94 @@
+#include "sim/lowering/transforms/teacher_graphs.h"
+
+#include <algorithm>
+#include <span>
+
+#include "sim/model/layers/hidden_states.h"
+#include "sim/model/layers/stored_logits.h"
+#include "sim/plan/teacher.h"
+
+namespace stepcast {
+namespace {
+
+/// What concerns training is left out: nothing is kept, shared out or summed.
+Plan teaching_plan(const Plan& student) {
+  const Plan usual;
+  Plan plan = student;
+  plan.zero_stage = 0;
+  plan.recompute = Recompute::kNone;
+  plan.replicas = usual.replicas;
+  plan.sites = 1;
+  plan.stages = {};
+  return plan;
+}
+
+/// In 16 bits where the student's products have fewer.
+Step teaching_step(const Step& student, const Plan& plan) {
+  const Training training{
+      .global_batch_size = student.microbatches * plan.dp * plan.micro_batch_size,
+      .seq_len = student.shape.seq_len,
+      .precision = student.shape.storage()};
+  Step step(student.teacher->model, plan, training, student.traits, student.schedule,
+            student.shape.cp_index);
+  step.teaches = true;
+  step.without_operands = student.without_operands;
+  return step;
+}
+
+ModelParts teaching_parts(const Teacher& teacher) {
+  ModelParts parts = parts_of(teacher.model);
+  parts.kinds.back() = [&](const LocalShape& shape) {
+    return teacher.hidden_weight > 0 ? head_that_teaches_states(teacher.model, shape)
+                                     : teaching_head_graph(teacher.model, shape);
+  };
+  return parts;
+}
+
+}  // namespace
+
+TeacherGraphs::TeacherGraphs(const Step& student)
+    : plan(teaching_plan(student.plan)),
+      step(teaching_step(student, plan)),
+      graphs(step, teaching_parts(*student.teacher), {}, {}) {}
+
+ModelParts trained_parts(const Model& model, const Training& training) {
+  ModelParts parts = parts_of(model);
+  if (training.teacher && training.teacher->hidden_weight > 0)
+    parts.kinds.back() = [&](const LocalShape& shape) {
+      return head_that_learns_states(model, shape, training.teacher->hidden_weight);
+    };
+  if (training.teacher && !training.teacher->runs())
+    parts.kinds.back() = [&](const LocalShape& shape) {
+      return head_that_learns_stored_logits(model, shape, training.teacher->top_k);
+    };
+  return parts;
+}
+
+void place_teacher(const Teacher& teacher, std::uint32_t copies, std::vector<Chunk>& parts) {
+  const auto takes_layers = [&](const Chunk& part) {
+    return !teacher.own_ranks || part.num_layers == 0;
+  };
+  const std::size_t of_copy = parts.size() / copies;
+  for (std::uint32_t copy = 0; copy < copies; ++copy) {
+    const std::span<Chunk> own = std::span(parts).subspan(copy * of_copy, of_copy);
+    std::int64_t placed = 0, left = std::ranges::count_if(own, takes_layers);
+    for (Chunk& part : own) {
+      part.first_taught = placed;
+      if (!takes_layers(part)) continue;
+      part.num_taught = (teacher.model.num_layers - placed + left - 1) / left;
+      placed += part.num_taught;
+      --left;
+    }
+  }
+}
+
+std::vector<Chunk> taught_beside(const std::vector<Chunk>& parts) {
+  std::vector<Chunk> taught = parts;
+  for (Chunk& part : taught) {
+    part.first_layer = part.first_taught;
+    part.num_layers = part.num_taught;
+  }
+  return taught;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,76 @@
+#include <algorithm>
+#include <utility>
+
+#include "sim/lowering/transforms/techniques/techniques.h"
+
+namespace stepcast {
+namespace {
+
+/// The forward steps of operators [first, last) once more, before the first step of the backward
+/// pass that `needs_them`.
+template <typename NeedsThem>
+void run_again_before(GraphSteps& steps, std::uint32_t first, std::uint32_t last,
+                      NeedsThem needs_them) {
+  StepList again;
+  for (const GraphStep& step : steps.of(Pass::kForward)) {
+    if (step.op < first || step.op >= last) continue;
+    again.push_back(step);
+    again.back().again = true;
+  }
+  StepList& backward = steps.of(Pass::kBackward);
+  backward.insert(std::ranges::find_if(backward, needs_them), again.begin(), again.end());
+}
+
+/// The same before the backward steps of the operator `before`.
+void run_again(GraphSteps& steps, std::uint32_t first, std::uint32_t last, std::uint32_t before) {
+  run_again_before(steps, first, last,
+                   [&](const GraphStep& step) { return step.op == before && !step.again; });
+}
+
+/// The first operators in a row that are `wanted`, as [first, last).
+template <typename Wanted>
+std::pair<std::uint32_t, std::uint32_t> range_of(const OperatorGraph& graph, Wanted wanted) {
+  const auto begin = graph.operators.begin(), end = graph.operators.end();
+  const auto first = std::find_if(begin, end, wanted), last = std::find_if_not(first, end, wanted);
+  return {static_cast<std::uint32_t>(first - begin), static_cast<std::uint32_t>(last - begin)};
+}
+
+}  // namespace
+
+void run_attention_again(const OperatorGraph& graph, GraphSteps& steps) {
+  const auto [first, last] =
+      range_of(graph, [](const Operator& op) { return op.attention_core || op.always_again; });
+  if (first < last) run_again(steps, first, last, last - 1);
+}
+
+void run_unkept_again(const OperatorGraph& graph, GraphSteps& steps) {
+  const auto [first, last] = range_of(graph, [](const Operator& op) { return op.always_again; });
+  if (first < last) run_again(steps, first, last, last);
+}
+
+void run_mlp_again(const OperatorGraph& graph, GraphSteps& steps) {
+  const auto [first, last] = range_of(graph, [](const Operator& op) {
+    return op.name.starts_with("mlp.") && !op.name.ends_with(".norm") &&
+           !op.name.ends_with(".residual");
+  });
+  if (first < last) run_again(steps, first, last, last - 1);
+}
+
+void run_norms_again(const OperatorGraph& graph, GraphSteps& steps) {
+  for (std::uint32_t op = 0; op + 1 < graph.operators.size(); ++op) {
+    if (!graph.operators[op].name.ends_with(".norm")) continue;
+    // Several operators may read a norm: the router and the shared experts, for instance.
+    const TensorId normalized = graph.operators[op].outputs.front();
+    run_again_before(steps, op, op + 1, [&](const GraphStep& step) {
+      return step.op == op + 1 ||
+             std::ranges::count(graph.operators[step.op].inputs, normalized) > 0;
+    });
+  }
+}
+
+void run_all_again(const OperatorGraph& graph, GraphSteps& steps) {
+  const auto count = static_cast<std::uint32_t>(graph.operators.size());
+  run_again(steps, 0, count, count - 1);
+}
+
+}  // namespace stepcast

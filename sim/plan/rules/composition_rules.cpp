@@ -1,0 +1,68 @@
+#include "sim/plan/rules/composition_rules.h"
+
+#include <utility>
+
+#include "sim/base/quantity_text.h"
+#include "sim/model/tasks.h"
+#include "sim/plan/expert_load.h"
+
+namespace stepcast {
+
+std::vector<Problem> check_composition(const Model& model, const Plan& plan,
+                                       const Training& training) {
+  const Composition& composition = *model.composition;
+  std::vector<Problem> problems;
+  const auto add = [&](const char* path, std::int64_t value, const std::string& why) {
+    problems.push_back({.path = path, .message = "= " + std::to_string(value) + " " + why});
+  };
+  if (composition.tensor_ranks % plan.tp != 0)
+    add("plan.tp", plan.tp,
+        composition.tensor_ranks == 1
+            ? "can't share out this model, as its parts are made and joined; use 1"
+            : "must divide " + std::to_string(composition.tensor_ranks) +
+                  ", the heads that all parts can share out");
+  else if (plan.tp > 1 && plan.sequence_parallel && composition.has_whole_parts)
+    problems.push_back({.path = "plan.sequence_parallel",
+                        .message = "shares out tokens, and a part of this model reads all of them "
+                                   "on every rank; turn it off"});
+  if (plan.cp > 1)
+    add("plan.cp", plan.cp, "is for sequences of a language model; use 1, and a larger dp");
+  if (plan.experts != ExpertPlan{})
+    add("plan.ep", plan.experts.ranks, "is for experts, and the model has none; leave it out");
+  for (Problem& problem :
+       check_expert_load(training.expert_load.get(), model.experts, plan.experts))
+    problems.push_back(std::move(problem));
+  if (plan.sequence_parallel && !counts_samples(model) && training.seq_len % plan.tp != 0)
+    add("plan.tp", plan.tp,
+        "must divide seq_len = " + std::to_string(training.seq_len) +
+            " with sequence_parallel; or turn sequence_parallel off");
+  if (size_of(training.precision) == 1)
+    problems.push_back({.path = "training.precision",
+                        .message = "of 8 and 4 bits is for transformers alone; use \"bf16\", "
+                                   "\"fp16\" or \"fp32\""});
+  if (static_cast<double>(plan.micro_batch_size) * static_cast<double>(composition.most_elements) >
+      0x1p56)
+    add("plan.micro_batch_size", plan.micro_batch_size,
+        "samples make tensors larger than 2^56 elements; use fewer");
+  // The model is built only for the message: a search checks thousands of plans.
+  if (training.seq_len > composition.max_seq_len.value_or(training.seq_len)) {
+    try {
+      pieces_of(model, {.batch = 1, .seq_len = training.seq_len});
+    } catch (const Error& error) {
+      add("training.seq_len", training.seq_len,
+          std::string("does not fit the model: ") + error.what());
+    }
+  }
+  return problems;
+}
+
+std::string batch_text(const Model& model, const Training& training) {
+  const std::string batch = std::to_string(training.global_batch_size);
+  if (counts_samples(model)) return batch + " " + model.composition->samples;
+  if (const double mean = mean_seq_len(model, training.seq_len);
+      mean < static_cast<double>(training.seq_len))
+    return batch + " x " + number_text(mean, 6) + " tokens in the mean";
+  return batch + " x " + std::to_string(training.seq_len) + " tokens";
+}
+
+}  // namespace stepcast

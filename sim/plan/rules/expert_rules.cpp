@@ -1,0 +1,219 @@
+#include "sim/plan/rules/expert_rules.h"
+
+#include <algorithm>
+#include <numeric>
+#include <string>
+#include <string_view>
+
+#include "sim/base/quantity_text.h"
+#include "sim/plan/expert_fields.h"
+#include "sim/plan/expert_grid.h"
+#include "sim/plan/expert_load.h"
+#include "sim/plan/rules/divisors.h"
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast {
+namespace {
+
+std::string whole_text(std::int64_t number) { return std::to_string(number); }
+
+class ExpertCheck {
+ public:
+  ExpertCheck(const Model& model, const Plan& plan, const Training& training)
+      : model_(model), plan_(plan), training_(training), grid_(plan) {}
+
+  std::vector<Problem> run() && {
+    if (!model_.experts.are_used()) {
+      check_without_experts();
+      return std::move(problems_);
+    }
+    check_degrees();
+    check_layer();
+    check_capacity();
+    check_shared_overlap();
+    check_overlap();
+    check_dispatcher();
+    if (grid_.is_own) check_exchange();
+    return std::move(problems_);
+  }
+
+ private:
+  void add(const std::string& field, std::string message) {
+    problems_.push_back({.path = "plan." + field, .message = std::move(message)});
+  }
+
+  void check_without_experts() {
+    const ExpertPlan usual;
+    const std::string none = " is for a mixture of experts, and the model has none; leave it out";
+    if (plan_.experts.ranks != usual.ranks)
+      add("ep", "= " + whole_text(plan_.experts.ranks) + none);
+    if (plan_.experts.tensor_ranks != usual.tensor_ranks)
+      add("etp", "= " + whole_text(plan_.experts.tensor_ranks) + none);
+    if (plan_.experts.dispatcher != usual.dispatcher) add("dispatcher", none.substr(1));
+    if (plan_.experts.capacity_factor > 0) add("capacity_factor", none.substr(1));
+    if (plan_.experts.overlap) add("ep_overlap", none.substr(1));
+    if (plan_.experts.shared_overlap) add("shared_expert_overlap", none.substr(1));
+  }
+
+  void check_degrees() {
+    const std::int64_t experts = model_.experts.count, ranks = grid_.ranks;
+    const std::int64_t stage = plan_.tp * plan_.cp * plan_.replicas_of_site();
+    if (experts % ranks != 0)
+      add("ep", "= " + whole_text(ranks) + " must divide num_experts = " + whole_text(experts) +
+                    " (" + divisors_text(experts, ranks) + ")");
+    if (stage % (ranks * grid_.tensor_ranks) == 0) return;
+    const std::string whole = std::string("the ") + whole_text(stage) + " ranks of a stage (tp" +
+                              (plan_.cp > 1 ? " * cp" : "") + " * dp" +
+                              (plan_.sites > 1 ? " / sites" : "") + ")";
+    if (stage % grid_.tensor_ranks != 0)
+      add("etp", "= " + whole_text(grid_.tensor_ranks) + " must divide " + whole + ": " +
+                     divisors_text(stage, grid_.tensor_ranks));
+    else
+      add("ep", "= " + whole_text(ranks) + " * etp = " + whole_text(ranks * grid_.tensor_ranks) +
+                    " must divide " + whole + "; use ep = " +
+                    divisors_text(std::gcd(stage / grid_.tensor_ranks, experts), ranks));
+  }
+
+  void check_layer() {
+    const Experts& experts = model_.experts;
+    if (experts.ffn_hidden_size % grid_.tensor_ranks != 0)
+      add(plan_.experts.tensor_ranks > 0 ? "etp" : "tp",
+          "= " + whole_text(grid_.tensor_ranks) +
+              " shares out each expert, and must divide their width, " +
+              whole_text(experts.ffn_hidden_size) + " (" +
+              divisors_text(experts.ffn_hidden_size, grid_.tensor_ranks) +
+              (plan_.experts.tensor_ranks > 0 ? ")" : "); or set etp to 1"));
+    if (experts.shared_ffn_hidden_size % plan_.tp != 0)
+      add("tp", "= " + whole_text(plan_.tp) + " must divide the width of the shared experts, " +
+                    whole_text(experts.shared_ffn_hidden_size) + " (" +
+                    divisors_text(experts.shared_ffn_hidden_size, plan_.tp) + ")");
+    if (model_.linear_bias && grid_.tensor_ranks > 1)
+      add(plan_.experts.tensor_ranks > 0 ? "etp" : "tp",
+          "= " + whole_text(grid_.tensor_ranks) +
+              " ranks would each add the biases of an expert that they share out; set etp to 1");
+    // Megatron-LM asks for it, too: each rank routes its own tokens.
+    if (plan_.tp > 1 && !plan_.sequence_parallel)
+      add("sequence_parallel", "must be true where a model with experts has tp = " +
+                                   whole_text(plan_.tp) + ": each rank routes tokens of its own");
+  }
+
+  void check_dispatcher() {
+    using enum ExpertPlan::Dispatcher;
+    const ExpertPlan& experts = plan_.experts;
+    if (experts.dispatcher == kAllToAll) return;
+    const std::string is = "= \"" + std::string(name_of(experts.dispatcher)) + "\" ";
+    if (grid_.ranks == 1)
+      add("dispatcher",
+          is + "is for tokens that travel to their experts, and ep = 1; leave it out");
+    else if (grid_.tensor_ranks > 1)
+      add("dispatcher", is + "is for whole experts; set etp to 1, or use \"all_to_all\"");
+    else if (experts.dispatcher == kByNode && grid_.ranks % grid_.near != 0)
+      add("dispatcher", is + "needs as many ranks of ep = " + whole_text(grid_.ranks) +
+                            " on every node, which has room for " + whole_text(grid_.near) +
+                            "; use \"all_to_all\"");
+  }
+
+  void check_shared_overlap() {
+    if (!plan_.experts.shared_overlap) return;
+    if (model_.experts.shared_ffn_hidden_size == 0)
+      add("shared_expert_overlap",
+          "is for experts that all tokens pass through, and the model has "
+          "none; leave it out");
+    else if (grid_.ranks == 1)
+      add("shared_expert_overlap",
+          "is for tokens that travel to their experts, and ep = 1; leave it out");
+  }
+
+  /// Passes of two microbatches take turns: a schedule must have pairs of them.
+  void check_overlap() {
+    if (!plan_.experts.overlap) return;
+    const auto refuse = [&](const std::string& why) { add("ep_overlap", why); };
+    if (grid_.ranks == 1)
+      return refuse("is for tokens that travel to their experts, and ep = 1; leave it out");
+    if (plan_.experts.dispatcher == ExpertPlan::Dispatcher::kAllGather)
+      refuse(
+          "is for tokens that travel to their experts, and \"all_gather\" brings all to all ranks; "
+          "use dispatcher \"all_to_all\" or \"by_node\"");
+    constexpr std::string_view kInPairs[] = {"interleaved", "dualpipe", "dualpipe_v"};
+    const bool alone = plan_.pp == 1 && plan_.schedule == "one_f_one_b";
+    const bool listed = plan_.stages && plan_.stages->schedule;
+    if (!alone && !listed && std::ranges::find(kInPairs, plan_.schedule) == std::end(kInPairs))
+      refuse("needs forward and backward passes in pairs, which schedule \"" + plan_.schedule +
+             "\" with pp = " + whole_text(plan_.pp) +
+             " has not; use \"interleaved\", \"dualpipe\" or \"dualpipe_v\", or pp = 1 with "
+             "\"one_f_one_b\"");
+    if (plan_.recompute == Recompute::kUniform)
+      refuse(
+          "is not expressed for groups of layers that run again together; use another recompute");
+    if (plan_.zero_stage > 1)
+      refuse("is not expressed for weights that each pass gathers, as with zero_stage " +
+             whole_text(plan_.zero_stage) + "; use zero_stage 0 or 1");
+    if (plan_.replicas.offload_activations)
+      refuse("is not expressed together with offload_activations; leave out one of them");
+  }
+
+  void check_capacity() {
+    const double most =
+        static_cast<double>(model_.experts.count) / static_cast<double>(model_.experts.per_token);
+    if (plan_.experts.capacity_factor > most)
+      add("capacity_factor", "= " + number_text(plan_.experts.capacity_factor, 6) +
+                                 " must be at most num_experts / experts_per_token = " +
+                                 number_text(most, 6) + ", with which no token is ever dropped");
+  }
+
+  /// What replicas do with their weights is done with those of experts by other ranks.
+  void check_exchange() {
+    const std::string lie =
+        " ep = " + whole_text(grid_.ranks) + ", etp = " + whole_text(grid_.tensor_ranks);
+    const auto refuse = [&](bool is_used, const char* field, const char* what) {
+      if (is_used)
+        add(field, std::string(what) +
+                       " not expressed for experts that lie on other ranks than the other weights "
+                       "do, as with" +
+                       lie + "; leave it out, or use ep = 1");
+    };
+    refuse(plan_.sites > 1, "sites", "are");
+    refuse(plan_.replicas.shard_group > 0, "shard_group", "is");
+    refuse(plan_.replicas.secondary_group > 0, "secondary_group", "is");
+    refuse(plan_.replicas.offload != Offload::kNone, "offload", "is");
+    refuse(plan_.gradient_compression.is_used(), "gradient_compression", "is");
+    refuse(plan_.servers.are_used(), "servers", "are");
+    if (training_.optimizer == "lamb")
+      problems_.push_back({.path = "training.optimizer",
+                           .message = "= \"lamb\" needs norms of whole tensors, which is not "
+                                      "expressed for experts on ranks of their own, as with" +
+                                      lie + "; use another one, or ep = 1"});
+  }
+
+  const Model& model_;
+  const Plan& plan_;
+  const Training& training_;
+  const ExpertGrid grid_;
+  std::vector<Problem> problems_;
+};
+
+}  // namespace
+
+std::vector<Problem> check_experts(const Model& model, const Plan& plan, const Training& training) {
+  std::vector<Problem> problems = ExpertCheck(model, plan, training).run();
+  for (Problem& problem :
+       check_expert_load(training.expert_load.get(), model.experts, plan.experts))
+    problems.push_back(std::move(problem));
+  return problems;
+}
+
+void fit_experts(const Model& model, Plan& plan) {
+  if (!model.experts.are_used()) {
+    plan.experts = {};
+    return;
+  }
+  const std::int64_t stage = plan.tp * plan.cp * plan.replicas_of_site();
+  if (plan.experts.tensor_ranks > 0 && stage % plan.experts.tensor_ranks != 0)
+    plan.experts.tensor_ranks = 0;
+  const std::int64_t free = stage / ExpertGrid(plan).tensor_ranks;
+  const std::int64_t wanted = plan.experts.ranks;
+  for (const std::int64_t ranks : divisors(std::gcd(free, model.experts.count)))
+    if (ranks == 1 || ranks <= wanted) plan.experts.ranks = ranks;
+}
+
+}  // namespace stepcast

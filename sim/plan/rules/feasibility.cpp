@@ -1,0 +1,413 @@
+#include "sim/plan/rules/feasibility.h"
+
+#include <algorithm>
+#include <string>
+#include <string_view>
+
+#include "sim/base/plain_text.h"
+#include "sim/model/optimizers.h"
+#include "sim/model/parts.h"
+#include "sim/plan/rules/attention_rules.h"
+#include "sim/plan/rules/composition_rules.h"
+#include "sim/plan/rules/divisors.h"
+#include "sim/plan/rules/expert_rules.h"
+#include "sim/plan/rules/replica_rules.h"
+#include "sim/plan/rules/schedule_rules.h"
+#include "sim/plan/rules/server_rules.h"
+#include "sim/plan/rules/site_rules.h"
+#include "sim/plan/rules/task_rules.h"
+#include "sim/plan/smaller_weights.h"
+#include "sim/plan/teacher.h"
+
+namespace stepcast {
+namespace {
+
+std::string text(std::int64_t number) { return std::to_string(number); }
+
+/// One method for each subject; all of them run, so that the user sees every reason at once.
+class PlanCheck {
+ public:
+  PlanCheck(const Model& model, const Plan& plan, const Training& training,
+            const Topology& topology, std::int64_t num_gpus, const Traits& traits)
+      : model_(model),
+        plan_(plan),
+        training_(training),
+        topology_(topology),
+        num_gpus_(num_gpus),
+        traits_(traits) {}
+
+  std::vector<Problem> run() && {
+    check_positive();
+    if (!problems_.empty()) return std::move(problems_);  // the rules below divide by these numbers
+    for (const Problem& problem : check_sites(plan_)) add(problem.path, problem.message);
+    if (!problems_.empty()) return std::move(problems_);
+    check_gpus();
+    if (model_.composition)
+      add_all(check_composition(model_, plan_, training_));
+    else
+      check_transformer();
+    add_all(check_tasks(model_, plan_, training_));
+    check_tensor_overlap();
+    check_recompute();
+    if (!model_.composition) add_all(check_attention(model_, plan_, training_));
+    add_all(check_schedule(model_, plan_, training_, traits_));
+    check_batch();
+    check_training();
+    check_teacher();
+    add_all(check_smaller_weights(model_, plan_, training_));
+    check_sparse_products();
+    if (!model_.composition) check_sizes();
+    check_sharding();
+    check_compression();
+    add_all(check_servers(plan_, topology_, num_gpus_));
+    return std::move(problems_);
+  }
+
+ private:
+  void add_all(std::vector<Problem> problems) {
+    for (Problem& problem : problems) problems_.push_back(std::move(problem));
+  }
+
+  void check_transformer() {
+    check_tensor_parallel();
+    add_all(check_experts(model_, plan_, training_));
+    check_sequence_parallel();
+    check_context_parallel();
+  }
+
+  void add(std::string path, std::string message) {
+    problems_.push_back({.path = std::move(path), .message = std::move(message)});
+  }
+
+  void check_positive() {
+    const auto positive = [&](const char* path, std::int64_t value) {
+      if (value < 1) add(path, "= " + text(value) + " must be at least 1");
+    };
+    positive("plan.tp", plan_.tp);
+    positive("plan.pp", plan_.pp);
+    positive("plan.dp", plan_.dp);
+    positive("plan.cp", plan_.cp);
+    positive("plan.sites", plan_.sites);
+    positive("plan.virtual_stages", plan_.virtual_stages);
+    positive("plan.ep", plan_.experts.ranks);
+    positive("plan.micro_batch_size", plan_.micro_batch_size);
+    positive("plan.bucket_size", plan_.bucket_size.value());
+    positive("training.global_batch_size", training_.global_batch_size);
+    positive("training.seq_len", training_.seq_len);
+    positive("num_gpus", num_gpus_);
+  }
+
+  void check_gpus() {
+    const bool shares = plan_.cp > 1;
+    if (plan_.world_size() != num_gpus_)
+      add("plan", std::string(": tp * ") + (shares ? "cp * " : "") + "pp * dp = " + text(plan_.tp) +
+                      " * " + (shares ? text(plan_.cp) + " * " : "") + text(plan_.pp) + " * " +
+                      text(plan_.dp) + " = " + text(plan_.world_size()) +
+                      " must be num_gpus = " + text(num_gpus_) + gpus_way_out());
+    if (num_gpus_ > topology_.num_gpus())
+      add("num_gpus",
+          "= " + text(num_gpus_) + " must be at most the " +
+              counted(topology_.num_gpus(), topology_.ranks_per_gpu > 1 ? "place" : "GPU") +
+              " of " + topology_.name + " (" + counted(topology_.num_nodes, "node") + " of " +
+              text(topology_.node.gpus) + "); use fewer, or a cluster with more nodes");
+  }
+  std::string gpus_way_out() const {
+    const std::int64_t replica = plan_.tp * plan_.cp * plan_.pp;
+    if (num_gpus_ % replica == 0) return "; use dp = " + text(num_gpus_ / replica);
+    return "; change one of them";
+  }
+
+  /// tp splits `value` of the model evenly, or that is a problem.
+  void check_tp_divides(const char* name, std::int64_t value) {
+    if (value % plan_.tp != 0)
+      add("plan.tp", "= " + text(plan_.tp) + " must divide " + name + " = " + text(value) + " (" +
+                         divisors_text(value, plan_.tp) + ")");
+  }
+
+  /// The first kind of layer that tp does not split evenly tells why.
+  void check_tensor_parallel() {
+    const std::size_t before = problems_.size();
+    for (const LayerKind& kind : layer_kinds(model_))
+      if (problems_.size() == before) check_tensor_parallel(as_layer(model_, kind));
+  }
+  void check_tensor_parallel(const Model& layer) {
+    check_tp_divides("num_heads", layer.num_heads);
+    check_tp_divides("hidden_size", layer.hidden_size);
+    if (!layer.experts.are_used()) check_tp_divides("ffn_hidden_size", layer.ffn_hidden_size);
+    // With fewer key-value heads than ranks, each head is held by tp / num_kv_heads ranks.
+    if (layer.num_kv_heads % plan_.tp != 0 && plan_.tp % layer.num_kv_heads != 0)
+      add("plan.tp", "= " + text(plan_.tp) +
+                         " must divide num_kv_heads = " + text(layer.num_kv_heads) +
+                         " or be a multiple of it (" + divisors_text(layer.num_kv_heads, plan_.tp) +
+                         ", " + text(2 * layer.num_kv_heads) + ", ...)");
+  }
+
+  /// It is cut as its student.
+  void check_teacher() {
+    for (Problem& problem : stepcast::check_teacher(model_, plan_, training_))
+      problems_.push_back(std::move(problem));
+    if (!training_.teacher || !training_.teacher->runs() || training_.teacher->model.composition)
+      return;
+    const Training alone;
+    PlanCheck teacher(training_.teacher->model, plan_, alone, topology_, num_gpus_, traits_);
+    teacher.check_tensor_parallel();
+    if (plan_.cp > 1) teacher.check_context_exchange();
+    for (Problem& problem : teacher.problems_)
+      add(problem.path, problem.message + "; so many has the teacher");
+  }
+
+  /// Cores run such products to show that they train; no GPU before Ampere has them.
+  void check_sparse_products() {
+    if (!training_.smaller_weights || !training_.smaller_weights->sparse) return;
+    for (const NodeGroup& group : topology_.groups_for(num_gpus_))
+      if (group.device.generation != "cpu" && !multiplies_sparse(group.device.generation))
+        return add("training.sparsity",
+                   "= \"2:4\" makes nothing faster on " + group.device.name +
+                       ", which has no sparse products; leave it out, or use an A100 or later");
+  }
+
+  void check_sequence_parallel() {
+    // With tp = 1 there is nothing to split, and Megatron-LM turns it off as well.
+    if (plan_.sequence_parallel && training_.seq_len % (plan_.tp * plan_.cp) != 0 && plan_.cp > 1)
+      add("plan.tp", "* cp = " + text(plan_.tp * plan_.cp) +
+                         " must divide seq_len = " + text(training_.seq_len) +
+                         " with sequence_parallel; or turn sequence_parallel off");
+    else if (plan_.sequence_parallel && training_.seq_len % plan_.tp != 0)
+      add("plan.tp", "= " + text(plan_.tp) + " must divide seq_len = " + text(training_.seq_len) +
+                         " with sequence_parallel (" + divisors_text(training_.seq_len, plan_.tp) +
+                         "); or turn sequence_parallel off");
+  }
+
+  /// Each rank has two pieces of every sequence, so that causal attention is the same work for all.
+  void check_context_parallel() {
+    if (plan_.cp == 1) return;
+    const std::string cp = "= " + text(plan_.cp);
+    if (training_.seq_len % (2 * plan_.cp) != 0)
+      add("plan.cp", cp + " needs a seq_len that 2 * cp = " + text(2 * plan_.cp) +
+                         " divides, not " + text(training_.seq_len) + "; change one of them");
+    if (!traits_.flash_attention)
+      add("plan.cp", cp +
+                         " needs fused attention, which the stack's flash_attention turns off; use "
+                         "cp = 1 or another stack");
+    if (model_.pooler || model_.nsp_head)
+      add("plan.cp", cp + " cannot split the sequences of a model whose pooler or nsp_head reads "
+                          "their first tokens; use cp = 1");
+    check_context_exchange();
+  }
+
+  void check_tensor_overlap() {
+    if (!plan_.tp_overlap || *plan_.tp_overlap == TensorOverlap::kNone) return;
+    const std::string value = "= \"" + std::string(name_of(*plan_.tp_overlap)) + "\" ";
+    if (plan_.tp == 1)
+      return add("plan.tp_overlap",
+                 value + "is for tensor-parallel ranks, and tp = 1; leave it out");
+    if (*plan_.tp_overlap == TensorOverlap::kBulk) return;
+    if (!plan_.sequence_parallel)
+      return add("plan.tp_overlap",
+                 value + "needs sequence_parallel; turn that on, or use \"bulk\"");
+    const std::int64_t tokens = plan_.micro_batch_size * training_.seq_len / plan_.cp;
+    if (tokens % (4 * plan_.tp) != 0)
+      add("plan.tp_overlap",
+          value + "cuts products in four, and needs a multiple of 4 * tp = " + text(4 * plan_.tp) +
+              " tokens on a rank, not " + text(tokens) + "; use \"bulk\"");
+  }
+
+  void check_recompute() {
+    const std::string value =
+        "= \"" + recompute_text(plan_.recompute, plan_.recompute_detail) + "\" ";
+    if (plan_.recompute == Recompute::kByOperator && plan_.tp_overlap == TensorOverlap::kRing)
+      add("plan.recompute", value +
+                                "counts whole products, and tp_overlap \"ring\" cuts them; use "
+                                "tp_overlap \"pipelined\", or recompute \"selective\"");
+    if (plan_.recompute != Recompute::kUniform) return;
+    if (plan_.zero_stage == 3)
+      add("plan.recompute", value +
+                                "runs several layers at once, whose weights zero_stage = 3 gathers "
+                                "one by one; use recompute \"full\", or a zero_stage below 3");
+    if (plan_.replicas.offload_activations)
+      add("plan.recompute", value +
+                                "keeps too little for offload_activations to fetch layer by layer; "
+                                "use recompute \"full\", or leave that out");
+  }
+
+  void check_context_exchange() {
+    if (plan_.cp_exchange == ContextExchange::kUlysses)
+      return check_shares_heads("plan.cp", plan_.cp, "cp_exchange \"two_level\" or \"ring\"");
+    if (plan_.cp_exchange != ContextExchange::kTwoLevel) return;
+    const std::int64_t heads = plan_.cp_heads;
+    if (heads < 2 || heads >= plan_.cp || plan_.cp % heads != 0)
+      return add("plan.cp_heads",
+                 "= " + text(heads) + " must divide cp = " + text(plan_.cp) +
+                     " and be neither 1 nor all of it; use cp_exchange \"ring\" or "
+                     "\"ulysses\" for those");
+    check_shares_heads("plan.cp_heads", heads, "a smaller cp_heads, or cp_exchange \"ring\"");
+  }
+
+  /// Each of `ranks` ranks gets whole heads: of queries, and of keys, of which there may be few.
+  void check_shares_heads(const char* field, std::int64_t ranks, const std::string& way_out) {
+    for (const LayerKind& kind : layer_kinds(model_)) {
+      const Model layer = as_layer(model_, kind);
+      const std::int64_t queries = layer.num_heads / plan_.tp;
+      const std::int64_t keys = std::max<std::int64_t>(1, layer.num_kv_heads / plan_.tp);
+      if (queries % ranks == 0 && keys % ranks == 0) continue;
+      const bool few_keys = queries % ranks == 0;
+      return add(field, "= " + text(ranks) + " ranks share out heads, and must divide the " +
+                            text(few_keys ? keys : queries) +
+                            (few_keys ? " key-value heads" : " heads") +
+                            " that tp leaves to a rank (" +
+                            (few_keys ? "num_kv_heads = " + text(layer.num_kv_heads)
+                                      : "num_heads = " + text(layer.num_heads)) +
+                            ", tp = " + text(plan_.tp) + "); use " + way_out);
+    }
+  }
+
+  std::int64_t sequences_at_once() const { return plan_.dp * plan_.micro_batch_size; }
+  std::int64_t num_microbatches() const { return microbatches(plan_, training_); }
+
+  void check_batch() {
+    if (!batch_divides(plan_, training_))
+      add("training.global_batch_size",
+          "= " + text(training_.global_batch_size) +
+              " must be a multiple of dp * micro_batch_size = " + text(plan_.dp) + " * " +
+              text(plan_.micro_batch_size) + " = " + text(sequences_at_once()) + "; use " +
+              text((num_microbatches() + 1) * sequences_at_once()) + ", or change one of them");
+    else if (num_microbatches() > kMaxMicrobatches)
+      add("training.global_batch_size",
+          "= " + text(training_.global_batch_size) + " gives " +
+              microbatches_text(plan_, training_) + " microbatches, and at most " +
+              text(kMaxMicrobatches) + " can be followed; use a larger dp or micro_batch_size");
+    else if (num_microbatches() * model_.num_layers > kMaxLayerPasses)
+      add("training.global_batch_size",
+          "= " + text(training_.global_batch_size) + " gives " +
+              microbatches_text(plan_, training_) + " microbatches; times num_layers = " +
+              text(model_.num_layers) + " that is more than the " + text(kMaxLayerPasses) +
+              " that can be followed; use a larger dp or micro_batch_size");
+  }
+
+  void check_training() {
+    if (!model_.composition && model_.position_embedding == PositionEmbedding::kLearned &&
+        training_.seq_len > model_.max_positions)
+      add("training.seq_len", "= " + text(training_.seq_len) +
+                                  " must be at most the model's max_positions = " +
+                                  text(model_.max_positions) + ", the rows of its position table");
+    for (const NodeGroup& group : topology_.groups_for(num_gpus_))
+      if (!supports(group, training_.precision, training_.formats.recipe))
+        return add(
+            "training.precision",
+            "= \"" + std::string(precision_name(training_.precision, training_.formats.recipe)) +
+                "\" is not supported by " + group.device.name + "; use " + supported_precisions());
+  }
+  static bool supports(const NodeGroup& group, Dtype dtype, ScaleRecipe recipe) {
+    const bool own_blocks = recipe == ScaleRecipe::kMxfp8 || recipe == ScaleRecipe::kNvfp4;
+    return group.device.peak(dtype) > FlopsPerSec{0} &&
+           (size_of(dtype) > 1 || !own_blocks || scales_blocks(group.device.generation));
+  }
+  std::string supported_precisions() const {
+    const std::vector<NodeGroup> groups = topology_.groups_for(num_gpus_);
+    std::string names;
+    for (const std::string_view name : {"bf16", "fp16", "tf32", "fp32", "fp8", "mxfp8", "nvfp4"}) {
+      const Precision& row = *std::ranges::find(precisions(), name, &Precision::name);
+      if (std::ranges::all_of(
+              groups, [&](const auto& group) { return supports(group, row.dtype, row.recipe); }))
+        names += (names.empty() ? "" : " or ") + std::string(name);
+    }
+    return names.empty() ? "another device" : names;
+  }
+
+  /// A plan that passes has no tensor of more than 2^56 elements, so that sizes in bytes are safe.
+  void check_sizes() {
+    const double most = 0x1p56;
+    const double tokens =
+        static_cast<double>(plan_.micro_batch_size) * static_cast<double>(training_.seq_len);
+    std::int64_t heads = 0, widest = model_.vocab_size;
+    for (const LayerKind& kind : layer_kinds(model_)) {
+      const Model layer = as_layer(model_, kind);
+      heads = std::max(heads, layer.num_heads);
+      widest = std::max({widest, 3 * layer.num_heads * layer.head_dim, 2 * layer.ffn_hidden_size});
+      if (layer.experts.are_used())  // with room for as many tokens in each
+        widest =
+            std::max(widest, layer.experts.count *
+                                 std::max(layer.hidden_size, 2 * layer.experts.ffn_hidden_size));
+    }
+    const double scores = static_cast<double>(heads) * static_cast<double>(training_.seq_len);
+    if (tokens * std::max(static_cast<double>(widest), scores) > most)
+      add("plan.micro_batch_size", "= " + text(plan_.micro_batch_size) +
+                                       " sequences of seq_len = " + text(training_.seq_len) +
+                                       " make tensors larger than 2^56 elements; use fewer");
+    const double vocabulary =
+        static_cast<double>(traits_.vocab_divisor) * static_cast<double>(plan_.tp);
+    if (vocabulary * static_cast<double>(model_.hidden_size) > most)
+      add("plan.tp", "= " + text(plan_.tp) +
+                         " pads the vocabulary to a multiple of vocab_divisor = " +
+                         text(traits_.vocab_divisor) +
+                         " times tp, beyond 2^56 parameters; use a smaller divisor");
+  }
+
+  void check_compression() {
+    if (!plan_.gradient_compression.is_used()) return;
+    const std::string method = "= \"" + plan_.gradient_compression.method + "\" ";
+    const char* const path = "plan.gradient_compression.method";
+    if (plan_.replicas_of_site() * plan_.cp == 1)
+      add(path,
+          method + "is for gradients of several replicas; leave it out, or use more than one");
+    if (plan_.zero_stage > 0)
+      add("plan.zero_stage", "= " + text(plan_.zero_stage) +
+                                 " gives every rank the sums of its part only, and compressed "
+                                 "gradients are summed whole; use 0");
+    if (plan_.overlap_grad_reduce)
+      add("plan.overlap_grad_reduce",
+          "reduces gradients while backward goes on, and they are compressed when it is over; "
+          "leave "
+          "it out");
+    if (plan_.gradient_compression.method == "one_bit_adam" && training_.optimizer != "adam" &&
+        training_.optimizer != "adamw")
+      add("training.optimizer", "= \"" + training_.optimizer +
+                                    "\" has no moments for gradient_compression \"one_bit_adam\"; "
+                                    "use \"adam\"");
+    else if (plan_.gradient_compression.from_step > 1 &&
+             find_optimizer(training_.optimizer).moments == 0)
+      add("training.optimizer", "= \"" + training_.optimizer +
+                                    "\" is not expressed with gradient_compression that begins at "
+                                    "a later step; use \"adam\", or leave from_step out");
+    if (plan_.gradient_compression.method == "one_bit_adam" &&
+        plan_.replicas.offload != Offload::kNone)
+      add("plan.offload",
+          "is not supported with gradient_compression \"one_bit_adam\", which exchanges the "
+          "optimizer's moments from GPU memory; remove one of them");
+    if (!traits_.fp32_gradients || traits_.fp32_accumulation_copy)
+      add(path, method +
+                    "needs gradients that are kept in fp32 alone; use a stack with \"gradients\": "
+                    "\"fp32\"");
+  }
+
+  void check_sharding() {
+    if (plan_.zero_stage < 0 || plan_.zero_stage > 3)
+      add("plan.zero_stage", "= " + text(plan_.zero_stage) +
+                                 " must be 0 (nothing sharded over dp), 1 (optimizer state), 2 "
+                                 "(gradients, too) or 3 (parameters, too)");
+    if (plan_.zero_stage > 1 && plan_.overlap_grad_reduce)
+      add("plan.overlap_grad_reduce", "is for gradients that wait for a bucket, and zero_stage " +
+                                          text(plan_.zero_stage) +
+                                          " reduces those of every layer at once; leave it out");
+    for (Problem& problem : check_replicas(plan_, traits_, topology_, num_gpus_))
+      problems_.push_back(std::move(problem));
+  }
+
+  const Model& model_;
+  const Plan& plan_;
+  const Training& training_;
+  const Topology& topology_;
+  std::int64_t num_gpus_;
+  const Traits& traits_;
+  std::vector<Problem> problems_;
+};
+
+}  // namespace
+
+std::vector<Problem> check_plan(const Model& model, const Plan& plan, const Training& training,
+                                const Topology& topology, std::int64_t num_gpus,
+                                const Traits& traits) {
+  return PlanCheck(model, plan, training, topology, num_gpus, traits).run();
+}
+
+}  // namespace stepcast

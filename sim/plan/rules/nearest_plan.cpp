@@ -1,0 +1,207 @@
+// The search behind nearest_feasible_plan: candidates are made of divisors, since most rules ask
+// for one, and each is judged by check_plan, so that no rule is written twice.
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "sim/plan/rules/divisors.h"
+#include "sim/plan/rules/expert_rules.h"
+#include "sim/plan/rules/feasibility.h"
+#include "sim/plan/rules/replica_rules.h"
+#include "sim/plan/rules/schedule_rules.h"
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::int64_t kMaxStages = 1024;
+/// Each costs a lowering: some milliseconds.
+constexpr int kMostAskedForMemory = 60;
+
+/// How far a plan is from another; smaller is nearer. The degrees break ties, so that the order in
+/// which candidates are tried does not matter.
+using Distance = std::tuple<int, double, std::int64_t, std::int64_t, std::int64_t, std::int64_t>;
+
+Distance distance(const Plan& from, const Plan& to) {
+  int changed = 0;
+  double relative = 0;
+  const auto number = [&](std::int64_t a, std::int64_t b) {
+    if (a == b) return;
+    ++changed;
+    relative += static_cast<double>(std::max(a, b)) /
+                    static_cast<double>(std::max<std::int64_t>(std::min(a, b), 1)) -
+                1;
+  };
+  number(from.tp, to.tp);
+  number(from.pp, to.pp);
+  number(from.dp, to.dp);
+  number(from.cp, to.cp);
+  number(from.experts.ranks, to.experts.ranks);
+  number(from.virtual_stages, to.virtual_stages);
+  number(from.micro_batch_size, to.micro_batch_size);
+  number(from.zero_stage, to.zero_stage);
+  if (from.schedule != to.schedule) ++changed;
+  if (from.stages != to.stages) ++changed;
+  if (from.sequence_parallel != to.sequence_parallel) ++changed;
+  if (from.replicas != to.replicas) ++changed;
+  return {changed, relative, to.tp, to.pp, to.virtual_stages, to.micro_batch_size};
+}
+
+/// A plan that needs at least the memory of `other`: shards are no smaller, and no fewer sequences
+/// are on their way.
+bool needs_no_less(const Plan& plan, const Plan& other) {
+  return plan.tp <= other.tp && plan.pp <= other.pp && plan.dp <= other.dp &&
+         plan.virtual_stages >= other.virtual_stages &&
+         plan.micro_batch_size >= other.micro_batch_size &&
+         (!plan.sequence_parallel || other.sequence_parallel);
+}
+
+class Search {
+ public:
+  Search(const Model& model, const Plan& plan, const Training& training, const Topology& topology,
+         std::int64_t num_gpus, const Traits& traits, const FitsInMemory& fits)
+      : model_(model),
+        wanted_(plan),
+        training_(training),
+        topology_(topology),
+        limit_(std::min(num_gpus, topology.num_gpus())),
+        traits_(traits),
+        fits_(fits) {}
+
+  std::optional<Plan> run() {
+    std::vector<Plan> grids = all_grids();
+    std::stable_sort(grids.begin(), grids.end(),
+                     [](const Plan& a, const Plan& b) { return a.world_size() > b.world_size(); });
+    for (auto grid = grids.begin(); grid != grids.end();) {
+      const std::int64_t gpus = grid->world_size();
+      candidates_.clear();
+      for (; grid != grids.end() && grid->world_size() == gpus; ++grid) add_variants(*grid);
+      if (auto nearest = nearest_that_works()) return nearest;
+    }
+    return std::nullopt;
+  }
+
+ private:
+  /// tp, pp and dp that the divisibility rules leave; the other fields as wanted.
+  std::vector<Plan> all_grids() const {
+    std::vector<Plan> grids;
+    Plan plan = wanted_;
+    plan.zero_stage =
+        std::clamp<std::int64_t>(plan.zero_stage, 0, plan.overlap_grad_reduce ? 1 : 3);
+    for (const std::int64_t tp : divisors(model_.num_heads))
+      for (const std::int64_t pp : stage_counts())
+        for (const std::int64_t dp : replica_counts_) {
+          plan.tp = tp;
+          plan.pp = pp;
+          plan.dp = dp;
+          for (const std::int64_t cp : shares()) {
+            plan.cp = cp;
+            plan.cp_exchange = cp > 1 ? wanted_.cp_exchange : ContextExchange::kAllGather;
+            if (tp * pp > limit_ / dp / cp) continue;
+            grids.push_back(plan);
+            fit_experts(model_, grids.back());
+          }
+        }
+    return grids;
+  }
+
+  /// Ranks for each sequence: as wanted, or one.
+  std::vector<std::int64_t> shares() const {
+    if (wanted_.cp <= 1) return {1};
+    return {wanted_.cp, 1};
+  }
+
+  std::vector<std::int64_t> stage_counts() const {
+    if (traits_.stage_balance == StageBalance::kUniform) return divisors(model_.num_layers);
+    std::vector<std::int64_t> counts;
+    for (std::int64_t pp = 1; pp <= std::min(model_.num_layers, kMaxStages); ++pp)
+      counts.push_back(pp);
+    return counts;
+  }
+
+  /// What the plan says of its stages may hold for these alone.
+  void add_variants(const Plan& grid) {
+    add_chunks_and_batches(grid);
+    if (!grid.stages) return;
+    Plan plain = grid;
+    plain.stages = for_any_stages(grid.stages);
+    if (grid.stages->schedule) plain.schedule = "one_f_one_b";
+    add_chunks_and_batches(plain);
+  }
+
+  void add_chunks_and_batches(const Plan& grid) {
+    for (const std::int64_t chunks : chunk_counts(grid))
+      for (const std::int64_t micro_batch : divisors(training_.global_batch_size / grid.dp))
+        for (const bool sequence_parallel :
+             {wanted_.sequence_parallel, model_.experts.are_used() && grid.tp > 1}) {
+          Plan plan = grid;
+          plan.virtual_stages = chunks;
+          if (chunks > 1 && !takes_chunks(plan.schedule)) plan.schedule = "interleaved";
+          if (chunks == 1 && takes_chunks(plan.schedule)) plan.schedule = "one_f_one_b";
+          plan.micro_batch_size = micro_batch;
+          plan.sequence_parallel = sequence_parallel;
+          drop_what_does_not_apply(plan, traits_);
+          candidates_.emplace_back(distance(wanted_, plan), plan);
+        }
+  }
+
+  std::vector<std::int64_t> chunk_counts(const Plan& grid) const {
+    if (wanted_.virtual_stages <= 1 && !takes_chunks(wanted_.schedule)) return {1};
+    if (grid.pp > model_.num_layers) return {1};
+    const bool ends_minus_one = traits_.stage_balance == StageBalance::kEndsMinusOne;
+    return divisors((model_.num_layers + (ends_minus_one ? 2 : 0)) / grid.pp);
+  }
+
+  std::optional<Plan> nearest_that_works() {
+    std::ranges::stable_sort(candidates_, {}, &std::pair<Distance, Plan>::first);
+    for (const auto& [far, plan] : candidates_)
+      if (check_plan(model_, plan, training_, topology_, plan.world_size(), traits_).empty() &&
+          fits(plan))
+        return plan;
+    return std::nullopt;
+  }
+
+  bool fits(const Plan& plan) {
+    if (!fits_) return true;
+    const auto is_hopeless = [&](const Plan& other) { return needs_no_less(plan, other); };
+    if (asked_ == kMostAskedForMemory || std::ranges::any_of(too_large_, is_hopeless)) return false;
+    ++asked_;
+    if (fits_(plan)) return true;
+    too_large_.push_back(plan);
+    return false;
+  }
+
+  const Model& model_;
+  const Plan& wanted_;
+  const Training& training_;
+  const Topology& topology_;
+  std::int64_t limit_;
+  const Traits& traits_;
+  const std::vector<std::int64_t> replica_counts_ = divisors(training_.global_batch_size);
+  const FitsInMemory& fits_;
+  std::vector<std::pair<Distance, Plan>> candidates_;  // of one number of GPUs
+  std::vector<Plan> too_large_;
+  int asked_ = 0;
+};
+
+/// Would the plainest plan, one GPU and one sequence at a time, be refused for what is not the
+/// plan's?
+bool wrong_without_plan(const Model& model, const Training& training, const Topology& topology,
+                        const Traits& traits) {
+  for (const Problem& problem : check_plan(model, Plan{}, training, topology, 1, traits))
+    if (!problem.path.starts_with("plan") && problem.path != "training.global_batch_size")
+      return true;
+  return training.global_batch_size < 1;
+}
+
+}  // namespace
+
+std::optional<Plan> nearest_feasible_plan(const Model& model, const Plan& plan,
+                                          const Training& training, const Topology& topology,
+                                          std::int64_t num_gpus, const Traits& traits,
+                                          const FitsInMemory& fits) {
+  if (wrong_without_plan(model, training, topology, traits)) return std::nullopt;
+  return Search(model, plan, training, topology, num_gpus, traits, fits).run();
+}
+
+}  // namespace stepcast

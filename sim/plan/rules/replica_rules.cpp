@@ -1,0 +1,186 @@
+#include "sim/plan/rules/replica_rules.h"
+
+#include <string>
+
+#include "sim/plan/rules/divisors.h"
+
+namespace stepcast {
+namespace {
+
+class ReplicaCheck {
+ public:
+  ReplicaCheck(const Plan& plan, const Traits& traits, const Topology& topology,
+               std::int64_t num_gpus)
+      : plan_(plan),
+        replicas_(plan.replicas),
+        traits_(traits),
+        topology_(topology),
+        num_gpus_(num_gpus) {}
+
+  std::vector<Problem> run() && {
+    check_shard_group();
+    check_gradients();
+    check_gathers();
+    check_offload();
+    return std::move(problems_);
+  }
+
+ private:
+  void add(const std::string& field, std::string message) {
+    problems_.push_back({.path = "plan." + field, .message = std::move(message)});
+  }
+  std::string stage() const { return "zero_stage = " + std::to_string(plan_.zero_stage); }
+
+  void check_shard_group() {
+    const std::int64_t group = replicas_.shard_group, copies = plan_.dp * plan_.cp;
+    if (group == 0) return;
+    const std::string is = "= " + std::to_string(group);
+    if (plan_.zero_stage == 0)
+      return add("shard_group", is + " has nothing to share out with zero_stage = 0; use 1, 2 or "
+                                     "3, or leave it out");
+    std::string possible = divisors_text(copies, group);
+    if (possible.starts_with("1, ")) possible.erase(0, 3);  // which is no group
+    if (copies % group != 0)
+      return add("shard_group",
+                 is + " must divide " + ranks_text() + " (" + possible + "); or leave it out");
+    if (group % plan_.cp != 0)
+      add("shard_group", is + " must be a multiple of cp = " + std::to_string(plan_.cp) +
+                             ", whose ranks hold one copy of the weights; use " +
+                             std::to_string(plan_.cp * ((group + plan_.cp - 1) / plan_.cp)));
+  }
+  std::string ranks_text() const {
+    const std::string dp = std::to_string(plan_.dp);
+    if (plan_.cp == 1) return "dp = " + dp;
+    return "dp * cp = " + dp + " * " + std::to_string(plan_.cp) + " = " +
+           std::to_string(plan_.dp * plan_.cp);
+  }
+
+  void check_gradients() {
+    const bool in_buckets = plan_.overlap_grad_reduce || plan_.zero_stage > 1;
+    if (replicas_.bucket_elements > 0 && !in_buckets)
+      add("bucket_elements",
+          "needs overlap_grad_reduce, or a zero_stage of 2 or 3: without them gradients are not "
+          "reduced in buckets; turn that on, or leave bucket_elements out");
+    if (replicas_.grad_buckets != GradBuckets::kEveryChunk && !plan_.overlap_grad_reduce)
+      add("grad_buckets", "= \"" + std::string(name_of(replicas_.grad_buckets)) +
+                              "\" needs overlap_grad_reduce: without it gradients are reduced in "
+                              "one piece; turn that on, or leave grad_buckets out");
+    if (replicas_.overlap_param_gather && plan_.zero_stage != 1 && plan_.zero_stage != 2)
+      add("overlap_param_gather",
+          "is about weights that are gathered once a step, which " + stage() +
+              (plan_.zero_stage == 0 ? " does not do" : " does for every pass") +
+              "; use zero_stage 1 or 2, or leave it out");
+    else if (replicas_.overlap_param_gather && traits_.zero_by_tensor)
+      add("overlap_param_gather",
+          "needs weights that are shared out in buckets, and this stack shares out every tensor by "
+          "itself (traits.zero_by_tensor); leave it out, or use another stack");
+  }
+
+  void check_gathers() {
+    const ReplicaPlan usual;
+    const auto needs_gathers = [&](const char* field, bool is_usual) {
+      if (!is_usual && plan_.zero_stage != 3)
+        add(field,
+            "is about weights that are gathered for every pass, as with zero_stage = 3, not " +
+                stage() + "; change one of them");
+      return !is_usual && plan_.zero_stage == 3;
+    };
+    needs_gathers("prefetch", replicas_.prefetch == usual.prefetch);
+    needs_gathers("limit_all_gathers", replicas_.limit_all_gathers);
+    needs_gathers("quantized_weights", !replicas_.quantized_weights);
+    if (needs_gathers("secondary_group", replicas_.secondary_group == 0)) check_second_copy();
+    // Backward passes would have to follow their forward passes at once.
+    const bool alternates = plan_.pp == 1 && plan_.schedule == "one_f_one_b";
+    const std::string way_out =
+        "= false needs each backward pass to follow its forward pass, as with pp = 1 and "
+        "\"one_f_one_b\"; with a pipeline use zero_stage 1, which gathers weights once a step";
+    if (needs_gathers("reshard_after_forward", replicas_.reshard_after_forward) && !alternates)
+      add("reshard_after_forward", way_out);
+    if (needs_gathers("reshard_root", replicas_.reshard_root) && !alternates)
+      add("reshard_root", way_out);
+  }
+
+  /// Neighbours within the ranks that share out the first copy.
+  void check_second_copy() {
+    const std::int64_t group = replicas_.secondary_group, sharers = plan_.sharers();
+    const std::string is = "= " + std::to_string(group) + " ";
+    if (sharers % group != 0 || group == sharers)
+      add("secondary_group", is + "must divide the " + std::to_string(sharers) +
+                                 " ranks that share out the weights (" +
+                                 divisors_text(sharers, group) +
+                                 ") and be fewer than they; or leave it out");
+    else if (!replicas_.reshard_after_forward || !replicas_.reshard_root)
+      add("secondary_group", is + "is for backward passes that gather all weights again; leave "
+                                  "out reshard_after_forward and reshard_root, or this");
+  }
+
+  void check_offload() {
+    if (replicas_.offload_activations) check_hosts("offload_activations", "");
+    if (replicas_.offload == Offload::kNone) return;
+    const std::string is = "= \"" + std::string(name_of(replicas_.offload)) + "\" ";
+    const bool gradients = replicas_.offload >= Offload::kGradients;
+    const std::int64_t needed = replicas_.offload == Offload::kWeights ? 3 : 2;
+    if (gradients && (plan_.zero_stage < needed || plan_.sharers() == 1))
+      add("offload", is + "needs what replicas share out, with a zero_stage of " +
+                         (needed == 3 ? "3" : "2 or 3") +
+                         " and several replicas; change that, or use \"optimizer\"");
+    else if (gradients && plan_.tp > 1 && plan_.sequence_parallel)
+      add("offload", is + "leaves no gradients for tensor-parallel ranks to sum, as "
+                          "sequence_parallel needs; turn that off, or use \"optimizer\"");
+    else if (gradients && plan_.pp > 1)
+      add("offload", is + "is for models without a pipeline; use pp = 1, or \"optimizer\"");
+    if (!replicas_.offload_activations) check_hosts("offload", is);
+  }
+  void check_hosts(const char* field, const std::string& is) {
+    for (const NodeGroup& group : topology_.groups_for(num_gpus_)) {
+      const Node& node = group.node;
+      if (node.host_link > BytesPerSec{} && node.host_memory > Bytes{} &&
+          node.host_memory_bandwidth > BytesPerSec{})
+        continue;
+      return add(field, is + "needs nodes whose hosts are known, and " + topology_.name +
+                            " does not say host_link, host_memory and host_memory_bandwidth of all "
+                            "its nodes; give them, or leave it out");
+    }
+  }
+
+  const Plan& plan_;
+  const ReplicaPlan& replicas_;
+  const Traits& traits_;
+  const Topology& topology_;
+  std::int64_t num_gpus_;
+  std::vector<Problem> problems_;
+};
+
+}  // namespace
+
+std::vector<Problem> check_replicas(const Plan& plan, const Traits& traits,
+                                    const Topology& topology, std::int64_t num_gpus) {
+  return ReplicaCheck(plan, traits, topology, num_gpus).run();
+}
+
+void drop_what_does_not_apply(Plan& plan, const Traits& traits) {
+  const ReplicaPlan usual;
+  ReplicaPlan& replicas = plan.replicas;
+  const std::int64_t group = replicas.shard_group;
+  if (group > 0 && (plan.zero_stage == 0 || group % plan.cp != 0 || plan.dp * plan.cp % group != 0))
+    replicas.shard_group = 0;
+  if ((plan.zero_stage != 1 && plan.zero_stage != 2) || traits.zero_by_tensor)
+    replicas.overlap_param_gather = false;
+  if (!plan.overlap_grad_reduce) {
+    replicas.grad_buckets = usual.grad_buckets;
+    if (plan.zero_stage < 2) replicas.bucket_elements = 0;
+  }
+  if (plan.zero_stage != 3) {
+    replicas.prefetch = usual.prefetch;
+    replicas.limit_all_gathers = true;
+    replicas.quantized_weights = false;
+  }
+  if (const std::int64_t second = replicas.secondary_group;
+      second > 0 &&
+      (plan.zero_stage != 3 || plan.sharers() % second != 0 || plan.sharers() == second))
+    replicas.secondary_group = 0;
+  if (plan.zero_stage != 3 || plan.pp > 1 || plan.schedule != "one_f_one_b")
+    replicas.reshard_after_forward = replicas.reshard_root = true;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,199 @@
+#include "sim/plan/rules/schedule_rules.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "sim/plan/listed_schedule.h"
+#include "sim/plan/rules/divisors.h"
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast {
+namespace {
+
+std::string digits(std::int64_t number) { return std::to_string(number); }
+
+/// What a schedule asks of a plan. Those without a row run one part of the model on a stage, with
+/// any number of microbatches.
+struct ScheduleRule {
+  std::string_view schedule;
+  std::int64_t chunks = 1;     ///< that it takes on a stage; 0: any number above 1
+  bool whole_rounds = false;   ///< microbatches come in groups of pp
+  bool even = false;           ///< stages and microbatches are even numbers
+  std::int64_t per_stage = 0;  ///< microbatches for each stage at the least
+};
+constexpr ScheduleRule kScheduleRules[] = {{"interleaved", 0, true},
+                                           {"zb_v", 2},
+                                           {"dualpipe_v", 2, false, false, 2},
+                                           {"dualpipe", 1, false, true, 2}};
+
+const ScheduleRule& rule_of(std::string_view schedule) {
+  static constexpr ScheduleRule kAny;
+  const auto* const rule = std::ranges::find(kScheduleRules, schedule, &ScheduleRule::schedule);
+  return rule == std::end(kScheduleRules) ? kAny : *rule;
+}
+
+class ScheduleCheck {
+ public:
+  ScheduleCheck(const Model& model, const Plan& plan, const Training& training,
+                const Traits& traits)
+      : model_(model), plan_(plan), training_(training), traits_(traits) {}
+
+  std::vector<Problem> run() && {
+    check_stages();
+    if (plan_.stages && plan_.stages->schedule)
+      check_file();
+    else
+      check_virtual_stages();
+    return std::move(problems_);
+  }
+
+ private:
+  void add(std::string path, std::string message) {
+    problems_.push_back({.path = std::move(path), .message = std::move(message)});
+  }
+
+  void check_stages() {
+    if (plan_.stages && plan_.stages->places_layers()) {
+      Problem why;
+      const std::vector<PartLayers> parts = planned_parts(model_, plan_, why);
+      if (!why.message.empty()) return problems_.push_back(std::move(why));
+      const auto turn = static_cast<std::size_t>(plan_.pp);
+      if (turns_back() && turn < parts.size() &&
+          (parts[turn - 1] == PartLayers{} || parts[turn] == PartLayers{}))
+        add("plan.pp", "= " + digits(plan_.pp) +
+                           " leaves a part without layers at the last stage, "
+                           "where the model turns back; give it one");
+      return;
+    }
+    const std::int64_t chunks = plan_.pp * plan_.virtual_stages;
+    const std::string product = plan_.virtual_stages == 1
+                                    ? "= " + digits(plan_.pp)
+                                    : "* virtual_stages = " + digits(plan_.pp) + " * " +
+                                          digits(plan_.virtual_stages) + " = " + digits(chunks);
+    const std::string layers = "num_layers = " + digits(model_.num_layers);
+    // Where the ends hold a layer less, they may hold none.
+    const bool bare_ends = traits_.stage_balance == StageBalance::kEndsMinusOne && chunks > 1 &&
+                           (model_.num_layers + 2) % chunks == 0;
+    if (model_.num_layers < chunks && !bare_ends)
+      add("plan.pp", product + " must be at most " + layers + ", so that each has a layer");
+    else if (traits_.stage_balance == StageBalance::kUniform && model_.num_layers % chunks != 0)
+      add("plan.pp", product + " must divide " + layers + " (" +
+                         divisors_text(model_.num_layers, chunks) +
+                         "); or set plan.stage_balance to \"balanced\"");
+    else if (traits_.stage_balance == StageBalance::kEndsMinusOne && chunks > 1 &&
+             (model_.num_layers + 2) % chunks != 0)
+      add("plan.pp", product + " must divide num_layers + 2 = " + digits(model_.num_layers + 2) +
+                         " with stage_balance \"ends_minus_one\" (" +
+                         divisors_text(model_.num_layers + 2, chunks, model_.num_layers) +
+                         "); or use \"balanced\"");
+  }
+
+  /// Whether the parts of the model lie in a V.
+  bool turns_back() const {
+    return plan_.stages->schedule ? plan_.stages->schedule->turns_back
+                                  : rule_of(plan_.schedule).chunks == 2;
+  }
+
+  void check_virtual_stages() {
+    const ScheduleRule& rule = rule_of(plan_.schedule);
+    const std::string schedule = "= \"" + plan_.schedule + "\" ";
+    if (plan_.virtual_stages == 1 && rule.chunks != 1)
+      return add("plan.schedule",
+                 schedule + "needs virtual_stages " +
+                     (rule.chunks > 0 ? "= " + digits(rule.chunks) : "of at least 2") +
+                     "; give them, or use \"one_f_one_b\"");
+    if (plan_.virtual_stages > 1) check_chunks(rule);
+    if (rule.even && plan_.replicas.offload >= Offload::kGradients)
+      add("plan.offload", "= \"" + std::string(name_of(plan_.replicas.offload)) +
+                              "\" leaves no gradients on the GPU, where \"" + plan_.schedule +
+                              "\" adds up those of two stages; use \"optimizer\" or \"none\"");
+    if (rule.even && plan_.pp % 2 != 0)
+      add("plan.schedule", schedule + "needs an even number of stages, not pp = " +
+                               digits(plan_.pp) + "; change one of them, or use \"dualpipe_v\"");
+    if (!batch_divides(plan_, training_)) return;
+    if (rule.even && microbatches(plan_, training_) % 2 != 0)
+      add("plan.schedule", schedule + "needs an even number of microbatches, not " +
+                               microbatches_text(plan_, training_) + "; change one of them");
+    if (microbatches(plan_, training_) < rule.per_stage * plan_.pp)
+      add("plan.schedule", schedule + "needs at least " + digits(rule.per_stage) +
+                               " * pp = " + digits(rule.per_stage * plan_.pp) +
+                               " microbatches, not " + microbatches_text(plan_, training_) +
+                               "; change one of them, or use \"zb_v\" or \"one_f_one_b\"");
+    check_groups(rule);
+  }
+
+  /// Of more than one chunk.
+  void check_chunks(const ScheduleRule& rule) {
+    const std::string chunks = "= " + digits(plan_.virtual_stages);
+    if (plan_.pp == 1)
+      add("plan.virtual_stages", chunks + " needs pp of at least 2; use virtual_stages = 1");
+    if (rule.chunks == 1)
+      add("plan.virtual_stages", chunks + " needs schedule \"interleaved\", not \"" +
+                                     plan_.schedule + "\"; change one of them");
+    if (rule.chunks > 1 && plan_.virtual_stages != rule.chunks)
+      add("plan.virtual_stages", chunks + " must be " + digits(rule.chunks) + " with schedule \"" +
+                                     plan_.schedule + "\"; change one of them");
+    if ((rule.chunks == 1 || rule.whole_rounds) && group_size() == 0 &&
+        batch_divides(plan_, training_) && microbatches(plan_, training_) % plan_.pp != 0)
+      add("plan.virtual_stages",
+          chunks + " needs a number of microbatches that is a multiple of pp = " +
+              digits(plan_.pp) + ", not " + microbatches_text(plan_, training_) +
+              "; change one of them, or use virtual_stages = 1");
+  }
+
+  /// Microbatches of `interleaved` that go through a chunk together; 0: Megatron-LM's until 2024.
+  std::int64_t group_size() const {
+    const std::int64_t own = plan_.stages ? plan_.stages->microbatch_group_size : 0;
+    return own > 0 || !traits_.interleaves_groups ? own : plan_.pp;
+  }
+
+  /// A group of fewer than pp microbatches would leave stages without work between two chunks.
+  void check_groups(const ScheduleRule& rule) {
+    const bool said = plan_.stages && plan_.stages->microbatch_group_size > 0;
+    if (said && !rule.whole_rounds)
+      add("plan.microbatch_group_size", "is for schedule \"interleaved\"; leave it out");
+    const std::int64_t group = group_size();
+    if (group == 0 || !rule.whole_rounds || plan_.virtual_stages == 1) return;
+    const std::int64_t rest = microbatches(plan_, training_) % group;
+    if (group < plan_.pp || group > microbatches(plan_, training_) || (rest > 0 && rest < plan_.pp))
+      add(said ? "plan.microbatch_group_size" : "plan.virtual_stages",
+          "= " + digits(said ? group : plan_.virtual_stages) + " takes " +
+              microbatches_text(plan_, training_) + " microbatches in groups of " + digits(group) +
+              ", and each group, also what is left for the last one, must have at least pp = " +
+              digits(plan_.pp) + "; change one of them, or use virtual_stages = 1");
+  }
+
+  void check_file() {
+    if (!batch_divides(plan_, training_)) return;
+    for (Problem& problem :
+         check_listed(*plan_.stages->schedule, plan_, microbatches(plan_, training_)))
+      problems_.push_back(std::move(problem));
+  }
+
+  const Model& model_;
+  const Plan& plan_;
+  const Training& training_;
+  const Traits& traits_;
+  std::vector<Problem> problems_;
+};
+
+}  // namespace
+
+bool takes_chunks(std::string_view schedule) { return rule_of(schedule).chunks != 1; }
+
+bool batch_divides(const Plan& plan, const Training& training) {
+  return training.global_batch_size % (plan.dp * plan.micro_batch_size) == 0;
+}
+
+std::string microbatches_text(const Plan& plan, const Training& training) {
+  return digits(training.global_batch_size) + " / (" + digits(plan.dp) + " * " +
+         digits(plan.micro_batch_size) + ") = " + digits(microbatches(plan, training));
+}
+
+std::vector<Problem> check_schedule(const Model& model, const Plan& plan, const Training& training,
+                                    const Traits& traits) {
+  return ScheduleCheck(model, plan, training, traits).run();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,114 @@
+#include "sim/plan/rules/server_rules.h"
+
+#include <array>
+#include <numeric>
+#include <string>
+
+namespace stepcast {
+namespace {
+
+constexpr std::array<std::string_view, 2> kShares = {"even", "hashed"};
+
+}  // namespace
+
+void read_servers(Fields& fields, Problems& problems, Plan& plan) {
+  const auto value = fields.child("servers");
+  if (!value) return;
+  Fields own(*value, problems);
+  ParameterServers& servers = plan.servers;
+  servers.count = own.integer("count", {.min = 0, .max = 4096});
+  servers.on_workers = own.boolean("on_workers", servers.on_workers);
+  if (servers.count == 0 && !servers.on_workers)
+    own.reject("count", "= 0 leaves nobody to add up gradients; give some, or set on_workers");
+  servers.nic_bandwidth = own.quantity<BytesPerSec>("nic_bandwidth", servers.nic_bandwidth);
+  if (own.has("nic_bandwidth") && servers.count == 0)
+    own.reject("nic_bandwidth", "is of machines that only serve, and count = 0; leave it out");
+  servers.hashed = own.choice("shares", kShares, 0) == 1;
+  if (servers.hashed && servers.on_workers)
+    own.reject_as_unsupported("shares",
+                              "= \"hashed\" is not expressed where workers serve, too, which get "
+                              "other shares than machines of their own; use \"even\"");
+  servers.waits = own.boolean("wait", servers.waits);
+  if (!servers.waits && servers.on_workers)
+    own.reject_as_unsupported("wait",
+                              "= false is not expressed where workers serve, too; leave on_workers "
+                              "out");
+  own.finish();
+}
+
+std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
+                                   std::int64_t num_gpus) {
+  std::vector<Problem> problems;
+  if (!plan.servers.are_used()) return problems;
+  const auto add = [&](std::string path, std::string message) {
+    problems.push_back({.path = std::move(path), .message = std::move(message)});
+  };
+  if (plan.servers.waits && plan.sites > 1)
+    add("plan.servers",
+        "adds up the gradients of all replicas, and sites don't; leave one of them "
+        "out, or set wait of the servers to false");
+  if (plan.dp * plan.cp == 1)
+    add("plan.servers", "is for gradients of several replicas; leave it out, or use more than one");
+  if (plan.zero_stage > 0)
+    add("plan.zero_stage",
+        "= " + std::to_string(plan.zero_stage) +
+            " gives every rank the sums of its part only, and servers send whole "
+            "ones; use 0");
+  if (plan.gradient_compression.is_used())
+    add("plan.gradient_compression",
+        "is not expressed for gradients that servers add up; leave it out");
+  if (!topology.data_centers.empty())
+    add("plan.servers", "stand in one data centre, and " + topology.name +
+                            " has several; use another cluster, or sites");
+  if (plan.servers.count > 0 && topology.node.nics == 0)
+    add("plan.servers.count", "= " + std::to_string(plan.servers.count) +
+                                  " are reached over a network, and the nodes of " + topology.name +
+                                  " have no network cards; give them some (nics), or leave servers "
+                                  "out");
+  if (topology.ranks_per_gpu > 1)
+    add("plan.servers", "is not expressed where ranks share GPUs; use another cluster");
+  std::int64_t nodes = 0;
+  for (const NodeGroup& group : topology.groups_for(num_gpus)) nodes += group.num_nodes;
+  if (plan.servers.on_workers && plan.servers.count > nodes)
+    add("plan.servers.count", "= " + std::to_string(plan.servers.count) + " is more than the " +
+                                  std::to_string(nodes) +
+                                  " nodes of workers, which then had nothing to serve; set "
+                                  "on_workers to false");
+  return problems;
+}
+
+Topology with_servers(const Topology& topology, const ParameterServers& servers,
+                      std::int64_t num_gpus) {
+  if (servers.count == 0) return topology;
+  Topology result = topology;
+  const Node& worker = topology.node;
+  NodeGroup machines{.num_nodes = servers.count,
+                     .node = worker,
+                     .device = topology.device,
+                     .device_profile = topology.device_profile};
+  machines.node.gpus = machines.node.nics = 1;
+  machines.node.dead_nics = machines.node.idle_nics = machines.node.idle_gpus = 0;
+  machines.node.intra = IntraNode::kNvswitch;
+  machines.node.mesh.clear();
+  machines.node.slot_bandwidth = {};
+  machines.node.nic_bandwidth = servers.nic_bandwidth.value() > 0
+                                    ? servers.nic_bandwidth
+                                    : worker.nic_bandwidth * static_cast<double>(worker.nics);
+  result.node_groups = topology.groups_for(num_gpus);
+  std::int64_t used = 0;
+  for (const NodeGroup& group : result.node_groups) used += group.num_nodes;
+  result.node_groups.push_back(machines);
+  // They have the cables behind those of all nodes.
+  const std::int64_t cabled =
+      topology.cluster_nodes > 0 ? topology.cluster_nodes : topology.num_nodes;
+  std::vector<std::int64_t>& places = result.place_of_node;
+  const bool in_order = places.empty();
+  places.resize(static_cast<std::size_t>(used + servers.count));
+  if (in_order) std::iota(places.begin(), places.begin() + used, 0);
+  std::iota(places.begin() + used, places.end(), cabled);
+  result.num_nodes = used + servers.count;
+  result.cluster_nodes = cabled + servers.count;
+  return result;
+}
+
+}  // namespace stepcast

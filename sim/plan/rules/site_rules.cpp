@@ -1,0 +1,74 @@
+#include "sim/plan/rules/site_rules.h"
+
+#include <numeric>
+#include <string>
+#include <utility>
+
+#include "sim/plan/gossip_graphs.h"
+#include "sim/plan/rules/divisors.h"
+
+namespace stepcast {
+namespace {
+
+void check_torus(std::int64_t sites, std::vector<Problem>& problems) {
+  std::int64_t side = 2;
+  while (side * side < sites) ++side;
+  if (side * side == sites) return;
+  problems.push_back(
+      {.path = "plan.sites",
+       .message = "= " + std::to_string(sites) + " must be a square for the graph \"torus\"; use " +
+                  std::to_string((side - 1) * (side - 1)) + " or " + std::to_string(side * side)});
+}
+
+/// All sites hear of each other if, and only if, no divisor of their number divides all distances.
+void check_distances(const Plan& plan, std::vector<Problem>& problems) {
+  const auto add = [&](std::string message) {
+    problems.push_back({.path = "plan.between_sites.graph", .message = std::move(message)});
+  };
+  const std::string sites = std::to_string(plan.sites) + " sites";
+  std::int64_t groups = plan.sites;
+  for (const std::vector<std::int64_t>& turn : plan.between_sites.distances)
+    for (const std::int64_t places : turn) {
+      if (places % plan.sites == 0)
+        return add("has the distance " + std::to_string(places) + ", at which each of " + sites +
+                   " is its own peer; leave it out");
+      groups = std::gcd(groups, places % plan.sites);
+    }
+  if (groups > 1)
+    add("leaves " + sites + " in " + std::to_string(groups) +
+        " groups that never hear of each other; add the distance 1");
+}
+
+}  // namespace
+
+std::vector<Problem> check_sites(const Plan& plan) {
+  if (plan.sites == 1) return {};
+  std::vector<Problem> problems;
+  const auto add = [&](const char* path, std::string message) {
+    problems.push_back({.path = path, .message = std::move(message)});
+  };
+  if (plan.dp % plan.sites != 0)
+    add("plan.sites",
+        "= " + std::to_string(plan.sites) + " must divide dp = " + std::to_string(plan.dp) + " (" +
+            divisors_text(plan.dp, plan.sites) + "), which counts the replicas of all sites");
+  if (plan.replicas.shard_group > 0)
+    add("plan.shard_group", "= " + std::to_string(plan.replicas.shard_group) +
+                                " is not expressed within sites, each of which shares out one "
+                                "copy of the weights; leave it out");
+  if (plan.replicas.offload != Offload::kNone)
+    add("plan.offload",
+        "is not expressed for sites, which exchange what lies on GPUs; leave it out");
+  if (plan.replicas.overlap_param_gather)
+    add("plan.overlap_param_gather",
+        "is not expressed for sites, which read weights when a step begins; leave it out");
+  const BetweenSites& rule = plan.between_sites;
+  if (rule.touches_gradients() && plan.gradient_compression.is_used())
+    add("plan.gradient_compression",
+        "is not expressed for sites that exchange gradients; leave it out");
+  if (rule.pattern != BetweenSites::Pattern::kGossip) return problems;
+  if (gossip_graph_of(rule).torus) check_torus(plan.sites, problems);
+  if (!rule.distances.empty()) check_distances(plan, problems);
+  return problems;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,106 @@
+#include "sim/validation/published_run.h"
+
+#include <algorithm>
+#include <cstring>
+#include <type_traits>
+#include <utility>
+
+#include "sim/scenario/stack_domain.h"
+#include "sim/stepcast.h"
+
+namespace stepcast {
+namespace {
+
+/// The figures of a report that a worker sends back as bytes; both ends are the same binary.
+struct PredictedStep {
+  double step_time_s = 0;  ///< 0: not predicted
+  double relative_sigma = 0;
+  double communication_share = 0;
+  Bytes resident, peak, held, reserved;  ///< each is the maximum over the stages
+  Grade grade = Grade::kAssumed;
+  Fit fit = Fit::kFits;
+};
+static_assert(std::is_trivially_copyable_v<PredictedStep>);
+
+std::string predicted_bytes(const Scenario& scenario) {
+  const bool ran = !scenario.published.out_of_memory;
+  const Report report =
+      ran ? predict(scenario).report : predict_memory(scenario, build_timed_programs(scenario));
+  PredictedStep step;
+  step.step_time_s = report.step_time.value();
+  step.relative_sigma = report.relative_sigma;
+  step.communication_share = report.communication_share;
+  step.grade = ran ? report.grade : scenario.stack.grade;
+  step.fit = report.fit;
+  for (const StageMemory& stage : report.memory) {
+    step.resident = std::max(step.resident, stage.peak.resident_total);
+    step.peak = std::max(step.peak, stage.peak.total);
+    step.held = std::max(step.held, stage.held);
+    step.reserved = std::max(step.reserved, stage.reserved);
+  }
+  return {reinterpret_cast<const char*>(&step), sizeof step};
+}
+
+PredictedStep step_of(const std::string& bytes) {
+  PredictedStep step;
+  STEPCAST_CHECK(bytes.size() == sizeof step, "a worker's answer has another size");
+  std::memcpy(&step, bytes.data(), sizeof step);
+  return step;
+}
+
+double gigabytes(Bytes size) { return static_cast<double>(size.value()) / 1e9; }
+
+std::optional<MemoryPair> compare_memory(Bytes measured, MemoryKind kind,
+                                         const PredictedStep& step) {
+  if (measured == Bytes(0) || kind == MemoryKind::kUnstated) return std::nullopt;
+  const Bytes predicted = kind == MemoryKind::kStatic      ? step.resident
+                          : kind == MemoryKind::kAllocated ? step.peak
+                          : kind == MemoryKind::kReserved  ? step.held
+                                                           : step.reserved;
+  return MemoryPair{.measured_gb = gigabytes(measured), .predicted_gb = gigabytes(predicted)};
+}
+
+void take_prediction(const Scenario& scenario, const PredictedStep& step, RowAnswer& answer) {
+  const Published& published = scenario.published;
+  answer.was_oom = published.out_of_memory;
+  if (published.step_time > Seconds(0)) answer.measured_s = published.step_time.value();
+  answer.grade = step.grade;
+  if (step.step_time_s > 0) {
+    answer.predicted_s = step.step_time_s;
+    answer.relative_sigma = step.relative_sigma;
+    answer.contender = {.communication_share = step.communication_share,
+                        .stack_sigma = stack_sigma(scenario),
+                        .network_sigma = scenario.network_profile.relative_sigma};
+    answer.labels.emplace_back("grade", name_of(step.grade));
+  }
+  answer.tokens = static_cast<double>(scenario.training.global_batch_size) *
+                  static_cast<double>(scenario.training.seq_len);
+  answer.peak_memory_gb = gigabytes(step.peak);
+  answer.fit = name_of(step.fit);
+  answer.predicted_oom = step.fit == Fit::kDoesNotFit;
+  answer.memory = compare_memory(published.peak_memory, published.memory_kind, step);
+  answer.reserved_memory = compare_memory(published.reserved_memory, MemoryKind::kReserved, step);
+}
+
+}  // namespace
+
+std::vector<RowAnswer> predict_runs(std::vector<PublishedRun> runs, const WorkerPoolOptions& pool) {
+  std::vector<PublishedRun*> pending;
+  for (PublishedRun& run : runs)
+    if (run.scenario) pending.push_back(&run);
+  const std::vector<WorkResult> results = map_in_workers(
+      pending.size(), [&](std::size_t i) { return predicted_bytes(*pending[i]->scenario); }, pool);
+  for (std::size_t i = 0; i < results.size(); ++i) {
+    PublishedRun& run = *pending[i];
+    if (results[i].ok())
+      take_prediction(*run.scenario, step_of(results[i].bytes), run.answer);
+    else
+      run.answer.skipped = results[i].failure.substr(0, results[i].failure.find('\n'));
+  }
+  std::vector<RowAnswer> answers;
+  answers.reserve(runs.size());
+  for (PublishedRun& run : runs) answers.push_back(std::move(run.answer));
+  return answers;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,106 @@
+#include "sim/validation/scenario_folder.h"
+
+#include <algorithm>
+#include <cctype>
+#include <filesystem>
+#include <map>
+#include <utility>
+
+#include "sim/scenario/written_out.h"
+#include "sim/validation/tables/row_library.h"
+
+namespace stepcast {
+namespace {
+
+std::vector<std::filesystem::path> json_files_below(const std::string& folder) {
+  std::vector<std::filesystem::path> files;
+  try {
+    for (const auto& entry : std::filesystem::recursive_directory_iterator(folder))
+      if (entry.path().extension() == ".json" && !entry.is_directory())
+        files.push_back(entry.path());
+  } catch (const std::filesystem::filesystem_error& error) {
+    throw Error(ErrorKind::kIo,
+                {{.file = folder, .message = "cannot be listed: " + error.code().message()}});
+  }
+  if (files.empty())
+    throw Error(ErrorKind::kInput,
+                {{.file = folder,
+                  .message = "the folder has no .json file; give a folder of scenarios with "
+                             "\"published\" figures, or a table (CSV)"}});
+  std::ranges::sort(files);
+  return files;
+}
+
+void add_labels(const Scenario& scenario, const std::string& subfolder, RowAnswer& answer) {
+  const Training& training = scenario.training;
+  answer.labels = {
+      {"family", scenario.published.family},
+      {"folder", subfolder},
+      {"source", scenario.published.source},
+      {"stack", scenario.stack.name},
+      {"cluster", scenario.topology.name},
+      {"model", scenario.model.name},
+      {"precision", std::string(precision_name(training.precision, training.formats.recipe))},
+      {"n_gpus", std::to_string(scenario.num_gpus)}};
+  // Runs of one source that differ only in their plan are what a user would choose among.
+  for (const char* label : {"source", "model", "cluster", "n_gpus", "precision"})
+    answer.ranking_group += answer.label(label) + "|";
+  answer.ranking_group += std::to_string(training.seq_len);
+}
+
+PublishedRun scenario_run(const std::filesystem::path& file, const std::string& folder,
+                          const Library& library, const std::vector<std::string>& changes) {
+  const std::filesystem::path relative = file.lexically_relative(folder);
+  PublishedRun run;
+  run.answer.id = (relative.parent_path() / relative.stem()).string();
+  try {
+    Scenario scenario = load_changed_scenario(file.string(), library, changes);
+    if (scenario.published.source.empty())
+      throw Error(ErrorKind::kInput,
+                  {{.file = file.string(),
+                    .path = "published",
+                    .message = ": missing; add the measured step_time and its source"}});
+    add_labels(scenario, relative.parent_path().string(), run.answer);
+    run.scenario = std::move(scenario);
+  } catch (const Error& error) {
+    run.answer.skipped = error.problems().front().text();
+  }
+  return run;
+}
+
+std::string safe_file_stem(const std::string& id) {
+  constexpr std::size_t kLongest = 120;
+  std::string stem = id.empty() ? "row" : id.substr(0, kLongest);
+  for (char& c : stem)
+    if (std::isalnum(static_cast<unsigned char>(c)) == 0 && c != '-' && c != '.') c = '_';
+  if (stem.front() == '.' || stem.front() == '-') stem.front() = '_';
+  return stem;
+}
+
+}  // namespace
+
+std::vector<RowAnswer> answer_scenarios(const std::string& folder, const Library& library,
+                                        const WorkerPoolOptions& pool, const std::string& stack) {
+  std::vector<std::string> changes;
+  if (!stack.empty()) changes.push_back("stack=" + anchored(stack));
+  std::vector<PublishedRun> runs;
+  for (const std::filesystem::path& file : json_files_below(folder))
+    runs.push_back(scenario_run(file, folder, library, changes));
+  return predict_runs(std::move(runs), pool);
+}
+
+std::vector<ScenarioFile> scenario_files(const std::vector<RowAnswer>& answers) {
+  std::vector<ScenarioFile> files;
+  std::map<std::string, int> uses;
+  for (const RowAnswer& answer : answers) {
+    if (answer.scenario_json.empty()) continue;
+    const std::string stem = safe_file_stem(answer.id);
+    // No stem has a "+", so a numbered name cannot be that of another row.
+    const int use = ++uses[stem];
+    files.push_back({.name = stem + (use == 1 ? "" : "+" + std::to_string(use)) + ".json",
+                     .text = answer.scenario_json});
+  }
+  return files;
+}
+
+}  // namespace stepcast

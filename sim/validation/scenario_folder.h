@@ -1,0 +1,29 @@
+// Folders of scenario files for `validate`: it reads runs from one, and writes the rows of a table
+// into one.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/validation/published_run.h"
+
+namespace stepcast {
+
+/// Predicts every .json file below `folder`, in the order of their paths; the id of a run is its
+/// path from there without the extension. A file that is no valid scenario or has no `published`
+/// is skipped with the reason. A non-empty `stack` replaces that of each scenario. Throws
+/// Error(kInput) if there is no such file, and Error(kIo) if the folder cannot be listed.
+std::vector<RowAnswer> answer_scenarios(const std::string& folder, const Library& library,
+                                        const WorkerPoolOptions& pool,
+                                        const std::string& stack = "");
+
+struct ScenarioFile {
+  std::string name;  ///< "korthikanti-001.json"
+  std::string text;
+};
+
+/// Returns the scenarios of the rows that have one. A file is named after the row's id, with "_"
+/// for characters that are unsafe in a file name, and a number added where names would collide.
+std::vector<ScenarioFile> scenario_files(const std::vector<RowAnswer>& answers);
+
+}  // namespace stepcast

@@ -1,0 +1,65 @@
+#include "sim/validation/tables/row_scenario.h"
+
+#include <utility>
+
+#include "sim/base/json_writer.h"
+#include "sim/base/quantity_text.h"
+
+namespace stepcast {
+
+RowOutcome parse_row(std::string json, std::vector<std::string> assumptions,
+                     const RowLibrary& library) {
+  try {
+    Scenario scenario = parse_scenario(json, library.shipped(), "");
+    return RowScenario{.json = std::move(json),
+                       .scenario = std::move(scenario),
+                       .assumptions = std::move(assumptions)};
+  } catch (const Error& error) {
+    Problem first = error.problems().front();
+    // Lines of the generated text mean nothing to the reader of the table.
+    if (first.file.empty()) first.line = first.column = 0;
+    return SkipReason{first.text()};
+  }
+}
+
+void write_published(JsonWriter& json, const Published& published, const std::string& id) {
+  const auto write_size = [&](std::string_view key, Bytes size) {
+    if (size > Bytes(0)) json.member(key, std::to_string(size.value()) + " B");
+  };
+  json.key("published");
+  json.begin_object();
+  if (published.out_of_memory)
+    json.member("out_of_memory", true);
+  else if (published.step_time > Seconds(0))
+    json.member("step_time", number_text(published.step_time.value(), 15) + " s");
+  write_size("peak_memory", published.peak_memory);
+  if (published.memory_kind != MemoryKind::kUnstated)
+    json.member("memory_kind", kMemoryKindNames[static_cast<std::size_t>(published.memory_kind)]);
+  write_size("reserved_memory", published.reserved_memory);
+  json.member("source", published.source.empty() ? "row " + id : published.source);
+  json.end_object();
+}
+
+SkipReason unknown_cluster(const std::string& cluster) {
+  return {"no topology file for cluster \"" + cluster +
+          "\" (a shipped name, or a path beside the table)"};
+}
+
+PublishedRun run_of(RowAnswer answer, RowOutcome outcome) {
+  if (const auto* reason = std::get_if<SkipReason>(&outcome)) {
+    answer.skipped = reason->text;
+    return {.answer = std::move(answer)};
+  }
+  auto& row = std::get<RowScenario>(outcome);
+  answer.assumptions = std::move(row.assumptions);
+  answer.scenario_json = std::move(row.json);
+  return {.answer = std::move(answer), .scenario = std::move(row.scenario)};
+}
+
+PublishedRun unreadable_run(const CsvTable& table, const CsvRecord& record, const Error& error) {
+  RowAnswer answer;
+  answer.id = CsvCells(table, record).text("id");
+  return run_of(std::move(answer), SkipReason{error.what()});
+}
+
+}  // namespace stepcast

@@ -1,0 +1,35 @@
+// Translates the cells of a table of step times ("zero1", "zb-1p") into values of a scenario, and
+// says why a row can't become a scenario. A function returns nothing for text that it doesn't know.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "sim/scenario/scenario.h"
+#include "sim/validation/tables/step_row.h"
+
+namespace stepcast {
+
+const Precision* precision_of(const std::string& name);
+std::optional<std::int64_t> zero_stage_of(const std::string& sharding);
+/// Reads what plans spell, and the table's own names for torchtitan's two kinds of selective
+/// recomputation, which are by operator and of every second layer.
+std::optional<RecomputeChoice> recompute_of(const std::string& text);
+
+bool is_interleaved(const std::string& schedule);
+/// A schedule as tables call it, and as plans spell it.
+struct PublishedSchedule {
+  std::string_view name, plan;
+  /// Published for runs whose optimizer does not wait for the norm of all gradients.
+  bool post_validation = false;
+};
+const PublishedSchedule* find_published(const std::string& name);
+
+/// Returns everything in a row that no scenario can say, or that has to be published and was not;
+/// empty where there is nothing. With `has_model` the row names the file of a model, and with
+/// `has_like` a shipped mixture says what its columns leave out.
+std::string objections_to(const StepRow& row, bool has_model, bool has_like);
+
+}  // namespace stepcast

@@ -1,0 +1,14 @@
+// Reads tables that state some settings as phrases in `notes`, the form that released versions
+// documented. Each phrase only fills in the cell of a column.
+#pragma once
+
+#include "sim/validation/tables/step_row.h"
+
+namespace stepcast {
+
+/// Fills in the cells that phrases such as "FlashAttention 2" stand for, and lists them in
+/// StepRow::from_notes. A cell that the table gives takes precedence, except for `dense_layers` and
+/// `micro_batch_size`, whose phrases correct the column.
+void fill_cells_from_notes(StepRow& row);
+
+}  // namespace stepcast

@@ -1,0 +1,82 @@
+// One line of a table of step times as it was published, before anything is decided about it. The
+// columns are those of the ledger (README of tests/validation); an empty cell is "not published".
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sim/base/csv/csv.h"
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+
+struct StepRow {
+  int line = 0;  ///< of the file
+  std::string id, kind, quality, framework, cluster, source, notes;
+  std::int64_t num_gpus = 0;
+  std::optional<std::int64_t> gpus_per_node;
+
+  std::string release;             ///< of the framework, as year and month: "26.04"
+  std::string attention, overlap;  ///< as the choices of a stack spell them
+  std::optional<bool> scatter_gather_p2p;
+
+  std::string model;
+  std::optional<std::int64_t> num_layers, hidden_size, num_heads, ffn_hidden_size, vocab_size;
+  std::string num_kv_heads;  ///< a number, or the name of another kind of attention ("mla")
+  bool gated_mlp = false;
+  std::optional<bool> tied_embeddings;
+  std::optional<std::int64_t> num_experts, experts_per_token, moe_ffn_hidden_size, dense_layers;
+  std::optional<std::int64_t> head_dim, mtp_num_layers;
+  std::optional<std::int64_t> seq_len;
+  std::string precision;
+
+  std::optional<std::int64_t> dp, tp, pp, vp, cp, ep;
+  std::optional<bool> sequence_parallel;
+  std::string sharding;  ///< "none", "zero1", "zero2", "zero3", "hsdp"
+  std::optional<std::int64_t> shard_group;
+  std::optional<std::int64_t> micro_batch_size, global_batch_size;
+  std::string schedule, recompute, cp_exchange;
+  std::optional<double> capacity_factor;
+  std::optional<double> ddp_bucket_mb;  ///< 1e6 bytes, counted in the type of the weights
+
+  std::optional<double> step_time_s;
+  std::optional<double> peak_memory_gb, reserved_memory_gb;  ///< 1e9 bytes
+  MemoryKind memory_kind = MemoryKind::kUnstated;
+  bool out_of_memory = false;  ///< the run did not fit, and says nothing of time
+
+  /// The cells that were filled in from phrases in `notes` (step_notes.h): "attention flash2".
+  std::vector<std::string> from_notes;
+};
+
+/// Returns the cell, or else `rule`; then `what` is appended to the assumptions.
+template <typename T>
+T published_or(const std::optional<T>& cell, T rule, const std::string& what,
+               std::vector<std::string>& assumptions) {
+  if (!cell) assumptions.push_back(what + " (not published)");
+  return cell.value_or(rule);
+}
+
+/// Returns whether the text is a release as year and month, such as "26.04".
+bool is_release(std::string_view text);
+
+/// What runs share among which a user would have chosen: model, cluster and number of GPUs.
+std::string choice_of(const StepRow& row);
+/// Of a step.
+double tokens_of(const StepRow& row);
+
+/// Without these, a table is none of step times.
+inline constexpr std::string_view kStepColumns[] = {
+    "id", "framework", "cluster",           "n_gpus",     "num_layers", "hidden_size",
+    "tp", "pp",        "global_batch_size", "step_time_s"};
+/// The same where a model's name or file stands for its sizes.
+inline constexpr std::string_view kStepColumnsByModel[] = {
+    "id", "framework", "cluster",           "n_gpus",     "model",
+    "tp", "pp",        "global_batch_size", "step_time_s"};
+
+/// Throws Error(kInput) with line and column on a cell that can't be read.
+StepRow read_step_row(const CsvTable& table, const CsvRecord& record);
+
+}  // namespace stepcast

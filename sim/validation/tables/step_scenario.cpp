@@ -1,0 +1,261 @@
+#include "sim/validation/tables/step_scenario.h"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+#include <utility>
+
+#include "sim/base/copy_json.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/words.h"
+#include "sim/plan/further_fields.h"
+#include "sim/validation/tables/step_cells.h"
+#include "sim/validation/tables/step_model.h"
+#include "sim/validation/tables/step_stack.h"
+
+namespace stepcast {
+namespace {
+
+/// Software from this year on scales FP8 by the current maxima of tensors (Megatron Bridge's
+/// recipes), older software by past ones.
+constexpr std::int64_t kYearOfCurrentScales = 2026;
+
+/// Writes the members `plan` and `training` of a row's scenario.
+class PlanWriter {
+ public:
+  PlanWriter(const StepRow& row, const Model& model, const Stack& stack, JsonWriter& json,
+             std::vector<std::string>& assumptions)
+      : row_(row),
+        model_(model),
+        stack_(stack),
+        json_(json),
+        assumptions_(assumptions),
+        precision_(*precision_of(row.precision)),
+        tp_(*row.tp),
+        pp_(*row.pp),
+        cp_(row.cp.value_or(1)) {}
+
+  void write_plan() {
+    json_.key("plan");
+    json_.begin_object();
+    write_degrees();
+    write_experts();
+    write_sharding();
+    write_gradient_buckets();
+    micro_batch_size_ = assumed_micro_batch_size();
+    micro_batch_size_ =
+        published_or(row_.micro_batch_size, micro_batch_size_,
+                     "micro_batch_size " + std::to_string(micro_batch_size_), assumptions_);
+    json_.member("micro_batch_size", micro_batch_size_);
+    if (pp_ > 1) write_schedule(write_stage_balance());
+    write_recompute();
+    json_.end_object();
+  }
+
+  void write_training() {
+    json_.key("training");
+    json_.begin_object();
+    json_.member("global_batch_size", *row_.global_batch_size);
+    json_.member("seq_len", *row_.seq_len);
+    json_.member("precision", precision_.name);
+    if (is_tuned_recipe(stack_.traits) && precision_.dtype == Dtype::kFp8) {
+      json_.member("low_precision_gather", true);
+      assume("low_precision_gather");
+    }
+    if (precision_.name == "fp8") {
+      const std::string recipe =
+          stack_.software.year >= kYearOfCurrentScales ? "current" : "delayed";
+      json_.member("fp8_recipe", recipe);
+      assume("fp8_recipe " + recipe);
+    }
+    json_.end_object();
+  }
+
+ private:
+  void assume(const std::string& what) { assumptions_.push_back(what + " (not published)"); }
+
+  void write_degrees() {
+    dp_ = published_or(row_.dp, std::max<std::int64_t>(row_.num_gpus / tp_ / cp_ / pp_, 1),
+                       "dp = n_gpus / (tp cp pp)", assumptions_);
+    json_.member("tp", tp_);
+    json_.member("pp", pp_);
+    json_.member("dp", dp_);
+    if (cp_ > 1) json_.member("cp", cp_);
+    if (cp_ > 1 && !row_.cp_exchange.empty()) json_.member("cp_exchange", row_.cp_exchange);
+    // MoE layers require sequence parallelism, and so does the overlap of tuned recipes.
+    const bool required = tp_ > 1 && (model_.experts.are_used() || is_tuned_recipe(stack_.traits));
+    if (row_.sequence_parallel.value_or(required)) json_.member("sequence_parallel", true);
+    if (required && !row_.sequence_parallel) assume("sequence_parallel");
+  }
+
+  void write_experts() {
+    if (row_.capacity_factor) json_.member("capacity_factor", *row_.capacity_factor);
+    if (row_.ep.value_or(1) == 1) return;
+    json_.member("ep", *row_.ep);
+    if (!is_one_of(row_.framework, {"megatron-bridge", "nemo-automodel"})) return;
+    json_.member("dispatcher", "by_node");
+    assume("tokens dispatched by node");
+  }
+
+  void write_sharding() {
+    zero_stage_ = zero_stage_of(row_.sharding).value_or(0);
+    if (zero_stage_ > 1 && pp_ > 1) {
+      // Megatron-LM accumulates unsharded gradients over the microbatches, and torchtitan's FSDP
+      // does not reshard weights between the passes of a pipeline.
+      assumptions_.push_back("weights and gradients exchanged once a step (" + row_.sharding +
+                             " under a pipeline)");
+      zero_stage_ = 1;
+    }
+    if (zero_stage_ == 0) return;
+    json_.member("zero_stage", zero_stage_);
+    if (row_.shard_group && (*row_.shard_group % cp_ != 0 || *row_.shard_group / cp_ != dp_))
+      json_.member("shard_group", *row_.shard_group);
+    // FSDP leaves its root unit gathered until the backward pass.
+    if (zero_stage_ == 3) json_.member("reshard_root", false);
+  }
+
+  /// DistributedDataParallel counts its buckets in the type of the weights, whatever is reduced.
+  void write_gradient_buckets() {
+    if (!row_.ddp_bucket_mb) return;
+    const bool doubled = stack_.traits.fp32_grad_reduce && size_of(precision_.dtype) == 2;
+    json_.member("overlap_grad_reduce", true);
+    json_.member("bucket_size", number_text(*row_.ddp_bucket_mb * (doubled ? 2 : 1)) + " MB");
+  }
+
+  /// Megatron-LM's own scripts of the SC21 table (examples/sc21/run_table_1.sh) go down from 16
+  /// sequences with the width of the model; other sources that are silent train one at a time.
+  std::int64_t assumed_micro_batch_size() const {
+    if (row_.framework != "megatron-lm-2021") return 1;
+    const std::int64_t hidden = model_.hidden_size;
+    const std::int64_t per_replica = std::max<std::int64_t>(*row_.global_batch_size / dp_, 1);
+    const std::int64_t scripted = hidden <= 4096    ? 16
+                                  : hidden <= 6144  ? 8
+                                  : hidden <= 8192  ? 4
+                                  : hidden <= 12288 ? 2
+                                                    : 1;
+    return std::gcd(scripted, per_replica);
+  }
+
+  /// Returns how layers are assigned to stages.
+  StageBalance write_stage_balance() {
+    const StageBalance own = stack_.traits.stage_balance;
+    const auto divide_evenly = [&](std::int64_t layers) {
+      return layers % pp_ == 0 && layers / pp_ % row_.vp.value_or(1) == 0;
+    };
+    if (own == StageBalance::kByComputeCost || divide_evenly(model_.num_layers)) return own;
+    const bool short_ends = divide_evenly(model_.num_layers + 2);
+    // Software that takes microbatches in groups also takes any layout of stages.
+    if (!short_ends && !stack_.traits.interleaves_groups) return own;
+    if (short_ends)
+      assumptions_.emplace_back("first and last stage hold one layer less");
+    else
+      assume("layers as evenly as possible");
+    const StageBalance balance = short_ends ? StageBalance::kEndsMinusOne : StageBalance::kBalanced;
+    json_.member("stage_balance", name_of(balance));
+    return balance;
+  }
+
+  void write_schedule(StageBalance balance) {
+    if (row_.schedule == "unknown") assumptions_.emplace_back("1F1B (schedule not published)");
+    std::int64_t chunks = row_.vp.value_or(1);
+    if (is_interleaved(row_.schedule) && !row_.vp) {
+      chunks = assumed_virtual_stages(balance);
+      assume("vp " + std::to_string(chunks));
+    }
+    const PublishedSchedule* const published = find_published(row_.schedule);
+    const std::string_view schedule = published ? published->plan : "one_f_one_b";
+    json_.member("schedule", chunks > 1 && schedule == "one_f_one_b" ? "interleaved" : schedule);
+    if (chunks > 1) json_.member("virtual_stages", chunks);
+    if (published && published->post_validation) json_.member("post_validation", true);
+  }
+
+  std::int64_t assumed_virtual_stages(StageBalance balance) const {
+    const std::int64_t layers =
+        model_.num_layers + (balance == StageBalance::kEndsMinusOne ? 2 : 0);
+    const std::int64_t microbatches = *row_.global_batch_size / dp_ / micro_batch_size_;
+    if (layers % pp_ != 0 || microbatches % pp_ != 0) return 1;
+    for (const std::int64_t chunks : {4, 3, 2})
+      if (layers / pp_ % chunks == 0) return chunks;
+    return 1;
+  }
+
+  /// A plan without `recompute` leaves open whether the software recomputes some layers.
+  void write_recompute() {
+    if (!is_one_of(row_.recompute, {"", "unknown"})) {
+      const RecomputeChoice choice = *recompute_of(row_.recompute);
+      return json_.member("recompute", recompute_text(choice.recompute, choice.detail));
+    }
+    const bool to_fit = zero_stage_ == 3 && stack_.profile.partial_recompute;
+    const Recompute assumed = !stack_.traits.flash_attention ? Recompute::kSelective
+                              : to_fit                       ? Recompute::kToFit
+                                                             : Recompute::kNone;
+    if (assumed != Recompute::kNone) json_.member("recompute", name_of(assumed));
+    assume("recompute " + std::string(name_of(assumed)));
+  }
+
+  const StepRow& row_;
+  const Model& model_;
+  const Stack& stack_;
+  JsonWriter& json_;
+  std::vector<std::string>& assumptions_;
+  const Precision& precision_;
+  const std::int64_t tp_, pp_, cp_;
+  std::int64_t dp_ = 1, zero_stage_ = 0, micro_batch_size_ = 1;
+};
+
+Published published_of(const StepRow& row) {
+  const auto bytes_of = [](const std::optional<double>& gigabytes) {
+    return Bytes(std::llround(std::clamp(gigabytes.value_or(0), 0.0, 1e6) * 1e9));
+  };
+  return {.step_time = Seconds(row.step_time_s.value_or(0)),
+          .peak_memory = bytes_of(row.peak_memory_gb),
+          .source = row.source,
+          .memory_kind = row.memory_kind,
+          .reserved_memory = bytes_of(row.reserved_memory_gb),
+          .out_of_memory = row.out_of_memory};
+}
+
+}  // namespace
+
+RowOutcome to_scenario(const StepRow& row, RowLibrary& library, const std::string& stack_name) {
+  const Model* const named = row.num_layers ? nullptr : library.model(row.model);
+  const Model* const like = row.num_layers ? library.mixture_like(row) : nullptr;
+  if (std::string text = objections_to(row, named != nullptr, like != nullptr); !text.empty())
+    return SkipReason{std::move(text)};
+  const Cluster* const cluster = library.cluster(row.cluster);
+  if (!cluster) return unknown_cluster(row.cluster);
+  std::vector<std::string> assumptions;
+  for (const std::string& cell : row.from_notes) assumptions.push_back(cell + " (notes)");
+  const auto software =
+      stack_of(row, stack_name, cluster->topology.device.generation, library, assumptions);
+  if (const auto* reason = std::get_if<SkipReason>(&software)) return *reason;
+  const auto& stack = std::get<RowStack>(software);
+  const Model model = named ? *named : model_of(row, like, assumptions);
+
+  JsonWriter json;
+  json.begin_object();
+  json.member("name", row.id);
+  json.key("model");
+  if (named)
+    json.value(library.reference(row.model));
+  else
+    write_model(json, model);
+  json.member("topology", library.reference(row.cluster));
+  json.member("num_gpus", row.num_gpus);
+  if (row.gpus_per_node) {
+    json.key("placement");
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("gpus_per_node", *row.gpus_per_node);
+    json.end_object();
+  }
+  json.key("stack");
+  copy_json(json, parse_json(stack.json, "").root());
+  PlanWriter writer(row, model, stack.stack, json, assumptions);
+  writer.write_plan();
+  writer.write_training();
+  write_published(json, published_of(row), row.id);
+  json.end_object();
+  return parse_row(json.text(), std::move(assumptions), library);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,28 @@
+// The stack that predicts a row of a table of step times: that of the row's framework and release,
+// or of the nearest year that has one, with the switches that the row's columns set.
+#pragma once
+
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "sim/validation/tables/row_scenario.h"
+
+namespace stepcast {
+
+struct RowStack {
+  std::string json;  ///< the value of the scenario's `stack`
+  Stack stack;       ///< the same software, for the rules that depend on it
+};
+
+/// Returns whether the software is one of NVIDIA's tuned recipes, which reduce gradients in 16 bits
+/// and overlap all communication.
+bool is_tuned_recipe(const Traits& traits);
+
+/// A non-empty `stack_name` replaces the row's framework. `generation` is that of the row's GPUs.
+/// The row must have passed objections_to().
+std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::string& stack_name,
+                                            const std::string& generation, RowLibrary& library,
+                                            std::vector<std::string>& assumptions);
+
+}  // namespace stepcast

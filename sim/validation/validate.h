@@ -1,0 +1,52 @@
+// `stepcast validate`: predicts every row of a table of measurements, which is recognised by its
+// header, or every scenario in a folder.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/base/csv/csv.h"
+#include "sim/base/worker_pool.h"
+#include "sim/scenario/scenario.h"
+#include "sim/validation/validation.h"
+
+namespace stepcast {
+
+enum class LedgerKind : std::uint8_t {
+  kStepTimes,
+  kDataParallel,
+  kCollectives,
+  kGemm,
+  kAttention,
+  kMemoryOps,
+  kConvolutions,
+  kMiscellaneous,
+};
+std::string_view name_of(LedgerKind kind);
+
+/// Throws Error(kInput) when no kind has this header: what the nearest lacks, and what is known.
+LedgerKind recognise(const CsvTable& table);
+/// Throws Error(kInput) for a table of anything else, too.
+void require_step_times(const CsvTable& table);
+
+struct ValidateOptions {
+  /// Labels to group by (rows of other tables carry other labels, and are not grouped by these):
+  /// columns of a step table, and "grade" of its predictions; "gpu", "dtype", "pass", "op", "impl"
+  /// of a kernel table and "kernels", what the profile has a model of each (a GPU's implementation
+  /// of attention; convolutions of a GPU, type and pass); "system", "collective", "size",
+  /// "quality", "network" of a table of collectives; "family", "folder", "source", "stack",
+  /// "cluster", "model", "precision", "n_gpus", "grade" of a folder of scenarios.
+  std::vector<std::string> by = {"framework",  "family", "kind",   "gpu",     "kernels", "dtype",
+                                 "collective", "size",   "system", "quality", "grade"};
+  /// Predicts rows of step times with this stack (a name, or a file) instead of the one that their
+  /// framework names; empty: with that.
+  std::string stack{};
+  WorkerPoolOptions pool;
+};
+
+/// Throws Error for a file that can't be read or shipped files with mistakes; rows that can't be
+/// predicted are skipped with their reason.
+Validation validate(const std::string& file, const Library& library,
+                    const ValidateOptions& options = {});
+
+}  // namespace stepcast

@@ -1,0 +1,123 @@
+// Checks the structure of the source tree: every module includes only the modules that its
+// stepcast_module() line links, and each outside library is known to one place.
+#include <gtest/gtest.h>
+
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <regex>
+#include <set>
+#include <sstream>
+#include <string>
+#include <vector>
+
+namespace {
+namespace fs = std::filesystem;
+
+const fs::path kRoot = STEPCAST_SOURCE_DIR;
+
+/// By folder: the folders that a module may include, itself among them.
+using Modules = std::map<std::string, std::set<std::string>>;
+
+/// Reads the stepcast_module() lines. A module can link only those declared before it, so the
+/// dependencies have no cycle.
+Modules declared_modules() {
+  const std::regex declaration(R"(^ *stepcast_module\(([a-z_/]+)([a-z_ ]*))");
+  Modules modules;
+  std::map<std::string, std::set<std::string>> by_name;
+  for (const char* const file : {"CMakeLists.txt", "kernels/CMakeLists.txt"}) {
+    std::ifstream in(kRoot / file);
+    for (std::string line; std::getline(in, line);) {
+      std::smatch match;
+      if (!std::regex_search(line, match, declaration)) continue;
+      const std::string folder = match[1];
+      std::set<std::string>& allowed = modules[folder] = {folder};
+      std::istringstream names(match[2]);
+      for (std::string name; names >> name;)
+        allowed.insert(by_name.at(name).begin(), by_name.at(name).end());
+      by_name[fs::path(folder).filename()] = allowed;
+      if (folder != "sim/report") continue;
+      // The public API is no folder: it is sim/stepcast.h, which builds on the reports.
+      (by_name["front"] = allowed).insert("sim/stepcast.h");
+      modules["sim/stepcast.h"] = modules["sim/stepcast.cpp"] = by_name["front"];
+    }
+  }
+  return modules;
+}
+
+/// Returns the module that has `path`, or an empty string.
+std::string module_of(const Modules& modules, fs::path path) {
+  while (!path.empty() && !modules.contains(path)) path = path.parent_path();
+  return path;
+}
+
+/// By source file under sim/ and kernels/: what it includes, with the quotes or brackets.
+std::map<std::string, std::vector<std::string>> includes_by_file() {
+  std::map<std::string, std::vector<std::string>> files;
+  for (const char* const top : {"sim", "kernels"})
+    for (const auto& entry : fs::recursive_directory_iterator(kRoot / top)) {
+      const fs::path kind = entry.path().extension();
+      if (kind != ".h" && kind != ".cpp" && kind != ".cu") continue;
+      std::vector<std::string>& included = files[entry.path().lexically_relative(kRoot)];
+      std::ifstream in(entry.path());
+      for (std::string line; std::getline(in, line);)
+        if (line.starts_with("#include ")) included.push_back(line.substr(line.find(' ') + 1));
+    }
+  return files;
+}
+
+TEST(House, EveryModuleIncludesOnlyWhatItLinks) {
+  const Modules modules = declared_modules();
+  for (const auto& [file, included] : includes_by_file()) {
+    const std::string module = module_of(modules, file);
+    ASSERT_NE(module, "") << file << " is in no module";
+    for (const std::string& header : included) {
+      if (!header.starts_with('"')) continue;
+      const std::string other = module_of(modules, header.substr(1, header.rfind('"') - 1));
+      EXPECT_TRUE(modules.at(module).contains(other))
+          << file << " includes " << header << ", which " << module << " does not link";
+    }
+  }
+}
+
+TEST(House, LoweringSeesNoTimesAndTheEngineNoPlan) {
+  const Modules modules = declared_modules();
+  EXPECT_FALSE(modules.at("sim/lowering").contains("sim/cost"));
+  EXPECT_FALSE(modules.at("sim/engine").contains("sim/plan"));
+  EXPECT_FALSE(modules.at("kernels/cuda/ops").contains("kernels/cpu"));
+}
+
+TEST(House, EachOutsideLibraryIsKnownToOnePlace) {
+  const std::map<std::string, std::string> places = {
+      {"<simgrid", "sim/network/"}, {"<nlohmann", "sim/base/"},    {"<sqlite3", "sim/study/"},
+      {"<cblas", "kernels/cpu/"},   {"<cuda", "kernels/cuda/"},    {"<cublas", "kernels/cuda/"},
+      {"<cudnn", "kernels/cuda/"},  {"<nccl", "kernels/cuda/"},    {"<mma", "kernels/cuda/"},
+      {"<omp", "kernels/onednn/"},  {"<oneapi", "kernels/onednn/"}};
+  for (const auto& [file, included] : includes_by_file())
+    for (const std::string& header : included)
+      for (const auto& [library, place] : places)
+        EXPECT_TRUE(!header.starts_with(library) || file.starts_with(place))
+            << file << " includes " << header << ", which belongs in " << place;
+}
+
+TEST(House, NoFolderOfSourcesHasMoreThanFiftyFiles) {
+  std::map<fs::path, int> files;
+  for (const char* const top : {"sim", "kernels", "tools/cli"})
+    for (const auto& entry : fs::recursive_directory_iterator(kRoot / top))
+      if (entry.is_regular_file() && entry.path().extension() != ".md")
+        ++files[entry.path().parent_path()];
+  for (const auto& [folder, count] : files) EXPECT_LE(count, 50) << folder;
+}
+
+TEST(House, TheTopLevelHoldsNothingElse) {
+  const std::set<std::string> agreed = {"CMakeLists.txt", "sim",       "kernels", "models",
+                                        "topologies",     "scenarios", "tests",   "tools",
+                                        "README.md",      "LICENSE"};
+  for (const auto& entry : fs::directory_iterator(kRoot)) {
+    const std::string name = entry.path().filename();
+    const bool built = name.starts_with("build");
+    EXPECT_TRUE(name.starts_with(".") || built || agreed.contains(name)) << name;
+  }
+}
+
+}  // namespace

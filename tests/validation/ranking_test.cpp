@@ -1,0 +1,36 @@
+#include "sim/validation/ranking.h"
+
+#include <gtest/gtest.h>
+
+namespace stepcast {
+namespace {
+
+RankedRun run(double measured, double predicted) {
+  RankedRun result;
+  result.measured = measured;
+  result.predicted.figure = predicted;
+  return result;
+}
+
+TEST(Ranking, FollowingPredictionsCostsWhatThePickedRunTakesLonger) {
+  // The first pick takes 12 for 10; the best one comes third.
+  const RankingSummary ranking =
+      rank({{"question", {run(20, 9), run(12, 5), run(10, 8), run(15, 6)}}});
+  EXPECT_EQ(ranking.groups, 1);
+  EXPECT_DOUBLE_EQ(ranking.regret, 0.2);
+  EXPECT_DOUBLE_EQ(ranking.regret_of_3, 0);
+}
+
+TEST(Ranking, TiesAreThoseThatMayWellBeBetter) {
+  // 2 % behind it can't be told, 50 % behind it can.
+  const std::vector<RankedRun> held = {run(11, 1), run(10, 1.02), run(13, 1.5)};
+  const std::vector<RankedRun> missed = {run(11, 1), run(12, 1.02), run(10, 1.5)};
+  const RankingSummary ranking = rank({{"held", held}, {"missed", missed}});
+  EXPECT_DOUBLE_EQ(ranking.ties, 2);
+  EXPECT_DOUBLE_EQ(ranking.ties_hold_best, 0.5);
+}
+
+TEST(Ranking, ASingleRunIsNoChoice) { EXPECT_EQ(rank({{"one", {run(1, 1)}}}).groups, 0); }
+
+}  // namespace
+}  // namespace stepcast

@@ -1,0 +1,47 @@
+#include "sim/validation/tables/step_notes.h"
+
+#include <gtest/gtest.h>
+
+namespace stepcast {
+namespace {
+
+StepRow with_notes(const std::string& notes, StepRow row = {}) {
+  row.notes = notes;
+  fill_cells_from_notes(row);
+  return row;
+}
+
+TEST(StepNotes, PhrasesFillTheirColumnsAndAreListed) {
+  const StepRow row = with_notes("core 0.6; FlashAttention 2; sends whole tensors between stages");
+  EXPECT_EQ(row.attention, "flash2");
+  EXPECT_EQ(row.scatter_gather_p2p, false);
+  EXPECT_EQ(row.from_notes, (std::vector<std::string>{"attention flash2", "scatter_gather_p2p 0"}));
+  EXPECT_EQ(with_notes("CP all-to-all").cp_exchange, "ulysses");
+  EXPECT_EQ(with_notes("w/o MTP").mtp_num_layers, 0);
+}
+
+TEST(StepNotes, AColumnTakesPrecedence) {
+  StepRow given;
+  given.attention = "cudnn";
+  const StepRow row = with_notes("FlashAttention 2", given);
+  EXPECT_EQ(row.attention, "cudnn");
+  EXPECT_TRUE(row.from_notes.empty());
+}
+
+TEST(StepNotes, NumbersFollowTheirPhrases) {
+  EXPECT_EQ(with_notes("24 heads of 128, wider than the hidden size").head_dim, 128);
+  EXPECT_EQ(with_notes("CE fusion; dense_layers=1; 8 GPUs").dense_layers, 1);
+  EXPECT_EQ(with_notes("fp32 accumulation; ddp bucket 25 MB; async").ddp_bucket_mb, 25);
+  EXPECT_EQ(with_notes("NeMo 26.04.01; dropless").release, "26.04");
+  EXPECT_TRUE(with_notes("heads of state; ddp bucket large; NeMo 3").from_notes.empty());
+}
+
+TEST(StepNotes, OnlyExpertsDropTokens) {
+  StepRow experts;
+  experts.num_experts = 8;
+  EXPECT_EQ(with_notes("even load, token-drop", experts).capacity_factor, 1);
+  EXPECT_EQ(with_notes("token-drop").capacity_factor, std::nullopt);
+}
+
+}  // namespace
+}  // namespace stepcast

@@ -1,0 +1,104 @@
+// The only file that includes CLI11, which takes seconds to compile.
+#include "tools/cli/common/parser.h"
+
+#include <CLI/App.hpp>
+#include <CLI/Config.hpp>
+#include <CLI/Formatter.hpp>
+#include <CLI/Validators.hpp>
+#include <algorithm>
+#include <cstdlib>
+#include <map>
+#include <type_traits>
+
+#include "sim/base/error.h"
+#include "sim/base/printed.h"
+
+namespace stepcast::cli {
+namespace {
+
+/// CLI11's own range lets "nan" through and writes its limits with all of their digits.
+CLI::Validator number_in(double least, double most) {
+  const std::string range = printed("%g to %g", least, most);
+  return {[=](const std::string& text) -> std::string {
+            char* end = nullptr;
+            const double value = std::strtod(text.c_str(), &end);
+            if (end != text.c_str() && *end == '\0' && value >= least && value <= most) return {};
+            return "\"" + text + "\" is no number from " + range;
+          },
+          "in [" + printed("%g - %g", least, most) + "]"};
+}
+
+CLI::Option* declare(CLI::App& app, const Option& option) {
+  CLI::Option* declared = std::visit(
+      [&](auto* value) {
+        if constexpr (std::is_same_v<decltype(value), bool*>)
+          return app.add_flag(option.names, *value, option.help);
+        else
+          return app.add_option(option.names, *value, option.help);
+      },
+      option.target);
+  if (option.is_required) declared->required();
+  if (option.delimiter) declared->delimiter(*option.delimiter);
+  if (option.repeats) declared->take_all();
+  if (option.bare_value) declared->expected(0, 1)->default_str(*option.bare_value);
+  if (option.shows_default) declared->capture_default_str();
+  if (!option.choices.empty()) declared->check(CLI::IsMember(option.choices));
+  if (const auto& range = option.whole_range)
+    declared->check(CLI::Range(range->first, range->second));
+  if (const auto& range = option.number_range)
+    declared->check(number_in(range->first, range->second));
+  const bool is_real = std::holds_alternative<double*>(option.target) ||
+                       std::holds_alternative<std::optional<double>*>(option.target);
+  STEPCAST_CHECK(!is_real || option.number_range,
+                 option.names + " needs number_in(), or it would accept NaN and infinity");
+  return declared;
+}
+
+/// By our option, which is known to others by its address.
+using Declared = std::map<const Option*, CLI::Option*>;
+
+Declared declare(CLI::App& app, const Options& options) {
+  Declared declared;
+  for (const Option& option : options.all()) declared[&option] = declare(app, option);
+  for (const Option& option : options.all()) {
+    for (const Option* other : option.needed) declared[&option]->needs(declared[other]);
+    for (const Option* other : option.excluded) declared[&option]->excludes(declared[other]);
+  }
+  return declared;
+}
+
+/// CLI11 breaks some messages into lines.
+std::string one_line(std::string text) {
+  std::replace(text.begin(), text.end(), '\n', ' ');
+  return text;
+}
+
+}  // namespace
+
+Parsed parse(const About& about, std::deque<Command>& commands, int argc, char** argv) {
+  CLI::App app(about.description, "stepcast");
+  app.require_subcommand(1);
+  app.set_version_flag("--version", about.version);
+  app.footer(about.footer);
+  Parsed parsed;
+  for (Command& command : commands) {
+    CLI::App* subcommand = app.add_subcommand(command.name, command.description);
+    subcommand->allow_extras(command.options.ignores_others());
+    subcommand->callback([&, declared = declare(*subcommand, command.options)] {
+      parsed.command = &command;
+      for (Option& option : command.options.all()) option.given = declared.at(&option)->count() > 0;
+    });
+  }
+  try {
+    app.parse(argc, argv);
+    return parsed;
+  } catch (const CLI::CallForHelp&) {
+    return {.command = nullptr, .text = app.help(), .wrong = false};
+  } catch (const CLI::CallForVersion& version) {
+    return {.command = nullptr, .text = std::string(version.what()) + "\n", .wrong = false};
+  } catch (const CLI::ParseError& error) {
+    return {.command = nullptr, .text = one_line(error.what()), .wrong = true};
+  }
+}
+
+}  // namespace stepcast::cli

@@ -1,0 +1,378 @@
+// stepcast live: the programs that predict simulates, executed.
+#include <algorithm>
+#include <cstdio>
+#include <exception>
+#include <memory>
+#include <optional>
+
+#include "kernels/runtime/compare/comparison.h"
+#include "kernels/runtime/compare/period.h"
+#include "kernels/runtime/ranks/rank_main.h"
+#include "kernels/runtime/training/image_folder.h"
+#include "sim/base/file_io.h"
+#include "sim/base/fingerprint.h"
+#include "sim/base/input_guard.h"
+#include "sim/base/quantity_text.h"
+#include "sim/model/optimizers.h"
+#include "sim/plan/step_flops.h"
+#include "sim/stepcast.h"
+#include "tools/cli/commands.h"
+#include "tools/cli/common/memory_fit.h"
+#include "tools/cli/common/trace_file.h"
+#include "tools/cli/live/live_batches.h"
+#include "tools/cli/live/live_course.h"
+#include "tools/cli/live/live_device.h"
+#include "tools/cli/live/live_losses.h"
+#include "tools/cli/live/live_page.h"
+#include "tools/cli/live/live_ranks.h"
+#include "tools/cli/live/live_report.h"
+
+namespace stepcast::cli {
+namespace {
+
+/// Ranks per core; beyond it a run measures the system's scheduler.
+constexpr std::size_t kMostSharing = 8;
+
+struct LiveArguments {
+  std::string scenario;
+  std::int64_t steps = 20;
+  std::int64_t rounds = 8;
+  std::uint64_t seed = 1;
+  std::optional<double> learning_rate;
+  double stand_still_s = 10;
+  std::string device = "auto", text, images, trace, loss_csv, tensorboard, page;
+  CourseArguments course;
+  const Option* seed_option = nullptr;  ///< says whether it was given
+  bool reference = false, through_host = false, json = false, compare = false, local = false;
+};
+
+/// What ranks are to have in common beside LiveOptions.
+std::string choices_of(const LiveArguments& arguments, const TrainingCourse& course,
+                       const BatchSource& batches, const LiveRanks& ranks) {
+  std::string text = "device " + arguments.device + course_text(course);
+  if (arguments.through_host) text += ", through the host";
+  if (arguments.reference) text += ", plain loops";
+  if (ranks.on_this_machine()) return text;
+  if (const auto* const images = dynamic_cast<const ImageFolder*>(&batches))
+    return text + ", images with fingerprint " + std::to_string(images->print());
+  if (arguments.text.empty()) return text;
+  return text + ", a text with fingerprint " +
+         std::to_string(fingerprint(read_text_file(arguments.text, kMostTextBytes)));
+}
+
+void check_cores(const Job& job) {
+  const std::size_t cores = usable_cores().size();
+  if (job.ranks.size() > kMostSharing * cores)
+    throw Error(ErrorKind::kUnsupported,
+                std::to_string(job.ranks.size()) + " ranks on the " + std::to_string(cores) +
+                    " cores of this machine would mostly wait for each other; at most " +
+                    std::to_string(kMostSharing * cores) + " are run");
+}
+
+/// When each op of the last step ran, from the step's begin.
+Trace last_step(const LiveOutcome& outcome) {
+  double begin = 0;
+  for (const RankRecords& rank : outcome.ranks)
+    if (!rank.last_ops.empty() && (begin == 0 || rank.last_ops.front().begin < begin))
+      begin = rank.last_ops.front().begin;
+  Trace trace{.spans = {}, .complete = outcome.failure.empty()};
+  for (std::size_t r = 0; r < outcome.ranks.size(); ++r)
+    for (const TimedOp& op : outcome.ranks[r].last_ops)
+      trace.spans.push_back({.rank = static_cast<Rank>(r),
+                             .call = op.call,
+                             .op = op.op,
+                             .begin = Seconds(op.begin - begin),
+                             .end = Seconds(op.end - begin)});
+  return trace;
+}
+
+void write_trace(const LiveRun& run, const std::string& file) {
+  if (run.comparison && run.comparison->not_measurable.empty())
+    return write_both_traces(run.job, run.comparison->predicted_trace,
+                             run.comparison->measured_trace, "predicted", "measured", file);
+  std::vector<std::vector<Bytes>> memory;
+  for (const Program& program : run.job.programs) memory.push_back(memory_by_call(program));
+  write_trace_file(run.job, last_step(run.outcome), memory, file);
+}
+
+std::vector<const RankRecords*> pointers_to(const std::vector<RankRecords>& ranks) {
+  std::vector<const RankRecords*> pointers;
+  for (const RankRecords& rank : ranks) pointers.push_back(&rank);
+  return pointers;
+}
+
+/// Results and files: each is tried, whatever became of those before it. Returns what went wrong
+/// first; empty: nothing did.
+std::optional<Error> put_out(const LiveArguments& arguments, const LiveRun& run) {
+  std::optional<Error> first;
+  const auto attempt = [&](const auto& output) {
+    try {
+      output();
+    } catch (const Error& error) {
+      if (!first) first = error;
+    }
+  };
+  attempt([&] { print(arguments.json ? live_json(run) : live_table(run)); });
+  if (!arguments.loss_csv.empty())
+    attempt([&] {
+      write_losses(run.outcome.losses(run.job), first_step(run), run.outcome.failure.empty(),
+                   arguments.loss_csv);
+    });
+  if (!arguments.trace.empty()) attempt([&] { write_trace(run, arguments.trace); });
+  if (!arguments.page.empty()) attempt([&] { write_output(arguments.page, live_page(run)); });
+  if (run.events) attempt([&] { run.events->update(pointers_to(run.outcome.ranks)); });
+  for (const RankRecords& rank : run.outcome.ranks)
+    for (const std::string& why : rank.not_written)
+      attempt([&] { throw Error(ErrorKind::kIo, why); });
+  return first;
+}
+
+/// To be called after everything else: what a run measured until it went wrong is not lost.
+void raise_failures(const LiveRun& run) {
+  if (!run.outcome.failure.empty()) throw Error(ErrorKind::kLiveRank, run.outcome.failure);
+  for (const ComparedMemory& rank : run.memory)
+    if (rank.measured != rank.predicted)
+      throw Error(ErrorKind::kLiveRank,
+                  rank.name + " had " + std::to_string(rank.measured.value()) +
+                      " bytes alive at its peak, and the memory walk says " +
+                      std::to_string(rank.predicted.value()) + "; please report this scenario");
+}
+
+void check_ranks(const LiveRanks& ranks, const Job& job) {
+  if (ranks.on_this_machine()) check_cores(job);
+}
+
+/// All but the platform.
+LiveOptions options_of(const LiveArguments& arguments, const Scenario& scenario, std::uint64_t seed,
+                       const BatchSource& batches) {
+  return {.batches = &batches,
+          .adam = {.learning_rate = arguments.learning_rate.value_or(
+                       find_optimizer(scenario.training.optimizer).learning_rate)},
+          .seed = seed,
+          .steps = arguments.compare ? kWarmUpSteps : arguments.steps,
+          .rounds = arguments.compare ? arguments.rounds : 0,
+          .keeps_channels = !arguments.tensorboard.empty(),
+          .stand_still_s = arguments.stand_still_s};
+}
+
+/// `course` outlives the run.
+void follow(TrainingCourse& course, LiveOptions& options) {
+  course.rate.rate = options.adam.learning_rate;
+  course.batches = options.batches;
+  options.companion = companion_of(course);
+  options.tellings = tellings(course, options.steps);
+}
+
+/// Of who speaks. Returns what went wrong: the others wait for a word before they end.
+std::exception_ptr try_to_compare(const LiveRanks& ranks, LiveRun& run) {
+  try {
+    if (ranks.speaks()) run.comparison = compare(run.scenario, run.job, run.outcome);
+  } catch (...) {
+    return std::current_exception();
+  }
+  return nullptr;
+}
+
+/// Runs the ranks and compares, and once more when other programs were in the way. Returns whether
+/// the comparison was measurable, on every rank.
+bool run_and_compare(LiveRanks& ranks, const LiveOptions& options, LiveRun& run) {
+  for (bool is_first = true;; is_first = false) {
+    run.outcome = ranks.run(run.job, options);
+    const std::exception_ptr wrong = try_to_compare(ranks, run);
+    if (!run.outcome.failure.empty()) return false;  // the other ranks that mpirun started are gone
+    const bool has_result = !wrong && run.comparison;
+    const bool measurable = ranks.agree(has_result && run.comparison->not_measurable.empty());
+    const bool again = ranks.agree(is_first && has_result && run.comparison->worth_another_try);
+    if (wrong) std::rethrow_exception(wrong);
+    if (!again) return measurable;
+    if (!has_result) continue;
+    run.first_attempt = run.comparison->not_measurable;
+    std::fprintf(stderr, "not measurable: %s. Trying once more\n", run.first_attempt.c_str());
+  }
+}
+
+void run_comparison(LiveRanks& ranks, LiveOptions options, LiveRun& run) {
+  const std::vector<AlikeSteps> kinds = steps_to_repeat(run.job);
+  if (kinds.empty()) {
+    run_and_compare(ranks, options, run);
+    return;
+  }
+  std::vector<LiveComparison> comparisons;
+  for (const AlikeSteps& kind : kinds) {
+    options.repeated_step = kind.first;
+    if (!run_and_compare(ranks, options, run)) break;
+    if (run.comparison) comparisons.push_back(*run.comparison);
+  }
+  if (comparisons.size() == kinds.size()) run.comparison = mean_over_period(kinds, comparisons);
+}
+
+/// Null where nobody asked for them, or another rank writes them.
+std::unique_ptr<RunEvents> events_of(const LiveArguments& arguments, const LiveRanks& ranks,
+                                     const LiveRun& run) {
+  if (arguments.tensorboard.empty() || !ranks.speaks()) return nullptr;
+  return std::make_unique<RunEvents>(arguments.tensorboard, run.job,
+                                     step_tokens(run.scenario.model, run.scenario.training));
+}
+
+/// While ranks run. What can't be written is no matter here: the end of the run says it.
+void write_quietly(RunEvents& events, std::span<const RankRecords* const> ranks) {
+  try {
+    events.update(ranks);
+  } catch (const Error&) {
+  }
+}
+
+/// Prints and writes the outcome, whatever it is, and throws what went wrong.
+void conclude(const LiveArguments& arguments, LiveRun& run) {
+  run.memory = compare_memory(run.job, run.outcome);
+  // The losses of a repeated step are not those of the scenario's training.
+  if (arguments.compare && !steps_to_repeat(run.job).empty())
+    for (RankRecords& rank : run.outcome.ranks)
+      rank.steps.resize(std::min<std::size_t>(rank.steps.size(), kWarmUpSteps));
+  const std::optional<Error> not_put_out = put_out(arguments, run);
+  if (not_put_out && !run.outcome.failure.empty())
+    std::fprintf(stderr, "%s\n", not_put_out->what());
+  raise_failures(run);
+  if (not_put_out) throw *not_put_out;
+}
+
+void check_devices(const Scenario& scenario) {
+  if (!scenario.further_devices.empty())
+    throw Error(ErrorKind::kUnsupported,
+                scenario.file +
+                    ": the plan uses nodes of several devices, "
+                    "and live ranks are all alike; take nodes of one device");
+}
+
+/// An hour of training is not to end at a folder that is not there. (Under mpirun the folder may be
+/// on another machine.)
+void check_outputs(const LiveArguments& arguments, const LiveRanks& ranks) {
+  if (is_same_file(arguments.course.resume, arguments.course.save))
+    allow_update(arguments.course.save);
+  for (const std::string& file :
+       {arguments.trace, arguments.loss_csv, arguments.course.save, arguments.page})
+    if (!file.empty()) ranks.on_this_machine() ? check_can_write(file) : announce_output(file);
+}
+
+int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
+  const Library library = find_library();
+  const Scenario scenario = load_scenario(arguments.scenario, library);
+  check_devices(scenario);
+  if (arguments.compare) check_comparable(scenario);
+  LiveRun run{.scenario = scenario, .job = build_programs(scenario), .outcome = {}, .memory = {}};
+  require_fit(scenario, predict_memory(scenario, run.job));
+  check_ranks(ranks, run.job);
+  check_outputs(arguments, ranks);
+  std::uint64_t seed = arguments.seed;
+  TrainingCourse course = course_of(arguments.course, scenario, run.job, arguments.steps, seed,
+                                    arguments.seed_option->given);
+  if (!arguments.tensorboard.empty()) course.compared_sites = scenario.plan.sites;
+  const bool holds_out = arguments.course.evaluate_every > 0;
+  const auto batches = arguments.images.empty()
+                           ? live_batches(arguments.text, holds_out, scenario, seed)
+                           : live_images(arguments.images, holds_out, scenario, seed);
+  LiveOptions options = options_of(arguments, scenario, seed, *batches);
+  if (!arguments.compare) follow(course, options);
+  const auto last_words = [&](const LiveOutcome& outcome, const std::string& device) {
+    run.outcome = outcome;
+    run.device = device;
+    run.peak.unknown = "rank 0, which knows it, is gone";
+    if (arguments.compare) run.comparison = compare(run.scenario, run.job, run.outcome);
+    conclude(arguments, run);
+  };
+  if (const auto code = ranks.look_after(run.job, options, last_words)) return *code;
+  ranks.check_agreement(run.job, options, choices_of(arguments, course, *batches, ranks));
+  const ChosenDevice device = choose_device({.device = arguments.device,
+                                             .reference = arguments.reference,
+                                             .through_host = arguments.through_host},
+                                            ranks, scenario, run.job, library);
+  ranks.computes_on(run.device = device.name);
+  run.peak = device.peak;
+  options.platform = device.platform.get();
+  LossFile losses(arguments.loss_csv);
+  if (course.resumed) losses.begin_at(course.resumed->progress.position.steps + 1);
+  if (!arguments.loss_csv.empty())
+    options.losses = [&](const std::vector<double>& so_far) { losses.update(so_far); };
+  const std::unique_ptr<RunEvents> events = events_of(arguments, ranks, run);
+  run.events = events.get();
+  if (events) options.records = [&](const auto& so_far) { write_quietly(*events, so_far); };
+  if (arguments.compare)
+    run_comparison(ranks, options, run);
+  else
+    run.outcome = ranks.run(run.job, options);
+  if (ranks.speaks()) conclude(arguments, run);
+  return 0;
+}
+
+int live_command(const LiveArguments& arguments) {
+  const std::unique_ptr<LiveRanks> ranks = live_ranks(arguments.local, arguments.stand_still_s);
+  try {
+    return live_on(*ranks, arguments);
+  } catch (...) {
+    return ranks->end(failure_of(std::current_exception()));
+  }
+}
+
+}  // namespace
+
+int refuse_live(const Failure& failure, bool local) {
+  return live_ranks(local, LiveArguments{}.stand_still_s)->end(failure);
+}
+
+void add_live(Options& options, std::function<int()>& run) {
+  const auto arguments = std::make_shared<LiveArguments>();
+  options.add("scenario", arguments->scenario, "a shipped name (live-*) or a file")
+      .named_in("scenarios")
+      .required();
+  const Option& steps =
+      options.add("--steps", arguments->steps, "steps to train (20)").between(1, 1'000'000);
+  arguments->seed_option =
+      &options
+           .add("--seed", arguments->seed,
+                "of weights and data (1; with --resume that of the saved training)")
+           .number_in(0, 9007199254740992.0);
+  options
+      .add("--learning-rate", arguments->learning_rate,
+           "instead of the optimizer's own (stepcast list optimizers)")
+      .number_in(0, 1e30);
+  const Option& text =
+      options.add("--text", arguments->text, "train on the bytes of a file, not on a made-up task");
+  options
+      .add("--images", arguments->images,
+           "train on a folder that has a folder of PNG or JPEG files for each class")
+      .excludes(text);
+  options
+      .add("--device", arguments->device,
+           "cpu: cores; cuda: GPUs; auto: what the scenario's topology has (auto)")
+      .one_of({"cpu", "cuda", "auto"});
+  options.add("--reference", arguments->reference, "plain loops instead of fast kernels");
+  options.add("--through-host", arguments->through_host,
+              "GPUs communicate by memory of the host, as those that share one do, not by NCCL");
+  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("--trace", arguments->trace,
+              "write a Chrome trace of the last step (.json or .json.gz) for Perfetto; with "
+              "--compare the predicted step beside a measured one");
+  options.add("--report", arguments->page,
+              "write a web page with pictures, one file that needs no network");
+  const Option& tensorboard =
+      options.add("--tensorboard", arguments->tensorboard,
+                  "write losses, times, waits and bytes sent as curves into a folder of the run");
+  options.add("--loss-csv", arguments->loss_csv, "write step,loss to a file");
+  options
+      .add("--stand-still", arguments->stand_still_s,
+           "seconds after which a rank that does nothing has failed (10)")
+      .number_in(2, 1e6);
+  options.add("--local", arguments->local,
+              "ranks on this machine, though mpirun started this process");
+  Option& compare = options.add(
+      "--compare", arguments->compare,
+      "time kernels and steps in turn, predict the steps from the kernels, and print both");
+  compare.excludes(steps).excludes(tensorboard);  // it has rounds
+  options.add("--rounds", arguments->rounds, "with --compare: of kernels and 4 steps (8)")
+      .between(2, 10'000)
+      .needs(compare);
+  add_course_options(options, arguments->course, compare);
+  run = [arguments] { return live_command(*arguments); };
+}
+
+}  // namespace stepcast::cli

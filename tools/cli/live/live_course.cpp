@@ -1,0 +1,135 @@
+#include "tools/cli/live/live_course.h"
+
+#include <utility>
+
+#include "sim/base/printed.h"
+
+namespace stepcast::cli {
+namespace {
+
+constexpr std::int64_t kMostSteps = 1'000'000'000;
+
+std::vector<std::string> schedule_names() {
+  std::vector<std::string> names;
+  for (const RateSchedule& row : rate_schedules()) names.emplace_back(row.name);
+  return names;
+}
+
+void add_model_files(Options& options, CourseArguments& arguments, const Option& compare) {
+  Option& save =
+      options.add("--save", arguments.save,
+                  "write the whole model with the optimizer's state behind the last step "
+                  "(safetensors), whatever the plan");
+  save.excludes(compare);
+  options.add("--save-every", arguments.save_every, "with --save: also every so many steps")
+      .between(1, kMostSteps)
+      .needs(save);
+  options
+      .add("--resume", arguments.resume,
+           "go on with a model that --save wrote, under this plan or any other")
+      .excludes(compare);
+}
+
+void add_rates(Options& options, CourseArguments& arguments, const Option& compare) {
+  RateSettings& rate = arguments.rate;
+  options
+      .add("--rate-schedule", rate.schedule,
+           "of the learning rate: constant, linear, cosine, or step by step (constant)")
+      .one_of(schedule_names())
+      .excludes(compare);
+  options.add("--warm-up", rate.warm_up, "steps in which the learning rate rises from 0 (0)")
+      .between(0, kMostSteps)
+      .excludes(compare);
+  options
+      .add("--schedule-steps", rate.steps,
+           "the step at which the rate is at its lowest (the last one of the run)")
+      .between(1, kMostSteps)
+      .excludes(compare);
+  options.add("--lowest-rate", rate.lowest, "as a part of the learning rate (0)")
+      .number_in(0, 1)
+      .excludes(compare);
+  options.add("--lower-every", rate.every, "steps, of the schedule \"step\" (1000)")
+      .between(1, kMostSteps)
+      .excludes(compare);
+  options
+      .add("--lower-by", rate.factor,
+           "what the rate is multiplied by, of --lower-every and --patience (0.1)")
+      .number_in(0, 1)
+      .excludes(compare);
+}
+
+void add_evaluations(Options& options, CourseArguments& arguments, const Option& compare) {
+  Option& every = options.add("--evaluate-every", arguments.evaluate_every,
+                              "steps after which the loss on held-out data is measured; of --text "
+                              "the last tenth is held out");
+  every.between(1, kMostSteps).excludes(compare);
+  options.add("--evaluation-steps", arguments.evaluation_steps, "batches of an evaluation (1)")
+      .between(1, 10'000)
+      .needs(every);
+  options
+      .add("--patience", arguments.patience,
+           "evaluations without a lower loss after which the learning rate is lowered")
+      .between(1, kMostSteps)
+      .needs(every);
+}
+
+}  // namespace
+
+void add_course_options(Options& options, CourseArguments& arguments, const Option& compare) {
+  add_model_files(options, arguments, compare);
+  add_rates(options, arguments, compare);
+  add_evaluations(options, arguments, compare);
+}
+
+TrainingCourse course_of(const CourseArguments& arguments, const Scenario& scenario, const Job& job,
+                         std::int64_t steps, std::uint64_t& seed, bool given) {
+  TrainingCourse course{
+      .rate = arguments.rate,
+      .last_step = steps,
+      .save = arguments.save,
+      .save_every = arguments.save_every,
+      .evaluate_every = arguments.evaluate_every,
+      .evaluation_steps = arguments.evaluation_steps,
+      .plateau = {.patience = arguments.patience, .factor = arguments.rate.factor}};
+  if (!arguments.resume.empty() || !arguments.save.empty())
+    course.layout = layout_of(scenario, job);
+  if (!arguments.resume.empty()) {
+    Safetensors file(arguments.resume);
+    const SavedProgress progress = check_saved(file, arguments.resume, course.layout, scenario);
+    course.before = plateau_in(file.metadata());
+    course.last_step += progress.position.steps;
+    if (!given) seed = progress.seed;
+    course.resumed = TrainingCourse::Resumed{.file = std::move(file), .progress = progress};
+  }
+  if (course.rate.steps == 0) course.rate.steps = course.last_step;
+  course.metadata = {{"format", "stepcast.model/1"},
+                     {"model", scenario.model.name},
+                     {"optimizer", scenario.training.optimizer},
+                     {"seed", std::to_string(seed)}};
+  return course;
+}
+
+std::string course_text(const TrainingCourse& course) {
+  const RateSettings& rate = course.rate;
+  std::string text;
+  if (rate.schedule != RateSettings{}.schedule || rate.warm_up > 0)
+    text += printed(", %s rate over %lld steps, warm-up %lld, lowest %g, every %lld by %g",
+                    rate.schedule.c_str(), static_cast<long long>(rate.steps),
+                    static_cast<long long>(rate.warm_up), rate.lowest,
+                    static_cast<long long>(rate.every), rate.factor);
+  if (course.compared_sites > 1) text += ", sites compared";
+  if (course.resumed)
+    text += printed(", resumed at step %lld",
+                    static_cast<long long>(course.resumed->progress.position.steps));
+  if (!course.save.empty())
+    text += printed(", saved every %lld steps to ", static_cast<long long>(course.save_every)) +
+            course.save;
+  if (course.evaluate_every > 0)
+    text += printed(", evaluated every %lld steps by %lld, patience %lld",
+                    static_cast<long long>(course.evaluate_every),
+                    static_cast<long long>(course.evaluation_steps),
+                    static_cast<long long>(course.plateau.patience));
+  return text;
+}
+
+}  // namespace stepcast::cli

@@ -1,0 +1,123 @@
+// stepcast methods: one small model trained by several methods, beside the time of their steps on a
+// cluster.
+#include <memory>
+
+#include "kernels/runtime/live/batch_source.h"
+#include "kernels/runtime/training/course.h"
+#include "kernels/runtime/training/method_curves.h"
+#include "sim/model/optimizers.h"
+#include "sim/scenario/methods.h"
+#include "sim/stepcast.h"
+#include "tools/cli/commands.h"
+#include "tools/cli/common/memory_fit.h"
+#include "tools/cli/live/live_batches.h"
+#include "tools/cli/live/live_device.h"
+#include "tools/cli/live/live_ranks.h"
+
+namespace stepcast::cli {
+namespace {
+
+struct MethodsArguments {
+  std::string file, device = "auto", csv, svg;
+  std::int64_t steps = 100;
+  std::uint64_t seed = 1;
+  bool json = false;
+};
+
+/// All train on the same sequences in the same steps.
+void check_alike(const MethodComparison& comparison) {
+  const Method& first = comparison.methods.front();
+  for (const Method& method : comparison.methods) {
+    const Training &one = first.trained.training, &other = method.trained.training;
+    if (one.global_batch_size == other.global_batch_size && one.seq_len == other.seq_len) continue;
+    throw Error(ErrorKind::kInput,
+                comparison.file + ": method \"" + method.name + "\" trains on " +
+                    std::to_string(other.global_batch_size) + " sequences of " +
+                    std::to_string(other.seq_len) + " tokens in a step, and \"" + first.name +
+                    "\" on " + std::to_string(one.global_batch_size) + " of " +
+                    std::to_string(one.seq_len) + ": their steps can't be compared");
+  }
+}
+
+/// Adds losses and bytes.
+void train(const Method& method, const MethodsArguments& arguments, const Library& library,
+           MethodCurve& curve, std::string& device) {
+  const Scenario& scenario = method.trained;
+  const Job job = build_programs(scenario);
+  require_fit(scenario, predict_memory(scenario, job));
+  const std::unique_ptr<LiveRanks> ranks = live_ranks(true, 10);
+  const ChosenDevice chosen =
+      choose_device({.device = arguments.device}, *ranks, scenario, job, library);
+  device = chosen.name;
+  const std::unique_ptr<BatchSource> batches = live_batches("", false, scenario, arguments.seed);
+  const double rate =
+      method.learning_rate.value_or(find_optimizer(scenario.training.optimizer).learning_rate);
+  const LiveOutcome outcome = ranks->run(job, {.platform = chosen.platform.get(),
+                                               .batches = batches.get(),
+                                               .adam = {.learning_rate = rate},
+                                               .seed = arguments.seed,
+                                               .steps = arguments.steps,
+                                               .keeps_channels = true});
+  if (!outcome.failure.empty())
+    throw Error(ErrorKind::kLiveRank, "method \"" + method.name + "\": " + outcome.failure);
+  curve.losses = outcome.losses(job);
+  double sent = 0;
+  for (std::size_t step = 0; step < curve.losses.size(); ++step) {
+    for (const RankRecords& rank : outcome.ranks)
+      for (const ChannelUse& use : rank.channels[step])
+        sent += use.sent / static_cast<double>(outcome.ranks.size());
+    curve.sent.push_back(sent);
+  }
+}
+
+int methods_command(const MethodsArguments& arguments) {
+  const Library library = find_library();
+  const MethodComparison comparison = load_methods(arguments.file, library);
+  check_alike(comparison);
+  MethodCurves curves{
+      .name = comparison.name, .measured_on = {}, .predicted_for = {}, .methods = {}};
+  for (const Method& method : comparison.methods) {
+    const Report report = predict(method.asked).report;
+    curves.methods.push_back({.name = method.name,
+                              .losses = {},
+                              .sent = {},
+                              .step = report.step_time,
+                              .step_low = report.step_time_low,
+                              .step_high = report.step_time_high});
+  }
+  std::string device;
+  for (std::size_t m = 0; m < curves.methods.size(); ++m)
+    train(comparison.methods[m], arguments, library, curves.methods[m], device);
+  const Scenario &trained = comparison.methods.front().trained,
+                 &asked = comparison.methods.front().asked;
+  curves.measured_on = trained.model.name + " on " + device + ", " +
+                       std::to_string(trained.num_gpus) + " ranks, seed " +
+                       std::to_string(arguments.seed);
+  curves.predicted_for = asked.model.name + " on " + std::to_string(asked.num_gpus) + " x " +
+                         asked.topology.device.name;
+  print(arguments.json ? methods_json(curves) : methods_table(curves));
+  if (!arguments.csv.empty()) write_output(arguments.csv, methods_csv(curves));
+  if (!arguments.svg.empty()) write_output(arguments.svg, methods_svg(curves));
+  return 0;
+}
+
+}  // namespace
+
+void add_methods(Options& options, std::function<int()>& run) {
+  const auto arguments = std::make_shared<MethodsArguments>();
+  options.add("file", arguments->file, "what is trained, what is asked, and the methods")
+      .required();
+  options.add("--steps", arguments->steps, "steps that each method trains (100)")
+      .between(1, 1'000'000);
+  options.add("--seed", arguments->seed, "of weights and data (1)")
+      .number_in(0, 9007199254740992.0);
+  options.add("--device", arguments->device, "as of stepcast live (auto)")
+      .one_of({"cpu", "cuda", "auto"});
+  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("--csv", arguments->csv, "write every step of every method to a file").writes_file();
+  options.add("--svg", arguments->svg, "draw losses over steps, bytes and predicted seconds")
+      .writes_file();
+  run = [arguments] { return methods_command(*arguments); };
+}
+
+}  // namespace stepcast::cli

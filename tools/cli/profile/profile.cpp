@@ -1,0 +1,364 @@
+// stepcast profile: times kernels on this machine, or carries a profile over to another device.
+#include <atomic>
+#include <csignal>
+#include <cstdio>
+#include <ctime>
+#include <filesystem>
+#include <memory>
+#include <optional>
+
+#include "kernels/profiler/anchored_transfer.h"
+#include "kernels/profiler/kept_models.h"
+#include "kernels/profiler/profile_fit.h"
+#include "kernels/profiler/profile_text.h"
+#include "sim/base/file_io.h"
+#include "sim/base/input_guard.h"
+#include "sim/stepcast.h"
+#include "tools/cli/commands.h"
+#include "tools/cli/common/named_by.h"
+#include "tools/cli/common/progress.h"
+#include "tools/cli/profile/profile_overlap.h"
+#include "tools/cli/profile/profile_targets.h"
+
+namespace stepcast::cli {
+namespace {
+
+struct ProfileArguments {
+  std::string scenario;
+  std::string output;
+  std::string on = "auto";  ///< cpu, cuda, auto
+  GpuChoice gpu;
+  bool overlap = false;
+  OverlapArguments overlapping;
+  std::string transfer_from, transfer_to, anchors;
+  std::string anchors_condition = "sustained";
+  int rounds = 8;
+  std::optional<double> budget;
+  double points_within = 0.15;
+  bool again = false;
+  bool json = false;
+};
+
+std::atomic<bool> g_stop = false;
+
+/// Ctrl-C ends the run after the kernel at hand; what was timed until then is kept.
+class StopOnCtrlC {
+ public:
+  StopOnCtrlC() : before_(std::signal(SIGINT, [](int) { g_stop = true; })) {}
+  ~StopOnCtrlC() { std::signal(SIGINT, before_); }
+  StopOnCtrlC(const StopOnCtrlC&) = delete;
+
+ private:
+  void (*before_)(int);
+};
+
+std::string profile_name(const ProfileArguments& arguments) {
+  return std::filesystem::path(arguments.output).stem().string();
+}
+
+void write_profile(const ProfileArguments& arguments, const DeviceProfile& profile,
+                   const std::string& source) {
+  JsonWriter json;
+  write_device_profile(json, profile, source);
+  write_text_file_atomically(arguments.output, json.text());
+  std::fprintf(stderr, "device profile, a scenario's \"device_profile\": %s\n",
+               arguments.output.c_str());
+}
+
+/// The profile that an earlier run left in the output file; null when there is none.
+std::unique_ptr<DeviceProfile> earlier_profile(const ProfileArguments& arguments,
+                                               const ProfileTarget& target) {
+  if (arguments.again || arguments.output.empty() || !std::filesystem::exists(arguments.output))
+    return nullptr;
+  const InputGuard not_an_input;
+  Problems problems;
+  auto profile = std::make_unique<DeviceProfile>(
+      read_device_profile(read_json_file(arguments.output).root(), problems));
+  problems.raise_if_any();
+  const std::string machine = target.machine(), &device = target.device().name;
+  for (const auto& [key, text] : profile->provenance)
+    if (key == "machine" && text != machine)
+      throw Error(ErrorKind::kInput, arguments.output + ": was measured on \"" + text +
+                                         "\", this is \"" + machine +
+                                         "\"; name another file, or measure anew with --again");
+  if (profile->device != device)
+    throw Error(ErrorKind::kInput, arguments.output + ": is a profile of " + profile->device +
+                                       ", not of " + device +
+                                       "; name another file, or measure anew with --again");
+  if (const std::string why = target.unlike(*profile); !why.empty())
+    throw Error(ErrorKind::kInput, arguments.output + ": " + why +
+                                       "; name another file, or measure anew with --again");
+  return profile;
+}
+
+/// By --device; without one, what the scenario runs on, or a GPU where there is one to use.
+std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
+                                         const Library& library) {
+  std::optional<Scenario> scenario;
+  if (!arguments.scenario.empty()) scenario = load_scenario(arguments.scenario, library);
+  bool gpu = arguments.on == "cuda";
+  if (arguments.on == "auto" && scenario) {
+    gpu = scenario->topology.device.generation != "cpu";
+  } else if (arguments.on == "auto") {
+    const std::string why = why_no_gpu(arguments.gpu.number);
+    gpu = why.empty();
+    if (!gpu) std::fprintf(stderr, "a CPU core is profiled: %s\n", why.c_str());
+  }
+  if (!gpu) return cpu_target(scenario, library);
+  try {
+    return gpu_target(scenario, arguments.gpu, library);
+  } catch (const Error& error) {
+    if (arguments.on == "cuda" || error.kind() != ErrorKind::kUnsupported || !scenario) throw;
+    throw Error(error.kind(), scenario->file + ": runs on " + scenario->topology.device.name +
+                                  ", and " + error.what());
+  }
+}
+
+TimingOptions timing_options(const ProfileArguments& arguments, double budget, Progress& progress) {
+  return {.rounds = arguments.rounds,
+          .budget = arguments.budget.value_or(budget),
+          .stop = &g_stop,
+          .progress = [&](std::size_t done, std::size_t of) { progress.update(done, of); }};
+}
+
+std::string today() {
+  const std::time_t now = std::time(nullptr);
+  std::tm day{};
+  gmtime_r(&now, &day);
+  char text[16];
+  std::strftime(text, sizeof text, "%Y-%m-%d", &day);
+  return text;
+}
+
+/// What was timed until a device stopped working is kept; that it did is an error all the same.
+void raise_if_broken(const ProfileArguments& arguments, const ProfileRun& run) {
+  if (run.broken.empty()) return;
+  const std::string kept = arguments.output.empty()
+                               ? ""
+                               : "; " + std::to_string(run.timed.size()) +
+                                     " times taken before are in " + arguments.output +
+                                     ", and a rerun goes on from there";
+  throw Error(ErrorKind::kLiveRank, run.broken + kept);
+}
+
+/// What the file knew of kernels that were not timed now stays, and its provenance says so.
+void complete(const DeviceProfile& earlier, DeviceProfile& profile) {
+  const std::string kept = keep_models(earlier, profile);
+  if (kept.empty()) return;
+  std::string since;
+  for (const auto& [key, text] : earlier.provenance) {
+    if (key == "date") since = " of " + text;
+    if (key == "models_kept") since += " and before";
+  }
+  profile.provenance.emplace_back("models_kept", kept + since);
+  std::fprintf(stderr, "kept of the earlier profile, since no kernels tell better: %s\n",
+               kept.c_str());
+}
+
+/// Returns whether `file` holds a device profile. Only that may be both an input and the output:
+/// the scenario may name the profile that is being completed.
+bool is_device_profile(const std::string& file) {
+  const InputGuard not_an_input;
+  try {
+    Problems problems;
+    read_device_profile(read_json_file(file).root(), problems);
+    return problems.empty();
+  } catch (const Error&) {
+    return false;
+  }
+}
+
+int measure(const ProfileArguments& arguments) {
+  if (is_device_profile(arguments.output)) allow_update(arguments.output);
+  const Library library = find_library();
+  const std::unique_ptr<ProfileTarget> target = target_of(arguments, library);
+  const std::unique_ptr<DeviceProfile> earlier = earlier_profile(arguments, *target);
+  ProfileRun run;
+  {
+    const StopOnCtrlC guard;
+    Progress progress("kernels");
+    run = target->run(earlier.get(), timing_options(arguments, target->budget(), progress));
+  }
+  for (const std::string& line : target->notes()) std::fprintf(stderr, "%s\n", line.c_str());
+  require_usable(run, target->notes());
+  const Device& device = target->device();
+  FittedProfile fitted = fit_profile(device, run.timed, arguments.points_within, "stepcast");
+  fitted.profile.name = arguments.output.empty() ? "profile" : profile_name(arguments);
+  fitted.profile.condition = "sustained";
+  fitted.profile.provenance = target->facts();
+  fitted.profile.provenance.emplace_back("date", today());
+  if (earlier) complete(*earlier, fitted.profile);
+  print(arguments.json ? profile_json(device, run, fitted) : profile_table(device, run, fitted));
+  if (!arguments.output.empty())
+    write_profile(arguments, fitted.profile, "stepcast profile on " + target->machine());
+  raise_if_broken(arguments, run);
+  return 0;
+}
+
+int overlap(const ProfileArguments& arguments) {
+  const StopOnCtrlC guard;
+  Progress progress("pairs");
+  return measure_overlap_command(arguments.overlapping, arguments.gpu,
+                                 {.output = arguments.output, .json = arguments.json},
+                                 timing_options(arguments, 60, progress));
+}
+
+std::vector<MeasuredKernel> read_anchors(const std::string& file) {
+  if (file.empty()) return {};
+  Problems problems;
+  const JsonDocument document = named_by("--anchors", [&] { return read_json_file(file); });
+  const MeasuredKernels anchors = read_measured_kernels(document.root(), problems);
+  problems.raise_if_any();
+  return anchors.all();
+}
+
+/// What a core reaches says nothing of a GPU.
+void require_of_a_kind(const Device& from, const Device& to) {
+  if ((from.generation == "cpu") == (to.generation == "cpu")) return;
+  const auto kind = [](const Device& device) {
+    return device.name + (device.generation == "cpu" ? " is a core" : " is a GPU");
+  };
+  throw Error(ErrorKind::kUnsupported,
+              "kernels are not carried over between cores and GPUs: " + kind(from) + ", and " +
+                  kind(to) + "; name a profile and a device of one kind");
+}
+
+int transfer(const ProfileArguments& arguments) {
+  const Library library = find_library();
+  const DeviceProfile source = named_by(
+      "--transfer-from", [&] { return load_device_profile(arguments.transfer_from, library); });
+  const Device from = load_device(source.device, library);
+  const Device to = named_by("--to", [&] { return load_device(arguments.transfer_to, library); });
+  require_of_a_kind(from, to);
+  const Condition condition =
+      arguments.anchors_condition == "burst" ? Condition::kShortBenchmark : Condition::kTraining;
+  DeviceProfile profile =
+      transfer_anchored(source, from, to, read_anchors(arguments.anchors), condition);
+  profile.name = profile_name(arguments);
+  write_profile(arguments, profile, "transferred from " + source.name + " (" + from.name + ")");
+  return 0;
+}
+
+int profile_command(const ProfileArguments& arguments) {
+  if (arguments.overlap) return overlap(arguments);
+  return arguments.transfer_from.empty() ? measure(arguments) : transfer(arguments);
+}
+
+/// Declares --overlap and what belongs to it.
+Option& add_overlap(Options& options, ProfileArguments& arguments, const Option& from) {
+  Option& overlap = options
+                        .add("--overlap", arguments.overlap,
+                             "time what transfers take from kernels beside them, on a GPU")
+                        .excludes(from);
+  options
+      .add("--stack", arguments.overlapping.stack,
+           "the stack whose slowdowns are set in the output of --overlap")
+      .named_in("stacks")
+      .needs(overlap);
+  options
+      .add("--p2p-channels", arguments.overlapping.channels.message,
+           "SMs that a send or a receive holds: one for each of NCCL's channels to a peer")
+      .between(1, 64)
+      .with_default_shown()
+      .needs(overlap);
+  options
+      .add("--channels", arguments.overlapping.channels.collective,
+           "SMs that a collective holds: one for each of NCCL's channels")
+      .between(1, 64)
+      .with_default_shown()
+      .needs(overlap);
+  return overlap;
+}
+
+/// What is said of GPUs would change nothing on a core.
+void require_gpu_for_its_options(const ProfileArguments& arguments,
+                                 std::initializer_list<const Option*> of_gpus) {
+  if (arguments.on != "cpu") return;
+  for (const Option* option : of_gpus)
+    if (option->given)
+      throw Error(ErrorKind::kUsage, option->names + " is of GPUs; leave --device cpu out");
+}
+
+}  // namespace
+
+void add_profile(Options& options, std::function<int()>& run) {
+  const auto arguments = std::make_shared<ProfileArguments>();
+  const Option& output = options
+                             .add("-o,--output", arguments->output,
+                                  "device profile to write; one that is there is completed")
+                             .writes_file();
+  Option& from = options
+                     .add("--transfer-from", arguments->transfer_from,
+                          "carry this profile over to another device, unmeasured")
+                     .named_in("device_profiles");
+  const Option& to = options.add("--to", arguments->transfer_to, "the device of the transfer")
+                         .named_in("devices")
+                         .needs(from);
+  from.needs(to).needs(output);
+  const Option& anchors = options
+                              .add("--anchors", arguments->anchors,
+                                   "kernels timed on the target: a JSON list as a profile's points")
+                              .needs(from);
+  options
+      .add("--anchors-condition", arguments->anchors_condition,
+           "how they were timed: sustained, as in training, or burst, in short runs")
+      .one_of({"sustained", "burst"})
+      .with_default_shown()
+      .needs(anchors);
+  // What is said of a measurement would be ignored in a transfer.
+  options
+      .add("--device", arguments->on,
+           "cpu: a core; cuda: a GPU; auto: what --for runs on, else a GPU where there is one")
+      .one_of({"cpu", "cuda", "auto"})
+      .with_default_shown()
+      .excludes(from);
+  const Option& gpu =
+      options.add("--gpu", arguments->gpu.number, "number of the GPU, as CUDA counts them")
+          .between(0, 1023)
+          .excludes(from);
+  const Option& as = options
+                         .add("--as", arguments->gpu.as,
+                              "the device that the GPU is, when the driver's name does not say it")
+                         .excludes(from);
+  const Option& overlap = add_overlap(options, *arguments, from).excludes(as);
+  const Option& scenario =
+      options
+          .add("--for", arguments->scenario,
+               "time just the kernels of this scenario (else a grid of shapes)")
+          .named_in("scenarios")
+          .excludes(from)
+          .excludes(overlap);
+  const Option& quick =
+      options
+          .add("--quick", arguments->gpu.quick,
+               "a smaller grid of every kind of kernel: minutes on a GPU, not an hour")
+          .excludes(from)
+          .excludes(overlap)
+          .excludes(scenario);
+  options.add("--again", arguments->again, "measure anew what the output file has already")
+      .excludes(from)
+      .excludes(overlap);
+  options.add("--rounds", arguments->rounds, "samples of each kernel are spread over so many")
+      .between(2, 1000)
+      .with_default_shown()
+      .excludes(from);
+  options
+      .add("--budget", arguments->budget,
+           "seconds after which no round begins; 0: none (60; a GPU's grid: 3600)")
+      .number_in(0, 1e6)
+      .excludes(from);
+  options
+      .add("--points-within", arguments->points_within,
+           "keep the points whose two halves of rounds agree so closely")
+      .number_in(0, 1)
+      .with_default_shown()
+      .excludes(from)
+      .excludes(overlap);
+  options.add("--json", arguments->json, "one JSON document instead of the table").excludes(from);
+  run = [arguments, &gpu, &as, &overlap, &quick] {
+    require_gpu_for_its_options(*arguments, {&gpu, &as, &overlap, &quick});
+    return profile_command(*arguments);
+  };
+}
+
+}  // namespace stepcast::cli
