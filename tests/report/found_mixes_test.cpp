@@ -147,6 +147,14 @@ TEST(FoundMixes, DispatchBuffersOfARecomputedLayerAreFreedAtOnce) {
   EXPECT_EQ(most, 2);
 }
 
+TEST(FoundMixes, GradientsThatAreShardedByTensorReachTheHostAfterTheirCast) {
+  const Scenario scenario =
+      scenario_of({"", "", R"("dp": 4, "zero_stage": 1, "post_validation": true,
+                              "offload": "optimizer")",
+                   "", R"("zero_by_tensor": true, "fp32_gradients": false)"});
+  EXPECT_NO_THROW(build_programs(scenario));
+}
+
 TEST(FoundMixes, LayersWithLatentAttentionCannotGroupTheirKeys) {
   EXPECT_THROW(scenario_of({"", kLatent + R"(, "layers": [{"num_kv_heads": 2}])", ""}), Error);
 }

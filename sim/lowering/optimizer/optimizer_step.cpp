@@ -131,9 +131,12 @@ std::vector<UpdatedTensor> OptimizerStep::updated_tensors() const {
 
 void OptimizerStep::update() {
   writer_.set_origin(Phase::kOptimizer);
-  if (step_.shards_by_tensor())
+  if (step_.shards_by_tensor()) {
+    // Copies to the host cannot wait for a kernel that was issued before the CPU's work.
+    if (step_.keeps_on_host(Offload::kOptimizer)) writer_.wait_for_compute_on_host();
     writer_.host_work(HostTask::kShard,
                       static_cast<std::uint32_t>(buffers_.weight_tensors() * step_.sharers()));
+  }
   const bool keeps_own_state = step_.optimizer.moments == 0;
   if (step_.keeps_on_host(Offload::kOptimizer) && keeps_own_state)
     throw Error(ErrorKind::kUnsupported,
