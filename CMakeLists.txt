@@ -226,7 +226,7 @@ if(TARGET stepcast_mpi)
 endif()
 target_link_libraries(stepcast PRIVATE ${cli_libraries})
 if(TARGET stepcast_live)
-  target_link_libraries(stepcast PRIVATE stepcast_training stepcast_compare stepcast_profiler stepcast_gpu_profiler)
+  target_link_libraries(stepcast PRIVATE stepcast_results)
 endif()
 # The part for GPUs is loaded, and uses functions of the program (kernels/runtime/live/gpu_module.h).
 set_target_properties(stepcast PROPERTIES ENABLE_EXPORTS ON)

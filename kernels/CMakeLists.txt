@@ -75,6 +75,8 @@ stepcast_module(kernels/runtime/compare live)
 stepcast_module(kernels/profiler live)
 # What is decided about a GPU that is measured; needs no GPU and no CUDA.
 stepcast_module(kernels/gpu_profiler profiler LIBRARIES ${CMAKE_DL_LIBS})
+# The results of live runs and of hyperparameter searches, as text, JSON and HTML.
+stepcast_module(kernels/runtime/results training compare gpu_profiler pages study)
 if(STEPCAST_MPI)
   find_package(MPI QUIET COMPONENTS CXX GLOBAL)
   if(MPI_CXX_FOUND)

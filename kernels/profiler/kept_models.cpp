@@ -56,4 +56,16 @@ std::string keep_models(const DeviceProfile& earlier, DeviceProfile& profile) {
   return kept;
 }
 
+std::string merge_profiles(const DeviceProfile& earlier, DeviceProfile& profile) {
+  std::string kept = keep_models(earlier, profile);
+  if (kept.empty()) return kept;
+  std::string since;
+  for (const auto& [key, text] : earlier.provenance) {
+    if (key == "date") since = " of " + text;
+    if (key == "models_kept") since += " and before";
+  }
+  profile.provenance.emplace_back("models_kept", kept + since);
+  return kept;
+}
+
 }  // namespace stepcast

@@ -13,4 +13,7 @@ namespace stepcast {
 /// memory-bound"; empty: nothing.
 std::string keep_models(const DeviceProfile& earlier, DeviceProfile& profile);
 
+/// Calls keep_models(), and records in the provenance of `profile` what was kept and from when.
+std::string merge_profiles(const DeviceProfile& earlier, DeviceProfile& profile);
+
 }  // namespace stepcast

@@ -8,6 +8,8 @@
 #include "kernels/runtime/compare/comparison.h"
 #include "kernels/runtime/compare/period.h"
 #include "kernels/runtime/ranks/rank_main.h"
+#include "kernels/runtime/results/live_page.h"
+#include "kernels/runtime/results/live_report.h"
 #include "kernels/runtime/training/image_folder.h"
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
@@ -23,9 +25,7 @@
 #include "tools/cli/live/live_course.h"
 #include "tools/cli/live/live_device.h"
 #include "tools/cli/live/live_losses.h"
-#include "tools/cli/live/live_page.h"
 #include "tools/cli/live/live_ranks.h"
-#include "tools/cli/live/live_report.h"
 
 namespace stepcast::cli {
 namespace {

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "kernels/runtime/live/live_platform.h"
+#include "kernels/runtime/results/live_peak.h"
 #include "sim/stepcast.h"
-#include "tools/cli/live/live_peak.h"
 #include "tools/cli/live/live_ranks.h"
 
 namespace stepcast::cli {

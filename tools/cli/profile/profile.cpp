@@ -141,20 +141,6 @@ void raise_if_broken(const ProfileArguments& arguments, const ProfileRun& run) {
   throw Error(ErrorKind::kLiveRank, run.broken + kept);
 }
 
-/// What the file knew of kernels that were not timed now stays, and its provenance says so.
-void complete(const DeviceProfile& earlier, DeviceProfile& profile) {
-  const std::string kept = keep_models(earlier, profile);
-  if (kept.empty()) return;
-  std::string since;
-  for (const auto& [key, text] : earlier.provenance) {
-    if (key == "date") since = " of " + text;
-    if (key == "models_kept") since += " and before";
-  }
-  profile.provenance.emplace_back("models_kept", kept + since);
-  std::fprintf(stderr, "kept of the earlier profile, since no kernels tell better: %s\n",
-               kept.c_str());
-}
-
 /// Returns whether `file` holds a device profile. Only that may be both an input and the output:
 /// the scenario may name the profile that is being completed.
 bool is_device_profile(const std::string& file) {
@@ -187,7 +173,10 @@ int measure(const ProfileArguments& arguments) {
   fitted.profile.condition = "sustained";
   fitted.profile.provenance = target->facts();
   fitted.profile.provenance.emplace_back("date", today());
-  if (earlier) complete(*earlier, fitted.profile);
+  if (const std::string kept = earlier ? merge_profiles(*earlier, fitted.profile) : "";
+      !kept.empty())
+    std::fprintf(stderr, "kept of the earlier profile, since no kernels tell better: %s\n",
+                 kept.c_str());
   print(arguments.json ? profile_json(device, run, fitted) : profile_table(device, run, fitted));
   if (!arguments.output.empty())
     write_profile(arguments, fitted.profile, "stepcast profile on " + target->machine());

@@ -1,4 +1,4 @@
-#include "tools/cli/live/live_peak.h"
+#include "kernels/runtime/results/live_peak.h"
 
 #include <algorithm>
 
@@ -6,7 +6,7 @@
 #include "kernels/gpu_profiler/gpu_matching.h"
 #include "sim/base/error.h"
 
-namespace stepcast::cli {
+namespace stepcast {
 namespace {
 
 LivePeak unknown(std::string why) { return {.of = {}, .rate = {}, .unknown = std::move(why)}; }
@@ -46,4 +46,4 @@ LivePeak peak_of_cores(Dtype precision, std::size_t ranks, std::size_t cores) {
           .unknown = {}};
 }
 
-}  // namespace stepcast::cli
+}  // namespace stepcast

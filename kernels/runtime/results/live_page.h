@@ -3,10 +3,10 @@
 
 #include <string>
 
-#include "tools/cli/live/live_report.h"
+#include "kernels/runtime/results/live_report.h"
 
-namespace stepcast::cli {
+namespace stepcast {
 
 std::string live_page(const LiveRun& run);
 
-}  // namespace stepcast::cli
+}  // namespace stepcast

@@ -5,10 +5,10 @@
 #include <string>
 
 #include "kernels/runtime/compare/comparison.h"
+#include "kernels/runtime/results/live_peak.h"
 #include "kernels/runtime/training/run_events.h"
-#include "tools/cli/live/live_peak.h"
 
-namespace stepcast::cli {
+namespace stepcast {
 
 struct LiveRun {
   const Scenario& scenario;
@@ -30,4 +30,4 @@ std::string live_table(const LiveRun& run);
 /// Keys end in their unit; kernels/runtime/live/README.md lists them.
 std::string live_json(const LiveRun& run);
 
-}  // namespace stepcast::cli
+}  // namespace stepcast

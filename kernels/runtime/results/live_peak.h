@@ -7,7 +7,7 @@
 #include "kernels/gpu_profiler/gpu_device.h"
 #include "sim/stepcast.h"
 
-namespace stepcast::cli {
+namespace stepcast {
 
 /// Of all devices that the ranks use together, in the precision of the scenario.
 struct LivePeak {
@@ -25,4 +25,4 @@ LivePeak peak_of_gpus(const std::vector<GpuFacts>& used, const std::vector<Devic
 /// topology's figure is of some core. `cores` 0: it is not known who shares one.
 LivePeak peak_of_cores(Dtype precision, std::size_t ranks, std::size_t cores);
 
-}  // namespace stepcast::cli
+}  // namespace stepcast

@@ -1,4 +1,4 @@
-#include "tools/cli/live/live_page.h"
+#include "kernels/runtime/results/live_page.h"
 
 #include <cmath>
 #include <utility>
@@ -12,7 +12,7 @@
 #include "sim/html/drawing/chart.h"
 #include "sim/html/pages/page.h"
 
-namespace stepcast::cli {
+namespace stepcast {
 namespace {
 
 void add_losses(Page& page, const LiveRun& run, const std::vector<double>& losses) {
@@ -100,4 +100,4 @@ std::string live_page(const LiveRun& run) {
   return page.text();
 }
 
-}  // namespace stepcast::cli
+}  // namespace stepcast

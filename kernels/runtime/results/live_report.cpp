@@ -1,4 +1,4 @@
-#include "tools/cli/live/live_report.h"
+#include "kernels/runtime/results/live_report.h"
 
 #include <algorithm>
 #include <cmath>
@@ -10,7 +10,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/plan/step_flops.h"
 
-namespace stepcast::cli {
+namespace stepcast {
 namespace {
 
 /// Times of the steps of a training run that count.
@@ -331,4 +331,4 @@ std::string live_json(const LiveRun& run) {
   return json.text();
 }
 
-}  // namespace stepcast::cli
+}  // namespace stepcast
