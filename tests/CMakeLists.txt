@@ -60,7 +60,7 @@ function(stepcast_program_tests folder)
 endfunction()
 
 foreach(module base compute collective topology drawing topologies model plan program lowering memory cost trace
-             network engine run scenario report calibration search offers frameworks
+             network engine run scenario report calibration search offers schema frameworks
              pages study stragglers chakra)
   stepcast_tests(${module} stepcast_${module})
 endforeach()

@@ -27,4 +27,14 @@ void copy_json(JsonWriter& json, const JsonValue& value) {
   }
 }
 
+JsonValue parse_json_or_text(const std::string& text) {
+  try {
+    return parse_json(text, "").root();
+  } catch (const Error&) {
+    std::string quoted;
+    append_json_string(quoted, text);
+    return parse_json(quoted, "").root();
+  }
+}
+
 }  // namespace stepcast

@@ -8,4 +8,7 @@ namespace stepcast {
 
 void copy_json(JsonWriter& json, const JsonValue& value);
 
+/// Parses a value from a command line: "4", "true" and "{...}" are JSON, anything else is text.
+JsonValue parse_json_or_text(const std::string& text);
+
 }  // namespace stepcast

@@ -1,196 +1,250 @@
-// The "costs" of scenarios/stacks/*.json -> StackProfile.
+// The fields of the "costs" of scenarios/stacks/*.json.
 #include "sim/cost/stack_profile.h"
 
 #include <algorithm>
 #include <array>
-#include <utility>
 
-#include "sim/base/quantity_text.h"
+#include "sim/cost/stack_fields.h"
 
 namespace stepcast {
 namespace {
 
-struct Factor {
-  std::string_view key;
-  double StackProfile::*field;
-  NumberRange range;
-};
-constexpr NumberRange kShareOfProfile = {.min = 0.01, .max = 2};
-constexpr NumberRange kOfFusedKernel = {.min = 1, .max = 20};
-constexpr NumberRange kSms = {.min = 0, .max = 64};  // NCCL's most channels (MAXCHANNELS)
-constexpr std::array<Factor, 16> kFactors = {{
-    {"gemm_efficiency", &StackProfile::gemm_efficiency, kShareOfProfile},
-    {"expert_efficiency", &StackProfile::expert_efficiency, kShareOfProfile},
-    {"attention_efficiency", &StackProfile::attention_efficiency, kShareOfProfile},
-    {"memory_efficiency", &StackProfile::memory_efficiency, kShareOfProfile},
-    {"network_efficiency", &StackProfile::network_efficiency, kShareOfProfile},
-    {"score_bytes", &StackProfile::score_bytes, {.min = 1, .max = 100}},
-    {"score_backward_ratio", &StackProfile::score_backward_ratio, {.min = 0.1, .max = 10}},
-    {"misaligned_head_factor", &StackProfile::misaligned_head_factor, {.min = 1, .max = 100}},
-    {"logit_bytes", &StackProfile::logit_bytes, {.min = 1, .max = 100}},
-    {"update_traffic", &StackProfile::update_traffic, kOfFusedKernel},
-    {"rms_norm_traffic", &StackProfile::rms_norm_traffic, kOfFusedKernel},
-    {"rotary_traffic", &StackProfile::rotary_traffic, kOfFusedKernel},
-    {"fragmentation", &StackProfile::fragmentation, {.min = 1, .max = 4}},
-    {"collective_sms", &StackProfile::collective_sms, kSms},
-    {"p2p_sms", &StackProfile::p2p_sms, kSms},
-    {"collective_memory_share", &StackProfile::collective_memory_share, {.min = 0, .max = 0.9}},
-}};
-
-constexpr std::array<std::pair<std::string_view, Seconds StackProfile::*>, 11> kTimes = {{
-    {"issue_forward", &StackProfile::issue_forward},
-    {"issue_backward", &StackProfile::issue_backward},
-    {"issue_update", &StackProfile::issue_update},
-    {"issue_expert", &StackProfile::issue_expert},
-    {"issue_collective", &StackProfile::issue_collective},
-    {"issue_p2p", &StackProfile::issue_p2p},
-    {"per_microbatch", &StackProfile::per_microbatch},
-    {"per_step", &StackProfile::per_step},
-    {"ring_step_overhead", &StackProfile::ring_step_overhead},
-    {"per_shard", &StackProfile::per_shard},
-    {"launch_graph", &StackProfile::launch_graph},
-}};
+/// The topic of the fields that change a prediction.
+constexpr std::string_view kFigures = "figures";
+constexpr std::string_view kTextList = R"({"type": "array", "items": {"type": "string"}})";
+constexpr std::string_view kGradeNames[] = {name_of(Grade::kMeasured), name_of(Grade::kFitted),
+                                            name_of(Grade::kTransferred), name_of(Grade::kAssumed)};
 constexpr std::array kPrecisions = {Dtype::kFp32, Dtype::kTf32, Dtype::kFp16,
                                     Dtype::kBf16, Dtype::kFp8,  Dtype::kFp4};
-constexpr Seconds kLongestTime{60};
-constexpr Bytes kMostContextMemory{1'000'000'000'000};
+constexpr double kMaxNcclChannels = 64, kMaxSeconds = 60;
 
-/// A quantity from zero to `most`; the default is what `value` holds.
-template <typename Q>
-void read_bounded(Fields& fields, std::string_view key, Q most, Q& value) {
-  value = fields.quantity<Q>(key, value, true);
-  if (value > most) fields.reject(key, "= " + to_text(value) + " must be at most " + to_text(most));
-}
-
-std::vector<std::string> read_texts(Fields& fields, Problems& problems, std::string_view key) {
+std::vector<std::string> read_texts(const JsonValue& list, Problems& problems) {
   std::vector<std::string> texts;
-  const std::optional<JsonValue> list = fields.child(key);
-  if (!list) return texts;
-  for (const JsonValue& element : list->elements())
+  for (const JsonValue& element : list.elements())
     if (const auto text = element.as_string()) texts.push_back(*text);
-  if (!list->is_array() || texts.empty() || texts.size() != list->elements().size())
-    problems.add(list->problem("must be a list of one text or more"));
+  if (!list.is_array() || texts.empty() || texts.size() != list.elements().size())
+    problems.add(list.problem("must be a list of one text or more"));
   return texts;
 }
 
-std::vector<Dtype> read_precisions(Fields& fields, Problems& problems) {
-  std::vector<Dtype> precisions;
-  for (const std::string& text : read_texts(fields, problems, "fitted_precisions"))
+void read_precisions(const JsonValue& list, Problems& problems, StackProfile& profile) {
+  profile.fitted_precisions.clear();
+  for (const std::string& text : read_texts(list, problems))
     if (const auto dtype = std::ranges::find(kPrecisions, text, [](Dtype d) { return name_of(d); });
         dtype != kPrecisions.end())
-      precisions.push_back(*dtype);
+      profile.fitted_precisions.push_back(*dtype);
     else
-      fields.reject("fitted_precisions",
-                    ": \"" + text + "\" is no precision; known: fp32, tf32, fp16, bf16, fp8, fp4");
-  return precisions;
+      problems.add(list.problem(": \"" + text +
+                                "\" is no precision; known: fp32, tf32, fp16, bf16, fp8, fp4"));
 }
 
-std::vector<PlanShape> read_plans(const JsonValue& list, Problems& problems) {
-  std::vector<PlanShape> plans;
+std::string precisions_json(const StackProfile& profile) {
+  std::vector<std::string> names;
+  for (const Dtype dtype : profile.fitted_precisions) names.emplace_back(name_of(dtype));
+  return json_list(names, true);
+}
+
+void read_plans(const JsonValue& list, Problems& problems, StackProfile& profile) {
+  profile.fitted_plans.clear();
   constexpr IntegerRange kDegree = {.min = 1, .max = 1'000'000};
   for (const JsonValue& element : list.elements()) {
     Fields fields(element, problems);
-    plans.push_back(
+    profile.fitted_plans.push_back(
         {.tp = fields.integer("tp", kDegree, 1), .pp = fields.integer("pp", kDegree, 1)});
     fields.finish();
   }
-  if (plans.empty())
+  if (profile.fitted_plans.empty())
     problems.add(list.problem("must be a list of one plan or more, as {\"tp\": 8, \"pp\": 4}"));
-  return plans;
 }
 
-void write_plans(JsonWriter& json, const StackProfile& profile) {
-  if (profile.fitted_plans.empty()) return;
-  json.key("fitted_plans");
-  json.begin_array(JsonWriter::Layout::kOneLine);
-  for (const PlanShape& plan : profile.fitted_plans) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("tp", plan.tp);
-    json.member("pp", plan.pp);
-    json.end_object();
-  }
-  json.end_array();
+std::string plans_json(const StackProfile& profile) {
+  std::vector<std::string> plans;
+  for (const PlanShape& plan : profile.fitted_plans)
+    plans.push_back(R"({"tp": )" + std::to_string(plan.tp) + R"(, "pp": )" +
+                    std::to_string(plan.pp) + "}");
+  return json_list(plans);
 }
 
-void write_domain(JsonWriter& json, const StackProfile& profile) {
-  if (!profile.fitted_generations.empty()) {
-    json.key("fitted_generations");
-    json.begin_array(JsonWriter::Layout::kOneLine);
-    for (const std::string& generation : profile.fitted_generations) json.value(generation);
-    json.end_array();
-  }
-  if (profile.fitted_precisions.empty()) return;
-  json.key("fitted_precisions");
-  json.begin_array(JsonWriter::Layout::kOneLine);
-  for (const Dtype dtype : profile.fitted_precisions) json.value(name_of(dtype));
-  json.end_array();
+template <auto kMember>
+constexpr FieldRow<StackProfile> figure(std::string_view key, std::string_view description) {
+  return field<kMember>(key, description).always_written().in(kFigures);
 }
+
+constexpr FieldRow<StackProfile> kCostFields[] = {
+    field<&StackProfile::name>("name", "The name of the file").always_written().by_default("-"),
+    field<&StackProfile::grade>("grade", "How well founded the figures are")
+        .one_of(choices_in<kGradeNames>)
+        .always_written(),
+    text_field<StackProfile>("source", "Where the figures come from"),
+    field<&StackProfile::kernel_library>(
+        "kernel_library",
+        "Whose attention and memory-bound kernels it runs, if a device profile has measured points "
+        "for them; `stepcast` for live mode"),
+    custom_field<StackProfile>(
+        "fitted_generations",
+        "List of the GPU generations of the fit. On others, steps are `transferred` at best, with "
+        "a warning and a sigma of at least 0.2, or 0.09 on GPUs older than all of them",
+        kTextList,
+        [](const JsonValue& list, Problems& problems, StackProfile& profile) {
+          profile.fitted_generations = read_texts(list, problems);
+        },
+        [](const StackProfile& profile) { return json_list(profile.fitted_generations, true); }),
+    custom_field<StackProfile>("fitted_precisions",
+                               "List of the precisions of the fit, with the same effect", kTextList,
+                               read_precisions, precisions_json),
+    custom_field<StackProfile>("fitted_plans",
+                               "List of the `{\"tp\", \"pp\"}` of the fit. Other plans have a "
+                               "sigma of at least `unseen_plan_sigma`, or 0.3 if `tp` spans nodes",
+                               R"({"type": "array", "items": {"type": "object"}})", read_plans,
+                               plans_json),
+    field<&StackProfile::fitted_seq_len>(
+        "fitted_seq_len",
+        "The longest sequence of the fit. Sequences more than twice as long are treated like an "
+        "unfitted GPU generation")
+        .range(0, 1e9)
+        .by_default("none"),
+    field<&StackProfile::fitted_experts>("fitted_experts",
+                                         "The fit had MoE runs. Otherwise MoE steps are "
+                                         "`transferred` at best, with a sigma of at least 0.25"),
+    field<&StackProfile::fitted_figures>(
+        "fitted_figures",
+        "A fingerprint of the fitted traits and costs, written by `stepcast fit`"),
+    field<&StackProfile::attention_implementation>(
+        "attention_implementation",
+        "Its fused attention, as the device profile names it (`FA2`, `FA3`, `cuDNN`). If the "
+        "profile lacks it, its first one is used and graded `transferred`")
+        .by_default("the profile's first")
+        .in(kFigures),
+    figure<&StackProfile::gemm_efficiency>("gemm_efficiency", "Relative throughput of GEMMs")
+        .range(0.01, 2),
+    figure<&StackProfile::expert_efficiency>("expert_efficiency",
+                                             "Throughput of grouped GEMMs, relative to other GEMMs")
+        .range(0.01, 2),
+    figure<&StackProfile::attention_efficiency>("attention_efficiency",
+                                                "Relative throughput of fused attention")
+        .range(0.01, 2),
+    figure<&StackProfile::memory_efficiency>("memory_efficiency",
+                                             "Relative throughput of memory-bound kernels")
+        .range(0.01, 2),
+    figure<&StackProfile::network_efficiency>(
+        "network_efficiency",
+        "Inter-node bandwidth of collectives during training, relative to the network profile's")
+        .range(0.01, 2),
+    figure<&StackProfile::score_bytes>(
+        "score_bytes", "Bytes moved per score in the forward pass of unfused attention")
+        .range(1, 100),
+    figure<&StackProfile::score_backward_ratio>(
+        "score_backward_ratio",
+        "Bytes moved per score in the backward pass, relative to `score_bytes`")
+        .range(0.1, 10),
+    figure<&StackProfile::misaligned_head_factor>(
+        "misaligned_head_factor",
+        "Slowdown of unfused attention GEMMs if a dimension is not a multiple of 8")
+        .range(1, 100),
+    figure<&StackProfile::logit_bytes>("logit_bytes",
+                                       "Bytes moved per logit by the loss, in each pass")
+        .range(1, 100),
+    figure<&StackProfile::update_traffic>(
+        "update_traffic", "Bytes moved by the optimizer, relative to one fused kernel")
+        .range(1, 20),
+    figure<&StackProfile::rms_norm_traffic>("rms_norm_traffic",
+                                            "Bytes moved by RMS norms, relative to a fused kernel")
+        .range(1, 20),
+    figure<&StackProfile::rotary_traffic>(
+        "rotary_traffic", "Bytes moved by rotary embeddings, relative to a fused kernel")
+        .range(1, 20),
+    figure<&StackProfile::fragmentation>(
+        "fragmentation", "Reserved over allocated memory, for tensors that are not resident")
+        .range(1, 4),
+    figure<&StackProfile::collective_sms>("collective_sms",
+                                          "SMs that a collective occupies while it moves data; "
+                                          "concurrent GEMMs and attention get the rest")
+        .range(0, kMaxNcclChannels),
+    figure<&StackProfile::p2p_sms>("p2p_sms", "SMs that a send or receive occupies")
+        .range(0, kMaxNcclChannels),
+    figure<&StackProfile::collective_memory_share>(
+        "collective_memory_share",
+        "Fraction of the memory bandwidth that a collective takes from concurrent memory-bound "
+        "kernels")
+        .range(0, 0.9),
+    figure<&StackProfile::issue_forward>(
+        "issue_forward",
+        "CPU time per kernel in the forward pass; like all times here, at most 60 s")
+        .range(0, kMaxSeconds),
+    figure<&StackProfile::issue_backward>("issue_backward",
+                                          "CPU time per kernel in the backward pass")
+        .range(0, kMaxSeconds),
+    figure<&StackProfile::issue_update>("issue_update", "CPU time per optimizer kernel")
+        .range(0, kMaxSeconds),
+    figure<&StackProfile::issue_expert>(
+        "issue_expert",
+        "CPU time for each further expert of a grouped GEMM that is launched expert by expert")
+        .range(0, kMaxSeconds),
+    figure<&StackProfile::issue_collective>("issue_collective", "CPU time per collective")
+        .range(0, kMaxSeconds),
+    figure<&StackProfile::issue_p2p>("issue_p2p", "CPU time per send or receive")
+        .range(0, kMaxSeconds),
+    figure<&StackProfile::per_microbatch>("per_microbatch",
+                                          "CPU time of the training loop per microbatch")
+        .range(0, kMaxSeconds),
+    figure<&StackProfile::per_step>("per_step", "CPU time per step").range(0, kMaxSeconds),
+    figure<&StackProfile::ring_step_overhead>(
+        "ring_step_overhead", "Minimum time of each step of an inter-node ring during training")
+        .range(0, kMaxSeconds),
+    figure<&StackProfile::per_shard>("per_shard",
+                                     "CPU time of `zero_by_tensor` per tensor and rank")
+        .range(0, kMaxSeconds),
+    figure<&StackProfile::launch_graph>("launch_graph",
+                                        "CPU time to launch a CUDA graph of `layer_graphs`")
+        .range(0, kMaxSeconds),
+    figure<&StackProfile::context_memory>(
+        "context_memory", "CUDA context, libraries and communicators on each GPU; at most 1 TB")
+        .range(0, 1e12),
+    field<&StackProfile::captured>(
+        "captured",
+        "Whole steps are CUDA graphs, so kernels, collectives and messages take no CPU time")
+        .in(kFigures),
+    field<&StackProfile::partial_recompute>(
+        "partial_recompute",
+        "The software can recompute single layers or modules, so a plan without `recompute` that "
+        "does not fit \"may fit\""),
+    field<&StackProfile::relative_sigma>(
+        "relative_sigma",
+        "Remaining uncertainty: one relative standard deviation of the step time, with kernels "
+        "that were measured on their device")
+        .range(0, 1)
+        .always_written(),
+    field<&StackProfile::unseen_plan_sigma>("unseen_plan_sigma",
+                                            "The sigma of plans that are not in `fitted_plans`")
+        .range(0, 1),
+};
 
 }  // namespace
+
+FieldTable<StackProfile> cost_fields() { return kCostFields; }
 
 StackProfile read_stack_profile(JsonValue value, Problems& problems,
                                 const StackProfile& otherwise) {
   Fields fields(std::move(value), problems);
   StackProfile profile = otherwise;
-  profile.name = otherwise.name.empty() ? fields.text("name") : fields.text("name", otherwise.name);
-  profile.grade = fields.grade("grade", profile.grade);
-  fields.text("source", "");
-  profile.fitted_figures = fields.text("fitted_figures", "");  // compared by who sees the file
-  profile.kernel_library = fields.text("kernel_library", profile.kernel_library);
-  if (fields.has("fitted_generations"))
-    profile.fitted_generations = read_texts(fields, problems, "fitted_generations");
-  if (fields.has("fitted_precisions"))
-    profile.fitted_precisions = read_precisions(fields, problems);
-  if (const auto plans = fields.child("fitted_plans"))
-    profile.fitted_plans = read_plans(*plans, problems);
-  profile.fitted_seq_len =
-      fields.integer("fitted_seq_len", {.min = 0, .max = 1'000'000'000}, profile.fitted_seq_len);
-  profile.fitted_experts = fields.boolean("fitted_experts", profile.fitted_experts);
-  profile.attention_implementation =
-      fields.text("attention_implementation", profile.attention_implementation);
-  profile.captured = fields.boolean("captured", profile.captured);
-  profile.partial_recompute = fields.boolean("partial_recompute", profile.partial_recompute);
-  for (const auto& [key, field, range] : kFactors)
-    profile.*field = fields.number(key, range, profile.*field);
-  for (const auto& [key, field] : kTimes) read_bounded(fields, key, kLongestTime, profile.*field);
-  read_bounded(fields, "context_memory", kMostContextMemory, profile.context_memory);
-  profile.relative_sigma = fields.number("relative_sigma", {.max = 1}, profile.relative_sigma);
-  profile.unseen_plan_sigma =
-      fields.number("unseen_plan_sigma", {.max = 1}, profile.unseen_plan_sigma);
+  profile.fitted_figures.clear();  // A fingerprint belongs to one file.
+  read_fields(cost_fields(), fields, problems, profile);
+  if (profile.name.empty() && !fields.has("name")) fields.text("name");
   fields.finish();
   return profile;
 }
 
 bool same_figures(const StackProfile& a, const StackProfile& b) {
-  return std::ranges::all_of(kFactors,
-                             [&](const Factor& row) { return a.*row.field == b.*row.field; }) &&
-         std::ranges::all_of(kTimes,
-                             [&](const auto& row) { return a.*row.second == b.*row.second; }) &&
-         a.context_memory == b.context_memory && a.captured == b.captured &&
-         a.attention_implementation == b.attention_implementation;
+  return std::ranges::all_of(kCostFields, [&](const FieldRow<StackProfile>& row) {
+    return row.spec.topic != kFigures || same_value(row, a, b);
+  });
 }
 
 void write_stack_profile(JsonWriter& json, const StackProfile& profile, const std::string& source) {
   json.begin_object();
-  json.member("name", profile.name);
-  json.member("grade", name_of(profile.grade));
+  write_fields(cost_fields().first(2), json, profile);
   json.member("source", source);
-  if (!profile.kernel_library.empty()) json.member("kernel_library", profile.kernel_library);
-  write_domain(json, profile);
-  write_plans(json, profile);
-  if (profile.fitted_seq_len > 0) json.member("fitted_seq_len", profile.fitted_seq_len);
-  if (profile.fitted_experts) json.member("fitted_experts", true);
-  if (!profile.fitted_figures.empty()) json.member("fitted_figures", profile.fitted_figures);
-  if (!profile.attention_implementation.empty())
-    json.member("attention_implementation", profile.attention_implementation);
-  for (const auto& [key, field, range] : kFactors) json.member(key, profile.*field);
-  for (const auto& [key, field] : kTimes)
-    json.member(key, number_text((profile.*field).value() * 1e6) + " us");
-  json.member("context_memory", std::to_string(profile.context_memory.value()) + " B");
-  if (profile.captured) json.member("captured", true);
-  if (profile.partial_recompute) json.member("partial_recompute", true);
-  json.member("relative_sigma", profile.relative_sigma);
-  if (profile.unseen_plan_sigma > 0) json.member("unseen_plan_sigma", profile.unseen_plan_sigma);
+  write_fields(cost_fields().subspan(2), json, profile);
   json.end_object();
 }
 

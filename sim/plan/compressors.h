@@ -21,9 +21,6 @@ std::span<const Compressor> compressor_table();
 /// Throws Error(kInput) listing the names that exist.
 const Compressor& find_compressor(std::string_view name);
 
-/// The key `gradient_compression` of a plan.
-void read_compression(Fields& fields, Problems& problems, Plan& plan);
-
 /// Bytes that a rank receives for each that a ring of fp32 sums brings it, among so many ranks:
 /// above 1 the method can't pay. 1 without compression.
 double traffic_beside_a_ring(const GradientCompression& compression, std::int64_t ranks);

@@ -9,8 +9,6 @@
 
 namespace stepcast {
 
-class Fields;
-
 enum class GradReduction : std::uint8_t {
   kReduceScatter,  ///< each rank gets the sum of its own part
   kAllReduce,      ///< each rank gets all of it, and keeps its part
@@ -59,7 +57,5 @@ std::string_view name_of(GradBuckets buckets);
 std::string_view name_of(Offload offload);
 /// What differs from the defaults: ", shard_group 8, prefetch 2".
 std::string to_text(const ReplicaPlan& plan);
-/// Reads its fields from the "plan" of a scenario, where they stand among others.
-ReplicaPlan read_replica_plan(Fields& fields);
 
 }  // namespace stepcast

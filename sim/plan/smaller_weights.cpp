@@ -115,48 +115,9 @@ class SmallerWeightsCheck {
 
 }  // namespace
 
-namespace {
-
-/// 0 for "none".
-std::int64_t read_bits(Fields& fields, std::string_view key) {
-  constexpr std::array<std::string_view, 3> kNames = {"none", "int4", "int8"};
-  return 4 * static_cast<std::int64_t>(fields.choice(key, kNames, 0));
-}
-
-FakeQuantization read_rounding(const JsonValue& value, Problems& problems) {
-  Fields fields(value, problems);
-  FakeQuantization rounding;
-  rounding.weight_bits = read_bits(fields, "weights");
-  rounding.activation_bits = read_bits(fields, "activations");
-  rounding.group = fields.integer("group", {.min = 1, .max = 1'000'000}, rounding.group);
-  if (!rounding.is_used())
-    fields.reject("weights",
-                  "rounds nothing, and neither does activations; say \"int4\" or \"int8\"");
-  fields.finish();
-  return rounding;
-}
-
-}  // namespace
-
 bool multiplies_sparse(std::string_view generation) {
   constexpr std::array<std::string_view, 4> kKnown = {"ampere", "ada", "hopper", "blackwell"};
   return std::ranges::find(kKnown, generation) != kKnown.end();
-}
-
-std::shared_ptr<const SmallerWeights> read_smaller_weights(Fields& fields, Problems& problems) {
-  SmallerWeights weights;
-  constexpr std::array<std::string_view, 2> kSparsities = {"none", "2:4"};
-  weights.sparse = fields.choice("sparsity", kSparsities, 0) == 1;
-  const auto frozen = fields.child("frozen"), rounding = fields.child("fake_quantization");
-  if (frozen) {
-    Fields of_frozen(*frozen, problems);
-    weights.frozen_embedding = of_frozen.boolean("embedding", false);
-    weights.frozen_layers = of_frozen.integer("layers", {.min = 0, .max = 1'000'000}, 0);
-    of_frozen.finish();
-  }
-  if (rounding) weights.rounding = read_rounding(*rounding, problems);
-  if (!frozen && !rounding && !weights.sparse) return nullptr;
-  return std::make_shared<const SmallerWeights>(weights);
 }
 
 std::vector<bool> frozen_parts(const Model& model, const Training& training) {

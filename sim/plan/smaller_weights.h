@@ -35,9 +35,6 @@ struct SmallerWeights {
 /// Whether GPUs of a generation multiply weights of which two of each four are zero faster.
 bool multiplies_sparse(std::string_view generation);
 
-/// The fields of `training` that speak of it. Null where there are none.
-std::shared_ptr<const SmallerWeights> read_smaller_weights(Fields& fields, Problems& problems);
-
 /// By part of the model, in the order of the forward pass: whether its weights stay as they are,
 /// since the model or the training says so.
 std::vector<bool> frozen_parts(const Model& model, const Training& training);

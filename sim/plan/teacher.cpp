@@ -1,38 +1,12 @@
 #include "sim/plan/teacher.h"
 
 #include <algorithm>
-#include <array>
 #include <string>
-#include <string_view>
 #include <utility>
 
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
-
-Teacher read_teacher(const JsonValue& value, Model model, Problems& problems) {
-  Fields fields(value, problems);
-  fields.child("model");
-  Teacher teacher{.model = std::move(model)};
-  constexpr std::array<std::string_view, 3> kPlaces = {"same_ranks", "own_ranks", "disk"};
-  const std::string_view place = kPlaces[fields.choice("on", kPlaces, 0)];
-  teacher.own_ranks = place == "own_ranks";
-  if (place == "disk")
-    teacher.top_k = fields.integer("top_k", {.min = 1, .max = 1'000'000});
-  else if (fields.child("top_k"))
-    fields.reject(
-        "top_k",
-        "is for logits that were written before training; set on to \"disk\", or leave it out");
-  teacher.temperature =
-      fields.number("temperature", {.min = 0, .max = 1000, .exclude_min = true}, 1);
-  teacher.hidden_weight = fields.number("hidden_weight", {.min = 0, .max = 1e6}, 0);
-  if (place == "disk" && teacher.hidden_weight > 0)
-    fields.reject("hidden_weight",
-                  "needs the teacher's hidden states, and only logits lie on disk; leave it out, "
-                  "or set on to \"same_ranks\"");
-  fields.finish();
-  return teacher;
-}
 
 std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const Training& training) {
   if (!training.teacher) return {};

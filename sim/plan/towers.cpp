@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "sim/base/fields/field_table.h"
 #include "sim/model/composition.h"
 
 namespace stepcast {
@@ -29,20 +30,27 @@ std::string why_not_towers(const Model& model, const Plan& plan) {
 
 }  // namespace
 
-std::vector<Tower> read_towers(Fields& plan) {
-  const auto value = plan.child("towers");
-  if (!value) return {};
+void read_towers(const JsonValue& value, Problems& problems, Plan& plan) {
   std::vector<Tower> towers;
-  for (const std::string& name : value->keys())
-    if (const auto stages = value->member(name))
-      towers.push_back({.part = name, .stages = stages->as_integer().value_or(0)});
+  for (const std::string& name : value.keys())
+    towers.push_back({.part = name, .stages = value.member(name)->as_integer().value_or(0)});
   const auto is_count = [](const Tower& tower) {
     return tower.stages >= 1 && tower.stages <= 1'000'000;
   };
-  if (!towers.empty() && std::ranges::all_of(towers, is_count)) return towers;
-  plan.reject("towers",
-              R"(must give parts of the model 1 stage or more, as {"vision": 3, "text": 1})");
-  return {};
+  if (!towers.empty() && std::ranges::all_of(towers, is_count))
+    field_access::to_change(plan.stages).towers = std::move(towers);
+  else
+    problems.add(value.problem(
+        R"(must give parts of the model 1 stage or more, as {"vision": 3, "text": 1})"));
+}
+
+std::string towers_json(const Plan& plan) {
+  JsonWriter json;
+  json.begin_object();
+  for (const Tower& tower : field_access::to_read(plan.stages).towers)
+    json.member(tower.part, tower.stages);
+  json.end_object();
+  return json.text();
 }
 
 std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Problem& why) {

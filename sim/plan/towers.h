@@ -9,8 +9,9 @@
 
 namespace stepcast {
 
-/// Reads "towers" of a plan: {"vision": 3, "text": 1}.
-std::vector<Tower> read_towers(Fields& plan);
+/// Read and write "towers" of a plan: {"vision": 3, "text": 1}.
+void read_towers(const JsonValue& value, Problems& problems, Plan& plan);
+std::string towers_json(const Plan& plan);
 
 /// Returns what each stage holds. A tower's pieces are shared out as evenly as goes.
 /// Fills `why`, and returns nothing, where the model can't be cut so.

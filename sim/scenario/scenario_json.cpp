@@ -8,7 +8,7 @@
 #include "sim/lowering/pipeline/schedules.h"
 #include "sim/model/composition.h"
 #include "sim/plan/expert_load.h"
-#include "sim/plan/further_fields.h"
+#include "sim/plan/fields/fields.h"
 #include "sim/plan/listed_schedule.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/plan/stage_plan.h"

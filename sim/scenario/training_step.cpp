@@ -2,7 +2,7 @@
 
 #include "sim/base/json_writer.h"
 #include "sim/model/operators.h"
-#include "sim/plan/further_fields.h"
+#include "sim/plan/fields/fields.h"
 
 namespace stepcast {
 namespace {
@@ -18,15 +18,6 @@ void write(JsonWriter& json, const Plan& plan) {
   json.member("sequence_parallel", plan.sequence_parallel);
   json.member("zero_stage", plan.zero_stage);
   json.member("recompute", recompute_text(plan.recompute, plan.recompute_detail));
-  json.end_object();
-}
-
-void write(JsonWriter& json, const Training& training) {
-  json.begin_object();
-  json.member("global_batch_size", training.global_batch_size);
-  json.member("seq_len", training.seq_len);
-  write_precision(json, training);
-  json.member("optimizer", training.optimizer);
   json.end_object();
 }
 
@@ -78,7 +69,7 @@ std::string training_step_json(const Scenario& scenario) {
   json.key("plan");
   write(json, scenario.plan);
   json.key("training");
-  write(json, training);
+  write_training(json, training);
   json.key("traits");
   write(json, scenario.traits);
   json.member("model_flops_per_step",

@@ -9,6 +9,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/json_writer.h"
+#include "sim/plan/fields/fields.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/stack.h"
 
@@ -55,17 +56,6 @@ struct FieldChanges {
   }
 };
 
-/// "4", "true" and "{...}" are JSON; anything else is text.
-JsonValue value_of(const std::string& text) {
-  try {
-    return parse_json(text, "").root();
-  } catch (const Error&) {
-    std::string quoted;
-    append_json_string(quoted, text);
-    return parse_json(quoted, "").root();
-  }
-}
-
 bool is_key_of_stack(const std::string& key) {
   constexpr std::array<std::string_view, 5> kKeys = {"traits", "costs", "like", "on", "software"};
   return std::ranges::find(kKeys, key) != kKeys.end() ||
@@ -85,10 +75,11 @@ FieldChanges read_changes(std::span<const std::string> changes) {
     while (!rest.empty()) {
       const std::string key = rest.substr(0, rest.find('.'));
       rest.erase(0, key.size() + 1);
-      if (at->key == "stack" && !is_key_of_stack(key)) at = &at->at("costs");
+      if (at->key == "stack" && !is_key_of_stack(key))
+        at = &at->at(find_field(trait_fields(), key) ? "traits" : "costs");
       at = &at->at(key);
     }
-    at->value = value_of(change.substr(equals + 1));
+    at->value = parse_json_or_text(change.substr(equals + 1));
   }
   return root;
 }

@@ -182,7 +182,7 @@ Scenario opponent(const Scenario& scenario, const std::string& other, const Libr
   if (!is_plan) return load_scenario(other, library);
   const PlanPattern pattern = read_plan_pattern(other);
   Scenario changed = scenario;
-  for (const PlanField* const field : pattern.fields) field->copy(pattern.values, changed.plan);
+  changed.plan = pattern.applied_to(scenario.plan);
   changed.name = "with " + other;
   return changed;
 }

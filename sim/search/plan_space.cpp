@@ -95,10 +95,10 @@ class Visitor {
 
   /// Leaves out early what the pattern does not want.
   bool allows_grid() const {
-    for (const PlanField* const field : pattern_.fields)
-      if ((field->name == "tp" || field->name == "cp" || field->name == "pp" ||
-           field->name == "dp" || field->name == "ep") &&
-          !field->equal(pattern_.values, plan_))
+    for (const FieldRow<Plan>* const row : pattern_.fields)
+      if (const std::string_view key = row->spec.key;
+          (key == "tp" || key == "cp" || key == "pp" || key == "dp" || key == "ep") &&
+          !same_value(*row, pattern_.values, plan_))
         return false;
     return true;
   }
@@ -240,26 +240,16 @@ Plan canonical(Plan plan, const Scenario& scenario) {
 
 bool matches(const PlanPattern& pattern, const Plan& plan, const Scenario& scenario) {
   if (pattern.fields.empty()) return true;
-  Plan wanted = plan;
-  for (const PlanField* const field : pattern.fields) field->copy(pattern.values, wanted);
+  const Plan wanted = pattern.applied_to(plan);
   return wanted.world_size() == plan.world_size() && same_plan(canonical(wanted, scenario), plan);
 }
 
 std::vector<std::string_view> fields_not_searched(const Scenario& scenario) {
   std::vector<std::string_view> fields;
-  if (scenario.model.experts.are_used())
-    fields = {"ep_overlap", "dispatcher", "shared_expert_overlap", "capacity_factor"};
-  fields.insert(
-      fields.end(),
-      {"tp_overlap", "overlap_param_gather", "rank_order", "cp_heads",
-       // data parallelism
-       "grad_reduction", "grad_buckets", "bucket_size", "bucket_elements", "gradient_compression",
-       "reshard_after_forward", "reshard_root", "prefetch", "limit_all_gathers", "secondary_group",
-       "quantized_weights", "offload", "offload_activations", "sites", "between_sites", "servers",
-       // pipeline parallelism
-       "stage_balance", "pipeline_layout", "first_stage_layers", "last_stage_layers",
-       "embedding_as_layer", "loss_as_layer", "towers", "microbatch_group_size",
-       "post_validation"});
+  for (const FieldRow<Plan>& row : plan_fields())
+    if (!row.spec.searched &&
+        (row.spec.topic != kExpertFields || scenario.model.experts.are_used()))
+      fields.push_back(row.spec.key);
   return fields;
 }
 

@@ -25,7 +25,7 @@ struct RareTechniques {
   void add(const Plan& plan);
 };
 
-/// The plan that stands for all with the same programs. Only fields that plan_fields() names
+/// The plan that stands for all with the same programs. Only fields that a pattern may name
 /// change.
 Plan canonical(Plan plan, const Scenario& scenario);
 

@@ -208,8 +208,7 @@ class Search {
     const Scenario& scenario = result_.questions.front();
     Plan plan = result_.own ? scenario.plan : Plan{};
     if (!result_.own) plan.dp = scenario.num_gpus;
-    for (const PlanField* const field : options_.pattern.fields)
-      field->copy(options_.pattern.values, plan);
+    plan = options_.pattern.applied_to(plan);
     Problems problems;
     for (Problem problem : check_plan(scenario.model, plan, scenario.training, scenario.topology,
                                       scenario.num_gpus, scenario.traits)) {

@@ -126,16 +126,6 @@ Read scenario_part(const std::string& key) {
   };
 }
 
-/// Reads a plan whose part `key` is the object at hand.
-Read plan_part(const std::string& key) {
-  return [key](const JsonValue& value, Problems& problems) {
-    std::string inner = "{";
-    for (const std::string& name : value.keys()) inner += "\"" + name + "\": [[]]}";
-    read_plan(parse_json(R"({"dp": 2, "sites": 2, ")" + key + "\": " + inner + "}", "plan").root(),
-              problems);
-  };
-}
-
 /// A shared cluster, or with `job` one of its jobs; mistakes of the rest do not matter.
 Read shared_cluster(bool job) {
   return [job](const JsonValue& value, Problems& problems) {
@@ -154,11 +144,6 @@ Read shared_cluster(bool job) {
 
 const std::vector<Table> kTables = {
     {kScenarios, "## scenario", scenario_part("")},
-    {kScenarios, "## plan", read_plan},
-    {kScenarios, "### between_sites", plan_part("between_sites")},
-    {kScenarios, "### gradient_compression", plan_part("gradient_compression")},
-    {kScenarios, "### servers", plan_part("servers")},
-    {kScenarios, "## training", read_training},
     {kScenarios, "## data_loader", scenario_part("data_loader")},
     {kScenarios, "## prices", scenario_part("prices")},
     {kScenarios, "## run",
@@ -167,10 +152,6 @@ const std::vector<Table> kTables = {
     {kScenarios, "## shared cluster", shared_cluster(false)},
     {kScenarios, "### jobs", shared_cluster(true)},
     {kScenarios, "## Stacks", scenario_part("stack")},
-    {kScenarios, "### traits",
-     [](const JsonValue& value, Problems& problems) { read_traits(value, problems); }},
-    {kScenarios, "### costs",
-     [](const JsonValue& value, Problems& problems) { read_stack_profile(value, problems); }},
     {kProfiles, "## profile", read_device_profile},
     {kProfiles, "## gemm", profile_part(R"({"gemm": {"fp16": )", "}}")},
     {kProfiles, "## attention", profile_part(R"({"attention": {"fp16": )", "}}")},
@@ -285,23 +266,6 @@ TEST(Documents, TheKeysOfATopologyAreThoseOfTheReadme) {
   EXPECT_EQ(
       fields_of(section(document("topologies/README.md"), "## What `stepcast topology` prints")),
       std::set<std::string>(written.begin(), written.end()));
-}
-
-TEST(Documents, DefaultsOfTheCostsAreThoseOfTheReadme) {
-  // "| `score_bytes` | ... | 12 |" and the like.
-  const StackProfile stack;
-  const std::string costs = section(document(kScenarios), "### costs");
-  const auto default_of = [&](const std::string& field) {
-    const std::size_t row = costs.find("| `" + field + "`");
-    const std::size_t end = costs.find(" |\n", row);
-    return costs.substr(costs.rfind("| ", end) + 2, end - costs.rfind("| ", end) - 2);
-  };
-  EXPECT_EQ(std::stod(default_of("score_bytes")), stack.score_bytes);
-  EXPECT_EQ(std::stod(default_of("score_backward_ratio")), stack.score_backward_ratio);
-  EXPECT_EQ(std::stod(default_of("misaligned_head_factor")), stack.misaligned_head_factor);
-  EXPECT_EQ(std::stod(default_of("logit_bytes")), stack.logit_bytes);
-  EXPECT_EQ(default_of("issue_forward"), "`\"20 us\"`");
-  EXPECT_DOUBLE_EQ(stack.issue_forward.value(), 20e-6);
 }
 
 }  // namespace

@@ -11,7 +11,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/numerics/random_draws.h"
 #include "sim/model/composition.h"
-#include "sim/plan/further_fields.h"
+#include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/plan/teacher.h"
 #include "sim/scenario/resolve.h"

@@ -32,6 +32,8 @@ constexpr Row kCommands[] = {
     {"memory", add_memory, "memory of every pipeline stage, and what makes its peak"},
     {"program", add_program, "the program that one rank runs"},
     {"check", add_check, "read a scenario, model, topology or stack and report every mistake"},
+    {"schema", add_schema,
+     "the JSON Schema of a kind of file, for completion and checks in editors"},
     {"list", add_list, "what can be named: models, topologies, stacks, kernels, schedules"},
     {"collective", add_collective, "times and bandwidths of a collective by size, as nccl-tests"},
     {"topology", add_topology, "what a cluster is made of, its bisection, cost, and a route"},

@@ -1,7 +1,7 @@
 #include "sim/interop/frameworks/framework_run.h"
 
 #include "sim/base/json_writer.h"
-#include "sim/plan/further_fields.h"
+#include "sim/plan/fields/fields.h"
 #include "sim/search/plan_pattern.h"
 
 namespace stepcast {
@@ -47,12 +47,7 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
   json.key("plan");
   write_plan(json, plan);
   json.key("training");
-  json.begin_object();
-  json.member("global_batch_size", run.training.global_batch_size);
-  json.member("seq_len", run.training.seq_len);
-  write_precision(json, run.training);
-  json.member("optimizer", run.training.optimizer);
-  json.end_object();
+  write_training(json, run.training);
   json.end_object();
   return json.text();
 }

@@ -6,9 +6,9 @@
 #include <string_view>
 
 #include "sim/base/quantity_text.h"
-#include "sim/plan/expert_fields.h"
 #include "sim/plan/expert_grid.h"
 #include "sim/plan/expert_load.h"
+#include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/divisors.h"
 #include "sim/plan/stage_plan.h"
 
@@ -43,16 +43,12 @@ class ExpertCheck {
   }
 
   void check_without_experts() {
-    const ExpertPlan usual;
-    const std::string none = " is for a mixture of experts, and the model has none; leave it out";
-    if (plan_.experts.ranks != usual.ranks)
-      add("ep", "= " + whole_text(plan_.experts.ranks) + none);
-    if (plan_.experts.tensor_ranks != usual.tensor_ranks)
-      add("etp", "= " + whole_text(plan_.experts.tensor_ranks) + none);
-    if (plan_.experts.dispatcher != usual.dispatcher) add("dispatcher", none.substr(1));
-    if (plan_.experts.capacity_factor > 0) add("capacity_factor", none.substr(1));
-    if (plan_.experts.overlap) add("ep_overlap", none.substr(1));
-    if (plan_.experts.shared_overlap) add("shared_expert_overlap", none.substr(1));
+    if (plan_.experts == ExpertPlan{}) return;
+    for (const FieldRow<Plan>& row : plan_fields())
+      if (row.spec.topic == kExpertFields && !has_default(row, plan_))
+        add(std::string(row.spec.key),
+            "= " + value_text(row.spec, row.get(plan_)) +
+                " is for a mixture of experts, and the model has none; leave it out");
   }
 
   void check_degrees() {

@@ -1,40 +1,9 @@
 #include "sim/plan/rules/server_rules.h"
 
-#include <array>
 #include <numeric>
 #include <string>
 
 namespace stepcast {
-namespace {
-
-constexpr std::array<std::string_view, 2> kShares = {"even", "hashed"};
-
-}  // namespace
-
-void read_servers(Fields& fields, Problems& problems, Plan& plan) {
-  const auto value = fields.child("servers");
-  if (!value) return;
-  Fields own(*value, problems);
-  ParameterServers& servers = plan.servers;
-  servers.count = own.integer("count", {.min = 0, .max = 4096});
-  servers.on_workers = own.boolean("on_workers", servers.on_workers);
-  if (servers.count == 0 && !servers.on_workers)
-    own.reject("count", "= 0 leaves nobody to add up gradients; give some, or set on_workers");
-  servers.nic_bandwidth = own.quantity<BytesPerSec>("nic_bandwidth", servers.nic_bandwidth);
-  if (own.has("nic_bandwidth") && servers.count == 0)
-    own.reject("nic_bandwidth", "is of machines that only serve, and count = 0; leave it out");
-  servers.hashed = own.choice("shares", kShares, 0) == 1;
-  if (servers.hashed && servers.on_workers)
-    own.reject_as_unsupported("shares",
-                              "= \"hashed\" is not expressed where workers serve, too, which get "
-                              "other shares than machines of their own; use \"even\"");
-  servers.waits = own.boolean("wait", servers.waits);
-  if (!servers.waits && servers.on_workers)
-    own.reject_as_unsupported("wait",
-                              "= false is not expressed where workers serve, too; leave on_workers "
-                              "out");
-  own.finish();
-}
 
 std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
                                    std::int64_t num_gpus) {

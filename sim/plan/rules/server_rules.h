@@ -9,9 +9,6 @@
 
 namespace stepcast {
 
-/// Before read_sites(): replicas that don't wait are sites of their own.
-void read_servers(Fields& fields, Problems& problems, Plan& plan);
-
 /// All reasons why the plan can't do so; part of check_plan().
 std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
                                    std::int64_t num_gpus);

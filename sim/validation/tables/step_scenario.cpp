@@ -8,7 +8,7 @@
 #include "sim/base/copy_json.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/words.h"
-#include "sim/plan/further_fields.h"
+#include "sim/plan/fields/fields.h"
 #include "sim/validation/tables/step_cells.h"
 #include "sim/validation/tables/step_model.h"
 #include "sim/validation/tables/step_stack.h"

@@ -1,0 +1,352 @@
+// A table of fields declares each key of a JSON object once. Reading, writing, comparing, the
+// reference tables and the JSON Schema are derived from it.
+//
+//   constexpr FieldRow<Plan> kFields[] = {
+//       field<&Plan::tp>("tp", "Tensor-parallel size").range(1, 1e6).always_written(),
+//       field<&Plan::replicas, &ReplicaPlan::prefetch>("prefetch", "...").range(0, 100),
+//   };
+//
+// The type of a field is that of its member, and its default is the member's initial value.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <type_traits>
+
+#include "sim/base/copy_json.h"
+#include "sim/base/fields/field_spec.h"
+#include "sim/base/json_writer.h"
+
+namespace stepcast {
+
+/// One row of a table. The methods return a copy with one more property.
+template <typename Owner>
+struct FieldRow {
+  using Check = void (*)(Fields&, Owner&);
+
+  FieldSpec spec;
+  FieldValue (*get)(const Owner&) = [](const Owner&) { return FieldValue(); };
+  void (*set)(Owner&, const FieldValue&) = [](Owner&, const FieldValue&) {};
+  FieldValue (*derived_default)(const Owner&) = nullptr;
+  bool (*applies)(const Owner&) = [](const Owner&) { return true; };
+  std::string (*summary)(const Owner&) = nullptr;
+  std::span<const FieldRow> members = {};  ///< of kObject
+  Check check = nullptr;                   ///< of kObject: called once its members are read
+  /// Of kCustom. `read` is called if the key is present; `write` returns JSON, or "" if not set.
+  void (*read)(const JsonValue&, Problems&, Owner&) = nullptr;
+  std::string (*write)(const Owner&) = nullptr;
+
+  constexpr FieldRow range(double min, double max) const {
+    return with(&FieldSpec::range, {.min = min, .max = max});
+  }
+  constexpr FieldRow positive_up_to(double max) const {
+    return with(&FieldSpec::range, {.min = 0, .max = max, .exclude_min = true});
+  }
+  constexpr FieldRow one_of(Names (*choices)()) const {
+    return with(&FieldSpec::choices, choices).with(&FieldSpec::type, FieldType::kChoice);
+  }
+  constexpr FieldRow required() const { return with(&FieldSpec::required, true).always_written(); }
+  constexpr FieldRow always_written() const { return with(&FieldSpec::always_written, true); }
+  constexpr FieldRow pinnable() const { return with(&FieldSpec::pinnable, true); }
+  constexpr FieldRow searched() const { return with(&FieldSpec::searched, true).pinnable(); }
+  constexpr FieldRow in(std::string_view topic) const { return with(&FieldSpec::topic, topic); }
+  /// `value` computes the default from the rows above this one.
+  constexpr FieldRow by_default(std::string_view text,
+                                FieldValue (*value)(const Owner&) = nullptr) const {
+    FieldRow row = with(&FieldSpec::default_text, text);
+    row.derived_default = value;
+    return row;
+  }
+  /// Where `holds` is false, the field is rejected, not required and not written.
+  constexpr FieldRow only_with(std::string_view condition, bool (*holds)(const Owner&)) const {
+    FieldRow row = with(&FieldSpec::condition, condition);
+    row.applies = holds;
+    return row;
+  }
+  /// `text` replaces what summary_of() would print for this field.
+  constexpr FieldRow summarized(std::string (*text)(const Owner&)) const {
+    FieldRow row = *this;
+    row.summary = text;
+    return row;
+  }
+
+ private:
+  template <typename T>
+  constexpr FieldRow with(T FieldSpec::*property, std::type_identity_t<T> value) const {
+    FieldRow row = *this;
+    row.spec.*property = value;
+    return row;
+  }
+};
+
+template <typename Owner>
+using FieldTable = std::span<const FieldRow<Owner>>;
+
+/// Choices for one_of(): an array of names, or the names of the rows of a table.
+template <const auto& kNames>
+Names choices_in() {
+  return kNames;
+}
+template <auto kTable>
+Names names_in() {
+  static const std::vector<std::string_view> names = [] {
+    std::vector<std::string_view> all;
+    for (const auto& row : kTable()) all.push_back(row.name);
+    return all;
+  }();
+  return names;
+}
+
+namespace field_access {
+
+template <typename T>
+struct Plain {
+  using Type = T;
+};
+template <typename T>
+struct Plain<std::optional<T>> {
+  using Type = T;
+};
+
+template <typename T>
+constexpr FieldType type_of() {
+  if (std::is_same_v<T, bool>) return FieldType::kBoolean;
+  if (std::is_same_v<T, double>) return FieldType::kNumber;
+  if (std::is_same_v<T, std::string>) return FieldType::kText;
+  if (std::is_same_v<T, Bytes>) return FieldType::kBytes;
+  if (std::is_same_v<T, Seconds>) return FieldType::kSeconds;
+  if (std::is_same_v<T, BytesPerSec>) return FieldType::kBandwidth;
+  return FieldType::kInteger;
+}
+
+template <typename T>
+FieldValue to_value(const T& member) {
+  if constexpr (!std::is_same_v<typename Plain<T>::Type, T>)
+    return member ? to_value(*member) : FieldValue();
+  else if constexpr (std::is_enum_v<T>)
+    return static_cast<std::int64_t>(member);
+  else if constexpr (requires { member.value(); })
+    return member.value();
+  else
+    return member;
+}
+
+template <typename T>
+T from_value(const FieldValue& value) {
+  if constexpr (!std::is_same_v<typename Plain<T>::Type, T>)
+    return value.index() == 0 ? T() : T(from_value<typename Plain<T>::Type>(value));
+  else if constexpr (std::is_enum_v<T>)
+    return static_cast<T>(std::get<std::int64_t>(value));
+  else if constexpr (requires(T quantity) { quantity.value(); })
+    return T(std::get<decltype(T().value())>(value));
+  else
+    return std::get<T>(value);
+}
+
+/// Rarely used settings are behind a shared pointer, which is null while all have their defaults.
+template <typename T>
+const T& to_read(const T& part) {
+  return part;
+}
+template <typename T>
+const T& to_read(const std::shared_ptr<const T>& part) {
+  static const T defaults{};
+  return part ? *part : defaults;
+}
+template <typename T>
+T& to_change(T& part) {
+  return part;
+}
+template <typename T>
+T& to_change(std::shared_ptr<const T>& part) {
+  const auto copy = std::make_shared<T>(to_read(part));
+  part = copy;
+  return *copy;
+}
+
+template <auto kFirst, auto... kRest, typename Part>
+const auto& member_to_read(const Part& part) {
+  if constexpr (sizeof...(kRest) == 0)
+    return part.*kFirst;
+  else
+    return member_to_read<kRest...>(to_read(part.*kFirst));
+}
+template <auto kFirst, auto... kRest, typename Part>
+auto& member_to_change(Part& part) {
+  if constexpr (sizeof...(kRest) == 0)
+    return part.*kFirst;
+  else
+    return member_to_change<kRest...>(to_change(part.*kFirst));
+}
+
+template <typename Member, typename Owner>
+Owner owner_of(Member Owner::*);
+
+}  // namespace field_access
+
+/// Declares the field that is stored at a path of members.
+template <auto kFirst, auto... kRest>
+constexpr auto field(std::string_view key, std::string_view description) {
+  using namespace field_access;
+  using Owner = decltype(owner_of(kFirst));
+  using T = std::remove_cvref_t<decltype(member_to_read<kFirst, kRest...>(std::declval<Owner>()))>;
+  return FieldRow<Owner>{
+      .spec = {.key = key, .description = description, .type = type_of<typename Plain<T>::Type>()},
+      .get = [](const Owner& owner) { return to_value(member_to_read<kFirst, kRest...>(owner)); },
+      .set =
+          [](Owner& owner, const FieldValue& value) {
+            T wanted = from_value<T>(value);
+            if (wanted != member_to_read<kFirst, kRest...>(owner))
+              member_to_change<kFirst, kRest...>(owner) = std::move(wanted);
+          }};
+}
+
+/// Declares a field whose value is text that is stored in another form, or not at all.
+template <typename Owner>
+constexpr FieldRow<Owner> text_field(std::string_view key, std::string_view description,
+                                     FieldValue (*get)(const Owner&) = FieldRow<Owner>{}.get,
+                                     void (*set)(Owner&,
+                                                 const FieldValue&) = FieldRow<Owner>{}.set) {
+  return {.spec = {.key = key, .description = description, .type = FieldType::kText},
+          .get = get,
+          .set = set};
+}
+
+/// Declares an object whose members are stored in the same owner.
+template <typename Owner>
+constexpr FieldRow<Owner> object_field(std::string_view key, std::string_view description,
+                                       FieldTable<Owner> members,
+                                       typename FieldRow<Owner>::Check check = nullptr) {
+  return {.spec = {.key = key, .description = description, .type = FieldType::kObject},
+          .members = members,
+          .check = check};
+}
+
+/// Declares a list, a map or a value of several types, which `json_schema` describes.
+template <typename Owner>
+constexpr FieldRow<Owner> custom_field(std::string_view key, std::string_view description,
+                                       std::string_view json_schema,
+                                       void (*read)(const JsonValue&, Problems&, Owner&),
+                                       std::string (*write)(const Owner&)) {
+  return {.spec = {.key = key, .description = description, .json_schema = json_schema},
+          .read = read,
+          .write = write};
+}
+
+/// Returns the row with that key, or null.
+template <typename Owner>
+const FieldRow<Owner>* find_field(FieldTable<Owner> table, std::string_view key) {
+  for (const FieldRow<Owner>& row : table)
+    if (row.spec.key == key) return &row;
+  return nullptr;
+}
+
+template <typename Owner>
+void read_fields(FieldTable<Owner> table, Fields& fields, Problems& problems, Owner& owner);
+
+/// Reads one field. If its key is absent, `owner` keeps its value or gets the derived default. A
+/// scalar is only checked unless `stores`.
+template <typename Owner>
+void read_field(const FieldRow<Owner>& row, Fields& fields, Problems& problems, Owner& owner,
+                bool stores = true) {
+  const FieldSpec& spec = row.spec;
+  if (spec.type != FieldType::kObject && spec.type != FieldType::kCustom) {
+    if (row.derived_default && stores) row.set(owner, row.derived_default(owner));
+    const bool required = spec.required && spec.condition.empty();
+    const FieldValue value = read_value(fields, spec, row.get(owner), required);
+    if (stores && (required || fields.has(spec.key))) row.set(owner, value);
+  } else if (const auto value = fields.child(spec.key); value && row.read) {
+    row.read(*value, problems, owner);
+  } else if (value) {
+    Fields inner(*value, problems);
+    read_fields(row.members, inner, problems, owner);
+    if (row.check) row.check(inner, owner);
+    inner.finish();
+  }
+}
+
+/// Reads all fields of a table into `owner`. The caller finishes `fields`.
+template <typename Owner>
+void read_fields(FieldTable<Owner> table, Fields& fields, Problems& problems, Owner& owner) {
+  for (const FieldRow<Owner>& row : table)
+    read_field(row, fields, problems, owner, row.applies(owner));
+  // A condition may also depend on a later row.
+  for (const FieldRow<Owner>& row : table) {
+    const FieldSpec& spec = row.spec;
+    if (spec.condition.empty()) continue;
+    if (fields.has(spec.key) && !row.applies(owner))
+      fields.reject(spec.key, "requires " + std::string(spec.condition) +
+                                  "; change that, or remove the field");
+    else if (spec.required && !fields.has(spec.key) && row.applies(owner))
+      row.set(owner, read_value(fields, spec, row.get(owner), true));
+  }
+}
+
+template <typename Owner>
+bool same_value(const FieldRow<Owner>& row, const Owner& a, const Owner& b) {
+  if (row.write) return row.write(a) == row.write(b);
+  for (const FieldRow<Owner>& member : row.members)
+    if (!same_value(member, a, b)) return false;
+  return row.get(a) == row.get(b);
+}
+
+template <typename Owner>
+bool has_default(const FieldRow<Owner>& row, const Owner& owner) {
+  static const Owner defaults{};
+  if (row.derived_default) return row.get(owner) == row.derived_default(owner);
+  return same_value(row, owner, defaults);
+}
+
+/// Returns the key of the first field in which two owners differ, or "".
+template <typename Owner>
+std::string first_difference(FieldTable<Owner> table, const Owner& a, const Owner& b) {
+  for (const FieldRow<Owner>& row : table)
+    if ((row.applies(a) || row.applies(b)) && !same_value(row, a, b))
+      return std::string(row.spec.key);
+  return "";
+}
+
+/// Writes the fields that differ from their defaults, and those that are always written, as members
+/// of the open object.
+template <typename Owner>
+void write_fields(FieldTable<Owner> table, JsonWriter& json, const Owner& owner) {
+  for (const FieldRow<Owner>& row : table) {
+    if (!row.applies(owner) || (!row.spec.always_written && has_default(row, owner))) continue;
+    json.key(row.spec.key);
+    if (row.write) {
+      copy_json(json, parse_json(row.write(owner), "").root());
+    } else if (row.members.empty()) {
+      write_value(json, row.spec, row.get(owner));
+    } else {
+      json.begin_object(JsonWriter::Layout::kOneLine);
+      write_fields(row.members, json, owner);
+      json.end_object();
+    }
+  }
+}
+
+/// Returns the fields that differ from their defaults, each after a comma: ", ep 8, ep_overlap".
+template <typename Owner>
+std::string summary_of(FieldTable<Owner> table, const Owner& owner) {
+  std::string text;
+  for (const FieldRow<Owner>& row : table) {
+    if (row.summary) {
+      text += row.summary(owner);
+    } else if (row.applies(owner) && (row.spec.always_written || !has_default(row, owner))) {
+      const FieldValue value = row.get(owner);
+      text += ", " + std::string(row.spec.key);
+      if (value != FieldValue(true)) text += " " + value_text(row.spec, value);
+    }
+  }
+  return text;
+}
+
+template <typename Owner>
+std::vector<FieldDescription> describe(FieldTable<Owner> table) {
+  std::vector<FieldDescription> fields;
+  for (const FieldRow<Owner>& row : table)
+    fields.push_back({&row.spec, row.get(Owner{}), describe(row.members)});
+  return fields;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,343 @@
+#include "sim/model/model_fields.h"
+
+#include <string>
+
+namespace stepcast {
+namespace {
+
+constexpr std::string_view kNormNames[] = {"layer_norm", "rms_norm"};
+constexpr std::string_view kActivationNames[] = {"gelu", "relu", "swiglu"};
+constexpr std::string_view kPositionNames[] = {"learned", "rotary", "alibi", "none"};
+constexpr std::string_view kQkNormNames[] = {"none", "per_head", "all_heads"};
+constexpr std::string_view kScoreNames[] = {"softmax", "sigmoid"};
+
+// These are far beyond any model, and small enough that no default computed from two overflows.
+constexpr double kMaxLayers = 1e5, kMaxHeads = 1e5, kMaxExperts = 1e5;
+constexpr double kMaxWidth = 1e7, kMaxRows = 1e9;
+
+constexpr FieldRow<LayerRun> kLayerRunFields[] = {
+    field<&LayerRun::count>("count", "Consecutive layers of this kind")
+        .range(1, kMaxLayers)
+        .always_written(),
+    field<&LayerRun::num_heads>("num_heads", "Query heads")
+        .range(1, kMaxHeads)
+        .by_default("the model's"),
+    field<&LayerRun::num_kv_heads>("num_kv_heads", "Key and value heads")
+        .range(1, kMaxHeads)
+        .by_default("the model's"),
+    field<&LayerRun::ffn_hidden_size>("ffn_hidden_size", "Inner width of the MLP")
+        .range(1, kMaxWidth)
+        .by_default("the model's"),
+    field<&LayerRun::attention>("attention", "The layer has an attention block").always_written(),
+    field<&LayerRun::mlp>("mlp", "The layer has an MLP").always_written(),
+    field<&LayerRun::window>(
+        "sliding_window", "Tokens that a token attends to, including itself; 0 is all earlier ones")
+        .range(0, kMaxRows),
+    field<&LayerRun::chunk>("attention_chunk_size",
+                            "Tokens attend only within chunks of this size; 0 turns that off")
+        .range(0, kMaxRows),
+    field<&LayerRun::rotary>("rotary", "The layer uses the model's rotary positions"),
+};
+
+LayerRun read_run(const JsonValue& value, const Model& model, Problems& problems) {
+  Fields fields(value, problems);
+  LayerRun run{.num_heads = model.num_heads,
+               .num_kv_heads = model.num_kv_heads,
+               .ffn_hidden_size = model.ffn_hidden_size};
+  read_fields(layer_run_fields(), fields, problems, run);
+  if (model.latent_attention.is_used() && !fields.has("num_kv_heads"))
+    run.num_kv_heads = run.num_heads;
+  if (model.latent_attention.is_used() && run.num_kv_heads != run.num_heads)
+    fields.reject("num_kv_heads",
+                  "= " + std::to_string(run.num_kv_heads) +
+                      " must be num_heads = " + std::to_string(run.num_heads) +
+                      ": latent attention makes keys and values for every head; leave it out");
+  else if (run.num_heads % run.num_kv_heads != 0)
+    fields.reject(fields.has("num_kv_heads") ? "num_kv_heads" : "num_heads",
+                  ": num_kv_heads = " + std::to_string(run.num_kv_heads) +
+                      " must divide num_heads = " + std::to_string(run.num_heads));
+  if (!run.attention && !run.mlp)
+    fields.reject("mlp",
+                  "= false leaves nothing of a layer without attention; leave the layer out");
+  if ((run.window > 0 || run.chunk > 0) && !model.causal)
+    fields.reject(run.window > 0 ? "sliding_window" : "attention_chunk_size",
+                  "is of tokens that see those before them only; set causal of the model to true");
+  if (run.window > 0 && run.chunk > 0)
+    fields.reject("sliding_window", "contradicts attention_chunk_size; give one of them");
+  fields.finish();
+  return run;
+}
+
+void read_runs(const JsonValue& list, Problems& problems, Model& model) {
+  if (!list.is_array() || list.elements().empty())
+    return problems.add(list.problem("must be a list of {\"count\", \"ffn_hidden_size\", ...}"));
+  for (const JsonValue& element : list.elements())
+    model.layer_runs.push_back(read_run(element, model, problems));
+}
+
+std::string runs_json(const Model& model) {
+  std::vector<std::string> runs;
+  for (const LayerRun& run : model.layer_runs) {
+    JsonWriter json;
+    json.begin_object();
+    write_fields(layer_run_fields(), json, run);
+    json.end_object();
+    runs.push_back(json.text());
+  }
+  return json_list(runs);
+}
+
+template <auto kMember>
+constexpr FieldRow<Model> latent_field(std::string_view key, std::string_view description) {
+  return field<&Model::latent_attention, kMember>(key, description)
+      .range(1, kMaxWidth)
+      .in(kAttentionFields)
+      .only_with("kv_lora_rank", [](const Model& m) { return m.latent_attention.is_used(); });
+}
+template <auto kMember>
+constexpr FieldRow<Model> moe_field(std::string_view key, std::string_view description) {
+  return field<&Model::experts, kMember>(key, description)
+      .always_written()
+      .in(kMoeFields)
+      .only_with("num_experts", [](const Model& m) { return m.experts.are_used(); });
+}
+
+constexpr FieldRow<Model> kModelFields[] = {
+    field<&Model::name>("name", "For reports").required(),
+    text_field<Model>("source", "Where the numbers come from"),
+    field<&Model::num_layers>("num_layers",
+                              "Transformer layers, each an attention block and an MLP")
+        .range(1, kMaxLayers)
+        .required(),
+    field<&Model::hidden_size>("hidden_size", "Width of the residual stream")
+        .range(1, kMaxWidth)
+        .required(),
+    field<&Model::num_heads>("num_heads", "Query heads").range(1, kMaxHeads).required(),
+    field<&Model::num_kv_heads>("num_kv_heads",
+                                "Key and value heads; fewer than `num_heads` is grouped-query "
+                                "attention (GQA). Divides `num_heads`")
+        .range(1, kMaxHeads)
+        .always_written()
+        .by_default("`num_heads`", [](const Model& m) -> FieldValue { return m.num_heads; }),
+    field<&Model::head_dim>("head_dim", "Elements per head; even with rotary positions")
+        .range(1, kMaxWidth)
+        .always_written()
+        .by_default("`hidden_size / num_heads`",
+                    [](const Model& m) -> FieldValue { return m.hidden_size / m.num_heads; })
+        .only_with("kv_lora_rank 0", [](const Model& m) { return !m.latent_attention.is_used(); }),
+    field<&Model::ffn_hidden_size>("ffn_hidden_size", "Inner width of the MLP")
+        .range(1, kMaxWidth)
+        .always_written()
+        .by_default("`4 * hidden_size`",
+                    [](const Model& m) -> FieldValue { return 4 * m.hidden_size; }),
+    field<&Model::activation>("activation", "Activation function of the MLP")
+        .one_of(choices_in<kActivationNames>)
+        .always_written(),
+    field<&Model::gated_mlp>("gated_mlp",
+                             "The MLP has a gate and an up projection; `swiglu` needs it")
+        .always_written()
+        .by_default(
+            "`true` with `swiglu`",
+            [](const Model& m) -> FieldValue { return m.activation == Activation::kSwiglu; }),
+    field<&Model::norm>("norm", "Normalization; each layer has two")
+        .one_of(choices_in<kNormNames>)
+        .always_written(),
+    field<&Model::norm_bias>("norm_bias", "Norms have a bias; never with `rms_norm`")
+        .always_written()
+        .by_default("`true` with `layer_norm`",
+                    [](const Model& m) -> FieldValue { return m.norm == Norm::kLayerNorm; }),
+    field<&Model::linear_bias>("linear_bias", "Linear layers have a bias").always_written(),
+    field<&Model::qkv_bias>("qkv_bias", "The query, key and value projection has a bias")
+        .always_written()
+        .by_default("`linear_bias`", [](const Model& m) -> FieldValue { return m.linear_bias; }),
+    field<&Model::position_embedding>("position_embedding",
+                                      "Position encoding; `learned` is a table of parameters")
+        .one_of(choices_in<kPositionNames>)
+        .always_written(),
+    field<&Model::max_positions>(
+        "max_positions",
+        "Rows of the learned position table; required with `learned`, and 0 otherwise")
+        .range(0, kMaxRows)
+        .always_written(),
+    field<&Model::vocab_size>("vocab_size",
+                              "Size of the vocabulary. A stack may pad it (`vocab_divisor`)")
+        .range(1, kMaxRows)
+        .required(),
+    field<&Model::tied_embeddings>(
+        "tied_embeddings", "The logits use the word embedding; `false` adds an output matrix")
+        .always_written(),
+    field<&Model::causal>("causal", "Tokens attend to earlier ones only; `false` is bidirectional")
+        .always_written(),
+    field<&Model::embedding_norm>("embedding_norm", "A norm follows the embedding (BLOOM, BERT)")
+        .always_written(),
+    field<&Model::final_norm>("final_norm", "A norm follows the last layer; `false` for BERT")
+        .always_written(),
+    field<&Model::token_types>("token_types", "Rows of BERT's segment embedding")
+        .range(0, kMaxRows)
+        .always_written(),
+    field<&Model::pooler>("pooler", "BERT's dense layer on the first token; needs `causal` false")
+        .always_written(),
+    field<&Model::mlm_head>(
+        "mlm_head",
+        "BERT's dense layer, norm and vocabulary bias before the logits; needs `causal` false")
+        .always_written(),
+    field<&Model::masked_token_fraction>(
+        "masked_token_fraction",
+        "With `mlm_head`, the fraction of the tokens that get logits and a loss: 0.15 in BERT's "
+        "pretraining. Each rank keeps at least one token")
+        .range(0, 1),
+    field<&Model::nsp_head>("nsp_head", "BERT's next-sentence classifier; needs `pooler`")
+        .always_written(),
+    field<&Model::post_norms>("post_norms",
+                              "Attention and MLP are each followed by another norm (Gemma 2)")
+        .in(kAttentionFields),
+    field<&Model::qk_norm>("qk_norm",
+                           "Norms of queries and keys, for each head or across `all_heads`")
+        .one_of(choices_in<kQkNormNames>)
+        .in(kAttentionFields),
+    field<&Model::attention_sinks>("attention_sinks",
+                                   "Each head has a learned score without a value")
+        .in(kAttentionFields),
+    field<&Model::latent_attention, &LatentAttention::key_value_rank>(
+        "kv_lora_rank",
+        "Multi-head latent attention (MLA): width of the latent vector of keys and values; 0 is "
+        "ordinary attention")
+        .range(0, kMaxWidth)
+        .in(kAttentionFields),
+    latent_field<&LatentAttention::query_rank>(
+        "q_lora_rank",
+        "Width of the latent vector of queries; 0 projects them from the hidden state")
+        .range(0, kMaxWidth)
+        .always_written(),
+    latent_field<&LatentAttention::head_dim>(
+        "qk_nope_head_dim", "Elements of a query or key head without rotary positions")
+        .required(),
+    latent_field<&LatentAttention::rotary_head_dim>(
+        "qk_rope_head_dim", "Elements with rotary positions; all heads share those of the keys")
+        .required(),
+    latent_field<&LatentAttention::value_head_dim>("v_head_dim", "Elements of a value head")
+        .required(),
+    field<&Model::experts, &Experts::count>("num_experts",
+                                            "Routed experts of an MoE layer; 0 is a dense model")
+        .range(0, kMaxExperts)
+        .in(kMoeFields),
+    moe_field<&Experts::per_token>("num_experts_per_tok", "Experts per token (top-k)")
+        .range(1, kMaxExperts)
+        .required(),
+    moe_field<&Experts::ffn_hidden_size>("moe_ffn_hidden_size", "Inner width of an expert")
+        .range(1, kMaxWidth)
+        .by_default("`ffn_hidden_size`",
+                    [](const Model& m) -> FieldValue { return m.ffn_hidden_size; }),
+    moe_field<&Experts::shared_ffn_hidden_size>("moe_shared_expert_intermediate_size",
+                                                "Inner width of all shared experts together")
+        .range(0, kMaxWidth),
+    moe_field<&Experts::shared_gate>("moe_shared_expert_gate",
+                                     "A gate weighs the result of the shared experts"),
+    moe_field<&Experts::dense_layers>("first_k_dense_replace",
+                                      "Dense layers before the first MoE layer")
+        .range(0, kMaxLayers),
+    moe_field<&Experts::every>("interleave_moe_layer_step",
+                               "After those, one layer in this many is an MoE layer")
+        .range(1, kMaxLayers),
+    moe_field<&Experts::score>("moe_router_score_function", "Score function of the router")
+        .one_of(choices_in<kScoreNames>),
+    moe_field<&Experts::balance_bias>("moe_router_enable_expert_bias",
+                                      "Each expert has a bias, which affects only the routing"),
+    moe_field<&Experts::groups>("moe_router_num_groups",
+                                "Groups of experts for group-limited routing")
+        .range(1, kMaxExperts),
+    moe_field<&Experts::groups_per_token>("moe_router_group_topk",
+                                          "Groups that a token's experts may come from")
+        .range(1, kMaxExperts)
+        .by_default("all", [](const Model& m) -> FieldValue { return m.experts.groups; }),
+    field<&Model::more_predictions>("mtp_num_layers",
+                                    "Multi-token prediction (MTP) modules after the last layer, "
+                                    "each with one layer; DeepSeek-V3 trains with 1")
+        .range(0, 100)
+        .in(kMoeFields),
+    custom_field<Model>(
+        "layers",
+        "Where layers differ: a list of the objects below, which repeats up to `num_layers`",
+        R"({"type": "array", "minItems": 1, "items": {"$ref": "#/$defs/layer"}})", read_runs,
+        runs_json)
+        .by_default("all identical"),
+};
+
+std::string in_words(std::int64_t number) { return std::to_string(number); }
+
+void check_groups(Fields& fields, const Experts& e) {
+  if (e.count % e.groups != 0)
+    return fields.reject(
+        "moe_router_num_groups",
+        "= " + in_words(e.groups) + " must divide num_experts = " + in_words(e.count));
+  if (e.groups_per_token > e.groups)
+    return fields.reject("moe_router_group_topk",
+                         "= " + in_words(e.groups_per_token) +
+                             " must be at most moe_router_num_groups = " + in_words(e.groups));
+  const std::int64_t within_reach = e.count / e.groups * e.groups_per_token;
+  if (e.per_token > within_reach)
+    fields.reject("num_experts_per_tok",
+                  "= " + in_words(e.per_token) + " must be at most the " + in_words(within_reach) +
+                      " experts of the groups that a token may have "
+                      "(moe_router_group_topk = " +
+                      in_words(e.groups_per_token) + " of " + in_words(e.groups) + ")");
+}
+
+void check_experts(Fields& fields, const Model& model) {
+  const Experts& e = model.experts;
+  check_groups(fields, e);
+  if (e.dense_layers + e.every > model.num_layers)
+    fields.reject(e.every > 1 ? "interleave_moe_layer_step" : "first_k_dense_replace",
+                  "leaves none of num_layers = " + in_words(model.num_layers) +
+                      " layers with experts; lower it, or set num_experts to 0");
+  if (e.shared_gate && e.shared_ffn_hidden_size == 0)
+    fields.reject("moe_shared_expert_gate",
+                  "= true weighs shared experts; give "
+                  "moe_shared_expert_intermediate_size");
+}
+
+void check_latent(Fields& fields, const Model& model) {
+  const LatentAttention& latent = model.latent_attention;
+  if (model.num_kv_heads != model.num_heads)
+    fields.reject("num_kv_heads", "= " + std::to_string(model.num_kv_heads) +
+                                      ": latent attention makes keys and "
+                                      "values for each of num_heads = " +
+                                      std::to_string(model.num_heads) + "; leave it out");
+  if (latent.rotary_head_dim % 2 != 0)
+    fields.reject("qk_rope_head_dim", "= " + std::to_string(latent.rotary_head_dim) +
+                                          " must be even: rotary positions turn pairs");
+  if (model.position_embedding != PositionEmbedding::kRotary)
+    fields.reject("kv_lora_rank",
+                  "is of latent attention, which has rotary "
+                  "positions; set position_embedding to "
+                  "\"rotary\"");
+  if (model.qk_norm != QkNorm::kNone)
+    fields.reject("qk_norm",
+                  "is of ordinary attention; latent attention has "
+                  "norms of its own: leave it out");
+}
+
+}  // namespace
+
+FieldTable<Model> model_fields() { return kModelFields; }
+FieldTable<LayerRun> layer_run_fields() { return kLayerRunFields; }
+
+void read_model_fields(FieldTable<Model> table, Fields& fields, Problems& problems, Model& model) {
+  read_fields(table, fields, problems, model);
+  if (model.experts.are_used()) check_experts(fields, model);
+  if (const LatentAttention& latent = model.latent_attention; latent.is_used()) {
+    check_latent(fields, model);
+    model.head_dim = latent.head_dim + latent.rotary_head_dim;
+  }
+}
+
+std::string_view name_of(Norm norm) { return kNormNames[static_cast<std::size_t>(norm)]; }
+std::string_view name_of(Activation activation) {
+  return kActivationNames[static_cast<std::size_t>(activation)];
+}
+std::string_view name_of(PositionEmbedding position) {
+  return kPositionNames[static_cast<std::size_t>(position)];
+}
+std::string_view name_of(QkNorm norm) { return kQkNormNames[static_cast<std::size_t>(norm)]; }
+
+}  // namespace stepcast

@@ -1,0 +1,20 @@
+// The tables of the fields of a transformer; models/README.md lists them.
+#pragma once
+
+#include "sim/base/fields/field_table.h"
+#include "sim/model/model.h"
+
+namespace stepcast {
+
+/// Topics of model fields. The others have none.
+inline constexpr std::string_view kAttentionFields = "attention", kMoeFields = "experts";
+
+FieldTable<Model> model_fields();
+/// Returns the fields of an element of "layers".
+FieldTable<LayerRun> layer_run_fields();
+
+/// Reads the fields of `table`, which is model_fields() or some of its rows, and checks those of
+/// latent attention and MoE.
+void read_model_fields(FieldTable<Model> table, Fields& fields, Problems& problems, Model& model);
+
+}  // namespace stepcast

@@ -1,0 +1,216 @@
+// The fields of a training step and of a teacher.
+#include <algorithm>
+
+#include "sim/base/quantity_text.h"
+#include "sim/model/optimizers.h"
+#include "sim/plan/expert_load.h"
+#include "sim/plan/fields/fields.h"
+#include "sim/plan/smaller_weights.h"
+#include "sim/plan/teacher.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::string_view kFp8Recipes[] = {"delayed", "current", "blockwise"};
+constexpr std::string_view kSparsities[] = {"none", "2:4"};
+constexpr std::string_view kIntegerFormats[] = {"none", "int4", "int8"};
+constexpr std::string_view kTeacherPlaces[] = {"same_ranks", "own_ranks", "disk"};
+
+FieldValue precision_of(const Training& training) {
+  return std::string(precision_name(training.precision, training.formats.recipe));
+}
+void set_precision(Training& training, const FieldValue& name) {
+  const Precision& row =
+      *std::ranges::find(precisions(), std::get<std::string>(name), &Precision::name);
+  training.precision = row.dtype;
+  training.formats.recipe = row.recipe;
+}
+bool has_low_precision(const Training& training) { return size_of(training.precision) == 1; }
+
+/// The index of a format in kIntegerFormats is a quarter of its bits.
+template <auto kBits>
+constexpr FieldRow<Training> integer_format(std::string_view key, std::string_view description) {
+  return text_field<Training>(
+             key, description,
+             [](const Training& training) -> FieldValue {
+               return field_access::to_read(training.smaller_weights).rounding.*kBits / 4;
+             },
+             [](Training& training, const FieldValue& index) {
+               field_access::to_change(training.smaller_weights).rounding.*kBits =
+                   4 * std::get<std::int64_t>(index);
+             })
+      .one_of(choices_in<kIntegerFormats>);
+}
+
+constexpr FieldRow<Training> kFrozenFields[] = {
+    field<&Training::smaller_weights, &SmallerWeights::frozen_embedding>(
+        "embedding", "The embedding is frozen, and with it a tied output matrix"),
+    field<&Training::smaller_weights, &SmallerWeights::frozen_layers>(
+        "layers", "The number of frozen layers, from the first one")
+        .range(0, 1e6),
+};
+
+constexpr FieldRow<Training> kFakeQuantizationFields[] = {
+    integer_format<&FakeQuantization::weight_bits>("weights", "Format of the weights"),
+    integer_format<&FakeQuantization::activation_bits>(
+        "activations", "Format of the activations, with a scale per token"),
+    field<&Training::smaller_weights, &SmallerWeights::rounding, &FakeQuantization::group>(
+        "group", "Consecutive weights that share a scale")
+        .range(1, 1e6),
+};
+
+void check_fake_quantization(Fields& fields, Training& training) {
+  if (!field_access::to_read(training.smaller_weights).rounding.is_used())
+    fields.reject("weights",
+                  "rounds nothing, and neither does activations; say \"int4\" or \"int8\"");
+}
+
+/// Text is the path of a file, which the reader of the scenario opens.
+void read_load(const JsonValue& value, Problems& problems, Training& training) {
+  if (!value.is_string())
+    training.expert_load = std::make_shared<const ExpertLoad>(read_expert_load(value, problems));
+}
+std::string load_json(const Training& training) {
+  const ExpertLoad* const load = training.expert_load.get();
+  if (!load) return "";
+  std::vector<std::string> tokens;
+  for (const double count : load->tokens) tokens.push_back(number_text(count));
+  if (!tokens.empty()) return R"({"tokens": )" + json_list(tokens) + "}";
+  return R"({"skew": )" + number_text(load->skew) + R"(, "seed": )" + std::to_string(load->seed) +
+         "}";
+}
+
+constexpr FieldRow<Training> kTrainingFields[] = {
+    field<&Training::global_batch_size>(
+        "global_batch_size", "Sequences per optimizer step; a multiple of `dp * micro_batch_size`")
+        .range(1, 1e8)
+        .required(),
+    field<&Training::seq_len>("seq_len", "Tokens per sequence. Omit it for images and audio")
+        .range(1, 1e8)
+        .always_written()
+        .by_default("-"),
+    text_field<Training>(
+        "precision", "Data type of the GEMMs. `mxfp8` and `nvfp4` need a device with block scaling",
+        precision_of, set_precision)
+        .one_of(names_in<precisions>)
+        .always_written(),
+    field<&Training::formats, &NumberFormats::recipe>(
+        "fp8_recipe",
+        "How FP8 tensors are scaled: by their maximum in past steps (`delayed`) or in this one "
+        "(`current`), or `blockwise` as in DeepSeek-V3")
+        .one_of(choices_in<kFp8Recipes>)
+        .only_with(
+            "precision \"fp8\"",
+            [](const Training& training) { return precision_of(training) == FieldValue("fp8"); }),
+    field<&Training::formats, &NumberFormats::low_precision_gather>(
+        "low_precision_gather",
+        "Weights are stored and all-gathered in low precision, without a 16-bit copy "
+        "(Megatron-LM's `--fp8-param-gather`)")
+        .only_with("precision fp8, mxfp8 or nvfp4", has_low_precision),
+    field<&Training::formats, &NumberFormats::full_precision_layers>(
+        "full_precision_layers", "Layers at each end of the model whose GEMMs stay in 16 bits")
+        .range(0, 1e6)
+        .only_with("precision fp8, mxfp8 or nvfp4", has_low_precision),
+    field<&Training::optimizer>(
+        "optimizer",
+        "`adamw` costs the same as `adam`. `adam_8bit` has one-byte moments, `adafactor` row and "
+        "column sums, and `sgd` one fp32 momentum. `lamb` all-reduces two norms per tensor. `muon` "
+        "orthogonalizes whole matrices, one on each replica (`stepcast list optimizers`)")
+        .one_of(names_in<optimizer_table>)
+        .always_written(),
+    custom_field<Training>("expert_load",
+                           "Load imbalance of the experts: `{\"skew\": 0.7, \"seed\": 1}`, "
+                           "`{\"tokens\": [...]}`, or the path of a file with such an object",
+                           R"({"type": ["object", "string"]})", read_load, load_json)
+        .by_default("balanced"),
+    field<&Training::smaller_weights, &SmallerWeights::sparse>(
+        "sparsity",
+        "With `2:4`, two of every four weights of a layer's GEMMs are pruned in each forward pass")
+        .one_of(choices_in<kSparsities>),
+    object_field<Training>("frozen",
+                           "Weights that are not trained: `{\"embedding\": true, \"layers\": 24}` "
+                           "freezes the embedding and the first 24 layers",
+                           kFrozenFields),
+    object_field<Training>("fake_quantization",
+                           "Quantization-aware training: `{\"weights\": \"int4\", \"group\": 32, "
+                           "\"activations\": \"int8\"}`",
+                           kFakeQuantizationFields, check_fake_quantization),
+};
+
+/// A teacher on disk has a positive top_k, which its own row then reads.
+FieldValue place_of(const Teacher& teacher) {
+  return std::int64_t{teacher.runs() ? (teacher.own_ranks ? 1 : 0) : 2};
+}
+void set_place(Teacher& teacher, const FieldValue& index) {
+  teacher.own_ranks = std::get<std::int64_t>(index) == 1;
+  teacher.top_k = std::get<std::int64_t>(index) == 2 ? 1 : 0;
+}
+
+constexpr FieldRow<Teacher> kTeacherFields[] = {
+    custom_field<Teacher>(
+        "model", "A file of `models/`, a path, or an object, with the student's vocabulary",
+        R"({"anyOf": [{"type": "string"}, {"$ref": "#/$defs/model"}]})",
+        [](const JsonValue&, Problems&, Teacher&) {},
+        [](const Teacher& teacher) {
+          JsonWriter json;
+          write_model(json, teacher.model);
+          return json.text();
+        })
+        .required(),
+    text_field<Teacher>("on", "Where the teacher runs, or that its logits are read from `disk`",
+                        place_of, set_place)
+        .one_of(choices_in<kTeacherPlaces>),
+    field<&Teacher::top_k>("top_k", "Logits that are stored per token")
+        .range(1, 1e6)
+        .required()
+        .only_with("on \"disk\"", [](const Teacher& teacher) { return !teacher.runs(); }),
+    field<&Teacher::temperature>("temperature", "Divides the logits of both models")
+        .positive_up_to(1000),
+    field<&Teacher::hidden_weight>(
+        "hidden_weight",
+        "Weight in the loss of the mean squared error between the last hidden states. A trained "
+        "projection, which is not counted among the parameters, maps the student's width to the "
+        "teacher's")
+        .range(0, 1e6),
+};
+
+}  // namespace
+
+FieldTable<Training> training_fields() { return kTrainingFields; }
+FieldTable<Teacher> teacher_fields() { return kTeacherFields; }
+
+Training read_training(JsonValue value, Problems& problems) {
+  return read_training_of(std::move(value), problems, "");
+}
+
+Training read_training_of(JsonValue value, Problems& problems, const std::string& samples) {
+  Fields fields(std::move(value), problems);
+  Training training{.seq_len = 1};
+  read_fields(training_fields(), fields, problems, training);
+  if (samples.empty() && !fields.has("seq_len"))
+    read_value(fields, find_field(training_fields(), "seq_len")->spec, {}, true);
+  if (!samples.empty() && fields.has("seq_len"))
+    fields.reject("seq_len", "says nothing of " + samples + "; leave it out");
+  fields.finish();
+  return training;
+}
+
+void write_training(JsonWriter& json, const Training& training) {
+  json.begin_object();
+  write_fields(training_fields(), json, training);
+  json.end_object();
+}
+
+Teacher read_teacher(const JsonValue& value, Model model, Problems& problems) {
+  Fields fields(value, problems);
+  Teacher teacher{.model = std::move(model)};
+  read_fields(teacher_fields(), fields, problems, teacher);
+  if (!teacher.runs() && teacher.hidden_weight > 0)
+    fields.reject("hidden_weight",
+                  "needs the teacher's hidden states, and only logits lie on disk; leave it out, "
+                  "or set on to \"same_ranks\"");
+  fields.finish();
+  return teacher;
+}
+
+}  // namespace stepcast

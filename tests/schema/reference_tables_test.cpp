@@ -1,0 +1,60 @@
+// The tables between <!-- generated: NAME --> and <!-- end --> in the documents are derived from
+// the code. STEPCAST_UPDATE_GOLDEN=1 rewrites them.
+#include <gtest/gtest.h>
+
+#include <cstdlib>
+#include <map>
+#include <string>
+
+#include "sim/base/file_io.h"
+#include "sim/cost/stack_fields.h"
+#include "sim/model/model_fields.h"
+#include "sim/plan/fields/fields.h"
+#include "sim/plan/teacher.h"
+
+namespace stepcast {
+namespace {
+
+void expect_current(const std::string& file, const std::map<std::string, std::string>& tables) {
+  const std::string path = STEPCAST_SOURCE_DIR "/" + file;
+  const std::string stored = read_text_file(path, 1 << 20);
+  std::string current = stored;
+  for (const auto& [name, table] : tables) {
+    const std::string marker = "<!-- generated: " + name + " -->\n";
+    ASSERT_NE(current.find(marker), std::string::npos) << file << " lacks " << marker;
+    const std::size_t begin = current.find(marker) + marker.size();
+    current.replace(begin, current.find("<!-- end -->", begin) - begin, table);
+  }
+  if (std::getenv("STEPCAST_UPDATE_GOLDEN") != nullptr)
+    write_text_file_atomically(path, current);
+  else
+    EXPECT_EQ(stored, current) << "STEPCAST_UPDATE_GOLDEN=1 tools/test schema updates " << file;
+}
+
+std::string table_of_plan_object(std::string_view key) {
+  return reference_table(describe(find_field(plan_fields(), key)->members));
+}
+
+TEST(ReferenceTables, OfScenariosAreCurrent) {
+  expect_current("scenarios/README.md",
+                 {{"plan", reference_table(describe(plan_fields()), {"", kExpertFields})},
+                  {"replicas", reference_table(describe(plan_fields()), {kReplicaFields})},
+                  {"between_sites", table_of_plan_object("between_sites")},
+                  {"gradient_compression", table_of_plan_object("gradient_compression")},
+                  {"servers", table_of_plan_object("servers")},
+                  {"training", reference_table(describe(training_fields()))},
+                  {"teacher", reference_table(describe(teacher_fields()))},
+                  {"traits", reference_table(describe(trait_fields()))},
+                  {"costs", reference_table(describe(cost_fields()))}});
+}
+
+TEST(ReferenceTables, OfModelsAreCurrent) {
+  expect_current("models/README.md",
+                 {{"model", reference_table(describe(model_fields()), {""})},
+                  {"layers", reference_table(describe(layer_run_fields()))},
+                  {"attention", reference_table(describe(model_fields()), {kAttentionFields})},
+                  {"experts", reference_table(describe(model_fields()), {kMoeFields})}});
+}
+
+}  // namespace
+}  // namespace stepcast
