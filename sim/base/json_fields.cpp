@@ -85,8 +85,8 @@ void Problems::add(Problem problem) {
 
 void Problems::raise_if_any(ErrorKind kind) const {
   if (problems_.empty()) return;
-  const bool unsupported =
-      kind == ErrorKind::kInput && std::ranges::all_of(problems_, &Problem::unsupported);
+  const bool unsupported = (kind == ErrorKind::kInput || kind == ErrorKind::kInfeasible) &&
+                           std::ranges::all_of(problems_, &Problem::unsupported);
   throw Error(unsupported ? ErrorKind::kUnsupported : kind, problems_);
 }
 

@@ -33,8 +33,8 @@ class Problems {
   void add(Problem problem);
   bool empty() const { return problems_.empty(); }
   const std::vector<Problem>& all() const { return problems_; }
-  /// Throws Error(kind) when there is any; Error(kUnsupported) instead of Error(kInput) when all
-  /// are of what stepcast cannot express.
+  /// Throws Error(kind) if there is any. kInput and kInfeasible become kUnsupported if all problems
+  /// are limits of stepcast.
   void raise_if_any(ErrorKind kind = ErrorKind::kInput) const;
 
  private:

@@ -22,34 +22,16 @@ class SmallerWeightsCheck {
       check_rounding(training_.smaller_weights->rounding);
       if (training_.smaller_weights->sparse) check_sparse();
     }
-    if (has_frozen_weights()) check_frozen();
     return std::move(problems_);
   }
 
  private:
-  void add(std::string path, std::string message, bool unsupported = false) {
-    problems_.push_back(
-        {.path = std::move(path), .message = std::move(message), .unsupported = unsupported});
-  }
-
-  /// Unlike frozen_parts(), this builds no graph: a search checks thousands of plans.
-  bool has_frozen_weights() const {
-    if (model_.composition) return std::ranges::any_of(model_.composition->parts, &Part::frozen);
-    const SmallerWeights* const smaller = training_.smaller_weights.get();
-    return smaller && (smaller->frozen_embedding || smaller->frozen_layers > 0);
+  void add(std::string path, std::string message) {
+    problems_.push_back({.path = std::move(path), .message = std::move(message)});
   }
 
   void check_sparse() {
     const char* const path = "training.sparsity";
-    if (model_.composition || model_.experts.are_used())
-      return add(path, "is expressed for dense transformers alone; leave it out", true);
-    if (size_of(training_.precision) == 1)
-      add(path, "is not expressed for products in 8 and 4 bits; use \"bf16\"", true);
-    if (training_.smaller_weights->rounding.is_used())
-      add(path, "and fake_quantization are not expressed together; leave one of them out", true);
-    if (plan_.tp_overlap >= TensorOverlap::kPipelined)
-      add("plan.tp_overlap", "in parts of products is not expressed with sparsity; use \"bulk\"",
-          true);
     for (const std::int64_t side :
          {model_.hidden_size / plan_.tp, model_.ffn_hidden_size / plan_.tp, model_.head_dim})
       if (side % 4 != 0)
@@ -60,13 +42,6 @@ class SmallerWeightsCheck {
   void check_rounding(const FakeQuantization& rounding) {
     if (!rounding.is_used()) return;
     const char* const path = "training.fake_quantization";
-    if (model_.composition)
-      return add(path, "is not expressed for models made of parts; leave it out", true);
-    if (size_of(training_.precision) == 1)
-      add(path, "is for products in 16 and 32 bits, and these read few bits already; use \"bf16\"");
-    if (plan_.sequence_parallel && plan_.tp > 1)
-      add(path, "is not expressed for inputs that are gathered first; turn sequence_parallel off",
-          true);
     for (const std::int64_t columns :
          {model_.hidden_size / plan_.tp, model_.hidden_size, model_.ffn_hidden_size / plan_.tp})
       if (rounding.weight_bits > 0 && columns % rounding.group != 0)
@@ -87,26 +62,6 @@ class SmallerWeightsCheck {
               " must be at most num_layers = " + std::to_string(model_.num_layers));
   }
 
-  void check_frozen() {
-    const std::string what = model_.composition ? "frozen parts" : "training.frozen";
-    if (plan_.zero_stage == 3)
-      add("plan.zero_stage",
-          "= 3 shares out weights that are trained, and is not expressed with " + what +
-              "; use 2, which leaves frozen ones whole on every replica",
-          true);
-    if (size_of(training_.precision) == 1)
-      add("training.precision", "in 8 and 4 bits is not expressed with " + what + "; use \"bf16\"",
-          true);
-    if (plan_.tp_overlap >= TensorOverlap::kPipelined)
-      add("plan.tp_overlap",
-          "in parts of products is not expressed with " + what + "; use \"bulk\"", true);
-    if (plan_.recompute == Recompute::kUniform)
-      add("plan.recompute",
-          "\"uniform\" runs frozen and trained layers again together, which is not expressed; use "
-          "\"full\"",
-          true);
-  }
-
   const Model& model_;
   const Plan& plan_;
   const Training& training_;
@@ -118,6 +73,12 @@ class SmallerWeightsCheck {
 bool multiplies_sparse(std::string_view generation) {
   constexpr std::array<std::string_view, 4> kKnown = {"ampere", "ada", "hopper", "blackwell"};
   return std::ranges::find(kKnown, generation) != kKnown.end();
+}
+
+bool has_frozen_weights(const Model& model, const Training& training) {
+  if (model.composition) return std::ranges::any_of(model.composition->parts, &Part::frozen);
+  const SmallerWeights* const smaller = training.smaller_weights.get();
+  return smaller && (smaller->frozen_embedding || smaller->frozen_layers > 0);
 }
 
 std::vector<bool> frozen_parts(const Model& model, const Training& training) {

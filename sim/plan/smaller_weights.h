@@ -35,6 +35,9 @@ struct SmallerWeights {
 /// Whether GPUs of a generation multiply weights of which two of each four are zero faster.
 bool multiplies_sparse(std::string_view generation);
 
+/// Returns whether any part is frozen. Unlike frozen_parts(), it builds no graph.
+bool has_frozen_weights(const Model& model, const Training& training);
+
 /// By part of the model, in the order of the forward pass: whether its weights stay as they are,
 /// since the model or the training says so.
 std::vector<bool> frozen_parts(const Model& model, const Training& training);

@@ -12,33 +12,29 @@ std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const T
   if (!training.teacher) return {};
   const Model& teacher = training.teacher->model;
   std::vector<Problem> problems;
-  const auto add = [&](std::string path, std::string message) {
-    problems.push_back({.path = std::move(path), .message = std::move(message)});
+  const auto add = [&](std::string path, std::string message, bool unsupported = false) {
+    problems.push_back(
+        {.path = std::move(path), .message = std::move(message), .unsupported = unsupported});
   };
-  if (teacher.composition || model.composition) {
-    add("teacher.model",
-        "and its student must be transformers without \"parts\"; leave teacher out");
-    return problems;
-  }
+  if (teacher.composition) add("teacher.model", "is not supported with \"parts\"", true);
+  if (teacher.composition || model.composition) return problems;
   if (teacher.vocab_size != model.vocab_size)
     add("teacher.model", "has " + std::to_string(teacher.vocab_size) + " words, and its student " +
                              std::to_string(model.vocab_size) +
                              ": they are compared word by word; take a teacher with the student's "
                              "vocabulary");
-  if (model.masked_token_fraction < 1)
-    add("model.masked_token_fraction",
-        "is not supported with distillation, which compares the logits of all tokens; remove it");
   const bool runs = training.teacher->runs();
   if (training.teacher->top_k > model.vocab_size)
     add("teacher.top_k", "= " + std::to_string(training.teacher->top_k) + " must be at most the " +
                              std::to_string(model.vocab_size) + " words of the model; 64 is usual");
   if (runs && teacher.experts.are_used())
     add("teacher.model",
-        "has experts, which are not expressed for a teacher; take a dense one, or one whose dense "
-        "layers are as many");
-  if ((runs && teacher.more_predictions > 0) || model.more_predictions > 0)
-    add(model.more_predictions > 0 ? "model.mtp_num_layers" : "teacher.model.mtp_num_layers",
-        "predicts further tokens, which a teacher says nothing of; set it to 0");
+        "has experts, which are not supported in a teacher that runs; use a dense one, or on "
+        "\"disk\"",
+        true);
+  if (runs && teacher.more_predictions > 0)
+    add("teacher.model.mtp_num_layers",
+        "predicts further tokens, which a student does not learn; set it to 0");
   std::int64_t parts = plan.pp * plan.virtual_stages;
   if (training.teacher->own_ranks)
     parts = plan.stages ? std::ranges::count(plan.stages->parts, 0, &PartLayers::layers) : 0;

@@ -341,7 +341,9 @@ void check_feasible(const Scenario& scenario, const JsonValue& root) {
     add(problem);
   if (problems.empty()) return;
   if (const std::string text = nearest_plan_text(scenario); !text.empty())
-    add({.path = "plan", .message = text});
+    add({.path = "plan",
+         .message = text,
+         .unsupported = std::ranges::all_of(problems.all(), &Problem::unsupported)});
   problems.raise_if_any(ErrorKind::kInfeasible);
 }
 

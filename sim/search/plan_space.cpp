@@ -8,6 +8,7 @@
 #include "sim/lowering/pipeline/host_in_step.h"
 #include "sim/lowering/pipeline/schedules.h"
 #include "sim/plan/expert_grid.h"
+#include "sim/plan/rules/compatibility.h"
 #include "sim/plan/rules/divisors.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/plan/rules/replica_rules.h"
@@ -193,7 +194,10 @@ class Visitor {
           plan_.replicas.shard_group = shard_group_;
           drop_what_does_not_apply(plan_, scenario_.traits);
           if (plan_.replicas.shard_group != shard_group_) continue;
-          if (same_plan(canonical(plan_, scenario_), plan_) && matches(pattern_, plan_, scenario_))
+          if (same_plan(canonical(plan_, scenario_), plan_) &&
+              matches(pattern_, plan_, scenario_) &&
+              check_compatibility(scenario_.model, plan_, scenario_.training, scenario_.traits)
+                  .empty())
             visit_(plan_);
         }
     }

@@ -12,9 +12,9 @@ Plan shared_out(std::int64_t zero_stage, const ReplicaPlan& replicas) {
   return {.dp = 16, .zero_stage = zero_stage, .replicas = replicas};
 }
 
-Reasons reasons(const Plan& plan, const Traits& traits = {}) {
+Reasons reasons(const Plan& plan) {
   Reasons texts;
-  for (const Problem& problem : check_replicas(plan, traits, {}, plan.world_size()))
+  for (const Problem& problem : check_replicas(plan, {}, plan.world_size()))
     texts.push_back(problem.text());
   return texts;
 }

@@ -10,6 +10,7 @@
 #include "sim/cost/stack_fields.h"
 #include "sim/model/model_fields.h"
 #include "sim/plan/fields/fields.h"
+#include "sim/plan/rules/compatibility.h"
 #include "sim/plan/teacher.h"
 
 namespace stepcast {
@@ -54,6 +55,11 @@ TEST(ReferenceTables, OfModelsAreCurrent) {
                   {"layers", reference_table(describe(layer_run_fields()))},
                   {"attention", reference_table(describe(model_fields()), {kAttentionFields})},
                   {"experts", reference_table(describe(model_fields()), {kMoeFields})}});
+}
+
+TEST(ReferenceTables, OfCompatibilityAreCurrent) {
+  expect_current("scenarios/compatibility.md",
+                 {{"matrix", support_matrix()}, {"exclusions", exclusion_table()}});
 }
 
 }  // namespace

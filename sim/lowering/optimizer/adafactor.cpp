@@ -13,18 +13,7 @@ namespace {
 
 class Adafactor {
  public:
-  explicit Adafactor(const OwnUpdate& update) : update_(update), writer_(update.writer) {
-    if (update.step.shards_optimizer())
-      throw Error(ErrorKind::kUnsupported,
-                  "training.optimizer = \"adafactor\" sums the rows and columns of whole matrices, "
-                  "and plan.zero_stage = " +
-                      std::to_string(update.step.plan.zero_stage) +
-                      " cuts through them; use 0: there is little state to share out");
-    if (update.step.sum_dtype() != Dtype::kFp32)
-      throw Error(ErrorKind::kUnsupported,
-                  "training.optimizer = \"adafactor\" works on fp32 gradients, and the stack has "
-                  "16-bit ones; set fp32_gradients of its traits");
-  }
+  explicit Adafactor(const OwnUpdate& update) : update_(update), writer_(update.writer) {}
 
   void write() {
     std::int64_t size = 0;

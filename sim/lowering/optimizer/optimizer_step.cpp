@@ -138,16 +138,6 @@ void OptimizerStep::update() {
                       static_cast<std::uint32_t>(buffers_.weight_tensors() * step_.sharers()));
   }
   const bool keeps_own_state = step_.optimizer.moments == 0;
-  if (step_.keeps_on_host(Offload::kOptimizer) && keeps_own_state)
-    throw Error(ErrorKind::kUnsupported,
-                "plan.offload is not expressed for training.optimizer = \"" +
-                    std::string(step_.optimizer.name) +
-                    "\", which keeps little; leave it out, or use \"adam\"");
-  if (keeps_own_state && updates_by_tensor(step_) && step_.model.experts.are_used())
-    throw Error(ErrorKind::kUnsupported,
-                "training.optimizer = \"" + std::string(step_.optimizer.name) +
-                    "\" works on whole matrices, which is not expressed for experts; use "
-                    "\"adam\"");
   std::vector<UpdatedTensor> tensors = updated_tensors();
   if (step_.keeps_on_host(Offload::kOptimizer))
     return host_.update(std::move(tensors), [this](const auto& there) { return update_of(there); });

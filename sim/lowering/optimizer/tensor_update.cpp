@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/base/error.h"
-
 namespace stepcast {
 namespace {
 
@@ -35,11 +33,6 @@ bool updates_by_tensor(const Step& step) {
 
 void update_tensors(StageWriter& writer, const Step& step, const OptimizerBuffers& state,
                     std::vector<UpdatedTensor> tensors, std::int64_t total) {
-  if (step.sum_dtype() != Dtype::kFp32)
-    throw Error(ErrorKind::kUnsupported,
-                "training.optimizer = \"" + std::string(step.optimizer.name) +
-                    "\" works on fp32 gradients, and the stack has 16-bit ones; set fp32_gradients "
-                    "of its traits");
   // Tensor-parallel ranks add up what they know of tensors that are split between them.
   const auto whole = std::stable_partition(
       tensors.begin(), tensors.end(), [](const UpdatedTensor& tensor) { return !tensor.whole; });

@@ -23,8 +23,7 @@ struct UpdatedTensor {
   bool of_layer = false;                 ///< not of the embedding or the head
 };
 
-/// `total` elements in all tensors. Directions take the place of the gradients. Throws
-/// Error(kUnsupported) for gradients that are not fp32.
+/// `total` elements in all tensors. Directions take the place of the gradients.
 void update_tensors(StageWriter& writer, const Step& step, const OptimizerBuffers& state,
                     std::vector<UpdatedTensor> tensors, std::int64_t total);
 

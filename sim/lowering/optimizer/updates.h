@@ -19,8 +19,7 @@ struct OwnUpdate {
   std::int64_t total = 0;  ///< elements in all of them
 };
 
-/// The row of the optimizer says which (Optimizer::update). Throws Error(kUnsupported) where it
-/// can't be done under the plan.
+/// The row of the optimizer says which (Optimizer::update).
 void write_own_update(const OwnUpdate& update);
 
 /// Moments of a byte each, with an fp32 scale for every 256.

@@ -52,10 +52,6 @@ SiteShare::SiteShare(StageWriter& writer, const Step& step, const StageBuffers& 
 
 SiteShare SiteShare::of_gradients(StageWriter& writer, const Step& step,
                                   const StageBuffers& buffers) {
-  if (size_of(step.sum_dtype()) < 4)
-    throw Error(ErrorKind::kUnsupported,
-                "plan.between_sites exchanges gradients, which is not expressed for those of 16 "
-                "bits; say \"gradients\": \"fp32\" in the stack");
   SiteShare share(writer, step, buffers);
   share.has_gradients_ = true;
   auto piece = share.pieces_.begin();

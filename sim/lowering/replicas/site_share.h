@@ -22,8 +22,7 @@ class SiteShare {
   /// part of the model, as layers lie in fragments that are far apart [Douillard et al. 2025].
   SiteShare(StageWriter& writer, const Step& step, const StageBuffers& buffers,
             std::int64_t fragment = 0, std::int64_t fragments = 1);
-  /// Returns the same share of the gradients, which the site has summed. Throws
-  /// Error(kUnsupported) where they have 16 bits.
+  /// Returns the same share of the gradients, which the site has summed.
   static SiteShare of_gradients(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
   std::int64_t elements() const { return elements_; }

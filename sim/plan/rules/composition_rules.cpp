@@ -25,8 +25,6 @@ std::vector<Problem> check_composition(const Model& model, const Plan& plan,
     problems.push_back({.path = "plan.sequence_parallel",
                         .message = "shares out tokens, and a part of this model reads all of them "
                                    "on every rank; turn it off"});
-  if (plan.cp > 1)
-    add("plan.cp", plan.cp, "is for sequences of a language model; use 1, and a larger dp");
   if (plan.experts != ExpertPlan{})
     add("plan.ep", plan.experts.ranks, "is for experts, and the model has none; leave it out");
   for (Problem& problem :
@@ -36,10 +34,6 @@ std::vector<Problem> check_composition(const Model& model, const Plan& plan,
     add("plan.tp", plan.tp,
         "must divide seq_len = " + std::to_string(training.seq_len) +
             " with sequence_parallel; or turn sequence_parallel off");
-  if (size_of(training.precision) == 1)
-    problems.push_back({.path = "training.precision",
-                        .message = "of 8 and 4 bits is for transformers alone; use \"bf16\", "
-                                   "\"fp16\" or \"fp32\""});
   if (static_cast<double>(plan.micro_batch_size) * static_cast<double>(composition.most_elements) >
       0x1p56)
     add("plan.micro_batch_size", plan.micro_batch_size,

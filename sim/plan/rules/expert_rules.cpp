@@ -10,6 +10,7 @@
 #include "sim/plan/expert_load.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/divisors.h"
+#include "sim/plan/rules/schedule_rules.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
@@ -19,8 +20,7 @@ std::string whole_text(std::int64_t number) { return std::to_string(number); }
 
 class ExpertCheck {
  public:
-  ExpertCheck(const Model& model, const Plan& plan, const Training& training)
-      : model_(model), plan_(plan), training_(training), grid_(plan) {}
+  ExpertCheck(const Model& model, const Plan& plan) : model_(model), plan_(plan), grid_(plan) {}
 
   std::vector<Problem> run() && {
     if (!model_.experts.are_used()) {
@@ -33,7 +33,6 @@ class ExpertCheck {
     check_shared_overlap();
     check_overlap();
     check_dispatcher();
-    if (grid_.is_own) check_exchange();
     return std::move(problems_);
   }
 
@@ -126,26 +125,13 @@ class ExpertCheck {
     const auto refuse = [&](const std::string& why) { add("ep_overlap", why); };
     if (grid_.ranks == 1)
       return refuse("is for tokens that travel to their experts, and ep = 1; leave it out");
-    if (plan_.experts.dispatcher == ExpertPlan::Dispatcher::kAllGather)
-      refuse(
-          "is for tokens that travel to their experts, and \"all_gather\" brings all to all ranks; "
-          "use dispatcher \"all_to_all\" or \"by_node\"");
-    constexpr std::string_view kInPairs[] = {"interleaved", "dualpipe", "dualpipe_v"};
     const bool alone = plan_.pp == 1 && plan_.schedule == "one_f_one_b";
     const bool listed = plan_.stages && plan_.stages->schedule;
-    if (!alone && !listed && std::ranges::find(kInPairs, plan_.schedule) == std::end(kInPairs))
+    if (!alone && !listed && !pairs_passes(plan_.schedule))
       refuse("needs forward and backward passes in pairs, which schedule \"" + plan_.schedule +
              "\" with pp = " + whole_text(plan_.pp) +
              " has not; use \"interleaved\", \"dualpipe\" or \"dualpipe_v\", or pp = 1 with "
              "\"one_f_one_b\"");
-    if (plan_.recompute == Recompute::kUniform)
-      refuse(
-          "is not expressed for groups of layers that run again together; use another recompute");
-    if (plan_.zero_stage > 1)
-      refuse("is not expressed for weights that each pass gathers, as with zero_stage " +
-             whole_text(plan_.zero_stage) + "; use zero_stage 0 or 1");
-    if (plan_.replicas.offload_activations)
-      refuse("is not expressed together with offload_activations; leave out one of them");
   }
 
   void check_capacity() {
@@ -157,33 +143,8 @@ class ExpertCheck {
                                  number_text(most, 6) + ", with which no token is ever dropped");
   }
 
-  /// What replicas do with their weights is done with those of experts by other ranks.
-  void check_exchange() {
-    const std::string lie =
-        " ep = " + whole_text(grid_.ranks) + ", etp = " + whole_text(grid_.tensor_ranks);
-    const auto refuse = [&](bool is_used, const char* field, const char* what) {
-      if (is_used)
-        add(field, std::string(what) +
-                       " not expressed for experts that lie on other ranks than the other weights "
-                       "do, as with" +
-                       lie + "; leave it out, or use ep = 1");
-    };
-    refuse(plan_.sites > 1, "sites", "are");
-    refuse(plan_.replicas.shard_group > 0, "shard_group", "is");
-    refuse(plan_.replicas.secondary_group > 0, "secondary_group", "is");
-    refuse(plan_.replicas.offload != Offload::kNone, "offload", "is");
-    refuse(plan_.gradient_compression.is_used(), "gradient_compression", "is");
-    refuse(plan_.servers.are_used(), "servers", "are");
-    if (training_.optimizer == "lamb")
-      problems_.push_back({.path = "training.optimizer",
-                           .message = "= \"lamb\" needs norms of whole tensors, which is not "
-                                      "expressed for experts on ranks of their own, as with" +
-                                      lie + "; use another one, or ep = 1"});
-  }
-
   const Model& model_;
   const Plan& plan_;
-  const Training& training_;
   const ExpertGrid grid_;
   std::vector<Problem> problems_;
 };
@@ -191,7 +152,7 @@ class ExpertCheck {
 }  // namespace
 
 std::vector<Problem> check_experts(const Model& model, const Plan& plan, const Training& training) {
-  std::vector<Problem> problems = ExpertCheck(model, plan, training).run();
+  std::vector<Problem> problems = ExpertCheck(model, plan).run();
   for (Problem& problem :
        check_expert_load(training.expert_load.get(), model.experts, plan.experts))
     problems.push_back(std::move(problem));

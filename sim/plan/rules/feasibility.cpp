@@ -5,9 +5,8 @@
 #include <string_view>
 
 #include "sim/base/plain_text.h"
-#include "sim/model/optimizers.h"
 #include "sim/model/parts.h"
-#include "sim/plan/rules/attention_rules.h"
+#include "sim/plan/rules/compatibility.h"
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/plan/rules/divisors.h"
 #include "sim/plan/rules/expert_rules.h"
@@ -42,14 +41,13 @@ class PlanCheck {
     for (const Problem& problem : check_sites(plan_)) add(problem.path, problem.message);
     if (!problems_.empty()) return std::move(problems_);
     check_gpus();
+    add_all(check_compatibility(model_, plan_, training_, traits_));
     if (model_.composition)
       add_all(check_composition(model_, plan_, training_));
     else
       check_transformer();
     add_all(check_tasks(model_, plan_, training_));
     check_tensor_overlap();
-    check_recompute();
-    if (!model_.composition) add_all(check_attention(model_, plan_, training_));
     add_all(check_schedule(model_, plan_, training_, traits_));
     check_batch();
     check_training();
@@ -73,6 +71,7 @@ class PlanCheck {
     add_all(check_experts(model_, plan_, training_));
     check_sequence_parallel();
     check_context_parallel();
+    check_attention_chunks();
   }
 
   void add(std::string path, std::string message) {
@@ -185,14 +184,17 @@ class PlanCheck {
     if (training_.seq_len % (2 * plan_.cp) != 0)
       add("plan.cp", cp + " needs a seq_len that 2 * cp = " + text(2 * plan_.cp) +
                          " divides, not " + text(training_.seq_len) + "; change one of them");
-    if (!traits_.flash_attention)
-      add("plan.cp", cp +
-                         " needs fused attention, which the stack's flash_attention turns off; use "
-                         "cp = 1 or another stack");
-    if (model_.pooler || model_.nsp_head)
-      add("plan.cp", cp + " cannot split the sequences of a model whose pooler or nsp_head reads "
-                          "their first tokens; use cp = 1");
     check_context_exchange();
+  }
+
+  /// Tokens attend within their chunk only, so a sequence is computed as several.
+  void check_attention_chunks() {
+    for (const LayerRun& run : model_.layer_runs)
+      if (run.chunk > 0 && run.chunk < training_.seq_len && training_.seq_len % run.chunk != 0)
+        return add("training.seq_len",
+                   "= " + text(training_.seq_len) +
+                       " must be a multiple of the model's attention_chunk_size = " +
+                       text(run.chunk) + ", or at most that");
   }
 
   void check_tensor_overlap() {
@@ -210,24 +212,6 @@ class PlanCheck {
       add("plan.tp_overlap",
           value + "cuts products in four, and needs a multiple of 4 * tp = " + text(4 * plan_.tp) +
               " tokens on a rank, not " + text(tokens) + "; use \"bulk\"");
-  }
-
-  void check_recompute() {
-    const std::string value =
-        "= \"" + recompute_text(plan_.recompute, plan_.recompute_detail) + "\" ";
-    if (plan_.recompute == Recompute::kByOperator && plan_.tp_overlap == TensorOverlap::kRing)
-      add("plan.recompute", value +
-                                "counts whole products, and tp_overlap \"ring\" cuts them; use "
-                                "tp_overlap \"pipelined\", or recompute \"selective\"");
-    if (plan_.recompute != Recompute::kUniform) return;
-    if (plan_.zero_stage == 3)
-      add("plan.recompute", value +
-                                "runs several layers at once, whose weights zero_stage = 3 gathers "
-                                "one by one; use recompute \"full\", or a zero_stage below 3");
-    if (plan_.replicas.offload_activations)
-      add("plan.recompute", value +
-                                "keeps too little for offload_activations to fetch layer by layer; "
-                                "use recompute \"full\", or leave that out");
   }
 
   void check_context_exchange() {
@@ -350,34 +334,6 @@ class PlanCheck {
     if (plan_.replicas_of_site() * plan_.cp == 1)
       add(path,
           method + "is for gradients of several replicas; leave it out, or use more than one");
-    if (plan_.zero_stage > 0)
-      add("plan.zero_stage", "= " + text(plan_.zero_stage) +
-                                 " gives every rank the sums of its part only, and compressed "
-                                 "gradients are summed whole; use 0");
-    if (plan_.overlap_grad_reduce)
-      add("plan.overlap_grad_reduce",
-          "reduces gradients while backward goes on, and they are compressed when it is over; "
-          "leave "
-          "it out");
-    if (plan_.gradient_compression.method == "one_bit_adam" && training_.optimizer != "adam" &&
-        training_.optimizer != "adamw")
-      add("training.optimizer", "= \"" + training_.optimizer +
-                                    "\" has no moments for gradient_compression \"one_bit_adam\"; "
-                                    "use \"adam\"");
-    else if (plan_.gradient_compression.from_step > 1 &&
-             find_optimizer(training_.optimizer).moments == 0)
-      add("training.optimizer", "= \"" + training_.optimizer +
-                                    "\" is not expressed with gradient_compression that begins at "
-                                    "a later step; use \"adam\", or leave from_step out");
-    if (plan_.gradient_compression.method == "one_bit_adam" &&
-        plan_.replicas.offload != Offload::kNone)
-      add("plan.offload",
-          "is not supported with gradient_compression \"one_bit_adam\", which exchanges the "
-          "optimizer's moments from GPU memory; remove one of them");
-    if (!traits_.fp32_gradients || traits_.fp32_accumulation_copy)
-      add(path, method +
-                    "needs gradients that are kept in fp32 alone; use a stack with \"gradients\": "
-                    "\"fp32\"");
   }
 
   void check_sharding() {
@@ -385,12 +341,7 @@ class PlanCheck {
       add("plan.zero_stage", "= " + text(plan_.zero_stage) +
                                  " must be 0 (nothing sharded over dp), 1 (optimizer state), 2 "
                                  "(gradients, too) or 3 (parameters, too)");
-    if (plan_.zero_stage > 1 && plan_.overlap_grad_reduce)
-      add("plan.overlap_grad_reduce", "is for gradients that wait for a bucket, and zero_stage " +
-                                          text(plan_.zero_stage) +
-                                          " reduces those of every layer at once; leave it out");
-    for (Problem& problem : check_replicas(plan_, traits_, topology_, num_gpus_))
-      problems_.push_back(std::move(problem));
+    add_all(check_replicas(plan_, topology_, num_gpus_));
   }
 
   const Model& model_;

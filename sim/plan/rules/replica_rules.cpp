@@ -9,13 +9,8 @@ namespace {
 
 class ReplicaCheck {
  public:
-  ReplicaCheck(const Plan& plan, const Traits& traits, const Topology& topology,
-               std::int64_t num_gpus)
-      : plan_(plan),
-        replicas_(plan.replicas),
-        traits_(traits),
-        topology_(topology),
-        num_gpus_(num_gpus) {}
+  ReplicaCheck(const Plan& plan, const Topology& topology, std::int64_t num_gpus)
+      : plan_(plan), replicas_(plan.replicas), topology_(topology), num_gpus_(num_gpus) {}
 
   std::vector<Problem> run() && {
     check_shard_group();
@@ -70,10 +65,6 @@ class ReplicaCheck {
           "is about weights that are gathered once a step, which " + stage() +
               (plan_.zero_stage == 0 ? " does not do" : " does for every pass") +
               "; use zero_stage 1 or 2, or leave it out");
-    else if (replicas_.overlap_param_gather && traits_.zero_by_tensor)
-      add("overlap_param_gather",
-          "needs weights that are shared out in buckets, and this stack shares out every tensor by "
-          "itself (traits.zero_by_tensor); leave it out, or use another stack");
   }
 
   void check_gathers() {
@@ -124,11 +115,6 @@ class ReplicaCheck {
       add("offload", is + "needs what replicas share out, with a zero_stage of " +
                          (needed == 3 ? "3" : "2 or 3") +
                          " and several replicas; change that, or use \"optimizer\"");
-    else if (gradients && plan_.tp > 1 && plan_.sequence_parallel)
-      add("offload", is + "leaves no gradients for tensor-parallel ranks to sum, as "
-                          "sequence_parallel needs; turn that off, or use \"optimizer\"");
-    else if (gradients && plan_.pp > 1)
-      add("offload", is + "is for models without a pipeline; use pp = 1, or \"optimizer\"");
     if (!replicas_.offload_activations) check_hosts("offload", is);
   }
   void check_hosts(const char* field, const std::string& is) {
@@ -145,7 +131,6 @@ class ReplicaCheck {
 
   const Plan& plan_;
   const ReplicaPlan& replicas_;
-  const Traits& traits_;
   const Topology& topology_;
   std::int64_t num_gpus_;
   std::vector<Problem> problems_;
@@ -153,9 +138,9 @@ class ReplicaCheck {
 
 }  // namespace
 
-std::vector<Problem> check_replicas(const Plan& plan, const Traits& traits,
-                                    const Topology& topology, std::int64_t num_gpus) {
-  return ReplicaCheck(plan, traits, topology, num_gpus).run();
+std::vector<Problem> check_replicas(const Plan& plan, const Topology& topology,
+                                    std::int64_t num_gpus) {
+  return ReplicaCheck(plan, topology, num_gpus).run();
 }
 
 void drop_what_does_not_apply(Plan& plan, const Traits& traits) {

@@ -10,8 +10,8 @@ namespace stepcast {
 
 /// All reasons why these replicas can't do so; part of check_plan(), whose rules about positive
 /// degrees have passed.
-std::vector<Problem> check_replicas(const Plan& plan, const Traits& traits,
-                                    const Topology& topology, std::int64_t num_gpus);
+std::vector<Problem> check_replicas(const Plan& plan, const Topology& topology,
+                                    std::int64_t num_gpus);
 
 /// Leaves out the choices that the plan's degrees, schedule and zero_stage, or the software, do not
 /// allow.

@@ -19,13 +19,15 @@ struct ScheduleRule {
   std::string_view schedule;
   std::int64_t chunks = 1;     ///< that it takes on a stage; 0: any number above 1
   bool whole_rounds = false;   ///< microbatches come in groups of pp
-  bool even = false;           ///< stages and microbatches are even numbers
+  bool two_copies = false;     ///< of the model: stages and microbatches are even numbers
   std::int64_t per_stage = 0;  ///< microbatches for each stage at the least
+  bool pairs_passes = false;
 };
-constexpr ScheduleRule kScheduleRules[] = {{"interleaved", 0, true},
-                                           {"zb_v", 2},
-                                           {"dualpipe_v", 2, false, false, 2},
-                                           {"dualpipe", 1, false, true, 2}};
+constexpr ScheduleRule kScheduleRules[] = {
+    {.schedule = "interleaved", .chunks = 0, .whole_rounds = true, .pairs_passes = true},
+    {.schedule = "zb_v", .chunks = 2},
+    {.schedule = "dualpipe_v", .chunks = 2, .per_stage = 2, .pairs_passes = true},
+    {.schedule = "dualpipe", .two_copies = true, .per_stage = 2, .pairs_passes = true}};
 
 const ScheduleRule& rule_of(std::string_view schedule) {
   static constexpr ScheduleRule kAny;
@@ -104,15 +106,11 @@ class ScheduleCheck {
                      (rule.chunks > 0 ? "= " + digits(rule.chunks) : "of at least 2") +
                      "; give them, or use \"one_f_one_b\"");
     if (plan_.virtual_stages > 1) check_chunks(rule);
-    if (rule.even && plan_.replicas.offload >= Offload::kGradients)
-      add("plan.offload", "= \"" + std::string(name_of(plan_.replicas.offload)) +
-                              "\" leaves no gradients on the GPU, where \"" + plan_.schedule +
-                              "\" adds up those of two stages; use \"optimizer\" or \"none\"");
-    if (rule.even && plan_.pp % 2 != 0)
+    if (rule.two_copies && plan_.pp % 2 != 0)
       add("plan.schedule", schedule + "needs an even number of stages, not pp = " +
                                digits(plan_.pp) + "; change one of them, or use \"dualpipe_v\"");
     if (!batch_divides(plan_, training_)) return;
-    if (rule.even && microbatches(plan_, training_) % 2 != 0)
+    if (rule.two_copies && microbatches(plan_, training_) % 2 != 0)
       add("plan.schedule", schedule + "needs an even number of microbatches, not " +
                                microbatches_text(plan_, training_) + "; change one of them");
     if (microbatches(plan_, training_) < rule.per_stage * plan_.pp)
@@ -181,6 +179,8 @@ class ScheduleCheck {
 }  // namespace
 
 bool takes_chunks(std::string_view schedule) { return rule_of(schedule).chunks != 1; }
+bool holds_two_copies(std::string_view schedule) { return rule_of(schedule).two_copies; }
+bool pairs_passes(std::string_view schedule) { return rule_of(schedule).pairs_passes; }
 
 bool batch_divides(const Plan& plan, const Training& training) {
   return training.global_batch_size % (plan.dp * plan.micro_batch_size) == 0;

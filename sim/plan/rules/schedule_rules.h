@@ -13,6 +13,10 @@ namespace stepcast {
 
 /// Whether stages run several parts of the model under this schedule (Plan::virtual_stages).
 bool takes_chunks(std::string_view schedule);
+/// Whether the schedule places a copy of the model at each end of the pipeline.
+bool holds_two_copies(std::string_view schedule);
+/// Whether it runs a forward and a backward pass as a pair, which ep_overlap interleaves.
+bool pairs_passes(std::string_view schedule);
 
 /// Of one step of a stage; a whole number where the batch divides.
 inline std::int64_t microbatches(const Plan& plan, const Training& training) {

@@ -12,20 +12,8 @@ std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
   const auto add = [&](std::string path, std::string message) {
     problems.push_back({.path = std::move(path), .message = std::move(message)});
   };
-  if (plan.servers.waits && plan.sites > 1)
-    add("plan.servers",
-        "adds up the gradients of all replicas, and sites don't; leave one of them "
-        "out, or set wait of the servers to false");
   if (plan.dp * plan.cp == 1)
     add("plan.servers", "is for gradients of several replicas; leave it out, or use more than one");
-  if (plan.zero_stage > 0)
-    add("plan.zero_stage",
-        "= " + std::to_string(plan.zero_stage) +
-            " gives every rank the sums of its part only, and servers send whole "
-            "ones; use 0");
-  if (plan.gradient_compression.is_used())
-    add("plan.gradient_compression",
-        "is not expressed for gradients that servers add up; leave it out");
   if (!topology.data_centers.empty())
     add("plan.servers", "stand in one data centre, and " + topology.name +
                             " has several; use another cluster, or sites");
@@ -35,7 +23,9 @@ std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
                                   " have no network cards; give them some (nics), or leave servers "
                                   "out");
   if (topology.ranks_per_gpu > 1)
-    add("plan.servers", "is not expressed where ranks share GPUs; use another cluster");
+    problems.push_back({.path = "plan.servers",
+                        .message = "is not supported where ranks share GPUs; use another cluster",
+                        .unsupported = true});
   std::int64_t nodes = 0;
   for (const NodeGroup& group : topology.groups_for(num_gpus)) nodes += group.num_nodes;
   if (plan.servers.on_workers && plan.servers.count > nodes)

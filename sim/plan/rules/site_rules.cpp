@@ -51,20 +51,7 @@ std::vector<Problem> check_sites(const Plan& plan) {
     add("plan.sites",
         "= " + std::to_string(plan.sites) + " must divide dp = " + std::to_string(plan.dp) + " (" +
             divisors_text(plan.dp, plan.sites) + "), which counts the replicas of all sites");
-  if (plan.replicas.shard_group > 0)
-    add("plan.shard_group", "= " + std::to_string(plan.replicas.shard_group) +
-                                " is not expressed within sites, each of which shares out one "
-                                "copy of the weights; leave it out");
-  if (plan.replicas.offload != Offload::kNone)
-    add("plan.offload",
-        "is not expressed for sites, which exchange what lies on GPUs; leave it out");
-  if (plan.replicas.overlap_param_gather)
-    add("plan.overlap_param_gather",
-        "is not expressed for sites, which read weights when a step begins; leave it out");
   const BetweenSites& rule = plan.between_sites;
-  if (rule.touches_gradients() && plan.gradient_compression.is_used())
-    add("plan.gradient_compression",
-        "is not expressed for sites that exchange gradients; leave it out");
   if (rule.pattern != BetweenSites::Pattern::kGossip) return problems;
   if (gossip_graph_of(rule).torus) check_torus(plan.sites, problems);
   if (!rule.distances.empty()) check_distances(plan, problems);

@@ -10,7 +10,6 @@
 #include "sim/model/cut_graph.h"
 #include "sim/model/tasks.h"
 #include "sim/plan/rules/schedule_rules.h"
-#include "sim/plan/stage_plan.h"
 
 namespace stepcast {
 namespace {
@@ -22,10 +21,6 @@ class TaskCheck {
 
   std::vector<Problem> run() && {
     for (const Task& task : tasks_) check_length(task);
-    if (!tasks_.empty() && plan_.zero_stage > 1)
-      add("plan.zero_stage",
-          "= " + std::to_string(plan_.zero_stage) +
-              " would share out gradients of tasks that a microbatch is not for; use 1 or 0");
     if (plan_.between_sites.own_tasks)
       check_sites();
     else if (!tasks_.empty())
@@ -51,10 +46,6 @@ class TaskCheck {
   }
 
   void check_microbatches() {
-    if (plan_.schedule == "dualpipe" || (plan_.stages && plan_.stages->schedule))
-      add("plan.schedule",
-          "= \"" + plan_.schedule +
-              "\" is not expressed for a model with several tasks; use \"one_f_one_b\"");
     if (!batch_divides(plan_, training_)) return;
     const std::int64_t count = microbatches(plan_, training_);
     if (const std::string why = why_shares_are_missed(count); !why.empty())

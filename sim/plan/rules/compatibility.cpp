@@ -1,0 +1,512 @@
+#include "sim/plan/rules/compatibility.h"
+
+#include <algorithm>
+#include <array>
+#include <span>
+#include <string_view>
+
+#include "sim/model/model_fields.h"
+#include "sim/model/optimizers.h"
+#include "sim/model/tasks.h"
+#include "sim/plan/expert_grid.h"
+#include "sim/plan/fields/fields.h"
+#include "sim/plan/rules/schedule_rules.h"
+#include "sim/plan/smaller_weights.h"
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast {
+namespace {
+
+/// What a scenario uses.
+struct Usage {
+  const Model& model;
+  const Plan& plan;
+  const Training& training;
+  const Traits& traits;
+  const Optimizer& optimizer;
+};
+
+struct Feature {
+  std::string_view name;
+  std::string_view path;  ///< of the field that turns it on
+  bool (*is_used)(const Usage&);
+};
+
+bool any_layer(const Usage& u, bool (*holds)(const Model&, const LayerRun&, std::int64_t tokens)) {
+  const auto of_run = [&](const LayerRun& run) { return holds(u.model, run, u.training.seq_len); };
+  return of_run({}) || std::ranges::any_of(u.model.layer_runs, of_run);
+}
+
+/// Sharded gradients accumulate in the type in which they were reduced.
+bool has_half_gradients(const Usage& u) {
+  const Traits& traits = u.traits;
+  const bool shards = u.plan.zero_stage > 1 && u.plan.sharers() > 1;
+  const bool widened = shards ? traits.fp32_grad_reduce : traits.fp32_accumulation_copy;
+  return size_of(u.training.precision) < 4 && !traits.fp32_gradients && !widened;
+}
+
+constexpr Feature kTp{"tensor parallelism", "plan.tp",
+                      [](const Usage& u) { return u.plan.tp > 1; }};
+constexpr Feature kSp{"sequence parallelism", "plan.sequence_parallel",
+                      [](const Usage& u) { return u.plan.sequence_parallel && u.plan.tp > 1; }};
+constexpr Feature kTpOverlap{"pipelined TP overlap", "plan.tp_overlap", [](const Usage& u) {
+                               return u.plan.tp_overlap >= TensorOverlap::kPipelined;
+                             }};
+constexpr Feature kRingTpOverlap{"ring TP overlap", "plan.tp_overlap", [](const Usage& u) {
+                                   return u.plan.tp_overlap == TensorOverlap::kRing;
+                                 }};
+constexpr Feature kCp{"context parallelism", "plan.cp",
+                      [](const Usage& u) { return u.plan.cp > 1; }};
+constexpr Feature kCpExchange{"ring or Ulysses attention", "plan.cp_exchange", [](const Usage& u) {
+                                return u.plan.cp > 1 &&
+                                       u.plan.cp_exchange != ContextExchange::kAllGather;
+                              }};
+constexpr Feature kPp{"pipeline parallelism", "plan.pp",
+                      [](const Usage& u) { return u.plan.pp > 1; }};
+constexpr Feature kDualPipe{"DualPipe", "plan.schedule",
+                            [](const Usage& u) { return holds_two_copies(u.plan.schedule); }};
+constexpr Feature kScheduleFile{"a schedule file", "plan.schedule", [](const Usage& u) {
+                                  return u.plan.stages && u.plan.stages->schedule;
+                                }};
+constexpr Feature kZero1{"ZeRO-1", "plan.zero_stage",
+                         [](const Usage& u) { return u.plan.zero_stage == 1; }};
+constexpr Feature kZero2{"ZeRO-2", "plan.zero_stage",
+                         [](const Usage& u) { return u.plan.zero_stage == 2; }};
+constexpr Feature kFsdp{"FSDP", "plan.zero_stage",
+                        [](const Usage& u) { return u.plan.zero_stage == 3; }};
+constexpr Feature kHsdp{"HSDP", "plan.shard_group",
+                        [](const Usage& u) { return u.plan.replicas.shard_group > 0; }};
+constexpr Feature kSecondaryGroup{
+    "a secondary weight partition", "plan.secondary_group",
+    [](const Usage& u) { return u.plan.replicas.secondary_group > 0; }};
+constexpr Feature kOverlapGradReduce{"overlapped gradient reduction", "plan.overlap_grad_reduce",
+                                     [](const Usage& u) { return u.plan.overlap_grad_reduce; }};
+constexpr Feature kOverlapParamGather{
+    "overlapped parameter all-gather", "plan.overlap_param_gather",
+    [](const Usage& u) { return u.plan.replicas.overlap_param_gather; }};
+constexpr Feature kOffload{"optimizer offload", "plan.offload", [](const Usage& u) {
+                             return u.plan.replicas.offload != Offload::kNone;
+                           }};
+constexpr Feature kGradientOffload{"gradient offload", "plan.offload", [](const Usage& u) {
+                                     return u.plan.replicas.offload >= Offload::kGradients;
+                                   }};
+constexpr Feature kActivationOffload{
+    "activation offload", "plan.offload_activations",
+    [](const Usage& u) { return u.plan.replicas.offload_activations; }};
+constexpr Feature kRecompute{"activation checkpointing", "plan.recompute",
+                             [](const Usage& u) { return u.plan.recompute != Recompute::kNone; }};
+constexpr Feature kUniformRecompute{
+    "checkpointing of layer groups", "plan.recompute",
+    [](const Usage& u) { return u.plan.recompute == Recompute::kUniform; }};
+constexpr Feature kOperatorRecompute{
+    "per-operator checkpointing", "plan.recompute",
+    [](const Usage& u) { return u.plan.recompute == Recompute::kByOperator; }};
+constexpr Feature kMoe{"MoE", "model.num_experts",
+                       [](const Usage& u) { return u.model.experts.are_used(); }};
+constexpr Feature kEp{"expert parallelism", "plan.ep", [](const Usage& u) {
+                        return u.model.experts.are_used() && ExpertGrid(u.plan).is_own;
+                      }};
+constexpr Feature kEpOverlap{"EP overlap", "plan.ep_overlap",
+                             [](const Usage& u) { return u.plan.experts.overlap; }};
+constexpr Feature kAllGatherDispatcher{
+    "the all-gather dispatcher", "plan.dispatcher",
+    [](const Usage& u) { return u.plan.experts.dispatcher == ExpertPlan::Dispatcher::kAllGather; }};
+constexpr Feature kSites{"multi-site training", "plan.sites",
+                         [](const Usage& u) { return u.plan.sites > 1; }};
+constexpr Feature kSiteGradients{
+    "a gradient exchange between sites", "plan.between_sites",
+    [](const Usage& u) { return u.plan.sites > 1 && u.plan.between_sites.touches_gradients(); }};
+constexpr Feature kCompression{
+    "gradient compression", "plan.gradient_compression",
+    [](const Usage& u) { return u.plan.gradient_compression.is_used(); }};
+constexpr Feature kLateCompression{
+    "compression from a later step", "plan.gradient_compression",
+    [](const Usage& u) { return u.plan.gradient_compression.from_step > 1; }};
+constexpr Feature kOneBitAdam{"1-bit Adam", "plan.gradient_compression", [](const Usage& u) {
+                                return u.plan.gradient_compression.method == "one_bit_adam";
+                              }};
+constexpr Feature kServers{"a parameter server", "plan.servers",
+                           [](const Usage& u) { return u.plan.servers.are_used(); }};
+constexpr Feature kWaitingServers{
+    "a synchronous parameter server", "plan.servers",
+    [](const Usage& u) { return u.plan.servers.are_used() && u.plan.servers.waits; }};
+constexpr Feature kLowPrecision{"FP8 or FP4", "training.precision",
+                                [](const Usage& u) { return size_of(u.training.precision) == 1; }};
+constexpr Feature kFrozen{"freezing", "training.frozen",
+                          [](const Usage& u) { return has_frozen_weights(u.model, u.training); }};
+constexpr Feature kSparsity{"2:4 sparsity", "training.sparsity", [](const Usage& u) {
+                              return u.training.smaller_weights &&
+                                     u.training.smaller_weights->sparse;
+                            }};
+constexpr Feature kQat{"fake quantization", "training.fake_quantization", [](const Usage& u) {
+                         return u.training.smaller_weights &&
+                                u.training.smaller_weights->rounding.is_used();
+                       }};
+constexpr Feature kMuon{"Muon", "training.optimizer",
+                        [](const Usage& u) { return u.optimizer.name == "muon"; }};
+constexpr Feature kLamb{"LAMB", "training.optimizer",
+                        [](const Usage& u) { return u.optimizer.name == "lamb"; }};
+constexpr Feature kAdafactor{"Adafactor", "training.optimizer",
+                             [](const Usage& u) { return u.optimizer.name == "adafactor"; }};
+constexpr Feature kAdam8Bit{"8-bit Adam", "training.optimizer",
+                            [](const Usage& u) { return u.optimizer.name == "adam_8bit"; }};
+constexpr Feature kNotAdam{"an optimizer other than Adam", "training.optimizer",
+                           [](const Usage& u) { return u.optimizer.update != KernelKind::kAdam; }};
+constexpr Feature kDistillation{"distillation", "teacher",
+                                [](const Usage& u) { return u.training.teacher != nullptr; }};
+constexpr Feature kParts{"a model made of parts", "model.parts",
+                         [](const Usage& u) { return u.model.composition != nullptr; }};
+constexpr Feature kTasks{"a multi-task model", "model.tasks",
+                         [](const Usage& u) { return !tasks_of(u.model).empty(); }};
+constexpr Feature kMaskedTokens{"a masked-token loss", "model.masked_token_fraction",
+                                [](const Usage& u) { return u.model.masked_token_fraction < 1; }};
+constexpr Feature kMtp{"multi-token prediction", "model.mtp_num_layers",
+                       [](const Usage& u) { return u.model.more_predictions > 0; }};
+constexpr Feature kPooler{"BERT's pooler", "model.pooler",
+                          [](const Usage& u) { return u.model.pooler; }};
+constexpr Feature kMla{"latent attention", "model.kv_lora_rank", [](const Usage& u) {
+                         return any_layer(u, [](const Model& model, const LayerRun&, std::int64_t) {
+                           return model.latent_attention.is_used();
+                         });
+                       }};
+constexpr Feature kWindow{"sliding-window attention", "model.layers", [](const Usage& u) {
+                            return any_layer(
+                                u, [](const Model&, const LayerRun& run, std::int64_t tokens) {
+                                  return run.window > 0 && run.window < tokens;
+                                });
+                          }};
+constexpr Feature kChunks{"chunked attention", "model.layers", [](const Usage& u) {
+                            return any_layer(
+                                u, [](const Model&, const LayerRun& run, std::int64_t tokens) {
+                                  return run.chunk > 0 && run.chunk < tokens;
+                                });
+                          }};
+constexpr Feature kQkNormOfAllHeads{"a QK norm across heads", "model.qk_norm", [](const Usage& u) {
+                                      return any_layer(
+                                          u, [](const Model& model, const LayerRun&, std::int64_t) {
+                                            return model.qk_norm == QkNorm::kAllHeads;
+                                          });
+                                    }};
+constexpr Feature kUnfusedAttention{"unfused attention", "stack.traits.flash_attention",
+                                    [](const Usage& u) { return !u.traits.flash_attention; }};
+constexpr Feature kZeroByTensor{"ZeRO by tensor", "stack.traits.zero_by_tensor",
+                                [](const Usage& u) { return u.traits.zero_by_tensor; }};
+constexpr Feature kHalfGradients{"16-bit gradient accumulation", "stack.traits.fp32_gradients",
+                                 [](const Usage& u) { return has_half_gradients(u); }};
+constexpr Feature kAccumulationCopy{"an fp32 copy of 16-bit gradients",
+                                    "stack.traits.fp32_accumulation_copy",
+                                    [](const Usage& u) { return u.traits.fp32_accumulation_copy; }};
+
+/// The rows and columns of the support matrix.
+constexpr const Feature* kMainFeatures[] = {
+    &kTp,        &kSp,           &kTpOverlap, &kCp,        &kPp,           &kDualPipe,
+    &kZero1,     &kZero2,        &kFsdp,      &kHsdp,      &kOffload,      &kActivationOffload,
+    &kRecompute, &kMoe,          &kEp,        &kEpOverlap, &kSites,        &kCompression,
+    &kServers,   &kLowPrecision, &kFrozen,    &kMuon,      &kDistillation, &kParts};
+
+enum class Verdict : std::uint8_t {
+  kInvalid,      ///< No software can run the pair.
+  kUnsupported,  ///< stepcast cannot model it.
+};
+using enum Verdict;
+
+/// Each of `features` excludes each of `others`. The error is reported at the former.
+struct Exclusion {
+  std::array<const Feature*, 7> features;
+  std::array<const Feature*, 3> others;
+  Verdict verdict;
+  std::string_view reason;
+  std::string_view fix = "remove one of them";
+};
+
+constexpr Exclusion kExclusions[] = {
+    {{&kZero1, &kZero2, &kFsdp},
+     {&kCompression},
+     kInvalid,
+     "compressed gradients are reduced in full on every rank, whereas ZeRO reduce-scatters them",
+     "use zero_stage 0"},
+    {{&kZero1, &kZero2, &kFsdp},
+     {&kServers},
+     kInvalid,
+     "servers return whole gradients, whereas ZeRO reduce-scatters them",
+     "use zero_stage 0"},
+    {{&kOverlapGradReduce},
+     {&kZero2, &kFsdp},
+     kInvalid,
+     "each layer's gradients are already reduced during the backward pass",
+     "remove overlap_grad_reduce"},
+    {{&kOverlapParamGather},
+     {&kZeroByTensor},
+     kInvalid,
+     "the stack has no buckets of weights to overlap",
+     "remove overlap_param_gather, or use another stack"},
+    {{&kZero2, &kFsdp},
+     {&kTasks},
+     kUnsupported,
+     "a microbatch has no gradients to reduce for the other tasks",
+     "use zero_stage 0 or 1"},
+    {{&kDualPipe, &kScheduleFile},
+     {&kTasks},
+     kUnsupported,
+     "such schedules do not assign tasks to microbatches",
+     "use schedule \"one_f_one_b\""},
+    {{&kGradientOffload},
+     {&kSp},
+     kUnsupported,
+     "tensor-parallel ranks all-reduce the gradients of norms on the GPU",
+     "use offload \"optimizer\""},
+    {{&kGradientOffload},
+     {&kPp},
+     kUnsupported,
+     "stages all-reduce shared gradients on the GPU",
+     "use offload \"optimizer\""},
+    {{&kOffload},
+     {&kMuon, &kAdafactor, &kAdam8Bit},
+     kUnsupported,
+     "the CPU updates fp32 moments only",
+     "remove offload, or use \"adam\""},
+    {{&kOffload},
+     {&kOneBitAdam},
+     kUnsupported,
+     "it exchanges the optimizer's moments from GPU memory"},
+    {{&kOffload}, {&kSites}, kUnsupported, "sites exchange the master weights from GPU memory"},
+    {{&kOverlapParamGather},
+     {&kSites},
+     kUnsupported,
+     "sites read all weights when a step begins",
+     "remove overlap_param_gather"},
+    {{&kHsdp},
+     {&kSites},
+     kUnsupported,
+     "each site shards one copy of the weights",
+     "remove shard_group"},
+    {{&kCompression}, {&kSiteGradients}, kUnsupported, "sites exchange uncompressed gradients"},
+    {{&kCompression}, {&kServers}, kUnsupported, "servers reduce uncompressed gradients"},
+    {{&kWaitingServers},
+     {&kSites},
+     kInvalid,
+     "servers reduce the gradients of all replicas, and sites do not",
+     "remove one of them, or set servers.wait to false"},
+    {{&kOverlapGradReduce},
+     {&kCompression},
+     kUnsupported,
+     "gradients are compressed after the backward pass",
+     "remove overlap_grad_reduce"},
+    {{&kNotAdam}, {&kOneBitAdam}, kInvalid, "it compresses Adam's first moment", "use \"adam\""},
+    {{&kMuon, &kAdafactor, &kAdam8Bit},
+     {&kLateCompression},
+     kUnsupported,
+     "the steps before and after from_step cannot share their optimizer state",
+     "use \"adam\", or remove from_step"},
+    {{&kCompression, &kSiteGradients, &kLamb, &kAdafactor},
+     {&kHalfGradients},
+     kUnsupported,
+     "it works on fp32 gradients",
+     "set \"gradients\": \"fp32\" in the stack"},
+    {{&kCompression},
+     {&kAccumulationCopy},
+     kUnsupported,
+     "it works on gradients that exist in fp32 only",
+     "set \"gradients\": \"fp32\" in the stack"},
+    {{&kAdafactor},
+     {&kZero1, &kZero2, &kFsdp},
+     kUnsupported,
+     "it sums the rows and columns of whole matrices, and has little state to shard",
+     "use zero_stage 0"},
+    {{&kUniformRecompute},
+     {&kFsdp},
+     kUnsupported,
+     "a group is recomputed at once, and FSDP all-gathers one layer at a time",
+     "use recompute \"full\""},
+    {{&kUniformRecompute},
+     {&kActivationOffload},
+     kUnsupported,
+     "activations are prefetched one layer at a time",
+     "use recompute \"full\""},
+    {{&kUniformRecompute},
+     {&kEpOverlap},
+     kUnsupported,
+     "a group is recomputed without interruption",
+     "use recompute \"full\""},
+    {{&kUniformRecompute},
+     {&kFrozen},
+     kUnsupported,
+     "a group would recompute frozen and trained layers together",
+     "use recompute \"full\""},
+    {{&kOperatorRecompute},
+     {&kRingTpOverlap},
+     kUnsupported,
+     "it counts whole GEMMs, and the ring splits them",
+     "use tp_overlap \"pipelined\", or recompute \"selective\""},
+    {{&kEpOverlap},
+     {&kAllGatherDispatcher},
+     kUnsupported,
+     "only all-to-all dispatchers are overlapped",
+     "use dispatcher \"all_to_all\" or \"by_node\""},
+    {{&kEpOverlap},
+     {&kZero2, &kFsdp},
+     kUnsupported,
+     "interleaved passes cannot gather weights",
+     "use zero_stage 0 or 1"},
+    {{&kEpOverlap},
+     {&kActivationOffload},
+     kUnsupported,
+     "activations are prefetched for one pass at a time"},
+    {{&kSites, &kHsdp, &kSecondaryGroup, &kOffload, &kCompression, &kServers, &kLamb},
+     {&kEp},
+     kUnsupported,
+     "experts are sharded over other ranks than the dense weights",
+     "remove it, or use ep 1"},
+    {{&kMuon, &kAdafactor}, {&kMoe}, kUnsupported, "it works on single matrices", "use \"adam\""},
+    {{&kCp},
+     {&kUnfusedAttention},
+     kUnsupported,
+     "its kernels are those of fused attention",
+     "use cp 1, or another stack"},
+    {{&kCp},
+     {&kPooler},
+     kUnsupported,
+     "the pooler reads the first token, which only one rank has",
+     "use cp 1"},
+    {{&kCp}, {&kChunks}, kUnsupported, "chunks would span ranks", "use cp 1"},
+    {{&kCpExchange},
+     {&kWindow, &kMla},
+     kUnsupported,
+     "its kernels are those of full attention with equal head sizes",
+     "use cp_exchange \"all_gather\""},
+    {{&kTp},
+     {&kQkNormOfAllHeads},
+     kUnsupported,
+     "the norm would need an all-reduce over the ranks' heads",
+     "use tp 1"},
+    {{&kFsdp, &kLowPrecision, &kTpOverlap}, {&kFrozen}, kUnsupported, "it needs trained weights"},
+    {{&kSparsity},
+     {&kMoe, &kParts},
+     kUnsupported,
+     "only the GEMMs of dense transformers are pruned",
+     "remove sparsity"},
+    {{&kSparsity}, {&kLowPrecision, &kQat}, kUnsupported, "sparse GEMMs read 16-bit weights"},
+    {{&kTpOverlap},
+     {&kSparsity},
+     kUnsupported,
+     "sparse GEMMs are not split",
+     "use tp_overlap \"bulk\""},
+    {{&kQat},
+     {&kLowPrecision},
+     kInvalid,
+     "these GEMMs read quantized operands already",
+     "use precision \"bf16\""},
+    {{&kQat},
+     {&kSp},
+     kUnsupported,
+     "inputs are not quantized after their all-gather",
+     "turn sequence_parallel off"},
+    {{&kQat},
+     {&kParts},
+     kUnsupported,
+     "only the GEMMs of plain transformers are quantized",
+     "remove fake_quantization"},
+    {{&kCp, &kLowPrecision, &kDistillation},
+     {&kParts},
+     kUnsupported,
+     "it needs a plain transformer"},
+    {{&kMaskedTokens, &kMtp},
+     {&kDistillation},
+     kUnsupported,
+     "the loss compares the next-token logits of all tokens"},
+};
+
+using Features = std::span<const Feature* const>;
+
+/// Returns the features of a list whose unused places are null.
+Features filled(Features list) { return {list.begin(), std::ranges::find(list, nullptr)}; }
+
+template <typename Owner>
+std::string value_in(FieldTable<Owner> table, const Owner& owner, std::string_view path) {
+  const FieldRow<Owner>* const row = find_field(table, path.substr(path.rfind('.') + 1));
+  const std::string value = row ? value_text(row->spec, row->get(owner)) : "";
+  if (value.empty()) return value;
+  return std::holds_alternative<std::string>(row->get(owner)) || row->spec.choices
+             ? "= \"" + value + "\""
+             : "= " + value;
+}
+
+/// Returns "= 8" for the field of a feature, or "" if that is an object.
+std::string value_of_feature(const Feature& feature, const Usage& u) {
+  if (feature.path.starts_with("plan.")) return value_in(plan_fields(), u.plan, feature.path);
+  if (feature.path.starts_with("training."))
+    return value_in(training_fields(), u.training, feature.path);
+  if (feature.path.starts_with("stack.")) return value_in(trait_fields(), u.traits, feature.path);
+  return value_in(model_fields(), u.model, feature.path);
+}
+
+Problem problem_of(const Exclusion& exclusion, const Feature& feature, const Feature& other,
+                   const Usage& u) {
+  const bool unsupported = exclusion.verdict == kUnsupported;
+  const std::string others_value = value_of_feature(other, u);
+  return {.path = std::string(feature.path),
+          .message = value_of_feature(feature, u) + ": " + std::string(feature.name) +
+                     (unsupported ? " is not supported with " : " is invalid with ") +
+                     std::string(other.name) + " (" + std::string(other.path) +
+                     (others_value.empty() ? "" : " ") + others_value + "), since " +
+                     std::string(exclusion.reason) + "; " + std::string(exclusion.fix),
+          .unsupported = unsupported};
+}
+
+std::string matrix_cell(const Feature* a, const Feature* b) {
+  for (const Exclusion& exclusion : kExclusions)
+    for (const auto& [one, other] : {std::pair(a, b), std::pair(b, a)})
+      if (std::ranges::count(exclusion.features, one) > 0 &&
+          std::ranges::count(exclusion.others, other) > 0)
+        return exclusion.verdict == kInvalid ? "I" : "U";
+  return a->path == b->path ? "" : "·";
+}
+
+std::string names_text(Features features) {
+  std::string text;
+  for (const Feature* const feature : filled(features))
+    text += (text.empty() ? "" : ", ") + std::string(feature->name);
+  return text;
+}
+
+}  // namespace
+
+std::vector<Problem> check_compatibility(const Model& model, const Plan& plan,
+                                         const Training& training, const Traits& traits) {
+  const Usage usage{model, plan, training, traits, find_optimizer(training.optimizer)};
+  std::vector<Problem> problems;
+  for (const Exclusion& exclusion : kExclusions)
+    for (const Feature* const feature : exclusion.features) {
+      if (!feature) break;
+      if (!feature->is_used(usage)) continue;
+      for (const Feature* const other : filled(exclusion.others))
+        if (other->is_used(usage))
+          problems.push_back(problem_of(exclusion, *feature, *other, usage));
+    }
+  return problems;
+}
+
+std::string support_matrix() {
+  const Features features = kMainFeatures;
+  std::string header = "| |", rule = "|---|", rows;
+  for (std::size_t i = 0; i < features.size(); ++i) {
+    header += " " + std::to_string(i + 1) + " |";
+    rule += "---|";
+    rows += "| " + std::to_string(i + 1) + " " + std::string(features[i]->name) + " |";
+    for (const Feature* const other : features)
+      rows += " " + matrix_cell(features[i], other) + " |";
+    rows += "\n";
+  }
+  return header + "\n" + rule + "\n" + rows;
+}
+
+std::string exclusion_table() {
+  std::string table = "| feature | with | verdict | reason |\n|---|---|---|---|\n";
+  for (const Exclusion& exclusion : kExclusions)
+    table += "| " + names_text(exclusion.features) + " | " + names_text(exclusion.others) + " | " +
+             (exclusion.verdict == kInvalid ? "invalid" : "unsupported") + " | " +
+             std::string(exclusion.reason) + " |\n";
+  return table;
+}
+
+}  // namespace stepcast
