@@ -185,7 +185,7 @@ std::vector<GroupRow> table() {
          return place.tensor +
                 grid.tensor_ranks * (place.expert % grid.near + grid.near * place.copy);
        }>},
-      // Those that train the same experts.
+      // Those that train the same experts, within a shard group.
       {.name = "experts.data",
        .differs_in = ranks_of_stage(),
        .report_key = "data",
@@ -193,10 +193,11 @@ std::vector<GroupRow> table() {
        .track = "data-parallel experts",
        .exists =
            [](const Model& model, const Plan& plan) {
-             return has_expert_grid(model, plan) && ExpertGrid(plan).copies > 1;
+             return has_expert_grid(model, plan) && ExpertGrid(plan).sharers > 1;
            },
        .part = on_grid<[](const ExpertGrid& grid, const ExpertGrid::Place& place) {
-         return place.tensor + grid.tensor_ranks * place.expert;
+         return place.tensor +
+                grid.tensor_ranks * (place.expert + grid.ranks * (place.copy / grid.sharers));
        }>},
       // All ranks, of which each has a part of the gradients of experts: for their norm.
       {.name = "experts.norm",
@@ -300,6 +301,7 @@ GroupChannels::GroupChannels(ProgramBuilder& program, std::span<const GroupRow> 
     group.gathered = program.event(row.name + ".gathered", scope);
     group.reduced = program.event(row.name + ".reduced", scope);
   }
+  channels_.push_back({"data", Channel::kData, Stream::kData});
 }
 
 const GroupChannel& GroupChannels::find(std::string_view name) const {

@@ -61,8 +61,9 @@ struct GroupChannel {
 /// Whether tokens travel over such a group, to their experts or back.
 bool leads_to_experts(std::string_view group);
 
-/// The tensor-parallel group, and those behind the first rows. Declares their channels, streams and
-/// events. `within_pass`: where passes take turns, each waits for its own tokens.
+/// The tensor and data groups, and those behind the first rows. Declares their channels, streams
+/// and events; users of the data group bring their events. `within_pass`: where passes take turns,
+/// each waits for its own tokens.
 class GroupChannels {
  public:
   GroupChannels(ProgramBuilder& program, std::span<const GroupRow> rows,

@@ -70,14 +70,14 @@ void ModelGraphs::leave_out_frozen(const Step& step, const std::vector<StepEdit>
   bool any = false;
   for (std::size_t part = 0; part < order().size(); ++part) any |= is_frozen(part);
   if (!any) return;
-  const bool words_frozen = is_frozen(0) && kinds_[order().front()].words.size > 0;
+  const bool words_frozen = first_with_words() < order().size() && is_frozen(first_with_words());
   std::map<std::tuple<std::uint32_t, bool, bool>, std::uint32_t> known;
   first_trained_ = std::ssize(order());
   for (std::size_t part = 0; part < order().size(); ++part) {
     const OperatorGraph& graph = kinds_[order()[part]].graph;
     const bool frozen = is_frozen(part);
     const bool behind_trained = trains_before(static_cast<std::int64_t>(part));
-    const bool reads_frozen_words = words_frozen && kinds_[order()[part]].words.size > 0;
+    const bool reads_frozen_words = words_frozen && kinds_[order()[part]].reads_words();
     if (!frozen && !graph.weights.empty())
       first_trained_ = std::min(first_trained_, static_cast<std::int64_t>(part));
     if (!frozen && !reads_frozen_words && (behind_trained || part == 0)) continue;
@@ -85,8 +85,9 @@ void ModelGraphs::leave_out_frozen(const Step& step, const std::vector<StepEdit>
                                                 static_cast<std::uint32_t>(kinds_.size()));
     if (is_new) {
       OperatorGraph less = graph;
-      less.frozen = frozen;
-      leave_out_gradients(less, {.behind_trained = behind_trained, .words_frozen = words_frozen});
+      for (Weight& weight : less.weights)
+        weight.frozen = frozen || (words_frozen && weight.home == WeightHome::kWordEmbedding);
+      leave_out_gradients(less, behind_trained);
       add(step, std::move(less), edits);
     }
     orders_.front()[part] = at->second;
@@ -152,15 +153,16 @@ void ModelGraphs::add(const Step& step, OperatorGraph graph, const std::vector<S
     for (const Pass pass : {Pass::kBackward, Pass::kWeights}) steps.of(pass).clear();
   if (!graph.recomputes) group = {};
   place_memory(graph, steps, group);
-  WeightPlacement own = place_weights(graph, WeightHome::kGraph, step);
-  WeightPlacement words = place_weights(graph, WeightHome::kWordEmbedding, step);
-  WeightPlacement experts = place_weights(graph, WeightHome::kExperts, step);
+  std::vector<WeightPlacement> weights = place_weights(graph, step);
   kinds_.push_back({.graph = std::move(graph),
                     .steps = std::move(steps),
-                    .own = std::move(own),
-                    .words = std::move(words),
-                    .experts = std::move(experts),
+                    .weights = std::move(weights),
                     .group = group});
+}
+
+std::size_t ModelGraphs::first_with_words() const {
+  const auto reads_words = [&](std::uint32_t kind) { return kinds_[kind].reads_words(); };
+  return static_cast<std::size_t>(std::ranges::find_if(order(), reads_words) - order().begin());
 }
 
 }  // namespace stepcast

@@ -29,9 +29,12 @@ class ModelGraphs {
   struct Entry {
     OperatorGraph graph;
     GraphSteps steps;
-    WeightPlacement own, words, experts;  ///< WeightHome::kGraph, kWordEmbedding, kExperts
+    std::vector<WeightPlacement> weights;  ///< by parameter group
     AgainTogether group;
 
+    bool reads_words() const {
+      return !weights.empty() && weights.back().group.home == WeightHome::kWordEmbedding;
+    }
     bool outlives(const Slot& slot) const { return steps.outlives[slot_number(graph, slot)]; }
     /// Gradients come back through it.
     bool has_backward() const { return !steps.of(Pass::kBackward).empty(); }
@@ -48,6 +51,8 @@ class ModelGraphs {
     return order(task)[static_cast<std::size_t>(number) + 1];
   }
   std::size_t head(std::uint32_t task = 0) const { return order(task).back(); }
+  /// Returns the first part that reads the word embedding, or the number of parts.
+  std::size_t first_with_words() const;
   /// Of the model that this one learns from; null without.
   const TeacherGraphs* teacher() const { return teacher_.get(); }
   /// Whether a part before the one with that number has weights that are trained: gradients come

@@ -1,4 +1,6 @@
 // Operands of kernels in one graph instance: tensors and weights become views of buffers.
+#include <algorithm>
+
 #include "sim/lowering/graph_writer.h"
 
 namespace stepcast {
@@ -98,14 +100,12 @@ View GraphWriter::weight_sum(WeightId id) const {
 
 View GraphWriter::at_home(WeightId id, BufferId WeightBuffers::*buffer) const {
   const Weight& weight = graph().weights[id];
-  const WeightBuffers& home = weight.home == WeightHome::kGraph     ? instance_.own
-                              : weight.home == WeightHome::kExperts ? instance_.experts
-                                                                    : instance_.words;
+  const auto holds = [&](const WeightBuffers& weights) { return weights.group().holds(weight); };
+  const WeightBuffers& home = *std::ranges::find_if(instance_.weights, holds);
   // A tied tensor is one of two graphs, and alone in its buffer.
   const bool own = weight.home != WeightHome::kWordEmbedding;
-  // Frozen ones are nowhere shared out, nor are experts that one rank alone has.
-  const bool in_place =
-      home.frozen || (buffer == &WeightBuffers::gathered && home.gathered == kNone);
+  // Weights of a single rank are not gathered. A frozen weight's gradient is never written.
+  const bool in_place = home.*buffer == kNone;
   return {
       .buffer = in_place ? home.parameters : home.*buffer,
       .layout = Layout::dense(1, weight.shape.elements(), own ? home.placement->offsets[id] : 0)};

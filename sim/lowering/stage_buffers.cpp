@@ -273,8 +273,7 @@ void StageBuffers::append(ChunkBuffers& chunk, std::size_t kind, std::int64_t la
     give_weights(instance, name);
   } else {
     const GraphInstance& first = chunks()[chunks_[task_].size() - 1].graphs[chunk.graphs.size()];
-    instance.own = first.own;
-    instance.words = first.words;
+    instance.weights = first.weights;
   }
   if (teacher_) take_over(instance);
   chunk.graphs.push_back(std::move(instance));

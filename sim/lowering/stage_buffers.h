@@ -17,8 +17,8 @@ namespace stepcast {
 /// Resident buffers of a group of weights.
 struct WeightBuffers {
   const WeightPlacement* placement = nullptr;
-  WeightHome home = WeightHome::kGraph;
-  Channel over = Channel::kData;  ///< the ranks that share them out, or add up their gradients
+  /// The channel of ParameterGroup::data; null if those ranks exchange nothing.
+  const GroupChannel* data = nullptr;
   BufferId parameters = kNone;
   BufferId gradients = kNone;  ///< the sum over microbatches
   /// With an accumulation copy and several replicas: what the kernels write.
@@ -31,15 +31,19 @@ struct WeightBuffers {
   BufferId shard = kNone;  ///< where `parameters` lie on the host: their copy, while it is needed
   /// This rank's part of the copy that neighbours share out (ReplicaPlan::secondary_group).
   BufferId second = kNone;
-  /// They stay as they are: this rank has all of them, and nothing else.
-  bool frozen = false;
   /// The first stage has the same tied embedding, and counts it in the norm.
   bool counted_elsewhere = false;
   bool of_layer = false;      ///< not of the embedding or the head
   bool stay_at_site = false;  ///< They are the head of a task that the site has for itself.
 
-  /// Elements that are trained.
-  std::int64_t count() const { return placement && !frozen ? placement->size : 0; }
+  const ParameterGroup& group() const { return placement->group; }
+  std::int64_t count() const { return placement->size; }
+  /// Returns this rank's shard of a run that lies whole in `buffer`.
+  View shard_in(BufferId buffer, const WeightRun& run) const {
+    View view = run_in(buffer, run);
+    if (group().data.size > 1) view.own_part = data->channel;
+    return view;
+  }
   /// All of a run, in a buffer that holds whole ones.
   static View run_in(BufferId buffer, const WeightRun& run) {
     return {.buffer = buffer, .layout = Layout::dense(1, run.count, run.offset)};
@@ -73,9 +77,7 @@ struct GraphInstance {
   /// A layer that runs again writes its output here, where the first output is still needed for
   /// gradients of weights that wait.
   BufferId output_again = kNone;
-  WeightBuffers own = {};      ///< WeightHome::kGraph
-  WeightBuffers words = {};    ///< WeightHome::kWordEmbedding
-  WeightBuffers experts = {};  ///< WeightHome::kExperts
+  std::vector<WeightBuffers> weights = {};  ///< as ModelGraphs::Entry::weights
 
   const OperatorGraph& graph() const { return entry->graph; }
   BufferId output() const { return tensors[graph().output]; }
@@ -103,7 +105,7 @@ class StageBuffers {
   /// Returns the chunks as microbatches of a task pass through them. All tasks have the same
   /// weights.
   const std::vector<ChunkBuffers>& chunks(std::uint32_t task = 0) const { return chunks_[task]; }
-  /// Every group of weights once.
+  /// Every group of trained weights once.
   const std::vector<WeightBuffers>& weights() const { return weights_; }
   /// The weights whose last gradient a backward pass makes in this graph. Tied on one stage, the
   /// word embedding gets its own from the embedding itself, which is passed last; a stage that
@@ -136,16 +138,16 @@ class StageBuffers {
   const SharedBuffers& shared_embedding() const { return shared_[graphs_.embedding()]; }
   const SharedBuffers& shared_head() const { return shared_[graphs_.head()]; }
   WeightBuffers declare_weights(const std::string& name, const OperatorGraph& graph,
-                                const WeightPlacement& placement, WeightHome home);
+                                const WeightPlacement& placement);
   void describe_weights(const WeightBuffers& buffers, const std::string& prefix,
-                        const OperatorGraph& graph, WeightHome home);
+                        const OperatorGraph& graph);
   void declare_task(const std::vector<Chunk>& chunks, BufferId tokens);
   BufferId declare_tokens();
   BufferId samples(std::int64_t numbers);
   BufferId declare_scalar(const char* name, AtStart at_start);
   const WeightBuffers& word_embedding_weights();
   void add_chunk(const Chunk& chunk);
-  void share_weights(WeightBuffers& weights, const std::string& name) const;
+  void share_weights(WeightBuffers& weights, std::string name) const;
   void append(ChunkBuffers& chunk, std::size_t kind, std::int64_t layer = -1);
   void give_weights(GraphInstance& instance, const std::string& name);
   void find_outputs_again(std::vector<ChunkBuffers>& chunks);

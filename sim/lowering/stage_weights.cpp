@@ -11,96 +11,82 @@ namespace {
 
 using enum BufferCategory;
 
-/// The first graph that has the word embedding.
-const ModelGraphs::Entry& graph_with_words(const ModelGraphs& graphs) {
-  const auto found = std::ranges::find_if(
-      graphs.order(), [&](std::uint32_t kind) { return graphs.kinds()[kind].words.size > 0; });
-  STEPCAST_CHECK(found != graphs.order().end(), "no graph has the word embedding");
-  return graphs.kinds()[*found];
-}
-
 }  // namespace
 
 void StageBuffers::give_weights(GraphInstance& instance, const std::string& name) {
-  const ModelGraphs::Entry& entry = *instance.entry;
-  const OperatorGraph& graph = entry.graph;
-  if (entry.own.size > 0)
-    instance.own = declare_weights(name, graph, entry.own, WeightHome::kGraph);
-  if (entry.experts.size > 0)
-    instance.experts = declare_weights(name, graph, entry.experts, WeightHome::kExperts);
-  if (entry.words.size > 0) instance.words = word_embedding_weights();
-  share_weights(instance.own, name);
-  share_weights(instance.experts, name + ".experts");
-  share_weights(instance.words, name + ".words");
+  instance.weights.reserve(instance.entry->weights.size());
+  for (const WeightPlacement& placement : instance.entry->weights)
+    instance.weights.push_back(placement.group.home == WeightHome::kWordEmbedding
+                                   ? word_embedding_weights()
+                                   : declare_weights(name, instance.graph(), placement));
+  if (!step_.splits_gradients()) return;
+  for (WeightBuffers& weights : instance.weights) share_weights(weights, name);
 }
 
 WeightBuffers StageBuffers::declare_weights(const std::string& name, const OperatorGraph& graph,
-                                            const WeightPlacement& placement, WeightHome home) {
-  WeightBuffers weights;
-  weights.placement = &placement;
-  weights.home = home;
-  weights.frozen = graph.frozen;
-  if (home == WeightHome::kExperts && step_.copies(home) > 1)
-    weights.over = groups_.find("experts.data").channel;
-  const Dtype dtype = step_.weight_dtype(), sum = step_.sum_dtype();
+                                            const WeightPlacement& placement) {
+  const ParameterGroup& group = placement.group;
+  WeightBuffers weights{.placement = &placement};
+  if (group.is_dense() || (group.data.size > 1 && (group.trained() || group.shards_parameters)))
+    weights.data = &groups_.find(group.data.name);
   const auto resident = [&](const char* what, Dtype type, BufferCategory category,
                             AtStart at_start) {
-    const bool split = !weights.frozen && (category == kParameters ? step_.splits_parameters()
-                                                                   : step_.splits_gradients());
-    std::int64_t held = split ? step_.updated(placement.size, home) : placement.size;
+    const bool split = category == kParameters ? group.shards_parameters : group.shards_gradients;
+    std::int64_t held = split ? group.shard_of(placement.size) : placement.size;
     if (category == kParameters && !split && step_.holds_scaled_weights()) held -= placement.scaled;
-    const char* const whose = home == WeightHome::kExperts ? ".experts" : "";
+    const char* const whose = group.is_dense() ? "" : ".experts";
     return on_host_from(category == kParameters ? Offload::kWeights : Offload::kGradients,
                         writer_.program().resident(name + whose + what, Bytes(held * size_of(type)),
                                                    type, category, at_start));
   };
-  weights.parameters = resident(".parameters", dtype, kParameters, AtStart::kKept);
-  if (placement.scaled > 0 && !step_.splits_parameters())
+  weights.parameters = resident(".parameters", group.storage, kParameters, AtStart::kKept);
+  if (placement.scaled > 0 && !group.shards_parameters)
     weights.scaled = writer_.program().resident(name + ".parameters.scaled",
                                                 placement.scaled_size * step_.scaled_copies(),
                                                 Dtype::kFp8, kParameters, AtStart::kNothing);
-  if (!weights.frozen) weights.gradients = resident(".gradients", sum, kGradients, AtStart::kZero);
+  if (group.trained())
+    weights.gradients = resident(".gradients", group.summed, kGradients, AtStart::kZero);
   // The bucket that the data-parallel wrapper keeps beside the fp32 sums.
-  if (step_.keeps_half_gradients() && !weights.frozen)
-    weights.half_gradients = resident(".half_gradients", dtype, kCommunication, AtStart::kNothing);
-  if (step_.has_second_copy())
+  if (step_.keeps_half_gradients() && group.trained())
+    weights.half_gradients =
+        resident(".half_gradients", group.storage, kCommunication, AtStart::kNothing);
+  if (group.secondary.size > 1)
     weights.second = writer_.program().resident(
         name + ".parameters.second",
-        Bytes(placement.size / step_.plan.replicas.secondary_group * size_of(dtype)), dtype,
+        Bytes(placement.size / group.secondary.size * size_of(group.storage)), group.storage,
         kParameters, AtStart::kNothing);
   weights.counted_elsewhere = is_copy_;
   const bool layer = graph.input != kNoTensor && graph.output != kNoTensor;
   weights.of_layer = layer;
-  weights.stay_at_site = step_.own_task && graph.output == kNoTensor && home == WeightHome::kGraph;
-  if (!weights.frozen) weights_.push_back(weights);
-  describe_weights(weights, layer ? name + "." : named(""), graph, home);
+  weights.stay_at_site =
+      step_.own_task && graph.output == kNoTensor && group.home == WeightHome::kGraph;
+  if (group.trained()) weights_.push_back(weights);
+  describe_weights(weights, layer ? name + "." : named(""), graph);
   return weights;
 }
 
 void StageBuffers::describe_weights(const WeightBuffers& buffers, const std::string& prefix,
-                                    const OperatorGraph& graph, WeightHome home) {
-  std::vector<WeightTensor>& table = writer_.program().facts().weights;
+                                    const OperatorGraph& graph) {
+  const ParameterGroup& group = buffers.group();
+  const bool sharded = (group.shards_gradients || group.shards_parameters) && group.data.size > 1;
   for (WeightId id = 0; id < graph.weights.size(); ++id) {
     const Weight& weight = graph.weights[id];
-    if (weight.home != home) continue;
-    table.push_back({.name = prefix + weight.name,
+    if (!group.holds(weight)) continue;
+    WeightTensor& tensor = writer_.program().facts().weights.emplace_back(
+        WeightTensor{.name = prefix + weight.name,
                      .parameters = buffers.parameters,
                      .gradients = buffers.gradients,
                      .offset = buffers.placement->offsets[id],
                      .shape = weight.shape,
                      .counted_elsewhere = buffers.counted_elsewhere});
-    if (home == WeightHome::kExperts) {
-      if (step_.experts.tensor_ranks > 1)
-        table.back().split_over = groups_.find("experts.tensor").channel;
-      if (step_.experts.ranks > 1) table.back().dealt_over = groups_.find("experts").channel;
-    }
-    if (!step_.splits_gradients() || buffers.frozen || step_.sharers(home) == 1) continue;
+    if (group.tensor.size > 1) tensor.split_over = groups_.find(group.tensor.name).channel;
+    if (group.experts.size > 1) tensor.dealt_over = groups_.find(group.experts.name).channel;
     for (const WeightRun& run : buffers.placement->runs)
-      if (table.back().offset >= run.offset && table.back().offset < run.offset + run.count)
-        table.back().shared = {.over = buffers.over,
-                               .first = run.offset,
-                               .count = run.count,
-                               .parameters = step_.splits_parameters()};
+      if (sharded && tensor.offset >= run.offset && tensor.offset < run.offset + run.count)
+        tensor.shared = {.over = buffers.data->channel,
+                         .first = run.offset,
+                         .count = run.count,
+                         .parameters = group.shards_parameters};
   }
 }
 
@@ -111,36 +97,39 @@ BufferId StageBuffers::on_host_from(Offload what, BufferId buffer) const {
 }
 
 /// For one use of the weights: those of a tied embedding are gathered for each end of the model.
-void StageBuffers::share_weights(WeightBuffers& weights, const std::string& name) const {
-  if (!step_.splits_gradients() || weights.count() == 0) return;
-  const auto declare = [&](const char* what, Dtype dtype, Scope scope) {
-    return writer_.program().buffer(name + what, Bytes(weights.count() * size_of(dtype)), dtype,
-                                    kCommunication, scope);
+void StageBuffers::share_weights(WeightBuffers& weights, std::string name) const {
+  const ParameterGroup& group = weights.group();
+  if (group.home != WeightHome::kGraph) name += group.is_dense() ? ".words" : ".experts";
+  const auto declare = [&](const char* what, Bytes size, Dtype dtype, Scope scope) {
+    return writer_.program().buffer(name + what, size, dtype, kCommunication, scope);
   };
-  if (step_.splits_parameters() && step_.sharers(weights.home) > 1)
-    weights.gathered = writer_.program().buffer(name + ".parameters.gathered",
-                                                gathered_size(*weights.placement, step_),
-                                                step_.weight_dtype(), kCommunication, Scope::kStep);
-  if (step_.splits_parameters() && weights.placement->scaled > 0)
+  const Scope pass = step_.within_pass();
+  const bool on_host = step_.keeps_on_host(Offload::kWeights);
+  if (group.shards_parameters && group.data.size > 1)
+    weights.gathered = declare(".parameters.gathered", gathered_size(*weights.placement, step_),
+                               group.storage, pass);
+  else if (on_host)
+    weights.gathered = declare(".parameters.fetched", writer_.program().size_of(weights.parameters),
+                               group.storage, pass);
+  if (group.shards_parameters && weights.placement->scaled > 0)
     weights.scaled =
-        writer_.program().buffer(name + ".parameters.scaled", weights.placement->scaled_size,
-                                 Dtype::kFp8, kCommunication, Scope::kStep);
-  if (step_.keeps_on_host(Offload::kWeights))
-    weights.shard = writer_.program().buffer(
-        name + ".parameters.shard",
-        Bytes(step_.updated(weights.count()) * size_of(step_.weight_dtype())), step_.weight_dtype(),
-        kCommunication, Scope::kStep);
+        declare(".parameters.scaled", weights.placement->scaled_size, Dtype::kFp8, pass);
+  if (on_host && group.data.size > 1)
+    weights.shard = declare(".parameters.shard", writer_.program().size_of(weights.parameters),
+                            group.storage, pass);
   // Norms write theirs in the backward pass, products perhaps some passes later.
-  weights.made = declare(".gradients.made", step_.gradient_dtype(),
-                         step_.schedule.splits_backward ? Scope::kMicrobatch : Scope::kStep);
+  if (group.trained())
+    weights.made =
+        declare(".gradients.made", Bytes(weights.count() * size_of(group.computed)), group.computed,
+                step_.schedule.splits_backward ? Scope::kMicrobatch : Scope::kStep);
 }
 
 const WeightBuffers& StageBuffers::word_embedding_weights() {
   if (words_) return *words_;
-  const ModelGraphs::Entry& embedding = graph_with_words(graphs_);
-  words_ = declare_weights(named("word_embedding"), embedding.graph, embedding.words,
-                           WeightHome::kWordEmbedding);
-  if (words_->frozen) return *words_;
+  const ModelGraphs::Entry& embedding =
+      graphs_.kinds()[graphs_.order().at(graphs_.first_with_words())];
+  words_ = declare_weights(named("word_embedding"), embedding.graph, embedding.weights.back());
+  if (!words_->group().trained()) return *words_;
   // The head of another stage than the embedding's: tied, and counted there.
   words_->counted_elsewhere = weights_.back().counted_elsewhere =
       writer_.program().facts().weights.back().counted_elsewhere =
@@ -206,20 +195,21 @@ void StageBuffers::declare_optimizer() {
 }
 
 std::vector<WeightBuffers> StageBuffers::completed_by(const GraphInstance& instance) const {
-  std::vector<WeightBuffers> completed;
-  if (instance.own.count() > 0) completed.push_back(instance.own);
-  if (instance.experts.count() > 0) completed.push_back(instance.experts);
   const bool embeds = instance.graph().input == kNoTensor;
   const bool embedded_later = chunks().front().input == kNone && !embeds &&
-                              graphs_.kinds()[graphs_.embedding()].words.size > 0;
-  if (instance.words.count() > 0 && !embedded_later) completed.push_back(instance.words);
+                              graphs_.kinds()[graphs_.embedding()].reads_words();
+  std::vector<WeightBuffers> completed;
+  for (const WeightBuffers& weights : instance.weights)
+    if (weights.group().trained() &&
+        !(embedded_later && weights.group().home == WeightHome::kWordEmbedding))
+      completed.push_back(weights);
   return completed;
 }
 
 const WeightBuffers* StageBuffers::word_embedding_to_reduce() const {
   const bool both_ends = shared_embedding().tokens != kNone && shared_head().loss != kNone;
   const bool shares = ends_share_words(step_.model) && !both_ends && words_;
-  return shares && !words_->frozen ? &*words_ : nullptr;
+  return shares && words_->group().trained() ? &*words_ : nullptr;
 }
 
 std::int64_t StageBuffers::parameters() const {
@@ -230,7 +220,7 @@ std::int64_t StageBuffers::parameters() const {
 
 std::int64_t StageBuffers::updated() const {
   std::int64_t sum = 0;
-  for (const WeightBuffers& weights : weights_) sum += step_.updated(weights.count(), weights.home);
+  for (const WeightBuffers& weights : weights_) sum += weights.group().updated(weights.count());
   return sum;
 }
 
@@ -238,7 +228,7 @@ bool StageBuffers::has_experts() const {
   // Under DualPipe, a stage may hold only the second copy of experts, which the norm does not
   // count.
   return std::ranges::any_of(weights_, [](const WeightBuffers& weights) {
-    return weights.home == WeightHome::kExperts && !weights.counted_elsewhere;
+    return !weights.group().is_dense() && !weights.counted_elsewhere;
   });
 }
 
@@ -252,8 +242,7 @@ std::int64_t StageBuffers::weight_tensors() const {
 
 bool StageBuffers::counts_gradients() const {
   return std::ranges::any_of(weights_, [](const WeightBuffers& weights) {
-    return !weights.counted_elsewhere && weights.count() > 0 &&
-           weights.home != WeightHome::kExperts;
+    return !weights.counted_elsewhere && weights.group().is_dense();
   });
 }
 

@@ -59,8 +59,8 @@ void StageWriter::compute(Compute compute) {
 
 void StageWriter::collective(CollectiveOp op, EventId done) {
   std::vector<EventId> waits = waits_for_compute();
-  if (op.after != kNone && std::ranges::find(waits, op.after) == waits.end())
-    waits.push_back(op.after);
+  for (const EventId event : {op.after, op.also_after})
+    if (event != kNone && std::ranges::find(waits, event) == waits.end()) waits.push_back(event);
   flush();
   place(origin_, captured_);
   builder_.collective(op.stream,

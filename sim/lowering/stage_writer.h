@@ -22,6 +22,7 @@ struct CollectiveOp {
   std::vector<CollectivePart> parts = {};
   ReduceOp reduce = ReduceOp::kSum;
   EventId after = kNone;  ///< of another collective, which compute need not wait for
+  EventId also_after = kNone;
 };
 
 class StageWriter {

@@ -80,17 +80,11 @@ struct Step {
     return holds_scaled_weights() && (!format.is_in_blocks() || format.weight_square > 0);
   }
 
-  /// Ranks that train the same weights, in one site.
-  std::int64_t copies(WeightHome home = WeightHome::kGraph) const {
-    return home == WeightHome::kExperts ? experts.copies : plan.replicas_of_site() * plan.cp;
-  }
+  /// Ranks that train the same dense weights, in one site. ParameterGroup has those of any weight.
+  std::int64_t copies() const { return plan.replicas_of_site() * plan.cp; }
   /// Those of them that share out one copy of the weights: the data group.
-  std::int64_t sharers(WeightHome home = WeightHome::kGraph) const {
-    return home == WeightHome::kExperts ? experts.copies : plan.sharers();
-  }
-  bool shards_optimizer(WeightHome home = WeightHome::kGraph) const {
-    return sharding.optimizer == Held::kSplit && sharers(home) > 1;
-  }
+  std::int64_t sharers() const { return plan.sharers(); }
+  bool shards_optimizer() const { return sharding.optimizer == Held::kSplit && sharers() > 1; }
   /// The kernels of one microbatch run while tokens of another travel: passes stop where they wait
   /// for these, and go on in turn.
   bool takes_turns() const { return plan.experts.overlap && experts.ranks > 1; }
@@ -102,16 +96,6 @@ struct Step {
   bool splits_parameters() const { return sharding.parameters == Held::kSplit && sharers() > 1; }
   /// Backward passes gather weights from neighbours.
   bool has_second_copy() const { return splits_parameters() && plan.replicas.secondary_group > 0; }
-  /// Of `count` parameters, those that this rank updates.
-  std::int64_t updated(std::int64_t count, WeightHome home = WeightHome::kGraph) const {
-    return shards_optimizer(home) ? (count + sharers(home) - 1) / sharers(home) : count;
-  }
-  /// How gradients are summed over the data group.
-  CollectiveKind grad_reduction(WeightHome home = WeightHome::kGraph) const {
-    const bool scatters = plan.replicas.grad_reduction == GradReduction::kReduceScatter;
-    return shards_optimizer(home) && scatters ? CollectiveKind::kReduceScatter
-                                              : CollectiveKind::kAllReduce;
-  }
   /// Whether so many gradients are enough for a bucket that is reduced beside the backward pass.
   bool fills_bucket(std::int64_t elements) const {
     if (plan.replicas.bucket_elements > 0) return elements >= plan.replicas.bucket_elements;
@@ -136,13 +120,6 @@ struct Step {
     return plan.replicas.limit_all_gathers ? std::min(some, all) : all;
   }
 
-  /// `count` parameters, padded so that the ranks of a site can have equal parts of them: under
-  /// ZeRO, and where each exchanges a part with other sites.
-  std::int64_t padded(std::int64_t count, WeightHome home = WeightHome::kGraph) const {
-    if (!shards_optimizer(home) && plan.sites == 1) return count;
-    return (count + sharers(home) - 1) / sharers(home) * sharers(home);
-  }
-
   /// Program::timing_only.
   std::string why_timing_only() const;
   bool shards_by_tensor() const {
@@ -150,6 +127,10 @@ struct Step {
   }
   bool buckets_overlap() const {
     return plan.overlap_grad_reduce && copies() > 1 && !shards_by_tensor() && !splits_gradients();
+  }
+  /// Shard groups all-reduce the accumulated gradients once, during the last backward pass.
+  bool defers_all_reduce() const {
+    return plan.replicas.all_reduce_last_microbatch && splits_gradients() && copies() > sharers();
   }
   /// Collectives of tensor-parallel ranks run beside products in the backward pass.
   bool overlaps_tensor() const {

@@ -1,6 +1,6 @@
 #include "sim/lowering/weight_placement.h"
 
-#include "sim/lowering/optimizer/tensor_update.h"
+#include <algorithm>
 
 namespace stepcast {
 namespace {
@@ -15,10 +15,10 @@ Treatment treatment_of(const Weight& weight, const Step& step) {
   return weight.partial_gradient ? Treatment::kPartial : Treatment::kWhole;
 }
 
-}  // namespace
-
-WeightPlacement place_weights(const OperatorGraph& graph, WeightHome home, const Step& step) {
+WeightPlacement place_group(const OperatorGraph& graph, const ParameterGroup& group,
+                            const Step& step) {
   WeightPlacement placement;
+  placement.group = group;
   placement.offsets.assign(graph.weights.size(), 0);
   for (const Treatment treatment : {Treatment::kPartial, Treatment::kWhole, Treatment::kSplit}) {
     WeightRun run;
@@ -30,7 +30,7 @@ WeightPlacement place_weights(const OperatorGraph& graph, WeightHome home, const
     const auto end = [&] {
       if (run.count == 0) return;
       const std::int64_t weights = run.count;
-      run.count = step.padded(run.count, home);
+      if (group.pads) run.count = group.shard_of(weights) * group.data.size;
       run.padding = run.count - weights;
       placement.size += run.count;
       placement.runs.push_back(run);
@@ -38,8 +38,8 @@ WeightPlacement place_weights(const OperatorGraph& graph, WeightHome home, const
     begin();
     for (WeightId id = 0; id < graph.weights.size(); ++id) {
       const Weight& weight = graph.weights[id];
-      if (weight.home != home || treatment_of(weight, step) != treatment) continue;
-      if (updates_by_tensor(step)) {
+      if (!group.holds(weight) || treatment_of(weight, step) != treatment) continue;
+      if (group.updates_by_tensor()) {
         end();
         begin();
       }
@@ -56,8 +56,22 @@ WeightPlacement place_weights(const OperatorGraph& graph, WeightHome home, const
   return placement;
 }
 
+}  // namespace
+
+std::vector<WeightPlacement> place_weights(const OperatorGraph& graph, const Step& step) {
+  std::vector<WeightPlacement> placements;
+  for (const WeightHome home :
+       {WeightHome::kGraph, WeightHome::kExperts, WeightHome::kWordEmbedding})
+    for (const Weight& weight : graph.weights) {
+      const auto holds = [&](const WeightPlacement& known) { return known.group.holds(weight); };
+      if (weight.home == home && std::ranges::none_of(placements, holds))
+        placements.push_back(place_group(graph, ParameterGroup::of(weight, step), step));
+    }
+  return placements;
+}
+
 Bytes gathered_size(const WeightPlacement& placement, const Step& step) {
-  const std::int64_t element = size_of(step.weight_dtype());
+  const std::int64_t element = size_of(placement.group.storage);
   if (!step.gathers_scaled_weights()) return Bytes(placement.size * element);
   return Bytes((placement.size - placement.scaled) * element) + placement.scaled_size;
 }

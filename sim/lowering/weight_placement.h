@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "sim/lowering/step.h"
+#include "sim/lowering/parameter_group.h"
 
 namespace stepcast {
 
@@ -18,7 +18,9 @@ struct WeightRun {
   bool partial = false;      ///< each of them has a part of the gradient's sum
 };
 
+/// The weights that a graph has in one parameter group.
 struct WeightPlacement {
+  ParameterGroup group;
   std::vector<std::int64_t> offsets;  ///< by WeightId; of those that live here
   std::vector<WeightRun> runs;        ///< one after the other, without gaps
   std::int64_t size = 0;              ///< elements, with padding
@@ -26,8 +28,9 @@ struct WeightPlacement {
   Bytes scaled_size{0};               ///< of one copy of those
 };
 
-/// The weights of `graph` that live in `home`.
-WeightPlacement place_weights(const OperatorGraph& graph, WeightHome home, const Step& step);
+/// Returns a placement for each parameter group of `graph`: dense weights, experts, and the word
+/// embedding, in that order.
+std::vector<WeightPlacement> place_weights(const OperatorGraph& graph, const Step& step);
 
 /// What travels when all of these weights are gathered.
 Bytes gathered_size(const WeightPlacement& placement, const Step& step);

@@ -168,6 +168,7 @@ struct Weight {
   /// is a partial sum over the tensor-parallel ranks.
   bool partial_gradient = false;
   bool scaled = false;  ///< products read a copy in 8 or 4 bits
+  bool frozen = false;  ///< It has no gradient and no optimizer state.
 };
 
 /// What a kernel's operand is, before parallelism has given it a buffer.

@@ -15,6 +15,7 @@ struct ExpertGrid {
   std::int64_t tensor_ranks = 1;  ///< etp: share out each expert
   std::int64_t ranks = 1;         ///< ep: share out the experts
   std::int64_t copies = 1;        ///< edp: train the same weights of experts
+  std::int64_t sharers = 1;       ///< of `copies`, those in one shard group
   std::int64_t near = 1;          ///< of `ranks`, those on one node (ExpertPlan::node_gpus)
   /// Else experts lie as all other weights do.
   bool is_own = false;

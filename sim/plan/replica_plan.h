@@ -48,6 +48,7 @@ struct ReplicaPlan {
   bool quantized_weights = false;  ///< they travel as 8-bit integers (ZeRO++)
   Offload offload = Offload::kNone;
   bool offload_activations = false;  ///< what layers keep for their backward pass, to the host
+  bool all_reduce_last_microbatch = false;  ///< Shard groups all-reduce once a step.
 
   bool operator==(const ReplicaPlan&) const = default;
 };

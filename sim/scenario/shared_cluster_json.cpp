@@ -110,7 +110,8 @@ class SharedClusterReader {
     } catch (const Error& error) {
       const std::size_t before = problems_.all().size();
       for (const Problem& problem : error.problems()) problems_.add(problem);
-      if (error.kind() == ErrorKind::kInfeasible) infeasible_ += problems_.all().size() - before;
+      if (error.kind() == ErrorKind::kInfeasible || error.kind() == ErrorKind::kUnsupported)
+        infeasible_ += problems_.all().size() - before;
       return false;
     }
   }

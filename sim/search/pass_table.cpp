@@ -151,8 +151,11 @@ std::array<BlockId, kNumPasses> blocks_of(const Program& program, const Plan& pl
   blocks.fill(kNone);
   const std::vector<Action> actions =
       find_schedule(plan.schedule).actions({.microbatches = program.num_microbatches});
-  for (std::size_t i = 0; i < actions.size(); ++i)
-    blocks[static_cast<std::size_t>(actions[i].pass)] = program.calls[i].block;
+  for (std::size_t i = 0; i < actions.size(); ++i) {
+    BlockId& block = blocks[static_cast<std::size_t>(actions[i].pass)];
+    // The first forward pass and the last backward pass of a step may do more than the others.
+    if (block == kNone || actions[i].pass == Pass::kForward) block = program.calls[i].block;
+  }
   return blocks;
 }
 

@@ -10,6 +10,7 @@
 #include "sim/plan/expert_grid.h"
 #include "sim/plan/rules/compatibility.h"
 #include "sim/plan/rules/divisors.h"
+#include "sim/plan/rules/expert_rules.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/plan/rules/replica_rules.h"
 #include "sim/plan/stage_plan.h"
@@ -194,6 +195,9 @@ class Visitor {
           plan_.replicas.shard_group = shard_group_;
           drop_what_does_not_apply(plan_, scenario_.traits);
           if (plan_.replicas.shard_group != shard_group_) continue;
+          if (shard_group_ > 0 &&
+              !check_experts(scenario_.model, plan_, scenario_.training).empty())
+            continue;
           if (same_plan(canonical(plan_, scenario_), plan_) &&
               matches(pattern_, plan_, scenario_) &&
               check_compatibility(scenario_.model, plan_, scenario_.training, scenario_.traits)

@@ -120,6 +120,77 @@ TEST(Experts, TrainAlikeWhereRanksShareOutWeights) {
        plan("dp 4, pp 2, ep 2, zero 3", 4, 1, 2, all(experts(2), split_weights))});
 }
 
+TEST(Experts, TrainAlikeInShardGroups) {
+  const ReplicaPlan pairs{.shard_group = 2}, fours{.shard_group = 4};
+  const ReplicaPlan once{.shard_group = 2, .all_reduce_last_microbatch = true};
+  expect_close(
+      mixture(),
+      {plan("zero 1", 4, 1, 1, all(experts(2), replicas(1, pairs))),
+       plan("zero 3", 4, 1, 1, all(experts(2), replicas(3, pairs))),
+       plan("zero 3, all-reduced once", 4, 1, 1, all(one_sequence, experts(2), replicas(3, once))),
+       plan("sharded experts, zero 1, buckets", 8, 1, 1,
+            all(one_sequence, experts(2), buckets, replicas(1, fours))),
+       plan("sharded experts, zero 3", 8, 1, 1, all(one_sequence, experts(2), replicas(3, fours))),
+       plan("secondary partition", 4, 1, 1, all(experts(2), replicas(3, {.secondary_group = 2})))});
+}
+
+TEST(Experts, TrainAlikeWithStateOnTheHost) {
+  using enum Offload;
+  expect_close(mixture(),
+               {plan("optimizer", 4, 1, 1, all(experts(2), replicas(1, {.offload = kOptimizer}))),
+                plan("gradients", 4, 1, 1, all(experts(2), replicas(2, {.offload = kGradients}))),
+                plan("weights", 4, 1, 1, all(experts(2), replicas(3, {.offload = kWeights}))),
+                plan("weights, whole experts", 2, 1, 1,
+                     all(experts(2), replicas(3, {.offload = kWeights})))});
+}
+
+TEST(Experts, OverlapTwoMicrobatchesWithShardedWeights) {
+  const auto overlap =
+      all(one_sequence, experts(2), [](TinyTraining& t) { t.plan.experts.overlap = true; });
+  expect_close(mixture(),
+               {plan("zero 2", 2, 1, 1, all(overlap, split_gradients)),
+                plan("zero 3", 4, 1, 1, all(overlap, split_weights)),
+                plan("zero 3, recompute full", 2, 1, 1, all(overlap, split_weights, full)),
+                plan("zero 3, interleaved", 2, 1, 2, all(overlap, split_weights, interleaved)),
+                plan("zero 3, dualpipe-v", 2, 1, 2, all(overlap, split_weights, pairs_in_a_v))});
+}
+
+TEST(Experts, TrainAlikeWithOptimizersThatWorkByTensor) {
+  for (const std::string optimizer : {"muon", "lamb", "adafactor"}) {
+    SCOPED_TRACE(optimizer);
+    TinyTraining tiny = mixture();
+    tiny.training.optimizer = optimizer;
+    std::vector<Case> cases = {plan("tp 2", 1, 2, 1, sequence_parallel),
+                               plan("ep 2, etp 2", 4, 1, 1, experts(2, 2)),
+                               plan("ep 2", 4, 1, 1, experts(2))};
+    if (optimizer != "adafactor")
+      cases.push_back(plan("ep 2, zero 1", 4, 1, 1, all(experts(2), zero)));
+    expect_same(tiny, cases, 3);
+  }
+}
+
+// With SGD, the mean of the sites' weights after every step is the step along the mean gradient.
+TEST(Experts, TrainAlikeInSitesAndWithCompression) {
+  TinyTraining tiny = mixture();
+  tiny.training.optimizer = "sgd";
+  tiny.steps = 4;
+  const Outcome one = train(tiny);
+  const auto sites = all(one_sequence, experts(2), [](TinyTraining& t) { t.plan.sites = 2; });
+  const auto compressed = [](TinyTraining& t) {
+    t.plan.gradient_compression = {.method = "power_sgd", .rank = 1024};
+  };
+  for (const Case& c :
+       {plan("sites", 8, 1, 1, sites), plan("sites, zero 1", 8, 1, 1, all(sites, zero)),
+        plan("sites, HSDP", 8, 1, 1, all(sites, replicas(3, {.shard_group = 2}))),
+        plan("PowerSGD", 4, 1, 1, all(experts(2), compressed))}) {
+    TinyTraining changed = tiny;
+    c.change(changed);
+    const Outcome other = train(changed);
+    EXPECT_LE(distance(one, other).loss, 3e-6) << c.name;
+    EXPECT_TRUE(other.peaks_equal_the_walk) << c.name;
+  }
+}
+
 TEST(Experts, WithAGateOnTheSharedOnes) {
   TinyTraining tiny = mixture();
   tiny.model.experts.shared_ffn_hidden_size = 8;

@@ -73,6 +73,13 @@ inline void buckets(TinyTraining& tiny) {
   tiny.plan.bucket_size = Bytes(6000);
 }
 
+inline auto replicas(std::int64_t zero_stage, const ReplicaPlan& choices) {
+  return [=](TinyTraining& tiny) {
+    tiny.plan.zero_stage = zero_stage;
+    tiny.plan.replicas = choices;
+  };
+}
+
 /// All of these together.
 template <typename... Changes>
 auto all(Changes... changes) {

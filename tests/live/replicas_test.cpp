@@ -9,14 +9,6 @@
 namespace stepcast::live_test {
 namespace {
 
-/// With these choices; zero_stage beside them.
-auto replicas(std::int64_t zero_stage, const ReplicaPlan& choices) {
-  return [=](TinyTraining& tiny) {
-    tiny.plan.zero_stage = zero_stage;
-    tiny.plan.replicas = choices;
-  };
-}
-
 TEST(Replicas, ShareWeightsOutInGroups) {
   const ReplicaPlan pairs{.shard_group = 2};
   expect_same_for_both({
@@ -27,6 +19,15 @@ TEST(Replicas, ShareWeightsOutInGroups) {
       plan("weights in pairs, tp 2, sp", 4, 2, 1, all(sequence_parallel, replicas(3, pairs))),
       plan("weights in pairs, pp 2, zb-h1", 4, 1, 2, all(zero_bubble, replicas(3, pairs))),
       plan("weights in pairs, cp 2", 2, 1, 1, all(share_sequences, replicas(3, pairs))),
+  });
+}
+
+TEST(Replicas, ShardGroupsMayAllReduceInTheLastMicrobatchOnly) {
+  const ReplicaPlan once{.shard_group = 2, .all_reduce_last_microbatch = true};
+  expect_same_for_both({
+      plan("zero 2", 4, 1, 1, all(one_sequence, replicas(2, once))),
+      plan("zero 3", 4, 1, 1, all(one_sequence, replicas(3, once))),
+      plan("zero 3, pp 2, zb-h1", 4, 1, 2, all(one_sequence, zero_bubble, replicas(3, once))),
   });
 }
 

@@ -52,7 +52,6 @@ TEST(ReplicaRules, FirstGathersAreOfWeightsThatAreWhole) {
       reasons(shared_out(0, first)),
       Reasons{"plan.overlap_param_gather is about weights that are gathered once a step, which "
               "zero_stage = 0 does not do; use zero_stage 1 or 2, or leave it out"});
-  EXPECT_EQ(reasons(shared_out(1, first), {.zero_by_tensor = true}).size(), 1u);
 }
 
 TEST(ReplicaRules, GatheredWeightsStayOnlyWhereBackwardFollowsForward) {

@@ -2,7 +2,9 @@
 //   moments move towards sums; gradient = direction         and its norms, likewise
 //   weights -= rate x their root mean square x direction
 #include <algorithm>
+#include <map>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "sim/base/error.h"
@@ -13,22 +15,33 @@ namespace {
 
 class Adafactor {
  public:
-  explicit Adafactor(const OwnUpdate& update) : update_(update), writer_(update.writer) {}
+  explicit Adafactor(const OwnUpdate& update) : update_(update), writer_(update.writer) {
+    // Each expert of a stack has its own factors.
+    for (const UpdatedTensor& stack : update.tensors)
+      for (std::int64_t i = 0; i < shape(stack).matrices; ++i) {
+        UpdatedTensor& one = tensors_.emplace_back(stack);
+        if (shape(stack).matrices == 1) continue;
+        one.count = shape(stack).rows * shape(stack).columns;
+        one.state += i * one.count;
+        for (View* const view : {&one.parameters, &one.gradients})
+          view->layout = Layout::dense(1, one.count, view->layout.offset + i * one.count);
+      }
+  }
 
   void write() {
     std::int64_t size = 0;
-    for (const UpdatedTensor& tensor : update_.tensors) {
+    for (const UpdatedTensor& tensor : tensors_) {
       first_.push_back(size);
       size += shape(tensor).rows + shape(tensor).columns;
     }
     moments_ = writer_.program().resident("optimizer.factors", Bytes(4 * size), Dtype::kFp32,
                                           BufferCategory::kOptimizerState);
     sums_ = temporary("optimizer.sums", size);
-    norms_ = temporary("optimizer.norms", 2 * std::ssize(update_.tensors));
+    norms_ = temporary("optimizer.norms", 2 * std::ssize(tensors_));
     const EventId added = writer_.program().event("sums.added", Scope::kStep);
     for (std::size_t t = 0; t < first_.size(); ++t) sum_squares(t);
     add_up(added, [&](std::size_t t) {
-      const WeightShape& of = shape(update_.tensors[t]);
+      const WeightShape& of = shape(tensors_[t]);
       return of.split == SplitAxis::kRows ? columns(sums_, t) : rows(sums_, t);
     });
     for (std::size_t t = 0; t < first_.size(); ++t) find_direction(t);
@@ -41,18 +54,17 @@ class Adafactor {
  private:
   static const WeightShape& shape(const UpdatedTensor& tensor) { return tensor.tensor->shape; }
   bool is_split(std::size_t t) const {
-    return update_.step.plan.tp > 1 && shape(update_.tensors[t]).split != SplitAxis::kWhole;
+    return tensors_[t].group->tensor.size > 1 && shape(tensors_[t]).split != SplitAxis::kWhole;
   }
   BufferId temporary(const char* name, std::int64_t count) {
     return writer_.temporary(name, count, Dtype::kFp32, BufferCategory::kWorkspace);
   }
 
   View rows(BufferId buffer, std::size_t t) const {
-    return {.buffer = buffer,
-            .layout = Layout::dense(1, shape(update_.tensors[t]).rows, first_[t])};
+    return {.buffer = buffer, .layout = Layout::dense(1, shape(tensors_[t]).rows, first_[t])};
   }
   View columns(BufferId buffer, std::size_t t) const {
-    const WeightShape& of = shape(update_.tensors[t]);
+    const WeightShape& of = shape(tensors_[t]);
     return {.buffer = buffer, .layout = Layout::dense(1, of.columns, first_[t] + of.rows)};
   }
   View norms(std::size_t t) const {
@@ -60,12 +72,12 @@ class Adafactor {
   }
   /// What pads the tensor is left out.
   View matrix(View view, std::size_t t) const {
-    const WeightShape& of = shape(update_.tensors[t]);
+    const WeightShape& of = shape(tensors_[t]);
     view.layout = Layout::dense(of.rows, of.columns, view.layout.offset);
     return view;
   }
   View weights(std::size_t t) const {
-    const UpdatedTensor& tensor = update_.tensors[t];
+    const UpdatedTensor& tensor = tensors_[t];
     if (update_.state.master == kNone) return tensor.parameters;
     return {.buffer = update_.state.master, .layout = Layout::dense(1, tensor.count, tensor.state)};
   }
@@ -73,35 +85,34 @@ class Adafactor {
   /// Over the ranks that have parts of a tensor.
   template <typename ViewOf>
   void add_up(EventId added, ViewOf view_of) {
-    std::vector<CollectivePart> parts;
-    std::int64_t elements = 0;
+    std::map<std::string_view, CollectiveOp> by_ranks;
     for (std::size_t t = 0; t < first_.size(); ++t)
       if (is_split(t)) {
         const View view = view_of(t);
-        parts.push_back({.from = view, .to = view});
-        elements += view.layout.columns;
+        CollectiveOp& op = by_ranks[tensors_[t].group->tensor.name];
+        op.parts.push_back({.from = view, .to = view});
+        op.size += Bytes(4 * view.layout.columns);
       }
-    if (parts.empty()) return;
-    writer_.collective({.stream = Stream::kTensor,
-                        .channel = Channel::kTensor,
-                        .kind = CollectiveKind::kAllReduce,
-                        .size = Bytes(4 * elements),
-                        .dtype = Dtype::kFp32,
-                        .parts = std::move(parts)},
-                       added);
-    writer_.join(added);
+    for (auto& [name, op] : by_ranks) {
+      op.stream = update_.groups.find(name).stream;
+      op.channel = update_.groups.find(name).channel;
+      op.kind = CollectiveKind::kAllReduce;
+      op.dtype = Dtype::kFp32;
+      writer_.collective(std::move(op), added);
+      writer_.join(added);
+    }
   }
 
   void compute(KernelKind kind, std::size_t t, std::vector<Operand> operands,
                KernelArguments arguments = {}) {
-    const WeightShape& of = shape(update_.tensors[t]);
+    const WeightShape& of = shape(tensors_[t]);
     writer_.compute({.kernel = {.kind = kind, .dtype = Dtype::kFp32, .dims = {of.rows, of.columns}},
                      .operands = std::move(operands),
                      .arguments = arguments});
   }
   void sum_squares(std::size_t t) {
     compute(KernelKind::kFactorSums, t,
-            {{.view = matrix(update_.tensors[t].gradients, t), .access = Access::kRead},
+            {{.view = matrix(tensors_[t].gradients, t), .access = Access::kRead},
              {.view = rows(sums_, t), .access = Access::kWrite},
              {.view = columns(sums_, t), .access = Access::kWrite}});
   }
@@ -112,12 +123,12 @@ class Adafactor {
              {.view = columns(sums_, t), .access = Access::kRead},
              {.view = rows(moments_, t), .access = Access::kReadWrite},
              {.view = columns(moments_, t), .access = Access::kReadWrite},
-             {.view = matrix(update_.tensors[t].gradients, t), .access = Access::kReadWrite},
+             {.view = matrix(tensors_[t].gradients, t), .access = Access::kReadWrite},
              {.view = norms(t), .access = Access::kWrite}},
-            {.splits_rows = is_split(t) && shape(update_.tensors[t]).split == SplitAxis::kRows});
+            {.splits_rows = is_split(t) && shape(tensors_[t]).split == SplitAxis::kRows});
   }
   void apply(std::size_t t) {
-    const UpdatedTensor& tensor = update_.tensors[t];
+    const UpdatedTensor& tensor = tensors_[t];
     writer_.compute({.kernel = {.kind = KernelKind::kLambApply,
                                 .dtype = update_.step.weight_dtype(),
                                 .dims = {tensor.count}},
@@ -126,12 +137,13 @@ class Adafactor {
                                   {.view = tensor.parameters, .access = Access::kReadWrite},
                                   {.view = update_.state.master == kNone ? View{} : weights(t),
                                    .access = Access::kReadWrite}},
-                     .arguments = {.elements = shape(tensor).elements() *
-                                               (is_split(t) ? update_.step.plan.tp : 1)}});
+                     .arguments = {.elements = shape(tensor).rows * shape(tensor).columns *
+                                               (is_split(t) ? tensor.group->tensor.size : 1)}});
   }
 
   const OwnUpdate& update_;
   StageWriter& writer_;
+  std::vector<UpdatedTensor> tensors_;
   std::vector<std::int64_t> first_;  ///< by tensor: where its rows begin in sums and moments
   BufferId moments_ = kNone, sums_ = kNone, norms_ = kNone;
 };

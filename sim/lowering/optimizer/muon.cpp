@@ -9,11 +9,13 @@
 //
 // Collectives of one batch run beside the work on the next. Embeddings, the head, and vectors are
 // Adam's. Tensor-parallel ranks gather a matrix, and each of them does all of it: Megatron-LM's
-// --muon-tp-mode duplicated.
+// --muon-tp-mode duplicated. The experts that a rank has of a layer travel together, and are
+// orthogonalized one by one.
 #include <algorithm>
 #include <cmath>
 #include <map>
 #include <string>
+#include <string_view>
 #include <tuple>
 #include <utility>
 
@@ -35,7 +37,6 @@ class Muon {
         writer_(update.writer),
         program_(update.writer.program()),
         stored_(update.step.weight_dtype()),
-        owners_(update.step.sharers()),
         tensor_gathered_(program_.event("muon.tensor_gathered", Scope::kStep)) {
     for (std::size_t i = 0; i < kUnderWay; ++i) {
       there_.push_back(program_.event("muon.there" + std::to_string(i), Scope::kStep));
@@ -73,19 +74,27 @@ class Muon {
     std::int64_t momentum = 0;                   ///< where that of the first one begins
     BufferId directions = kNone;  ///< of each owner's matrix, what this rank has of it
     BufferId own = kNone;         ///< this rank's matrix
+
+    const ParameterGroup& group() const { return *matrices.front()->group; }
   };
 
   /// Of a whole one: tensor-parallel ranks have parts.
-  std::vector<std::int64_t> rows_of(const UpdatedTensor& matrix) const {
+  static std::vector<std::int64_t> rows_of(const UpdatedTensor& matrix) {
     const WeightShape& shape = matrix.tensor->shape;
-    std::vector<std::int64_t> rows = shape.joined;
-    if (rows.empty()) rows = {shape.rows};
-    for (std::int64_t& count : rows) count *= shape.split == SplitAxis::kRows ? step_.plan.tp : 1;
+    const std::int64_t ranks = shape.split == SplitAxis::kRows ? matrix.group->tensor.size : 1;
+    std::vector<std::int64_t> rows;
+    for (std::int64_t expert = 0; expert < shape.matrices; ++expert) {
+      for (const std::int64_t joined : shape.joined) rows.push_back(joined * ranks);
+      if (shape.joined.empty()) rows.push_back(shape.rows * ranks);
+    }
     return rows;
   }
-  std::int64_t columns_of(const UpdatedTensor& matrix) const {
+  static std::int64_t columns_of(const UpdatedTensor& matrix) {
     const WeightShape& shape = matrix.tensor->shape;
-    return shape.columns * (shape.split == SplitAxis::kColumns ? step_.plan.tp : 1);
+    return shape.columns * (shape.split == SplitAxis::kColumns ? matrix.group->tensor.size : 1);
+  }
+  static SplitAxis split_of(const UpdatedTensor& matrix) {
+    return matrix.group->tensor.size > 1 ? matrix.tensor->shape.split : SplitAxis::kWhole;
   }
   View master(const UpdatedTensor& tensor) const {
     return update_.state.master == kNone
@@ -117,16 +126,15 @@ class Muon {
 
   /// Matrices of one batch have the same shape, and tensor-parallel ranks split them alike.
   void make_batches() {
-    using Shape = std::tuple<std::vector<std::int64_t>, std::int64_t, SplitAxis>;
+    using Shape = std::tuple<std::vector<std::int64_t>, std::int64_t, SplitAxis, std::string_view>;
     std::map<Shape, std::vector<const UpdatedTensor*>> alike;
-    for (const UpdatedTensor* matrix : matrices_) {
-      const SplitAxis split = step_.plan.tp > 1 ? matrix->tensor->shape.split : SplitAxis::kWhole;
-      alike[{rows_of(*matrix), columns_of(*matrix), split}].push_back(matrix);
-    }
+    for (const UpdatedTensor* matrix : matrices_)
+      alike[{rows_of(*matrix), columns_of(*matrix), split_of(*matrix), matrix->group->data.name}]
+          .push_back(matrix);
     std::int64_t momentum = 0;
     for (const auto& [shape, all] : alike)
-      for (std::size_t first = 0; first < all.size(); first += static_cast<std::size_t>(owners_)) {
-        const std::size_t last = std::min(all.size(), first + static_cast<std::size_t>(owners_));
+      for (std::size_t first = 0, last = 0; first < all.size(); first = last) {
+        last = std::min(all.size(), first + static_cast<std::size_t>(all[0]->group->data.size));
         Batch& batch = batches_.emplace_back();
         batch.matrices.assign(all.begin() + static_cast<std::ptrdiff_t>(first),
                               all.begin() + static_cast<std::ptrdiff_t>(last));
@@ -144,9 +152,9 @@ class Muon {
   void find_directions(std::size_t b) {
     writer_.set_origin(Phase::kOptimizer);
     Batch& batch = batches_[b];
-    const std::int64_t count = batch.matrices.front()->count,
+    const std::int64_t owners = batch.group().data.size, count = batch.matrices.front()->count,
                        there = std::ssize(batch.matrices) * count;
-    batch.directions = temporary("muon.directions" + std::to_string(b), owners_ * count);
+    batch.directions = temporary("muon.directions" + std::to_string(b), owners * count);
     Compute momentum{.kernel = {.kind = KernelKind::kMomentum, .dtype = stored_, .dims = {there}}};
     momentum.operands.push_back({.view = update_.norm, .access = Access::kRead});
     std::int64_t first = 0;
@@ -160,40 +168,40 @@ class Muon {
       first += count;
     }
     writer_.compute(std::move(momentum));
-    if (there < owners_ * count)  // the last owners have nothing to do
-      copy({}, row_of_elements(batch.directions, owners_ * count - there, there));
+    if (there < owners * count)  // the last owners have nothing to do
+      copy({}, row_of_elements(batch.directions, owners * count - there, there));
     batch.own = batch.directions;
-    if (owners_ == 1) return;
-    const std::int64_t whole = step_.shards_optimizer() ? owners_ * count : count;
+    if (owners == 1) return;
+    const std::int64_t whole = batch.group().shards_optimizer ? owners * count : count;
     batch.own = temporary("muon.own" + std::to_string(b), whole);
-    if (step_.shards_optimizer())
-      exchange(CollectiveKind::kAllToAll, program_.whole(batch.directions),
-               program_.whole(batch.own), owners_ * count, there_[b % kUnderWay]);
+    if (batch.group().shards_optimizer)
+      exchange(batch, CollectiveKind::kAllToAll, program_.whole(batch.directions),
+               program_.whole(batch.own), owners * count, there_[b % kUnderWay]);
   }
 
   void orthogonalize(std::size_t b, NewtonSchulz& products) {
     writer_.set_origin(Phase::kOptimizer);
     const Batch& batch = batches_[b];
-    const std::int64_t count = batch.matrices.front()->count;
-    View mine = row_of_elements(batch.directions, owners_ * count);
-    mine.own_part = Channel::kData;
-    if (owners_ > 1 && step_.shards_optimizer())
+    const std::int64_t owners = batch.group().data.size, count = batch.matrices.front()->count;
+    View mine = row_of_elements(batch.directions, owners * count);
+    if (owners > 1) mine.own_part = update_.groups.find(batch.group().data.name).channel;
+    if (owners > 1 && batch.group().shards_optimizer)
       writer_.join(there_[b % kUnderWay]);
-    else if (owners_ > 1)
+    else if (owners > 1)
       copy(mine, program_.whole(batch.own));
     const UpdatedTensor& like = *batch.matrices.front();
-    if (step_.plan.tp > 1 && like.tensor->shape.split != SplitAxis::kWhole)
+    if (split_of(like) != SplitAxis::kWhole)
       orthogonalize_split(batch, like, products);
     else
       orthogonalize_whole(batch, like, products);
-    if (owners_ == 1) return;
-    if (step_.shards_optimizer()) {
-      exchange(CollectiveKind::kAllToAll, program_.whole(batch.own),
-               program_.whole(batch.directions), owners_ * count, back_[b % kUnderWay]);
+    if (owners == 1) return;
+    if (batch.group().shards_optimizer) {
+      exchange(batch, CollectiveKind::kAllToAll, program_.whole(batch.own),
+               program_.whole(batch.directions), owners * count, back_[b % kUnderWay]);
     } else {
       copy(program_.whole(batch.own), mine);
-      exchange(CollectiveKind::kAllGather, mine, program_.whole(batch.directions), owners_ * count,
-               back_[b % kUnderWay]);
+      exchange(batch, CollectiveKind::kAllGather, mine, program_.whole(batch.directions),
+               owners * count, back_[b % kUnderWay]);
     }
   }
 
@@ -212,11 +220,12 @@ class Muon {
   /// Every tensor-parallel rank has the whole matrix for as long, and keeps its part of it.
   void orthogonalize_split(const Batch& batch, const UpdatedTensor& like, NewtonSchulz& products) {
     const WeightShape& shape = like.tensor->shape;
-    const std::int64_t tp = step_.plan.tp, local = shape.elements();
+    const GroupChannel& tensor = update_.groups.find(like.group->tensor.name);
+    const std::int64_t tp = like.group->tensor.size, local = shape.elements();
     const BufferId all = temporary("muon.of_tensor_ranks", tp * local);
     writer_.collective(
-        {.stream = Stream::kTensor,
-         .channel = Channel::kTensor,
+        {.stream = tensor.stream,
+         .channel = tensor.channel,
          .kind = CollectiveKind::kAllGather,
          .size = Bytes(tp * local * size_of(stored_)),
          .dtype = stored_,
@@ -252,7 +261,7 @@ class Muon {
         copy(in_whole(rank), to);
       }
       View mine = row_of_elements(parts, rows * columns);
-      mine.own_part = Channel::kTensor;
+      mine.own_part = tensor.channel;
       copy(mine, row_of_elements(batch.own, own, first));
       writer_.free(parts);
       first += own;
@@ -264,7 +273,7 @@ class Muon {
     writer_.set_origin(Phase::kOptimizer);
     const Batch& batch = batches_[b];
     const UpdatedTensor& like = *batch.matrices.front();
-    if (owners_ > 1) writer_.join(back_[b % kUnderWay]);
+    if (batch.group().data.size > 1) writer_.join(back_[b % kUnderWay]);
     const std::int64_t longest = std::max(std::ranges::max(rows_of(like)), columns_of(like));
     Compute apply{.kernel = {.kind = KernelKind::kLambApply,
                              .dtype = stored_,
@@ -292,10 +301,11 @@ class Muon {
                      .operands = {{.view = from, .access = Access::kRead},
                                   {.view = to, .access = Access::kWrite}}});
   }
-  void exchange(CollectiveKind kind, const View& from, const View& to, std::int64_t elements,
-                EventId done) {
-    writer_.collective({.stream = Stream::kData,
-                        .channel = Channel::kData,
+  void exchange(const Batch& batch, CollectiveKind kind, const View& from, const View& to,
+                std::int64_t elements, EventId done) {
+    const GroupChannel& owners = update_.groups.find(batch.group().data.name);
+    writer_.collective({.stream = owners.stream,
+                        .channel = owners.channel,
                         .kind = kind,
                         .size = Bytes(elements * size_of(stored_)),
                         .dtype = stored_,
@@ -308,7 +318,6 @@ class Muon {
   StageWriter& writer_;
   ProgramBuilder& program_;
   Dtype stored_;
-  std::int64_t owners_;  ///< ranks that share out matrices
   EventId tensor_gathered_;
   std::vector<EventId> there_, back_;  ///< by batch, in turn
   std::vector<const UpdatedTensor*> matrices_, others_;

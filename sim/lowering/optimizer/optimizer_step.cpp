@@ -42,10 +42,7 @@ void OptimizerStep::write(bool compresses) {
 void OptimizerStep::clip() {
   if (!step_.traits.grad_norm_clip) return;
   writer_.set_origin(Phase::kOptimizer);
-  if (step_.keeps_on_host(Offload::kGradients))
-    host_.norm(norm_of_gradients(false), step_.updated(buffers_.parameters()));
-  else if (buffers_.counts_gradients())
-    writer_.compute(norm_of_gradients(false));
+  if (buffers_.counts_gradients()) compute_norm(false);
   // The norm of all goes round beside the next step, and the optimizer is right nearly always.
   if (step_.validates_later()) return;
   Stream last = Stream::kCompute;
@@ -62,30 +59,36 @@ void OptimizerStep::clip() {
 }
 
 /// What several ranks hold alike counts once.
-Compute OptimizerStep::norm_of_gradients(bool of_experts) const {
+void OptimizerStep::compute_norm(bool of_experts) {
   Compute norm{.kernel = {.kind = KernelKind::kGradNorm, .dtype = step_.sum_dtype()}};
   norm.operands.push_back(
       {.view = {.buffer = of_experts ? buffers_.expert_norm() : buffers_.gradient_norm(),
                 .layout = Layout::dense(1, 1)},
        .access = Access::kWrite});
   for (const WeightPiece& piece : weight_pieces(buffers_.weights())) {
-    if ((piece.weights->home == WeightHome::kExperts) != of_experts) continue;
-    norm.kernel.dims[0] += step_.updated(piece.run->count, piece.weights->home);
+    const ParameterGroup& group = piece.weights->group();
+    if (group.is_dense() == of_experts) continue;
+    norm.kernel.dims[0] += group.updated(piece.run->count);
     if (piece.weights->counted_elsewhere) continue;
-    View view = own_gradients(piece, step_);
+    View view = own_gradients(piece);
     if (piece.run->whole) view.first_only = Channel::kTensor;
-    if (of_experts && !step_.shards_optimizer(WeightHome::kExperts) &&
-        step_.copies(WeightHome::kExperts) > 1)
-      view.first_only = piece.weights->over;
+    // The norm of experts is reduced over all ranks, including those with the same shard.
+    if (of_experts && group.copies > group.data.size)
+      view.first_only = groups_.find("shards").channel;
+    else if (of_experts && group.copies > 1 && !group.shards_optimizer)
+      view.first_only = piece.weights->data->channel;
     norm.operands.push_back({.view = view, .access = Access::kRead});
   }
-  return norm;
+  if (step_.keeps_on_host(Offload::kGradients))
+    host_.norm(std::move(norm));
+  else
+    writer_.compute(std::move(norm));
 }
 
 /// Each rank has a part of it, and all of them add up theirs: a reduction of its own, as the
 /// optimizers that Megatron-LM chains have.
 void OptimizerStep::add_norm_of_experts() {
-  if (buffers_.has_experts()) writer_.compute(norm_of_gradients(true));
+  if (buffers_.has_experts()) compute_norm(true);
   const GroupChannel& all = groups_.find("experts.norm");
   reduce_norm(buffers_.expert_norm(), all.stream, all.channel, all.reduced);
   writer_.compute(
@@ -112,14 +115,15 @@ std::vector<UpdatedTensor> OptimizerStep::updated_tensors() const {
   std::int64_t state = 0;
   for (const WeightPiece& piece : weight_pieces(buffers_.weights())) {
     UpdatedTensor& tensor = tensors.emplace_back(
-        UpdatedTensor{.parameters = own_parameters(piece, step_),
-                      .gradients = own_gradients(piece, step_),
-                      .count = step_.updated(piece.run->count, piece.weights->home),
+        UpdatedTensor{.parameters = own_parameters(piece),
+                      .gradients = own_gradients(piece),
+                      .count = piece.weights->group().updated(piece.run->count),
                       .state = state,
                       .whole = piece.run->whole,
-                      .of_layer = piece.weights->of_layer});
+                      .of_layer = piece.weights->of_layer,
+                      .group = &piece.weights->group()});
     state += tensor.count;
-    if (!updates_by_tensor(step_)) continue;
+    if (!tensor.group->updates_by_tensor()) continue;
     const auto found = std::ranges::find_if(table, [&](const WeightTensor& entry) {
       return entry.gradients == piece.weights->gradients && entry.offset == piece.run->offset;
     });
@@ -145,12 +149,13 @@ void OptimizerStep::update() {
   if (keeps_own_state)
     return write_own_update({.writer = writer_,
                              .step = step_,
+                             .groups = groups_,
                              .state = buffers_.optimizer(),
                              .norm = norm_of_all(),
                              .tensors = std::move(tensors),
                              .total = total});
-  if (updates_by_tensor(step_))
-    return update_tensors(writer_, step_, buffers_.optimizer(), tensors, total);
+  if (tensors.front().group->updates_by_tensor())
+    return update_tensors(writer_, groups_, buffers_.optimizer(), tensors, total);
   writer_.compute(update_of(tensors));
 }
 
@@ -163,8 +168,9 @@ View OptimizerStep::norm_of_all() const {
 /// The optimizer's kernel for everything that this rank updates.
 Compute OptimizerStep::update_of(const std::vector<UpdatedTensor>& tensors) const {
   const std::int64_t total = buffers_.updated();
+  const ParameterGroup& group = *tensors.front().group;
   Compute update{
-      .kernel = {.kind = step_.optimizer.update, .dtype = step_.weight_dtype(), .dims = {total}}};
+      .kernel = {.kind = group.optimizer->update, .dtype = group.storage, .dims = {total}}};
   const auto operand = [&](const View& view, Access access) {
     update.operands.push_back({.view = view, .access = access});
   };
@@ -177,34 +183,35 @@ Compute OptimizerStep::update_of(const std::vector<UpdatedTensor>& tensors) cons
     };
     operand(tensor.parameters, Access::kReadWrite);
     operand(tensor.gradients, Access::kRead);
-    for (std::int64_t moment = 0; moment < step_.optimizer.moments; ++moment)
+    for (std::int64_t moment = 0; moment < tensor.group->optimizer->moments; ++moment)
       operand(kept(state.moments, moment * total + tensor.state), Access::kReadWrite);
-    operand(kept(state.master, tensor.state), Access::kReadWrite);
+    operand(kept(tensor.group->has_master ? state.master : kNone, tensor.state),
+            Access::kReadWrite);
   }
   return update;
 }
 
 void OptimizerStep::gather_parameters() {
   if (step_.splits_parameters() || step_.gathers_at_start()) return;
-  for (const std::vector<WeightBuffers>& of_home : by_home(buffers_.weights()))
-    if (step_.shards_optimizer(of_home.front().home)) gather(of_home);
+  for (const std::vector<WeightBuffers>& weights : by_data_group(buffers_.weights()))
+    if (weights.front().group().shards_optimizer) gather(weights);
 }
 
 void OptimizerStep::gather(const std::vector<WeightBuffers>& weights) {
-  const ReplicaChannel replicas = replica_channel(weights, groups_, gathered_);
+  const WeightBuffers& first = weights.front();
   Bytes size{0};
   for (const WeightBuffers& group : weights) size += gathered_size(*group.placement, step_);
   std::vector<CollectivePart> parts;
   for (const WeightPiece& piece : weight_pieces(weights))
-    parts.push_back({.from = own_parameters(piece, step_),
+    parts.push_back({.from = own_parameters(piece),
                      .to = WeightBuffers::run_in(piece.weights->parameters, *piece.run)});
-  writer_.collective({.stream = replicas.stream,
-                      .channel = replicas.channel,
+  writer_.collective({.stream = first.data->stream,
+                      .channel = first.data->channel,
                       .kind = CollectiveKind::kAllGather,
                       .size = size,
-                      .dtype = step_.weight_dtype(),
+                      .dtype = first.group().storage,
                       .parts = std::move(parts)},
-                     replicas.gathered);
+                     event_of(first, CollectiveKind::kAllGather, gathered_));
 }
 
 }  // namespace stepcast

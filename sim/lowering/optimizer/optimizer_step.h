@@ -27,8 +27,8 @@ class OptimizerStep {
 
  private:
   void clip();
-  /// Returns the kernel for experts on ranks of their own, or that for all other weights.
-  Compute norm_of_gradients(bool of_experts) const;
+  /// Computes this rank's part of the norm, of expert-parallel weights or of all others.
+  void compute_norm(bool of_experts);
   void add_norm_of_experts();
   void reduce_norm(BufferId norm, Stream stream, Channel channel, EventId done);
   std::vector<UpdatedTensor> updated_tensors() const;

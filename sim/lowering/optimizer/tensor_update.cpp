@@ -9,12 +9,15 @@ namespace {
 /// Sums of squares of two kinds, fp32.
 constexpr std::int64_t kFigures = 2;
 
-/// Adds up the first figures over the ranks of a channel.
-void add_up(StageWriter& writer, BufferId figures, std::int64_t count, Stream stream,
-            Channel channel, EventId done) {
-  const View view{.buffer = figures, .layout = Layout::dense(1, count)};
-  writer.collective({.stream = stream,
-                     .channel = channel,
+/// Adds up the figures of the tensors from `first` to before `last`, if the set has several ranks.
+void add_up(StageWriter& writer, const GroupChannels& groups, const RankSet& ranks,
+            BufferId figures, std::int64_t first, std::int64_t last, EventId done) {
+  if (ranks.size == 1 || first == last) return;
+  const GroupChannel& over = groups.find(ranks.name);
+  const std::int64_t count = kFigures * (last - first);
+  const View view{.buffer = figures, .layout = Layout::dense(1, count, kFigures * first)};
+  writer.collective({.stream = over.stream,
+                     .channel = over.channel,
                      .kind = CollectiveKind::kAllReduce,
                      .size = Bytes(count * size_of(Dtype::kFp32)),
                      .dtype = Dtype::kFp32,
@@ -25,19 +28,16 @@ void add_up(StageWriter& writer, BufferId figures, std::int64_t count, Stream st
 
 }  // namespace
 
-bool updates_by_tensor(const Step& step) {
-  const KernelKind update = step.optimizer.update;
-  return update == KernelKind::kLambDirection || update == KernelKind::kMomentum ||
-         update == KernelKind::kFactorDirection;
-}
-
-void update_tensors(StageWriter& writer, const Step& step, const OptimizerBuffers& state,
+void update_tensors(StageWriter& writer, const GroupChannels& groups, const OptimizerBuffers& state,
                     std::vector<UpdatedTensor> tensors, std::int64_t total) {
-  // Tensor-parallel ranks add up what they know of tensors that are split between them.
+  // The order is: dense tensors that tensor-parallel ranks split, other dense ones, experts.
+  const auto experts = std::stable_partition(
+      tensors.begin(), tensors.end(), [](const UpdatedTensor& t) { return t.group->is_dense(); });
   const auto whole = std::stable_partition(
-      tensors.begin(), tensors.end(), [](const UpdatedTensor& tensor) { return !tensor.whole; });
-  const auto all = static_cast<std::int64_t>(tensors.size());
-  const std::int64_t split = whole - tensors.begin();
+      tensors.begin(), experts, [](const UpdatedTensor& tensor) { return !tensor.whole; });
+  const std::int64_t split = whole - tensors.begin(), dense = experts - tensors.begin();
+  const std::int64_t all = std::ssize(tensors);
+  const ParameterGroup &front = *tensors.front().group, &back = *tensors.back().group;
   const BufferId figures =
       writer.program().buffer("optimizer.norms", Bytes(kFigures * all * size_of(Dtype::kFp32)),
                               Dtype::kFp32, BufferCategory::kWorkspace, Scope::kStep);
@@ -45,7 +45,7 @@ void update_tensors(StageWriter& writer, const Step& step, const OptimizerBuffer
   Compute direction{
       .kernel = {.kind = KernelKind::kLambDirection, .dtype = Dtype::kFp32, .dims = {total}}};
   Compute apply{
-      .kernel = {.kind = KernelKind::kLambApply, .dtype = step.weight_dtype(), .dims = {total}}};
+      .kernel = {.kind = KernelKind::kLambApply, .dtype = front.storage, .dims = {total}}};
   for (std::size_t t = 0; t < tensors.size(); ++t) {
     const UpdatedTensor& tensor = tensors[t];
     const auto kept = [&](BufferId buffer, std::int64_t first) {
@@ -72,10 +72,11 @@ void update_tensors(StageWriter& writer, const Step& step, const OptimizerBuffer
   }
   writer.compute(std::move(direction));
   const EventId added = writer.program().event("norms.added", Scope::kStep);
-  if (step.plan.tp > 1 && split > 0)
-    add_up(writer, figures, kFigures * split, Stream::kTensor, Channel::kTensor, added);
-  if (step.shards_optimizer())
-    add_up(writer, figures, kFigures * all, Stream::kData, Channel::kData, added);
+  add_up(writer, groups, front.tensor, figures, 0, split, added);
+  if (front.shards_optimizer) add_up(writer, groups, front.data, figures, 0, dense, added);
+  add_up(writer, groups, back.tensor, figures, dense, all, added);
+  add_up(writer, groups, back.experts, figures, dense, all, added);
+  if (back.shards_optimizer) add_up(writer, groups, back.data, figures, dense, all, added);
   writer.compute(std::move(apply));
   writer.free(figures);
 }

@@ -11,8 +11,6 @@
 
 namespace stepcast {
 
-bool updates_by_tensor(const Step& step);
-
 /// What this rank updates of a tensor.
 struct UpdatedTensor {
   View parameters, gradients;
@@ -21,10 +19,11 @@ struct UpdatedTensor {
   bool whole = false;      ///< tensor-parallel ranks hold the same
   const WeightTensor* tensor = nullptr;  ///< null where runs are not of single tensors
   bool of_layer = false;                 ///< not of the embedding or the head
+  const ParameterGroup* group = nullptr;
 };
 
 /// `total` elements in all tensors. Directions take the place of the gradients.
-void update_tensors(StageWriter& writer, const Step& step, const OptimizerBuffers& state,
+void update_tensors(StageWriter& writer, const GroupChannels& groups, const OptimizerBuffers& state,
                     std::vector<UpdatedTensor> tensors, std::int64_t total);
 
 }  // namespace stepcast

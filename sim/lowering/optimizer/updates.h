@@ -13,6 +13,7 @@ namespace stepcast {
 struct OwnUpdate {
   StageWriter& writer;
   const Step& step;
+  const GroupChannels& groups;
   const OptimizerBuffers& state;  ///< without moments; the fp32 copy may be there
   View norm = {};                 ///< of all gradients, where they are clipped
   std::vector<UpdatedTensor> tensors;

@@ -11,7 +11,7 @@ using enum ChunkStep::Kind;
 
 class StepsOfPass {
  public:
-  StepsOfPass(Pass pass, const std::vector<std::int64_t>& weights, const Step& step)
+  StepsOfPass(Pass pass, const std::vector<GraphWeights>& weights, const Step& step)
       : pass_(pass), weights_(weights), step_(step), order_(weights.size()) {
     std::iota(order_.begin(), order_.end(), std::size_t{0});
     if (pass != Pass::kForward) std::ranges::reverse(order_);
@@ -40,18 +40,22 @@ class StepsOfPass {
   void add(ChunkStep::Kind kind, std::size_t graph) { steps_.push_back({kind, graph}); }
 
   /// Products of weight gradients read no weights.
-  bool reads_weights() const { return step_.splits_parameters() && pass_ != Pass::kWeights; }
+  bool reads_weights(std::size_t graph) const {
+    return step_.splits_parameters() &&
+           (pass_ == Pass::kForward || (pass_ == Pass::kBackward && weights_[graph].read_backward));
+  }
   /// From the forward pass to the backward pass that follows it: then the chunk is the whole model.
   bool stay_gathered(std::size_t graph) const {
     const ReplicaPlan& plan = step_.plan.replicas;
     const bool is_root = graph == 0 || graph + 1 == order_.size();
-    return !plan.reshard_after_forward || (is_root && !plan.reshard_root);
+    return weights_[graph].read_backward &&
+           (!plan.reshard_after_forward || (is_root && !plan.reshard_root));
   }
   bool gathers(std::size_t graph) const {
-    return reads_weights() && (pass_ == Pass::kForward || !stay_gathered(graph));
+    return reads_weights(graph) && (pass_ == Pass::kForward || !stay_gathered(graph));
   }
   bool releases(std::size_t graph) const {
-    return reads_weights() && (pass_ != Pass::kForward || !stay_gathered(graph));
+    return reads_weights(graph) && (pass_ != Pass::kForward || !stay_gathered(graph));
   }
 
   /// Of the first `count` graphs of the pass.
@@ -65,7 +69,7 @@ class StepsOfPass {
     if (!step_.splits_gradients() || pass_ != last) return;
     // Passes with gradients go from the last graph to the first.
     bucket_ = {kReduceGradients, graph, bucket_ ? bucket_->count + 1 : 1};
-    in_bucket_ += weights_[graph];
+    in_bucket_ += weights_[graph].trained;
     if (in_bucket_ >= step_.plan.replicas.bucket_elements) reduce_bucket();
   }
   void reduce_bucket() {
@@ -82,7 +86,7 @@ class StepsOfPass {
   }
 
   Pass pass_;
-  const std::vector<std::int64_t>& weights_;
+  const std::vector<GraphWeights>& weights_;
   const Step& step_;
   std::vector<std::size_t> order_;
   std::vector<ChunkStep> steps_;
@@ -93,7 +97,7 @@ class StepsOfPass {
 
 }  // namespace
 
-std::vector<ChunkStep> chunk_steps(Pass pass, const std::vector<std::int64_t>& weights,
+std::vector<ChunkStep> chunk_steps(Pass pass, const std::vector<GraphWeights>& weights,
                                    const Step& step) {
   return StepsOfPass(pass, weights, step).run();
 }

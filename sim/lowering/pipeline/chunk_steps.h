@@ -24,12 +24,19 @@ struct ChunkStep {
   std::size_t count = 1;  ///< of graphs from there on: gradients that are reduced together
 };
 
-/// The order of a pass over graphs with so many weights each. Shared-out weights are gathered for
+struct GraphWeights {
+  std::int64_t trained = 0;
+  /// Frozen layers before all trained ones have no backward pass, and an embedding launches no
+  /// kernel there if its weight gradient has a pass of its own.
+  bool read_backward = true;
+};
+
+/// The order of a pass over graphs with such weights. Shared-out weights are gathered for
 /// one graph at a time, those of ReplicaPlan::prefetch further ones while it works (FSDP2: a gather
 /// waits for the copy-out of the one before it, not for its layer), and released behind it.
 /// Gradients are reduced behind every graph, or every few that make a bucket, while the next one
 /// works; one reduction is under way at a time.
-std::vector<ChunkStep> chunk_steps(Pass pass, const std::vector<std::int64_t>& weights,
+std::vector<ChunkStep> chunk_steps(Pass pass, const std::vector<GraphWeights>& weights,
                                    const Step& step);
 
 }  // namespace stepcast

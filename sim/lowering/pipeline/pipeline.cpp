@@ -37,17 +37,16 @@ void add_new(const std::vector<EventId>& events, std::vector<EventId>& known) {
     if (std::ranges::find(known, event) == known.end()) known.push_back(event);
 }
 
-/// Returns whether the step gathers or releases weights that no kernel of a backward pass reads. An
-/// embedding launches none there when its weight gradient has a pass of its own.
-bool moves_unread_weights(const ChunkStep& step, Pass pass, const GraphInstance& instance) {
-  using enum ChunkStep::Kind;
-  if (pass != Pass::kBackward ||
-      (step.kind != kGatherWeights && step.kind != kWaitForWeights && step.kind != kReleaseWeights))
-    return false;
-  return std::ranges::none_of(instance.entry->steps.of(pass), [&](const GraphStep& of_graph) {
-    return of_graph.kind == GraphStep::Kind::kKernels &&
-           !kernels_of(instance.graph().operators[of_graph.op], of_graph).empty();
-  });
+GraphWeights weights_of(const GraphInstance& instance) {
+  GraphWeights result;
+  for (const WeightBuffers& weights : instance.weights)
+    if (weights.group().trained()) result.trained += weights.count();
+  const auto launches = [&](const GraphStep& step) {
+    return step.kind == GraphStep::Kind::kKernels &&
+           !kernels_of(instance.graph().operators[step.op], step).empty();
+  };
+  result.read_backward = std::ranges::any_of(instance.entry->steps.of(Pass::kBackward), launches);
+  return result;
 }
 
 const char* cargo_of(Pass pass) { return pass == Pass::kForward ? "activation" : "gradient"; }
@@ -71,7 +70,7 @@ PipelineStage::PipelineStage(const Step& step, const ModelGraphs& graphs,
       data_parallel_(writer_, step, buffers_, groups_, host_),
       shared_weights_(writer_, step, buffers_, groups_, host_),
       scaled_weights_(writer_, step, groups_),
-      first_gather_(writer_, step, buffers_, groups_),
+      first_gather_(writer_, step, buffers_),
       parts_(at.chunks),
       all_parts_(static_cast<std::uint32_t>(parts.size())),
       teacher_(graphs.teacher()) {
@@ -164,7 +163,7 @@ void PipelineStage::write_chunk(std::uint32_t chunk) {
   write_backward(chunk, false);
   if (splits) write_weights(chunk, false);
   // The last microbatch is of the first task (task_of).
-  if (step_.buckets_overlap() && task_ == 0)
+  if ((step_.buckets_overlap() || step_.defers_all_reduce()) && task_ == 0)
     splits ? write_weights(chunk, true) : write_backward(chunk, true);
   if (part.input && part.gives_gradient)
     write_send(Pass::kBackward, chunk, buffers.input_gradient, part.number - 1,
@@ -191,18 +190,19 @@ BufferId PipelineStage::taught(Pass pass, std::uint32_t chunk, bool arrives) con
 void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, bool reduces, bool first) {
   if (buffers.graphs.empty()) return;
   scaled_weights_.share_maxima(buffers, pass);
-  std::vector<std::int64_t> weights;
+  std::vector<GraphWeights> weights;
   std::size_t ops = 0;  // roughly; a list that grows moves all that it has
   for (const GraphInstance& graph : buffers.graphs) {
-    weights.push_back(graph.own.count() + graph.words.count() + graph.experts.count());
+    weights.push_back(weights_of(graph));
     ops += 3 * graph.entry->steps.of(pass).size() / 2;
   }
   writer_.program().facts().blocks.back().ops.reserve(ops);
   for (const ChunkStep& step : chunk_steps(pass, weights, step_)) {
     const GraphInstance& graph = buffers.graphs[step.graph];
     if (step.kind != ChunkStep::Kind::kGraph) {
-      if (!moves_unread_weights(step, pass, graph))
-        shared_weights_.write(pass, step, buffers.graphs);
+      shared_weights_.write(pass, step, buffers.graphs);
+      if (reduces && step.kind == ChunkStep::Kind::kAddGradients)
+        data_parallel_.shards_ready({&graph, step.count});
       continue;
     }
     if (pass == Pass::kForward) first_gather_.wait_for(graph);
@@ -212,7 +212,7 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, bool re
     GraphWriter(writer_, step_, groups_, graph).write(pass);
     scaled_weights_.give_back(graph, pass);
     if (pass == Pass::kForward) kept_on_host_.store(graph);
-    if (reduces)
+    if (reduces && step_.buckets_overlap())
       data_parallel_.gradients_ready(graph, step_.has_several_buckets(buffers.input == kNone));
   }
   if (reduces) data_parallel_.end_of_chunk();

@@ -60,7 +60,7 @@ BlocksBetweenSites write_between_sites(StageWriter& writer, const Step& step,
                                              : SiteShare(writer, step, buffers);
   return rule.pattern == BetweenSites::Pattern::kGossip
              ? write_gossip(writer, step, share, summed)
-             : write_server_exchange(writer, step, share, groups);
+             : write_server_exchange(writer, share, groups);
 }
 
 }  // namespace stepcast

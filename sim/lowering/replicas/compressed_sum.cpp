@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "sim/lowering/replicas/signed_sum.h"
+#include "sim/lowering/replicas/weight_pieces.h"
 
 namespace stepcast {
 namespace {
@@ -24,11 +25,11 @@ constexpr std::int64_t kBlock = 256;  ///< elements of int8 that share a scale
 
 class CompressedSum {
  public:
-  CompressedSum(StageWriter& writer, const Step& step, const StageBuffers& buffers)
+  CompressedSum(StageWriter& writer, const Step& step, const std::vector<WeightBuffers>& weights)
       : writer_(writer),
         step_(step),
-        buffers_(buffers),
-        elements_(buffers.parameters()),
+        weights_(weights),
+        elements_(count_of(weights)),
         held_(step.plan.gradient_compression.method == "sign"
                   ? padded_for_signs(elements_, step.copies())
                   : elements_),
@@ -80,7 +81,7 @@ class CompressedSum {
   template <typename Visit>
   void for_runs(Visit visit) const {
     std::int64_t first = 0;
-    for (const WeightBuffers& weights : buffers_.weights())
+    for (const WeightBuffers& weights : weights_)
       for (const WeightRun& run : weights.placement->runs) {
         visit(WeightBuffers::run_in(weights.gradients, run), first, run.count);
         first += run.count;
@@ -222,12 +223,12 @@ class CompressedSum {
   void find_matrices(std::int64_t rank) {
     std::map<BufferId, std::int64_t> begins;
     std::int64_t first = 0;
-    for (const WeightBuffers& weights : buffers_.weights()) {
+    for (const WeightBuffers& weights : weights_) {
       begins[weights.gradients] = first;
       first += weights.count();
     }
     for (const WeightTensor& tensor : writer_.program().facts().weights) {
-      if (tensor.gradients == kNone) continue;  // It is frozen, or a teacher's.
+      if (!begins.contains(tensor.gradients)) continue;
       const std::int64_t at = begins.at(tensor.gradients) + tensor.offset;
       const auto [rows, columns] = std::pair(tensor.shape.rows, tensor.shape.columns);
       if (rows == 1) {
@@ -331,7 +332,7 @@ class CompressedSum {
 
   StageWriter& writer_;
   const Step& step_;
-  const StageBuffers& buffers_;
+  const std::vector<WeightBuffers>& weights_;
   std::vector<Matrix> matrices_;
   std::vector<Vector> vectors_;
   std::int64_t size_of_p_ = 0, size_of_q_ = 0;
@@ -343,8 +344,9 @@ class CompressedSum {
 
 }  // namespace
 
-void write_compressed_sum(StageWriter& writer, const Step& step, const StageBuffers& buffers) {
-  CompressedSum(writer, step, buffers).write();
+void write_compressed_sum(StageWriter& writer, const Step& step,
+                          const std::vector<WeightBuffers>& weights) {
+  CompressedSum(writer, step, weights).write();
 }
 
 }  // namespace stepcast

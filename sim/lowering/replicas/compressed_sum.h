@@ -9,6 +9,7 @@ namespace stepcast {
 
 /// Inside the update block, before anything reads the sums: backward is over, and every replica has
 /// its own gradients.
-void write_compressed_sum(StageWriter& writer, const Step& step, const StageBuffers& buffers);
+void write_compressed_sum(StageWriter& writer, const Step& step,
+                          const std::vector<WeightBuffers>& weights);
 
 }  // namespace stepcast

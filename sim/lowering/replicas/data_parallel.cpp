@@ -7,15 +7,6 @@
 #include "sim/lowering/replicas/compressed_sum.h"
 
 namespace stepcast {
-namespace {
-
-std::int64_t count_of(const std::vector<WeightBuffers>& weights) {
-  std::int64_t sum = 0;
-  for (const WeightBuffers& group : weights) sum += group.count();
-  return sum;
-}
-
-}  // namespace
 
 DataParallel::DataParallel(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                            const GroupChannels& groups, StateOnHost& host)
@@ -31,7 +22,7 @@ DataParallel::DataParallel(StageWriter& writer, const Step& step, const StageBuf
 
 void DataParallel::gradients_ready(const GraphInstance& instance, bool several_buckets) {
   for (const WeightBuffers& weights : buffers_.completed_by(instance))
-    (weights.home == WeightHome::kExperts ? expert_bucket_ : bucket_).push_back(weights);
+    (weights.group().is_dense() ? bucket_ : expert_bucket_).push_back(weights);
   for (std::vector<WeightBuffers>* const bucket : {&bucket_, &expert_bucket_})
     if (several_buckets && step_.fills_bucket(count_of(*bucket))) reduce_bucket(*bucket);
 }
@@ -43,7 +34,7 @@ void DataParallel::end_of_chunk() {
 
 void DataParallel::reduce_bucket(std::vector<WeightBuffers>& bucket) {
   const std::vector<WeightBuffers> weights = std::exchange(bucket, {});
-  if (!weights.empty() && step_.copies(weights.front().home) > 1) reduce(weights);
+  if (!weights.empty() && weights.front().group().copies > 1) reduce(weights);
 }
 
 /// All-reduced where they lie. ZeRO-1 needs its share of the sum only (Rajbhandari et al. 2020,
@@ -54,7 +45,7 @@ std::vector<CollectivePart> DataParallel::gradient_parts(
   std::vector<CollectivePart> parts;
   for (const WeightPiece& piece : weight_pieces(weights))
     parts.push_back({.from = WeightBuffers::run_in(piece.weights->gradients, *piece.run),
-                     .to = own_gradients(piece, step_)});
+                     .to = own_gradients(piece)});
   return parts;
 }
 
@@ -74,33 +65,47 @@ std::vector<CollectivePart> DataParallel::wire_parts(
 void DataParallel::reduce(const std::vector<WeightBuffers>& weights) {
   writer_.set_origin(Phase::kGradientSync);
   const std::int64_t elements = count_of(weights);
-  const Dtype dtype = step_.reduced_dtype();
-  const bool casts = dtype != step_.gradient_dtype();
-  std::vector<CollectivePart> parts =
-      casts ? wire_parts(cast_to_wire(weights, elements), weights) : gradient_parts(weights);
-  const ReplicaChannel replicas = replica_channel(weights, groups_, reduced_);
-  const CollectiveKind kind = step_.grad_reduction(replicas.home);
+  const ParameterGroup& group = weights.front().group();
+  std::vector<CollectivePart> parts = group.reduced != group.computed
+                                          ? wire_parts(cast_to_wire(weights, elements), weights)
+                                          : gradient_parts(weights);
   std::vector<View> own;
   for (CollectivePart& part : parts) {
     own.push_back(part.to);
-    if (kind == CollectiveKind::kAllReduce) part.to = part.from;
+    if (group.reduction == CollectiveKind::kAllReduce) part.to = part.from;
   }
-  writer_.collective({.stream = replicas.stream,
-                      .channel = replicas.channel,
-                      .kind = kind,
-                      .size = Bytes(elements * size_of(dtype)),
-                      .dtype = dtype,
-                      .parts = std::move(parts)},
-                     replicas.reduced);
-  const EventId summed = replicas.home == WeightHome::kExperts
-                             ? replicas.reduced
-                             : shard_groups_.add_up(own, replicas.reduced);
+  EventId reduced = kNone;
+  if (group.data.size > 1) {
+    reduced = event_of(weights.front(), group.reduction, reduced_);
+    writer_.collective({.stream = weights.front().data->stream,
+                        .channel = weights.front().data->channel,
+                        .kind = group.reduction,
+                        .size = Bytes(elements * size_of(group.reduced)),
+                        .dtype = group.reduced,
+                        .parts = std::move(parts)},
+                       reduced);
+  }
+  await(shard_groups_.add_up(own, group.updated(elements), group.reduced, reduced));
+}
+
+void DataParallel::shards_ready(std::span<const GraphInstance> graphs) {
+  std::vector<View> shards;
+  std::int64_t elements = 0;
+  for (const GraphInstance& graph : graphs) {
+    const std::vector<WeightBuffers> completed = buffers_.completed_by(graph);
+    for (const WeightPiece& piece : weight_pieces(completed))
+      elements += shards.emplace_back(own_gradients(piece)).layout.elements();
+  }
+  if (!shards.empty()) await(shard_groups_.add_up(shards, elements, step_.sum_dtype(), kNone));
+}
+
+void DataParallel::await(EventId summed) {
   if (std::ranges::find(summed_, summed) == summed_.end()) summed_.push_back(summed);
 }
 
 BufferId DataParallel::cast_to_wire(const std::vector<WeightBuffers>& weights,
                                     std::int64_t elements) {
-  const Dtype dtype = step_.reduced_dtype();
+  const Dtype dtype = weights.front().group().reduced;
   const BufferId wire = writer_.program().buffer("gradient_bucket" + std::to_string(casts_.size()),
                                                  Bytes(elements * size_of(dtype)), dtype,
                                                  BufferCategory::kCommunication, Scope::kStep);
@@ -113,15 +118,14 @@ BufferId DataParallel::cast_to_wire(const std::vector<WeightBuffers>& weights,
     cast.operands.push_back({.view = copies[i].from, .access = Access::kWrite});
   }
   writer_.compute(std::move(cast));
-  casts_.push_back({.wire = wire,
-                    .gradients = weights,
-                    .updated = step_.updated(elements, weights.front().home)});
+  casts_.push_back(
+      {.wire = wire, .gradients = weights, .updated = weights.front().group().updated(elements)});
   return wire;
 }
 
 void DataParallel::cast_back(const Cast& cast) {
   Compute copy{.kernel = {.kind = KernelKind::kCopy,
-                          .dtype = step_.reduced_dtype(),
+                          .dtype = cast.gradients.front().group().reduced,
                           .dims = {cast.updated}}};
   const std::vector<CollectivePart> sums = gradient_parts(cast.gradients),
                                     copies = wire_parts(cast.wire, cast.gradients);
@@ -172,12 +176,13 @@ std::vector<EventId> DataParallel::gradients_made() const {
 }
 
 void DataParallel::sum_gradients(bool compresses) {
-  const bool has_weights = buffers_.parameters() > 0;
-  if (has_weights && compresses) {
-    if (!sums_moments(step_, compresses)) write_compressed_sum(writer_, step_, buffers_);
-  } else if (has_weights && !step_.buckets_overlap() && !step_.splits_gradients()) {
-    for (std::vector<WeightBuffers>& weights : by_home(buffers_.weights())) reduce_bucket(weights);
-  }
+  if (compresses || (!step_.buckets_overlap() && !step_.splits_gradients()))
+    for (std::vector<WeightBuffers>& weights : by_data_group(buffers_.weights())) {
+      if (!compresses || !weights.front().group().is_dense())
+        reduce_bucket(weights);
+      else if (!sums_moments(step_, compresses))
+        write_compressed_sum(writer_, step_, weights);
+    }
   finish_reduction();
   reduce_partial_gradients();
   reduce_tied_embedding();
@@ -229,7 +234,7 @@ void DataParallel::sum_in_place(const std::vector<WeightPiece>& pieces, Stream s
   std::int64_t elements = 0;
   for (const WeightPiece& piece : pieces) {
     const View view = step_.splits_gradients()
-                          ? own_gradients(piece, step_)
+                          ? own_gradients(piece)
                           : WeightBuffers::run_in(piece.weights->gradients, *piece.run);
     parts.push_back({.from = view, .to = view});
     elements += view.layout.columns;

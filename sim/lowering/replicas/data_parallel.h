@@ -2,6 +2,7 @@
 // one piece after them. The optimizer's step follows (optimizer_step.h).
 #pragma once
 
+#include <span>
 #include <vector>
 
 #include "sim/lowering/groups.h"
@@ -26,6 +27,9 @@ class DataParallel {
   void gradients_ready(const GraphInstance& instance, bool several_buckets);
   /// Starts what is left of the chunk.
   void end_of_chunk();
+  /// All-reduces the accumulated shards of these graphs between shard groups, once the last
+  /// microbatch has added to them (Step::defers_all_reduce).
+  void shards_ready(std::span<const GraphInstance> graphs);
 
   struct UpdateBlocks {
     /// The sum of gradients is a block of its own where sites exchange it before the update.
@@ -54,6 +58,8 @@ class DataParallel {
                                          const std::vector<WeightBuffers>& weights) const;
   void reduce_bucket(std::vector<WeightBuffers>& bucket);
   void reduce(const std::vector<WeightBuffers>& weights);
+  /// The update will wait for the event.
+  void await(EventId summed);
   BufferId cast_to_wire(const std::vector<WeightBuffers>& weights, std::int64_t elements);
   void cast_back(const Cast& cast);
   void finish_reduction();

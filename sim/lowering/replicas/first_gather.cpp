@@ -5,9 +5,8 @@
 
 namespace stepcast {
 
-FirstGather::FirstGather(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-                         const GroupChannels& groups)
-    : writer_(writer), step_(step), buffers_(buffers), groups_(groups) {
+FirstGather::FirstGather(StageWriter& writer, const Step& step, const StageBuffers& buffers)
+    : writer_(writer), step_(step), buffers_(buffers) {
   if (!step.gathers_at_start()) return;
   for (const ChunkBuffers& chunk : buffers.chunks()) {
     std::vector<Bucket> of_chunk = buckets_of(chunk);
@@ -28,11 +27,10 @@ std::vector<FirstGather::Bucket> FirstGather::buckets_of(const ChunkBuffers& chu
     for (const Bucket& bucket : buckets)
       full.push_back(several && step_.fills_bucket(bucket.elements));
     for (const WeightBuffers& weights : buffers_.completed_by(*graph)) {
-      const bool experts = weights.home == WeightHome::kExperts;
-      if (!step_.shards_optimizer(weights.home)) continue;
+      if (!weights.group().shards_optimizer) continue;
       std::size_t at = buckets.size();
       while (at-- > 0)
-        if (buckets[at].of_experts() == experts) break;
+        if (buckets[at].weights.front().data == weights.data) break;
       if (at >= buckets.size() || (at < full.size() && full[at])) {
         at = buckets.size();
         buckets.emplace_back();
@@ -53,21 +51,17 @@ BlockId FirstGather::write_block() {
 }
 
 void FirstGather::gather(const Bucket& bucket) {
-  const Dtype dtype = step_.weight_dtype();
-  const GroupChannel* const experts = bucket.of_experts() ? &groups_.find("experts.data") : nullptr;
-  CollectiveOp op{.stream = experts ? experts->stream : Stream::kData,
-                  .channel = experts ? experts->channel : Channel::kData,
+  const WeightBuffers& first = bucket.weights.front();
+  CollectiveOp op{.stream = first.data->stream,
+                  .channel = first.data->channel,
                   .kind = CollectiveKind::kAllGather,
                   .size = Bytes(0),
-                  .dtype = dtype};
+                  .dtype = first.group().storage};
   for (const WeightBuffers& weights : bucket.weights) {
     op.size += gathered_size(*weights.placement, step_);
-    for (const WeightRun& run : weights.placement->runs) {
-      const View whole = WeightBuffers::run_in(weights.parameters, run);
-      View own = whole;
-      own.own_part = weights.over;
-      op.parts.push_back({.from = own, .to = whole});
-    }
+    for (const WeightRun& run : weights.placement->runs)
+      op.parts.push_back({.from = weights.shard_in(weights.parameters, run),
+                          .to = WeightBuffers::run_in(weights.parameters, run)});
   }
   writer_.collective(std::move(op), bucket.gathered);
 }
@@ -75,9 +69,7 @@ void FirstGather::gather(const Bucket& bucket) {
 void FirstGather::wait_for(const GraphInstance& graph) {
   for (const Bucket& bucket : buckets_) {
     const bool holds = std::ranges::any_of(bucket.weights, [&](const WeightBuffers& weights) {
-      return weights.parameters == graph.own.parameters ||
-             weights.parameters == graph.words.parameters ||
-             weights.parameters == graph.experts.parameters;
+      return std::ranges::count(graph.weights, weights.parameters, &WeightBuffers::parameters) > 0;
     });
     if (holds) writer_.join(bucket.gathered);
   }

@@ -15,8 +15,7 @@ namespace stepcast {
 class FirstGather {
  public:
   /// Buckets are those of the gradients. Keeps the references.
-  FirstGather(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-              const GroupChannels& groups);
+  FirstGather(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
   /// The first block of the step; kNone where weights are whole when it begins.
   BlockId write_block();
@@ -29,8 +28,6 @@ class FirstGather {
     std::vector<WeightBuffers> weights;
     std::int64_t elements = 0;
     EventId gathered = kNone;
-
-    bool of_experts() const { return weights.front().home == WeightHome::kExperts; }
   };
   std::vector<Bucket> buckets_of(const ChunkBuffers& chunk) const;
   void gather(const Bucket& bucket);
@@ -38,7 +35,6 @@ class FirstGather {
   StageWriter& writer_;
   const Step& step_;
   const StageBuffers& buffers_;
-  const GroupChannels& groups_;
   std::vector<Bucket> buckets_;  ///< in the order of the forward passes
 };
 

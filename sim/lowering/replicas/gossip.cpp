@@ -108,9 +108,7 @@ class Gossip {
 
   BlockId prepare(const std::vector<EventId>& summed) {
     const BlockId block = begin("gossip.prepare", summed);
-    // The weights' gather within the site has a stream of its own.
-    if (rule_.delay == 0 && step_.shards_optimizer() && !step_.splits_parameters())
-      writer_.host_wait(Stream::kData);
+    if (rule_.delay == 0) share_.wait_for_weights();
     outgoing_ = program_.buffer("sites.outgoing" + std::to_string(turn_), share_.size(wire_dtype_),
                                 wire_dtype_, kCommunication, Scope::kStep);
     writer_.alloc(outgoing_);
@@ -149,8 +147,7 @@ class Gossip {
     const std::size_t peers = turns_[turn_].size();
     const BlockId block = begin(
         "gossip.mix", {arrived_.begin(), arrived_.begin() + static_cast<std::ptrdiff_t>(peers)});
-    if (rule_.delay > 0 && step_.shards_optimizer() && !step_.splits_parameters())
-      writer_.host_wait(Stream::kData);
+    if (rule_.delay > 0) share_.wait_for_weights();
     const double part = 1 / static_cast<double>(peers + 1);
     const bool casts = wire_dtype_ != Dtype::kFp32;
     BufferId wide = kNone;

@@ -23,7 +23,8 @@ std::vector<double> shares_of(const Program& program, const ParameterServers& se
                        1 / static_cast<double>(servers.count));
   std::vector<std::pair<std::string, Bytes>> tensors;
   for (const WeightTensor& tensor : program.weights)
-    if (tensor.gradients != kNone)  // Frozen ones do not travel.
+    // Frozen weights do not travel, and expert-parallel ranks all-reduce among themselves.
+    if (tensor.gradients != kNone && !tensor.dealt_over)
       tensors.emplace_back(tensor.name, Bytes(tensor.shape.elements() *
                                               size_of(program.buffers[tensor.gradients].dtype)));
   return hashed_shares(tensors, servers.count);
@@ -68,7 +69,7 @@ void place_servers(Job& job, const Plan& plan) {
 //
 // Run for real, replicas begin together and are equally fast: all give their changes before any
 // takes the sum. That is one of the orders in which servers may be asked, and the same every time.
-BlocksBetweenSites write_server_exchange(StageWriter& writer, const Step& step, SiteShare& share,
+BlocksBetweenSites write_server_exchange(StageWriter& writer, SiteShare& share,
                                          const GroupChannels& groups) {
   const GroupChannel& sites = groups.find("sites");
   ProgramBuilder& program = writer.program();
@@ -83,8 +84,7 @@ BlocksBetweenSites write_server_exchange(StageWriter& writer, const Step& step, 
 
   const BlockId exchange = writer.begin_block("exchange with servers");
   writer.set_origin(Phase::kGradientSync);
-  // The weights' gather within the site has a stream of its own.
-  if (step.shards_optimizer() && !step.splits_parameters()) writer.host_wait(Stream::kData);
+  share.wait_for_weights();
   const BufferId change = program.buffer("servers.change", share.size(Dtype::kFp32), Dtype::kFp32,
                                          BufferCategory::kCommunication, Scope::kStep);
   writer.alloc(change);

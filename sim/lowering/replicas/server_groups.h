@@ -19,7 +19,7 @@ std::vector<double> hashed_shares(const std::vector<std::pair<std::string, Bytes
 
 /// After its own step a replica gives servers what it has changed, and takes what they have by
 /// then: its change and those of others that came before.
-BlocksBetweenSites write_server_exchange(StageWriter& writer, const Step& step, SiteShare& share,
+BlocksBetweenSites write_server_exchange(StageWriter& writer, SiteShare& share,
                                          const GroupChannels& groups);
 
 }  // namespace stepcast

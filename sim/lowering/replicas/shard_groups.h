@@ -18,7 +18,8 @@ class ShardGroups {
 
   /// Adds up this rank's parts of gradients, which are complete within the group once `reduced` is
   /// reached. Returns the event at which they are complete: `reduced` where there is one group.
-  EventId add_up(const std::vector<View>& parts, EventId reduced);
+  EventId add_up(const std::vector<View>& parts, std::int64_t elements, Dtype dtype,
+                 EventId reduced);
 
  private:
   StageWriter& writer_;

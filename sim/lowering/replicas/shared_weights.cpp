@@ -11,6 +11,10 @@ std::string name_of_turn(std::size_t turn, std::size_t turns) {
   return std::to_string(turn);
 }
 
+bool uses_second_copy(Pass pass, const WeightBuffers& weights) {
+  return pass != Pass::kForward && weights.second != kNone;
+}
+
 /// Returns, by WeightId, whether a kernel of the graph writes the weight's gradient.
 std::vector<bool> gradients_written(const OperatorGraph& graph) {
   std::vector<bool> written(graph.weights.size());
@@ -37,21 +41,15 @@ SharedWeights::SharedWeights(StageWriter& writer, const Step& step, const StageB
   const std::size_t at_once = std::min(step.gathers_ahead(), graphs) + 1;
   for (std::size_t i = 0; step.splits_parameters() && i < at_once; ++i)
     gathered_.push_back(
-        program.event("weights.gathered." + name_of_turn(i, at_once), Scope::kStep));
+        program.event("weights.gathered." + name_of_turn(i, at_once), step.within_pass()));
   if (step.splits_gradients()) reduced_ = program.event("weights.reduced", Scope::kStep);
-}
-
-std::vector<const WeightBuffers*> SharedWeights::weights_of(const GraphInstance& graph) {
-  std::vector<const WeightBuffers*> result;
-  for (const WeightBuffers* weights : {&graph.own, &graph.words, &graph.experts})
-    if (weights->count() > 0) result.push_back(weights);
-  return result;
 }
 
 std::vector<const WeightBuffers*> SharedWeights::weights_of(Graphs graphs) {
   std::vector<const WeightBuffers*> result;
   for (auto graph = graphs.rbegin(); graph != graphs.rend(); ++graph)
-    for (const WeightBuffers* weights : weights_of(*graph)) result.push_back(weights);
+    for (const WeightBuffers& weights : graph->weights)
+      if (weights.group().trained()) result.push_back(&weights);
   return result;
 }
 
@@ -67,8 +65,8 @@ void SharedWeights::write(Pass pass, const ChunkStep& step,
     case ChunkStep::Kind::kWaitForWeights:
       return wait(pass, graph);
     case ChunkStep::Kind::kReleaseWeights:
-      for (const WeightBuffers* weights : weights_of(graph))
-        if (weights->gathered != kNone) writer_.free(weights->gathered);
+      for (const WeightBuffers& weights : graph.weights)
+        if (weights.gathered != kNone) writer_.free(weights.gathered);
       return;
     case ChunkStep::Kind::kTakeGradients:
       return take_gradients(graph);
@@ -79,24 +77,35 @@ void SharedWeights::write(Pass pass, const ChunkStep& step,
   }
 }
 
-/// Experts come from other ranks, on the same stream: one event tells of both gathers.
+/// Experts come from other ranks, after the dense weights: one event tells of both gathers.
 void SharedWeights::gather(Pass pass, const GraphInstance& graph) {
-  std::vector<const WeightBuffers*> dense = weights_of(graph);
-  std::erase(dense, &graph.experts);
-  if (dense.empty()) return;
+  if (graph.weights.empty()) return;
   const EventId gathered = gathered_[gathers_++ % gathered_.size()];
-  writer_.collective(gather_of(pass, dense), gathered);
-  if (graph.experts.gathered != kNone)
-    writer_.collective(gather_of(pass, {&graph.experts}), gathered);
-  if (pass != Pass::kForward && step_.has_second_copy()) return;
-  for (const WeightBuffers* weights : dense)
-    if (weights->shard != kNone) writer_.program().free(weights->shard, Stream::kData, {});
+  std::vector<const WeightBuffers*> dense, experts;
+  EventId fetched = kNone;
+  for (const WeightBuffers& weights : graph.weights)
+    if (weights.group().data.size > 1) {
+      (weights.group().is_dense() ? dense : experts).push_back(&weights);
+    } else if (weights.gathered != kNone) {  // This rank has all of them, on its host.
+      writer_.alloc(weights.gathered);
+      fetched = host_.fetch(weights.parameters, weights.gathered);
+    }
+  for (const auto* const some : {&dense, &experts}) {
+    if (some->empty()) continue;
+    CollectiveOp op = gather_of(pass, *some);
+    const bool fetches = op.stream == Stream::kData && some->front()->shard != kNone;
+    if (fetched != kNone) op.also_after = fetched;
+    if (some == &experts && uses_second_copy(pass, *dense.front())) op.also_after = gathered;
+    writer_.collective(std::move(op), gathered);
+    for (const WeightBuffers* weights : *some)
+      if (fetches) writer_.program().free(weights->shard, Stream::kData, {});
+  }
 }
 
 CollectiveOp SharedWeights::gather_of(Pass pass, const std::vector<const WeightBuffers*>& all) {
-  const bool from_neighbours = pass != Pass::kForward && step_.has_second_copy();
-  const std::int64_t ranks =
-      from_neighbours ? step_.plan.replicas.secondary_group : step_.sharers(all.front()->home);
+  const ParameterGroup& group = all.front()->group();
+  const bool from_neighbours = uses_second_copy(pass, *all.front());
+  const std::int64_t ranks = from_neighbours ? group.secondary.size : group.data.size;
   const bool rounds = step_.plan.replicas.quantized_weights;
   std::vector<CollectivePart> parts;
   Bytes size{0};
@@ -119,13 +128,14 @@ CollectiveOp SharedWeights::gather_of(Pass pass, const std::vector<const WeightB
       parts.push_back({.from = WeightBuffers::part_in(wire.part, run, ranks),
                        .to = WeightBuffers::run_in(wire.all, run)});
   }
-  return {.stream = from_neighbours ? groups_.find("secondary").stream : Stream::kData,
-          .channel = from_neighbours ? groups_.find("secondary").channel : all.front()->over,
-          .kind = CollectiveKind::kAllGather,
-          .size = size,
-          .dtype = rounds ? Dtype::kFp8 : step_.weight_dtype(),
-          .parts = std::move(parts),
-          .after = ready};
+  return {
+      .stream = from_neighbours ? groups_.find("secondary").stream : Stream::kData,
+      .channel = from_neighbours ? groups_.find("secondary").channel : all.front()->data->channel,
+      .kind = CollectiveKind::kAllGather,
+      .size = size,
+      .dtype = rounds ? Dtype::kFp8 : group.storage,
+      .parts = std::move(parts),
+      .after = ready};
 }
 
 /// One byte an element. The scales of blocks are left out, a sixty-fourth of that.
@@ -146,18 +156,18 @@ SharedWeights::Wire SharedWeights::rounded(const WeightBuffers& weights, BufferI
 }
 
 void SharedWeights::wait(Pass pass, const GraphInstance& graph) {
-  if (weights_of(graph).empty()) return;
+  if (graph.weights.empty()) return;
   writer_.join(gathered_[waits_++ % gathered_.size()]);
-  for (const WeightBuffers* weights : weights_of(graph)) {
-    const auto found = rounded_.find(weights->gathered);
+  for (const WeightBuffers& weights : graph.weights) {
+    const auto found = rounded_.find(weights.gathered);
     if (found == rounded_.end()) continue;
     const auto [part, all] = found->second;
     rounded_.erase(found);
     writer_.compute({.kernel = {.kind = KernelKind::kCopy,
                                 .dtype = step_.weight_dtype(),
-                                .dims = {weights->count()}},
+                                .dims = {weights.count()}},
                      .operands = {{.view = writer_.program().whole(all), .access = Access::kRead},
-                                  {.view = writer_.program().whole(weights->gathered),
+                                  {.view = writer_.program().whole(weights.gathered),
                                    .access = Access::kWrite}}});
     writer_.free(part);
     writer_.free(all);
@@ -169,14 +179,15 @@ void SharedWeights::wait(Pass pass, const GraphInstance& graph) {
 void SharedWeights::keep_second_copy(const GraphInstance& graph) {
   const std::int64_t ranks = step_.plan.replicas.secondary_group;
   Compute copy{.kernel = {.kind = KernelKind::kCopy, .dtype = step_.weight_dtype()}};
-  for (const WeightBuffers* weights : weights_of(graph))
-    for (const WeightRun& run : weights->placement->runs) {
-      View own = WeightBuffers::run_in(weights->gathered, run);
+  for (const WeightBuffers& weights : graph.weights)
+    for (const WeightRun& run : weights.placement->runs) {
+      if (weights.second == kNone) break;
+      View own = WeightBuffers::run_in(weights.gathered, run);
       own.own_part = groups_.find("secondary").channel;
       copy.kernel.dims[0] += run.count / ranks;
       copy.operands.push_back({.view = own, .access = Access::kRead});
       copy.operands.push_back(
-          {.view = WeightBuffers::part_in(weights->second, run, ranks), .access = Access::kWrite});
+          {.view = WeightBuffers::part_in(weights.second, run, ranks), .access = Access::kWrite});
     }
   writer_.compute(std::move(copy));
 }
@@ -184,9 +195,9 @@ void SharedWeights::keep_second_copy(const GraphInstance& graph) {
 /// Zeroes what no kernel writes: the padding of the runs, and weights without a gradient.
 void SharedWeights::take_gradients(const GraphInstance& graph) {
   const std::vector<bool> written = gradients_written(graph.graph());
-  for (const WeightBuffers* weights : weights_of(graph)) {
+  for (const WeightBuffers* weights : weights_of({&graph, 1})) {
     writer_.alloc(weights->made);
-    Compute zero{.kernel = {.kind = KernelKind::kCopy, .dtype = step_.gradient_dtype()}};
+    Compute zero{.kernel = {.kind = KernelKind::kCopy, .dtype = weights->group().computed}};
     const auto add = [&](std::int64_t offset, std::int64_t count) {
       zero.kernel.dims[0] += count;
       zero.operands.push_back({.view = {}, .access = Access::kRead});
@@ -198,7 +209,7 @@ void SharedWeights::take_gradients(const GraphInstance& graph) {
       if (run.padding > 0) add(run.offset + run.count - run.padding, run.padding);
     for (WeightId id = 0; id < written.size(); ++id)
       if (const Weight& weight = graph.graph().weights[id];
-          !written[id] && weight.home == weights->home)
+          !written[id] && weights->group().holds(weight))
         add(weight.home == WeightHome::kWordEmbedding ? 0 : weights->placement->offsets[id],
             weight.shape.elements());
     if (!zero.operands.empty()) writer_.compute(std::move(zero));
@@ -206,8 +217,8 @@ void SharedWeights::take_gradients(const GraphInstance& graph) {
 }
 
 BufferId SharedWeights::wire_of(const WeightBuffers& weights) {
-  const Dtype dtype = step_.reduced_dtype();
-  if (dtype == step_.gradient_dtype()) return weights.made;
+  const Dtype dtype = weights.group().reduced;
+  if (dtype == weights.group().computed) return weights.made;
   const BufferId wire =
       writer_.program().buffer("gradients.wire", Bytes(weights.count() * size_of(dtype)), dtype,
                                BufferCategory::kCommunication, Scope::kStep);
@@ -220,32 +231,25 @@ BufferId SharedWeights::wire_of(const WeightBuffers& weights) {
   return wire;
 }
 
-View SharedWeights::own_in(BufferId wire, const WeightBuffers& weights,
-                           const WeightRun& run) const {
-  View own = WeightBuffers::run_in(wire, run);
-  if (step_.sharers(weights.home) > 1) own.own_part = weights.over;
-  return own;
-}
-
 void SharedWeights::reduce(Graphs graphs) {
   writer_.set_origin(Phase::kGradientSync);
   wires_.clear();
-  CollectiveOp dense{.stream = Stream::kData,
-                     .channel = Channel::kData,
-                     .kind = step_.grad_reduction(),
-                     .size = Bytes(0),
-                     .dtype = step_.reduced_dtype()};
+  CollectiveOp dense{.stream = Stream::kData, .size = Bytes(0), .dtype = step_.reduced_dtype()};
   CollectiveOp experts = dense;
-  std::vector<View> shares;
+  std::vector<View> shards;
+  std::int64_t elements = 0;
   for (const WeightBuffers* weights : weights_of(graphs)) {
-    wires_.push_back(wire_of(*weights));
-    if (step_.sharers(weights->home) == 1) continue;
-    CollectiveOp& op = weights->home == WeightHome::kExperts ? experts : dense;
-    op.channel = weights->over;
-    op.size += Bytes(weights->count() * size_of(op.dtype));
+    const ParameterGroup& group = weights->group();
+    const BufferId wire = wires_.emplace_back(wire_of(*weights));
+    elements += group.shard_of(weights->count());
     for (const WeightRun& run : weights->placement->runs) {
-      const View whole = WeightBuffers::run_in(wires_.back(), run);
-      const View& own = shares.emplace_back(own_in(wires_.back(), *weights, run));
+      const View whole = WeightBuffers::run_in(wire, run);
+      const View& own = shards.emplace_back(weights->shard_in(wire, run));
+      if (group.data.size == 1) continue;
+      CollectiveOp& op = group.is_dense() ? dense : experts;
+      op.channel = weights->data->channel;
+      op.kind = group.reduction;
+      op.size += Bytes(run.count * size_of(op.dtype));
       op.parts.push_back(
           {.from = whole, .to = op.kind == CollectiveKind::kAllReduce ? whole : own});
     }
@@ -253,7 +257,9 @@ void SharedWeights::reduce(Graphs graphs) {
   if (dense.parts.empty()) return;
   if (!experts.parts.empty()) writer_.collective(std::move(experts), reduced_);
   writer_.collective(std::move(dense), reduced_);
-  summed_ = shard_groups_.add_up(shares, reduced_);
+  summed_ = step_.defers_all_reduce()
+                ? reduced_
+                : shard_groups_.add_up(shards, elements, step_.reduced_dtype(), reduced_);
 }
 
 void SharedWeights::add(Graphs graphs) {
@@ -268,9 +274,9 @@ void SharedWeights::add(Graphs graphs) {
                          .dtype = dtype}};
   for (std::size_t i = 0; i < all.size(); ++i)
     for (const WeightRun& run : all[i]->placement->runs) {
-      const std::int64_t sharers = step_.sharers(all[i]->home);
+      const std::int64_t sharers = all[i]->group().data.size;
       add.kernel.dims[0] += run.count / sharers;
-      add.operands.push_back({.view = own_in(wires_[i], *all[i], run), .access = Access::kRead});
+      add.operands.push_back({.view = all[i]->shard_in(wires_[i], run), .access = Access::kRead});
       add.operands.push_back({.view = WeightBuffers::part_in(all[i]->gradients, run, sharers),
                               .access = Access::kWrite,
                               .add = true});
@@ -283,9 +289,10 @@ void SharedWeights::add_on_host(const std::vector<const WeightBuffers*>& all) {
   std::vector<StateOnHost::Reduced> parts;
   for (std::size_t i = 0; i < all.size(); ++i)
     for (const WeightRun& run : all[i]->placement->runs) {
-      parts.push_back({.gradients = own_in(wires_[i], *all[i], run),
-                       .sum = WeightBuffers::part_in(all[i]->gradients, run, step_.sharers()),
-                       .count = run.count / step_.sharers()});
+      const std::int64_t sharers = all[i]->group().data.size;
+      parts.push_back({.gradients = all[i]->shard_in(wires_[i], run),
+                       .sum = WeightBuffers::part_in(all[i]->gradients, run, sharers),
+                       .count = run.count / sharers});
     }
   host_.add_gradients(parts, wires_, summed_);
 }

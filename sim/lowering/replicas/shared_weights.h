@@ -26,9 +26,7 @@ class SharedWeights {
 
  private:
   using Graphs = std::span<const GraphInstance>;
-  /// The groups of weights that a graph uses.
-  static std::vector<const WeightBuffers*> weights_of(const GraphInstance& graph);
-  /// Of several, the last first, as backward passes come to them.
+  /// Returns the trained weights of the graphs, the last first, as backward passes come to them.
   static std::vector<const WeightBuffers*> weights_of(Graphs graphs);
 
   void gather(Pass pass, const GraphInstance& graph);
@@ -44,8 +42,6 @@ class SharedWeights {
   void keep_second_copy(const GraphInstance& graph);
   void take_gradients(const GraphInstance& graph);
   void reduce(Graphs graphs);
-  /// Returns this rank's part of a run of gradients on their way.
-  View own_in(BufferId wire, const WeightBuffers& weights, const WeightRun& run) const;
   void add(Graphs graphs);
   void add_on_host(const std::vector<const WeightBuffers*>& all);
   /// Where gradients travel in another type than they are made in: a copy for the way.

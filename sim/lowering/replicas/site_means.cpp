@@ -89,8 +89,7 @@ class SiteMeans {
   BlockId begin_exchange(std::int64_t steps_later = 0) {
     const BlockId id = begin(steps_later == 0 ? "exchange between sites" : "merge with other sites",
                              exchange_step() + steps_later);
-    // The weights' gather within the site has a stream of its own.
-    if (step_.shards_optimizer() && !step_.splits_parameters()) writer_.host_wait(Stream::kData);
+    share_.wait_for_weights();
     return id;
   }
 

@@ -2,69 +2,43 @@
 
 #include <utility>
 
-#include "sim/base/error.h"
-
 namespace stepcast {
 
 SiteShare::SiteShare(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-                     std::int64_t fragment, std::int64_t fragments)
+                     std::int64_t fragment, std::int64_t fragments, bool of_gradients)
     : writer_(writer),
       step_(step),
-      gathered_(writer.program().event("sites.gathered", Scope::kStep)) {
-  const auto own_part = [&](View view) {
-    if (step.copies() > 1) view.own_part = Channel::kData;
-    return view;
-  };
-  const BufferId master = buffers.optimizer().master;
+      gathered_(writer.program().event("sites.gathered", Scope::kStep)),
+      has_gradients_(of_gradients) {
+  const BufferId master = of_gradients ? kNone : buffers.optimizer().master;
   std::int64_t in_master = 0, part = 0;
   for (const WeightBuffers& weights : buffers.weights()) {
+    const ParameterGroup& group = weights.group();
+    Set& set = sets_[group.is_dense() ? 0 : 1];
+    set.like = &weights;
     const bool is_here = !weights.stay_at_site && part++ % fragments == fragment;
+    const BufferId held = of_gradients ? weights.gradients : weights.parameters;
+    const bool is_sharded = of_gradients ? group.shards_gradients : group.shards_parameters;
     for (const WeightRun& run : weights.placement->runs) {
-      if (!is_here) {
-        in_master += step.updated(run.count);
-        continue;
-      }
-      parameters_ += run.count;
-      Piece piece;
+      const std::int64_t kept = group.updated(run.count);
+      in_master += kept;
+      if (!is_here) continue;
+      set.parameters += run.count;
+      Piece& piece = set.pieces.emplace_back();
       piece.first = elements_;
-      piece.count = run.count / step.copies();
+      piece.count = group.shard_of(run.count);
       elements_ += piece.count;
-      View own;
-      if (step.splits_parameters()) {
-        own = WeightBuffers::part_in(weights.parameters, run, step.copies());
-      } else {
-        piece.all = WeightBuffers::run_in(weights.parameters, run);
-        own = own_part(piece.all);
-      }
-      piece.weights = own;
-      if (master != kNone) {
-        const std::int64_t kept = step.updated(run.count);
-        piece.rounded = own;
-        piece.all_rounded = piece.all;
-        piece.all = {.buffer = master, .layout = Layout::dense(1, kept, in_master)};
-        piece.weights = step.shards_optimizer() ? piece.all : own_part(piece.all);
-        in_master += kept;
-      }
-      pieces_.push_back(piece);
+      piece.all = WeightBuffers::run_in(held, run);
+      piece.weights = is_sharded ? WeightBuffers::part_in(held, run, group.data.size)
+                                 : weights.shard_in(held, run);
+      if (master == kNone) continue;
+      piece.rounded = piece.weights;
+      piece.all_rounded = piece.all;
+      piece.all = {.buffer = master, .layout = Layout::dense(1, kept, in_master - kept)};
+      piece.weights = piece.all;
+      if (!group.shards_optimizer) piece.weights.own_part = piece.rounded.own_part;
     }
   }
-}
-
-SiteShare SiteShare::of_gradients(StageWriter& writer, const Step& step,
-                                  const StageBuffers& buffers) {
-  SiteShare share(writer, step, buffers);
-  share.has_gradients_ = true;
-  auto piece = share.pieces_.begin();
-  for (const WeightBuffers& weights : buffers.weights())
-    for (const WeightRun& run : weights.placement->runs) {
-      piece->weights = piece->all = WeightBuffers::run_in(weights.gradients, run);
-      if (step.splits_gradients())
-        piece->weights = WeightBuffers::part_in(weights.gradients, run, step.copies());
-      else if (step.copies() > 1)
-        piece->weights.own_part = Channel::kData;
-      ++piece;
-    }
-  return share;
 }
 
 View SiteShare::view(BufferId buffer, const Piece& piece) const {
@@ -74,10 +48,11 @@ View SiteShare::view(BufferId buffer, const Piece& piece) const {
 
 void SiteShare::copy(BufferId from, BufferId to) {
   Compute copy{.kernel = {.kind = KernelKind::kCopy, .dtype = Dtype::kFp32, .dims = {elements_}}};
-  for (const Piece& piece : pieces_) {
-    copy.operands.push_back({.view = view(from, piece), .access = Access::kRead});
-    copy.operands.push_back({.view = view(to, piece), .access = Access::kWrite});
-  }
+  for (const Set& set : sets_)
+    for (const Piece& piece : set.pieces) {
+      copy.operands.push_back({.view = view(from, piece), .access = Access::kRead});
+      copy.operands.push_back({.view = view(to, piece), .access = Access::kWrite});
+    }
   writer_.compute(std::move(copy));
 }
 
@@ -85,53 +60,61 @@ void SiteShare::blend(double a, BufferId x, double b, BufferId y, BufferId z) {
   Compute blend{.kernel = {.kind = KernelKind::kBlend, .dtype = Dtype::kFp32, .dims = {elements_}}};
   blend.arguments.scale = a;
   blend.arguments.other_scale = b;
-  for (const Piece& piece : pieces_) {
-    blend.operands.push_back({.view = view(x, piece), .access = Access::kRead});
-    blend.operands.push_back({.view = view(y, piece), .access = Access::kRead});
-    blend.operands.push_back({.view = view(z, piece), .access = Access::kWrite});
-  }
+  for (const Set& set : sets_)
+    for (const Piece& piece : set.pieces) {
+      blend.operands.push_back({.view = view(x, piece), .access = Access::kRead});
+      blend.operands.push_back({.view = view(y, piece), .access = Access::kRead});
+      blend.operands.push_back({.view = view(z, piece), .access = Access::kWrite});
+    }
   writer_.compute(std::move(blend));
 }
 
-void SiteShare::spread() {
-  if (has_gradients_) {
-    if (step_.copies() > 1 && !step_.shards_optimizer())
-      gather(&Piece::weights, &Piece::all, Dtype::kFp32);
-    return;
-  }
-  const bool rounds = step_.has_master_copy();
-  if (step_.copies() == 1 || step_.shards_optimizer()) {
-    if (rounds) round(&Piece::weights, &Piece::rounded, elements_);
-    if (step_.shards_optimizer() && !step_.splits_parameters())
-      gather(rounds ? &Piece::rounded : &Piece::weights, rounds ? &Piece::all_rounded : &Piece::all,
-             step_.weight_dtype());
-    return;
-  }
-  gather(&Piece::weights, &Piece::all, Dtype::kFp32);
-  if (rounds) round(&Piece::all, &Piece::all_rounded, parameters_);
+void SiteShare::wait_for_weights() {
+  for (const Set& set : sets_)
+    if (set.like && set.like->group().shards_optimizer && !step_.splits_parameters())
+      writer_.host_wait(set.like->data->stream);
 }
 
-void SiteShare::round(View Piece::*from, View Piece::*to, std::int64_t elements) {
+void SiteShare::spread() {
+  for (const Set& set : sets_)
+    if (!set.pieces.empty()) spread(set);
+}
+
+void SiteShare::spread(const Set& set) {
+  const ParameterGroup& group = set.like->group();
+  const bool rounds = group.has_master && !has_gradients_;
+  if (group.data.size > 1 && !group.shards_optimizer) {
+    gather(set, &Piece::weights, &Piece::all, Dtype::kFp32);
+    if (rounds) round(set, &Piece::all, &Piece::all_rounded, set.parameters);
+    return;
+  }
+  if (rounds) round(set, &Piece::weights, &Piece::rounded, group.shard_of(set.parameters));
+  if (group.shards_optimizer && !group.shards_parameters && !has_gradients_)
+    gather(set, rounds ? &Piece::rounded : &Piece::weights,
+           rounds ? &Piece::all_rounded : &Piece::all, group.storage);
+}
+
+void SiteShare::round(const Set& set, View Piece::*from, View Piece::*to, std::int64_t elements) {
   Compute copy{.kernel = {.kind = KernelKind::kCopy, .dtype = Dtype::kFp32, .dims = {elements}}};
-  for (const Piece& piece : pieces_) {
+  for (const Piece& piece : set.pieces) {
     copy.operands.push_back({.view = piece.*from, .access = Access::kRead});
     copy.operands.push_back({.view = piece.*to, .access = Access::kWrite});
   }
   writer_.compute(std::move(copy));
 }
 
-void SiteShare::gather(View Piece::*from, View Piece::*to, Dtype dtype) {
+void SiteShare::gather(const Set& set, View Piece::*from, View Piece::*to, Dtype dtype) {
   std::vector<CollectivePart> parts;
-  for (const Piece& piece : pieces_) parts.push_back({.from = piece.*from, .to = piece.*to});
-  writer_.collective({.stream = Stream::kData,
-                      .channel = Channel::kData,
+  for (const Piece& piece : set.pieces) parts.push_back({.from = piece.*from, .to = piece.*to});
+  writer_.collective({.stream = set.like->data->stream,
+                      .channel = set.like->data->channel,
                       .kind = CollectiveKind::kAllGather,
-                      .size = Bytes(parameters_ * size_of(dtype)),
+                      .size = Bytes(set.parameters * size_of(dtype)),
                       .dtype = dtype,
                       .parts = std::move(parts)},
                      gathered_);
   // Blocks that follow can't wait for an event that only some steps signal.
-  writer_.host_wait(Stream::kData);
+  writer_.host_wait(set.like->data->stream);
   writer_.join(gathered_);
 }
 

@@ -1,18 +1,13 @@
 #include "sim/lowering/replicas/weight_pieces.h"
 
-#include <algorithm>
-#include <iterator>
-#include <utility>
-
 namespace stepcast {
 namespace {
 
-View own_part(BufferId buffer, const WeightPiece& piece, bool is_split, const Step& step) {
-  if (is_split)
-    return WeightBuffers::part_in(buffer, *piece.run, step.sharers(piece.weights->home));
-  View view = WeightBuffers::run_in(buffer, *piece.run);
-  if (step.shards_optimizer(piece.weights->home)) view.own_part = piece.weights->over;
-  return view;
+View own_part(BufferId buffer, const WeightPiece& piece, bool is_split) {
+  const ParameterGroup& group = piece.weights->group();
+  if (is_split) return WeightBuffers::part_in(buffer, *piece.run, group.data.size);
+  return group.shards_optimizer ? piece.weights->shard_in(buffer, *piece.run)
+                                : WeightBuffers::run_in(buffer, *piece.run);
 }
 
 }  // namespace
@@ -24,35 +19,29 @@ std::vector<WeightPiece> weight_pieces(const std::vector<WeightBuffers>& weights
   return pieces;
 }
 
-View own_parameters(const WeightPiece& piece, const Step& step) {
-  return own_part(piece.weights->parameters, piece, step.splits_parameters(), step);
+std::int64_t count_of(const std::vector<WeightBuffers>& weights) {
+  std::int64_t sum = 0;
+  for (const WeightBuffers& group : weights) sum += group.count();
+  return sum;
 }
 
-View own_gradients(const WeightPiece& piece, const Step& step) {
-  return own_part(piece.weights->gradients, piece, step.splits_gradients(), step);
+View own_parameters(const WeightPiece& piece) {
+  return own_part(piece.weights->parameters, piece, piece.weights->group().shards_parameters);
 }
 
-std::vector<std::vector<WeightBuffers>> by_home(const std::vector<WeightBuffers>& weights) {
-  std::vector<std::vector<WeightBuffers>> result;
-  for (const bool experts : {false, true}) {
-    std::vector<WeightBuffers> of_home;
-    std::ranges::copy_if(weights, std::back_inserter(of_home), [&](const WeightBuffers& group) {
-      return (group.home == WeightHome::kExperts) == experts;
-    });
-    if (!of_home.empty()) result.push_back(std::move(of_home));
-  }
+View own_gradients(const WeightPiece& piece) {
+  return own_part(piece.weights->gradients, piece, piece.weights->group().shards_gradients);
+}
+
+std::vector<std::vector<WeightBuffers>> by_data_group(const std::vector<WeightBuffers>& weights) {
+  std::vector<std::vector<WeightBuffers>> result(2);
+  for (const WeightBuffers& some : weights) result[some.group().is_dense() ? 0 : 1].push_back(some);
+  std::erase_if(result, [](const auto& of_group) { return of_group.empty(); });
   return result;
 }
 
-ReplicaChannel replica_channel(const std::vector<WeightBuffers>& weights,
-                               const GroupChannels& groups, EventId done) {
-  if (weights.front().home != WeightHome::kExperts) return {.reduced = done, .gathered = done};
-  const GroupChannel& group = groups.find("experts.data");
-  return {.home = WeightHome::kExperts,
-          .stream = group.stream,
-          .channel = group.channel,
-          .reduced = group.reduced,
-          .gathered = group.gathered};
+EventId event_of(const WeightBuffers& weights, CollectiveKind kind, EventId dense) {
+  return weights.group().is_dense() ? dense : weights.data->done(kind);
 }
 
 }  // namespace stepcast

@@ -4,9 +4,7 @@
 
 #include <vector>
 
-#include "sim/lowering/groups.h"
 #include "sim/lowering/stage_buffers.h"
-#include "sim/lowering/step.h"
 
 namespace stepcast {
 
@@ -16,23 +14,17 @@ struct WeightPiece {
   const WeightRun* run;
 };
 std::vector<WeightPiece> weight_pieces(const std::vector<WeightBuffers>& weights);
+std::int64_t count_of(const std::vector<WeightBuffers>& weights);
 
 /// Return what this rank updates of a run, and what it has the sums of.
-View own_parameters(const WeightPiece& piece, const Step& step);
-View own_gradients(const WeightPiece& piece, const Step& step);
+View own_parameters(const WeightPiece& piece);
+View own_gradients(const WeightPiece& piece);
 
-/// Returns the weights of experts apart from the others, where they lie on ranks of their own.
-std::vector<std::vector<WeightBuffers>> by_home(const std::vector<WeightBuffers>& weights);
+/// Returns the weights by the ranks that shard them: the dense ones first.
+std::vector<std::vector<WeightBuffers>> by_data_group(const std::vector<WeightBuffers>& weights);
 
-/// How the ranks that train the same weights reach each other.
-struct ReplicaChannel {
-  WeightHome home{};
-  Stream stream = Stream::kData;
-  Channel channel = Channel::kData;
-  EventId reduced = kNone, gathered = kNone;
-};
-/// `weights` are all of one home. Experts have events of their own, and all others reach `done`.
-ReplicaChannel replica_channel(const std::vector<WeightBuffers>& weights,
-                               const GroupChannels& groups, EventId done);
+/// Returns the event that a collective over the weights' data group signals: `dense` for dense
+/// weights, whose channel has no events.
+EventId event_of(const WeightBuffers& weights, CollectiveKind kind, EventId dense);
 
 }  // namespace stepcast

@@ -20,9 +20,8 @@ bool is_backward(When when) {
 class Pruner {
  public:
   /// `wanted`: by tensor, whether somebody reads its gradient.
-  Pruner(const OperatorGraph& graph, const Surroundings& around, const std::vector<bool>& wanted,
-         Operator& op)
-      : graph_(graph), around_(around), op_(op), alive_(2 * graph.tensors.size()) {
+  Pruner(const OperatorGraph& graph, const std::vector<bool>& wanted, Operator& op)
+      : graph_(graph), op_(op), alive_(2 * graph.tensors.size()) {
     for (const TensorId input : op.inputs)
       if (wanted[input]) alive_[slot({input, true})] = true;
     // What collectives move on is wanted where they bring it. Those amid the kernels all stay.
@@ -54,11 +53,6 @@ class Pruner {
     return s.tensor + (s.gradient ? graph_.tensors.size() : 0);
   }
 
-  bool is_frozen(const OperandRef& weight) const {
-    return graph_.frozen ||
-           (around_.words_frozen && graph_.weights[weight.id].home == WeightHome::kWordEmbedding);
-  }
-
   /// Slots that kernels which are left read.
   std::vector<bool> reads() const {
     std::vector<bool> read(alive_.size());
@@ -81,7 +75,7 @@ class Pruner {
   }
 
   bool is_wanted(const OperandRef& ref) const {
-    if (ref.source == Source::kWeightGradient) return !is_frozen(ref);
+    if (ref.source == Source::kWeightGradient) return !graph_.weights[ref.id].frozen;
     if (is_slot(ref)) return alive_[slot({ref.id, ref.source == Source::kGradient})];
     return ref.source == Source::kLoss;
   }
@@ -109,27 +103,23 @@ class Pruner {
   }
 
   const OperatorGraph& graph_;
-  const Surroundings& around_;
   Operator& op_;
   std::vector<bool> alive_;  ///< by slot: somebody reads it behind the kernel at hand
 };
 
 }  // namespace
 
-void leave_out_gradients(OperatorGraph& graph, const Surroundings& around) {
+void leave_out_gradients(OperatorGraph& graph, bool behind_trained) {
   std::vector<bool> wanted(graph.tensors.size());
-  if (graph.input != kNoTensor) wanted[graph.input] = around.behind_trained;
+  if (graph.input != kNoTensor) wanted[graph.input] = behind_trained;
   for (Operator& op : graph.operators) {
-    std::erase_if(op.weights, [&](WeightId id) {
-      return graph.frozen ||
-             (around.words_frozen && graph.weights[id].home == WeightHome::kWordEmbedding);
-    });
+    std::erase_if(op.weights, [&](WeightId id) { return graph.weights[id].frozen; });
     const bool learns = !op.weights.empty() ||
                         std::ranges::any_of(op.inputs, [&](TensorId t) { return wanted[t]; });
     for (const TensorId output : op.outputs) wanted[output] = learns;
     if (learns && op.backward.empty() && op.wgrad.empty()) continue;  // it only moves tensors
     if (learns) {
-      Pruner(graph, around, wanted, op).run();
+      Pruner(graph, wanted, op).run();
     } else {
       op.backward.clear();
       op.wgrad.clear();

@@ -7,16 +7,11 @@
 
 namespace stepcast {
 
-/// Where a graph stands.
-struct Surroundings {
-  bool behind_trained = false;  ///< the gradient of its input is read by a part before it
-  bool words_frozen = false;    ///< so is the word embedding, which the output matrix may be
-};
-
-/// Leaves out of the backward pass what no weight that is trained needs: of OperatorGraph::frozen
-/// all weights, and of any graph gradients that nobody reads. Kernels that make several results go
-/// on without those. What only such kernels read is kept no longer.
-void leave_out_gradients(OperatorGraph& graph, const Surroundings& around);
+/// Leaves out of the backward pass what no trained weight needs: the gradients of frozen weights,
+/// and gradients that no kernel reads. Kernels that make several results go on without those. What
+/// only such kernels read is kept no longer. `behind_trained` says that an earlier part reads the
+/// gradient of the input.
+void leave_out_gradients(OperatorGraph& graph, bool behind_trained);
 
 /// Whether any kernel is left in its backward pass.
 bool has_backward_pass(const OperatorGraph& graph);

@@ -26,7 +26,7 @@ KeptOnHost::KeptOnHost(StageWriter& writer, const Step& step, const StageBuffers
     : writer_(writer), host_(host) {
   if (!step.plan.replicas.offload_activations) return;
   ProgramBuilder& program = writer.program();
-  stored_ = program.event("activations.stored", Scope::kStep);
+  stored_ = program.event("activations.stored", step.within_pass());
   fetched_ = {program.event("activations.fetched.even", Scope::kStep),
               program.event("activations.fetched.odd", Scope::kStep)};
   for (std::uint32_t task = 0; task < buffers.tasks(); ++task)

@@ -5,7 +5,9 @@
 namespace stepcast {
 namespace {
 
-bool reads_weights(Pass pass) { return pass != Pass::kWeights; }
+bool reads_weights(const GraphInstance& graph, Pass pass) {
+  return pass == Pass::kForward || (pass == Pass::kBackward && graph.entry->has_backward());
+}
 
 }  // namespace
 
@@ -13,19 +15,19 @@ ScaledWeights::ScaledWeights(StageWriter& writer, const Step& step, const GroupC
     : writer_(writer), step_(step), groups_(groups) {}
 
 void ScaledWeights::make(const GraphInstance& graph, Pass pass, bool first_of_step) {
-  if (!reads_weights(pass) || (are_made_once() && !first_of_step)) return;
-  for (const WeightBuffers* const weights : {&graph.own, &graph.experts}) {
-    if (weights->scaled == kNone) continue;
+  if (!reads_weights(graph, pass) || (are_made_once() && !first_of_step)) return;
+  for (const WeightBuffers& weights : graph.weights) {
+    if (weights.scaled == kNone) continue;
     writer_.set_origin(pass == Pass::kForward ? Phase::kForward : Phase::kBackward, graph.layer);
-    writer_.alloc(weights->scaled);
+    writer_.alloc(weights.scaled);
     for (const Weight& weight : graph.graph().weights)
-      if (weight.scaled && weight.home == weights->home) cast(*weights, weight);
+      if (weight.scaled && weights.group().holds(weight)) cast(weights, weight);
   }
 }
 
 void ScaledWeights::give_back(const GraphInstance& graph, Pass pass) {
-  for (const WeightBuffers* const weights : {&graph.own, &graph.experts})
-    if (weights->scaled != kNone && reads_weights(pass)) writer_.free(weights->scaled);
+  for (const WeightBuffers& weights : graph.weights)
+    if (weights.scaled != kNone && reads_weights(graph, pass)) writer_.free(weights.scaled);
 }
 
 void ScaledWeights::cast(const WeightBuffers& weights, const Weight& weight) {
@@ -51,7 +53,8 @@ void ScaledWeights::cast(const WeightBuffers& weights, const Weight& weight) {
 void ScaledWeights::share_maxima(const ChunkBuffers& chunk, Pass pass) {
   const bool delayed = step_.shape.scales_products() &&
                        step_.shape.recipe == ScaleRecipe::kDelayed && step_.plan.tp > 1;
-  if (!delayed || !reads_weights(pass)) return;
+  const auto runs = [&](const GraphInstance& graph) { return reads_weights(graph, pass); };
+  if (!delayed || std::ranges::none_of(chunk.graphs, runs)) return;
   std::int64_t products = 0;
   for (const GraphInstance& graph : chunk.graphs)
     products += std::ranges::count_if(graph.graph().weights, &Weight::scaled);

@@ -5,7 +5,7 @@
 namespace stepcast {
 
 StateOnHost::StateOnHost(StageWriter& writer, const Step& step, const StageBuffers& buffers)
-    : writer_(writer), step_(step), device_norm_(buffers.gradient_norm()) {
+    : writer_(writer), step_(step) {
   if (!step.uses_host()) return;
   ProgramBuilder& program = writer.program();
   down_ = program.stream({.name = "to_host", .track = "copies to the host"});
@@ -29,8 +29,10 @@ StateOnHost::StateOnHost(StageWriter& writer, const Step& step, const StageBuffe
   if (!step.keeps_on_host(Offload::kWeights))
     weights_ = declare("host.parameters", count, step.weight_dtype(), BufferCategory::kParameters,
                        AtStart::kKept);
-  if (step.keeps_on_host(Offload::kGradients) && device_norm_ != kNone)
-    norm_ = declare("host.gradient_norm", 1, Dtype::kFp32, BufferCategory::kWorkspace);
+  for (const BufferId norm : {buffers.gradient_norm(), buffers.expert_norm()})
+    if (step.keeps_on_host(Offload::kGradients) && norm != kNone)
+      norms_[norm] = declare(("host." + program.facts().buffers[norm].name).c_str(), 1,
+                             Dtype::kFp32, BufferCategory::kWorkspace);
 }
 
 void StateOnHost::work(std::int64_t bytes, Compute kernel) {
@@ -70,13 +72,15 @@ void StateOnHost::update(std::vector<UpdatedTensor> parts, const Optimize& optim
   writer_.join(copied_up_);
 }
 
-void StateOnHost::norm(Compute norm, std::int64_t gradients) {
+void StateOnHost::norm(Compute norm) {
   writer_.host_wait(down_);
-  norm.operands.front().view.buffer = norm_;
-  work(gradients * size_of(step_.sum_dtype()), std::move(norm));
+  BufferId& result = norm.operands.front().view.buffer;
+  const BufferId on_device = std::exchange(result, norms_.at(result));
+  const std::int64_t bytes = norm.kernel.dims[0] * size_of(step_.sum_dtype());
+  work(bytes, std::move(norm));
   writer_.host_copy(up_,
-                    {.from = writer_.program().whole(norm_),
-                     .to = writer_.program().whole(device_norm_),
+                    {.from = writer_.program().whole(norms_.at(on_device)),
+                     .to = writer_.program().whole(on_device),
                      .size = Bytes(size_of(Dtype::kFp32))},
                     copied_up_);
   writer_.join(copied_up_);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <vector>
 
 #include "sim/lowering/optimizer/tensor_update.h"
@@ -28,7 +29,7 @@ class StateOnHost {
   /// there anyway.
   void update(std::vector<UpdatedTensor> parts, const Optimize& optimize);
   /// The CPU's share of the norm of all gradients, which lie there. `norm` writes the device's.
-  void norm(Compute norm, std::int64_t gradients);
+  void norm(Compute norm);
 
   /// Copies this rank's sums of a microbatch's gradients down once `reduced`, and adds them to
   /// those of the microbatches before it. Frees `wires` behind the copies.
@@ -50,8 +51,7 @@ class StateOnHost {
   EventId copied_down_ = kNone, copied_up_ = kNone;
   /// Where copies begin or end, as long as all that this rank updates.
   BufferId gradients_ = kNone, weights_ = kNone;
-  BufferId norm_ = kNone;
-  BufferId device_norm_ = kNone;
+  std::map<BufferId, BufferId> norms_;  ///< by the norm on the device
 };
 
 }  // namespace stepcast

@@ -198,6 +198,10 @@ constexpr FieldRow<Plan> kPlanFields[] = {
         .range(2, kMaxDegree)
         .by_default("all")
         .searched(),
+    replicas<&ReplicaPlan::all_reduce_last_microbatch>(
+        "all_reduce_last_microbatch",
+        "With `zero_stage` 2 or 3, shard groups all-reduce the accumulated gradients in the last "
+        "microbatch only (FSDP2's `set_requires_all_reduce`), as they always do with 1"),
     replicas<&ReplicaPlan::grad_reduction>(
         "grad_reduction",
         "The collective for sharded gradients; after an `all_reduce` each rank keeps its shard")

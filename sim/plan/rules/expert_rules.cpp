@@ -56,7 +56,7 @@ class ExpertCheck {
     if (experts % ranks != 0)
       add("ep", "= " + whole_text(ranks) + " must divide num_experts = " + whole_text(experts) +
                     " (" + divisors_text(experts, ranks) + ")");
-    if (stage % (ranks * grid_.tensor_ranks) == 0) return;
+    if (stage % (ranks * grid_.tensor_ranks) == 0) return check_shard_group();
     const std::string whole = std::string("the ") + whole_text(stage) + " ranks of a stage (tp" +
                               (plan_.cp > 1 ? " * cp" : "") + " * dp" +
                               (plan_.sites > 1 ? " / sites" : "") + ")";
@@ -67,6 +67,16 @@ class ExpertCheck {
       add("ep", "= " + whole_text(ranks) + " * etp = " + whole_text(ranks * grid_.tensor_ranks) +
                     " must divide " + whole + "; use ep = " +
                     divisors_text(std::gcd(stage / grid_.tensor_ranks, experts), ranks));
+  }
+
+  /// Every shard group holds all experts.
+  void check_shard_group() {
+    const std::int64_t group = plan_.replicas.shard_group, all = grid_.ranks * grid_.tensor_ranks;
+    if (group * plan_.tp % all == 0) return;
+    add("shard_group", "= " + whole_text(group) + " times tp = " + whole_text(plan_.tp) +
+                           " must be a multiple of ep * etp = " + whole_text(all) +
+                           ", so that each shard group holds all experts; use a multiple of " +
+                           whole_text(all / std::gcd(all, plan_.tp)) + ", or a smaller ep");
   }
 
   void check_layer() {
@@ -164,7 +174,7 @@ void fit_experts(const Model& model, Plan& plan) {
     plan.experts = {};
     return;
   }
-  const std::int64_t stage = plan.tp * plan.cp * plan.replicas_of_site();
+  const std::int64_t stage = plan.tp * plan.sharers();
   if (plan.experts.tensor_ranks > 0 && stage % plan.experts.tensor_ranks != 0)
     plan.experts.tensor_ranks = 0;
   const std::int64_t free = stage / ExpertGrid(plan).tensor_ranks;

@@ -27,7 +27,7 @@ class ReplicaCheck {
   std::string stage() const { return "zero_stage = " + std::to_string(plan_.zero_stage); }
 
   void check_shard_group() {
-    const std::int64_t group = replicas_.shard_group, copies = plan_.dp * plan_.cp;
+    const std::int64_t group = replicas_.shard_group, copies = plan_.replicas_of_site() * plan_.cp;
     if (group == 0) return;
     const std::string is = "= " + std::to_string(group);
     if (plan_.zero_stage == 0)
@@ -45,6 +45,8 @@ class ReplicaCheck {
   }
   std::string ranks_text() const {
     const std::string dp = std::to_string(plan_.dp);
+    if (plan_.sites > 1)
+      return "dp * cp / sites = " + std::to_string(plan_.replicas_of_site() * plan_.cp);
     if (plan_.cp == 1) return "dp = " + dp;
     return "dp * cp = " + dp + " * " + std::to_string(plan_.cp) + " = " +
            std::to_string(plan_.dp * plan_.cp);
@@ -147,7 +149,8 @@ void drop_what_does_not_apply(Plan& plan, const Traits& traits) {
   const ReplicaPlan usual;
   ReplicaPlan& replicas = plan.replicas;
   const std::int64_t group = replicas.shard_group;
-  if (group > 0 && (plan.zero_stage == 0 || group % plan.cp != 0 || plan.dp * plan.cp % group != 0))
+  if (group > 0 && (plan.zero_stage == 0 || group % plan.cp != 0 ||
+                    plan.replicas_of_site() * plan.cp % group != 0))
     replicas.shard_group = 0;
   if ((plan.zero_stage != 1 && plan.zero_stage != 2) || traits.zero_by_tensor)
     replicas.overlap_param_gather = false;

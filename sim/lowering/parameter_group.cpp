@@ -1,0 +1,43 @@
+#include "sim/lowering/parameter_group.h"
+
+namespace stepcast {
+
+ParameterGroup ParameterGroup::of(const Weight& weight, const Step& step) {
+  const bool trained = !weight.frozen;
+  ParameterGroup group{.home = weight.home,
+                       .optimizer = trained ? &step.optimizer : nullptr,
+                       .storage = step.weight_dtype(),
+                       .has_master = trained && step.has_master_copy(),
+                       .computed = step.gradient_dtype(),
+                       .reduced = step.reduced_dtype(),
+                       .summed = step.sum_dtype(),
+                       .data = {"data", step.sharers()},
+                       .copies = step.copies(),
+                       .secondary = {"secondary"},
+                       .tensor = {"tensor", step.plan.tp},
+                       .experts = {"experts"},
+                       .shards_gradients = trained && step.splits_gradients(),
+                       .shards_parameters = step.splits_parameters()};
+  if (group.is_dense()) {
+    if (step.has_second_copy()) group.secondary.size = step.plan.replicas.secondary_group;
+  } else {
+    group.data = {"experts.data", step.experts.sharers};
+    group.copies = step.experts.copies;
+    group.tensor = {"experts.tensor", step.experts.tensor_ranks};
+    group.experts.size = step.experts.ranks;
+  }
+  group.shards_optimizer = step.sharding.optimizer == Held::kSplit && group.data.size > 1;
+  // Each rank of a site exchanges an equal part with the other sites.
+  group.pads = group.shards_optimizer || step.plan.sites > 1;
+  if (group.shards_optimizer && step.plan.replicas.grad_reduction == GradReduction::kReduceScatter)
+    group.reduction = CollectiveKind::kReduceScatter;
+  return group;
+}
+
+bool ParameterGroup::updates_by_tensor() const {
+  return trained() && (optimizer->update == KernelKind::kLambDirection ||
+                       optimizer->update == KernelKind::kMomentum ||
+                       optimizer->update == KernelKind::kFactorDirection);
+}
+
+}  // namespace stepcast
