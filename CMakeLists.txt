@@ -161,6 +161,12 @@ set_source_files_properties(sim/base/version.cpp PROPERTIES COMPILE_DEFINITIONS
 stepcast_module(sim/compute base)
 stepcast_module(sim/collective base)
 stepcast_module(sim/topology base)
+# The library embeds the table of GPU generations, since devices are read without the shipped files, too.
+set(generations ${PROJECT_SOURCE_DIR}/topologies/generations/generations.json)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${generations})
+file(READ ${generations} generations)
+file(CONFIGURE OUTPUT embedded/generations.inc CONTENT "R\"json(@generations@)json\"" @ONLY)
+target_include_directories(stepcast_topology PRIVATE ${PROJECT_BINARY_DIR}/embedded)
 stepcast_module(sim/html/drawing topology)
 stepcast_module(sim/interop/topologies topology LIBRARIES PkgConfig::PUGIXML)
 stepcast_module(sim/model compute collective)

@@ -112,8 +112,7 @@ std::vector<GroupRow> table() {
        .track = "embeddings of other replicas",
        .exists =
            [](const Model& model, const Plan& plan) {
-             return model.composition && model.composition->compares_replicas &&
-                    plan.replicas_of_site() > 1;
+             return composition_of(model).compares_replicas && plan.replicas_of_site() > 1;
            }},
       // Neighbours that share out heads, and the ring of such groups.
       {.name = "context.heads",

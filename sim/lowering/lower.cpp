@@ -41,10 +41,10 @@ std::vector<Chunk> all_parts(const Model& model, const Plan& plan, const Trainin
 /// places: each keeps its samples and its task.
 std::vector<Action> actions_of(const Step& step, const StagePosition& at) {
   std::vector<Action> actions = step.schedule.actions(at);
-  const Composition* const composition = step.model.composition.get();
-  if (!composition || !composition->task_seed || step.own_task) return actions;
+  const std::optional<std::int64_t> seed = composition_of(step.model).task_seed;
+  if (!seed || step.own_task) return actions;
   const std::vector<std::uint32_t> order =
-      drawn_order(static_cast<std::uint64_t>(*composition->task_seed), at.microbatches);
+      drawn_order(static_cast<std::uint64_t>(*seed), at.microbatches);
   for (Action& action : actions) action.microbatch = order[action.microbatch];
   return actions;
 }
@@ -61,7 +61,7 @@ Job lower(const Model& model, const Plan& plan, const Training& training,
   const Schedule& schedule = rows.schedule ? *rows.schedule : find_schedule(plan);
   const Traits traits = traits_under(schedule, model, plan, stack_traits);
   const std::vector<GroupRow> groups = groups_of(model, plan, rows.groups);
-  const ModelParts model_parts = rows.parts ? *rows.parts : trained_parts(model, training);
+  const ModelParts model_parts = rows.parts ? *rows.parts : parts_of(model);
   const std::vector<Chunk> parts = all_parts(model, plan, training, traits, schedule);
   Job job;
   job.steps_overlap = plan.stages && plan.stages->post_validation && plan.pp > 1;
@@ -99,7 +99,7 @@ Program lower_stage(const Model& model, const Plan& plan, const Training& traini
   const Schedule& schedule = find_schedule(plan);
   const Traits traits = traits_under(schedule, model, plan, stack_traits);
   const Step step(model, plan, training, traits, schedule, context);
-  const ModelParts model_parts = trained_parts(model, training);
+  const ModelParts model_parts = parts_of(model);
   const StagePosition at =
       position_of(plan, traits, schedule, static_cast<std::uint32_t>(stage), step.microbatches);
   const std::vector<Chunk> parts = all_parts(model, plan, training, traits, schedule);

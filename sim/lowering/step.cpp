@@ -69,36 +69,45 @@ std::uint32_t microbatches_of(const Plan& plan, const Training& training) {
   return static_cast<std::uint32_t>(training.global_batch_size / per_round);
 }
 
-}  // namespace
-
-std::string Step::why_timing_only() const {
-  if (model.composition && !model.composition->timing_only.empty())
-    return model.composition->timing_only;
-  if (reads_stored_logits)
-    return "no logits of a teacher lie on disk; set teacher.on to \"same_ranks\", without top_k";
-  const bool bert = model.mlm_head || model.nsp_head || model.pooler || model.token_types > 0;
-  if (bert)
-    return "BERT's heads and segments have no data to train on (mlm_head, pooler, nsp_head and "
-           "token_types of the model)";
+std::string why_layer_is_timing_only(const LayerType& layer, const Plan& plan,
+                                     const Traits& traits) {
+  const Model& model = layer.model;
   if (model.position_embedding == PositionEmbedding::kAlibi)
     return "ALiBi has no kernel of its own; set position_embedding of the model to learned, rotary "
            "or none";
   if (model.gated_mlp && model.activation != Activation::kSwiglu)
     return "only SiLU has a kernel as the function of a gate; set activation of the model to "
            "swiglu, or gated_mlp to false";
-  if (model.more_predictions > 0)
-    return "labels of further tokens are not at hand; set mtp_num_layers of the model to 0";
   if (model.attention_sinks)
     return "sinks have no kernel of their own; set attention_sinks of the model to false";
-  const auto has_window = [](const LayerRun& kind) { return kind.window > 0; };
-  if (!traits.flash_attention && std::ranges::any_of(layer_kinds(model), has_window))
+  if (!traits.flash_attention && layer.kind.window > 0)
     return "scores of a window have no kernel of their own; set flash_attention of the stack's "
            "traits";
-  for (const LayerKind& kind : layer_kinds(model))
-    if (const std::int64_t heads = as_layer(model, kind).num_kv_heads; heads % plan.tp != 0)
-      return "copies of key heads on several ranks do not add up their gradients; plan.tp = " +
-             std::to_string(plan.tp) + " must divide num_kv_heads = " + std::to_string(heads) +
-             " of the model for that";
+  if (model.num_kv_heads % plan.tp != 0)
+    return "copies of key heads on several ranks do not add up their gradients; plan.tp = " +
+           std::to_string(plan.tp) +
+           " must divide num_kv_heads = " + std::to_string(model.num_kv_heads) +
+           " of the model for that";
+  return {};
+}
+
+}  // namespace
+
+std::string Step::why_timing_only() const {
+  const Composition& composition = composition_of(model);
+  if (!composition.timing_only.empty()) return composition.timing_only;
+  if (plan.cp > 1 && !std::ranges::all_of(composition.parts, &Part::splits_context))
+    return "context-parallel ranks load their tokens only, and a part reads all; set plan.cp to 1";
+  if (reads_stored_logits)
+    return "no logits of a teacher lie on disk; set teacher.on to \"same_ranks\", without top_k";
+  const bool bert = model.mlm_head || model.nsp_head || model.pooler || model.token_types > 0;
+  if (bert)
+    return "BERT's heads and segments have no data to train on (mlm_head, pooler, nsp_head and "
+           "token_types of the model)";
+  if (model.more_predictions > 0)
+    return "labels of further tokens are not at hand; set mtp_num_layers of the model to 0";
+  for (const LayerType& layer : layer_types(model))
+    if (std::string why = why_layer_is_timing_only(layer, plan, traits); !why.empty()) return why;
   if (model.experts.are_used() && plan.experts.capacity_factor == 0)
     return "experts that take all tokens that come have no shape before the step begins; set "
            "plan.capacity_factor, to " +
@@ -154,9 +163,12 @@ Step::Step(const Model& the_model, const Plan& the_plan, const Training& trainin
       teacher(training.teacher && training.teacher->runs() ? training.teacher.get() : nullptr),
       reads_stored_logits(training.teacher && !teacher),
       smaller_weights(training.smaller_weights.get()) {
+  if (reads_stored_logits) shape.distillation.stored_logits = training.teacher->top_k;
   if (!teacher) return;
-  shape.teacher = &teacher->model;
-  shape.temperature = teacher->temperature;
+  shape.distillation = {.role = Distillation::Role::kStudent,
+                        .temperature = teacher->temperature,
+                        .hidden_weight = teacher->hidden_weight,
+                        .teacher_width = head_of(teacher->model).value_or(LanguageHead{}).width};
 }
 
 }  // namespace stepcast

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <map>
+#include <memory>
 #include <numeric>
+#include <set>
 #include <utility>
 
 #include "sim/model/cut_graph.h"
@@ -12,14 +14,30 @@
 namespace stepcast {
 namespace {
 
+/// What a part did when it was built.
+struct BuiltPart {
+  bool can_split_context = false;
+  std::size_t layers_end = 0;  ///< in GraphNotes::layers
+};
+
 /// Appends all parts; Error says which one does not fit.
-void add_parts(const std::vector<Part>& parts, GraphBuilder& graph) {
+std::vector<BuiltPart> add_parts(const std::vector<Part>& parts, GraphBuilder& graph) {
+  std::vector<BuiltPart> built;
   std::vector<std::vector<Flow>> given;
+  graph.notes().product_dtype = graph.shape().dtype;
   for (const Part& part : parts) {
     std::vector<Flow> flows;
     for (const std::size_t from : part.from)
       flows.insert(flows.end(), given[from].begin(), given[from].end());
+    LocalShape shape = graph.shape();
+    shape.dtype = shape.storage();
+    if (!part.splits_context) {
+      shape.cp = shape.head_ranks = 1;
+      shape.cp_index = 0;
+    }
+    const GraphBuilder::Scope scope(graph, graph.model(), shape);
     graph.notes().frozen = part.frozen;
+    graph.notes().can_split_context = false;
     graph.set_prefix(part.name + ".");
     graph.begin_stretch(part.name, false);
     try {
@@ -30,6 +48,7 @@ void add_parts(const std::vector<Part>& parts, GraphBuilder& graph) {
       throw Error(error.kind(), part.name + ": " + error.what());
     }
     given.push_back(std::move(flows));
+    built.push_back({graph.notes().can_split_context, graph.notes().layers.size()});
   }
   for (std::size_t i = 0; i < parts.size(); ++i) {
     const bool is_read = std::ranges::any_of(parts, [&](const Part& part) {
@@ -40,6 +59,7 @@ void add_parts(const std::vector<Part>& parts, GraphBuilder& graph) {
                                          " is read by no part, and is no loss; name it in a "
                                          "\"from\"");
   }
+  return built;
 }
 
 bool has_loss(const OperatorGraph& graph) {
@@ -173,7 +193,7 @@ class CompositionReader {
   void settle() {
     const LocalShape shape{.batch = 1, .seq_len = 1};
     GraphBuilder builder("parts", model_, shape);
-    add_parts(composition_.parts, builder);
+    const std::vector<BuiltPart> built = add_parts(composition_.parts, builder);
     GraphNotes notes = std::move(builder.notes());
     const OperatorGraph whole = std::move(builder).finish(kNoTensor);
     const std::vector<OperatorGraph> pieces = cut_graph(whole, notes.stretches);
@@ -192,6 +212,10 @@ class CompositionReader {
     if (notes.has_seq_len && notes.classes > 0 && forks())
       composition_.timing_only =
           "made-up texts have labels for one loss at a time; give the model tasks";
+    composition_.layers = std::move(notes.layers);
+    if (composition_.tasks.empty() && losses() == 1) composition_.head = notes.head;
+    settle_context(built);
+    settle_experts();
     settle_tensor_ranks(pieces, notes);
     find_last_pieces(pieces);
     sort_by_kind(pieces);
@@ -199,6 +223,43 @@ class CompositionReader {
     model_.num_layers = std::ssize(pieces) - 2;
     model_.num_heads = composition_.tensor_ranks;
     model_.composition = std::make_shared<const Composition>(std::move(composition_));
+  }
+
+  /// Counts the parts that no other one reads.
+  std::size_t losses() const {
+    std::set<std::size_t> read;
+    for (const Part& part : composition_.parts) read.insert(part.from.begin(), part.from.end());
+    return composition_.parts.size() - read.size();
+  }
+
+  /// Context-parallel ranks shard the chain of parts that ends in the only loss, back to an
+  /// embedding, or to a transformer that joins several inputs and keeps its shard of them.
+  void settle_context(const std::vector<BuiltPart>& built) {
+    std::vector<Part>& parts = composition_.parts;
+    std::set<std::size_t> chain;
+    bool possible = composition_.tasks.empty() && !forks() && losses() == 1;
+    for (std::size_t at = parts.size() - 1; possible; at = parts[at].from.front()) {
+      possible = built[at].can_split_context;
+      chain.insert(at);
+      if (parts[at].from.size() != 1) break;
+    }
+    for (std::size_t i = 0, layer = 0; i < parts.size(); ++i) {
+      parts[i].splits_context = possible && chain.contains(i);
+      for (; layer < built[i].layers_end; ++layer)
+        composition_.layers[layer].splits_context = parts[i].splits_context;
+    }
+  }
+
+  /// A plan has one grid of experts, and one load.
+  void settle_experts() {
+    for (const LayerType& layer : composition_.layers) {
+      const Experts& experts = layer.model.experts;
+      if (!experts.are_used()) continue;
+      if (model_.experts.are_used() && model_.experts != experts)
+        throw Error(ErrorKind::kInput,
+                    "parts have different MoE fields; give all MoE parts the same");
+      model_.experts = experts;
+    }
   }
 
   /// Whether a microbatch passes through two parts that read the same one.
@@ -285,12 +346,22 @@ std::vector<OperatorGraph> pieces_of(const Model& model, const LocalShape& shape
 }
 
 ModelParts parts_of_composition(const Model& model) {
-  const Composition& composition = *model.composition;
-  ModelParts parts{.kinds = {}, .runs = composition.runs};
-  for (const std::size_t first : composition.first_of_kind)
-    parts.kinds.push_back(
-        [&model, first](const LocalShape& shape) { return pieces_of(model, shape)[first]; });
+  // All kinds are asked for with one shape in turn, and each needs the whole model.
+  const auto last = std::make_shared<std::pair<LocalShape, std::vector<OperatorGraph>>>();
+  ModelParts parts{.kinds = {}, .runs = model.composition->runs};
+  for (const std::size_t first : model.composition->first_of_kind)
+    parts.kinds.emplace_back([&model, first, last](const LocalShape& shape) {
+      if (last->second.empty() || last->first != shape) *last = {shape, pieces_of(model, shape)};
+      return last->second[first];
+    });
   return parts;
+}
+
+const Composition& composition_of(const Model& model) {
+  static const Composition kTransformer{.parts = {{.name = "embedding"},
+                                                  {.name = "layers", .from = {0}},
+                                                  {.name = "head", .from = {1}}}};
+  return model.composition ? *model.composition : kTransformer;
 }
 
 }  // namespace stepcast

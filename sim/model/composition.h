@@ -1,8 +1,8 @@
 // A model that is made of parts, as "parts" of a model file lists them: images, sound and text, in
 // one chain or in several that meet. Each part is of a kind (part_kinds/), which appends its
 // operators to one graph for the whole model; that graph is cut wherever a single tensor passes
-// (cut_graph.h), and the pieces are what parts_of() gives to lowering. A model file without `parts`
-// has no composition.
+// (cut_graph.h), and the pieces are what parts_of() gives to lowering. A transformer is the three
+// parts embedding, layers and head, whose pieces are known without cutting.
 #pragma once
 
 #include <functional>
@@ -31,6 +31,7 @@ struct Part {
   std::int64_t repeat = 1;  ///< so many in a row, each with weights of its own
   PartBuild build = {};
   std::int64_t last_piece = 0;  ///< of the model, in which this part ends
+  bool splits_context = true;  ///< Context-parallel ranks shard its tokens; else each computes all.
 };
 
 /// What some microbatches are for. Tasks share all parts but those behind the last tensor that they
@@ -61,6 +62,8 @@ struct Composition {
   std::int64_t most_elements = 0;  ///< of the largest tensor, for one sample
   std::string timing_only = {};    ///< as Program's, of what a part needs
   bool compares_replicas = false;  ///< a loss reads the samples of all replicas
+  std::vector<LayerType> layers = {};
+  std::optional<LanguageHead> head = {};
 
   /// Pieces of the graph in the order of the forward pass; and of each kind, the first one's
   /// number.
@@ -72,6 +75,9 @@ struct Composition {
 /// others ask a model for. Every mistake goes to `problems`.
 void read_composition(const JsonValue& parts, Fields& fields, Model& model, Problems& problems);
 
+/// Returns the parts of any model. Those of a transformer have names only.
+const Composition& composition_of(const Model& model);
+
 /// Returns the name of the part that has an operator.
 inline std::string part_of(const Operator& op) { return op.name.substr(0, op.name.find('.')); }
 
@@ -80,14 +86,11 @@ std::vector<OperatorGraph> pieces_of(const Model& model, const LocalShape& shape
 /// What parts_of() returns for a model with a composition.
 ModelParts parts_of_composition(const Model& model);
 
+/// Whether a batch is counted in samples that have no tokens.
+inline bool counts_samples(const Model& model) { return !composition_of(model).samples.empty(); }
 /// What batches are counted in: "tokens" or "images".
 inline std::string counted_in(const Model& model) {
-  return model.composition && !model.composition->samples.empty() ? model.composition->samples
-                                                                  : "tokens";
-}
-/// Whether a batch is counted in samples that have no tokens.
-inline bool counts_samples(const Model& model) {
-  return model.composition && !model.composition->samples.empty();
+  return counts_samples(model) ? composition_of(model).samples : "tokens";
 }
 
 }  // namespace stepcast

@@ -78,6 +78,9 @@ class GraphPiece {
     piece_.frozen = stretch.frozen;
     piece_.input = moved_tensor(input);
     piece_.output = moved_tensor(output);
+    for (const auto list : {&OperatorGraph::handed_over, &OperatorGraph::left})
+      for (const TensorId tensor : whole_.*list)
+        if (output == kNoTensor) (piece_.*list).push_back(moved_tensor(tensor));
     return std::move(piece_);
   }
 
@@ -161,9 +164,9 @@ bool are_alike(const Operator& a, const Operator& b) {
   };
   return a.inputs == b.inputs && a.constants == b.constants && a.outputs == b.outputs &&
          a.saved == b.saved && a.weights == b.weights && a.always_again == b.always_again &&
-         a.attention_core == b.attention_core && a.exchanges.size() == b.exchanges.size() &&
-         calls_are_alike(a.forward, b.forward) && calls_are_alike(a.backward, b.backward) &&
-         calls_are_alike(a.wgrad, b.wgrad);
+         a.attention_core == b.attention_core && a.role == b.role &&
+         a.exchanges.size() == b.exchanges.size() && calls_are_alike(a.forward, b.forward) &&
+         calls_are_alike(a.backward, b.backward) && calls_are_alike(a.wgrad, b.wgrad);
 }
 
 }  // namespace

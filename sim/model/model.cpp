@@ -4,7 +4,6 @@
 #include <algorithm>
 
 #include "sim/base/quantity_text.h"
-#include "sim/model/composition.h"
 #include "sim/model/part_work.h"
 #include "sim/model/parts.h"
 #include "sim/model/tasks.h"
@@ -51,16 +50,8 @@ double forward_flops(const OperatorGraph& graph) {
   return sum;
 }
 
-std::vector<OperatorGraph> graphs_of(const Model& model, const ModelParts& parts,
-                                     const LocalShape& shape) {
+std::vector<OperatorGraph> graphs_of(const ModelParts& parts, const LocalShape& shape) {
   std::vector<OperatorGraph> graphs;
-  if (model.composition) {
-    // Each of parts.kinds would build the whole model again.
-    std::vector<OperatorGraph> pieces = pieces_of(model, shape);
-    for (const std::size_t first : model.composition->first_of_kind)
-      graphs.push_back(std::move(pieces[first]));
-    return graphs;
-  }
   for (const PartGraph& kind : parts.kinds) graphs.push_back(kind(shape));
   return graphs;
 }
@@ -75,10 +66,10 @@ std::vector<PartWork> work_of_kinds(const Model& model, const ModelParts& parts,
                     .frozen = graphs[kind].frozen,
                     .has_weights = !graphs[kind].weights.empty()};
   };
-  if (tasks_of(model).empty()) add(graphs_of(model, parts, undivided(model, seq_len)), 1);
+  if (tasks_of(model).empty()) add(graphs_of(parts, undivided(model, seq_len)), 1);
   for (const Task& task : tasks_of(model)) {
-    std::vector<OperatorGraph> graphs = graphs_of(
-        model, parts, undivided(model, std::min(seq_len, task.seq_len.value_or(seq_len))));
+    std::vector<OperatorGraph> graphs =
+        graphs_of(parts, undivided(model, std::min(seq_len, task.seq_len.value_or(seq_len))));
     graphs.back() = head_of_task(task, graphs.back());
     add(graphs, task.share);
   }
@@ -89,7 +80,7 @@ std::vector<PartWork> work_of_kinds(const Model& model, const ModelParts& parts,
 
 ParameterCount count_parameters(const Model& model) {
   const ModelParts parts = parts_of(model);
-  const std::vector<OperatorGraph> graphs = graphs_of(model, parts, undivided(model, 1));
+  const std::vector<OperatorGraph> graphs = graphs_of(parts, undivided(model, 1));
   double estimate = 0;
   for (const ModelParts::Run& run : parts.runs)
     estimate += static_cast<double>(run.count) * parameters_of<double>(graphs, run.kind);
@@ -108,7 +99,7 @@ ParameterCount count_parameters(const Model& model) {
 
 std::int64_t active_parameters(const Model& model) {
   const ModelParts parts = parts_of(model);
-  const std::vector<OperatorGraph> graphs = graphs_of(model, parts, undivided(model, 1));
+  const std::vector<OperatorGraph> graphs = graphs_of(parts, undivided(model, 1));
   std::int64_t idle = 0;
   for (const ModelParts::Run& run : parts.runs)
     for (const Weight& weight : graphs[run.kind].weights)

@@ -265,6 +265,14 @@ constexpr FieldRow<Model> kModelFields[] = {
 
 std::string in_words(std::int64_t number) { return std::to_string(number); }
 
+/// "1, 2, 3, 4, 6, 12"
+std::string divisors_text(std::int64_t number) {
+  std::string text;
+  for (std::int64_t divisor = 1; divisor <= number; ++divisor)
+    if (number % divisor == 0) text += (text.empty() ? "" : ", ") + std::to_string(divisor);
+  return text;
+}
+
 void check_groups(Fields& fields, const Experts& e) {
   if (e.count % e.groups != 0)
     return fields.reject(
@@ -329,6 +337,34 @@ void read_model_fields(FieldTable<Model> table, Fields& fields, Problems& proble
     check_latent(fields, model);
     model.head_dim = latent.head_dim + latent.rotary_head_dim;
   }
+}
+
+void check_layer_fields(Fields& fields, const Model& model) {
+  const std::string heads = "num_heads = " + std::to_string(model.num_heads);
+  const bool own_sizes = fields.has("head_dim") || model.latent_attention.is_used();
+  if (!own_sizes && model.hidden_size % model.num_heads != 0)
+    fields.reject("hidden_size", "= " + std::to_string(model.hidden_size) +
+                                     " must be a multiple of " + heads +
+                                     "; change one of them, or give head_dim");
+  if (model.num_heads % model.num_kv_heads != 0)
+    fields.reject("num_kv_heads", "= " + std::to_string(model.num_kv_heads) + " must divide " +
+                                      heads + " (" + divisors_text(model.num_heads) + ")");
+  if (model.position_embedding == PositionEmbedding::kRotary && model.head_dim % 2 != 0)
+    fields.reject("head_dim", "= " + std::to_string(model.head_dim) +
+                                  " must be even: rotary position embedding turns pairs; change "
+                                  "head_dim or position_embedding");
+  if (model.activation == Activation::kSwiglu && !model.gated_mlp)
+    fields.reject("gated_mlp",
+                  "= false contradicts activation = \"swiglu\", which is gated; leave "
+                  "gated_mlp out, or choose another activation");
+  if (model.norm == Norm::kRmsNorm && model.norm_bias)
+    fields.reject("norm_bias",
+                  "= true, but an RMS norm has no bias; leave it out, or set norm to "
+                  "\"layer_norm\"");
+  if (model.post_norms && model.linear_bias)
+    fields.reject("post_norms",
+                  "= true behind layers with a bias is not modelled; set linear_bias "
+                  "to false");
 }
 
 std::string_view name_of(Norm norm) { return kNormNames[static_cast<std::size_t>(norm)]; }

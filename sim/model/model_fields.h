@@ -17,4 +17,7 @@ FieldTable<LayerRun> layer_run_fields();
 /// latent attention and MoE.
 void read_model_fields(FieldTable<Model> table, Fields& fields, Problems& problems, Model& model);
 
+/// Checks the fields of a layer against each other, once all of them have been read.
+void check_layer_fields(Fields& fields, const Model& model);
+
 }  // namespace stepcast

@@ -9,30 +9,6 @@
 namespace stepcast {
 namespace {
 
-/// "1, 2, 3, 4, 6, 12"
-std::string divisors_text(std::int64_t number) {
-  std::string text;
-  for (std::int64_t divisor = 1; divisor <= number; ++divisor)
-    if (number % divisor == 0) text += (text.empty() ? "" : ", ") + std::to_string(divisor);
-  return text;
-}
-
-void check_heads(Fields& fields, const Model& model) {
-  const std::string heads = "num_heads = " + std::to_string(model.num_heads);
-  const bool own_sizes = fields.has("head_dim") || model.latent_attention.is_used();
-  if (!own_sizes && model.hidden_size % model.num_heads != 0)
-    fields.reject("hidden_size", "= " + std::to_string(model.hidden_size) +
-                                     " must be a multiple of " + heads +
-                                     "; change one of them, or give head_dim");
-  if (model.num_heads % model.num_kv_heads != 0)
-    fields.reject("num_kv_heads", "= " + std::to_string(model.num_kv_heads) + " must divide " +
-                                      heads + " (" + divisors_text(model.num_heads) + ")");
-  if (model.position_embedding == PositionEmbedding::kRotary && model.head_dim % 2 != 0)
-    fields.reject("head_dim", "= " + std::to_string(model.head_dim) +
-                                  " must be even: rotary position embedding turns pairs; change "
-                                  "head_dim or position_embedding");
-}
-
 void check_positions(Fields& fields, const Model& model) {
   const bool learned = model.position_embedding == PositionEmbedding::kLearned;
   if (learned && model.max_positions == 0)
@@ -45,19 +21,7 @@ void check_positions(Fields& fields, const Model& model) {
                                        "position_embedding to \"learned\"");
 }
 
-void check_parts(Fields& fields, const Model& model) {
-  if (model.activation == Activation::kSwiglu && !model.gated_mlp)
-    fields.reject("gated_mlp",
-                  "= false contradicts activation = \"swiglu\", which is gated; leave "
-                  "gated_mlp out, or choose another activation");
-  if (model.norm == Norm::kRmsNorm && model.norm_bias)
-    fields.reject("norm_bias",
-                  "= true, but an RMS norm has no bias; leave it out, or set norm to "
-                  "\"layer_norm\"");
-  if (model.post_norms && model.linear_bias)
-    fields.reject("post_norms",
-                  "= true behind layers with a bias is not modelled; set linear_bias "
-                  "to false");
+void check_head(Fields& fields, const Model& model) {
   if (model.masked_token_fraction < 1 && !model.mlm_head)
     fields.reject("masked_token_fraction",
                   "requires a masked-LM head; set mlm_head to true, or remove the field");
@@ -111,9 +75,9 @@ Model read_model(JsonValue value, Problems& problems) {
   const Model model = is_ours ? read_own_model(fields, problems) : read_huggingface_model(fields);
   // Comparing values that were not understood would only add noise.
   if (problems.all().size() > problems_before) return model;
-  check_heads(fields, model);
+  check_layer_fields(fields, model);
   check_positions(fields, model);
-  check_parts(fields, model);
+  check_head(fields, model);
   check_size(fields, model);
   return model;
 }

@@ -23,19 +23,31 @@ OperatorGraph embedding_graph(const Model& model, const LocalShape& shape) {
   return std::move(graph).finish(add_embedding(graph));
 }
 
-TensorId add_layer(GraphBuilder& graph, TensorId stream) {
+TensorId add_layer(GraphBuilder& graph, TensorId stream, const LayerForm& form) {
   const Model& model = graph.model();
   const LayerRun& run = graph.run();
   if (run.attention) {
-    TensorId attention = add_attention(graph, add_norm(graph, "attention.norm", stream));
+    const TensorId input = add_norm(graph, "attention.norm", stream);
+    const std::size_t first = graph.num_operators();
+    TensorId attention = form.relative        ? add_relative_attention(graph, input, *form.relative)
+                         : form.unbiased_keys ? add_attention_apart(graph, input)
+                                              : add_attention(graph, input);
     if (model.post_norms) attention = add_norm(graph, "attention.post_norm", attention);
+    graph.set_roles(first, OperatorRole::kOther);
     stream = add_residual(graph, "attention.residual", attention, stream);
+  }
+  if (form.asks.tensor != kNoTensor) {
+    const TensorId input = add_norm(graph, "cross_attention.norm", stream);
+    stream = add_residual(graph, "cross_attention.residual",
+                          add_cross_attention(graph, input, form), stream);
   }
   if (run.mlp) {
     const TensorId input = add_norm(graph, "mlp.norm", stream);
+    const std::size_t first = graph.num_operators();
     TensorId mlp = model.experts.are_used() ? add_experts(graph, input)
                                             : add_mlp(graph, input, "mlp", model.ffn_hidden_size);
     if (model.post_norms) mlp = add_norm(graph, "mlp.post_norm", mlp);
+    graph.set_roles(first, OperatorRole::kMlp);
     stream = add_residual(graph, "mlp.residual", mlp, stream);
   }
   return stream;
@@ -53,15 +65,6 @@ OperatorGraph head_graph(const Model& model, const LocalShape& shape) {
   const TensorId input = graph.begin_with_input();
   add_lm_head(graph, input);
   add_predictions(graph, input);
-  return std::move(graph).finish(kNoTensor);
-}
-
-OperatorGraph teaching_head_graph(const Model& model, const LocalShape& shape) {
-  GraphBuilder graph("head", model, shape);
-  const TensorId input = graph.begin_with_input();
-  const Logits logits = add_logits(graph, add_before_logits(graph, input), true);
-  graph.leave(logits.all);
-  graph.leave(logits.row_maximum);
   return std::move(graph).finish(kNoTensor);
 }
 

@@ -40,6 +40,24 @@ struct ExpertShape {
   std::int64_t near = 0;
   /// Tokens that come to this rank, over the mean of those that share out the experts.
   double load = 1;
+
+  bool operator==(const ExpertShape&) const = default;
+};
+
+/// What the language-model head does in a distillation.
+struct Distillation {
+  enum class Role : std::uint8_t {
+    kNone,
+    kTeacher,  ///< It leaves its logits, and the largest of each token, to the student's loss.
+    kStudent,  ///< It learns the teacher's logits instead of the token that follows.
+  };
+  Role role = Role::kNone;
+  double temperature = 1;          ///< Logits of both are divided by it.
+  double hidden_weight = 0;        ///< of a second loss, on the last hidden states
+  std::int64_t teacher_width = 0;  ///< of those states
+  std::int64_t stored_logits = 0;  ///< of each token, which a student reads without a teacher
+
+  bool operator==(const Distillation&) const = default;
 };
 
 /// The share of one rank in one microbatch, and how the software computes it.
@@ -71,13 +89,11 @@ struct LocalShape {
   /// scattered part by part; and what products gather goes round in parts, too.
   bool pipelines_outputs = false, rings_inputs = false;
   double loss_scale = 1;  ///< of each token's loss: 1 over the tokens of a global batch
-  /// The model learns another one's words for a token instead of the word that follows. Logits of
-  /// both are divided by the temperature.
-  const Model* teacher = nullptr;
-  double temperature = 1;
+  Distillation distillation = {};
   ExpertShape experts = {};
   std::int64_t replicas = 1;  ///< of a site: a contrastive loss compares the samples of all
 
+  bool operator==(const LocalShape&) const = default;
   bool splits_sequence() const { return sequence_parallel && tp > 1; }
   std::int64_t tokens() const { return batch * seq_len / cp; }
   /// Ranks that share sequences hold two pieces of each: the i-th from its begin and the i-th from
@@ -200,6 +216,18 @@ struct KernelCall {
   bool needs_index = false;
 };
 
+/// What techniques of lowering recognize an operator by. Those from kMlp on are the MLP or the MoE
+/// block of a layer.
+enum class OperatorRole : std::uint8_t {
+  kOther,
+  kNorm,
+  kMlp,
+  kDispatch,    ///< sends tokens to their experts
+  kCombine,     ///< brings them back
+  kSharedUp,    ///< the shared experts up to their activation, and their gate
+  kSharedDown,  ///< their last GEMM
+};
+
 /// One differentiable step. Gradients flow from outputs[0] to all inputs; the other outputs are
 /// masks, statistics and probabilities without a gradient.
 struct Operator {
@@ -222,6 +250,7 @@ struct Operator {
   /// The CPU reads how many rows there are from the GPU before it can issue the forward kernels.
   bool waits_for_counts = false;
   double filled = 1;  ///< of the rows of its products, those that belong to tokens
+  OperatorRole role = OperatorRole::kOther;
 };
 
 struct OperatorGraph {
@@ -253,9 +282,6 @@ struct LayerKind : LayerRun {
 OperatorGraph layer_graph(const Model& model, const LocalShape& shape, const LayerKind& kind = {});
 /// Final norm, BERT's heads, logits and loss.
 OperatorGraph head_graph(const Model& model, const LocalShape& shape);
-/// The same of a model that teaches: its logits, and the largest of each token, are left to the
-/// loss of the model that learns from it.
-OperatorGraph teaching_head_graph(const Model& model, const LocalShape& shape);
 
 /// Vocabulary padded to a multiple of `divisor` * tp, as Megatron-LM pads it.
 std::int64_t padded_vocabulary(std::int64_t vocab_size, std::int64_t divisor, std::int64_t tp);

@@ -71,6 +71,17 @@ LayerOrder order_of(const Model& model) {
 
 std::vector<LayerKind> layer_kinds(const Model& model) { return order_of(model).kinds; }
 
+std::vector<LayerType> layer_types(const Model& model) {
+  if (model.composition) return model.composition->layers;
+  std::vector<LayerType> types;
+  for (const LayerKind& kind : layer_kinds(model)) types.push_back({as_layer(model, kind), kind});
+  return types;
+}
+
+std::optional<LanguageHead> head_of(const Model& model) {
+  return model.composition ? model.composition->head : LanguageHead{.width = model.hidden_size};
+}
+
 ModelParts parts_of(const Model& model) {
   if (model.composition) return parts_of_composition(model);
   const auto [kinds, runs] = order_of(model);

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <vector>
 
 #include "sim/model/operators.h"
@@ -44,6 +45,25 @@ std::int64_t active_parameters(const Model& model);
 Model as_layer(const Model& model, const LayerKind& kind);
 /// The kinds of layers that the model has; one where all are alike.
 std::vector<LayerKind> layer_kinds(const Model& model);
+/// Transformer layers that are alike, in a transformer or in any part of a composed model.
+struct LayerType {
+  Model model;  ///< as_layer()
+  LayerKind kind;
+  /// A sample has this many tokens, times the training's seq_len.
+  std::int64_t tokens = 1;
+  bool scales_products = true;  ///< Its GEMMs can run in 8 or 4 bits.
+  bool splits_context = true;   ///< Context-parallel ranks shard its tokens.
+};
+/// Returns what the rules about heads, widths and attention apply to.
+std::vector<LayerType> layer_types(const Model& model);
+
+/// The head of a model that ends in the logits of its own vocabulary, and in no other loss.
+struct LanguageHead {
+  std::int64_t tokens = 1;  ///< as LayerType::tokens
+  std::int64_t width = 0;
+};
+std::optional<LanguageHead> head_of(const Model& model);
+
 /// The model with so many layers, all of that kind.
 Model with_layers(const Model& model, const LayerKind& kind, std::int64_t count);
 

@@ -8,10 +8,7 @@
 
 namespace stepcast {
 
-std::span<const Task> tasks_of(const Model& model) {
-  if (!model.composition) return {};
-  return model.composition->tasks;
-}
+std::span<const Task> tasks_of(const Model& model) { return composition_of(model).tasks; }
 
 OperatorGraph head_of_task(const Task& task, const OperatorGraph& head) {
   OperatorGraph own = head;

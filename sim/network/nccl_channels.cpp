@@ -6,37 +6,13 @@
 #include <cmath>
 #include <span>
 
+#include "sim/topology/generation.h"
+
 namespace stepcast {
 namespace {
 
 constexpr int kMostChannels = 32;  // of collectives, unless NCCL_MAX_NCHANNELS says more
 constexpr int kMostRings = kMostChannels / 2;
-
-/// What NCCL knows of a generation (src/graph/topo.h and search.cc; GB/s).
-struct Generation {
-  std::string_view name;
-  int compute_capability;
-  double nvlink_share;  ///< NVLink in NCCL's model / its datasheet rate: 20 of 25 GB/s, ...
-  std::span<const double> node_speeds, net_speeds;
-};
-
-constexpr std::array kNodeSpeeds{40., 30., 20., 18., 15., 12., 10., 9., 7., 6., 5., 4., 3.};
-constexpr std::array kNetSpeeds{48., 30., 28., 24., 20., 18., 15., 12., 10.,
-                                9.,  7.,  6.,  5.,  4.,  3.,  2.4, 1.2, 0.24};
-constexpr std::array kHopperNodeSpeeds{60., 50., 40., 30., 24., 20., 15., 12., 11., 6., 3.};
-constexpr std::array kHopperNetSpeeds{48.,  45., 42., 40., 30., 24., 22., 20.,
-                                      17.5, 15., 12., 6.,  3.,  2.4, 1.2, 0.24};
-constexpr std::array kBlackwellNodeSpeeds{90., 80., 70., 60., 50., 40., 30., 24., 20., 19., 18.};
-constexpr std::array kBlackwellNetSpeeds{96.,  48., 45.1, 42., 40., 30., 24., 22., 20.,
-                                         17.5, 15., 12.,  6.,  3.,  2.4, 1.2, 0.24};
-
-const std::array kGenerations{
-    Generation{"volta", 70, 20. / 25, kNodeSpeeds, kNetSpeeds},
-    Generation{"ampere", 80, 20. / 25, kNodeSpeeds, kNetSpeeds},
-    Generation{"ada", 89, 20. / 25, kNodeSpeeds, kNetSpeeds},
-    Generation{"hopper", 90, 20.6 / 25, kHopperNodeSpeeds, kHopperNetSpeeds},
-    Generation{"blackwell", 100, 40.1 / 50, kBlackwellNodeSpeeds, kBlackwellNetSpeeds},
-};
 
 /// Equal rings.
 struct Rings {
@@ -57,7 +33,7 @@ Rings most_bandwidth(std::span<const double> speeds, int parts, double rate) {
 
 /// The node's NVLink (one part behind a switch; a direct one for each of its disjoint rings), or
 /// its NICs.
-Rings rings_of(const GroupGeometry& group, const Generation& generation) {
+Rings rings_of(const GroupGeometry& group, const GpuGeneration& generation) {
   if (group.num_nodes() > 1) {
     const int nics = group.num_rails();
     return most_bandwidth(generation.net_speeds, nics, group.inter_bandwidth() / nics / 1e9);
@@ -68,9 +44,9 @@ Rings rings_of(const GroupGeometry& group, const Generation& generation) {
 }
 
 /// ncclTopoDupChannels.
-bool are_doubled(const Rings& rings, const Generation& generation) {
+bool are_doubled(const Rings& rings, const GpuGeneration& generation) {
   if (rings.speed < 25) return false;
-  return generation.compute_capability <= 80 || rings.speed >= 50 || rings.count <= 4;
+  return generation.lowest_capability <= 80 || rings.speed >= 50 || rings.count <= 4;
 }
 
 int power_of_two_up(int count) {
@@ -78,9 +54,9 @@ int power_of_two_up(int count) {
 }
 
 /// Channels that an NVLS of this generation takes (src/transport/nvls.cc).
-int in_switch_channels(const GroupGeometry& group, const Generation& generation) {
-  if (generation.compute_capability < 90) return 0;
-  if (generation.compute_capability < 100) return 16;
+int in_switch_channels(const GroupGeometry& group, const GpuGeneration& generation) {
+  if (generation.lowest_capability < 90) return 0;
+  if (generation.lowest_capability < 100) return 16;
   return group.num_nodes() > 1 ? 32 : 24;
 }
 
@@ -107,12 +83,11 @@ double least_bytes_per_channel(Algorithm algorithm, Protocol protocol, int ranks
 }  // namespace
 
 NcclChannels nccl_channels(const GroupGeometry& group, std::string_view generation) {
-  const auto known = std::find_if(kGenerations.begin(), kGenerations.end(),
-                                  [&](const Generation& row) { return row.name == generation; });
-  if (known == kGenerations.end() || group.num_ranks() < 2) return {};
-  Rings rings = rings_of(group, *known);
-  if (are_doubled(rings, *known)) rings.count = std::min(2 * rings.count, kMostRings);
-  NcclChannels channels{.rings = 2 * rings.count, .in_switch = in_switch_channels(group, *known)};
+  const GpuGeneration& known = find_generation(generation);
+  if (known.node_speeds.empty() || group.num_ranks() < 2) return {};
+  Rings rings = rings_of(group, known);
+  if (are_doubled(rings, known)) rings.count = std::min(2 * rings.count, kMostRings);
+  NcclChannels channels{.rings = 2 * rings.count, .in_switch = in_switch_channels(group, known)};
   channels.messages = power_of_two_up(channels.rings);
   channels.wanted_per_far_peer = wanted_per_far_peer(group);
   channels.per_far_peer =

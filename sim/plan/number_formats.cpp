@@ -17,8 +17,6 @@ constexpr Precision kPrecisions[] = {
     {"nvfp4", Dtype::kFp4, ScaleRecipe::kNvfp4},
 };
 
-bool is_blackwell(std::string_view generation) { return generation == "blackwell"; }
-
 }  // namespace
 
 std::span<const Precision> precisions() { return kPrecisions; }
@@ -32,8 +30,5 @@ std::string_view precision_name(Dtype dtype, ScaleRecipe recipe) {
   });
   return row == std::end(kPrecisions) ? name_of(dtype) : row->name;
 }
-
-bool scales_blocks(std::string_view generation) { return is_blackwell(generation); }
-bool needs_transposed_copies(std::string_view generation) { return !is_blackwell(generation); }
 
 }  // namespace stepcast

@@ -32,9 +32,4 @@ std::span<const Precision> precisions();
 /// The name of such a row; the recipes of tensors and of blocks of 128 are all "fp8".
 std::string_view precision_name(Dtype dtype, ScaleRecipe recipe);
 
-/// Whether tensor cores of that generation multiply blocks with scales of their own.
-bool scales_blocks(std::string_view generation);
-/// NumberFormats::transposed_copies on such devices.
-bool needs_transposed_copies(std::string_view generation);
-
 }  // namespace stepcast

@@ -1,7 +1,6 @@
 #include "sim/plan/smaller_weights.h"
 
 #include <algorithm>
-#include <array>
 #include <string>
 #include <utility>
 
@@ -70,13 +69,8 @@ class SmallerWeightsCheck {
 
 }  // namespace
 
-bool multiplies_sparse(std::string_view generation) {
-  constexpr std::array<std::string_view, 4> kKnown = {"ampere", "ada", "hopper", "blackwell"};
-  return std::ranges::find(kKnown, generation) != kKnown.end();
-}
-
 bool has_frozen_weights(const Model& model, const Training& training) {
-  if (model.composition) return std::ranges::any_of(model.composition->parts, &Part::frozen);
+  if (std::ranges::any_of(composition_of(model).parts, &Part::frozen)) return true;
   const SmallerWeights* const smaller = training.smaller_weights.get();
   return smaller && (smaller->frozen_embedding || smaller->frozen_layers > 0);
 }

@@ -32,9 +32,6 @@ struct SmallerWeights {
   bool sparse = false;
 };
 
-/// Whether GPUs of a generation multiply weights of which two of each four are zero faster.
-bool multiplies_sparse(std::string_view generation);
-
 /// Returns whether any part is frozen. Unlike frozen_parts(), it builds no graph.
 bool has_frozen_weights(const Model& model, const Training& training);
 

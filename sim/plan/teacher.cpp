@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "sim/model/composition.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
@@ -16,8 +17,15 @@ std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const T
     problems.push_back(
         {.path = std::move(path), .message = std::move(message), .unsupported = unsupported});
   };
-  if (teacher.composition) add("teacher.model", "is not supported with \"parts\"", true);
-  if (teacher.composition || model.composition) return problems;
+  const std::optional<LanguageHead> taught = head_of(teacher), own = head_of(model);
+  if (!taught)
+    add("teacher.model",
+        "must end in a single lm_head over the vocabulary of its embedding; use another teacher");
+  if (!taught || !own) return problems;
+  if (taught->tokens != own->tokens || counted_in(teacher) != counted_in(model))
+    add("teacher.model",
+        "makes logits for other tokens than its student; both must read the same samples and "
+        "texts");
   if (teacher.vocab_size != model.vocab_size)
     add("teacher.model", "has " + std::to_string(teacher.vocab_size) + " words, and its student " +
                              std::to_string(model.vocab_size) +

@@ -1,6 +1,7 @@
 #include <utility>
 
 #include "sim/scenario/cluster.h"
+#include "sim/scenario/default_profile.h"
 
 namespace stepcast {
 namespace {
@@ -9,7 +10,8 @@ namespace {
 std::string mismatch(const DeviceProfile& profile, const std::string& device) {
   if (serves(profile, device)) return "";
   return ": profile \"" + profile.name + "\" is for " + profile.device + ", and the nodes have " +
-         device + "; name a profile of that device";
+         device +
+         "; name a profile of that device, or leave device_profile out to get a transferred one";
 }
 
 /// Of a rank that has nobody to talk to.
@@ -51,6 +53,8 @@ void ClusterReader::read_devices(const std::vector<bool>& in_use, std::int64_t n
   cluster.device_of_group.assign(groups.size(), 0);
   for (std::size_t g = 0; g < groups.size(); ++g)
     if (in_use[g]) cluster.device_of_group[g] = device_number(groups[g], g);
+  if (!named("device_profile", own_.device))
+    cluster.device_profile = default_profile(cluster.topology.device, references_.shipped());
   const std::string problem = mismatch(cluster.device_profile, cluster.topology.device.name);
   if (!problem.empty()) problems_.add(named("device_profile", own_.device)->problem(problem));
   if (!problems_.empty()) return;
@@ -83,14 +87,17 @@ std::uint32_t ClusterReader::device_number(const NodeGroup& group, std::size_t n
 void ClusterReader::read_profile_of_group(std::size_t number, DeviceKind& kind) {
   const JsonValue group = topology_->member("node_groups")->elements()[number];
   const auto own = group.member("device_profile");
-  const auto root = references_.follow(own ? *own : *topology_->member("device_profile"),
-                                       &Library::device_profile_file);
+  if (!own) {
+    kind.device_profile = serves(cluster.device_profile, kind.device.name)
+                              ? cluster.device_profile
+                              : default_profile(kind.device, references_.shipped());
+    return;
+  }
+  const auto root = references_.follow(*own, &Library::device_profile_file);
   if (root) kind.device_profile = read_device_profile(*root, problems_);
   if (!root || !problems_.empty()) return;
   const std::string problem = mismatch(kind.device_profile, kind.device.name);
-  if (!problem.empty())
-    problems_.add(own ? own->problem(problem)
-                      : group.problem(problem + " in device_profile of this group"));
+  if (!problem.empty()) problems_.add(own->problem(problem));
 }
 
 NetworkProfile ClusterReader::network_for(const Device& device, std::int64_t num_ranks) {

@@ -21,25 +21,7 @@ constexpr double kFewestOfName = 0.8, kMostOfName = 1.4;
 /// Rates are rounded, too.
 constexpr double kRounding = 1.05;
 
-/// The fastest that a GPU of a generation has. Of links, per direction: all of its NVLinks
-/// together, and a PCIe slot of sixteen lanes; datasheets give NVLink both ways. Of an SM, FLOPs of
-/// dense products in 16 bits a clock, by peaks and clocks of datasheets; those give peaks with
-/// sparsity, too.
-struct Fastest {
-  std::string_view generation;
-  BytesPerSec nvlink, slot;
-  double flops_per_clock;
-};
-constexpr Fastest kFastest[] = {
-    {"pascal", BytesPerSec(80e9), BytesPerSec(16e9), 256},
-    {"volta", BytesPerSec(150e9), BytesPerSec(16e9), 1024},
-    {"turing", {}, BytesPerSec(16e9), 1024},
-    {"ampere", BytesPerSec(300e9), BytesPerSec(32e9), 2048},
-    {"ada", {}, BytesPerSec(32e9), 1024},
-    {"hopper", BytesPerSec(450e9), BytesPerSec(64e9), 4096},
-    {"blackwell", BytesPerSec(900e9), BytesPerSec(128e9), 8192},
-};
-constexpr double kFastestClock = 2.6e9;  ///< Hz, of any of them
+constexpr double kFastestClock = 2.6e9;  ///< Hz, of any GPU
 /// Of a GPU's NVLinks; nodes with fewer than all of them have a third at least.
 constexpr double kLeastShareOfNvlinks = 0.2;
 
@@ -62,11 +44,6 @@ std::optional<double> parameters_in(std::string_view name) {
     at = end;
   }
   return std::nullopt;
-}
-
-const Fastest* fastest_like(const Device& device) {
-  const auto found = std::ranges::find(kFastest, device.generation, &Fastest::generation);
-  return found == std::end(kFastest) ? nullptr : &*found;
 }
 
 /// What NVLink lets one GPU send; zero where there is none, or in a grid.
@@ -114,31 +91,30 @@ class TopologyDoubts {
   }
 
   void look_at_links(const NodeGroup& group, const std::string& path) {
-    const Fastest* fastest = fastest_like(group.device);
-    if (!fastest) return;
+    const BytesPerSec nvlinks = group.device.capabilities().all_nvlinks();
+    const BytesPerSec slot = group.device.capabilities().pcie_bandwidth;
     const Node& node = group.node;
     const std::string gpu = group.device.name;
-    if (fastest->nvlink.value() > 0 && nvlink_rate(node) > fastest->nvlink * kRounding)
-      add(path + ".intra_bandwidth", "lets a GPU send " + to_text(nvlink_rate(node)) +
-                                         ", and the NVLinks of " + gpu + " carry " +
-                                         to_text(fastest->nvlink) +
-                                         " per direction; datasheets add up both directions");
+    if (nvlinks.value() > 0 && nvlink_rate(node) > nvlinks * kRounding)
+      add(path + ".intra_bandwidth",
+          "lets a GPU send " + to_text(nvlink_rate(node)) + ", and the NVLinks of " + gpu +
+              " carry " + to_text(nvlinks) + " per direction; datasheets add up both directions");
     if (node.intra == IntraNode::kNvswitch && node.gpus > ranks_per_gpu_ &&
-        node.intra_bandwidth < fastest->nvlink * kLeastShareOfNvlinks)
-      add(path + ".intra_bandwidth", "lets a GPU send " + to_text(node.intra_bandwidth) +
-                                         ", and the NVLinks of " + gpu + " carry " +
-                                         to_text(fastest->nvlink) +
-                                         " per direction, all together; B is a byte, b a bit");
-    if (node.intra == IntraNode::kPcie && node.intra_bandwidth > fastest->slot * kRounding)
-      add(path + ".intra_bandwidth", "= " + to_text(node.intra_bandwidth) + slot_of(gpu, *fastest));
-    if (node.nics > 0 && node.nic_bandwidth > fastest->slot * kRounding)
+        node.intra_bandwidth < nvlinks * kLeastShareOfNvlinks)
+      add(path + ".intra_bandwidth",
+          "lets a GPU send " + to_text(node.intra_bandwidth) + ", and the NVLinks of " + gpu +
+              " carry " + to_text(nvlinks) + " per direction, all together; B is a byte, b a bit");
+    if (slot.value() == 0) return;
+    if (node.intra == IntraNode::kPcie && node.intra_bandwidth > slot * kRounding)
+      add(path + ".intra_bandwidth", "= " + to_text(node.intra_bandwidth) + slot_of(gpu, slot));
+    if (node.nics > 0 && node.nic_bandwidth > slot * kRounding)
       add(path + ".nic_bandwidth",
-          "= " + to_text(node.nic_bandwidth) + slot_of(gpu, *fastest) +
+          "= " + to_text(node.nic_bandwidth) + slot_of(gpu, slot) +
               "; NICs are sold by the bit, \"400 Gb/s\" say, and B is a byte");
   }
 
-  static std::string slot_of(const std::string& gpu, const Fastest& fastest) {
-    return " is more than the PCIe slot of " + gpu + " carries, some " + to_text(fastest.slot) +
+  static std::string slot_of(const std::string& gpu, BytesPerSec slot) {
+    return " is more than the PCIe slot of " + gpu + " carries, some " + to_text(slot) +
            " per direction";
   }
 
@@ -210,10 +186,9 @@ std::vector<Problem> doubts(const Model& model) {
 }
 
 std::vector<Problem> doubts(const Device& device) {
-  const Fastest* fastest = fastest_like(device);
-  if (!fastest) return {};
-  const FlopsPerSec most(fastest->flops_per_clock * kFastestClock *
-                         static_cast<double>(device.num_sms));
+  const double flops_per_clock = device.capabilities().flops_per_clock;
+  if (flops_per_clock == 0) return {};
+  const FlopsPerSec most(flops_per_clock * kFastestClock * static_cast<double>(device.num_sms));
   std::vector<Problem> all;
   const auto look_at = [&](const char* path, FlopsPerSec peak, double times) {
     if (peak > most * times)

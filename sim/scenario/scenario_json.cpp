@@ -219,8 +219,7 @@ class ScenarioReader {
     }
     if (const auto training = fields_.required_child("training")) {
       const Model& model = scenario_.model;
-      scenario_.training = read_training_of(
-          *training, problems_, counts_samples(model) ? model.composition->samples : "");
+      scenario_.training = read_training_of(*training, problems_, composition_of(model).samples);
       read_load_of(*training);
     }
     constexpr IntegerRange kGpus = {.min = 1, .max = 1'000'000};
@@ -360,7 +359,7 @@ Scenario completed(Scenario scenario, bool on_own_nodes) {
     scenario.topology = placed(std::move(scenario.topology), scenario.placement.nodes);
   if (on_own_nodes) place_ranks(scenario);
   scenario.training.formats.transposed_copies =
-      needs_transposed_copies(scenario.topology.device.generation);
+      scenario.topology.device.capabilities().transposed_copies;
   return scenario;
 }
 

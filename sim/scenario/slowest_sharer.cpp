@@ -7,13 +7,13 @@
 namespace stepcast {
 namespace {
 
-/// Of one layer of each kind, forward and backward.
+/// Of one piece of each kind, forward and backward.
 Seconds attention_time(const Scenario& scenario, const CostModel& costs, std::int64_t context) {
   const Step step(scenario.model, scenario.plan, scenario.training, scenario.traits,
                   find_schedule(scenario.plan), context);
   Seconds sum(0);
-  for (const LayerKind& kind : layer_kinds(scenario.model))
-    for (const Operator& op : layer_graph(scenario.model, step.shape, kind).operators)
+  for (const PartGraph& kind : parts_of(scenario.model).kinds)
+    for (const Operator& op : kind(step.shape).operators)
       if (op.attention_core)
         for (const auto* kernels : {&op.forward, &op.backward})
           for (const KernelCall& call : *kernels) sum += costs.kernel(call.kernel).time;

@@ -46,9 +46,6 @@ struct StackChoice {
 };
 const std::vector<StackChoice>& stack_choices();
 
-/// Generations of GPU that "on" may name.
-std::span<const std::string_view> gpu_generations();
-
 /// Makes the choice called `key` as if a file gave it `value`. Throws Error(kInput) for an unknown
 /// key or value.
 void choose(Stack& stack, std::string_view key, std::string_view value);

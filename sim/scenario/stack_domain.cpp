@@ -63,8 +63,10 @@ bool knows_plan(const StackProfile& stack, const Plan& plan) {
 
 /// Whether the generation came before all that the stack was fitted on.
 bool is_earlier(const std::string& generation, const std::vector<std::string>& fitted) {
-  const std::span<const std::string_view> order = gpu_generations();
-  const auto place = [&](const std::string& name) { return std::ranges::find(order, name); };
+  const std::span<const GpuGeneration> order = gpu_generations();
+  const auto place = [&](const std::string& name) {
+    return std::ranges::find(order, name, &GpuGeneration::name);
+  };
   return place(generation) != order.end() &&
          std::ranges::all_of(
              fitted, [&](const std::string& other) { return place(generation) < place(other); });

@@ -8,6 +8,7 @@
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/scenario/stack_changes.h"
+#include "sim/topology/generation.h"
 
 namespace stepcast {
 namespace {
@@ -17,9 +18,6 @@ constexpr double kOwnFiguresSigma = 0.05;
 /// Of a copy that says "fitted" with other figures than those that were.
 constexpr double kChangedCopySigma = 0.1;
 constexpr int kLongestChain = 8;
-
-constexpr std::array<std::string_view, 9> kGenerations = {
-    "pascal", "volta", "turing", "ampere", "ada", "hopper", "blackwell", "cdna3", "cpu"};
 
 void read_software(const JsonValue& value, Problems& problems, Software& software) {
   Fields fields(value, problems);
@@ -45,8 +43,6 @@ std::string plain_text(const JsonValue& value) {
 }
 
 }  // namespace
-
-std::span<const std::string_view> gpu_generations() { return kGenerations; }
 
 void note_change(Stack& stack, const std::string& change, double sigma) {
   StackProfile& profile = stack.profile;
@@ -126,10 +122,12 @@ void StackReader::read_generations(const JsonValue& on, Stack& stack) {
   for (const std::string& generation : on.keys()) {
     if (generation == "comment") continue;
     const JsonValue own = *on.member(generation);
-    if (std::ranges::find(kGenerations, generation) == kGenerations.end())
-      problems_.add(
-          own.problem(": no generation of GPU; known: pascal, volta, turing, ampere, ada, "
-                      "hopper, blackwell, cdna3, cpu"));
+    if (generation != generation_ && find_generation(generation).name.empty()) {
+      std::string known;
+      for (const GpuGeneration& row : gpu_generations())
+        known += (known.empty() ? "" : ", ") + row.name;
+      problems_.add(own.problem(": no generation of GPU; known: " + known));
+    }
     Stack there = on_any;
     Fields fields(own, problems_);
     apply(fields, false, there);

@@ -6,6 +6,8 @@
 
 #include "sim/lowering/lower.h"
 #include "sim/model/parts.h"
+#include "sim/model/tasks.h"
+#include "sim/plan/rules/schedule_rules.h"
 #include "sim/search/idle_costs.h"
 
 namespace stepcast {
@@ -159,33 +161,101 @@ std::array<BlockId, kNumPasses> blocks_of(const Program& program, const Plan& pl
   return blocks;
 }
 
+/// Kernels outside the layers are the embedding's or the head's, by their place in the pass.
+void add_kernels(const Block& block, const std::vector<double>& seconds, std::size_t pass,
+                 WholeModel& whole) {
+  bool is_head = pass != static_cast<std::size_t>(Pass::kForward);
+  for (std::size_t i = 0; i < block.ops.size(); ++i) {
+    const Origin& origin = block.ops[i].origin;
+    if (!std::holds_alternative<Compute>(block.ops[i].what) || origin.phase == Phase::kGradientSync)
+      continue;
+    if (origin.layer >= 0) is_head = pass == static_cast<std::size_t>(Pass::kForward);
+    const std::size_t piece = origin.layer < 0 && is_head
+                                  ? whole.kernels.size() - 1
+                                  : static_cast<std::size_t>(origin.layer + 1);
+    whole.kernels[piece][pass] += seconds[i];
+  }
+}
+
+void add_memory(const Program& program, const Block& forward, WholeModel& whole) {
+  const auto size_in = [](const Buffer& buffer, BufferCategory category) {
+    return buffer.category == category && !buffer.on_host ? buffer.size.value() : 0;
+  };
+  using enum BufferCategory;
+  for (const Buffer& buffer : program.buffers) {
+    whole.weights += size_in(buffer, kParameters) + size_in(buffer, kGradients);
+    whole.optimizer += size_in(buffer, kOptimizerState);
+  }
+  for (const Op& op : forward.ops) {
+    if (const auto* const taken = std::get_if<Alloc>(&op.what))
+      whole.kept += size_in(program.buffers[taken->buffer], kActivations);
+    if (const auto* const freed = std::get_if<Free>(&op.what))
+      whole.kept -= size_in(program.buffers[freed->buffer], kActivations);
+  }
+}
+
 }  // namespace
 
 Model small_model(const Model& model, const LayerKind& kind) {
   return with_layers(model, kind, kLayers);
 }
 
-const ModelPasses& PassTable::of(const Plan& plan) {
-  const bool splits = find_schedule(plan).splits_backward;
-  const bool repeats = scenario_.training.global_batch_size > plan.dp * plan.micro_batch_size;
-  const auto [at, is_new] = entries_.try_emplace(
-      Key{plan.tp, plan.cp, plan.sequence_parallel, plan.micro_batch_size, plan.recompute, splits,
-          plan.zero_stage < 2 ? 0 : plan.zero_stage, plan.dp > 1, repeats,
-          plan.zero_stage < 2 ? 0 : plan.replicas.shard_group, plan.replicas.reshard_after_forward,
-          plan.replicas.reshard_root, plan.cp_exchange, plan.cp_heads, plan.experts.ranks,
-          plan.experts.tensor_ranks, plan.experts == ExpertPlan{} ? 0 : plan.dp,
-          plan.replicas.secondary_group});
-  ModelPasses& entry = at->second;
-  if (!is_new) return entry;
-  const Plan small = small_plan(scenario_, plan, splits);
+PassTable::Key PassTable::key_of(const Plan& plan) const {
+  return {plan.tp,
+          plan.cp,
+          plan.sequence_parallel,
+          plan.micro_batch_size,
+          plan.recompute,
+          find_schedule(plan).splits_backward,
+          plan.zero_stage < 2 ? 0 : plan.zero_stage,
+          plan.dp > 1,
+          microbatches(plan, scenario_.training) > 1,
+          plan.zero_stage < 2 ? 0 : plan.replicas.shard_group,
+          plan.replicas.reshard_after_forward,
+          plan.replicas.reshard_root,
+          plan.cp_exchange,
+          plan.cp_heads,
+          plan.experts.ranks,
+          plan.experts.tensor_ranks,
+          plan.experts == ExpertPlan{} ? 0 : plan.dp,
+          plan.replicas.secondary_group};
+}
+
+Program PassTable::small_program(const Model& model, const Plan& small, const Plan& plan) const {
   Training training = scenario_.training;
-  training.global_batch_size = small.dp * small.micro_batch_size * (repeats ? 2 : 1);
+  training.global_batch_size =
+      small.dp * small.micro_batch_size * std::min<std::int64_t>(microbatches(plan, training), 2);
   Traits traits = scenario_.traits;
   traits.stage_balance = StageBalance::kBalanced;
+  return lower_stage(model, small, training, traits, 0);
+}
+
+const WholeModel& PassTable::whole_model(const Plan& plan) {
+  const auto [at, is_new] = whole_models_.try_emplace(key_of(plan));
+  WholeModel& whole = at->second;
+  if (!is_new) return whole;
+  whole.kernels.resize(static_cast<std::size_t>(scenario_.model.num_layers) + 2);
+  if (!tasks_of(scenario_.model).empty()) return whole;  // Its microbatches differ.
+  const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);
+  const Program program = small_program(scenario_.model, small, plan);
+  const IdleCosts costs = idle_costs(program, models_);
+  const auto blocks = blocks_of(program, small);
+  for (std::size_t pass = 0; pass < kNumPasses; ++pass)
+    if (blocks[pass] != kNone)
+      add_kernels(program.blocks[blocks[pass]], costs.kernels[blocks[pass]], pass, whole);
+  add_memory(program, program.blocks[blocks.front()], whole);
+  return whole;
+}
+
+const ModelPasses& PassTable::of(const Plan& plan) {
+  const auto [at, is_new] = entries_.try_emplace(key_of(plan));
+  ModelPasses& entry = at->second;
+  if (!is_new) return entry;
+  const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);
   PartPasses embedding, head;
   for (const LayerKind& kind : layer_kinds(scenario_.model)) {
     const Model model = small_model(scenario_.model, kind);
-    const Program program = lower_stage(model, small, training, traits, 0);
+    const Program program = small_program(model, small, plan);
     const IdleCosts costs = idle_costs(program, models_);
     Reader reader(program, costs, plan.zero_stage > 1, entry.transfers);
     PartPasses layer;

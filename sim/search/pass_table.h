@@ -39,6 +39,13 @@ struct ModelPasses {
   std::vector<ChannelTransfer> transfers;
 };
 
+/// What one microbatch takes of a whole model on one stage. A composed model has no small version.
+struct WholeModel {
+  std::vector<std::array<double, kNumPasses>> kernels;  ///< seconds, by piece and Pass
+  /// Bytes of parameters and gradients, of optimizer state, and of activations between the passes.
+  std::int64_t weights = 0, optimizer = 0, kept = 0;
+};
+
 /// A model of two layers of that kind.
 Model small_model(const Model& model, const LayerKind& kind);
 
@@ -50,15 +57,22 @@ class PassTable {
 
   /// References stay good. Throws what lowering and costs throw.
   const ModelPasses& of(const Plan& plan);
+  /// Without zero_stage 2 or 3, the optimizer's state is not sharded in it.
+  const WholeModel& whole_model(const Plan& plan);
 
  private:
   using Key = std::tuple<std::int64_t, std::int64_t, bool, std::int64_t, Recompute, bool,
                          std::int64_t, bool, bool, std::int64_t, bool, bool, ContextExchange,
                          std::int64_t, std::int64_t, std::int64_t, std::int64_t, std::int64_t>;
 
+  Key key_of(const Plan& plan) const;
+  /// Lowers one stage with as few replicas and microbatches as make a difference.
+  Program small_program(const Model& model, const Plan& small, const Plan& plan) const;
+
   const Scenario& scenario_;
   const std::vector<CostModel>& models_;
   std::map<Key, ModelPasses> entries_;
+  std::map<Key, WholeModel> whole_models_;
 };
 
 }  // namespace stepcast

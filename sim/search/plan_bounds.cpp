@@ -48,6 +48,7 @@ void PlanBounds::enter_grid(const Plan& plan) {
 
 PlanBound PlanBounds::of(const Plan& plan) {
   enter_grid(plan);
+  if (scenario_.model.composition) return of_composed_model(plan);
   if (differs_by_layer(plan.recompute)) return of_partly_recomputed(plan);
   const ModelPasses& passes = passes_.of(plan);
   const Cut& cut = cut_for(plan);
@@ -72,6 +73,43 @@ PlanBound PlanBounds::of_partly_recomputed(Plan plan) {
   PlanBound bound;
   if (memory <= kDoesNotFitFrom) bound = time_bound(plan, passes, cut_for(plan), count);
   bound.memory_share = memory;
+  return bound;
+}
+
+/// The time is that of the kernels of the slowest stage, and of the way to it and back. The memory
+/// is the mean over the stages, with one microbatch in flight.
+PlanBound PlanBounds::of_composed_model(Plan plan) {
+  const bool keeps_less = differs_by_layer(plan.recompute) || plan.replicas.offload_activations;
+  if (differs_by_layer(plan.recompute)) plan.recompute = Recompute::kNone;
+  const WholeModel& whole = passes_.whole_model(plan);
+  const Schedule& schedule = find_schedule(plan);
+  const auto stages = static_cast<std::uint32_t>(plan.pp);
+  const double count =
+      static_cast<double>(microbatches(plan, scenario_.training)) / schedule.copies;
+  const bool waits = schedule.copies == 1 && !(plan.stages && plan.stages->post_validation);
+  std::vector<double> busy(stages), idle(stages, -1);
+  double way = 0;
+  std::uint32_t number = 0;
+  for (const Chunk& chunk :
+       placed_parts(scenario_.model, plan, scenario_.traits.stage_balance, schedule.copies)) {
+    const std::uint32_t stage = schedule.place(number++, stages).stage;
+    if (idle[stage] < 0) idle[stage] = waits ? way : 0;
+    const std::int64_t end = chunk.first_layer + chunk.num_layers + (chunk.head ? 2 : 1);
+    for (std::int64_t piece = chunk.embedding ? 0 : chunk.first_layer + 1; piece < end; ++piece) {
+      const auto [forward, backward, weights] = whole.kernels[static_cast<std::size_t>(piece)];
+      busy[stage] += count * (forward + backward + weights);
+      way += forward + (schedule.splits_backward ? 0 : backward);
+    }
+  }
+  PlanBound bound;
+  for (std::uint32_t stage = 0; stage < stages; ++stage) {
+    bound.step_time = std::max(bound.step_time, Seconds(idle[stage] + busy[stage]));
+    bound.compute += Seconds(busy[stage] / stages);
+  }
+  std::int64_t optimizer = whole.optimizer / (plan.zero_stage == 1 ? plan.sharers() * plan.tp : 1);
+  if (plan.replicas.offload != Offload::kNone) optimizer = 0;
+  bound.memory_share = share_of(static_cast<double>(whole.weights + optimizer) / stages,
+                                keeps_less ? 0 : static_cast<double>(whole.kept) / stages);
   return bound;
 }
 
@@ -292,6 +330,7 @@ void PlanBounds::add_issue(const Part& part, const ModelPasses& of, PipelineTime
 }
 
 PlanBound PlanBounds::sharpened(const Plan& plan, const PlanBound& bound) {
+  if (scenario_.model.composition) return bound;
   // Where steps overlap, when a stage begins and ends says nothing of the step.
   if (plan.pp == 1 || (plan.stages && plan.stages->post_validation)) return bound;
   const Schedule& schedule = find_schedule(plan);

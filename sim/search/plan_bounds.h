@@ -84,6 +84,7 @@ class PlanBounds {
 
   void enter_grid(const Plan& plan);
   PlanBound of_partly_recomputed(Plan plan);
+  PlanBound of_composed_model(Plan plan);
   const Cut& cut_for(const Plan& plan);
   const InFlight& in_flight(const Plan& plan, std::uint32_t stage, std::int64_t microbatches);
   const OfPasses& times_of(const ModelPasses& passes);

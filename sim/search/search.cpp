@@ -91,14 +91,17 @@ int twos(std::int64_t number) { return std::countr_zero(static_cast<std::uint64_
 
 /// The question as it is searched. 126 layers divide into few pipelines, and 128 into many: where
 /// nobody says how layers lie, embedding and loss count as one each, if that gives more choice.
+/// The unequal pieces of a composed model are balanced by their cost.
 Scenario searched(const OpenScenario& open) {
   Scenario scenario = open.scenario;
   const std::int64_t layers = scenario.model.num_layers;
-  if (!open.has_plan && !scenario.plan.stage_balance &&
-      scenario.traits.stage_balance == StageBalance::kUniform && twos(layers + 2) > twos(layers)) {
-    scenario.plan.stage_balance = StageBalance::kEndsMinusOne;
-    scenario.traits.stage_balance = StageBalance::kEndsMinusOne;
-  }
+  if (open.has_plan || scenario.plan.stage_balance ||
+      scenario.traits.stage_balance != StageBalance::kUniform)
+    return scenario;
+  if (scenario.model.composition)
+    scenario.plan.stage_balance = scenario.traits.stage_balance = StageBalance::kByComputeCost;
+  else if (twos(layers + 2) > twos(layers))
+    scenario.plan.stage_balance = scenario.traits.stage_balance = StageBalance::kEndsMinusOne;
   return scenario;
 }
 
@@ -401,11 +404,6 @@ class Search {
 
 SearchResult search(const std::vector<OpenScenario>& questions, const SearchOptions& options) {
   STEPCAST_CHECK(!questions.empty(), "a search needs a question");
-  if (const Scenario& first = questions.front().scenario; first.model.composition)
-    throw Error(ErrorKind::kUnsupported,
-                first.file + ": a search chooses plans of transformers, and " + first.model.name +
-                    " is made of parts; give the scenario a plan, and change it with `stepcast "
-                    "predict --set plan.dp=...`");
   return Search(questions, options).run();
 }
 

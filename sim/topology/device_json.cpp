@@ -47,6 +47,9 @@ Device read_device(JsonValue value, Problems& problems) {
   device.num_sms = fields.integer("num_sms", {.min = 1, .max = 4096});
   device.power_limit = fields.quantity<Watts>("power_limit");
   device.idle_power = fields.quantity<Watts>("idle_power");
+  if (const Capabilities own = read_capabilities(fields, device.capabilities());
+      own != device.capabilities())
+    device.own_capabilities = own;
   device.source = fields.text("source", "");
   if (problems.all().size() == mistakes && device.idle_power > device.power_limit)
     fields.reject("idle_power",

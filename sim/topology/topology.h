@@ -4,10 +4,12 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "sim/base/json_fields.h"
+#include "sim/topology/generation.h"
 
 namespace stepcast {
 
@@ -24,8 +26,12 @@ struct Device {
   Watts power_limit;
   Watts idle_power;
   std::string source;  ///< where the figures come from; empty: not said
+  std::optional<Capabilities> own_capabilities = {};  ///< where they differ from the generation's
 
   FlopsPerSec peak(Dtype dtype) const;
+  const Capabilities& capabilities() const {
+    return own_capabilities ? *own_capabilities : find_generation(generation).capabilities;
+  }
 };
 
 enum class IntraNode : std::uint8_t {

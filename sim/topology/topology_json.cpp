@@ -277,7 +277,7 @@ Topology read_topology(JsonValue value, Problems& problems,
   Topology topology;
   topology.name = fields.text("name");
   topology.device = read_named_device(fields, problems, find_device);
-  topology.device_profile = name_of_profile(fields, "device_profile");
+  topology.device_profile = name_of_profile(fields, "device_profile", "");
   read_size(fields, problems, topology, find_device);
   // One GPU has nobody to talk to.
   topology.network_profile = topology.num_gpus() == 1

@@ -155,17 +155,31 @@ TEST(Experts, OverlapTwoMicrobatchesWithShardedWeights) {
                 plan("zero 3, dualpipe-v", 2, 1, 2, all(overlap, split_weights, pairs_in_a_v))});
 }
 
+/// Compares the losses only, where gradients are overwritten or differ between ranks.
+void expect_same_losses(TinyTraining base, const std::vector<Case>& cases) {
+  base.steps = 4;
+  const Outcome one = train(base);
+  for (const Case& c : cases) {
+    TinyTraining changed = base;
+    c.change(changed);
+    const Outcome other = train(changed);
+    EXPECT_LE(distance(one, other).loss, 3e-6) << c.name;
+    EXPECT_TRUE(other.peaks_equal_the_walk) << c.name;
+  }
+}
+
 TEST(Experts, TrainAlikeWithOptimizersThatWorkByTensor) {
   for (const std::string optimizer : {"muon", "lamb", "adafactor"}) {
     SCOPED_TRACE(optimizer);
     TinyTraining tiny = mixture();
     tiny.training.optimizer = optimizer;
+    tiny.model.vocab_size = 32;  // Rows that pad a vocabulary would count in its norm.
     std::vector<Case> cases = {plan("tp 2", 1, 2, 1, sequence_parallel),
                                plan("ep 2, etp 2", 4, 1, 1, experts(2, 2)),
                                plan("ep 2", 4, 1, 1, experts(2))};
     if (optimizer != "adafactor")
       cases.push_back(plan("ep 2, zero 1", 4, 1, 1, all(experts(2), zero)));
-    expect_same(tiny, cases, 3);
+    expect_same_losses(tiny, cases);
   }
 }
 
@@ -173,22 +187,14 @@ TEST(Experts, TrainAlikeWithOptimizersThatWorkByTensor) {
 TEST(Experts, TrainAlikeInSitesAndWithCompression) {
   TinyTraining tiny = mixture();
   tiny.training.optimizer = "sgd";
-  tiny.steps = 4;
-  const Outcome one = train(tiny);
   const auto sites = all(one_sequence, experts(2), [](TinyTraining& t) { t.plan.sites = 2; });
   const auto compressed = [](TinyTraining& t) {
     t.plan.gradient_compression = {.method = "power_sgd", .rank = 1024};
   };
-  for (const Case& c :
-       {plan("sites", 8, 1, 1, sites), plan("sites, zero 1", 8, 1, 1, all(sites, zero)),
-        plan("sites, HSDP", 8, 1, 1, all(sites, replicas(3, {.shard_group = 2}))),
-        plan("PowerSGD", 4, 1, 1, all(experts(2), compressed))}) {
-    TinyTraining changed = tiny;
-    c.change(changed);
-    const Outcome other = train(changed);
-    EXPECT_LE(distance(one, other).loss, 3e-6) << c.name;
-    EXPECT_TRUE(other.peaks_equal_the_walk) << c.name;
-  }
+  expect_same_losses(
+      tiny, {plan("sites", 8, 1, 1, sites), plan("sites, zero 1", 8, 1, 1, all(sites, zero)),
+             plan("sites, HSDP", 8, 1, 1, all(sites, replicas(3, {.shard_group = 2}))),
+             plan("PowerSGD", 4, 1, 1, all(experts(2), compressed))});
 }
 
 TEST(Experts, WithAGateOnTheSharedOnes) {

@@ -174,15 +174,6 @@ TEST(Muon, TellsSquareMatricesApartByHowTheyAreSplit) {
   expect_same_losses("muon", {plan("dp 2, tp 2", 2, 2, 1)}, square);
 }
 
-TEST(Optimizers, OfWholeMatricesAreRefusedForExpertsWhereverTheyLie) {
-  for (const char* optimizer : {"muon", "adafactor"}) {
-    TinyTraining tiny = llama();
-    tiny.model.experts = {.count = 4, .per_token = 2, .ffn_hidden_size = 24};
-    tiny.training.optimizer = optimizer;
-    EXPECT_THROW(lower(tiny.model, tiny.plan, tiny.training, tiny.traits), Error) << optimizer;
-  }
-}
-
 TEST(Adafactor, TrainsAlikeUnderEveryPlan) {
   expect_same_losses("adafactor",
                      {plan("dp 2", 2, 1, 1), plan("tp 2", 1, 2, 1), plan("tp 4, pp 2", 1, 4, 2)});

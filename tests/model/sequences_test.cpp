@@ -44,7 +44,7 @@ OperatorGraph layer(const Model& model, const LocalShape& shape, std::int64_t as
     form.asks = {.tensor = graph.activation("encoder", shape.batch * asked * model.hidden_size),
                  .tokens = asked,
                  .width = model.hidden_size};
-  const auto output = add_layer_of_form(graph, graph.begin_with_input(), form);
+  const auto output = add_layer(graph, graph.begin_with_input(), form);
   return std::move(graph).finish(output);
 }
 

@@ -53,8 +53,8 @@ std::vector<StackEntry> stack_entries(const Library& library) {
                      .fitted_on = {},
                      .fitted_to = any.software.fitted_to,
                      .use = any.software.use};
-    for (const std::string_view generation : gpu_generations()) {
-      const std::string on(generation);
+    for (const GpuGeneration& generation : gpu_generations()) {
+      const std::string& on = generation.name;
       const StackProfile profile = load_stack(name, library, on).profile;
       if (profile.grade <= Grade::kFitted &&
           std::ranges::find(profile.fitted_generations, on) != profile.fitted_generations.end())

@@ -63,9 +63,7 @@ std::vector<Control> controls_of(const Scenario& scenario) {
   const Plan& plan = scenario.plan;
   const std::int64_t gpus = scenario.num_gpus, of_node = scenario.topology.node.gpus;
   const std::string samples =
-      scenario.model.composition && !scenario.model.composition->samples.empty()
-          ? scenario.model.composition->samples
-          : "sequences";
+      counts_samples(scenario.model) ? counted_in(scenario.model) : "sequences";
   std::vector<Control> controls = {
       powers("num_gpus", "GPUs", gpus, scenario.topology.num_gpus()),
       powers("plan.tp", "tensor parallel (tp)", plan.tp, std::min(gpus, of_node)),

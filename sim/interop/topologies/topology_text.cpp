@@ -9,22 +9,6 @@
 namespace stepcast {
 namespace {
 
-/// NVIDIA's architecture white papers (V100 2017, A100 2020, H100 2022, Blackwell 2024): NVLinks of
-/// a GPU, each so fast in either direction; compute capabilities by the CUDA programming guide.
-struct Generation {
-  std::string_view name;
-  std::int64_t lowest_capability, highest_capability;
-  std::int64_t nvlinks;
-  BytesPerSec nvlink_bandwidth;
-};
-constexpr std::array kGenerations = {
-    Generation{"volta", 70, 72, 6, BytesPerSec(25e9)},
-    Generation{"ampere", 80, 87, 12, BytesPerSec(25e9)},
-    Generation{"ada", 89, 89, 0, BytesPerSec(0)},
-    Generation{"hopper", 90, 90, 18, BytesPerSec(25e9)},
-    Generation{"blackwell", 100, 121, 18, BytesPerSec(50e9)},
-};
-
 std::string text_of(BytesPerSec rate) { return number_text(rate.value() / 1e9) + " GB/s"; }
 
 /// What the topology says of its node, once all gaps are filled.
@@ -48,7 +32,6 @@ class Describer {
   std::string text() {
     require(options_.name, "--name", "what the topology is called");
     require(options_.device, "--device", "`stepcast list devices` shows which there are");
-    require(options_.device_profile, "--device-profile", "`stepcast list device_profiles`");
     require(options_.network_profile, "--network-profile", "`stepcast list network_profiles`");
     if (options_.num_nodes < 1)
       missing("--nodes", "the file describes one node; how many are there?");
@@ -127,65 +110,61 @@ class Describer {
   }
 
   void settle_joints() {
-    const auto generation = std::ranges::find(kGenerations, device_->generation, &Generation::name);
-    STEPCAST_CHECK(generation != kGenerations.end(), "a device of an unknown generation was read");
+    const GpuGeneration& generation = find_generation(device_->generation);
     const std::int64_t capability = sketch_.compute_capability;
-    if (capability != 0 &&
-        (capability < generation->lowest_capability || capability > generation->highest_capability))
+    if (capability != 0 && generation.highest_capability != 0 &&
+        (capability < generation.lowest_capability || capability > generation.highest_capability))
       throw Error(ErrorKind::kInput, "--device " + device_->name + " is of generation " +
                                          device_->generation + ", but the file describes sm" +
                                          std::to_string(capability));
-    if (sketch_.joints == Joints::kAllAlike) tell_switch_from_mesh(*generation);
+    if (sketch_.joints == Joints::kAllAlike) tell_switch_from_mesh();
     switch (sketch_.joints) {
       case Joints::kPcie:
-        return describe_pcie(*generation);
+        return describe_pcie();
       case Joints::kPairs:
-        check_nvlinks(*generation);
+        check_nvlinks();
         node_.intra = "mesh";
         node_.mesh = sketch_.nvlinks;
-        node_.intra_bandwidth = nvlink(*generation);
+        node_.intra_bandwidth = nvlink();
         return;
       case Joints::kNvswitch:
       case Joints::kAllAlike:
-        check_nvlinks(*generation);
+        check_nvlinks();
         node_.intra = "nvswitch";
-        node_.intra_bandwidth = nvlink(*generation) * static_cast<double>(sketch_.switch_nvlinks);
+        node_.intra_bandwidth = nvlink() * static_cast<double>(sketch_.switch_nvlinks);
     }
   }
 
-  /// Ampere's cards with GDDR6 have slower links than those with HBM: 14.0625 GB/s (GA102 white
-  /// paper, 2020: four links make 56.25 GB/s each way).
-  BytesPerSec nvlink(const Generation& generation) {
-    constexpr BytesPerSec kSlowestHbm{1.2e12}, kLinkOfGa102{14.0625e9};
-    const bool is_ga102 = generation.name == "ampere" && device_->memory_bandwidth < kSlowestHbm;
+  BytesPerSec nvlink() {
     return quantity<BytesPerSec>(options_.nvlink_bandwidth, "--nvlink-bandwidth",
-                                 is_ga102 ? kLinkOfGa102 : generation.nvlink_bandwidth,
+                                 device_->capabilities().nvlink_bandwidth,
                                  "the rate of one NVLink");
   }
 
   /// Every pair shows the same number. In a mesh, a GPU has that many links to each of the others;
   /// where it has not so many, they all lead to NVSwitches.
-  void tell_switch_from_mesh(const Generation& generation) {
+  void tell_switch_from_mesh() {
     const std::int64_t each = sketch_.nvlinks.front().count;
-    const bool mesh = each * (sketch_.gpus - 1) <= generation.nvlinks;
+    const bool mesh = each * (sketch_.gpus - 1) <= device_->capabilities().nvlinks;
     sketch_.joints = mesh ? Joints::kPairs : Joints::kNvswitch;
     if (!mesh) sketch_.switch_nvlinks = each;
   }
 
-  void check_nvlinks(const Generation& generation) {
+  void check_nvlinks() {
     std::vector<std::int64_t> links(static_cast<std::size_t>(sketch_.gpus), sketch_.switch_nvlinks);
     if (sketch_.joints != Joints::kNvswitch)
       for (const MeshLink& link : sketch_.nvlinks)
         for (const std::int64_t gpu : {link.a, link.b})
           links[static_cast<std::size_t>(gpu)] += link.count;
     const std::int64_t most = *std::ranges::max_element(links);
-    if (most > generation.nvlinks)
-      throw Error(ErrorKind::kInput,
-                  "--device " + device_->name + " has " + std::to_string(generation.nvlinks) +
-                      " NVLinks, but the file describes a GPU with " + std::to_string(most));
+    if (most > device_->capabilities().nvlinks)
+      throw Error(ErrorKind::kInput, "--device " + device_->name + " has " +
+                                         std::to_string(device_->capabilities().nvlinks) +
+                                         " NVLinks, but the file describes a GPU with " +
+                                         std::to_string(most));
   }
 
-  void describe_pcie(const Generation& generation) {
+  void describe_pcie() {
     if (sketch_.gpus > 1 && sketch_.nvlinks.empty() &&
         device_->name.find("SXM") != std::string::npos)
       throw Error(ErrorKind::kInput,
@@ -199,9 +178,9 @@ class Describer {
                               "the rate of a GPU's slot, such as \"31.5 GB/s\" for Gen4 x16");
     describe_sockets();
     if (sketch_.nvlinks.empty()) return;
-    check_nvlinks(generation);
+    check_nvlinks();
     node_.mesh = sketch_.nvlinks;
-    node_.nvlink_bandwidth = nvlink(generation);
+    node_.nvlink_bandwidth = nvlink();
   }
 
   void describe_sockets() {
@@ -274,7 +253,7 @@ class Describer {
       json.member("kind", "single_switch");
       json.end_object();
     }
-    json.member("device_profile", options_.device_profile);
+    if (!options_.device_profile.empty()) json.member("device_profile", options_.device_profile);
     json.member("network_profile", options_.network_profile);
     json.member("source", sketch_.source);
     json.member("comment", comment());

@@ -27,7 +27,7 @@ std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& g
     // Where the teacher has layers of several kinds, stages count as different.
     if (step.teacher)
       shape.insert(shape.end(), {static_cast<std::uint32_t>(chunk.num_taught),
-                                 layer_kinds(step.teacher->model).size() > 1 ? stage : 0});
+                                 parts_of(step.teacher->model).kinds.size() > 3 ? stage : 0});
     for (std::int64_t layer = 0; layer < chunk.num_layers; ++layer)
       shape.push_back(static_cast<std::uint32_t>(graphs.layer(chunk.first_layer + layer)));
   }

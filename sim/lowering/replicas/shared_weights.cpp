@@ -1,6 +1,7 @@
 #include "sim/lowering/replicas/shared_weights.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 namespace stepcast {
@@ -236,15 +237,19 @@ void SharedWeights::reduce(Graphs graphs) {
   wires_.clear();
   CollectiveOp dense{.stream = Stream::kData, .size = Bytes(0), .dtype = step_.reduced_dtype()};
   CollectiveOp experts = dense;
-  std::vector<View> shards;
-  std::int64_t elements = 0;
+  struct Shards {
+    std::vector<View> views;
+    std::int64_t elements = 0;
+  };
+  std::array<Shards, 2> shards;  // of experts, of dense weights
   for (const WeightBuffers* weights : weights_of(graphs)) {
     const ParameterGroup& group = weights->group();
     const BufferId wire = wires_.emplace_back(wire_of(*weights));
-    elements += group.shard_of(weights->count());
+    Shards& of_group = shards[group.is_dense() ? 1 : 0];
+    of_group.elements += group.shard_of(weights->count());
     for (const WeightRun& run : weights->placement->runs) {
       const View whole = WeightBuffers::run_in(wire, run);
-      const View& own = shards.emplace_back(weights->shard_in(wire, run));
+      const View& own = of_group.views.emplace_back(weights->shard_in(wire, run));
       if (group.data.size == 1) continue;
       CollectiveOp& op = group.is_dense() ? dense : experts;
       op.channel = weights->data->channel;
@@ -257,9 +262,10 @@ void SharedWeights::reduce(Graphs graphs) {
   if (dense.parts.empty()) return;
   if (!experts.parts.empty()) writer_.collective(std::move(experts), reduced_);
   writer_.collective(std::move(dense), reduced_);
-  summed_ = step_.defers_all_reduce()
-                ? reduced_
-                : shard_groups_.add_up(shards, elements, step_.reduced_dtype(), reduced_);
+  summed_ = reduced_;
+  for (const auto& [views, elements] : shards)
+    if (!views.empty() && !step_.defers_all_reduce())
+      summed_ = shard_groups_.add_up(views, elements, step_.reduced_dtype(), reduced_);
 }
 
 void SharedWeights::add(Graphs graphs) {

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <span>
 
-#include "sim/model/layers/hidden_states.h"
-#include "sim/model/layers/stored_logits.h"
 #include "sim/plan/teacher.h"
 
 namespace stepcast {
@@ -31,17 +29,10 @@ Step teaching_step(const Step& student, const Plan& plan) {
   Step step(student.teacher->model, plan, training, student.traits, student.schedule,
             student.shape.cp_index);
   step.teaches = true;
+  step.shape.distillation = {.role = Distillation::Role::kTeacher,
+                             .hidden_weight = student.teacher->hidden_weight};
   step.without_operands = student.without_operands;
   return step;
-}
-
-ModelParts teaching_parts(const Teacher& teacher) {
-  ModelParts parts = parts_of(teacher.model);
-  parts.kinds.back() = [&](const LocalShape& shape) {
-    return teacher.hidden_weight > 0 ? head_that_teaches_states(teacher.model, shape)
-                                     : teaching_head_graph(teacher.model, shape);
-  };
-  return parts;
 }
 
 }  // namespace
@@ -49,20 +40,7 @@ ModelParts teaching_parts(const Teacher& teacher) {
 TeacherGraphs::TeacherGraphs(const Step& student)
     : plan(teaching_plan(student.plan)),
       step(teaching_step(student, plan)),
-      graphs(step, teaching_parts(*student.teacher), {}, {}) {}
-
-ModelParts trained_parts(const Model& model, const Training& training) {
-  ModelParts parts = parts_of(model);
-  if (training.teacher && training.teacher->hidden_weight > 0)
-    parts.kinds.back() = [&](const LocalShape& shape) {
-      return head_that_learns_states(model, shape, training.teacher->hidden_weight);
-    };
-  if (training.teacher && !training.teacher->runs())
-    parts.kinds.back() = [&](const LocalShape& shape) {
-      return head_that_learns_stored_logits(model, shape, training.teacher->top_k);
-    };
-  return parts;
-}
+      graphs(step, parts_of(student.teacher->model), {}, {}) {}
 
 void place_teacher(const Teacher& teacher, std::uint32_t copies, std::vector<Chunk>& parts) {
   const auto takes_layers = [&](const Chunk& part) {

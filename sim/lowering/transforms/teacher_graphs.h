@@ -20,9 +20,6 @@ struct TeacherGraphs {
   ModelGraphs graphs;
 };
 
-/// Returns parts_of(), with the head that the teacher asks for, if any. Keeps the references.
-ModelParts trained_parts(const Model& model, const Training& training);
-
 /// Shares out the teacher's layers over the parts of its student, or over those without layers, as
 /// evenly as goes. `copies` of the parts lie one behind the other.
 void place_teacher(const Teacher& teacher, std::uint32_t copies, std::vector<Chunk>& parts);

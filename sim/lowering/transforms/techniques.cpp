@@ -26,8 +26,7 @@ constexpr Technique kTechniques[] = {
     {"shared experts beside their rows",  // before those that run steps again, in their order
      [](const Step& step, const OperatorGraph& graph) {
        return step.plan.experts.shared_overlap && step.experts.ranks > 1 &&
-              std::ranges::find(graph.operators, "mlp.shared.up", &Operator::name) !=
-                  graph.operators.end();
+              std::ranges::count(graph.operators, OperatorRole::kSharedUp, &Operator::role) > 0;
      },
      run_shared_experts_beside},
     {"keys and values gathered again",

@@ -74,8 +74,12 @@ TensorId add_conformer_layer(GraphBuilder& graph, TensorId stream, std::int64_t 
                           branch(add_norm(graph, name + ".norm", stream)), stream);
   };
   const auto half_mlp = [&](const std::string& name) {
-    add_branch(name,
-               [&](TensorId x) { return add_mlp(graph, x, name, graph.model().ffn_hidden_size); });
+    add_branch(name, [&](TensorId x) {
+      const std::size_t first = graph.num_operators();
+      const TensorId output = add_mlp(graph, x, name, graph.model().ffn_hidden_size);
+      graph.set_roles(first, OperatorRole::kMlp);
+      return output;
+    });
   };
   half_mlp("mlp1");
   add_branch("attention", [&](TensorId x) {

@@ -118,20 +118,4 @@ TensorId add_cross_attention(GraphBuilder& graph, TensorId input, const LayerFor
   return add_output(graph, name, add_attention_core(graph, core), heads);
 }
 
-TensorId add_layer_of_form(GraphBuilder& graph, TensorId stream, const LayerForm& form) {
-  const TensorId normed = add_norm(graph, "attention.norm", stream);
-  const TensorId attention = form.relative ? add_relative_attention(graph, normed, *form.relative)
-                             : form.unbiased_keys ? add_attention_apart(graph, normed)
-                                                  : add_attention(graph, normed);
-  stream = add_residual(graph, "attention.residual", attention, stream);
-  if (form.asks.tensor != kNoTensor)
-    stream = add_residual(
-        graph, "cross_attention.residual",
-        add_cross_attention(graph, add_norm(graph, "cross_attention.norm", stream), form), stream);
-  return add_residual(
-      graph, "mlp.residual",
-      add_mlp(graph, add_norm(graph, "mlp.norm", stream), "mlp", graph.model().ffn_hidden_size),
-      stream);
-}
-
 }  // namespace stepcast

@@ -39,7 +39,7 @@ void add_divergence(GraphBuilder& graph, const Logits& logits) {
   const Layout all = Layout::dense(tokens, columns), row = Layout::dense(1, tokens);
   const Layout three = Layout::dense(3, tokens);
   const KernelArguments arguments{.scale = shape.loss_scale,
-                                  .other_scale = 1 / shape.temperature,
+                                  .other_scale = 1 / shape.distillation.temperature,
                                   .words = graph.model().vocab_size};
   const OperandRef loss{.source = OperandRef::Source::kLoss, .layout = Layout::dense(1, 1)};
   op.forward = {

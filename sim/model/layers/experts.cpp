@@ -51,8 +51,11 @@ class ExpertLayer {
     route();
     const TensorId routed = moves_tokens() ? run_on_tokens() : run_on_rows();
     if (experts_.shared_ffn_hidden_size == 0) return routed;
+    const std::size_t first = graph_.num_operators();
     const TensorId gate = experts_.shared_gate ? add_shared_gate() : kNoTensor;
     TensorId shared = add_mlp(graph_, input_, "mlp.shared", experts_.shared_ffn_hidden_size);
+    graph_.set_roles(graph_.num_operators() - 1, OperatorRole::kSharedDown);
+    graph_.set_roles(first, OperatorRole::kSharedUp);
     if (experts_.shared_gate) shared = weigh(with_bias(shared), gate);
     return sum(routed, shared);
   }
@@ -64,7 +67,7 @@ class ExpertLayer {
     const std::int64_t sent = sent_rows() * hidden_, received = held_ * received_rows() * hidden_;
     Travel ways{.ranks = place_.ranks, .kind = kAllToAll, .over = "experts", .arrive = received};
     const std::string within = place_.own_grid ? "experts.tensor" : "tensor";
-    TensorId rows = exchange("mlp.dispatch", permute(input_), sent, ways);
+    TensorId rows = exchange("mlp.dispatch", permute(input_), sent, ways, OperatorRole::kDispatch);
     rows = exchange("mlp.gather", rows, received,
                     {.ranks = place_.tensor_ranks, .kind = kAllGather, .over = within});
     rows = reorder("mlp.order", rows, true);
@@ -72,23 +75,26 @@ class ExpertLayer {
     rows = exchange("mlp.scatter", rows, received * place_.tensor_ranks,
                     {.ranks = place_.tensor_ranks, .kind = kReduceScatter, .over = within});
     ways.arrive = sent;
-    return unpermute(exchange("mlp.combine", rows, received, ways));
+    return unpermute(exchange("mlp.combine", rows, received, ways, OperatorRole::kCombine));
   }
 
   /// Tokens travel. Each rank then makes as many rows as it has in the other case.
   TensorId run_on_tokens() {
     if (!place_.gathers_tokens)
-      return send_by_node("mlp.combine",
-                          unpermute(run_experts(permute(send_by_node("mlp.dispatch", input_)))));
+      return send_by_node("mlp.combine", OperatorRole::kCombine,
+                          unpermute(run_experts(permute(
+                              send_by_node("mlp.dispatch", OperatorRole::kDispatch, input_)))));
     using enum CollectiveKind;
     const Travel all{.ranks = place_.ranks, .kind = kAllGather, .over = "experts"};
     const std::int64_t chosen = tokens_ * experts_.per_token;
     slots_ = exchange("mlp.dispatch.slots", slots_, chosen, all);
     weights_ = exchange("mlp.dispatch.weights", weights_, chosen, all);
-    const TensorId tokens = exchange("mlp.dispatch", input_, tokens_ * hidden_, all);
+    const TensorId tokens =
+        exchange("mlp.dispatch", input_, tokens_ * hidden_, all, OperatorRole::kDispatch);
     here_ = place_.ranks * tokens_;
     return exchange("mlp.combine", unpermute(run_experts(permute(tokens))), here_ * hidden_,
-                    {.ranks = place_.ranks, .kind = kReduceScatter, .over = "experts"});
+                    {.ranks = place_.ranks, .kind = kReduceScatter, .over = "experts"},
+                    OperatorRole::kCombine);
   }
 
   /// From one rank.
@@ -206,7 +212,7 @@ class ExpertLayer {
   /// `elements` of this rank go to others, or come from them; gradients go the other way, but those
   /// of slots, which have none.
   TensorId exchange(const std::string& name, TensorId from, std::int64_t elements,
-                    const Travel& travel) {
+                    const Travel& travel, OperatorRole role = OperatorRole::kMlp) {
     if (travel.ranks == 1) return from;
     using enum CollectiveKind;
     const bool gathers = travel.kind == kAllGather, scatters = travel.kind == kReduceScatter;
@@ -217,7 +223,7 @@ class ExpertLayer {
     const bool is_routing = from == slots_ || from == weights_;
     const TensorId output = is_routing ? graph_.tensor(name, arrive, Dtype::kFp32, Dtype::kFp32)
                                        : graph_.activation(name, arrive);
-    Operator op{.name = name, .outputs = {output}};
+    Operator op{.name = name, .outputs = {output}, .role = role};
     (from == slots_ ? op.constants : op.inputs) = {from};
     op.exchanges = {{.when = When::kAfterForward,
                      .kind = travel.kind,
@@ -254,10 +260,10 @@ class ExpertLayer {
 
   /// Copies go between nodes and on them at once, piece by piece: (tokens, H) to as many. What
   /// comes to a node is passed on there, and arrives by the last way.
-  TensorId send_by_node(const std::string& name, TensorId tokens) {
+  TensorId send_by_node(const std::string& name, OperatorRole role, TensorId tokens) {
     const std::int64_t near = place_.near, far = place_.ranks / near;
     const TensorId output = graph_.activation(name, tokens_ * hidden_);
-    Operator op{.name = name, .inputs = {tokens}, .outputs = {output}};
+    Operator op{.name = name, .inputs = {tokens}, .outputs = {output}, .role = role};
     const Layout all = Layout::dense(tokens_, hidden_);
     std::vector<OperandRef> leave, leave_back, arrive, arrive_back;
     const auto add = [&](std::int64_t ranks, double copies, const char* which) {

@@ -97,6 +97,11 @@ void GraphBuilder::add(Operator op) {
   graph_.operators.push_back(std::move(op));
 }
 
+void GraphBuilder::set_roles(std::size_t first, OperatorRole role) {
+  for (std::size_t i = first; i < graph_.operators.size(); ++i)
+    if (graph_.operators[i].role < OperatorRole::kMlp) graph_.operators[i].role = role;
+}
+
 Kernel GraphBuilder::streaming(KernelKind kind, std::int64_t first, std::int64_t second) const {
   return {.kind = kind, .dtype = shape_->storage(), .dims = {first, second}};
 }

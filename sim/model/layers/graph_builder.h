@@ -12,6 +12,7 @@
 #include "sim/model/cut_graph.h"
 #include "sim/model/flow.h"
 #include "sim/model/operators.h"
+#include "sim/model/parts.h"
 
 namespace stepcast {
 
@@ -33,6 +34,10 @@ struct GraphNotes {
   bool has_whole_parts = false;
   std::string timing_only;
   bool compares_replicas = false;
+  std::vector<LayerType> layers;
+  std::optional<LanguageHead> head;
+  bool can_split_context = false;  ///< The last part that was added can.
+  Dtype product_dtype{};           ///< of transformer layers; other parts have no scaled GEMMs
 };
 
 class GraphBuilder {
@@ -44,6 +49,7 @@ class GraphBuilder {
   const Model& model() const { return *model_; }
   const LocalShape& shape() const { return *shape_; }
   const LayerRun& run() const { return run_; }
+  void set_run(const LayerRun& run) { run_ = run; }
 
   /// While it lives, layers are of another model, on other tokens. Keeps the references.
   class Scope {
@@ -93,6 +99,9 @@ class GraphBuilder {
   WeightId local_vector(std::string name, std::int64_t elements, Initial initial);
 
   void add(Operator op);
+  std::size_t num_operators() const { return graph_.operators.size(); }
+  /// Gives the role to the operators from `first` on, except those with a role within an MLP.
+  void set_roles(std::size_t first, OperatorRole role);
 
   /// Memory-bound kernel of the activations' dtype over `first` (and `second`) elements.
   Kernel streaming(KernelKind kind, std::int64_t first, std::int64_t second = 0) const;
@@ -160,7 +169,7 @@ class GraphBuilder {
 
   const Model* model_;
   const LocalShape* shape_;
-  const LayerRun run_;
+  LayerRun run_;
   OperatorGraph graph_;
   GraphNotes notes_;
   std::string prefix_;

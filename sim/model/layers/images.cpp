@@ -135,6 +135,7 @@ Flow add_batch_norm(GraphBuilder& graph, const std::string& name, const Flow& in
   Operator op = operator_on(name, input, output);
   op.saved = {input.tensor};
   op.weights = {weight, bias};
+  op.role = OperatorRole::kNorm;
   op.forward = {call(KernelKind::kBatchNormForward,
                      {value(input.tensor, all), graph.held(weight), graph.held(bias),
                       value(output.tensor, all), absent(), absent()})};

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "sim/model/layers/heads.h"
+#include "sim/model/layers/sequences.h"
 
 namespace stepcast {
 
@@ -74,7 +75,7 @@ TensorId add_embedding(GraphBuilder& graph);
 /// Rows of the word embedding for these ids; result (local_tokens, H).
 TensorId add_words(GraphBuilder& graph, OperandRef::Source ids);
 /// Attention, MLP or experts, and the sums between them, as GraphBuilder::run() says.
-TensorId add_layer(GraphBuilder& graph, TensorId input);
+TensorId add_layer(GraphBuilder& graph, TensorId input, const LayerForm& form = {});
 /// A number for every word and token, and each token's largest.
 struct Logits {
   TensorId all = kNoTensor;
@@ -90,11 +91,12 @@ void add_logits_and_loss(GraphBuilder& graph, TensorId hidden_states);
 void add_loss(GraphBuilder& graph, TensorId logits, TensorId row_maximum);
 /// How far they are from those of the teacher, which come from its own head.
 void add_divergence(GraphBuilder& graph, const Logits& logits);
+/// Adds the mean squared error between the teacher's last hidden states and these, which a trained
+/// matrix takes to the teacher's width [Jiao et al. 2020, TinyBERT].
+void add_error_of_states(GraphBuilder& graph, TensorId states);
 /// Behind the last layer's output: modules that predict further tokens.
 void add_predictions(GraphBuilder& graph, TensorId hidden_states);
 /// From the last layer's output to the loss.
 void add_lm_head(GraphBuilder& graph, TensorId input);
-/// From the last layer's output to what logits are made of.
-TensorId add_before_logits(GraphBuilder& graph, TensorId input);
 
 }  // namespace stepcast

@@ -117,6 +117,31 @@ std::vector<SlotExchange> exchanges_of_loss(TensorId row_maximum, TensorId targe
           reduce(kAfterForward, sums, ReduceOp::kSum)};
 }
 
+/// Returns the kernel that takes a teacher's stored probabilities off the student's, which makes
+/// the cross entropy's gradient that of the divergence. Each rank gets all stored logits, in 32
+/// bits, and finds its share of them among its columns.
+KernelCall subtract_stored_logits(const LocalShape& shape, TensorId probabilities,
+                                  std::int64_t elements) {
+  const std::int64_t stored = shape.tokens() * shape.distillation.stored_logits;
+  const std::int64_t own = std::max<std::int64_t>(stored / shape.tp, 1);
+  const auto labels_up_to = [&](std::int64_t end) {
+    return OperandRef{.source = OperandRef::Source::kLabels,
+                      .layout = Layout::dense(1, own, end - own)};
+  };
+  return {
+      .kernel = {.kind = KernelKind::kAddSparse, .dtype = Dtype::kFp32, .dims = {elements, own}},
+      .operands = {labels_up_to(stored), labels_up_to(2 * stored),
+                   value(probabilities, Layout::dense(1, elements))}};
+}
+
+TensorId add_before_logits(GraphBuilder& graph, TensorId input) {
+  const Model& model = graph.model();
+  const TensorId hidden_states =
+      model.final_norm ? add_norm(graph, "head.final_norm", input) : input;
+  if (model.pooler || model.nsp_head) add_sentence_head(graph, hidden_states);
+  return model.mlm_head ? add_masked_language_head(graph, hidden_states) : hidden_states;
+}
+
 }  // namespace
 
 /// The loss works on an fp32 copy of the logits, which becomes the probabilities in place and stays
@@ -164,6 +189,9 @@ void add_loss(GraphBuilder& graph, TensorId logits, TensorId row_maximum) {
                                   labels, gradient(logits, all), bias_gradient, loss},
                                  arguments)};
   op.forward.front().needs_index = op.backward.front().needs_index = split;
+  if (shape.distillation.stored_logits > 0)
+    op.backward.insert(op.backward.begin(),
+                       subtract_stored_logits(shape, probabilities, tokens * columns));
   graph.add(std::move(op));
 }
 
@@ -196,25 +224,27 @@ Logits add_logits(GraphBuilder& graph, TensorId hidden_states, bool row_maximum)
 }
 
 void add_logits_and_loss(GraphBuilder& graph, TensorId hidden_states) {
-  const bool is_taught = graph.shape().teacher != nullptr;
+  const bool is_taught = graph.shape().distillation.role == Distillation::Role::kStudent;
   const Logits logits = add_logits(graph, hidden_states, is_taught);
   is_taught ? add_divergence(graph, logits) : add_loss(graph, logits.all, logits.row_maximum);
 }
 
-TensorId add_before_logits(GraphBuilder& graph, TensorId input) {
-  const Model& model = graph.model();
-  const TensorId hidden_states =
-      model.final_norm ? add_norm(graph, "head.final_norm", input) : input;
-  if (model.pooler || model.nsp_head) add_sentence_head(graph, hidden_states);
-  return model.mlm_head ? add_masked_language_head(graph, hidden_states) : hidden_states;
-}
-
 void add_lm_head(GraphBuilder& graph, TensorId input) {
+  const Distillation& distillation = graph.shape().distillation;
+  const bool teaches = distillation.role == Distillation::Role::kTeacher;
+  // This loss comes first, so that its gradient is added to one that ranks have summed up already.
+  if (distillation.hidden_weight > 0)
+    teaches ? graph.leave(input) : add_error_of_states(graph, input);
   const TensorId hidden_states = add_before_logits(graph, input);
-  if (graph.model().masked_token_fraction < 1)
+  if (teaches) {
+    const Logits logits = add_logits(graph, hidden_states, true);
+    graph.leave(logits.all);
+    graph.leave(logits.row_maximum);
+  } else if (graph.model().masked_token_fraction < 1) {
     add_logits_of_masked_tokens(graph, hidden_states);
-  else
+  } else {
     add_logits_and_loss(graph, hidden_states);
+  }
 }
 
 }  // namespace stepcast

@@ -42,8 +42,12 @@ TensorId add_norm_of_rows(GraphBuilder& graph, const std::string& name, TensorId
   };
   const WeightId weight = vector(".weight", Initial::kOnes);
   OperandRef bias = absent(), bias_gradient = absent();
-  Operator op{
-      .name = name, .inputs = {input}, .outputs = {output}, .saved = {input}, .weights = {weight}};
+  Operator op{.name = name,
+              .inputs = {input},
+              .outputs = {output},
+              .saved = {input},
+              .weights = {weight},
+              .role = OperatorRole::kNorm};
   if (model.norm_bias) {
     op.weights.push_back(vector(".bias", Initial::kZeros));
     bias = graph.held(op.weights.back());

@@ -28,14 +28,14 @@ struct LayerForm {
   /// Queries, keys and values are products of their own, and keys have no bias (Whisper).
   bool unbiased_keys = false;
   std::optional<RelativePositions> relative = {};
+
+  bool has_packed_projection() const { return !unbiased_keys && !relative; }
 };
 
 /// Self-attention with its projections as `form` says; input and result (local_tokens, H).
 TensorId add_attention_apart(GraphBuilder& graph, TensorId input);
 /// Queries of `input` ask the other sequence, without a mask; input and result (local_tokens, H).
 TensorId add_cross_attention(GraphBuilder& graph, TensorId input, const LayerForm& form);
-/// One transformer layer: as add_layer(), in that form.
-TensorId add_layer_of_form(GraphBuilder& graph, TensorId stream, const LayerForm& form);
 
 /// Timed only: no data has a segment before it, and distances are encoded as nothing. Input and
 /// result (local_tokens, H).

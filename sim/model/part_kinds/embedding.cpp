@@ -102,6 +102,7 @@ PartBuild read_embedding(Fields& fields, Problems& problems) {
       flow.tensor = add_clustered_words(graph, *clusters);
       return std::vector{add_dropout(graph, "embedding.dropout", flow)};
     }
+    notes.can_split_context = true;
     flow.tensor = add_embedding(graph);
     return std::vector{flow};
   };

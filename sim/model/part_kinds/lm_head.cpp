@@ -31,12 +31,16 @@ PartBuild read_lm_head(Fields& fields, Problems&) {
       graph.notes().stretches.pop_back();  // stays with the decoder that has the embedding
     else
       graph.begin_stretch("head", false);
-    if (const auto clusters = graph.notes().clusters; clusters && own.tied_embeddings)
+    if (const auto clusters = graph.notes().clusters; clusters && own.tied_embeddings) {
       add_clustered_loss(
           graph, own.final_norm ? add_norm(graph, "head.final_norm", flow.tensor) : flow.tensor,
           *clusters);
-    else
-      add_lm_head(graph, flow.tensor);
+      return {};
+    }
+    add_lm_head(graph, flow.tensor);
+    graph.notes().can_split_context = true;
+    if (own.vocab_size == words)
+      graph.notes().head = {.tokens = shape.seq_len, .width = own.hidden_size};
     return {};
   };
 }

@@ -1,47 +1,90 @@
 // Layers of attention and MLP on tokens of any origin: an encoder, a decoder, or a decoder that
 // asks an encoder.
+#include <algorithm>
 #include <array>
-#include <memory>
 
 #include "sim/model/layers/layers.h"
 #include "sim/model/layers/sequences.h"
+#include "sim/model/model_fields.h"
 #include "sim/model/part_kinds/text.h"
 
 namespace stepcast {
 namespace {
 
-constexpr IntegerRange kLayersOfPart = {.min = 1, .max = 100'000};
-constexpr IntegerRange kHeadsOfPart = {.min = 1, .max = 100'000};
-constexpr IntegerRange kWidthOfPart = {.min = 1, .max = 10'000'000};
-
-void read_sizes(Fields& fields, Model& model) {
-  model.num_layers = fields.integer("num_layers", kLayersOfPart);
-  model.hidden_size = fields.integer("hidden_size", kWidthOfPart);
-  model.num_heads = fields.integer("num_heads", kHeadsOfPart);
-  model.num_kv_heads = fields.integer("num_kv_heads", kHeadsOfPart, model.num_heads);
-  model.head_dim = fields.integer("head_dim", kWidthOfPart, model.hidden_size / model.num_heads);
-  model.ffn_hidden_size = fields.integer("ffn_hidden_size", kWidthOfPart, 4 * model.hidden_size);
-  if (!fields.has("head_dim") && model.hidden_size % model.num_heads != 0)
-    fields.reject("num_heads", "= " + std::to_string(model.num_heads) +
-                                   " must divide hidden_size = " +
-                                   std::to_string(model.hidden_size) + "; or give head_dim");
-  if (model.num_heads % model.num_kv_heads != 0)
-    fields.reject("num_kv_heads",
-                  "= " + std::to_string(model.num_kv_heads) +
-                      " must divide num_heads = " + std::to_string(model.num_heads));
+/// Returns the rows of the model's table that describe layers. Positions have other choices here.
+FieldTable<Model> layer_fields() {
+  static const std::vector<FieldRow<Model>> kRows = [] {
+    constexpr std::string_view kKeys[] = {
+        "num_layers",      "hidden_size", "num_heads", "num_kv_heads", "head_dim",
+        "ffn_hidden_size", "activation",  "gated_mlp", "norm",         "norm_bias",
+        "linear_bias",     "qkv_bias",    "causal",    "final_norm",   "layers"};
+    std::vector<FieldRow<Model>> rows;
+    for (const FieldRow<Model>& row : model_fields())
+      if (std::ranges::count(kKeys, row.spec.key) > 0 ||
+          (!row.spec.topic.empty() && row.spec.key != "mtp_num_layers"))
+        rows.push_back(row);
+    return rows;
+  }();
+  return kRows;
 }
 
-void read_layers(Fields& fields, Model& model) {
-  constexpr std::array<std::string_view, 3> kActivations = {"gelu", "relu", "swiglu"};
-  model.activation = static_cast<Activation>(fields.choice("activation", kActivations, 0));
-  model.gated_mlp = model.activation == Activation::kSwiglu;
-  model.norm = read_norm(fields);
-  model.norm_bias = model.norm == Norm::kLayerNorm;
-  model.linear_bias = fields.boolean("linear_bias", true);
-  model.qkv_bias = fields.boolean("qkv_bias", model.linear_bias);
-  model.causal = fields.boolean("causal", true);
-  model.final_norm = fields.boolean("final_norm", false);
-  model.position_embedding = PositionEmbedding::kNone;
+/// Returns whether attention has a feature that only the packed projection has kernels for.
+bool has_special_attention(const Model& model) {
+  const auto is_local = [](const LayerRun& run) { return run.window > 0 || run.chunk > 0; };
+  return model.latent_attention.is_used() || model.qk_norm != QkNorm::kNone ||
+         model.attention_sinks || std::ranges::any_of(model.layer_runs, is_local);
+}
+
+/// Keeps this context-parallel rank's two pieces of every sequence (LocalShape::piece). The other
+/// tokens get a gradient of zero, so the gradients of earlier parts add up over these ranks.
+TensorId keep_own_tokens(GraphBuilder& graph, TensorId all) {
+  const LocalShape& shape = graph.shape();
+  const std::int64_t width = graph.model().hidden_size, piece = shape.piece() * width;
+  const std::int64_t whole = shape.batch * shape.seq_len * width, kept = whole / shape.cp;
+  const TensorId own = graph.activation("own_tokens", kept);
+  std::vector<OperandRef> copies, gradients;
+  std::int64_t first = 0;
+  for (const std::int64_t token : shape.first_tokens()) {
+    const Layout from =
+        Layout::columns_of(shape.batch, shape.seq_len * width, token * width, piece);
+    const Layout to = Layout::dense(shape.batch, piece, first);
+    copies.insert(copies.end(), {value(all, from), value(own, to)});
+    gradients.insert(gradients.end(), {gradient(own, to), gradient(all, from)});
+    first += shape.batch * piece;
+  }
+  graph.add({.name = "own_tokens",
+             .inputs = {all},
+             .outputs = {own},
+             .forward = {graph.streaming(KernelKind::kCopy, kept, 0, std::move(copies))},
+             .backward = {graph.streaming(KernelKind::kCopy, whole, 0,
+                                          {absent(), gradient(all, Layout::dense(1, whole))}),
+                          graph.streaming(KernelKind::kCopy, kept, 0, std::move(gradients))}});
+  return own;
+}
+
+/// Appends the model's layers and its final norm.
+TensorId add_layers(GraphBuilder& graph, TensorId stream, const LayerForm& form) {
+  const Model& model = graph.model();
+  std::vector<LayerType> types = layer_types(model);
+  const std::vector<std::uint32_t> order = parts_of(model).in_order();
+  for (std::size_t i = 1; i + 1 < order.size(); ++i) {
+    const LayerType& type = types[order[i] - 1];
+    const GraphBuilder::Scope scope(graph, type.model, graph.shape());
+    graph.set_run(type.kind);
+    graph.begin_stretch("layer");
+    stream = add_layer(graph, stream, form);
+  }
+  graph.set_run({});
+  for (LayerType& type : types) {
+    share_out(graph,
+              form.relative ? 1 : std::gcd(type.model.num_kv_heads, type.model.ffn_hidden_size));
+    type.tokens = graph.shape().seq_len;
+    type.scales_products = form.has_packed_projection();
+    graph.notes().layers.push_back(std::move(type));
+  }
+  if (!model.final_norm) return stream;
+  graph.begin_stretch("final_norm", false);
+  return add_norm(graph, "final_norm", stream);
 }
 
 /// What layers know of positions: nothing, turned queries and keys, or distances.
@@ -49,8 +92,8 @@ std::optional<RelativePositions> read_positions(Fields& fields, Model& model) {
   constexpr std::array<std::string_view, 3> kPositions = {"none", "rotary", "relative"};
   const std::size_t choice = fields.choice("position_embedding", kPositions, 0);
   const std::int64_t memory = fields.integer("memory", {.min = 0, .max = 100'000'000}, 0);
-  if (choice == 1) model.position_embedding = PositionEmbedding::kRotary;
-  if (choice == 2) return RelativePositions{.memory = memory, .both_directions = !model.causal};
+  model.position_embedding = choice == 1 ? PositionEmbedding::kRotary : PositionEmbedding::kNone;
+  if (choice == 2) return RelativePositions{.memory = memory};
   if (memory > 0)
     fields.reject("memory", "= " + std::to_string(memory) +
                                 " needs to know how far tokens are apart; set position_embedding "
@@ -101,19 +144,29 @@ Flow join_tokens(GraphBuilder& graph, const std::vector<Flow>& inputs, std::int6
   return all;
 }
 
-PartBuild read_transformer(Fields& fields, Problems&) {
+PartBuild read_transformer(Fields& fields, Problems& problems) {
   Model model;
-  read_sizes(fields, model);
-  read_layers(fields, model);
-  const std::optional<RelativePositions> relative = read_positions(fields, model);
+  model.final_norm = false;
+  const std::size_t before = problems.all().size();
+  std::optional<RelativePositions> relative = read_positions(fields, model);
+  read_model_fields(layer_fields(), fields, problems, model);
+  if (problems.all().size() == before) check_layer_fields(fields, model);
+  if (relative) relative->both_directions = !model.causal;
   const bool asks = fields.boolean("cross_attention", false);
   const bool key_bias = fields.boolean("key_bias", true);
   if (!key_bias && model.position_embedding == PositionEmbedding::kRotary)
     fields.reject("key_bias",
                   "= false is for models without rotary positions; set qkv_bias to "
                   "false, or leave position_embedding out");
+  const LayerForm own_form{.unbiased_keys = model.qkv_bias && !key_bias, .relative = relative};
+  if (has_special_attention(model) && (asks || !own_form.has_packed_projection()))
+    fields.reject(asks       ? "cross_attention"
+                  : relative ? "position_embedding"
+                             : "key_bias",
+                  "is not supported with latent attention, QK norms, sinks, windows or chunks; "
+                  "remove one of them");
   return [=](GraphBuilder& graph, std::vector<Flow> inputs) {
-    LayerForm form{.unbiased_keys = model.qkv_bias && !key_bias, .relative = relative};
+    LayerForm form = own_form;
     if (asks) {
       if (inputs.size() < 2)
         throw Error(ErrorKind::kInput,
@@ -126,21 +179,16 @@ PartBuild read_transformer(Fields& fields, Problems&) {
       inputs.pop_back();
     }
     Flow flow = join_tokens(graph, inputs, model.hidden_size);
-    share_out(graph, relative ? 1 : std::gcd(model.num_kv_heads, model.ffn_hidden_size));
     if (relative)
       graph.notes().timing_only =
           "attention by distances is timed only; use another position_embedding";
     LocalShape shape = graph.shape();
     shape.seq_len = flow.positions();
+    if (form.has_packed_projection()) shape.dtype = graph.notes().product_dtype;
+    graph.notes().can_split_context = form.has_packed_projection() && !asks;
     const GraphBuilder::Scope scope(graph, model, shape);
-    for (std::int64_t i = 0; i < model.num_layers; ++i) {
-      graph.begin_stretch("layer");
-      flow.tensor = add_layer_of_form(graph, flow.tensor, form);
-    }
-    if (model.final_norm) {
-      graph.begin_stretch("final_norm", false);
-      flow.tensor = add_norm(graph, "final_norm", flow.tensor);
-    }
+    if (shape.cp > 1 && inputs.size() > 1) flow.tensor = keep_own_tokens(graph, flow.tensor);
+    flow.tensor = add_layers(graph, flow.tensor, form);
     return std::vector{flow};
   };
 }

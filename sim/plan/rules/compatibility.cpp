@@ -32,9 +32,12 @@ struct Feature {
   bool (*is_used)(const Usage&);
 };
 
-bool any_layer(const Usage& u, bool (*holds)(const Model&, const LayerRun&, std::int64_t tokens)) {
-  const auto of_run = [&](const LayerRun& run) { return holds(u.model, run, u.training.seq_len); };
-  return of_run({}) || std::ranges::any_of(u.model.layer_runs, of_run);
+/// Returns whether it holds for some type of layer, whose sequences have so many tokens.
+template <typename Holds>
+bool any_layer(const Usage& u, Holds holds) {
+  return std::ranges::any_of(layer_types(u.model), [&](const LayerType& layer) {
+    return holds(layer, layer.tokens * u.training.seq_len);
+  });
 }
 
 /// Sharded gradients accumulate in the type in which they were reduced.
@@ -168,28 +171,37 @@ constexpr Feature kMtp{"multi-token prediction", "model.mtp_num_layers",
 constexpr Feature kPooler{"BERT's pooler", "model.pooler",
                           [](const Usage& u) { return u.model.pooler; }};
 constexpr Feature kMla{"latent attention", "model.kv_lora_rank", [](const Usage& u) {
-                         return any_layer(u, [](const Model& model, const LayerRun&, std::int64_t) {
-                           return model.latent_attention.is_used();
+                         return any_layer(u, [](const LayerType& layer, std::int64_t) {
+                           return layer.splits_context && layer.model.latent_attention.is_used();
                          });
                        }};
 constexpr Feature kWindow{"sliding-window attention", "model.layers", [](const Usage& u) {
-                            return any_layer(
-                                u, [](const Model&, const LayerRun& run, std::int64_t tokens) {
-                                  return run.window > 0 && run.window < tokens;
-                                });
+                            return any_layer(u, [](const LayerType& layer, std::int64_t tokens) {
+                              return layer.splits_context && layer.kind.window > 0 &&
+                                     layer.kind.window < tokens;
+                            });
                           }};
 constexpr Feature kChunks{"chunked attention", "model.layers", [](const Usage& u) {
-                            return any_layer(
-                                u, [](const Model&, const LayerRun& run, std::int64_t tokens) {
-                                  return run.chunk > 0 && run.chunk < tokens;
-                                });
+                            return any_layer(u, [](const LayerType& layer, std::int64_t tokens) {
+                              return layer.splits_context && layer.kind.chunk > 0 &&
+                                     layer.kind.chunk < tokens;
+                            });
                           }};
 constexpr Feature kQkNormOfAllHeads{"a QK norm across heads", "model.qk_norm", [](const Usage& u) {
-                                      return any_layer(
-                                          u, [](const Model& model, const LayerRun&, std::int64_t) {
-                                            return model.qk_norm == QkNorm::kAllHeads;
-                                          });
+                                      return any_layer(u, [](const LayerType& layer, std::int64_t) {
+                                        return layer.model.qk_norm == QkNorm::kAllHeads;
+                                      });
                                     }};
+constexpr Feature kNoScaledLayers{
+    "a model without a packed QKV projection", "model.parts", [](const Usage& u) {
+      return !any_layer(u,
+                        [](const LayerType& layer, std::int64_t) { return layer.scales_products; });
+    }};
+constexpr Feature kNoDecoder{
+    "a model that does not end in a decoder", "model.parts",
+    [](const Usage& u) { return !composition_of(u.model).parts.back().splits_context; }};
+constexpr Feature kNoLanguageHead{"a model without a single lm_head", "model.parts",
+                                  [](const Usage& u) { return !head_of(u.model); }};
 constexpr Feature kUnfusedAttention{"unfused attention", "stack.traits.flash_attention",
                                     [](const Usage& u) { return !u.traits.flash_attention; }};
 constexpr Feature kZeroByTensor{"ZeRO by tensor", "stack.traits.zero_by_tensor",
@@ -215,7 +227,7 @@ using enum Verdict;
 
 /// Each of `features` excludes each of `others`. The error is reported at the former.
 struct Exclusion {
-  std::array<const Feature*, 7> features;
+  std::array<const Feature*, 4> features;
   std::array<const Feature*, 3> others;
   Verdict verdict;
   std::string_view reason;
@@ -402,10 +414,21 @@ constexpr Exclusion kExclusions[] = {
      kUnsupported,
      "only the GEMMs of plain transformers are quantized",
      "remove fake_quantization"},
-    {{&kCp, &kLowPrecision, &kDistillation},
-     {&kParts},
+    {{&kCp},
+     {&kNoDecoder},
      kUnsupported,
-     "it needs a plain transformer"},
+     "ranks shard only self-attention layers between an embedding or a join and the only lm_head",
+     "use cp 1"},
+    {{&kLowPrecision},
+     {&kNoScaledLayers},
+     kUnsupported,
+     "only the GEMMs of such transformer layers are quantized",
+     "use precision \"bf16\""},
+    {{&kDistillation},
+     {&kNoLanguageHead},
+     kUnsupported,
+     "the loss compares logits over a vocabulary",
+     "remove teacher"},
     {{&kMaskedTokens, &kMtp},
      {&kDistillation},
      kUnsupported,

@@ -4,7 +4,6 @@
 
 #include "sim/base/quantity_text.h"
 #include "sim/model/tasks.h"
-#include "sim/plan/expert_load.h"
 
 namespace stepcast {
 
@@ -25,15 +24,6 @@ std::vector<Problem> check_composition(const Model& model, const Plan& plan,
     problems.push_back({.path = "plan.sequence_parallel",
                         .message = "shares out tokens, and a part of this model reads all of them "
                                    "on every rank; turn it off"});
-  if (plan.experts != ExpertPlan{})
-    add("plan.ep", plan.experts.ranks, "is for experts, and the model has none; leave it out");
-  for (Problem& problem :
-       check_expert_load(training.expert_load.get(), model.experts, plan.experts))
-    problems.push_back(std::move(problem));
-  if (plan.sequence_parallel && !counts_samples(model) && training.seq_len % plan.tp != 0)
-    add("plan.tp", plan.tp,
-        "must divide seq_len = " + std::to_string(training.seq_len) +
-            " with sequence_parallel; or turn sequence_parallel off");
   if (static_cast<double>(plan.micro_batch_size) * static_cast<double>(composition.most_elements) >
       0x1p56)
     add("plan.micro_batch_size", plan.micro_batch_size,
@@ -52,7 +42,7 @@ std::vector<Problem> check_composition(const Model& model, const Plan& plan,
 
 std::string batch_text(const Model& model, const Training& training) {
   const std::string batch = std::to_string(training.global_batch_size);
-  if (counts_samples(model)) return batch + " " + model.composition->samples;
+  if (counts_samples(model)) return batch + " " + counted_in(model);
   if (const double mean = mean_seq_len(model, training.seq_len);
       mean < static_cast<double>(training.seq_len))
     return batch + " x " + number_text(mean, 6) + " tokens in the mean";

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "sim/base/quantity_text.h"
+#include "sim/model/parts.h"
 #include "sim/plan/expert_grid.h"
 #include "sim/plan/expert_load.h"
 #include "sim/plan/fields/fields.h"
@@ -92,7 +93,10 @@ class ExpertCheck {
       add("tp", "= " + whole_text(plan_.tp) + " must divide the width of the shared experts, " +
                     whole_text(experts.shared_ffn_hidden_size) + " (" +
                     divisors_text(experts.shared_ffn_hidden_size, plan_.tp) + ")");
-    if (model_.linear_bias && grid_.tensor_ranks > 1)
+    const auto has_biases = [](const LayerType& layer) {
+      return layer.model.experts.are_used() && layer.model.linear_bias;
+    };
+    if (grid_.tensor_ranks > 1 && std::ranges::any_of(layer_types(model_), has_biases))
       add(plan_.experts.tensor_ranks > 0 ? "etp" : "tp",
           "= " + whole_text(grid_.tensor_ranks) +
               " ranks would each add the biases of an expert that they share out; set etp to 1");

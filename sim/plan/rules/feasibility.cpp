@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "sim/base/plain_text.h"
+#include "sim/model/composition.h"
 #include "sim/model/parts.h"
 #include "sim/plan/rules/compatibility.h"
 #include "sim/plan/rules/composition_rules.h"
@@ -33,7 +34,8 @@ class PlanCheck {
         training_(training),
         topology_(topology),
         num_gpus_(num_gpus),
-        traits_(traits) {}
+        traits_(traits),
+        layers_(layer_types(model)) {}
 
   std::vector<Problem> run() && {
     check_positive();
@@ -42,10 +44,11 @@ class PlanCheck {
     if (!problems_.empty()) return std::move(problems_);
     check_gpus();
     add_all(check_compatibility(model_, plan_, training_, traits_));
-    if (model_.composition)
-      add_all(check_composition(model_, plan_, training_));
-    else
-      check_transformer();
+    check_model();
+    add_all(check_experts(model_, plan_, training_));
+    check_sequence_parallel();
+    check_context_parallel();
+    check_attention_chunks();
     add_all(check_tasks(model_, plan_, training_));
     check_tensor_overlap();
     add_all(check_schedule(model_, plan_, training_, traits_));
@@ -54,7 +57,6 @@ class PlanCheck {
     check_teacher();
     add_all(check_smaller_weights(model_, plan_, training_));
     check_sparse_products();
-    if (!model_.composition) check_sizes();
     check_sharding();
     check_compression();
     add_all(check_servers(plan_, topology_, num_gpus_));
@@ -66,12 +68,11 @@ class PlanCheck {
     for (Problem& problem : problems) problems_.push_back(std::move(problem));
   }
 
-  void check_transformer() {
+  /// A composed model has worked out its limits when it was read.
+  void check_model() {
+    if (model_.composition) return add_all(check_composition(model_, plan_, training_));
     check_tensor_parallel();
-    add_all(check_experts(model_, plan_, training_));
-    check_sequence_parallel();
-    check_context_parallel();
-    check_attention_chunks();
+    check_sizes();
   }
 
   void add(std::string path, std::string message) {
@@ -126,8 +127,8 @@ class PlanCheck {
   /// The first kind of layer that tp does not split evenly tells why.
   void check_tensor_parallel() {
     const std::size_t before = problems_.size();
-    for (const LayerKind& kind : layer_kinds(model_))
-      if (problems_.size() == before) check_tensor_parallel(as_layer(model_, kind));
+    for (const LayerType& layer : layers_)
+      if (problems_.size() == before) check_tensor_parallel(layer.model);
   }
   void check_tensor_parallel(const Model& layer) {
     check_tp_divides("num_heads", layer.num_heads);
@@ -145,27 +146,29 @@ class PlanCheck {
   void check_teacher() {
     for (Problem& problem : stepcast::check_teacher(model_, plan_, training_))
       problems_.push_back(std::move(problem));
-    if (!training_.teacher || !training_.teacher->runs() || training_.teacher->model.composition)
-      return;
-    const Training alone;
-    PlanCheck teacher(training_.teacher->model, plan_, alone, topology_, num_gpus_, traits_);
-    teacher.check_tensor_parallel();
+    if (!training_.teacher || !training_.teacher->runs()) return;
+    const Model& model = training_.teacher->model;
+    const Training alone{.seq_len = training_.seq_len};
+    PlanCheck teacher(model, plan_, alone, topology_, num_gpus_, traits_);
+    teacher.check_model();
     if (plan_.cp > 1) teacher.check_context_exchange();
+    if (plan_.cp > 1 && !composition_of(model).parts.back().splits_context)
+      add("plan.cp", "= " + text(plan_.cp) + " cannot shard the tokens of the teacher; use cp 1");
     for (Problem& problem : teacher.problems_)
       add(problem.path, problem.message + "; so many has the teacher");
   }
 
-  /// Cores run such products to show that they train; no GPU before Ampere has them.
   void check_sparse_products() {
     if (!training_.smaller_weights || !training_.smaller_weights->sparse) return;
     for (const NodeGroup& group : topology_.groups_for(num_gpus_))
-      if (group.device.generation != "cpu" && !multiplies_sparse(group.device.generation))
+      if (!group.device.capabilities().sparse_gemms)
         return add("training.sparsity",
                    "= \"2:4\" makes nothing faster on " + group.device.name +
                        ", which has no sparse products; leave it out, or use an A100 or later");
   }
 
   void check_sequence_parallel() {
+    if (counts_samples(model_)) return;
     // With tp = 1 there is nothing to split, and Megatron-LM turns it off as well.
     if (plan_.sequence_parallel && training_.seq_len % (plan_.tp * plan_.cp) != 0 && plan_.cp > 1)
       add("plan.tp", "* cp = " + text(plan_.tp * plan_.cp) +
@@ -181,20 +184,24 @@ class PlanCheck {
   void check_context_parallel() {
     if (plan_.cp == 1) return;
     const std::string cp = "= " + text(plan_.cp);
-    if (training_.seq_len % (2 * plan_.cp) != 0)
+    const auto sharded = std::ranges::find(layers_, true, &LayerType::splits_context);
+    const std::int64_t tokens =
+        training_.seq_len * (sharded == layers_.end() ? 1 : sharded->tokens);
+    if (composition_of(model_).parts.back().splits_context && tokens % (2 * plan_.cp) != 0)
       add("plan.cp", cp + " needs a seq_len that 2 * cp = " + text(2 * plan_.cp) +
-                         " divides, not " + text(training_.seq_len) + "; change one of them");
+                         " divides, not " + text(tokens) + "; change one of them");
     check_context_exchange();
   }
 
   /// Tokens attend within their chunk only, so a sequence is computed as several.
   void check_attention_chunks() {
-    for (const LayerRun& run : model_.layer_runs)
-      if (run.chunk > 0 && run.chunk < training_.seq_len && training_.seq_len % run.chunk != 0)
+    for (const LayerType& layer : layers_)
+      if (const std::int64_t tokens = layer.tokens * training_.seq_len, chunk = layer.kind.chunk;
+          chunk > 0 && chunk < tokens && tokens % chunk != 0)
         return add("training.seq_len",
-                   "= " + text(training_.seq_len) +
-                       " must be a multiple of the model's attention_chunk_size = " +
-                       text(run.chunk) + ", or at most that");
+                   "= " + text(tokens) +
+                       " must be a multiple of the model's attention_chunk_size = " + text(chunk) +
+                       ", or at most that");
   }
 
   void check_tensor_overlap() {
@@ -229,8 +236,9 @@ class PlanCheck {
 
   /// Each of `ranks` ranks gets whole heads: of queries, and of keys, of which there may be few.
   void check_shares_heads(const char* field, std::int64_t ranks, const std::string& way_out) {
-    for (const LayerKind& kind : layer_kinds(model_)) {
-      const Model layer = as_layer(model_, kind);
+    for (const LayerType& type : layers_) {
+      if (!type.splits_context) continue;
+      const Model& layer = type.model;
       const std::int64_t queries = layer.num_heads / plan_.tp;
       const std::int64_t keys = std::max<std::int64_t>(1, layer.num_kv_heads / plan_.tp);
       if (queries % ranks == 0 && keys % ranks == 0) continue;
@@ -269,8 +277,7 @@ class PlanCheck {
   }
 
   void check_training() {
-    if (!model_.composition && model_.position_embedding == PositionEmbedding::kLearned &&
-        training_.seq_len > model_.max_positions)
+    if (model_.max_positions > 0 && training_.seq_len > model_.max_positions)
       add("training.seq_len", "= " + text(training_.seq_len) +
                                   " must be at most the model's max_positions = " +
                                   text(model_.max_positions) + ", the rows of its position table");
@@ -284,7 +291,7 @@ class PlanCheck {
   static bool supports(const NodeGroup& group, Dtype dtype, ScaleRecipe recipe) {
     const bool own_blocks = recipe == ScaleRecipe::kMxfp8 || recipe == ScaleRecipe::kNvfp4;
     return group.device.peak(dtype) > FlopsPerSec{0} &&
-           (size_of(dtype) > 1 || !own_blocks || scales_blocks(group.device.generation));
+           (size_of(dtype) > 1 || !own_blocks || group.device.capabilities().block_scaling);
   }
   std::string supported_precisions() const {
     const std::vector<NodeGroup> groups = topology_.groups_for(num_gpus_);
@@ -304,8 +311,8 @@ class PlanCheck {
     const double tokens =
         static_cast<double>(plan_.micro_batch_size) * static_cast<double>(training_.seq_len);
     std::int64_t heads = 0, widest = model_.vocab_size;
-    for (const LayerKind& kind : layer_kinds(model_)) {
-      const Model layer = as_layer(model_, kind);
+    for (const LayerType& type : layers_) {
+      const Model& layer = type.model;
       heads = std::max(heads, layer.num_heads);
       widest = std::max({widest, 3 * layer.num_heads * layer.head_dim, 2 * layer.ffn_hidden_size});
       if (layer.experts.are_used())  // with room for as many tokens in each
@@ -350,6 +357,7 @@ class PlanCheck {
   const Topology& topology_;
   std::int64_t num_gpus_;
   const Traits& traits_;
+  std::vector<LayerType> layers_;
   std::vector<Problem> problems_;
 };
 

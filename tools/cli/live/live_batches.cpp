@@ -13,7 +13,7 @@ namespace stepcast::cli {
 std::unique_ptr<BatchSource> live_batches(const std::string& text, bool holds_out,
                                           const Scenario& scenario, std::uint64_t seed) {
   if (counts_samples(scenario.model)) {
-    const Composition& composition = *scenario.model.composition;
+    const Composition& composition = composition_of(scenario.model);
     if (!text.empty())
       throw Error(ErrorKind::kUnsupported, "--text is for models that read words, and " +
                                                scenario.model.name + " reads " +
@@ -41,8 +41,8 @@ std::unique_ptr<BatchSource> live_images(const std::string& folder, bool holds_o
                                              "; leave it out");
   Progress progress("images");
   const ImageFolder::Settings settings{
-      .shape = model.composition->sample,
-      .classes = model.composition->classes,
+      .shape = composition_of(model).sample,
+      .classes = composition_of(model).classes,
       .seed = seed,
       .holds_out = holds_out,
       .progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); }};

@@ -1,5 +1,4 @@
 #include <algorithm>
-#include <utility>
 
 #include "sim/lowering/transforms/techniques/techniques.h"
 
@@ -27,38 +26,38 @@ void run_again(GraphSteps& steps, std::uint32_t first, std::uint32_t last, std::
                    [&](const GraphStep& step) { return step.op == before && !step.again; });
 }
 
-/// The first operators in a row that are `wanted`, as [first, last).
-template <typename Wanted>
-std::pair<std::uint32_t, std::uint32_t> range_of(const OperatorGraph& graph, Wanted wanted) {
-  const auto begin = graph.operators.begin(), end = graph.operators.end();
-  const auto first = std::find_if(begin, end, wanted), last = std::find_if_not(first, end, wanted);
-  return {static_cast<std::uint32_t>(first - begin), static_cast<std::uint32_t>(last - begin)};
-}
-
 }  // namespace
 
+std::vector<OperatorRange> ranges_of(const OperatorGraph& graph, bool (*wanted)(const Operator&)) {
+  std::vector<OperatorRange> ranges;
+  for (std::uint32_t op = 0; op < graph.operators.size(); ++op) {
+    if (!wanted(graph.operators[op])) continue;
+    if (ranges.empty() || ranges.back().last != op) ranges.push_back({.first = op});
+    ranges.back().last = op + 1;
+  }
+  return ranges;
+}
+
 void run_attention_again(const OperatorGraph& graph, GraphSteps& steps) {
-  const auto [first, last] =
-      range_of(graph, [](const Operator& op) { return op.attention_core || op.always_again; });
-  if (first < last) run_again(steps, first, last, last - 1);
+  for (const auto [first, last] :
+       ranges_of(graph, [](const Operator& op) { return op.attention_core || op.always_again; }))
+    run_again(steps, first, last, last - 1);
 }
 
 void run_unkept_again(const OperatorGraph& graph, GraphSteps& steps) {
-  const auto [first, last] = range_of(graph, [](const Operator& op) { return op.always_again; });
-  if (first < last) run_again(steps, first, last, last);
+  for (const auto [first, last] :
+       ranges_of(graph, [](const Operator& op) { return op.always_again; }))
+    run_again(steps, first, last, last);
 }
 
 void run_mlp_again(const OperatorGraph& graph, GraphSteps& steps) {
-  const auto [first, last] = range_of(graph, [](const Operator& op) {
-    return op.name.starts_with("mlp.") && !op.name.ends_with(".norm") &&
-           !op.name.ends_with(".residual");
-  });
-  if (first < last) run_again(steps, first, last, last - 1);
+  for (const auto [first, last] : ranges_of(graph, is_in_mlp))
+    run_again(steps, first, last, last - 1);
 }
 
 void run_norms_again(const OperatorGraph& graph, GraphSteps& steps) {
   for (std::uint32_t op = 0; op + 1 < graph.operators.size(); ++op) {
-    if (!graph.operators[op].name.ends_with(".norm")) continue;
+    if (graph.operators[op].role != OperatorRole::kNorm) continue;
     // Several operators may read a norm: the router and the shared experts, for instance.
     const TensorId normalized = graph.operators[op].outputs.front();
     run_again_before(steps, op, op + 1, [&](const GraphStep& step) {

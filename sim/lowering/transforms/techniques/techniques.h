@@ -5,6 +5,14 @@
 
 namespace stepcast {
 
+/// Operators from `first` to before `last`.
+struct OperatorRange {
+  std::uint32_t first = 0, last = 0;
+};
+/// Returns each run of consecutive operators that are `wanted`; a graph may hold several layers.
+std::vector<OperatorRange> ranges_of(const OperatorGraph& graph, bool (*wanted)(const Operator&));
+inline bool is_in_mlp(const Operator& op) { return op.role >= OperatorRole::kMlp; }
+
 /// Korthikanti et al. 2022, section 5: what the attention core keeps for itself alone is made again
 /// when the backward pass comes to it.
 void run_attention_again(const OperatorGraph& graph, GraphSteps& steps);

@@ -1,0 +1,12 @@
+// The device profile of a GPU whose topology names none.
+#pragma once
+
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+
+/// Returns the shipped profile that serves the device. Without one, it returns the profile of the
+/// most similar shipped GPU, transferred to this one (cost/transfer.h).
+DeviceProfile default_profile(const Device& device, const Library& library);
+
+}  // namespace stepcast

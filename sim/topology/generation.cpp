@@ -1,0 +1,71 @@
+#include "sim/topology/generation.h"
+
+#include <algorithm>
+
+namespace stepcast {
+namespace {
+
+constexpr std::string_view kGenerationsJson =
+#include "generations.inc"
+    ;
+
+std::vector<double> numbers_of(const std::optional<JsonValue>& list) {
+  std::vector<double> numbers;
+  if (!list) return numbers;
+  for (const JsonValue& value : list->elements()) numbers.push_back(value.as_number().value());
+  return numbers;
+}
+
+GpuGeneration read_generation(const std::string& name, const JsonValue& value, Problems& problems) {
+  Fields fields(value, problems);
+  GpuGeneration generation{.name = name, .capabilities = read_capabilities(fields, {})};
+  if (const auto range = numbers_of(fields.child("compute_capabilities")); !range.empty()) {
+    generation.lowest_capability = static_cast<std::int64_t>(range.front());
+    generation.highest_capability = static_cast<std::int64_t>(range.back());
+  }
+  if (const auto object = fields.child("nccl")) {
+    Fields nccl(*object, problems);
+    generation.nvlink_share = nccl.number("nvlink_rate") / nccl.number("datasheet_rate");
+    generation.node_speeds = numbers_of(nccl.required_child("node_speeds"));
+    generation.net_speeds = numbers_of(nccl.required_child("net_speeds"));
+    nccl.finish();
+  }
+  fields.finish();
+  return generation;
+}
+
+}  // namespace
+
+std::span<const GpuGeneration> gpu_generations() {
+  static const std::vector<GpuGeneration> kGenerations = [] {
+    const JsonDocument document = parse_json(std::string(kGenerationsJson), "generations.json");
+    const JsonValue all = document.root().member("generations").value();
+    Problems problems;
+    std::vector<GpuGeneration> generations;
+    for (const std::string& name : all.keys())
+      generations.push_back(read_generation(name, *all.member(name), problems));
+    problems.raise_if_any();
+    return generations;
+  }();
+  return kGenerations;
+}
+
+const GpuGeneration& find_generation(std::string_view name) {
+  static const GpuGeneration kUnknown;
+  const std::span<const GpuGeneration> all = gpu_generations();
+  const auto found = std::ranges::find(all, name, &GpuGeneration::name);
+  return found == all.end() ? kUnknown : *found;
+}
+
+Capabilities read_capabilities(Fields& fields, Capabilities defaults) {
+  return {.block_scaling = fields.boolean("block_scaling", defaults.block_scaling),
+          .transposed_copies = fields.boolean("transposed_copies", defaults.transposed_copies),
+          .sparse_gemms = fields.boolean("sparse_gemms", defaults.sparse_gemms),
+          .nvlinks = fields.integer("nvlinks", {.min = 0, .max = 1'000}, defaults.nvlinks),
+          .nvlink_bandwidth = fields.quantity("nvlink_bandwidth", defaults.nvlink_bandwidth),
+          .pcie_bandwidth = fields.quantity("pcie_bandwidth", defaults.pcie_bandwidth),
+          .flops_per_clock =
+              fields.number("flops_per_clock", {.min = 0, .max = 1e9}, defaults.flops_per_clock)};
+}
+
+}  // namespace stepcast

@@ -1,0 +1,48 @@
+// A GPU that is not shipped needs a device file and nothing else.
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+namespace {
+
+/// Returns a scenario on one node, whose topology names no device profile.
+Scenario scenario_on(const std::string& device, const std::string& precision = "mxfp8") {
+  return parse_scenario(R"({"model": "tiny-llama", "plan": {},
+      "training": {"global_batch_size": 1, "seq_len": 32, "precision": ")" +
+                            precision + R"("},
+      "topology": {"name": "one", "num_nodes": 1, "price_per_gpu_hour": "1 $/h",
+          "node": {"gpus": 1, "intra": "pcie", "intra_bandwidth": "32 GB/s", "intra_latency": "2 us",
+                   "host_power": "300 W"}, "device": )" +
+                            device + "}}",
+                        Library{STEPCAST_SOURCE_DIR});
+}
+
+std::string new_gpu(const std::string& more) {
+  return R"({"name": "X1", "generation": "next", "peak_fp32": "90 TFLOP/s", "peak_bf16": "3000 TFLOP/s",
+      "peak_fp8": "6000 TFLOP/s", "memory_capacity": "288 GB", "memory_bandwidth": "9000 GB/s",
+      "num_sms": 200, "power_limit": "1400 W", "idle_power": "150 W")" +
+         more + "}";
+}
+
+TEST(NewDevice, GetsTheTransferredProfileOfTheMostSimilarGpu) {
+  const Scenario scenario = scenario_on(new_gpu(R"(, "block_scaling": true)"));
+  EXPECT_EQ(scenario.device_profile.name, "gb300 transferred to X1");
+  EXPECT_EQ(scenario.device_profile.gemm[static_cast<std::size_t>(Dtype::kBf16)].value().grade,
+            Grade::kTransferred);
+  EXPECT_TRUE(scenario.training.formats.transposed_copies);
+}
+
+TEST(NewDevice, HasOnlyTheFormatsThatItsFileOrItsGenerationNames) {
+  EXPECT_THROW(scenario_on(new_gpu("")), Error);
+  EXPECT_FALSE(scenario_on(R"("B200-SXM-180GB")").training.formats.transposed_copies);
+}
+
+TEST(NewDevice, AShippedOneGetsItsShippedProfile) {
+  EXPECT_EQ(scenario_on(R"("V100-PCIe-32GB")", "fp16").device_profile.name, "v100-pcie");
+}
+
+}  // namespace
+}  // namespace stepcast
