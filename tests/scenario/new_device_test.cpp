@@ -13,8 +13,8 @@ Scenario scenario_on(const std::string& device, const std::string& precision = "
   return parse_scenario(R"({"model": "tiny-llama", "plan": {},
       "training": {"global_batch_size": 1, "seq_len": 32, "precision": ")" +
                             precision + R"("},
-      "topology": {"name": "one", "num_nodes": 1, "price_per_gpu_hour": "1 $/h",
-          "node": {"gpus": 1, "intra": "pcie", "intra_bandwidth": "32 GB/s", "intra_latency": "2 us",
+      "topology": {"name": "one", "num_nodes": 1,
+          "node": {"gpus": 1, "intra": "pcie", "intra_bandwidth": "32 GB/s", "nics": 0,
                    "host_power": "300 W"}, "device": )" +
                             device + "}}",
                         Library{STEPCAST_SOURCE_DIR});

@@ -226,7 +226,9 @@ void add_import(Options& options, std::function<int()>& run) {
   options.add("--seq-len", arguments->run.seq_len, "of a run: tokens, where its file has none")
       .between(1, 1 << 24);
   options.add("--device", import.device, "a shipped device or a file").named_in("devices");
-  options.add("--device-profile", import.device_profile, "a shipped name or a file")
+  options
+      .add("--device-profile", import.device_profile,
+           "a shipped name or a file; default: chosen for the device")
       .named_in("device_profiles");
   options.add("--network-profile", import.network_profile, "a shipped name or a file")
       .named_in("network_profiles");
