@@ -7,7 +7,7 @@ namespace stepcast {
 namespace {
 
 std::vector<Problem> problems_of(const Plan& plan, const Training& training = {}) {
-  return check_compatibility({.num_layers = 2}, plan, training, {});
+  return check_compatibility({.name = "m", .num_layers = 2}, plan, training, {});
 }
 
 TEST(Compatibility, AnUnsupportedPairNamesBothFieldsTheReasonAndAFix) {

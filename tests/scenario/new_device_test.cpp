@@ -10,7 +10,7 @@ namespace {
 
 /// Returns a scenario on one node, whose topology names no device profile.
 Scenario scenario_on(const std::string& device, const std::string& precision = "mxfp8") {
-  return parse_scenario(R"({"model": "tiny-llama", "plan": {},
+  return parse_scenario(R"({"model": "tiny-llama", "stack": "megatron-core", "plan": {},
       "training": {"global_batch_size": 1, "seq_len": 32, "precision": ")" +
                             precision + R"("},
       "topology": {"name": "one", "num_nodes": 1,

@@ -77,10 +77,11 @@ TEST(Search, AnswersAsIfAllPlansWereSimulated) {
 }
 
 TEST(Search, OfAComposedModelFindsWhatTryingAllPlansFinds) {
-  const OpenScenario question{.scenario =
-                                  parse_scenario(R"({"model": "tiny-vit", "topology": "dgx-h100",
+  const OpenScenario question{
+      .scenario =
+          parse_scenario(R"({"model": "tiny-vit", "topology": "dgx-h100", "stack": "megatron-core",
       "plan": {"dp": 2}, "training": {"global_batch_size": 4}})",
-                                                 Library{STEPCAST_SOURCE_DIR})};
+                         Library{STEPCAST_SOURCE_DIR})};
   const SearchResult all = searched(question, true);
   EXPECT_GT(all.counts.simulated, 50);
   EXPECT_EQ(text_of(searched(question, false)), text_of(all));

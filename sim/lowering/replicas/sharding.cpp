@@ -18,8 +18,6 @@ constexpr Sharding kShardings[] = {
 
 }  // namespace
 
-std::span<const Sharding> sharding_table() { return kShardings; }
-
 const Sharding& find_sharding(std::int64_t zero_stage) {
   std::string known;
   for (const Sharding& row : kShardings) {

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <span>
 #include <string_view>
 
 namespace stepcast {
@@ -21,7 +20,6 @@ struct Sharding {
   std::string_view description;
 };
 
-std::span<const Sharding> sharding_table();
 /// Throws Error(kUnsupported) with the stages that exist.
 const Sharding& find_sharding(std::int64_t zero_stage);
 

@@ -30,6 +30,7 @@ struct Feature {
   std::string_view name;
   std::string_view path;  ///< of the field that turns it on
   bool (*is_used)(const Usage&);
+  const Feature* implies = nullptr;  ///< The matrix shows its exclusions, too.
 };
 
 /// Returns whether it holds for some type of layer, whose sequences have so many tokens.
@@ -78,7 +79,7 @@ constexpr Feature kZero2{"ZeRO-2", "plan.zero_stage",
 constexpr Feature kFsdp{"FSDP", "plan.zero_stage",
                         [](const Usage& u) { return u.plan.zero_stage == 3; }};
 constexpr Feature kHsdp{"HSDP", "plan.shard_group",
-                        [](const Usage& u) { return u.plan.replicas.shard_group > 0; }};
+                        [](const Usage& u) { return u.plan.replicas.shard_group > 0; }, &kFsdp};
 constexpr Feature kDeferredAllReduce{
     "a deferred all-reduce", "plan.all_reduce_last_microbatch",
     [](const Usage& u) { return u.plan.replicas.all_reduce_last_microbatch; }};
@@ -135,7 +136,7 @@ constexpr Feature kServers{"a parameter server", "plan.servers",
                            [](const Usage& u) { return u.plan.servers.are_used(); }};
 constexpr Feature kWaitingServers{
     "a synchronous parameter server", "plan.servers",
-    [](const Usage& u) { return u.plan.servers.are_used() && u.plan.servers.waits; }};
+    [](const Usage& u) { return u.plan.servers.are_used() && u.plan.servers.waits; }, &kServers};
 constexpr Feature kLowPrecision{"FP8 or FP4", "training.precision",
                                 [](const Usage& u) { return size_of(u.training.precision) == 1; }};
 constexpr Feature kFrozen{"freezing", "training.frozen",
@@ -213,11 +214,30 @@ constexpr Feature kAccumulationCopy{"an fp32 copy of 16-bit gradients",
                                     [](const Usage& u) { return u.traits.fp32_accumulation_copy; }};
 
 /// The rows and columns of the support matrix.
-constexpr const Feature* kMainFeatures[] = {
-    &kTp,        &kSp,           &kTpOverlap, &kCp,        &kPp,           &kDualPipe,
-    &kZero1,     &kZero2,        &kFsdp,      &kHsdp,      &kOffload,      &kActivationOffload,
-    &kRecompute, &kMoe,          &kEp,        &kEpOverlap, &kSites,        &kCompression,
-    &kServers,   &kLowPrecision, &kFrozen,    &kMuon,      &kDistillation, &kParts};
+constexpr const Feature* kMainFeatures[] = {&kTp,
+                                            &kSp,
+                                            &kTpOverlap,
+                                            &kCp,
+                                            &kPp,
+                                            &kDualPipe,
+                                            &kZero1,
+                                            &kZero2,
+                                            &kFsdp,
+                                            &kHsdp,
+                                            &kOffload,
+                                            &kActivationOffload,
+                                            &kRecompute,
+                                            &kMoe,
+                                            &kEp,
+                                            &kEpOverlap,
+                                            &kSites,
+                                            &kCompression,
+                                            &kWaitingServers,
+                                            &kLowPrecision,
+                                            &kFrozen,
+                                            &kMuon,
+                                            &kDistillation,
+                                            &kParts};
 
 enum class Verdict : std::uint8_t {
   kInvalid,      ///< No software can run the pair.
@@ -473,10 +493,14 @@ Problem problem_of(const Exclusion& exclusion, const Feature& feature, const Fea
 }
 
 std::string matrix_cell(const Feature* a, const Feature* b) {
+  const auto lists = [](Features list, const Feature* feature) {
+    return std::ranges::any_of(filled(list), [&](const Feature* listed) {
+      return listed == feature || listed == feature->implies;
+    });
+  };
   for (const Exclusion& exclusion : kExclusions)
     for (const auto& [one, other] : {std::pair(a, b), std::pair(b, a)})
-      if (std::ranges::count(exclusion.features, one) > 0 &&
-          std::ranges::count(exclusion.others, other) > 0)
+      if (lists(exclusion.features, one) && lists(exclusion.others, other))
         return exclusion.verdict == kInvalid ? "I" : "U";
   return a->path == b->path ? "" : "·";
 }
