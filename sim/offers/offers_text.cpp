@@ -6,6 +6,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
 
 namespace stepcast {
@@ -35,8 +36,8 @@ std::string headline(const OfferComparison& comparison) {
     if (answer.scenario) {
       const Scenario& scenario = *answer.scenario;
       return scenario.name + "\n  " + scenario.model.name + ", " +
-             number_text(comparison.run.tokens, 4) + " tokens, global batch " +
-             batch_text(scenario.model, scenario.training) + ", " +
+             number_text(comparison.run.tokens, 4) + " " + counted_in(scenario.model) +
+             ", global batch " + batch_text(scenario.model, scenario.training) + ", " +
              std::string(
                  precision_name(scenario.training.precision, scenario.training.formats.recipe)) +
              ", " + software_of(scenario) + "\n\n";

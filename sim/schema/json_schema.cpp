@@ -99,6 +99,7 @@ std::string table_schema(const Library&) {
 /// What readers have asked of the values at one place in a kind of file.
 struct Observed {
   std::set<std::string> types;  ///< one schema for each way in which the value was read
+  bool is_untyped = false;      ///< A reader interprets it, and may take a list or an object.
   std::map<std::string, Observed> members;
   std::vector<Observed> elements, others;  ///< at most one: of a list; under keys that users choose
 
@@ -117,6 +118,7 @@ struct Observed {
   void note(const FieldRequest& request) {
     using enum FieldRequest::Type;
     std::set<std::string>& known = members[std::string(request.key)].types;
+    members[std::string(request.key)].is_untyped |= request.type == kUntyped;
     const IntegerRange integers = request.integers;
     if (request.type == kInteger)
       known.insert(object_of(numbers_in("integer", {.min = static_cast<double>(integers.min),
@@ -136,7 +138,10 @@ struct Observed {
     if (!elements.empty()) nested.emplace_back("items", elements.front().schema(known));
     if (!others.empty()) nested.emplace_back("additionalProperties", others.front().schema(known));
     std::vector<std::string> forms(types.begin(), types.end());
-    if (forms.empty() || !nested.empty()) forms.push_back(object_of(nested));
+    if (forms.empty() || !nested.empty())
+      forms.push_back(object_of(nested));
+    else if (is_untyped)
+      forms.emplace_back(R"({"type": ["array", "object"]})");
     return any_of(forms);
   }
 };

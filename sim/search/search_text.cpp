@@ -7,6 +7,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
 
 namespace stepcast {
@@ -95,7 +96,8 @@ std::string own_text(const SearchResult& result) {
 
 std::string plans_text(const SearchResult& result) {
   const double tokens = result.questions.front().run.tokens;
-  const std::string of_tokens = tokens > 0 ? number_text(tokens, 4) + " tokens" : "1e12 tokens";
+  const std::string of_tokens = (tokens > 0 ? number_text(tokens, 4) : "1e12") + " " +
+                                counted_in(result.questions.front().model);
   std::string text = printed(kColumns, "", "GPUs", "step", "90 % interval", "", of_tokens.c_str(),
                              "memory", "plan");
   std::size_t more = 0;

@@ -45,8 +45,7 @@ bool reduces_plainly(const Plan& plan) {
 
 bool can_be_searched(const Scenario& scenario) {
   const Teacher* const teacher = scenario.training.teacher.get();
-  return !scenario.model.composition && reduces_plainly(scenario.plan) &&
-         !(teacher && teacher->own_ranks);
+  return reduces_plainly(scenario.plan) && !(teacher && teacher->own_ranks);
 }
 
 /// A transformer that trains all its weights on next-token prediction.

@@ -92,7 +92,7 @@ TEST(Distillation, SaysWhatTheTeacherLacks) {
   EXPECT_NE(refusal_of("teacher.temperature=0").find("teacher.temperature"), std::string::npos);
   EXPECT_NE(refusal_of("teacher.on=own_ranks").find("E|||t*32L"), std::string::npos);
   EXPECT_NE(refusal_of("teacher.on=disk").find("top_k"), std::string::npos);
-  EXPECT_NE(refusal_of("teacher.top_k=64").find("set on to"), std::string::npos);
+  EXPECT_NE(refusal_of("teacher.top_k=64").find("requires on"), std::string::npos);
   EXPECT_NE(refusal_of("teacher.sends=logits").find("sends"), std::string::npos);
 }
 

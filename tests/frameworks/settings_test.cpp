@@ -76,8 +76,8 @@ TEST(Recognise, GoesByWhatIsInAFile) {
       {"frameworks/samples/titan-70b.toml", "torchtitan"},
       {"frameworks/samples/nanotron-7b.yaml", "nanotron"},
       {"frameworks/samples/zero3.json", "deepspeed"},
-      {"exchange/samples/dgx-a100.xml", "nccl-topology"},
-      {"exchange/samples/dgx-h100.txt", "nvidia-smi-topo"},
+      {"topologies/samples/dgx-a100.xml", "nccl-topology"},
+      {"topologies/samples/dgx-h100.txt", "nvidia-smi-topo"},
       {"validation/README.md", ""},
   };
   for (const auto& [name, format] : kFiles) {

@@ -72,7 +72,10 @@ TEST(House, EveryModuleIncludesOnlyWhatItLinks) {
     const std::string module = module_of(modules, file);
     ASSERT_NE(module, "") << file << " is in no module";
     for (const std::string& header : included) {
-      if (!header.starts_with('"')) continue;
+      // The emulation of CUDA replaces two headers, and the build generates the .inc files.
+      if (!header.starts_with('"') || header.starts_with("\"tests/emulation/") ||
+          header.ends_with(".inc\""))
+        continue;
       const std::string other = module_of(modules, header.substr(1, header.rfind('"') - 1));
       EXPECT_TRUE(modules.at(module).contains(other))
           << file << " includes " << header << ", which " << module << " does not link";

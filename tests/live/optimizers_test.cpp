@@ -179,6 +179,22 @@ TEST(Adafactor, TrainsAlikeUnderEveryPlan) {
                      {plan("dp 2", 2, 1, 1), plan("tp 2", 1, 2, 1), plan("tp 4, pp 2", 1, 4, 2)});
 }
 
+TEST(Optimizers, ThatWriteFp32DirectionsLearnFrom16BitGradients) {
+  for (const char* optimizer : {"lamb", "adafactor"}) {
+    TinyTraining tiny = gpt();
+    tiny.training.optimizer = optimizer;
+    tiny.training.precision = Dtype::kBf16;
+    tiny.steps = 5;
+    tiny.traits.fp32_gradients = true;
+    const Outcome wide = train(tiny);
+    tiny.traits.fp32_gradients = false;
+    const Outcome narrow = train(tiny);
+    const double learned = wide.losses.front() - wide.losses.back();
+    EXPECT_NEAR(narrow.losses.back(), wide.losses.back(), std::abs(learned) / 10) << optimizer;
+    EXPECT_TRUE(narrow.peaks_equal_the_walk) << optimizer;
+  }
+}
+
 TEST(Optimizers, OfOtherFormsLearn) {
   for (const char* optimizer : {"muon", "adafactor"}) {
     TinyTraining tiny = gpt();

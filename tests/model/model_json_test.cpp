@@ -133,7 +133,7 @@ TEST(ReadModel, KnowsWhatExpertsAskOfEachOther) {
                                  "first_k_dense_replace": 2)"),
                    "leaves none of num_layers = 2");
   EXPECT_COMPLAINT(model_text(R"("moe_ffn_hidden_size": 64)"),
-                   "moe_ffn_hidden_size is of a mixture of experts; give num_experts");
+                   "moe_ffn_hidden_size requires num_experts");
 }
 
 TEST(ReadModel, KnowsWhatLatentAttentionAsksOfTheModel) {
@@ -146,10 +146,10 @@ TEST(ReadModel, KnowsWhatLatentAttentionAsksOfTheModel) {
   EXPECT_COMPLAINT(latent + "}", "qk_rope_head_dim: missing");
   EXPECT_COMPLAINT(latent + R"(, "qk_rope_head_dim": 3})", "qk_rope_head_dim = 3 must be even");
   EXPECT_COMPLAINT(latent + R"(, "qk_rope_head_dim": 2, "head_dim": 16})",
-                   "head_dim is of ordinary attention");
+                   "head_dim requires kv_lora_rank 0");
   EXPECT_COMPLAINT(latent + R"(, "qk_rope_head_dim": 2, "num_kv_heads": 2})",
                    "num_kv_heads = 2: latent attention makes keys");
-  EXPECT_COMPLAINT(model_text(R"("v_head_dim": 4)"), "v_head_dim is of latent attention");
+  EXPECT_COMPLAINT(model_text(R"("v_head_dim": 4)"), "v_head_dim requires kv_lora_rank");
 }
 
 TEST(ReadModel, ReadsWhatIsWritten) {

@@ -79,8 +79,9 @@ TEST(SequenceModels, SayWhatDoesNotFitTogether) {
   EXPECT_NE(with(layers + R"(, "memory": 4)").find("relative"), std::string::npos);
   EXPECT_NE(with(R"("num_layers": 2, "hidden_size": 16, "num_heads": 2)").find("dense"),
             std::string::npos);
-  EXPECT_NE(with(R"("num_layers": 2, "hidden_size": 8, "num_heads": 3)").find("must divide"),
-            std::string::npos);
+  EXPECT_NE(
+      with(R"("num_layers": 2, "hidden_size": 8, "num_heads": 3)").find("multiple of num_heads"),
+      std::string::npos);
   EXPECT_NE(
       why_not(R"("words": {"kind": "embedding", "vocab_size": 9, "hidden_size": 8, "tokens": 4},
                        "t": {"kind": "transformer", "from": "words", )" +

@@ -1,6 +1,7 @@
 // To the bit what kernels/cpu/compression.h computes, which tests/cpu compares with its definition.
 #include "kernels/cuda/ops/compression.h"
 
+#include "kernels/cpu/compression.h"
 #include "tests/ops/on_device.h"
 
 namespace stepcast {

@@ -1,5 +1,6 @@
 #include "kernels/cuda/ops/elementwise.h"
 
+#include "kernels/cpu/elementwise.h"
 #include "tests/ops/on_device.h"
 
 namespace stepcast {

@@ -1,6 +1,7 @@
 // As kernels/cpu/routing.h computes it, which tests/cpu compares with plain loops.
 #include "kernels/cuda/ops/routing.h"
 
+#include "kernels/cpu/routing.h"
 #include "tests/ops/on_device.h"
 
 namespace stepcast {

@@ -8,6 +8,7 @@
 
 #include "sim/model/model.h"
 #include "sim/plan/expert_load.h"
+#include "sim/plan/rules/feasibility.h"
 
 namespace stepcast {
 namespace {
@@ -30,7 +31,11 @@ const char* const kHead = R"({"kind": "lm_head", "from": "t"})";
 
 std::string reasons(const Model& model, const Plan& plan, const Training& training) {
   std::string all;
-  for (const Problem& problem : check_composition(model, plan, training)) all += problem.text();
+  Topology topology;
+  topology.num_nodes = 1;
+  topology.device.peak_bf16 = FlopsPerSec{1e14};
+  for (const Problem& problem : check_plan(model, plan, training, topology, plan.world_size(), {}))
+    all += problem.text();
   return all;
 }
 

@@ -31,7 +31,7 @@ TEST(Compressors, TakeTheirOwnFieldsAlone) {
             "");
   const std::string problems =
       problems_of(R"({"dp": 2, "gradient_compression": {"method": "int8", "density": 0.1}})");
-  EXPECT_NE(problems.find("is for \"top_k\""), std::string::npos) << problems;
+  EXPECT_NE(problems.find("requires method \"top_k\""), std::string::npos) << problems;
 }
 
 }  // namespace

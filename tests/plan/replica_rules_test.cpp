@@ -105,8 +105,7 @@ TEST(ReplicaRules, NothingIsSaidTwice) {
                               "bucket_elements": 5})"),
             "and bucket_size say the same thing twice; leave one out");
   EXPECT_EQ(first_problem(R"({"zero_stage": 3, "prefetch": 2, "limit_all_gathers": false})"),
-            "has no meaning without limit_all_gathers, when all are gathered ahead; leave "
-            "one of them out");
+            "requires limit_all_gathers; change that, or remove the field");
 }
 
 }  // namespace

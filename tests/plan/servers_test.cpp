@@ -34,7 +34,8 @@ TEST(Servers, AreRefusedWithAWayOut) {
     EXPECT_NE(problems.find(part), std::string::npos) << servers << ": " << problems;
   };
   expect(R"({"count": 0})", "set on_workers");
-  expect(R"({"count": 0, "on_workers": true, "nic_bandwidth": "10 Gb/s"})", "leave it out");
+  expect(R"({"count": 0, "on_workers": true, "nic_bandwidth": "10 Gb/s"})",
+         "requires count above 0");
   expect(R"({"count": 2, "on_workers": true, "shares": "hashed"})", "use \"even\"");
 }
 

@@ -46,12 +46,12 @@ TEST(Sites, AreRefusedWithAWayOut) {
     EXPECT_NE(problems.find(part), std::string::npos) << json << ": " << problems;
   };
   expect(R"({"dp": 8, "sites": 4})", "needs between_sites");
-  expect(R"({"dp": 8, "between_sites": {"pattern": "gossip"}})", "needs sites");
+  expect(R"({"dp": 8, "between_sites": {"pattern": "gossip"}})", "requires sites");
   expect(R"({"dp": 8, "sites": 4, "between_sites": {"pattern": "gosip"}})", "gossip");
   expect(R"({"dp": 8, "sites": 4, "between_sites": {"pattern": "all_reduce", "graph": "ring"}})",
-         "is for gossip");
+         "requires pattern \"gossip\"");
   expect(R"({"dp": 8, "sites": 4, "between_sites": {"pattern": "all_reduce", "delay": 1}})",
-         "is not expressed");
+         "is not supported");
   expect(R"({"dp": 8, "sites": 4, "between_sites": {"pattern": "all_reduce", "fragments": 4}})",
          "fragments");
 }

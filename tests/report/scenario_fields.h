@@ -85,6 +85,7 @@ inline std::map<std::string, Texts> examples() {
       {"model.tasks[].loss", {}},
       {"model.parts.*.kind", {}},
       {"model.parts.*.from", {}},
+      {"model.parts.transformer.layers", {"[{}]", R"([{},{"sliding_window":8}])"}},
       {"model.parts.audio.sound", sounds},
       {"model.parts.audio.layers", {}},
       {"model.parts.conformer.sound", sounds},

@@ -14,7 +14,7 @@ Scenario scenario_on(const std::string& device, const std::string& precision = "
       "training": {"global_batch_size": 1, "seq_len": 32, "precision": ")" +
                             precision + R"("},
       "topology": {"name": "one", "num_nodes": 1,
-          "node": {"gpus": 1, "intra": "pcie", "intra_bandwidth": "32 GB/s", "nics": 0,
+          "node": {"gpus": 1, "intra": "nvswitch", "intra_bandwidth": "32 GB/s", "nics": 0,
                    "host_power": "300 W"}, "device": )" +
                             device + "}}",
                         Library{STEPCAST_SOURCE_DIR});

@@ -119,7 +119,7 @@ TEST(PlanPattern, SaysWhatItCannotRead) {
   };
   EXPECT_NE(complaint("tq 4").find("known: tp"), std::string::npos) << complaint("tq 4");
   EXPECT_NE(complaint("tp four").find("whole number"), std::string::npos);
-  EXPECT_NE(complaint("tp 0").find("positive"), std::string::npos);
+  EXPECT_NE(complaint("tp 0").find("at least 1"), std::string::npos);
   EXPECT_NE(complaint("recompute some").find("selective"), std::string::npos);
   EXPECT_NE(complaint(" , ").find("names no field"), std::string::npos);
 }

@@ -101,7 +101,7 @@ class Importing(unittest.TestCase):
 class PublicConfigurations(Importing):
     def test_manifest_names_the_source_of_every_file(self):
         self.assertCountEqual([PUBLIC / row["file"] for row in self.manifest], PUBLIC.glob("*/*"))
-        self.assertGreaterEqual(sum("parameters" in row and "check_refuses" not in row for row in self.manifest), 40)
+        self.assertGreaterEqual(sum("parameters" in row for row in self.manifest), 40)
         for row in self.manifest:
             self.assertTrue(row["repository"] and row["path"])
             self.assertRegex(row["commit"], "^[0-9a-f]{40}$")
@@ -118,10 +118,7 @@ class PublicConfigurations(Importing):
                 # The sources were written for other GPUs, so their runs need not fit in memory.
                 problems = [problem["message"] for problem in check(self.output)["problems"]
                             if not problem["message"].startswith("does not fit in memory")]
-                if "check_refuses" in row:
-                    self.assertIn(row["check_refuses"], "".join(problems))
-                else:
-                    self.assertEqual(problems, [])
+                self.assertEqual(problems, [])
 
     def test_what_cannot_be_expressed_is_refused(self):
         for row in (row for row in self.manifest if "refused" in row):

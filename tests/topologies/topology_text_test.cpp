@@ -16,8 +16,8 @@ TEST(TopologyText, NamesEveryOptionThatIsMissing) {
   const NodeSketch sketch = read_nvidia_smi_topology(sample("dgx-h100.txt"), "x");
   const std::string message =
       message_of(ErrorKind::kUsage, [&] { topology_text(sketch, ImportOptions{}, std::nullopt); });
-  for (const char* option : {"--name", "--device", "--device-profile", "--network-profile",
-                             "--nodes", "--host-power", "--nic-bandwidth"})
+  for (const char* option :
+       {"--name", "--device", "--network-profile", "--nodes", "--host-power", "--nic-bandwidth"})
     EXPECT_NE(message.find(std::string(option) + ": missing"), std::string::npos) << message;
 }
 

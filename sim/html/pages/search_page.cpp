@@ -9,6 +9,7 @@
 #include "sim/base/version.h"
 #include "sim/html/pages/page.h"
 #include "sim/html/pages/plot.h"
+#include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/search/search_text.h"
 
@@ -63,10 +64,10 @@ void add_plan(const SearchResult& result, const FoundPlan& found, Standing stand
 }
 
 /// On one number of GPUs the rent says no more than the time.
-void add_rents(Page& page, const std::vector<Dot>& dots) {
+void add_rents(Page& page, const std::vector<Dot>& dots, const Model& model) {
   const double most = std::ranges::max(dots, {}, &Dot::rent).rent;
   if (most == 0) return;
-  page.heading("Step against the rent of 1e12 tokens");
+  page.heading("Step against the rent of 1e12 " + counted_in(model));
   const auto label = [](double rent) { return to_text(Dollars(rent)); };
   scatter(dots, &Dot::rent, most, label).add_to(page, "step time of each plan against its rent");
 }
@@ -110,9 +111,10 @@ std::string search_page(const SearchResult& result) {
     page.paragraph(
         "To the right: the step, with the span of nine of ten cases. Upwards: how much of a "
         "GPU's memory is taken.");
-    page.table({"", "GPUs", "step", "90 %", "to the best", "1e12 tokens", "memory", "plan"}, rows,
-               7);
-    if (result.questions.size() > 1) add_rents(page, dots);
+    page.table({"", "GPUs", "step", "90 %", "to the best", "1e12 " + counted_in(scenario.model),
+                "memory", "plan"},
+               rows, 7);
+    if (result.questions.size() > 1) add_rents(page, dots, scenario.model);
     if (!result.plans.back().report) add_all_plans(page, result);
   }
   std::istringstream lines(certificate_text(result));

@@ -146,17 +146,41 @@ void OptimizerStep::update() {
   if (step_.keeps_on_host(Offload::kOptimizer))
     return host_.update(std::move(tensors), [this](const auto& there) { return update_of(there); });
   const std::int64_t total = buffers_.updated();
+  const BufferId widened = widen_gradients(tensors);
   if (keeps_own_state)
-    return write_own_update({.writer = writer_,
-                             .step = step_,
-                             .groups = groups_,
-                             .state = buffers_.optimizer(),
-                             .norm = norm_of_all(),
-                             .tensors = std::move(tensors),
-                             .total = total});
-  if (tensors.front().group->updates_by_tensor())
-    return update_tensors(writer_, groups_, buffers_.optimizer(), tensors, total);
-  writer_.compute(update_of(tensors));
+    write_own_update({.writer = writer_,
+                      .step = step_,
+                      .groups = groups_,
+                      .state = buffers_.optimizer(),
+                      .norm = norm_of_all(),
+                      .tensors = std::move(tensors),
+                      .total = total});
+  else if (tensors.front().group->updates_by_tensor())
+    update_tensors(writer_, groups_, buffers_.optimizer(), std::move(tensors), total);
+  else
+    writer_.compute(update_of(tensors));
+  if (widened != kNone) writer_.free(widened);
+}
+
+/// LAMB and Adafactor overwrite the gradients with fp32 directions. 16-bit gradients are copied
+/// first, as DeepSpeed's FP16_UnfusedOptimizer does.
+BufferId OptimizerStep::widen_gradients(std::vector<UpdatedTensor>& tensors) {
+  const ParameterGroup& group = *tensors.front().group;
+  const KernelKind update = group.optimizer->update;
+  if (group.summed == Dtype::kFp32 ||
+      (update != KernelKind::kLambDirection && update != KernelKind::kFactorDirection))
+    return kNone;
+  const BufferId widened = writer_.temporary("optimizer.fp32_gradients", buffers_.updated(),
+                                             Dtype::kFp32, BufferCategory::kGradients);
+  Compute copy{
+      .kernel = {.kind = KernelKind::kCopy, .dtype = group.summed, .dims = {buffers_.updated()}}};
+  for (UpdatedTensor& tensor : tensors) {
+    copy.operands.push_back({.view = tensor.gradients, .access = Access::kRead});
+    tensor.gradients = {.buffer = widened, .layout = Layout::dense(1, tensor.count, tensor.state)};
+    copy.operands.push_back({.view = tensor.gradients, .access = Access::kWrite});
+  }
+  writer_.compute(std::move(copy));
+  return widened;
 }
 
 /// Returns the norm of all gradients; nothing where the optimizer steps without knowing it.

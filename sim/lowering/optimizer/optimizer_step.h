@@ -33,6 +33,8 @@ class OptimizerStep {
   void reduce_norm(BufferId norm, Stream stream, Channel channel, EventId done);
   std::vector<UpdatedTensor> updated_tensors() const;
   void update();
+  /// Returns the fp32 buffer that the tensors now have their gradients in, or kNone.
+  BufferId widen_gradients(std::vector<UpdatedTensor>& tensors);
   View norm_of_all() const;
   Compute update_of(const std::vector<UpdatedTensor>& tensors) const;
   void gather_parameters();

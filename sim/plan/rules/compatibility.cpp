@@ -151,8 +151,6 @@ constexpr Feature kQat{"fake quantization", "training.fake_quantization", [](con
                        }};
 constexpr Feature kMuon{"Muon", "training.optimizer",
                         [](const Usage& u) { return u.optimizer.name == "muon"; }};
-constexpr Feature kLamb{"LAMB", "training.optimizer",
-                        [](const Usage& u) { return u.optimizer.name == "lamb"; }};
 constexpr Feature kAdafactor{"Adafactor", "training.optimizer",
                              [](const Usage& u) { return u.optimizer.name == "adafactor"; }};
 constexpr Feature kAdam8Bit{"8-bit Adam", "training.optimizer",
@@ -333,7 +331,7 @@ constexpr Exclusion kExclusions[] = {
      kUnsupported,
      "the steps before and after from_step cannot share their optimizer state",
      "use \"adam\", or remove from_step"},
-    {{&kCompression, &kSiteGradients, &kLamb, &kAdafactor},
+    {{&kCompression, &kSiteGradients},
      {&kHalfGradients},
      kUnsupported,
      "it works on fp32 gradients",

@@ -277,7 +277,8 @@ class PlanCheck {
   }
 
   void check_training() {
-    if (model_.max_positions > 0 && training_.seq_len > model_.max_positions)
+    if (model_.position_embedding == PositionEmbedding::kLearned && model_.max_positions > 0 &&
+        training_.seq_len > model_.max_positions)
       add("training.seq_len", "= " + text(training_.seq_len) +
                                   " must be at most the model's max_positions = " +
                                   text(model_.max_positions) + ", the rows of its position table");
