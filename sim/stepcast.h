@@ -1,5 +1,5 @@
-// The front door: everything a program that embeds stepcast needs, in the order of use. CMake
-// finds it with find_package(stepcast), as the target stepcast::stepcast.
+// The public API: everything that a program needs to embed stepcast, in the order of use. In CMake,
+// call find_package(stepcast) and link the target stepcast::stepcast.
 //
 //   #include <cstdio>
 //
@@ -23,79 +23,103 @@
 
 namespace stepcast {
 
-/// The programs of all ranks, verified; ranks on different devices have programs of their own.
-/// Throws Error(kInfeasible) with every reason why the plan can't run, as load_scenario() would: a
-/// scenario may have been changed since, num_gpus with its plan; kUnsupported for what can't be
-/// expressed; InternalError when lowering wrote an unsound program.
+/// Builds and verifies the programs of all ranks of `scenario`. Ranks on different device types get
+/// separate programs. The plan is checked again, as in load_scenario(), so the caller may modify a
+/// loaded scenario; it must then keep num_gpus consistent with the plan.
+///
+/// Throws Error(kInfeasible) with every reason why the plan cannot run, Error(kUnsupported) for a
+/// configuration that stepcast does not support, and InternalError if a program fails verification.
 Job build_programs(const Scenario& scenario);
 
-/// The same to be timed, and not to be run: where ranks share sequences, the slowest one's programs
-/// stand for all of them, as in predict(). A fraction of the programs tells a step that is at most
-/// some 0.2 % shorter, since single kernels are slower on other ranks.
+/// Builds and verifies programs of `scenario` for simulation only; do not execute them. With
+/// context parallelism, all ranks of a CP group use the program of the slowest rank, as in
+/// predict(). This needs fewer programs and underestimates the step time by at most about 0.2 %,
+/// because individual kernels can be slower on other ranks. Throws the errors of build_programs().
 Job build_timed_programs(const Scenario& scenario);
 
-/// The same without the proof that they are sound, for choosing among many plans:
-/// build_timed_programs() makes those of the plan that was chosen.
+/// Builds programs of `scenario` for simulation only and skips verification, to compare many plans
+/// quickly. Call build_timed_programs() for the plan that is chosen. Throws Error(kInfeasible) if
+/// the plan cannot run and Error(kUnsupported) if stepcast does not support it.
 Job write_programs(const Scenario& scenario);
 
-/// The same of parts that belong to no scenario: the plan must have passed check_plan()
-/// (plan/rules/feasibility.h), and nothing is verified.
+/// Builds the programs of all ranks from a model, plan, training configuration and stack traits,
+/// without a scenario. `plan` must have passed check_plan() (plan/rules/feasibility.h). The result
+/// is not verified. Throws Error(kUnsupported) for a configuration that stepcast does not support.
 Job lower(const Model& model, const Plan& plan, const Training& training, const Traits& traits);
 
-/// By number of the device, as Program::device.
+/// Returns one cost model for each device type of `scenario`, indexed by Program::device.
 std::vector<CostModel> cost_models(const Scenario& scenario);
+/// Builds the network that connects the GPUs of the scenario's plan, including any dedicated
+/// parameter servers.
 Fabric build_fabric(const Scenario& scenario);
 
+/// The result of predict(): the programs, their simulation, and the report derived from both.
 struct Prediction {
   Job job;
   Simulation simulation;
   Report report;
 };
 
-/// All of it: lower, verify, simulate, report. Where ways are hashed, several draws are simulated
-/// and the one in the middle is reported. Where steps differ, the report has means over a period,
-/// and job and simulation are those of the dearest step. Whether it fits in memory is in the
-/// report; nothing is thrown for that. Errors are those of build_programs() and simulate(); they
-/// name the scenario's file. Who shares a GPU is the topology's word: `processor` must be empty,
-/// and nothing is folded where ranks do.
+/// Predicts one training step of `scenario`: builds and verifies the programs, simulates them with
+/// `options`, and returns the report.
+///
+/// With hashed routing (ECMP), several seeds are simulated and the median one is reported. If steps
+/// differ (local SGD, for example), the report holds means over one period, and `job` and
+/// `simulation` describe the slowest step. The topology determines which ranks share a GPU, so
+/// `options.processor` must be empty; folding is disabled if any do.
+///
+/// Throws the errors of build_programs() and simulate(), with the name of the scenario's file.
+/// Running out of memory is not an error: see Report::fit.
 Prediction predict(const Scenario& scenario, const SimulateOptions& options = {});
-/// The same with the scenario's programs at hand.
+/// Predicts one training step from `job`, which must have been built from `scenario`, and moves the
+/// job into the result. Results and options are as in predict(scenario, options). Throws the errors
+/// of simulate(), with the name of the scenario's file.
 Prediction predict(const Scenario& scenario, Job job, const SimulateOptions& options);
 
-/// The step time of such a prediction and nothing else.
+/// Returns the step time that predict() would report for `job`, without building a report. `job`
+/// must have been built from `scenario`. Throws the errors of simulate().
 Seconds predict_step_time(const Scenario& scenario, const Job& job);
 
-/// Throws what predict() would throw, without walking through time: all that stands against a
-/// prediction but memory, of which predict_memory() knows.
+/// Checks that `job`, built from `scenario`, can be simulated, without running the simulation.
+/// Throws the errors that predict() would throw. Does not check memory: use predict_memory().
 void check(const Scenario& scenario, const Job& job);
 
-/// What sharing the cluster means for one job.
+/// The effect of sharing a cluster on one job.
 struct JobOutcome {
-  Seconds step_time_alone;  ///< mean over its steps, the other jobs' GPUs idle
-  Seconds step_time;        ///< the same with all jobs running
+  Seconds step_time_alone;  ///< mean over the job's steps, with the other jobs' GPUs idle
+  Seconds step_time;        ///< mean over the job's steps, with all jobs running
   Grade grade{};
+  /// Returns the ratio of the shared to the exclusive step time.
   double slowdown() const { return step_time / step_time_alone; }
 };
 
+/// The result of predict() for a shared cluster.
 struct SharedPrediction {
   std::vector<JobOutcome> jobs;  ///< in the order of SharedCluster::jobs
-  Job job;                       ///< all of them as one: rank g is GPU g
+  Job job;                       ///< all jobs merged into one; rank g runs on GPU g
+  /// The simulation of `job`.
   Simulation together;
-  /// Busiest first, with SimulateOptions::attribute: loads are by job, and `busy` is the share of
-  /// the jobs' steps.
+  /// The busiest links, in descending order; filled only with SimulateOptions::attribute. Loads are
+  /// broken down by job, and `busy` is a fraction of the jobs' step times.
   std::vector<HotLink> hot_links;
 };
 
-/// Every job alone, then all of them together. A job's software gets the share of a link that its
-/// own stack knows; the link itself carries what the best of the jobs' stacks gets out of it, alone
-/// as together. Where ways are hashed, times are medians of several draws, and `together` is the
-/// draw in the middle. Options are of the run together; `slowdown` and `start` must be empty.
-/// Errors are those of build_programs() and simulate().
+/// Predicts how the jobs of `cluster` slow each other down: simulates each job alone, then all of
+/// them together.
+///
+/// Each job reaches the link efficiency of its own stack. A link's total throughput is limited by
+/// the most efficient of the jobs' stacks, both alone and together. With hashed routing (ECMP),
+/// times are medians over several seeds, and `together` is the simulation of the median seed.
+/// `options` apply to the joint simulation; their `slowdown` and `start` must be empty.
+///
+/// Throws the errors of build_programs() and simulate().
 SharedPrediction predict(const SharedCluster& cluster, const SimulateOptions& options = {});
-/// Throws what it would throw, without walking through time.
+/// Checks that the jobs of `cluster` can be simulated, alone and together, without running a
+/// simulation. Throws the errors that predict(cluster) would throw.
 void check(const SharedCluster& cluster);
 
-/// The memory part of the report alone: needs no simulation.
+/// Returns a report with only the memory results of `job`, which must have been built from
+/// `scenario`. Runs no simulation. Running out of memory is not an error: see Report::fit.
 Report predict_memory(const Scenario& scenario, const Job& job);
 
 }  // namespace stepcast

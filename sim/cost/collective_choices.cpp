@@ -111,7 +111,7 @@ void set_all_from(const JsonValue& value, Problems& problems, const Member<Set>&
           if (kind != CollectiveKind::kAllToAll) set(kind, part);
       } else {
         throw Error(ErrorKind::kInput,
-                    "\"" + std::string(part) + "\" must say of which kind, as in allreduce:tree");
+                    "\"" + std::string(part) + "\" must name the collective, as in allreduce:tree");
       }
     }
   });
@@ -142,12 +142,12 @@ void read_override(const JsonValue& value, Problems& problems, CollectiveChoices
   read.below = fields.quantity("below", Bytes(read.below)).value();
   if (!fields.has("from") && !fields.has("below"))
     problems.add(
-        value.problem(": must say \"from\" or \"below\" which size; what holds for all sizes "
-                      "belongs into \"algorithm\" and \"protocol\" beside \"overrides\""));
+        value.problem(": needs a size in \"from\" or \"below\"; to cover all sizes, set "
+                      "\"algorithm\" and \"protocol\" outside \"overrides\""));
   if (read.from >= read.below) fields.reject("from", "must be less than \"below\"");
   const auto algorithm = fields.child("algorithm"), protocol = fields.child("protocol");
   if (!algorithm && !protocol)
-    problems.add(value.problem(": prescribes nothing; give \"algorithm\", \"protocol\", or both"));
+    problems.add(value.problem(": overrides nothing; give \"algorithm\", \"protocol\", or both"));
   if (protocol) set_from(*protocol, problems, kProtocol, read.choice);
   if (algorithm) set_from(*algorithm, problems, kAlgorithm, read.choice);
   fields.finish();

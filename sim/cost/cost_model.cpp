@@ -246,13 +246,12 @@ constexpr double kUsualSigma = 0.5;
 void require_timeable_by_traffic(const Kernel& kernel, const DeviceProfile& profile) {
   const KernelInfo& row = info(kernel.kind);
   if (!row.work.needs_own_time || row.work.usual_traffic > 0) return;
-  throw Error(
-      ErrorKind::kUnsupported,
-      "device profile \"" + profile.name + "\" cannot time " + to_text(kernel) +
-          ": it did not time " + std::string(row.name) +
-          ", whose traffic alone does not tell; measure it with `stepcast profile`, or give "
-          "memory.kernels." +
-          std::string(row.name) + " (topologies/calibrations/README.md)");
+  throw Error(ErrorKind::kUnsupported,
+              "device profile \"" + profile.name + "\" cannot time " + to_text(kernel) +
+                  ": it did not time " + std::string(row.name) +
+                  ", whose time cannot be derived from memory traffic alone; measure it with "
+                  "`stepcast profile`, or give memory.kernels." +
+                  std::string(row.name) + " (topologies/calibrations/README.md)");
 }
 
 Cost memory_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
@@ -316,9 +315,9 @@ void require_sms_for_waves(const Device& device, const DeviceProfile& profile) {
       throw Error(ErrorKind::kUnsupported,
                   "device profile \"" + profile.name + "\": gemm." +
                       std::string(name_of(static_cast<Dtype>(i))) +
-                      ".wave_hardness is of products in waves over SMs, and device " + device.name +
-                      " has num_sms = " + std::to_string(device.num_sms) +
-                      ": give the device its SMs, or the model m0 and n0 instead of waves");
+                      ".wave_hardness models GEMM wave quantization over SMs, but device " +
+                      device.name + " has num_sms = " + std::to_string(device.num_sms) +
+                      ": set the device's num_sms, or use m0 and n0 instead of wave_hardness");
 }
 
 }  // namespace
@@ -336,10 +335,10 @@ CostModel::CostModel(Device device, DeviceProfile device_profile, NetworkProfile
   network_.ring_step_overhead = std::max(network_.ring_step_overhead, stack_.ring_step_overhead);
   const double most = std::max(stack_.collective_sms, stack_.p2p_sms);
   if (most > 0 && most >= static_cast<double>(device_.num_sms))
-    throw Error(ErrorKind::kUnsupported, "stack \"" + stack_.name + "\" lets transfers hold " +
-                                             number_text(most) + " SMs, and " + device_.name +
-                                             " has " + std::to_string(device_.num_sms) +
-                                             ": lower collective_sms and p2p_sms");
+    throw Error(ErrorKind::kUnsupported,
+                "stack \"" + stack_.name + "\" lets communication occupy " + number_text(most) +
+                    " SMs, but " + device_.name + " has " + std::to_string(device_.num_sms) +
+                    ": lower collective_sms and p2p_sms");
 }
 
 Cost CostModel::kernel(const Kernel& kernel) const {
@@ -418,9 +417,9 @@ namespace {
 Cost at_rate(Bytes size, BytesPerSec rate, const char* field) {
   if (rate == BytesPerSec{})
     throw Error(ErrorKind::kUnsupported,
-                std::string("the topology does not say ") + field +
-                    " of its nodes, which tensors on the host need; give it, or leave offload and "
-                    "offload_activations out of the plan");
+                std::string("the topology does not specify ") + field +
+                    " of its nodes, which CPU offloading needs; set it, or remove offload and "
+                    "offload_activations from the plan");
   return {.time = size / rate, .grade = Grade::kAssumed};
 }
 

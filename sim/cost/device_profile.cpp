@@ -27,11 +27,12 @@ GemmModel read_gemm(JsonValue value, Problems& problems) {
     model.waves = TileWaves{.hardness = fields.number("wave_hardness", {.max = 1}), .tile0 = tile0};
   else if (tile0 > 0)
     fields.reject("tile0",
-                  "= " + number_text(tile0) + " is of products in waves: give wave_hardness too");
+                  "= " + number_text(tile0) +
+                      " belongs to the GEMM wave quantization model: set wave_hardness too");
   if (model.waves && (model.m0 > 0 || model.n0 > 0))
     fields.reject("wave_hardness", "= " + number_text(model.waves->hardness) +
-                                       " says how rows and columns fill the chip, and so do m0 and "
-                                       "n0: leave those out, or it");
+                                       " conflicts with m0 and n0, which also model how a GEMM "
+                                       "fills the GPU: remove one or the other");
   model.burst_gain = fields.number("burst_gain", {.max = 1}, 0);
   model.burst_time = fields.quantity<Seconds>("burst_time", model.burst_time);
   model.overhead = fields.quantity<Seconds>("overhead", Seconds(0), true);
@@ -80,7 +81,7 @@ std::vector<std::int64_t> read_head_dims(Fields& fields) {
   const bool ascending =
       std::adjacent_find(dims.begin(), dims.end(), std::greater_equal()) == dims.end();
   if (list->is_array() && (dims.empty() || dims.front() <= 0 || !ascending))
-    fields.reject("head_dims", "must be positive whole numbers in ascending order");
+    fields.reject("head_dims", "must be positive integers in ascending order");
   return dims;
 }
 
@@ -131,7 +132,7 @@ void read_attentions(Fields& fields, std::string_view key, const JsonValue& valu
     };
     if (std::any_of(into.begin(), into.end(), same))
       fields.reject(key, "has two models of implementation \"" + model.implementation +
-                             "\": keep one, or name them apart");
+                             "\": keep one, or give them different names");
     into.push_back(std::move(model));
   }
   if (into.empty())

@@ -72,7 +72,7 @@ bool can_be_counted(const Kernel& kernel) {
 }
 
 void read_dims(Fields& fields, const KernelInfo& row, Kernel& kernel) {
-  const auto list = fields.required_child("dims", "a list of whole numbers [...]");
+  const auto list = fields.required_child("dims", "a list of integers [...]");
   if (!list) return;
   const std::vector<JsonValue> dims = list->elements();
   bool right = list->is_array() && dims.size() >= least_dims(row) && dims.size() <= num_dims(row);
@@ -82,7 +82,7 @@ void read_dims(Fields& fields, const KernelInfo& row, Kernel& kernel) {
   }
   if (!right)
     fields.reject(
-        "dims", "= " + list->excerpt() + " must hold the whole numbers [" + listed(row) + "] of " +
+        "dims", "= " + list->excerpt() + " must hold the integers [" + listed(row) + "] of " +
                     std::string(row.name) +
                     ", from 1 (padding, value_dim, window, groups and fewer_rows from 0) to 10^12");
   else if (!window_fits(kernel))

@@ -18,8 +18,8 @@ NetworkProfile for_generation(NetworkProfile profile, std::string_view generatio
   }
   throw Error(ErrorKind::kUnsupported,
               "network profile \"" + profile.name +
-                  "\" does not say how fast devices of generation \"" + std::string(generation) +
-                  "\" are among each other; it knows:" + known +
+                  "\" has no intra-node efficiency for generation \"" + std::string(generation) +
+                  "\"; it knows:" + known +
                   ". Add a row to its \"generations\", or give \"intra_efficiency\"");
 }
 

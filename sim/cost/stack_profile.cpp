@@ -23,7 +23,7 @@ std::vector<std::string> read_texts(const JsonValue& list, Problems& problems) {
   for (const JsonValue& element : list.elements())
     if (const auto text = element.as_string()) texts.push_back(*text);
   if (!list.is_array() || texts.empty() || texts.size() != list.elements().size())
-    problems.add(list.problem("must be a list of one text or more"));
+    problems.add(list.problem("must be a list of one or more strings"));
   return texts;
 }
 
@@ -35,7 +35,7 @@ void read_precisions(const JsonValue& list, Problems& problems, StackProfile& pr
       profile.fitted_precisions.push_back(*dtype);
     else
       problems.add(list.problem(": \"" + text +
-                                "\" is no precision; known: fp32, tf32, fp16, bf16, fp8, fp4"));
+                                "\" is not a precision; known: fp32, tf32, fp16, bf16, fp8, fp4"));
 }
 
 std::string precisions_json(const StackProfile& profile) {
@@ -54,7 +54,8 @@ void read_plans(const JsonValue& list, Problems& problems, StackProfile& profile
     fields.finish();
   }
   if (profile.fitted_plans.empty())
-    problems.add(list.problem("must be a list of one plan or more, as {\"tp\": 8, \"pp\": 4}"));
+    problems.add(
+        list.problem("must be a list of one or more plans, such as {\"tp\": 8, \"pp\": 4}"));
 }
 
 std::string plans_json(const StackProfile& profile) {

@@ -138,8 +138,8 @@ DeviceProfile transfer_profile(const DeviceProfile& profile, const Device& from,
                                const std::vector<MeasuredKernel>& anchors,
                                Condition anchors_timed_in) {
   if (profile.device != from.name)
-    throw Error(ErrorKind::kInput, "device profile \"" + profile.name + "\" is of " +
-                                       profile.device + ", not of " + from.name);
+    throw Error(ErrorKind::kInput, "device profile \"" + profile.name + "\" is for " +
+                                       profile.device + ", not for " + from.name);
   DeviceProfile result = profile;
   result.device = to.name;
   result.same_as.clear();

@@ -110,8 +110,8 @@ class JobRun {
       const bool shares = shares_processor(id);
       if (shares && slowing != kNoChannels)
         throw Error(ErrorKind::kUnsupported,
-                    "ranks that share a core or a GPU are simulated only where transfers slow no "
-                    "kernel down; the stack's collective_sms and p2p_sms must be 0");
+                    "ranks that share a CPU core or a GPU are supported only if communication does "
+                    "not slow kernels down; the stack's collective_sms and p2p_sms must be 0");
       overlaps_.push_back(shares ? mark_all_kernels(program(id))
                                  : find_overlap(program(id), slowing));
       if (slowing != kNoChannels) meetings_.require_order();

@@ -73,21 +73,21 @@ std::string why_layer_is_timing_only(const LayerType& layer, const Plan& plan,
                                      const Traits& traits) {
   const Model& model = layer.model;
   if (model.position_embedding == PositionEmbedding::kAlibi)
-    return "ALiBi has no kernel of its own; set position_embedding of the model to learned, rotary "
+    return "ALiBi has no executable kernel; set position_embedding of the model to learned, rotary "
            "or none";
   if (model.gated_mlp && model.activation != Activation::kSwiglu)
-    return "only SiLU has a kernel as the function of a gate; set activation of the model to "
+    return "a gated MLP has an executable kernel only for SiLU; set activation of the model to "
            "swiglu, or gated_mlp to false";
   if (model.attention_sinks)
-    return "sinks have no kernel of their own; set attention_sinks of the model to false";
+    return "attention sinks have no executable kernel; set attention_sinks of the model to false";
   if (!traits.flash_attention && layer.kind.window > 0)
-    return "scores of a window have no kernel of their own; set flash_attention of the stack's "
-           "traits";
+    return "unfused sliding-window attention has no executable kernel; set flash_attention of the "
+           "stack's traits";
   if (model.num_kv_heads % plan.tp != 0)
-    return "copies of key heads on several ranks do not add up their gradients; plan.tp = " +
+    return "gradients of KV heads that are replicated across ranks are not all-reduced; plan.tp "
+           "= " +
            std::to_string(plan.tp) +
-           " must divide num_kv_heads = " + std::to_string(model.num_kv_heads) +
-           " of the model for that";
+           " must divide num_kv_heads = " + std::to_string(model.num_kv_heads) + " of the model";
   return {};
 }
 
@@ -97,19 +97,22 @@ std::string Step::why_timing_only() const {
   const Composition& composition = composition_of(model);
   if (!composition.timing_only.empty()) return composition.timing_only;
   if (plan.cp > 1 && !std::ranges::all_of(composition.parts, &Part::splits_context))
-    return "context-parallel ranks load their tokens only, and a part reads all; set plan.cp to 1";
+    return "context-parallel ranks load only their own tokens, but a part of the model reads the "
+           "whole sequence; set plan.cp to 1";
   if (reads_stored_logits)
-    return "no logits of a teacher lie on disk; set teacher.on to \"same_ranks\", without top_k";
+    return "stored teacher logits are not available; set teacher.on to \"same_ranks\", without "
+           "top_k";
   const bool bert = model.mlm_head || model.nsp_head || model.pooler || model.token_types > 0;
   if (bert)
     return "BERT's heads and segments have no data to train on (mlm_head, pooler, nsp_head and "
            "token_types of the model)";
   if (model.more_predictions > 0)
-    return "labels of further tokens are not at hand; set mtp_num_layers of the model to 0";
+    return "labels for multi-token prediction are not available; set mtp_num_layers of the model "
+           "to 0";
   for (const LayerType& layer : layer_types(model))
     if (std::string why = why_layer_is_timing_only(layer, plan, traits); !why.empty()) return why;
   if (model.experts.are_used() && plan.experts.capacity_factor == 0)
-    return "experts that take all tokens that come have no shape before the step begins; set "
+    return "dropless MoE has tensor shapes that are unknown before the step begins; set "
            "plan.capacity_factor, to " +
            number_text(static_cast<double>(model.experts.count) /
                            static_cast<double>(model.experts.per_token),
@@ -117,7 +120,7 @@ std::string Step::why_timing_only() const {
            " for training in which no token is dropped";
   if (model.experts.are_used() && plan.experts.ranks > 1 &&
       plan.experts.dispatcher != ExpertPlan::Dispatcher::kAllToAll)
-    return "tokens that travel without their experts' rows are timed only; set plan.dispatcher to "
+    return "MoE dispatchers other than all-to-all are timed only; set plan.dispatcher to "
            "\"all_to_all\"";
   if (!traits.fused_norm)
     return "the casts of unfused norms are timed only; set fused_norm of the stack's traits";
@@ -126,13 +129,13 @@ std::string Step::why_timing_only() const {
   if (!traits.fp32_probabilities && shape.storage() != Dtype::kFp32)
     return "probabilities in 16 bits are timed only; set fp32_probabilities of the stack's traits";
   if (!traits.fused_bias_gelu && (model.gated_mlp || model.linear_bias))
-    return "the parts of an unfused activation are timed only; set fused_bias_gelu of the stack's "
-           "traits";
+    return "the kernels of an unfused activation are timed only; set fused_bias_gelu of the "
+           "stack's traits";
   if (keeps_on_host(Offload::kOptimizer) && optimizer.update == KernelKind::kLambDirection)
     return "the steps of training.optimizer = \"lamb\" are timed only on the CPU; use another "
-           "optimizer, or leave offload out of the plan";
+           "optimizer, or remove plan.offload";
   if (splits_parameters() && plan.replicas.quantized_weights)
-    return "weights that travel as 8-bit integers are timed only; set plan.quantized_weights to "
+    return "weights communicated as 8-bit integers are timed only; set plan.quantized_weights to "
            "false";
   if (plan.sites > 1 && plan.between_sites.wire == BetweenSites::Wire::kInt8)
     return "8-bit integers between sites are timed only; set plan.between_sites.wire to "
@@ -140,11 +143,11 @@ std::string Step::why_timing_only() const {
   if (shape.scales_products())
     return "casts to 8 and 4 bits are timed only; set training.precision to \"bf16\" or \"fp32\"";
   if (shards_by_tensor())
-    return "buffers of weights that ZeRO shares out by tensor are timed only; set zero_by_tensor "
-           "of the stack's traits to false, or plan.zero_stage to 0";
+    return "weight buffers that ZeRO shards per tensor are timed only; set zero_by_tensor of the "
+           "stack's traits to false, or plan.zero_stage to 0";
   if (keeps_half_gradients())
-    return "16-bit gradients beside their fp32 sums are timed only; set fp32_accumulation_copy of "
-           "the stack's traits to false";
+    return "16-bit gradients with a separate fp32 accumulation copy are timed only; set "
+           "fp32_accumulation_copy of the stack's traits to false";
   return {};
 }
 

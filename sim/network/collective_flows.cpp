@@ -166,7 +166,7 @@ std::string reason_against(const GroupGeometry& group, const NetworkProfile& pro
     if (!loads->refusal.empty()) return " (" + loads->refusal + ")";
     if (algorithm == Algorithm::kSharp && profile.sharp_efficiency == 0)
       return " (network profile \"" + profile.name +
-             "\" has no \"sharp_efficiency\": nobody has said what its switches reach)";
+             "\" has no \"sharp_efficiency\", so the speed of in-network reduction is unknown)";
   }
   return "";
 }
@@ -182,7 +182,7 @@ Error impossible(const GroupGeometry& group, const NetworkProfile& profile, Coll
   Problem problem = allowed.place;
   problem.message = problem.path.empty() ? "" : ": ";
   problem.message += algorithms + (algorithms.empty() || protocols.empty() ? "" : " with ") +
-                     protocols + " does not do " + std::string(name_of(kind)) + " among " +
+                     protocols + " does not support " + std::string(name_of(kind)) + " among " +
                      std::to_string(group.num_ranks()) + " GPUs on " +
                      counted(group.num_nodes(), "node") + why +
                      "; these do:" + known_ways(group, profile, kind) +

@@ -270,7 +270,7 @@ void GroupGeometry::find_walks(const Fabric& fabric) {
                     std::to_string(walks_.front().size()) + " rings inside would need " +
                     std::to_string(channels) + " channels, more than " +
                     std::to_string(kMostPlacedChannels) +
-                    "; give several NICs of a node as one with the sum of their rates");
+                    "; describe several NICs of a node as one with their total bandwidth");
   num_channels_ = static_cast<int>(channels);
 }
 

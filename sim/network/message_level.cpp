@@ -21,8 +21,8 @@ constexpr std::uint32_t kFewestTreePieces = 32;
 Algorithm algorithm_of(const FlowPlan& plan) {
   if (plan.algorithm == Algorithm::kSharp)
     throw Error(ErrorKind::kUnsupported,
-                "sums in the fabric's switches (sharp) are not followed message by message; leave "
-                "out --fidelity message, or prescribe another algorithm");
+                "in-network reduction (sharp) is not supported in message-level simulation; remove "
+                "--fidelity message, or choose another algorithm");
   const bool in_switch =
       plan.algorithm == Algorithm::kNvls || plan.algorithm == Algorithm::kNvlsTree;
   return in_switch ? Algorithm::kRing : plan.algorithm;

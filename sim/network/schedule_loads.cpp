@@ -41,23 +41,23 @@ std::string refusal_of(const GroupGeometry& group, ScheduledWay way, const Group
       }))
     return "there is no such algorithm for this operation";
   if (group.num_ranks() > kMostRanks)
-    return "it is followed transfer by transfer, among up to " + std::to_string(kMostRanks) +
+    return "it is simulated transfer by transfer, for at most " + std::to_string(kMostRanks) +
            " GPUs";
   switch (way.algorithm) {
     case Algorithm::kPat:
       // NCCL 2.23 brought it for communicators of one GPU per node.
-      return group.ranks_per_node() == 1 ? "" : "it wants one GPU per node";
+      return group.ranks_per_node() == 1 ? "" : "it requires one GPU per node";
     case Algorithm::kHalvingDoubling:
       return has_full_nodes(group) && std::has_single_bit(shape.ranks)
                  ? ""
-                 : "it wants a power of two of GPUs, equally many on every node";
+                 : "it requires a power-of-two number of GPUs, the same number on every node";
     case Algorithm::kHierarchical:
-      return has_full_nodes(group) ? "" : "it wants equally many GPUs on every node";
+      return has_full_nodes(group) ? "" : "it requires the same number of GPUs on every node";
     case Algorithm::kTorus:
       // With unequal sides the parts of the buffer meet on links at times that no step tells.
       return !shape.torus_dims.empty() && are_equal(shape.torus_dims)
                  ? ""
-                 : "it wants all GPUs of one torus whose sides are equal, of 3 or more";
+                 : "it requires all GPUs of one torus with equal sides of 3 or more";
     default:
       break;
   }

@@ -57,9 +57,9 @@ ServerLoads find_server_loads(const Fabric& fabric, const GroupGeometry& group,
   }
   if (shares.on_nodes && group.num_nodes() > kMostServingNodes)
     throw Error(ErrorKind::kUnsupported, "parameter servers on " + std::to_string(nodes.size()) +
-                                             " nodes of workers are followed pair by pair, up to " +
+                                             " worker nodes are not supported: the limit is " +
                                              std::to_string(kMostServingNodes) +
-                                             "; use machines of their own (plan.servers.count)");
+                                             "; use dedicated machines (plan.servers.count)");
   PartLoads loads(fabric);
   Seconds there{};
   const auto first_server = static_cast<std::uint32_t>(fabric.num_gpus() - std::ssize(apart));

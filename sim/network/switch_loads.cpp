@@ -76,10 +76,10 @@ std::optional<std::vector<ChannelTree>> trees_of(const Fabric& fabric, const Gro
 std::string refusal_of(const GroupGeometry& group, CollectiveKind kind) {
   if (kind != CollectiveKind::kAllReduce && kind != CollectiveKind::kAllGather &&
       kind != CollectiveKind::kReduceScatter)
-    return "switches do all_reduce, all_gather and reduce_scatter";
-  if (group.num_nodes() < 2) return "it is for several nodes";
+    return "switches support only all_reduce, all_gather and reduce_scatter";
+  if (group.num_nodes() < 2) return "it requires several nodes";
   if (group.ranks_per_node() > 1 && !group.has_switch())
-    return "it wants an NVSwitch in every node, or nodes of one GPU";
+    return "it requires an NVSwitch in every node, or nodes of one GPU";
   return "";
 }
 
@@ -94,7 +94,7 @@ ScheduleLoads find_switch_loads(const Fabric& fabric, const GroupGeometry& group
   if (!loads.refusal.empty()) return loads;
   const auto trees = trees_of(fabric, group);
   if (!trees) {
-    loads.refusal = "its switches form no tree: it wants a single switch, a fat tree or rails";
+    loads.refusal = "its switches form no tree: it requires a single switch, a fat tree or rails";
     return loads;
   }
   LinkCounter counter(fabric);

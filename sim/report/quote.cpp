@@ -118,10 +118,10 @@ std::string quote_remark(const std::string& name_or_path, const Library& library
     text += printed(", today %+.3g %%: ", 100 * change);
     text += same_inputs ? "the inputs are the same, so the program changed (it is " +
                               std::string(stepcast_version()) + " now)."
-                        : "its inputs were changed since.";
+                        : "its inputs have changed since.";
   }
   if (const std::string files = changed_files(quote, library); !files.empty())
-    text += " Files that say something else today, and were not asked: " + files + ".";
+    text += " Source files that have changed since (not used here): " + files + ".";
   return text;
 }
 

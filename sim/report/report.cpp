@@ -309,10 +309,10 @@ void warn_of_waits_for_experts(Report& report) {
   if (waits == report.idle.end() || waits->time < kWorthAWord * report.step_time) return;
   add_warning(
       report,
-      printed("ranks wait for tokens on their way to experts in %.0f %% of the step. ",
+      printed("ranks wait for MoE token dispatch and combine for %.0f %% of the step. ",
               100 * (waits->time / report.step_time)) +
-          "Software that works on another microbatch meanwhile (DualPipe, Megatron-LM's "
-          "--overlap-moe-expert-parallel-comm) may be faster: ep_overlap says so in a plan");
+          "Software that overlaps them with another microbatch (DualPipe, Megatron-LM's "
+          "--overlap-moe-expert-parallel-comm) may be faster: set plan.ep_overlap to model it");
 }
 
 /// Kernels that select and pack are priced by their bytes. The one published timing is of code
@@ -321,8 +321,8 @@ void warn_of_slow_packing(const GradientCompression& compression, Report& report
   if (compression.method != "top_k" && compression.method != "sign") return;
   add_warning(report,
               compression.method +
-                  " is priced as fused kernels would run it. In plain PyTorch it was measured "
-                  "slower than no compression (Vogels et al. 2019): time yours first");
+                  " is modeled with fused kernels. In plain PyTorch it was measured slower than no "
+                  "compression (Vogels et al. 2019): benchmark your implementation first");
 }
 
 /// What a simulation says by itself, on top of the memory.

@@ -113,9 +113,8 @@ std::string stages_table(const Report& report) {
   for (const StageMemory& stage : report.memory) text += stage_line(stage, name_width, unit);
   for (const StageMemory& stage : report.memory)
     if (stage.on_host > Bytes(0))
-      text +=
-          printed("  %s, on the host: %.2f of %.2f %s that a rank has there\n", stage.name.c_str(),
-                  unit.of(stage.on_host), unit.of(stage.host_capacity), unit.name);
+      text += printed("  %s, in host memory: %.2f of %.2f %s per rank\n", stage.name.c_str(),
+                      unit.of(stage.on_host), unit.of(stage.host_capacity), unit.name);
   return text;
 }
 
@@ -154,7 +153,7 @@ std::string software_lines(const Scenario& scenario) {
   if (scenario.software.name.empty()) return "";
   std::string text = "software: " + software_of(scenario);
   if (!scenario.newer_stack.empty())
-    text += "; for later versions take stack \"" + scenario.newer_stack + "\"";
+    text += "; for later versions use stack \"" + scenario.newer_stack + "\"";
   return "  " + wrapped(text, 2, " ");
 }
 
@@ -170,7 +169,7 @@ std::string profile_line(const Scenario& scenario) {
 std::string savings_text(const Report& report) {
   std::string text;
   for (const std::string& saving : report.memory_savings)
-    text += (text.empty() ? "not modelled: " : ", ") + saving;
+    text += (text.empty() ? "not modeled: " : ", ") + saving;
   return text.empty() ? "" : "  " + wrapped(text, 2, " ");
 }
 
@@ -179,14 +178,14 @@ std::string parameters_line(const Model& model) {
   const std::string all = parameters_text(count_parameters(model).total);
   if (!model.experts.are_used()) return all;
   const std::string active = parameters_text(active_parameters(model));
-  return all + " (" + active.substr(0, active.rfind(' ')) + " for a token)";
+  return all + " (" + active.substr(0, active.rfind(' ')) + " active per token)";
 }
 
 /// "the fullest rank has 1.42 times the mean of tokens": of those that share out the experts.
 std::string load_text(const Scenario& scenario) {
   if (fullest_rank(scenario) == 1) return "";
-  return ", the fullest rank has " + number_text(fullest_rank(scenario), 3) +
-         " times the mean of tokens for experts";
+  return ", the most loaded rank has " + number_text(fullest_rank(scenario), 3) +
+         " times the mean expert load";
 }
 
 std::string headline(const Scenario& scenario, const Report& report) {
@@ -206,12 +205,12 @@ std::string servers_line(const Report& report) {
   const ServersReport& servers = *report.servers;
   std::string text =
       servers.fullest > 1 + 1e-9
-          ? "the fullest has " + number_text(servers.fullest, 3) + " times the bytes of the mean"
-          : "all have as many bytes";
+          ? "the most loaded one holds " + number_text(servers.fullest, 3) + " times the mean bytes"
+          : "evenly loaded";
   if (servers.updates_per_s > 0)
     text += "; " + number_text(servers.updates_per_s, 4) +
-            " steps of single replicas in a second; each has missed " +
-            number_text(servers.staleness, 3) + " updates of others when it gives its own";
+            " replica updates per second; mean staleness " + number_text(servers.staleness, 3) +
+            " updates";
   return "  servers         " + wrapped(text, kFigureColumn, " ");
 }
 
@@ -226,8 +225,8 @@ std::string teacher_line(const Scenario& scenario, const Report& report) {
     text += printed("; its forward pass is %.0f %% of the model FLOPs",
                     100 * teacher_share(scenario.model, scenario.training));
   else
-    text += "; its " + std::to_string(teacher->top_k) + " likeliest words lie on disk, " +
-            to_text(stored) + " a token, and must come at " +
+    text += "; its top-" + std::to_string(teacher->top_k) + " logits are stored on disk, " +
+            to_text(stored) + " per token, and must be read at " +
             to_text(BytesPerSec(report.tokens_per_s * static_cast<double>(stored.value()))) +
             "; writing them is not counted";
   return "  teacher         " + wrapped(text, kFigureColumn, " ");
@@ -237,14 +236,15 @@ std::string teacher_line(const Scenario& scenario, const Report& report) {
 std::string sites_line(const Report& report) {
   if (!report.sites) return "";
   const SitesReport& sites = *report.sites;
-  std::string text = "each sends " + to_text(sites.sent) + " to others in " +
+  std::string text = "each sends " + to_text(sites.sent) + " to other sites in " +
                      (sites.period == 1 ? "a step" : std::to_string(sites.period) + " steps");
   if (sites.dearest_step > sites.usual_step)
-    text += "; the dearest step takes " + to_text(sites.dearest_step) + ", most others " +
+    text += "; the slowest step takes " + to_text(sites.dearest_step) + ", most others " +
             to_text(sites.usual_step);
   if (sites.gossip)
-    text += "; all have heard of all after " + std::to_string(sites.gossip->exchanges_to_all) +
-            " exchanges, spectral gap " + number_text(1 - sites.gossip->left, 4);
+    text += "; an update reaches all sites after " +
+            std::to_string(sites.gossip->exchanges_to_all) + " exchanges, spectral gap " +
+            number_text(1 - sites.gossip->left, 4);
   return "  sites           " + wrapped(text, kFigureColumn, " ");
 }
 
@@ -259,17 +259,17 @@ std::string speed_text(const Scenario& scenario, const Report& report) {
   text += servers_line(report);
   if (report.route_draws > 1)
     text +=
-        printed("  hashed ways     median of %d draws, most of them %s to %s\n", report.route_draws,
+        printed("  ECMP routing    median of %d seeds, most of them %s to %s\n", report.route_draws,
                 to_text(report.draws_from).c_str(), to_text(report.draws_to).c_str());
   if (!report.warning.empty())
-    text += "  beware          " + wrapped(report.warning, kFigureColumn, " ");
+    text += "  warning         " + wrapped(report.warning, kFigureColumn, " ");
   for (const Problem& doubt : doubts(scenario))
-    text += "  doubtful        " + wrapped(doubt.text(), kFigureColumn, " ");
+    text += "  suspicious      " + wrapped(doubt.text(), kFigureColumn, " ");
   if (report.num_nodes > 1 || report.idle_gpus > 0)
     text += "  placement       " + wrapped(placement_text(scenario), kFigureColumn, " ");
   text += printed("  %-16s%s\n", (counted_in(scenario.model) + "/s").c_str(),
                   with_thousands(report.tokens_per_s).c_str());
-  text += printed("  utilisation     model %.1f %%, hardware %.1f %% of peak; %s per GPU\n",
+  text += printed("  utilization     MFU %.1f %%, HFU %.1f %%; %s per GPU\n",
                   100 * report.model_flops_utilization, 100 * report.hardware_flops_utilization,
                   to_text(report.achieved_per_gpu).c_str());
   return text;
@@ -287,8 +287,8 @@ std::string source_of_prices(const Scenario& scenario) {
   const Topology& topology = scenario.topology;
   if (topology.price_per_gpu_hour == DollarsPerHour{} &&
       topology.electricity_price == DollarsPerJoule{})
-    return "no prices given: \"prices\" of the scenario";
-  return scenario.own_prices ? "prices: the scenario's" : "prices assumed: see the topology";
+    return "no prices given: set \"prices\" in the scenario";
+  return scenario.own_prices ? "prices from the scenario" : "prices assumed: see the topology";
 }
 
 std::string money_text(const Scenario& scenario, const Report& report) {
@@ -315,11 +315,10 @@ std::string run_text(const Scenario& scenario, const Report& report) {
   const std::string title = printed(
       "  %-16s", (number_text(scenario.run.tokens, 4) + " " + counted_in(scenario.model)).c_str());
   if (!run.ends)
-    return title +
-           wrapped("never done: it fails more often than it gets from one checkpoint to the next",
-                   18, " ");
+    return title + wrapped("never finishes: failures are too frequent to reach the next checkpoint",
+                           18, " ");
   std::vector<std::pair<Seconds, std::string>> losses = {{run.restarts, "of restarts"},
-                                                         {run.repeated, "of work done twice"},
+                                                         {run.repeated, "of repeated work"},
                                                          {run.saving, "of saving checkpoints"},
                                                          {run.planned_stops, "of planned stops"}};
   std::ranges::stable_sort(losses, std::ranges::greater(), &std::pair<Seconds, std::string>::first);
@@ -343,7 +342,7 @@ std::string run_text(const Scenario& scenario, const Report& report) {
 
 std::string hot_links_text(const std::vector<HotLink>& links) {
   if (links.empty()) return "";
-  std::string text = "  busiest links (of their full rate, over the whole step)\n";
+  std::string text = "  busiest links (bandwidth utilization over the whole step)\n";
   for (const HotLink& link : links)
     text += printed("    %-6s %5.1f %%  ", link.place.c_str(), 100 * link.busy) +
             wrapped(link.name + (link.alike > 1 ? ", one of " + std::to_string(link.alike) : "") +
@@ -355,12 +354,11 @@ std::string hot_links_text(const std::vector<HotLink>& links) {
 std::string report_table(const Scenario& scenario, const Report& report) {
   std::string text = headline(scenario, report) + speed_text(scenario, report) +
                      money_text(scenario, report) + run_text(scenario, report);
-  text +=
-      "\n  where the step goes (mean over ranks)\n" + shares_text(report.compute, report.step_time);
+  text += "\n  time breakdown (mean over ranks)\n" + shares_text(report.compute, report.step_time);
   text += "  idle\n" + shares_text(report.idle, report.step_time);
   text += pace_text(report);
   text += hot_links_text(report.hot_links);
-  text += printed("\n  memory per rank: %s in the fullest stage of %s, %s%s\n",
+  text += printed("\n  memory per rank: %s (largest stage) of %s, %s%s\n",
                   to_text(report.memory[report.fullest_stage].reserved).c_str(),
                   to_text(report.memory_capacity).c_str(), std::string(name_of(report.fit)).c_str(),
                   published_memory(scenario.published.peak_memory).c_str());

@@ -9,9 +9,10 @@ namespace {
 /// Empty when the profile times the device.
 std::string mismatch(const DeviceProfile& profile, const std::string& device) {
   if (serves(profile, device)) return "";
-  return ": profile \"" + profile.name + "\" is for " + profile.device + ", and the nodes have " +
+  return ": profile \"" + profile.name + "\" is for " + profile.device + ", but the nodes have " +
          device +
-         "; name a profile of that device, or leave device_profile out to get a transferred one";
+         "; name a profile of that device, or remove device_profile to use one transferred from a "
+         "similar GPU";
 }
 
 /// Of a rank that has nobody to talk to.
@@ -69,8 +70,8 @@ std::uint32_t ClusterReader::device_number(const NodeGroup& group, std::size_t n
   if (own_.device) {
     if (!is_first)
       problems_.add(own_.device->problem(
-          ": is for " + first + ", and the plan uses nodes of " + group.device.name +
-          " (too); leave it out, and give node_groups a device_profile each"));
+          ": is for " + first + ", but the plan uses nodes of " + group.device.name +
+          "; remove it and set a device_profile in each of node_groups"));
     return 0;
   }
   if (is_first && group.device_profile == cluster.topology.device_profile) return 0;

@@ -97,31 +97,32 @@ class TopologyDoubts {
     const std::string gpu = group.device.name;
     if (nvlinks.value() > 0 && nvlink_rate(node) > nvlinks * kRounding)
       add(path + ".intra_bandwidth",
-          "lets a GPU send " + to_text(nvlink_rate(node)) + ", and the NVLinks of " + gpu +
+          "lets a GPU send " + to_text(nvlink_rate(node)) + ", but the NVLinks of " + gpu +
               " carry " + to_text(nvlinks) + " per direction; datasheets add up both directions");
     if (node.intra == IntraNode::kNvswitch && node.gpus > ranks_per_gpu_ &&
         node.intra_bandwidth < nvlinks * kLeastShareOfNvlinks)
       add(path + ".intra_bandwidth",
-          "lets a GPU send " + to_text(node.intra_bandwidth) + ", and the NVLinks of " + gpu +
-              " carry " + to_text(nvlinks) + " per direction, all together; B is a byte, b a bit");
+          "lets a GPU send " + to_text(node.intra_bandwidth) + ", but the NVLinks of " + gpu +
+              " carry " + to_text(nvlinks) +
+              " per direction in total; check the unit (B is a byte, b a bit)");
     if (slot.value() == 0) return;
     if (node.intra == IntraNode::kPcie && node.intra_bandwidth > slot * kRounding)
       add(path + ".intra_bandwidth", "= " + to_text(node.intra_bandwidth) + slot_of(gpu, slot));
     if (node.nics > 0 && node.nic_bandwidth > slot * kRounding)
       add(path + ".nic_bandwidth",
           "= " + to_text(node.nic_bandwidth) + slot_of(gpu, slot) +
-              "; NICs are sold by the bit, \"400 Gb/s\" say, and B is a byte");
+              "; NIC speeds are quoted in bits, such as \"400 Gb/s\", and B is a byte");
   }
 
   static std::string slot_of(const std::string& gpu, BytesPerSec slot) {
-    return " is more than the PCIe slot of " + gpu + " carries, some " + to_text(slot) +
+    return " is more than the PCIe slot of " + gpu + " carries, about " + to_text(slot) +
            " per direction";
   }
 
   /// Groups of ranks are cut from all GPUs in a row, wherever nodes begin.
   void look_at_place(const NodeGroup& group, const std::string& path, std::int64_t gpus_before) {
     if (gpus_before % group.node.gpus != 0)
-      add(path, "has " + counted(group.node.gpus, "GPU") + " a node and begins at GPU " +
+      add(path, "has " + counted(group.node.gpus, "GPU") + " per node and begins at GPU " +
                     std::to_string(gpus_before) +
                     ": tensor-parallel groups straddle its nodes; put nodes with fewer GPUs last");
   }
@@ -157,8 +158,8 @@ void look_at_compression(const Scenario& scenario, std::vector<Problem>& doubts)
        .message =
            "= " +
            (largest ? number_text(compression.density, 4) : "\"" + compression.method + "\"") +
-           " can't pay among " + counted(ranks, "replica") + ": each receives " +
-           number_text(traffic, 3) + " times the bytes of a plain sum in fp32; " +
+           " saves no traffic with " + counted(ranks, "replica") + ": each receives " +
+           number_text(traffic, 3) + " times the bytes of an uncompressed fp32 all-reduce; " +
            (largest ? "use less than 1 / " + std::to_string(ranks)
                     : "use fewer than 8, or \"power_sgd\"")});
 }
@@ -178,11 +179,10 @@ std::vector<Problem> doubts(const Model& model) {
   const double share = said ? static_cast<double>(total) / *said : 1;
   if (share >= kFewestOfName && share <= kMostOfName) return {};
   return {{.path = "name",
-           .message = "= \"" + model.name + "\" speaks of another size than " +
+           .message = "= \"" + model.name + "\" suggests a different size than the model's " +
                       parameters_text(total) +
-                      "; what a file leaves out is as in GPT-2, and newer models have a gated MLP "
-                      "(activation swiglu) and an output matrix of their own (tied_embeddings "
-                      "false)"}};
+                      "; omitted fields default to GPT-2, but newer models have a gated MLP "
+                      "(activation swiglu) and an untied output layer (tied_embeddings false)"}};
 }
 
 std::vector<Problem> doubts(const Device& device) {
@@ -192,11 +192,12 @@ std::vector<Problem> doubts(const Device& device) {
   std::vector<Problem> all;
   const auto look_at = [&](const char* path, FlopsPerSec peak, double times) {
     if (peak > most * times)
-      all.push_back({.path = path,
-                     .message = "= " + to_text(peak) + " is more than " +
-                                std::to_string(device.num_sms) + " SMs of " + device.generation +
-                                " compute, some " + to_text(most * times) +
-                                "; datasheets double it by sparsity, and dense peaks count here"});
+      all.push_back(
+          {.path = path,
+           .message = "= " + to_text(peak) + " is more than " + std::to_string(device.num_sms) +
+                      " SMs of " + device.generation + " can compute, about " +
+                      to_text(most * times) +
+                      "; use the dense peak, not the datasheet's doubled figure with sparsity"});
   };
   look_at("peak_fp16", device.peak_fp16, 1);
   look_at("peak_bf16", device.peak_bf16, 1);

@@ -37,7 +37,7 @@ class MethodsReader {
     if (methods)
       for (const JsonValue& element : methods->elements()) all.push_back(read_method(element, all));
     if (methods && all.empty())
-      problems_.add(methods->problem(": expected an array of methods, one at least"));
+      problems_.add(methods->problem(": expected an array of at least one method"));
     fields_.finish();
     problems_.raise_if_any();
     for (const MethodChanges& changes : all)
@@ -59,7 +59,8 @@ class MethodsReader {
     MethodChanges changes;
     changes.name = fields.text("name");
     if (std::ranges::any_of(before, [&](const MethodChanges& c) { return c.name == changes.name; }))
-      fields.reject("name", "= \"" + changes.name + "\" is another method's; give each its own");
+      fields.reject("name", "= \"" + changes.name +
+                                "\" is already used by another method; names must be unique");
     if (fields.has("learning_rate"))
       changes.learning_rate = fields.number("learning_rate", {.min = 0, .max = 1e6});
     add_changes(fields, changes.both);

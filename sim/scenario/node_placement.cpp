@@ -40,7 +40,7 @@ void read_listed(const JsonValue& list, const Topology& topology, NodePlacement&
       return problems.add(element.problem("= " + element.excerpt() + " must be a node, 0 to " +
                                           std::to_string(topology.num_nodes - 1)));
     if (!seen.insert(*node).second)
-      return problems.add(element.problem("= " + element.excerpt() + " stands here a second time"));
+      return problems.add(element.problem("= " + element.excerpt() + " is listed twice"));
     placement.nodes.push_back(*node);
   }
   placement.description = "on the nodes that the scenario lists";
@@ -72,7 +72,7 @@ void keep_needed(const JsonValue& value, const Topology& topology, std::int64_t 
                       static_cast<std::size_t>(placement.nodes[needed]));
   if (gpus < num_gpus)
     return problems.add(value.problem("has nodes with " + std::to_string(gpus) +
-                                      " GPUs, and the plan needs " + std::to_string(num_gpus) +
+                                      " GPUs, but the plan needs " + std::to_string(num_gpus) +
                                       "; give it more nodes"));
   placement.allowed_nodes = placement.nodes;
   placement.nodes.resize(needed);

@@ -22,7 +22,7 @@ void require_free_of_cluster(const JsonValue& scenario) {
   for (const char* key : {"device_profile", "network_profile", "placement", "prices"})
     if (const auto value = scenario.member(key))
       problems.add(value->problem(
-          ": is about the scenario's own cluster; leave it out to compare clusters"));
+          ": applies only to the scenario's own cluster; remove it to compare clusters"));
   problems.raise_if_any();
 }
 

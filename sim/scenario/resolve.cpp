@@ -16,7 +16,7 @@ namespace {
 fs::path links_resolved(const fs::path& path) {
   std::error_code failed;
   fs::path real = fs::weakly_canonical(path, failed);
-  if (failed) refuse("cannot be followed: " + failed.message());
+  if (failed) refuse("cannot be resolved: " + failed.message());
   return real;
 }
 
@@ -62,7 +62,7 @@ std::string ways_out(const std::string& name, const std::string& folder, const L
 
 /// Names are printed and handed to the system as they are: no line breaks, no zero bytes.
 void require_printable(const std::string& name) {
-  if (name.empty() || has_control_characters(name)) refuse("no name of a file");
+  if (name.empty() || has_control_characters(name)) refuse("not a valid file name");
 }
 
 }  // namespace

@@ -79,7 +79,7 @@ class ScenarioReader {
   Scenario read() && {
     if (fields_.has("jobs") && !fields_.has("model")) {
       fields_.reject("jobs",
-                     "makes this a shared cluster, and no scenario; `stepcast jobs` predicts it");
+                     "makes this a shared cluster, not a scenario; `stepcast jobs` predicts it");
       problems_.raise_if_any();
     }
     const std::string stem = std::filesystem::path(scenario_.file).stem().string();

@@ -51,7 +51,7 @@ class SharedClusterReader {
 
   void read_jobs(const JsonValue& jobs) {
     const std::vector<JsonValue> elements = jobs.elements();
-    if (elements.empty()) problems_.add(jobs.problem(": expected an array of jobs, one at least"));
+    if (elements.empty()) problems_.add(jobs.problem(": expected an array of at least one job"));
     for (const JsonValue& element : elements) read_job(element);
   }
 
@@ -96,7 +96,7 @@ class SharedClusterReader {
     for (const JsonValue& element : list.elements()) {
       const auto gpu = element.as_integer();
       if (!gpu || *gpu < kGpus.min || *gpu > kGpus.max) {
-        problems_.add(element.problem("= " + element.excerpt() + " must be the number of a GPU"));
+        problems_.add(element.problem("= " + element.excerpt() + " must be a GPU index"));
         return;
       }
       job.gpus.push_back(static_cast<std::uint32_t>(*gpu));
@@ -122,12 +122,12 @@ class SharedClusterReader {
       problems_.add(value.problem(": job " + in_quotes(job.name) + " " + message));
     };
     if (std::ssize(job.gpus) != ranks)
-      return reject("has " + std::to_string(job.gpus.size()) + " GPUs, and its plan needs " +
+      return reject("has " + std::to_string(job.gpus.size()) + " GPUs, but its plan needs " +
                     std::to_string(ranks));
     const std::int64_t there = cluster_.topology.num_gpus();
     const std::int64_t last = *std::max_element(job.gpus.begin(), job.gpus.end());
     if (last >= there)
-      return reject("reaches to GPU " + std::to_string(last) + ", and topology " +
+      return reject("extends to GPU " + std::to_string(last) + ", but topology " +
                     in_quotes(cluster_.topology.name) + " has GPUs 0 to " +
                     std::to_string(there - 1) + "; move it, or raise num_nodes");
     for (const ClusterJob& other : cluster_.jobs)
@@ -136,7 +136,7 @@ class SharedClusterReader {
       const auto [owner, is_new] = owner_.try_emplace(gpu, job.name);
       if (!is_new)
         return reject("shares GPU " + std::to_string(gpu) + " with job " +
-                      in_quotes(owner->second) + "; give each its own");
+                      in_quotes(owner->second) + "; jobs cannot share GPUs");
     }
   }
 

@@ -93,7 +93,8 @@ void read_overlap(Fields& fields, Stack& stack) {
   };
   for (const std::string& name : names)
     if (name == "gradients")
-      fields.reject("overlap", ": gradients overlap where the plan says so: overlap_grad_reduce");
+      fields.reject("overlap",
+                    ": gradient overlap is not a stack option; set plan.overlap_grad_reduce");
     else if (name != "tensor" && name != "pipeline" && name != "none" && name != "all")
       fields.reject("overlap", ": \"" + name + "\" must be tensor, pipeline, all or none");
   if (names.empty() || (names.size() > 1 && (has("none") || has("all"))))

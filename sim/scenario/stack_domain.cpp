@@ -105,11 +105,11 @@ std::string beyond_fitted_domain(const Scenario& scenario) {
     return known_length ? "" : before + std::to_string(count) + " tokens";
   };
   return "stack \"" + stack.name + "\" was fitted" + domain_text(stack) +
-         tokens(" to sequences of up to ", stack.fitted_seq_len) + ", and this is " +
+         tokens(" to sequences of up to ", stack.fitted_seq_len) + ", but this is " +
          std::string(name_of(precision)) + " on " + listed(generations_of(scenario)) +
          tokens(" with ", scenario.training.seq_len) +
-         ": its software (attention kernel, fusions, overlap) may be another; use a stack of such "
-         "runs, or fit one (stepcast fit)";
+         ": its software (attention kernel, fusions, overlap) may differ; use a stack fitted to "
+         "such runs, or fit one (stepcast fit)";
 }
 
 Grade stack_grade(const Scenario& scenario) {
@@ -142,8 +142,8 @@ std::string stack_warning(const Scenario& scenario) {
   const std::string beyond = beyond_fitted_domain(scenario);
   const StackProfile& stack = scenario.stack;
   if (stack.changes.empty()) return beyond;
-  return "stack \"" + stack.name + "\" has " + stack.changes + ": no run calibrated it so" +
-         (beyond.empty() ? "" : "; " + beyond);
+  return "stack \"" + stack.name + "\" has " + stack.changes +
+         ": no measured run calibrates this configuration" + (beyond.empty() ? "" : "; " + beyond);
 }
 
 std::string newer_stack(const Scenario& scenario, const Library& library) {

@@ -80,9 +80,9 @@ Stack StackReader::read(const JsonValue& value) {
 
 Stack StackReader::like(const JsonValue& value) {
   if (depth_ == kLongestChain) {
-    problems_.add(value.problem(": stacks are like each other more than " +
+    problems_.add(value.problem(": the chain of \"like\" references is more than " +
                                 std::to_string(kLongestChain) +
-                                " files deep; does one name itself?"));
+                                " files deep; does a stack refer to itself?"));
     return {};
   }
   const auto root = references_.follow(value, &Library::stack_file);
@@ -105,14 +105,14 @@ void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
   if (costs) stack.profile = read_stack_profile(*costs, problems_, stack.profile);
   const auto fitted = costs ? costs->member("fitted_figures") : std::nullopt;
   if (fitted && fitted->as_string() != figures_print(fields.value()))
-    note_change(stack, "figures of the file that are not those of its fit", kChangedCopySigma);
+    note_change(stack, "values that were edited after its fit", kChangedCopySigma);
   if (whole || (costs && costs->member("grade"))) return;
   const std::size_t known = stack.profile.changes.size();
   for (const StackChoice& choice : stack_choices())
     if (const std::string now = choice.text(stack), then = choice.text(before); now != then)
       note_change(stack, now + " instead of " + then, choice.sigma);
   if (stack.traits != chosen.traits || !same_figures(stack.profile, chosen.profile))
-    note_change(stack, "traits or costs of its own", kOwnFiguresSigma);
+    note_change(stack, "custom traits or costs", kOwnFiguresSigma);
   if (stack.profile.changes.size() > known && stack.profile.name == before.profile.name)
     stack.profile.name += " (changed)";
 }
@@ -126,7 +126,7 @@ void StackReader::read_generations(const JsonValue& on, Stack& stack) {
       std::string known;
       for (const GpuGeneration& row : gpu_generations())
         known += (known.empty() ? "" : ", ") + row.name;
-      problems_.add(own.problem(": no generation of GPU; known: " + known));
+      problems_.add(own.problem(": unknown GPU generation; known: " + known));
     }
     Stack there = on_any;
     Fields fields(own, problems_);

@@ -37,24 +37,22 @@ std::string training_step_json(const Scenario& scenario) {
   if (model.composition)
     throw Error(ErrorKind::kUnsupported,
                 scenario.name +
-                    " trains a model made of parts, which a training step in JSON cannot say; give "
-                    "a scenario of a transformer");
+                    " trains a model made of parts, which the JSON training step format does not "
+                    "support; use a scenario with a transformer");
   if (!model.layer_runs.empty())
     throw Error(ErrorKind::kUnsupported,
                 scenario.name +
-                    " has layers of several kinds, which a training step in JSON cannot "
-                    "say; leave \"layers\" of the model out");
+                    " has layers of several kinds, which the JSON training step format does not "
+                    "support; remove \"layers\" from the model");
   if (scenario.plan.sites > 1 || scenario.plan.gradient_compression.is_used() ||
       scenario.plan.servers.are_used() || scenario.training.teacher ||
       scenario.training.smaller_weights)
-    throw Error(
-        ErrorKind::kUnsupported,
-        scenario.name +
-            " does not sum plain gradients of all weights in every step, which a training step in "
-            "JSON stands for; leave \"sites\", \"servers\" and \"gradient_compression\" of the "
-            "plan, "
-            "\"teacher\", and \"frozen\", \"sparsity\" and \"fake_quantization\" of the training "
-            "out");
+    throw Error(ErrorKind::kUnsupported,
+                scenario.name +
+                    " does not reduce plain gradients of all weights in every step, as the JSON "
+                    "training step format requires; remove \"teacher\", the plan's \"sites\", "
+                    "\"servers\" and \"gradient_compression\", and the training's \"frozen\", "
+                    "\"sparsity\" and \"fake_quantization\"");
   const Training& training = scenario.training;
   const Device& device = scenario.topology.device;
   JsonWriter json;

@@ -93,10 +93,10 @@ class Comparer {
       if (same != b_.ranks.end()) pairs_.emplace_back(&rank, &*same);
     }
     if (pairs_.empty())
-      throw Error(ErrorKind::kInput,
-                  a_.file + " and " + b_.file +
-                      " show no rank in common; predict with --no-fold, so that every rank "
-                      "is drawn");
+      throw Error(
+          ErrorKind::kInput,
+          a_.file + " and " + b_.file +
+              " have no rank in common; predict with --no-fold, so that the trace has every rank");
     TraceComparison result;
     result.ranks = pairs_.size();
     for (const auto& [of_a, of_b] : pairs_) {
@@ -128,7 +128,7 @@ class Comparer {
              (at < slices.size() ? " has " + text_of(trace, slices[at]) : " has no further op");
     };
     throw Error(ErrorKind::kInput, "rank " + std::to_string(rank) +
-                                       " does not do the same in both: as op " +
+                                       " runs different ops in the two traces: at op " +
                                        std::to_string(at) + " of a stream " + op(a_, a) + ", and " +
                                        op(b_, b) + "; compare traces of one scenario");
   }

@@ -31,14 +31,14 @@ class Reader {
   TraceFile read() && {
     std::string line;
     if (!next(line) || !line.starts_with("{\"schemaVersion\""))
-      refuse("is no trace that stepcast has written (predict --trace, live --trace)");
+      refuse("is not a trace written by stepcast (predict --trace, live --trace)");
     if (line.find("\"complete\":false") != std::string::npos)
-      refuse("is of a step that did not end; compare whole steps");
+      refuse("records an unfinished step; compare complete steps");
     if (line.find("\"sideBySide\":true") != std::string::npos)
       refuse("shows two runs side by side; compare the traces of one run each");
     bool ended = false;
     while (next(line)) {
-      if (ended) refuse("goes on after its end");
+      if (ended) refuse("has data after the end of the trace");
       ended = line == "]}";
       if (line.ends_with(',')) line.pop_back();
       if (line.starts_with("{")) event(parse_json(line, trace_.file).root());
@@ -49,7 +49,7 @@ class Reader {
     for (TracedRank& rank : trace_.ranks)
       std::ranges::stable_sort(rank.slices, {}, &TraceSlice::begin);
     if (trace_.ranks.empty()) refuse("holds no op: the run ended before its first step");
-    if (trace_.end() == trace_.begin()) refuse("holds a step of no length");
+    if (trace_.end() == trace_.begin()) refuse("holds a step of zero duration");
     trace_.labels.resize(labels_.size());
     for (const auto& [label, index] : labels_) trace_.labels[index] = label;
     return std::move(trace_);
@@ -72,7 +72,7 @@ class Reader {
   std::string text(const JsonValue& event, std::string_view key) const {
     const auto member = event.member(key);
     const auto value = member ? member->as_string() : std::nullopt;
-    if (!value) refuse("an event has no text \"" + std::string(key) + "\"");
+    if (!value) refuse("an event has no string \"" + std::string(key) + "\"");
     return *value;
   }
   std::int64_t integer(const JsonValue& event, std::string_view key, std::int64_t most,
@@ -81,7 +81,7 @@ class Reader {
     if (!member && otherwise) return *otherwise;
     const auto value = member ? member->as_integer() : std::nullopt;
     if (!value || *value < 0 || *value > most)
-      refuse("an event's \"" + std::string(key) + "\" must be a whole number from 0 to " +
+      refuse("an event's \"" + std::string(key) + "\" must be an integer from 0 to " +
              std::to_string(most));
     return *value;
   }

@@ -10,17 +10,18 @@ namespace {
 
 constexpr Schedule kTable[] = {
     {"gpipe", gpipe, "all forward passes, then all backward passes"},
-    {"one_f_one_b", one_f_one_b, "one forward, one backward in turn after a warm-up"},
+    {"one_f_one_b", one_f_one_b,
+     "1F1B: alternates one forward and one backward pass after a warm-up"},
     {"interleaved", interleaved, "1F1B over several model chunks per stage"},
-    {"zb_h1", zb_h1, "1F1B whose weight gradients fill bubbles, with its memory", true},
+    {"zb_h1", zb_h1, "zero bubble: weight gradients fill bubbles, same memory as 1F1B", true},
     {"zb_v", zb_v, "two chunks per stage in a V, weight gradients fill bubbles", true,
      there_and_back, 1, true},
-    {"zb_h2", zb_h2, "zb_h1 with more in flight: stages that have begun do not wait", true,
+    {"zb_h2", zb_h2, "zb_h1 with more microbatches in flight: no bubble after warm-up", true,
      in_rounds, 1, true},
-    {"dualpipe_v", dualpipe_v, "a V whose forward and backward passes run in pairs", true,
-     there_and_back, 1, true},
-    {"dualpipe", dualpipe, "two copies of the model, one from either end, passes in pairs", true,
-     both_ways, 2, true},
+    {"dualpipe_v", dualpipe_v, "two chunks per stage in a V, paired forward and backward passes",
+     true, there_and_back, 1, true},
+    {"dualpipe", dualpipe, "bidirectional: two model copies, paired forward and backward passes",
+     true, both_ways, 2, true},
 };
 
 /// By splits_backward and turns_back of the file.

@@ -18,8 +18,8 @@ LayerCounts even_counts(std::int64_t layers, std::int64_t parts, std::int64_t sp
   const std::int64_t slots = layers + 2 * spared;
   if (slots % parts != 0 || slots / parts < spared)
     throw Error(ErrorKind::kUnsupported,
-                "num_layers = " + std::to_string(layers) + " cannot be cut into " +
-                    std::to_string(parts) + " parts (pp * virtual_stages)" +
+                "num_layers = " + std::to_string(layers) + " cannot be split into " +
+                    std::to_string(parts) + " chunks (pp * virtual_stages)" +
                     (spared > 0 ? ", the first and last one layer shorter" : " of equal length") +
                     "; change plan.pp or plan.virtual_stages");
   LayerCounts counts(static_cast<std::size_t>(parts), slots / parts);
@@ -31,7 +31,7 @@ LayerCounts even_counts(std::int64_t layers, std::int64_t parts, std::int64_t sp
 /// Lengths that differ by one at most, the longer parts first.
 LayerCounts balanced_counts(std::int64_t layers, std::int64_t parts) {
   if (layers < parts)
-    throw Error(ErrorKind::kUnsupported, std::to_string(layers) + " layers cannot be cut into " +
+    throw Error(ErrorKind::kUnsupported, std::to_string(layers) + " layers cannot be split into " +
                                              std::to_string(parts) + " stages; lower plan.pp");
   LayerCounts counts(static_cast<std::size_t>(parts), layers / parts);
   for (std::int64_t part = 0; part < layers % parts; ++part)
@@ -78,7 +78,7 @@ LayerCounts counts_by_cost(const Model& model, std::int64_t parts) {
                              model.vocab_size * model.hidden_size;
   if (parts > layers + 1)
     throw Error(ErrorKind::kUnsupported, "a model of " + std::to_string(layers) +
-                                             " layers and a head cannot be cut into " +
+                                             " layers and a head cannot be split into " +
                                              std::to_string(parts) + " stages; lower plan.pp");
   LayerCounts counts(static_cast<std::size_t>(parts), 0);
   std::int64_t part = 0, cost = 0;

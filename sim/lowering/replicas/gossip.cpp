@@ -69,8 +69,8 @@ class Gossip {
                   "plan.between_sites.graph" +
                       (rule_.distances.empty() ? " = \"" + rule_.graph + "\"" : "") + " gives " +
                       std::to_string(step_.plan.sites) + " sites " + std::to_string(peers.size()) +
-                      " different neighbours each, and at most " + std::to_string(free / 2) +
-                      " can be followed; use fewer sites, or \"one_peer_exponential\"");
+                      " different neighbors each, but at most " + std::to_string(free / 2) +
+                      " are supported; use fewer sites, or \"one_peer_exponential\"");
     send_ = program_.stream({.name = "sites_send", .track = "send to other sites"});
     receive_ = program_.stream({.name = "sites_receive", .track = "receive from other sites"});
     for (const GossipPeer& peer : peers) {

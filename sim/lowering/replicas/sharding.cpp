@@ -9,11 +9,11 @@ namespace {
 
 using enum Held;
 constexpr Sharding kShardings[] = {
-    {0, kWhole, kWhole, kWhole, "every rank keeps all"},
+    {0, kWhole, kWhole, kWhole, "all state is replicated on every rank"},
     {1, kWhole, kPartial, kSplit,
-     "optimizer state is shared out; the updated weights are gathered"},
-    {2, kWhole, kSplit, kSplit, "gradients are shared out, too, behind every layer"},
-    {3, kSplit, kSplit, kSplit, "all is shared out; weights are gathered layer by layer (FSDP)"},
+     "optimizer state is sharded; the updated weights are all-gathered"},
+    {2, kWhole, kSplit, kSplit, "gradients are sharded too, reduce-scattered after every layer"},
+    {3, kSplit, kSplit, kSplit, "weights are sharded too, all-gathered layer by layer (FSDP)"},
 };
 
 }  // namespace
@@ -25,7 +25,7 @@ const Sharding& find_sharding(std::int64_t zero_stage) {
     known += (known.empty() ? "" : ", ") + std::to_string(row.zero_stage);
   }
   throw Error(ErrorKind::kUnsupported, "plan.zero_stage = " + std::to_string(zero_stage) +
-                                           " is not expressed yet; " + known + " are");
+                                           " is not supported; " + known + " are");
 }
 
 }  // namespace stepcast

@@ -10,11 +10,11 @@ namespace {
 
 constexpr std::array<BenchOpInfo, 7> kOps = {{
     {BenchOp::kAllReduce, "all_reduce", "every rank gets the sum of all ranks' buffers"},
-    {BenchOp::kAllGather, "all_gather", "every rank gets all ranks' parts"},
-    {BenchOp::kReduceScatter, "reduce_scatter", "every rank gets its part of the sum"},
+    {BenchOp::kAllGather, "all_gather", "every rank gets all ranks' shards"},
+    {BenchOp::kReduceScatter, "reduce_scatter", "every rank gets its shard of the sum"},
     {BenchOp::kBroadcast, "broadcast", "every rank gets the root's buffer"},
     {BenchOp::kReduce, "reduce", "the root gets the sum of all ranks' buffers"},
-    {BenchOp::kAllToAll, "all_to_all", "every rank sends a part to every other"},
+    {BenchOp::kAllToAll, "all_to_all", "every rank sends a chunk to every other rank"},
     {BenchOp::kSendRecv, "sendrecv", "every rank sends to the next one"},
 }};
 
