@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""validation_table [STEPCAST]: writes the tables of errors into README.md and tests/validation/README.md.
+"""validation_table [STEPCAST]: writes the error tables into tools/manual/accuracy.md and a summary into README.md.
 
-It predicts the published runs of tests/validation. STEPCAST is the program, build/stepcast unless given. Each table
-stands between two comments of a README.
+It predicts the published runs in tests/validation. STEPCAST is the program (default: build/stepcast). Each generated
+block replaces the text between two marker comments.
 """
 import json
 import pathlib
@@ -12,6 +12,7 @@ from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 FOLDER = ROOT / "tests" / "validation"
+ACCURACY = ROOT / "tools" / "manual" / "accuracy.md"
 # Each has a file, the labels by which its rows are grouped, and the name in the comments around its table.
 TABLES = (
     ("published.csv", ("framework", "precision"), "errors"),
@@ -50,19 +51,27 @@ def summary_of(result: Any) -> str:
             f'and for {oom["true_oom"]} of the {failed} that ran out of memory.\n')
 
 
-def replace(readme: pathlib.Path, name: str, table: str) -> None:
+def headline_of(result: Any) -> str:
+    error, memory = result["error"], result["memory"]
+    return (f"On {error['rows']} published runs that no fit has seen, "
+            f"the median step-time error is {100 * error['median_abs']:.1f} %,\n"
+            f"and {100 * result['interval_coverage']:.0f} % of the measured times lie inside the 90 % interval.\n"
+            f"The median error of peak memory is {100 * memory['median_abs']:.0f} % ({memory['rows']} runs).\n")
+
+
+def replace(page: pathlib.Path, name: str, text: str) -> None:
     begin, end = f"<!-- {name} -->\n", f"<!-- end of {name} -->\n"
-    before, rest = readme.read_text().split(begin)
-    readme.write_text(before + begin + table + end + rest.split(end)[1])
+    before, rest = page.read_text().split(begin)
+    page.write_text(before + begin + text + end + rest.split(end)[1])
 
 
 def main() -> None:
     program = sys.argv[1] if len(sys.argv) > 1 else str(ROOT / "build" / "stepcast")
     for file, labels, name in TABLES:
-        replace(FOLDER / "README.md", name, table_of(validate(program, file, labels), labels))
+        replace(ACCURACY, name, table_of(validate(program, file, labels), labels))
     unseen = validate(program, "runs", ("family",))
-    for readme in (ROOT / "README.md", FOLDER / "README.md"):
-        replace(readme, "errors of unseen runs", table_of(unseen, ("family",)) + summary_of(unseen))
+    replace(ACCURACY, "errors of unseen runs", table_of(unseen, ("family",)) + summary_of(unseen))
+    replace(ROOT / "README.md", "errors of unseen runs", headline_of(unseen))
 
 
 if __name__ == "__main__":
