@@ -97,7 +97,7 @@ NcclTestsRun run_of(const std::string& file, int line, const CsvCells& cells) {
 
 Calibration calibrate(const std::vector<const CollectiveSample*>& samples,
                       const NetworkProfile& base, const std::string& name) {
-  if (samples.empty()) throw Error(ErrorKind::kUnsupported, "no timing is left to calibrate by");
+  if (samples.empty()) throw Error(ErrorKind::kUnsupported, "no timings remain for calibration");
   const std::vector<CollectiveParameter> parameters = calibration_parameters(base);
   FitData data{.measured = {}, .weights = {}, .noise = kSweepNoise};
   ProfilesByUse bases;

@@ -32,7 +32,7 @@ std::vector<CalibrationLine> lines_of(const Calibration& calibration) {
 }  // namespace
 
 std::string to_table(const Calibration& calibration) {
-  std::string text = "medians of the absolute errors in per cent\n";
+  std::string text = "median absolute errors in percent\n";
   char cells[160];
   std::snprintf(cells, sizeof cells, "%-15s %6s %9s %9s %9s\n", "size", "points", "shipped",
                 "fitted", "corrected");

@@ -80,7 +80,7 @@ void member(JsonWriter& json, std::string_view key, const ErrorSummary& errors) 
 
 std::string to_table(const SharedFit& fit) {
   std::string text =
-      "errors in per cent: median, mean and 90th percentile of the absolute ones, median of the "
+      "errors in percent: median, mean and 90th percentile of the absolute ones, median of the "
       "signed ones\n";
   char cells[160];
   std::snprintf(cells, sizeof cells, "%-30s %-15s %7s %31s %31s\n", "", "size", "rows",

@@ -184,7 +184,7 @@ std::vector<OneSweepError> calibrate_on_one_sweep(const CollectiveSamples& set,
 
 std::string to_table(const std::vector<OneSweepError>& errors) {
   std::string text =
-      "every system calibrated on one sweep; medians of the absolute errors in per cent\n"
+      "every system calibrated on one sweep; median absolute errors in percent\n"
       "(corrected: at sizes between those that the corrections have seen)\n";
   char cells[160];
   const auto print = [&](const std::vector<OneSweepLine>& lines) {

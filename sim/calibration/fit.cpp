@@ -31,7 +31,7 @@ std::string column_of(const StepRow& row, const std::string& name) {
     return "tp " + std::to_string(row.tp.value_or(1)) + ", pp " +
            std::to_string(row.pp.value_or(1));
   if (name == "n_gpus") return std::to_string(row.num_gpus);
-  throw Error(ErrorKind::kUsage, "rows can't be told apart by \"" + name +
+  throw Error(ErrorKind::kUsage, "rows can't be grouped by \"" + name +
                                      "\"; known: kind, quality, cluster, source, model, framework, "
                                      "hidden_size, tp, pp, plan (tp and pp), n_gpus");
 }
@@ -102,7 +102,7 @@ FitRows prepare_rows(const std::string& ledger, const Library& library, const Fi
   }
   for (const auto& [stack, count] : of_later_releases)
     rows.notes.push_back("left out for their release: " + counted(count, "row") + " of stack \"" +
-                         stack + "\"; --framework takes them in");
+                         stack + "\"; --framework includes them");
   if (rows.prepared.empty())
     throw Error(ErrorKind::kUnsupported,
                 ledger + ": no row of stack \"" + options.stack + "\" can be predicted" +

@@ -70,8 +70,8 @@ std::string unknown_program(const std::string& program) {
   std::string known;
   for (const BenchOpInfo& op : bench_ops())
     known += (known.empty() ? "" : ", ") + std::string(op.name);
-  return "\"" + program + "\" is no operation that is predicted (" + known +
-         "); leave this log out, or say with --op what ran";
+  return "\"" + program + "\" is not a supported operation (" + known +
+         "); omit this log, or name the operation with --op";
 }
 
 /// Operations whose busbw and algbw stand to each other as those of the log, which is a constant of
@@ -162,8 +162,8 @@ std::string useless(const FoundRun& found, const NcclTestsRun& run) {
   if (!found.useless.empty()) return found.useless;
   const std::size_t members = run.groups.empty() ? 0 : run.groups.front().size();
   if (std::ranges::any_of(run.groups, [&](const auto& group) { return group.size() != members; }))
-    return "its groups (NCCL_TESTS_SPLIT) have different numbers of ranks, and one time stands for "
-           "all";
+    return "its groups (NCCL_TESTS_SPLIT) have different numbers of ranks, but the log has one "
+           "time for all of them";
   if (run.ranks == 1 || members == 1)
     return "every rank was alone, and sent nothing; under mpirun or srun nccl-tests must be built "
            "with MPI=1";
@@ -222,8 +222,8 @@ NcclTestsLog complete_log(const std::string& file, std::vector<FoundRun> runs,
     if (run.cut) log.left_out.push_back(*run.cut);
   std::erase_if(runs, [](const FoundRun& run) { return run.points.empty(); });
   if (runs.empty() && problems.empty())
-    problems.push_back(
-        problem(0, "holds no row of nccl-tests; expected the table it prints, or its JSON (-J)"));
+    problems.push_back(problem(
+        0, "contains no nccl-tests result rows; expected the table it prints, or its JSON (-J)"));
   const std::optional<BenchOp> by_file = op_by_file(file, runs);
   for (FoundRun& found : runs) {
     NcclTestsRun run{.file = file,

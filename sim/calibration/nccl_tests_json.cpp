@@ -25,14 +25,14 @@ void read_result(const JsonValue& result, FoundRun& run, std::vector<Problem>& p
   if (half && !half->is_object()) half = at(result, "in_place");
   if (half && at(*half, "cpu_time")) {
     run.useless =
-        "-C made nccl-tests write the time of the CPU, which says nothing of the network; run it "
-        "again without";
+        "-C made nccl-tests write CPU time, which does not measure the network; rerun it without "
+        "-C";
     run.points.push_back({});
     return;
   }
   const auto time = half ? at(*half, "time") : std::nullopt;
   if (!size || !size->as_integer() || !time || !time->as_number()) {
-    problems.push_back(result.problem("must hold size and out_of_place.time, numbers both"));
+    problems.push_back(result.problem("must hold size and out_of_place.time, both numbers"));
     return;
   }
   if (*size->as_integer() == 0) return;  // fewer elements than ranks
@@ -41,8 +41,9 @@ void read_result(const JsonValue& result, FoundRun& run, std::vector<Problem>& p
     return;
   }
   if (const auto wrong = at(*half, "nwrong"); wrong && wrong->as_number().value_or(0) != 0) {
-    problems.push_back(wrong->problem("= " + wrong->excerpt() +
-                                      " must be 0: wrong results time nothing; run it again"));
+    problems.push_back(
+        wrong->problem("= " + wrong->excerpt() +
+                       " must be 0: timings with wrong results are invalid; run it again"));
     return;
   }
   run.points.push_back({.line = 0, .size = *size->as_integer(), .time_us = *time->as_number()});

@@ -147,7 +147,7 @@ class TaskReader {
         per_process_ = threads * gpus;
       else
         run_.useless = "nThread " + words[1] + " times nGpus " + words[3] + " must be 1 to " +
-                       std::to_string(kMostRanksOfAProcess) + " ranks of a process; mend the line";
+                       std::to_string(kMostRanksOfAProcess) + " ranks of a process; fix the line";
     } else if (words[0] == "Rank" && words.size() > 4) {
       read_rank(words, line);
     } else if (words[0] == "size" || words[0] == "bytes") {
@@ -156,8 +156,8 @@ class TaskReader {
       std::erase(columns_, "timestamp");
       if (std::ranges::find(words, "cputime") != words.end())
         run_.useless =
-            "-C made nccl-tests print the time of the CPU, which says nothing of the network; run "
-            "it again without";
+            "-C made nccl-tests print CPU time, which does not measure the network; rerun it "
+            "without -C";
     }
     if (run_.line == 0) run_.line = line;
   }
@@ -168,7 +168,7 @@ class TaskReader {
     list_ranks_up_to(number.value_or(0));
     if (number && *number < std::ssize(run_.ranks))
       run_.useless = "rank " + words[1] +
-                     " is there twice: several programs wrote at once, as they do when nccl-tests "
+                     " appears twice: several programs wrote at once, as they do when nccl-tests "
                      "was built without MPI=1 and runs under mpirun or srun";
     FoundRun::Rank rank;
     for (std::size_t i = 2; i + 1 < words.size(); ++i) {
@@ -267,8 +267,8 @@ class TaskReader {
       cut_row_ = Problem{.file = file_,
                          .line = row_line_,
                          .message = std::to_string(row_.size()) +
-                                    " columns are no whole row: the program was stopped, or the "
-                                    "line must be removed"};
+                                    " columns are an incomplete row: the program was stopped, or "
+                                    "the line must be removed"};
     else
       read_row();
     row_.clear();
@@ -277,10 +277,9 @@ class TaskReader {
   void read_row() {
     const std::size_t first = time_column();
     if (first == 0 || first + 2 >= row_.size())
-      return reject(
-          std::to_string(row_.size()) +
-          " columns are no row of nccl-tests (size count type redop root, then time algbw "
-          "busbw #wrong once or twice); remove the line");
+      return reject(std::to_string(row_.size()) +
+                    " columns are not an nccl-tests row (size count type redop root, then time "
+                    "algbw busbw #wrong once or twice); remove the line");
     last_time_ = first;
     last_row_ = std::max(last_row_, row_.size());
     const std::int64_t size = number_of<std::int64_t>(row_[0]).value_or(0);
@@ -291,8 +290,9 @@ class TaskReader {
     if (size < 0 || size > kLargestSize)
       return reject("size = " + std::to_string(size) + " must be 1 byte to 1024 TiB");
     if (figure_at(first + 3) != 0)
-      return reject("#wrong = " + row_[first + 3] +
-                    " must be 0: wrong results time nothing; run it again, or remove the line");
+      return reject(
+          "#wrong = " + row_[first + 3] +
+          " must be 0: timings with wrong results are invalid; run it again, or remove the line");
     run_.points.push_back({.line = row_line_, .size = size, .time_us = *time});
     run_.add_bandwidths(figure_at(first + 1), figure_at(first + 2));
   }

@@ -28,8 +28,8 @@ RunSettings run_of(const OfferQuestion& question, const Library& library) {
     throw Error(ErrorKind::kInput,
                 {{.file = file_of(root),
                   .path = "run.tokens",
-                  .message = ": missing, and what an offer costs depends on how long it is used; "
-                             "give it there, or as --tokens"}});
+                  .message = ": missing, but the cost of an offer depends on the length of the "
+                             "run; set it, or pass --tokens"}});
   return run;
 }
 

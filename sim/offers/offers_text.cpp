@@ -94,17 +94,17 @@ class Table {
 std::string marks_text(const OfferComparison& comparison) {
   const auto is_priced = [](const PricedPlan& plan) { return plan.refused.empty(); };
   if (std::ranges::count_if(comparison.plans, is_priced) < 2) return "";
-  std::string text = "  * no other is both faster and cheaper.";
+  std::string text = "  * no other offer is both faster and cheaper.";
   if (std::ranges::any_of(comparison.plans, &PricedPlan::tied))
     text +=
-        " = can't be told from the cheapest: it would be cheaper\n    in at least one case of "
-        "ten. To settle it, run both for 20 steps.";
+        " = statistically tied with the cheapest: cheaper\n"
+        "    with a probability of at least 10 %. To decide, run both for 20 steps.";
   return text +
-         "\n  even at: the price of a GPU hour at which it costs what the cheapest other offer "
-         "does.\n" +
+         "\n  even at: the price per GPU hour at which it breaks even with the cheapest other "
+         "offer.\n" +
          (comparison.value_per_day > Dollars(0)
-              ? "  with days: the money, and " + to_text(comparison.value_per_day) +
-                    " for each day that it takes. This decides what is cheapest.\n"
+              ? "  with days: the cost plus " + to_text(comparison.value_per_day) +
+                    " per day of training. Offers are ranked by this column.\n"
               : "");
 }
 
@@ -118,7 +118,7 @@ std::string owned_text(const OfferComparison& comparison) {
       text += &rented == &plan.against_rent.front() ? "than " : "; than ";
       text +=
           comparison.offers[rented.offer].name +
-          (rented.pays_above <= 1 ? " where in use for more than " +
+          (rented.pays_above <= 1 ? " if in use for more than " +
                                         number_text(100 * rented.pays_above, 2) + " % of all hours"
                                   : " never");
     }
@@ -134,8 +134,8 @@ std::string beside_hours_text(const Bill& bill) {
     if (money > Dollars(0)) text += (text.empty() ? "" : ", ") + to_text(money) + what;
   };
   add(bill.due_at_start, " due before the first hour");
-  add(bill.storage, " of storage");
-  add(bill.egress, " for what leaves");
+  add(bill.storage, " for storage");
+  add(bill.egress, " for egress");
   return text;
 }
 

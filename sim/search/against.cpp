@@ -193,7 +193,7 @@ std::string duel_table(const Scenario& scenario, const Scenario& other, const Du
   std::string text =
       contender_text("faster: ", faster, duel.faster_time) +
       contender_text("slower: ", slower, duel.slower_time) +
-      printed("          %.1f %% behind\n\n", 100 * (duel.slower_time / duel.faster_time - 1));
+      printed("          %.1f %% slower\n\n", 100 * (duel.slower_time / duel.faster_time - 1));
   std::string never;
   for (const TurningPoint& point : duel.points) {
     if (!point.factor) {
@@ -201,19 +201,18 @@ std::string duel_table(const Scenario& scenario, const Scenario& other, const Du
       continue;
     }
     if (&point == &duel.points.front())
-      text += "  Both would be equally fast if one of these alone were true:\n";
+      text += "  Any one of these changes would make both equally fast:\n";
     text += printed("    %-24s %5.1f sigma  %s%s\n", std::string(point.rate).c_str(), point.sigmas,
                     meaning(slower, point).c_str(),
                     point.of_both ? ", for both" : ", for the slower one");
   }
   if (!duel.points.front().factor)
-    text += "  No rate alone makes the slower one as fast, between an eighth and eight times.\n";
+    text += "  No single factor, scaled by 1/8 to 8, makes the slower one as fast.\n";
   else if (!never.empty())
-    text += "  Not between an eighth and eight times: " + never + ".\n";
+    text += "  No break-even point when scaled by 1/8 to 8: " + never + ".\n";
   if (duel.even_at)
     text += printed(
-        "  The slower one costs as much for the same tokens at %.2f USD per GPU hour "
-        "(%.2f now).\n",
+        "  The slower one breaks even in cost per token at %.2f USD per GPU hour (%.2f now).\n",
         duel.even_at->value(), slower.topology.price_per_gpu_hour.value());
   return text;
 }

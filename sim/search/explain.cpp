@@ -21,7 +21,7 @@ double gain_of(double elasticity) {
 std::string bound_by_text(const Explanation& explanation) {
   const InputEffect& most =
       *std::ranges::min_element(explanation.inputs, {}, &InputEffect::elasticity);
-  return printed("Bound by %s: a rate 10 %% higher makes the step %.1f %% shorter.",
+  return printed("Bound by %s: a 10 %% speedup there makes the step %.1f %% shorter.",
                  std::string(most.name).c_str(), -gain_of(most.elasticity));
 }
 
@@ -52,7 +52,7 @@ std::string explanation_table(const Scenario& scenario, const Explanation& expla
   std::string text =
       scenario.name + "\n  " + to_text(scenario.plan) + "\n\n  step time " +
       to_text(explanation.step_time) + "\n  " + bound_by_text(explanation) + "\n\n" +
-      printed("  %-24s %10s  %s\n", "rate, alone", "10 % more", "step in its 90 % range");
+      printed("  %-24s %10s  %s\n", "factor, varied alone", "10 % more", "step in its 90 % range");
   for (const InputEffect& effect : explanation.inputs) {
     const double share = widest > Seconds(0) ? (effect.slow - effect.fast) / widest : 0;
     const std::string bar(static_cast<std::size_t>(std::max(0L, std::lround(kBarWidth * share))),

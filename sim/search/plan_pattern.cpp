@@ -45,7 +45,7 @@ std::string_view set(Plan& plan, std::string_view part) {
   std::string value(gap == std::string_view::npos ? "" : trimmed(part.substr(gap + 1)));
   if (value.empty() && is_schedule(name)) value = std::exchange(name, "schedule");
   if (name == "schedule" && !is_schedule(value))
-    refuse(part, "`stepcast list schedules` shows what there is");
+    refuse(part, "`stepcast list schedules` lists the schedules");
   if (const auto choice = read_recompute(value);
       name == "recompute" && (!choice || choice->recompute == Recompute::kToFit))
     refuse(part,

@@ -153,11 +153,12 @@ class Search {
     if (options_.goal != Goal::kRent) return;
     for (const Scenario& scenario : result_.questions)
       if (scenario.topology.price_per_gpu_hour == DollarsPerHour{})
-        throw Error(ErrorKind::kInput,
-                    {{.file = scenario.file,
-                      .path = "prices.price_per_gpu_hour",
-                      .message = ": missing, and the search is for the lowest rent; give it, or "
-                                 "search for the least time"}});
+        throw Error(
+            ErrorKind::kInput,
+            {{.file = scenario.file,
+              .path = "prices.price_per_gpu_hour",
+              .message =
+                  ": missing, but the search goal is rent; set it, or search with --goal time"}});
   }
 
   /// Bounds are of steps that are all alike, and of gradients that are summed as they are.
@@ -171,12 +172,11 @@ class Search {
                                 : teacher && teacher->own_ranks       ? "teacher.on"
                                                                       : nullptr;
       if (other != nullptr)
-        throw Error(
-            ErrorKind::kUnsupported,
-            {{.file = scenario.file,
-              .path = other,
-              .message = " can't be searched for yet; leave it out, search, and predict the "
-                         "plan that was found with it"}});
+        throw Error(ErrorKind::kUnsupported,
+                    {{.file = scenario.file,
+                      .path = other,
+                      .message = " is not supported by search; remove it, search, then add it back "
+                                 "and predict the resulting plan"}});
     }
   }
 

@@ -31,7 +31,7 @@ std::string noun(Goal goal) {
     case Goal::kRent:
       return "cheaper";
     case Goal::kEnergy:
-      return "more frugal";
+      return "more energy-efficient";
   }
   return "";
 }
@@ -66,7 +66,7 @@ std::string cost_text(const Report& report) {
   if (!report.run)
     return money_or_energy(report.rent_per_step * report.steps_per_trillion_tokens,
                            report.energy_per_step * report.steps_per_trillion_tokens);
-  if (!report.run->ends) return "never done";
+  if (!report.run->ends) return "never ends";
   return printed("%.3g days, ", report.run->time.value() / 86400) +
          money_or_energy(report.run->rent, report.run->energy);
 }
@@ -116,13 +116,14 @@ std::string plans_text(const SearchResult& result) {
 
 std::string marks_text(const SearchResult& result) {
   std::string days = result.value_per_day > Dollars(0)
-                         ? "  Cheaper counts " + to_text(result.value_per_day) +
-                               " for each day of the run beside the rent.\n"
+                         ? "  Cost includes " + to_text(result.value_per_day) +
+                               " per day of training in addition to the rent.\n"
                          : "";
   const auto tied = std::ranges::count_if(result.plans, &FoundPlan::tied);
   if (tied < 2) return days;
-  return days + "  = can't be told from the best: each would be " + noun(result.goal) +
-         " in at least one case of ten.\n    To settle it, run " +
+  return days + "  = statistically tied with the best: each is " + noun(result.goal) +
+         " with a probability of at least 10 %.\n"
+         "    To decide, run " +
          (tied == 2 ? "both" : "the first three") + " for 20 steps.\n";
 }
 
@@ -135,7 +136,7 @@ std::string counts_text(const SearchResult& result) {
         count(counts.bounded) + " can't come within " + percent(result.within) + " of the best, ";
   text += count(counts.simulated) + " simulated";
   if (counts.failed > 0) text += ", " + count(counts.failed) + " can't be timed";
-  if (counts.left > 0) text += ", " + count(counts.left) + " left when time was up";
+  if (counts.left > 0) text += ", " + count(counts.left) + " not simulated within the time limit";
   return text + ".\n";
 }
 
@@ -148,7 +149,7 @@ std::string left_out(const RareTechniques& techniques) {
   add(techniques.context_parallel, "context parallelism (cp)");
   add(techniques.shared_gradients, "zero_stage 2 and 3");
   add(techniques.split_backward, "zero-bubble schedules");
-  return text.empty() ? "" : "  Not tried: " + text + ". --free takes them in.\n";
+  return text.empty() ? "" : "  Not tried: " + text + ". --free includes them.\n";
 }
 
 /// Lists what no option makes the search vary.
@@ -163,15 +164,15 @@ std::string certificate(const SearchResult& result) {
   const double best = result.plans.front().figure;
   if (!result.complete) {
     const double gain = 1 - result.least_left / best;
-    return "  Time was up: " +
-           (gain <= 0 ? "no plan that is left is " + noun(result.goal) + "."
+    return "  Time limit reached: " +
+           (gain <= 0 ? "no remaining plan is " + noun(result.goal) + "."
                       : "plans that are at most " + percent(gain) + " " + noun(result.goal) +
-                            " may be left.") +
+                            " may remain.") +
            "\n";
   }
   if (result.plans.size() == 1)
     return "  No other plan is within " + percent(result.within) + " of the best.\n";
-  return "  No plan beside these is within " + percent(result.within) + " of the best.\n";
+  return "  No plan other than these is within " + percent(result.within) + " of the best.\n";
 }
 
 std::string snippet(const Plan& plan) {
@@ -260,7 +261,7 @@ std::string why_text(const SearchResult& result, const SearchResult& why) {
   if (!result.plans.empty()) {
     const double behind = best.figure / result.plans.front().figure - 1;
     text += behind <= 0 ? ", and no other plan is " + noun(result.goal)
-                        : ", " + percent(behind) + " behind the best of all";
+                        : ", " + percent(behind) + " worse than the overall best";
   }
   return text + ":\n  " + to_text(best.plan) + "\n";
 }

@@ -20,7 +20,7 @@ double share_of(const std::string& name, const std::string& value) {
   const std::string_view unit(rest, static_cast<std::size_t>(end - rest));
   if (error != std::errc() || (!unit.empty() && unit != "%") || !(number >= 0))
     throw Error(ErrorKind::kInput,
-                "jitter of " + name + " = \"" + value + "\" must be a share such as 1% or 0.01");
+                "jitter of " + name + " = \"" + value + "\" must be a fraction such as 1% or 0.01");
   number = unit.empty() ? number : number / 100;
   if (number > 0.5)
     throw Error(ErrorKind::kInput,
@@ -112,7 +112,7 @@ std::vector<Seconds> jittered_steps(const Scenario& scenario, const Job& job, co
                                     const DrawProgress& progress) {
   if (scenario.plan.servers.are_used() && !scenario.plan.servers.waits)
     throw Error(ErrorKind::kUnsupported,
-                "jitter is not expressed for servers that nobody waits for; leave it out, or set "
+                "jitter is not supported with asynchronous parameter servers; remove it, or set "
                 "plan.servers.wait to true");
   const StepTimes times(scenario, job);
   Scenario drawn = scenario;

@@ -13,9 +13,9 @@ constexpr std::array<std::string_view, 3> kNames = {"gpu", "node", "nic"};
 
 [[noreturn]] void refuse(const std::string& text) {
   throw Error(ErrorKind::kInput,
-              "a slow part \"" + text +
-                  "\" is not understood; say what, which one and how many times as slow, as in "
-                  "\"gpu 5 = 1.3\", \"node 2 = 1.1\" or \"nic 2 = 4\" (the NICs of node 2)");
+              "straggler \"" + text +
+                  "\" is not understood; give the component, its index and the slowdown factor, as "
+                  "in \"gpu 5 = 1.3\", \"node 2 = 1.1\" or \"nic 2 = 4\" (the NICs of node 2)");
 }
 
 /// Reads a number at the begin of `text` and takes it away.
@@ -64,7 +64,7 @@ SlowPart read_slow_part(const std::string& text) {
     if (!take(rest, part.factor) || !rest.empty()) refuse(text);
     if (!(part.factor >= 1 && part.factor <= 1000))
       throw Error(ErrorKind::kInput,
-                  "\"" + text + "\": how many times as slow must lie between 1 and 1,000");
+                  "\"" + text + "\": the slowdown factor must be between 1 and 1,000");
     return part;
   }
   refuse(text);

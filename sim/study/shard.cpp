@@ -78,7 +78,7 @@ Shard parse_shard(const std::string& text) {
     if (count.ec == std::errc() && count.ptr == end && shard.index < shard.count) return shard;
   }
   throw Error(ErrorKind::kUsage,
-              "--shard " + text + ": part and number of parts, counted from 0, such as 3/64");
+              "--shard " + text + ": expected INDEX/COUNT with INDEX counted from 0, such as 3/64");
 }
 
 Shard shard_of_environment() {

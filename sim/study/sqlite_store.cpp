@@ -44,11 +44,10 @@ class SqliteStore final : public AnswerStore {
     } catch (const Error& error) {
       const int failed = sqlite3_errcode(database_.get());
       const bool no_room = failed == SQLITE_FULL || failed == SQLITE_IOERR;
-      throw Error(
-          ErrorKind::kIo,
-          std::string(error.what()) +
-              (no_room ? "; make room on its disk, or lift the limit on the size of files" : "") +
-              "; answers that were kept are safe, and the same command goes on from there");
+      throw Error(ErrorKind::kIo,
+                  std::string(error.what()) +
+                      (no_room ? "; free disk space, or raise the file size limit" : "") +
+                      "; stored results are safe, and the same command resumes from them");
     }
   }
 
@@ -135,8 +134,8 @@ std::unique_ptr<AnswerStore> open_store([[maybe_unused]] const std::string& path
   return std::make_unique<SqliteStore>(path);
 #else
   throw Error(ErrorKind::kUnsupported,
-              "--store: this program was built without SQLite (libsqlite3-dev), so answers can't "
-              "be kept; leave it out to run the study in one go");
+              "--store: this program was built without SQLite (libsqlite3-dev), so results can't "
+              "be stored; omit --store to run the study without resuming");
 #endif
 }
 

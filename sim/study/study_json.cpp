@@ -25,7 +25,7 @@ void read_vary(const JsonValue& vary, Study& study, Problems& problems) {
     std::vector<std::string> texts;
     for (const JsonValue& value : values.elements()) {
       if (value.is_object() || value.is_array())
-        problems.add(value.problem("must be a number, a word, or a name of a file"));
+        problems.add(value.problem("must be a number, a string or a file name"));
       texts.push_back(text_of(value));
     }
     if (texts.empty()) problems.add(values.problem("must be a list of values"));
@@ -72,7 +72,7 @@ Study load_study(const std::string& path) {
   double questions = 1;
   for (const auto& [field, values] : study.vary) questions *= static_cast<double>(values.size());
   if (questions > static_cast<double>(kMostQuestions))
-    fields.reject("vary", "makes more than a million questions; split the study");
+    fields.reject("vary", "makes more than a million configurations; split the study");
   problems.raise_if_any();
   return study;
 }

@@ -25,11 +25,12 @@ void check_fields(const std::vector<TunedField>& fields) {
   for (const TunedField& field : fields) {
     if (field.name == "learning_rate")
       throw Error(ErrorKind::kUsage,
-                  "--vary learning_rate: a step takes as long at any rate; --live trains instead");
+                  "--vary learning_rate: step time does not depend on the learning rate; use "
+                  "--live to train with each value");
     if (field.is_range())
       throw Error(ErrorKind::kUsage, "--vary " + field.name +
                                          ": a prediction needs single values, as in " + field.name +
-                                         "=10,50,500, those that you would rather have first");
+                                         "=10,50,500, in order of preference");
   }
 }
 
@@ -79,10 +80,10 @@ std::string remark(const Report& report) {
     text +=
         to_text(report.sites->sent) + " sent by a site in " + counted(report.sites->period, "step");
   if (report.servers && report.servers->updates_per_s > 0)
-    text += printed("%s%.3g changes/s, each %.3g old", text.empty() ? "" : ", ",
+    text += printed("%s%.3g updates/s, staleness %.3g", text.empty() ? "" : ", ",
                     report.servers->updates_per_s, report.servers->staleness);
   else if (report.servers && report.servers->fullest > 1)
-    text += printed("%sfullest server %.3g times the mean", text.empty() ? "" : ", ",
+    text += printed("%smost loaded server %.3g times the mean", text.empty() ? "" : ", ",
                     report.servers->fullest);
   return text;
 }
@@ -162,7 +163,8 @@ std::string tuning_table(const Tuning& tuning) {
   const TunedPrediction& chosen = tuning.predictions[*tuning.chosen];
   return text + "\n  " + tuned_text(tuning.fields, chosen.values) +
          printed(" is the first within %.3g %% of the best.", 100 * tuning.options.within) +
-         "\n  What a value does to the loss no prediction says: --live trains with it.\n";
+         "\n  Predictions do not cover the effect on the loss; use --live to train with each "
+         "value.\n";
 }
 
 std::string tuning_json(const Tuning& tuning) {

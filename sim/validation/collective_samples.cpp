@@ -97,10 +97,10 @@ CollectiveSamples read_collective_samples(const std::string& file) {
   }
   if (set.samples.empty())
     throw Error(ErrorKind::kInput,
-                file + ": of none of its rows a collective can be told" +
+                file + ": no row describes a usable collective" +
                     (set.skipped.empty() ? std::string("; it has none")
                                          : ": " + set.skipped.front().first +
-                                               ", for one: " + set.skipped.front().second));
+                                               ", for example: " + set.skipped.front().second));
   return set;
 }
 

@@ -36,7 +36,7 @@ RowAnswer answer_row(const CsvTable& table, const CsvRecord& record,
     answer.labels.emplace_back(label, cells.text(label));
   const auto system = systems.find(cells.text("system"));
   if (system == systems.end()) {
-    answer.skipped = "collective_systems.csv beside the ledger does not describe system \"" +
+    answer.skipped = "collective_systems.csv next to the table does not describe system \"" +
                      cells.text("system") + "\"";
     return answer;
   }

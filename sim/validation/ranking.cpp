@@ -35,7 +35,7 @@ std::string to_text(const RankingSummary& ranking) {
   return "ranking of plans: Kendall's tau " + printed("%.2f", ranking.kendall_tau) +
          " (median of " + counted(ranking.groups, "group") + "), regret " +
          percent(ranking.regret) + ", of the best of three " + percent(ranking.regret_of_3) +
-         "\nplans that can't be told from the first: " + printed("%.0f", ranking.ties) +
+         "\nplans statistically tied with the first: " + printed("%.0f", ranking.ties) +
          " (median), with the best one among them in " + percent(ranking.ties_hold_best) +
          " of the groups\n";
 }

@@ -117,7 +117,7 @@ LedgerKind recognise(const CsvTable& table) {
       {Problem{.file = table.file,
                .line = 1,
                .path = "",
-               .message = "the header is that of no table of measurements" + nearest_text(table) +
+               .message = "the header matches no known measurement table" + nearest_text(table) +
                           "; known: " + known + " (columns in tests/validation/README.md)"}});
 }
 

@@ -147,7 +147,7 @@ class TopologyDrawing {
     for (const LinkCount& row : report_.links)
       if (!name_of(row.kind).ends_with("_down"))
         entry(thickness(row.fastest.value()), class_of(row.kind), legend_text(row));
-    if (free_drawn_) entry(10, "free", "never what limits a transfer");
+    if (free_drawn_) entry(10, "free", "never the bottleneck");
     return y - kLegendStep;
   }
 

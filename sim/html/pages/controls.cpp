@@ -68,22 +68,21 @@ std::vector<Control> controls_of(const Scenario& scenario) {
       powers("num_gpus", "GPUs", gpus, scenario.topology.num_gpus()),
       powers("plan.tp", "tensor parallel (tp)", plan.tp, std::min(gpus, of_node)),
       powers("plan.pp", "pipeline stages (pp)", plan.pp, std::min(gpus, scenario.model.num_layers)),
-      powers("plan.cp", "ranks that share a sequence (cp)", plan.cp,
-             std::min<std::int64_t>(gpus, 16)),
+      powers("plan.cp", "context parallel (cp)", plan.cp, std::min<std::int64_t>(gpus, 16)),
       powers("plan.virtual_stages", "virtual stages", plan.virtual_stages, 8),
-      powers("plan.micro_batch_size", samples + " of a microbatch", plan.micro_batch_size, 16),
+      powers("plan.micro_batch_size", samples + " per microbatch", plan.micro_batch_size, 16),
       words("plan.zero_stage", "ZeRO stage", {"0", "1", "2", "3"}, std::to_string(plan.zero_stage)),
       words("plan.recompute", "recomputation", {"none", "selective", "full"},
             std::string(name_of(plan.recompute))),
-      around("training.global_batch_size", samples + " of a step", [&](double factor) {
+      around("training.global_batch_size", samples + " per step", [&](double factor) {
         const double sequences = static_cast<double>(scenario.training.global_batch_size) * factor;
         return std::to_string(std::max<std::int64_t>(std::int64_t(sequences), 1));
       })};
   // Nodes of several kinds have NICs of their own.
   if (scenario.topology.node_groups.empty() && scenario.topology.node.nics > 0)
-    controls.push_back(around(
-        "topology.node.nic_bandwidth", "bandwidth of a NIC",
-        [&](double factor) { return to_text(scenario.topology.node.nic_bandwidth * factor); }));
+    controls.push_back(around("topology.node.nic_bandwidth", "NIC bandwidth", [&](double factor) {
+      return to_text(scenario.topology.node.nic_bandwidth * factor);
+    }));
   return controls;
 }
 
@@ -112,9 +111,9 @@ std::vector<std::string> changes_of(std::span<const Control> controls,
   }
   if (!splits) return changes;
   if (gpus % of_replica != 0)
-    throw Error(ErrorKind::kInput, "tp, pp and cp take " + counted(of_replica, "GPU") +
-                                       " for a copy of the model, which do not go into " +
-                                       std::to_string(gpus));
+    throw Error(ErrorKind::kInput,
+                "tp, pp and cp take " + counted(of_replica, "GPU") +
+                    " per model replica, which must divide num_gpus = " + std::to_string(gpus));
   changes.push_back("plan.dp=" + std::to_string(gpus / of_replica));
   return changes;
 }

@@ -40,8 +40,9 @@ void add_tornado(Page& page, const Explanation& explanation) {
   shapes += printed("<line class=\"limit\" x1=\"%.1f\" x2=\"%.1f\" y1=\"0\" y2=\"%d\"/>\n", middle,
                     middle, y) +
             axis.labels(y + 18);
-  page.drawing(kDrawingWidth, y + 26, "the step at both ends of what each rate may be", shapes);
-  page.legend({{"the rate at its best", 2}, {"at its worst", 1}});
+  page.drawing(kDrawingWidth, y + 26, "step time at both ends of each factor's 90 % interval",
+               shapes);
+  page.legend({{"the factor at its best", 2}, {"at its worst", 1}});
 }
 
 }  // namespace
@@ -57,8 +58,8 @@ std::string explain_page(const Scenario& scenario, const Explanation& explanatio
     rows.push_back({std::string(effect.name), printed("%.1f %%", gain_of(effect.elasticity)),
                     to_text(effect.fast), to_text(effect.slow)});
   rows.push_back({"none of these", printed("%.1f %%", gain_of(explanation.other)), "", ""});
-  page.table({"rate, changed alone", "step at 10 % more", "at its best", "at its worst"}, rows);
-  page.paragraph("Best and worst are the ends of each rate's own 90 % interval. stepcast " +
+  page.table({"factor, varied alone", "step if 10 % faster", "at its best", "at its worst"}, rows);
+  page.paragraph("Best and worst are the ends of each factor's 90 % interval. stepcast " +
                  std::string(stepcast_version()));
   return page.text();
 }

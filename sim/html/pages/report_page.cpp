@@ -38,10 +38,11 @@ void add_answer(Page& page, const Scenario& scenario, const Report& report) {
       {"step time", to_text(report.step_time),
        "90 %: " + to_text(report.step_time_low) + " to " + to_text(report.step_time_high) + ", " +
            std::string(name_of(report.grade))},
-      {"memory of the fullest GPU", to_text(fullest.reserved),
+      {"peak GPU memory", to_text(fullest.reserved),
        "of " + to_text(report.memory_capacity) + ", " + text_of(report.fit)},
       {counted_in(scenario.model) + " per second", with_thousands(report.tokens_per_s),
-       percent(report.model_flops_utilization) + " of peak, " + to_text(report.achieved_per_gpu) +
+       "MFU " + percent(report.model_flops_utilization) + ", HFU " +
+           percent(report.hardware_flops_utilization) + ", " + to_text(report.achieved_per_gpu) +
            " per GPU"}};
   const double steps = report.steps_per_trillion_tokens;
   const std::string days = printed("%.3g days", (report.step_time * steps).value() / 86400);
@@ -58,15 +59,15 @@ void add_answer(Page& page, const Scenario& scenario, const Report& report) {
         "Published: " + to_text(scenario.published.step_time) + ", predicted " +
         printed("%+.1f %%", 100 * (report.step_time / scenario.published.step_time - 1)) + " (" +
         scenario.published.source + ")");
-  if (!report.warning.empty()) page.paragraph("Beware: " + report.warning);
-  for (const Problem& doubt : doubts(scenario)) page.paragraph("Doubtful: " + doubt.text());
+  if (!report.warning.empty()) page.paragraph("Warning: " + report.warning);
+  for (const Problem& doubt : doubts(scenario)) page.paragraph("Warning: " + doubt.text());
 }
 
 /// Shares below this are in no picture and in no table.
 constexpr double kLeastShare = 0.0005;
 
 void add_step(Page& page, const Report& report) {
-  page.heading("Where the step goes");
+  page.heading("Step time breakdown");
   std::vector<TableRow> rows;
   std::vector<std::size_t> colours;
   std::vector<std::pair<std::string, std::vector<BarPart>>> bars = {{"computing", {}},
@@ -124,8 +125,9 @@ void add_memory(Page& page, const Report& report) {
   }
   colours.emplace_back("allocator and driver", 6);
   page.legend(colours);
-  page.paragraph("The dashed line is what a GPU has: " + to_text(report.memory_capacity) + ".");
-  header.insert(header.end(), {"in all", ""});
+  page.paragraph(
+      "The dashed line is the GPU's memory capacity: " + to_text(report.memory_capacity) + ".");
+  header.insert(header.end(), {"total", ""});
   page.table(header, rows, kCategories.size() + 2);
 }
 
@@ -162,9 +164,9 @@ void add_memory_over_time(Page& page, const Prediction& prediction) {
             [](double size) { return printed("%g GiB", size); });
   plot.limit(stage.capacity / kGibibyte);
   plot.curve(memory_over_time(prediction, static_cast<std::uint32_t>(fullest)));
-  plot.add_to(page, "tensors that are alive between passes, against what a GPU has");
-  page.paragraph("Drawn are the tensors that are alive between passes. " +
-                 to_text(stage.peak.resident_total) + " stay all the time; the peak is " +
+  plot.add_to(page, "live tensor memory between passes, and the GPU's memory capacity");
+  page.paragraph("The curve shows the tensors that are live between passes. " +
+                 to_text(stage.peak.resident_total) + " are always resident; the peak is " +
                  to_text(stage.peak.total) + " (" + stage.peak.cause + ").");
 }
 
@@ -184,22 +186,22 @@ void add_goodput(Page& page, const RunSettings& settings, const WholeRun& run) {
   Plot plot({0, points.back().first}, shares, share_label);
   plot.curve(points);
   plot.dot(chosen, {chosen, chosen}, run.goodput(), 1, "this run");
-  plot.add_to(page, "share of the time that trains, against the time between checkpoints");
+  plot.add_to(page, "goodput versus checkpoint interval");
   page.paragraph(
-      "The share of the time that trains, against the time between checkpoints. The dot is this "
-      "run: one every " +
+      "Goodput (the fraction of time spent on useful training) versus checkpoint interval. The dot "
+      "is this run: a checkpoint every " +
       to_text(run.checkpoint_interval) + ".");
 }
 
 void add_whole_run(Page& page, const RunSettings& settings, const WholeRun& run) {
-  page.heading("Until the last token");
+  page.heading("Full training run");
   if (!run.ends)
     return page.paragraph(
-        "The run never ends: it fails more often than it gets from one checkpoint to the next.");
+        "The run never ends: failures are too frequent for it to reach the next checkpoint.");
   if (std::isfinite(run.between_failures.value())) add_goodput(page, settings, run);
   const Share parts[] = {{"training", run.training},           {"checkpoints", run.saving},
-                         {"done again", run.repeated},         {"restarts", run.restarts},
-                         {"planned stops", run.planned_stops}, {"in all", run.time}};
+                         {"lost work", run.repeated},          {"restarts", run.restarts},
+                         {"planned stops", run.planned_stops}, {"total", run.time}};
   std::vector<TableRow> rows;
   for (const auto& [name, time] : parts)
     rows.push_back({name, percent(time / run.time), printed("%.2f", time.value() / 86400),
@@ -221,7 +223,7 @@ void add_links(Page& page, const Report& report) {
     bars.push_back({link.place, {{.name = link.name, .share = link.busy}}});
   }
   page.bars(bars, 1);
-  page.table({"link", "busy", "alike", "loaded by"}, rows, 3);
+  page.table({"link", "busy", "equivalent links", "loaded by"}, rows, 3);
 }
 
 }  // namespace
@@ -232,7 +234,7 @@ std::string report_page(const Scenario& scenario, const Prediction& prediction) 
   add_question(page, scenario);
   add_answer(page, scenario, report);
   add_step(page, report);
-  page.heading("When each stage works");
+  page.heading("Pipeline timeline");
   add_timeline(page, prediction.job, prediction.simulation);
   add_memory(page, report);
   add_memory_over_time(page, prediction);

@@ -55,8 +55,8 @@ void add_plan(const SearchResult& result, const FoundPlan& found, Standing stand
   const double behind = found.figure / result.plans.front().figure - 1;
   rows.push_back({standing == kOwn    ? "yours"
                   : standing == kBest ? "best"
-                  : standing == kTied ? "as good"
-                                      : "behind",
+                  : standing == kTied ? "tied"
+                                      : "worse",
                   std::to_string(gpus), to_text(found.step_time),
                   to_text(report.step_time_low) + " to " + to_text(report.step_time_high),
                   printed("%+.1f %%", 100 * behind), rent > Dollars(0) ? to_text(rent) : "",
@@ -67,9 +67,9 @@ void add_plan(const SearchResult& result, const FoundPlan& found, Standing stand
 void add_rents(Page& page, const std::vector<Dot>& dots, const Model& model) {
   const double most = std::ranges::max(dots, {}, &Dot::rent).rent;
   if (most == 0) return;
-  page.heading("Step against the rent of 1e12 " + counted_in(model));
+  page.heading("Step time versus rent for 1e12 " + counted_in(model));
   const auto label = [](double rent) { return to_text(Dollars(rent)); };
-  scatter(dots, &Dot::rent, most, label).add_to(page, "step time of each plan against its rent");
+  scatter(dots, &Dot::rent, most, label).add_to(page, "step time of each plan versus its rent");
 }
 
 void add_all_plans(Page& page, const SearchResult& result) {
@@ -80,8 +80,8 @@ void add_all_plans(Page& page, const SearchResult& result) {
                     to_text(found.step_time),
                     printed("%+.1f %%", 100 * (found.figure / result.plans.front().figure - 1)),
                     to_text(found.plan)});
-  page.long_table("Only those with (tp 4, interleaved)", {"on", "step", "to the best", "plan"},
-                  rows, 3);
+  page.long_table("Filter (such as tp 4, interleaved)", {"on", "step", "vs. best", "plan"}, rows,
+                  3);
 }
 
 }  // namespace
@@ -103,15 +103,13 @@ std::string search_page(const SearchResult& result) {
     const FoundPlan& best = result.plans.front();
     page.cards({{"best plan", to_text(best.step_time), to_text(best.plan)}});
     scatter(dots, &Dot::memory, 1, share_label)
-        .add_to(page, "step time of each plan against the memory that it fills");
-    page.legend({{"best", kBest},
-                 {"can't be told from it", kTied},
-                 {"behind it", kBehind},
-                 {"yours", kOwn}});
+        .add_to(page, "step time of each plan versus its peak memory");
+    page.legend(
+        {{"best", kBest}, {"statistically tied", kTied}, {"worse", kBehind}, {"yours", kOwn}});
     page.paragraph(
-        "To the right: the step, with the span of nine of ten cases. Upwards: how much of a "
-        "GPU's memory is taken.");
-    page.table({"", "GPUs", "step", "90 %", "to the best", "1e12 " + counted_in(scenario.model),
+        "Horizontal axis: step time with its 90 % interval. Vertical axis: peak memory as a "
+        "fraction of GPU capacity.");
+    page.table({"", "GPUs", "step", "90 %", "vs. best", "1e12 " + counted_in(scenario.model),
                 "memory", "plan"},
                rows, 7);
     if (result.questions.size() > 1) add_rents(page, dots, scenario.model);

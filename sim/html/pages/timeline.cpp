@@ -26,8 +26,8 @@ struct DrawnPass {
 constexpr std::array<std::pair<const char*, std::size_t>, 6> kPhases = {{
     {"forward", 0},
     {"backward", 1},
-    {"computed again", 5},
-    {"gradients of data parallelism", 2},
+    {"recomputation", 5},
+    {"data-parallel gradient sync", 2},
     {"optimizer", 3},
     {"other", 6},
 }};
@@ -80,7 +80,7 @@ class Window {
 
   void draw(Page& page) const {
     page.paragraph(to_text(from_) + " to " + to_text(until_));
-    page.drawing(kDrawingWidth, y_, "when each stage works on which microbatch", shapes_);
+    page.drawing(kDrawingWidth, y_, "timeline of the microbatches on each pipeline stage", shapes_);
   }
 
  private:
@@ -134,7 +134,7 @@ void add_timeline(Page& page, const Job& job, const Simulation& simulation) {
         }))
       colours.emplace_back(kPhases[phase].first, kPhases[phase].second);
   page.legend(colours);
-  page.paragraph("Where nothing is drawn, the stage waits. predict --trace has every kernel.");
+  page.paragraph("Gaps are idle time. predict --trace shows every kernel.");
 }
 
 }  // namespace stepcast

@@ -25,7 +25,7 @@ void add_levels(Page& page, const FabricReport& fabric) {
          rate_or_dash(one.from_below), rate_or_dash(one.to_peers), rate_or_dash(one.to_above),
          one.oversubscription > 0 ? number_text(one.oversubscription, 3) + " : 1" : "-"});
   }
-  page.table({"", "switches", "from below", "to peers", "to above", "oversubscription"}, rows);
+  page.table({"", "switches", "downlinks", "peer links", "uplinks", "oversubscription"}, rows);
 }
 
 void add_links(Page& page, const FabricReport& fabric) {
@@ -39,7 +39,7 @@ void add_links(Page& page, const FabricReport& fabric) {
 
 void add_gear(Page& page, const Switchgear& gear) {
   if (gear.switches == 0) return;
-  page.heading("What the network needs");
+  page.heading("Network hardware");
   page.table({"", "number"}, {{"switches", std::to_string(gear.switches)},
                               {"ports in use", std::to_string(gear.ports)},
                               {"cables", std::to_string(gear.cables)},
@@ -56,10 +56,10 @@ std::string topology_page(const Topology& topology, const FabricReport& fabric,
                  (fabric.connected ? "" : ". NOT CONNECTED: some GPUs can't reach others"));
   const auto half = static_cast<double>(fabric.smaller_half_gpus);
   page.cards({{"bisection", to_text(fabric.bisection),
-               half > 0 ? to_text(fabric.bisection / half) + " a GPU of the smaller half" : ""},
-              {"longest way", counted(fabric.diameter_hops, "hop"), ""},
+               half > 0 ? to_text(fabric.bisection / half) + " per GPU of the smaller half" : ""},
+              {"diameter", counted(fabric.diameter_hops, "hop"), ""},
               {"price", printed("%.2f USD/h", upkeep.rent.value()),
-               printed("and electricity of %.2f USD/h at peak", upkeep.peak_electricity.value())},
+               printed("plus electricity of %.2f USD/h at peak", upkeep.peak_electricity.value())},
               {"power at peak", to_text(upkeep.peak), to_text(upkeep.idle) + " with idle GPUs"}});
   page.picture(topology_svg(topology, fabric.gpus),
                "switches by level on top, nodes with NICs and GPUs below");

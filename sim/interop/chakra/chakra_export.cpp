@@ -122,7 +122,7 @@ void require_traceable(const Scenario& scenario) {
       throw Error(ErrorKind::kUnsupported,
                   {{.file = scenario.file,
                     .path = path,
-                    .message = "has no place in a Chakra trace; leave it out"}});
+                    .message = "is not supported in Chakra traces; remove it"}});
 }
 
 std::int64_t count_nodes(const Job& job) {

@@ -166,7 +166,7 @@ void for_each_node(const std::string& file, Visit visit) {
   std::size_t nodes = 0;
   const auto reject = [&](const std::string& reason) {
     throw Error(ErrorKind::kInput,
-                file + " is cut short or no Chakra trace (" + reason + " behind " +
+                file + " is truncated or not a Chakra trace (" + reason + " after " +
                     std::to_string(nodes) +
                     " nodes); PyTorch's JSON has to go through chakra_converter first");
   };
@@ -211,8 +211,8 @@ std::vector<ChakraNode> read_chakra_file(const std::string& file, std::int64_t m
   for_each_node(file, [&](const std::string& message) {
     const ChakraNode& node = nodes.emplace_back(node_of(message));
     if (!ids.insert(node.id).second)
-      throw Error(ErrorKind::kInput,
-                  file + ": node " + std::to_string(node.id) + " stands twice; ids must differ");
+      throw Error(ErrorKind::kInput, file + ": node " + std::to_string(node.id) +
+                                         " appears twice; ids must be unique");
     dependencies += node.after.size();
     if (dependencies > kMaxDependencies)
       throw Error(ErrorKind::kUnsupported,
@@ -227,7 +227,7 @@ std::vector<ChakraNode> read_chakra_file(const std::string& file, std::int64_t m
 namespace stepcast {
 
 constexpr const char* kWithoutProtozero =
-    "this build knows no Chakra traces; install libprotozero-dev, and build anew";
+    "this build does not support Chakra traces; install libprotozero-dev and rebuild";
 std::string chakra_bytes(const std::vector<ChakraNode>&) {
   throw Error(ErrorKind::kUnsupported, kWithoutProtozero);
 }

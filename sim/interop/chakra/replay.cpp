@@ -8,12 +8,12 @@ Simulation replay(const TracedJob& traced, const Cluster& cluster) {
   if (ranks > topology.num_gpus())
     throw Error(ErrorKind::kInfeasible,
                 "the trace has " + std::to_string(ranks) + " ranks, and " + topology.name +
-                    " has " + std::to_string(topology.num_gpus()) + " GPUs; take a larger cluster");
+                    " has " + std::to_string(topology.num_gpus()) + " GPUs; use a larger cluster");
   if (!topology.has_one_device())
     throw Error(
         ErrorKind::kUnsupported,
         topology.name +
-            " has nodes of several devices, and a trace is replayed on one; take another cluster");
+            " has several device types, which replay does not support; use a homogeneous cluster");
   DeviceProfile profile = cluster.device_profile;
   profile.points = traced.kernels;
   StackProfile stack;

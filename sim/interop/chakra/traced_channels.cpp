@@ -21,7 +21,7 @@ TracedChannels::TracedChannels(Job& job, const std::string& groups_file) : job_(
       if (rank < 0 || rank >= std::ssize(job.ranks) || !seen.insert(rank).second)
         problems.add(
             value.problem("= " + value.excerpt() + " must be a rank that has a file, 0 to " +
-                          std::to_string(job.ranks.size() - 1) + ", and stand once in its group"));
+                          std::to_string(job.ranks.size() - 1) + ", and appear once in its group"));
       group.ranks.push_back(static_cast<Rank>(rank));
     }
   }
@@ -71,7 +71,7 @@ const Group& TracedChannels::group(const std::string& name, Rank member) {
   if (job_.ranks[member].at(group.channel) != place->second)
     throw Error(ErrorKind::kInput, "has pg_name \"" + name + "\", and rank " +
                                        std::to_string(member) +
-                                       " is not in that group; mend the file of groups");
+                                       " is not in that group; fix the groups file");
   return group;
 }
 

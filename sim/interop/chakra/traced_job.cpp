@@ -53,9 +53,8 @@ std::optional<TracedOp> traced_op(const ChakraNode& node, Rank rank, TracedChann
   using enum ChakraNode::Type;
   if (node.is_cpu_op == 1 || node.type == kMetadata) return {};
   if (node.duration_ns < 0 || node.comm_size < 0 || node.comm_size > std::int64_t{1} << 40)
-    throw Error(
-        ErrorKind::kInput,
-        "must have whole numbers from 0 on as its duration and comm_size, and at most 1 TiB");
+    throw Error(ErrorKind::kInput,
+                "must have non-negative integers as its duration and comm_size, and at most 1 TiB");
   if (node.type == kCollective) return traced_collective(node, channels.group(node.pg_name, rank));
   if (node.type == kSend || node.type == kReceive) {
     const bool sends = node.type == kSend;
@@ -85,7 +84,8 @@ class NodeOrder {
     for (std::size_t i = 0; i < nodes.size(); ++i) {
       for (const std::uint64_t id : nodes[i].after) {
         if (!places.contains(id))
-          fail(i, "depends on node " + std::to_string(id) + ", which the file lacks; is it whole?");
+          fail(i, "depends on node " + std::to_string(id) +
+                      ", which the file lacks; is the file complete?");
         followers_[places[id]].push_back(i);
       }
       missing_[i] = nodes[i].after.size();
@@ -111,7 +111,7 @@ class NodeOrder {
       }
     }
     for (std::size_t i = 0; i < nodes_.size(); ++i)
-      if (missing_[i] > 0) fail(i, "never begins: its data_deps lead round in a circle");
+      if (missing_[i] > 0) fail(i, "never starts: its data_deps form a cycle");
     return ops;
   }
 
@@ -210,7 +210,7 @@ TracedJob read_chakra(const std::string& prefix, std::string groups_file,
     std::vector<TracedOp> ops = NodeOrder(file, nodes).ops(rank, channels);
     if (ops.empty())
       throw Error(ErrorKind::kInput,
-                  file + " has no work of a GPU; link the host's trace with the device's first");
+                  file + " has no GPU work; link the host and device traces first");
     job.ranks[rank].program = programs.emplace(std::move(ops), programs.size()).first->second;
     if (progress) progress(rank + 1, job.ranks.size());
   }

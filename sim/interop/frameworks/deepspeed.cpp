@@ -40,7 +40,7 @@ FrameworkRun DeepspeedReader::read(const FrameworkOptions& options) {
       "the script keeps all activations; write \"recompute\": \"full\" into the plan where it "
       "checkpoints layers");
   if (settings_.has("sparse_attention.mode"))
-    run_.left_out.emplace_back("sparse_attention: attention is taken to be dense");
+    run_.left_out.emplace_back("sparse_attention: attention is assumed to be dense");
   settings_.raise_problems();
   return std::move(run_);
 }
@@ -77,7 +77,7 @@ void DeepspeedReader::read_offload() {
     const std::string name = "zero_optimization." + std::string(what) + ".device";
     std::string value = settings_.word(name, "none");
     if (value == "nvme")
-      settings_.refuse(name, "= \"nvme\": only the host's memory is modelled; known: none, cpu");
+      settings_.refuse(name, "= \"nvme\": only the host's memory is modeled; known: none, cpu");
     return value;
   };
   ReplicaPlan& replicas = run_.plan.replicas;
@@ -106,10 +106,10 @@ void DeepspeedReader::read_sharding() {
   read_offload();
   for (const char* const name :
        {"zero_optimization.zero_quantized_weights", "zero_optimization.zero_quantized_gradients"})
-    if (is_on(settings_, name)) settings_.refuse(name, ": quantised collectives are not modelled");
+    if (is_on(settings_, name)) settings_.refuse(name, ": quantized collectives are not modeled");
   if (settings_.whole("zero_optimization.zero_hpz_partition_size", 1) > 1)
     settings_.refuse("zero_optimization.zero_hpz_partition_size",
-                     ": a second copy of the weights in each node is not modelled");
+                     ": a second copy of the weights in each node is not modeled");
 }
 
 void DeepspeedReader::read_optimizer() {
@@ -120,7 +120,7 @@ void DeepspeedReader::read_optimizer() {
   if (std::ranges::find(kKnown, name) == kKnown.end())
     return settings_.refuse("optimizer.type",
                             "= \"" + settings_.word("optimizer.type") +
-                                "\" can't be expressed; known: Adam, AdamW, Lamb, SGD");
+                                "\" is not supported; known: Adam, AdamW, Lamb, SGD");
   run_.training.optimizer = name;
 }
 
@@ -136,9 +136,8 @@ void DeepspeedReader::read_precision() {
 FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& options) {
   if (options.model.empty() || options.seq_len == 0)
     throw Error(ErrorKind::kUsage,
-                "DeepSpeed's file says nothing of the model and the length of sequences; add "
-                "--model (a shipped name or a file, also a config.json of Hugging Face) and "
-                "--seq-len");
+                "DeepSpeed's file does not specify the model or the sequence length; add --model "
+                "(a shipped name or a file, also a config.json of Hugging Face) and --seq-len");
   return DeepspeedReader(settings).read(options);
 }
 

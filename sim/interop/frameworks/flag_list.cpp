@@ -202,7 +202,7 @@ FlagList read_flags(const std::string& text, const std::string& file, std::strin
                 {{.file = file,
                   .message = runs.empty() ? "no command here has " + std::string(marker)
                                           : "several commands have " + std::string(marker) +
-                                                "; keep the one that is asked about"}});
+                                                "; keep only the one to import"}});
   FlagList flags(file, with_set_flags(std::move(runs.front()), variables));
   flags.branches = script.branches;
   return flags;

@@ -17,7 +17,7 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
   const std::int64_t replica = plan.tp * plan.cp * plan.pp;
   if (run.num_gpus % replica != 0)
     throw Error(ErrorKind::kInfeasible, std::to_string(run.num_gpus) +
-                                            " GPUs are no multiple of the " +
+                                            " GPUs are not a multiple of the " +
                                             std::to_string(replica) +
                                             " that tensor, context and pipeline parallelism take");
   plan.dp = run.num_gpus / replica;

@@ -159,9 +159,9 @@ std::string megatron_command(const Scenario& scenario) {
                         flags.text() + "\n";
   check_read_back(scenario, read_megatron_run(command, "the command"), "flag of Megatron-LM");
   return "#!/bin/bash\n"
-         "# Twenty steps on made-up data, for Megatron-LM of 2025 (core 0.12) and later. Start it "
-         "in "
-         "Megatron-LM's\n# folder on " +
+         "# Twenty steps on mock data, for Megatron-LM of 2025 (core 0.12) and later. Start it in "
+         "Megatron-LM's\n"
+         "# folder on " +
          counted(nodes, "node") + ", each with its NODE_RANK and the MASTER_ADDR of the first.\n" +
          command;
 }

@@ -60,8 +60,8 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
         layers[static_cast<std::size_t>(layer)] !=
             (behind >= 0 && (behind + 1) % experts.every == 0))
       return flags.refuse(kFlag, "= " + text +
-                                     " can't be expressed: behind the first layers every so "
-                                     "many-th may have experts, to the last of " +
+                                     " is not supported: the pattern must be leading dense layers, "
+                                     "then an MoE layer at a fixed interval, with a length of " +
                                      std::to_string(run.model.num_layers));
   }
 }

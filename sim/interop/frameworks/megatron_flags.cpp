@@ -75,9 +75,9 @@ void read_positions(const Reading& in) {
   else if (kind == "learned_absolute" || kind == "absolute")
     model.max_positions = rows;
   else
-    in.flags.refuse("--position-embedding-type", "= " + kind +
-                                                     " is not modelled; known: "
-                                                     "learned_absolute, rope, yarn, alibi, none");
+    in.flags.refuse(
+        "--position-embedding-type",
+        "= " + kind + " is not modeled; known: learned_absolute, rope, yarn, alibi, none");
 }
 
 void read_mlp(const Reading& in) {
@@ -164,18 +164,18 @@ struct ForeignModel {
 };
 constexpr ForeignModel kForeignModels[] = {
     {kProgramFlag, "pretrain_mamba", "state-space layers"},
-    {kProgramFlag, "pretrain_vision", "models of images"},
-    {kProgramFlag, "pretrain_vlm", "models of images"},
-    {kProgramFlag, "pretrain_retro", "encoders with decoders"},
+    {kProgramFlag, "pretrain_vision", "vision models"},
+    {kProgramFlag, "pretrain_vlm", "vision models"},
+    {kProgramFlag, "pretrain_retro", "encoder-decoder models"},
     {"--spec", "mamba", "state-space layers"},
-    {"--spec", "gemma2", "norms behind attention and MLP"},
-    {"--spec", "gemma3", "norms behind attention and MLP"},
+    {"--spec", "gemma2", "norms after attention and MLP"},
+    {"--spec", "gemma3", "norms after attention and MLP"},
     {"--hybrid-override-pattern", "", "state-space layers"},
     {"--is-hybrid-model", "", "state-space layers"},
-    {"--decoder-seq-length", "", "encoders with decoders"},
-    {"--parallel-attention", "", "layers with attention and MLP side by side"},
+    {"--decoder-seq-length", "", "encoder-decoder models"},
+    {"--parallel-attention", "", "layers with parallel attention and MLP"},
     {"--transformer-block-type", "normformer", "further norms in a layer"},
-    {"--attention-output-gate", "", "gates behind attention"},
+    {"--attention-output-gate", "", "attention output gates"},
     {"--experimental-attention-variant", "", "other kinds of attention"},
     {"--linear-attention-type", "", "other kinds of attention"},
     {"--moe-latent-size", "", "latent experts"},
@@ -291,9 +291,8 @@ void read_recompute(const Reading& in) {
     plan.recompute = choice->recompute;
     plan.recompute_detail = choice->detail;
   } else {
-    in.flags.refuse("--recompute-modules", "= " + text +
-                                               " can't be expressed; known: core_attn, "
-                                               "mlp, layernorm");
+    in.flags.refuse("--recompute-modules",
+                    "= " + text + " is not supported; known: core_attn, mlp, layernorm");
   }
   if (text == "none" && !granularity.empty() && granularity != "None")
     in.flags.refuse("--recompute-granularity", "= " + granularity + "; known: selective, full");
@@ -308,9 +307,8 @@ void read_context(const Reading& in) {
   if (plan.cp == 1) return;
   const auto* const known = std::ranges::find(kContextTypes, type);
   if (known == std::end(kContextTypes))
-    return in.flags.refuse("--cp-comm-type", "= " + type +
-                                                 " can't be expressed; known: "
-                                                 "all_gather, p2p, a2a, a2a+p2p");
+    return in.flags.refuse("--cp-comm-type",
+                           "= " + type + " is not supported; known: all_gather, p2p, a2a, a2a+p2p");
   plan.cp_exchange = static_cast<ContextExchange>(known - std::begin(kContextTypes));
   if (plan.cp_exchange == ContextExchange::kTwoLevel) plan.cp_heads = heads;
 }
@@ -328,7 +326,7 @@ void read_deepspeed_flags(const Reading& in) {
                            std::to_string(plan.zero_stage) + " and no offload");
   if (plan.zero_stage == 0 && in.flags.has("--bf16")) {
     plan.zero_stage = 1;
-    in.run.assumed.emplace_back("DeepSpeed's bf16 optimizer shares out its state as stage 1 does");
+    in.run.assumed.emplace_back("DeepSpeed's bf16 optimizer shards its state like ZeRO stage 1");
   }
   if (plan.pp > 1 && in.flags.word("--pp-partition-method").find("embed") != std::string::npos)
     plan.stage_balance = StageBalance::kEndsMinusOne;
@@ -395,9 +393,9 @@ void read_low_precision(const Reading& in) {
   const auto* const known =
       std::ranges::find(kScaleRecipes, recipe, [](auto& row) { return row.first; });
   if (known == std::end(kScaleRecipes))
-    return in.flags.refuse("--fp8-recipe", "= " + recipe +
-                                               " can't be expressed; known: delayed, tensorwise, "
-                                               "blockwise, mxfp8");
+    return in.flags.refuse(
+        "--fp8-recipe",
+        "= " + recipe + " is not supported; known: delayed, tensorwise, blockwise, mxfp8");
   formats.recipe = fp4 ? ScaleRecipe::kNvfp4 : known->second;
   formats.low_precision_gather = gather || reuses;
   if (!ends) return;
@@ -439,9 +437,9 @@ void read_gpus(const Reading& in) {
 /// Flags that change the step a little, and that the prediction leaves out.
 constexpr std::array<std::pair<std::string_view, std::string_view>, 4> kLeftOut = {{
     {"--rampup-batch-size", "the step has the full global batch"},
-    {"--cpu-offloading", "activations are taken to lie on the GPU"},
+    {"--cpu-offloading", "activations are assumed to stay on the GPU"},
     {"--grad-reduce-in-bf16", "gradients are reduced as the stack does it"},
-    {"--optimizer-cpu-offload", "the optimizer's state is taken to lie on the GPU"},
+    {"--optimizer-cpu-offload", "the optimizer state is assumed to stay on the GPU"},
 }};
 
 /// Beginnings of flags without an effect on a step, or with one that a stack's costs hold.
@@ -506,14 +504,15 @@ void name_what_is_left_out(const Reading& in) {
     if (in.flags.has(flag)) in.run.left_out.push_back(std::string(flag) + ": " + std::string(what));
   if (in.flags.word("--num-distributed-optimizer-instances", "1") != "1")
     in.run.left_out.emplace_back(
-        "--num-distributed-optimizer-instances: all replicas share out the optimizer's state");
+        "--num-distributed-optimizer-instances: the optimizer state is sharded across all "
+        "replicas");
   if (in.flags.from_log) return;
   std::string unknown;
   for (const std::string& flag : in.flags.never_asked())
     if (std::ranges::none_of(kWithoutEffect, [&](auto begin) { return flag.starts_with(begin); }))
       unknown += " " + flag;
   if (!unknown.empty())
-    in.run.left_out.push_back("unknown here, and taken to change nothing:" + unknown);
+    in.run.left_out.push_back("unknown flags, assumed to have no effect:" + unknown);
 }
 
 /// A switch that refers to something unknown must not pass for one that is on.

@@ -33,7 +33,7 @@ void read_llama(FlagList& settings, Model& model) {
                                 .window = window});
   if (is_on(settings, "model.model_config.is_starcoder2_config"))
     settings.refuse("model.model_config.is_starcoder2_config",
-                    ": only Llama and its kin are read; name the model with --model");
+                    ": only Llama-like models are supported; name the model with --model");
   if (settings.whole("model.model_config.moe_config.num_experts", 1) > 1)
     settings.refuse("model.model_config.moe_config.num_experts",
                     ": experts are not read from this file; write them into the scenario's model");

@@ -21,7 +21,7 @@ std::string first_difference(const Model& a, Model b) {
                          const std::string& by_whom) {
   throw Error(ErrorKind::kUnsupported, {{.file = scenario.file,
                                          .path = path,
-                                         .message = ": no " + by_whom + " says this",
+                                         .message = ": no " + by_whom + " can specify this",
                                          .unsupported = true}});
 }
 

@@ -204,10 +204,10 @@ class ScriptReader {
   }
 
   [[noreturn]] void too_long() const {
-    throw Error(ErrorKind::kInput, {{.file = file_,
-                                     .line = line_,
-                                     .message = "with its variables put in, the script is longer "
-                                                "than 1 MiB"}});
+    throw Error(ErrorKind::kInput,
+                {{.file = file_,
+                  .line = line_,
+                  .message = "after variable expansion, the script is longer than 1 MiB"}});
   }
 
   void count_work(std::size_t bytes) {

@@ -89,7 +89,7 @@ void read_toml(const std::string& text, SettingList& settings) {
     throw Error(ErrorKind::kInput,
                 {{.file = settings.file(),
                   .line = static_cast<int>(error.source().begin.line),
-                  .message = "is no TOML: " + std::string(error.description())}});
+                  .message = "is not valid TOML: " + std::string(error.description())}});
   }
 }
 

@@ -114,10 +114,10 @@ void TorchtitanReader::read_batches() {
                                 settings_.whole("parallelism.num_pp_microbatches", 1), 1)
                   : settings_.whole("parallelism.pipeline_parallel_microbatch_size", 1);
   if (plan.micro_batch_size < 1 || local % plan.micro_batch_size != 0)
-    return settings_.refuse(in_tokens ? kTokens : "training.local_batch_size",
-                            "= " + std::to_string(local) +
-                                " sequences do not fall into the microbatches of the pipeline",
-                            /*unsupported=*/false);
+    return settings_.refuse(
+        in_tokens ? kTokens : "training.local_batch_size",
+        "= " + std::to_string(local) + " sequences do not divide evenly into pipeline microbatches",
+        /*unsupported=*/false);
   run_.microbatches = local / plan.micro_batch_size;
   constexpr const char* kStepTokens = "training.num_tokens_per_train_step";
   if (settings_.has(kStepTokens) && settings_.word(kStepTokens) != "-1")
@@ -155,9 +155,10 @@ void TorchtitanReader::read_schedule() {
   const std::string name = settings_.word(kSchedule, "1F1B");
   const auto* const known = std::ranges::find(kTitanSchedules, name, &TitanSchedule::theirs);
   if (known == std::end(kTitanSchedules))
-    return settings_.refuse(kSchedule, "= \"" + name +
-                                           "\" can't be expressed; known: 1F1B, GPipe, "
-                                           "Interleaved1F1B, ZBVZeroBubble, DualPipeV");
+    return settings_.refuse(
+        kSchedule,
+        "= \"" + name +
+            "\" is not supported; known: 1F1B, GPipe, Interleaved1F1B, ZBVZeroBubble, DualPipeV");
   plan.schedule = known->ours;
   if (plan.schedule == "interleaved") plan.virtual_stages = 2;
   if (settings_.has("parallelism.pipeline_parallel_layers_per_stage"))
@@ -178,10 +179,10 @@ void TorchtitanReader::read_recompute() {
   run_.plan.says_recompute = true;
   const auto choice = stepcast::read_recompute(text);
   if (!choice)
-    return settings_.refuse(mode == "selective" ? kOption : kMode,
-                            "= \"" + (mode == "selective" ? option : mode) +
-                                "\" can't be expressed; known: none, full, selective by \"op\" "
-                                "or every so many layers");
+    return settings_.refuse(
+        mode == "selective" ? kOption : kMode,
+        "= \"" + (mode == "selective" ? option : mode) +
+            "\" is not supported; known: none, full, selective by \"op\" or every N layers");
   run_.plan.recompute = choice->recompute;
   run_.plan.recompute_detail = choice->detail;
 }
@@ -194,18 +195,19 @@ void TorchtitanReader::read_precision() {
         if (name.find("float8") != std::string::npos)
           run_.training.precision = Dtype::kFp8;
         else
-          run_.left_out.push_back(std::string(list) + ": " + name + " is taken to change nothing");
+          run_.left_out.push_back(std::string(list) + ": " + name +
+                                  " is assumed to have no effect");
       }
   for (const char* name : {"float8.enable_float8_linear", "training.enable_float8_linear"})
     if (is_on(settings_, name)) run_.training.precision = Dtype::kFp8;
   for (const char* name :
        {"training.dtype", "training.mixed_precision_reduce", "optimizer.state_dtype"})
     if (settings_.word(name, "float32") != "float32")
-      run_.left_out.push_back(std::string(name) + ": the stack's number formats are taken");
+      run_.left_out.push_back(std::string(name) + ": the stack's number formats are used");
   if (!settings_.word("optimizer.name", "AdamW").starts_with("Adam"))
-    run_.left_out.emplace_back("optimizer.name: the prediction is of Adam");
+    run_.left_out.emplace_back("optimizer.name: the prediction assumes Adam");
   if (!is_on(settings_, "compile.enable", is_on(settings_, "training.compile")))
-    run_.left_out.push_back("compile.enable: the prediction is of compiled models");
+    run_.left_out.push_back("compile.enable: the prediction assumes a compiled model");
 }
 
 }  // namespace

@@ -106,8 +106,9 @@ std::string torchtitan_config(const Scenario& scenario) {
     return same_model(scenario.model, load_model(std::string(row.shipped), library));
   });
   if (flavor == std::end(kTitanFlavors))
-    refuse_for_torchtitan(scenario, "model",
-                          ": torchtitan names its models, and this is none of those known here");
+    refuse_for_torchtitan(
+        scenario, "model",
+        ": torchtitan selects models by name, and this one matches no known flavor");
   const std::string settings = model_text(scenario, *flavor) + training_text(scenario) +
                                parallelism_text(scenario.plan) + recompute_text_of(scenario.plan) +
                                "\n[compile]\nenable = true\n";

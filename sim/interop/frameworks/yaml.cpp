@@ -46,7 +46,7 @@ void read_yaml(const std::string& text, SettingList& settings) {
       settings.check_depth(std::numeric_limits<int>::max(), error.mark.line + 1);
     throw Error(ErrorKind::kInput, {{.file = settings.file(),
                                      .line = error.mark.line + 1,
-                                     .message = "is no YAML: " + error.msg}});
+                                     .message = "is not valid YAML: " + error.msg}});
   }
 }
 

@@ -41,7 +41,7 @@ std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets, const BoundedXml& 
     if (slot.giga_transfers > 0) least = std::min(least, slot.bandwidth() * (1 / ports));
   }
   if (least < fastest)
-    notes.push_back("the PCIe slots of the NICs let through less than their ports, " +
+    notes.push_back("the PCIe slots of the NICs have less bandwidth than their ports, " +
                     number_text(fastest.value() / 1e9) + " GB/s");
   std::vector<NicSketch> nics;
   for (const NcclNet& net : nets) nics.push_back({net.name, least});

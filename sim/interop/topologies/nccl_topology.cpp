@@ -63,7 +63,7 @@ class NcclReader {
       throw Error(ErrorKind::kInput,
                   {{.file = file_,
                     .line = 1,
-                    .message = "is no NCCL topology: its root is <" + std::string(root.name()) +
+                    .message = "is not an NCCL topology: its root is <" + std::string(root.name()) +
                                ">, not <system>; write one with NCCL_TOPO_DUMP_FILE"}});
     const std::string version = xml_.text(root, "version", problems_);
     if (root.attribute("version") && version != "1")
@@ -91,7 +91,7 @@ class NcclReader {
 
   void add_gpu(pugi::xml_node element) {
     const pugi::xml_node pci = element.parent();
-    if (!is(pci, "pci")) return xml_.reject(element, "", ": must stand in a <pci>", problems_);
+    if (!is(pci, "pci")) return xml_.reject(element, "", ": must be inside a <pci>", problems_);
     Gpu gpu;
     gpu.element = element;
     gpu.host = host_of(element);
@@ -139,11 +139,11 @@ class NcclReader {
         return xml_.reject(gpus_[i].element, "dev",
                            "= " + std::to_string(gpus_[i].dev) + ", but the GPUs of one host are " +
                                "numbered 0, 1, ...: GPU " + std::to_string(next) +
-                               " is missing or one is there twice",
+                               " is missing or one appears twice",
                            problems_);
       ++next;
       if (!buses.emplace(gpus_[i].host, gpus_[i].bus).second)
-        xml_.reject(gpus_[i].element.parent(), "busid", "= \"" + gpus_[i].bus + "\" is there twice",
+        xml_.reject(gpus_[i].element.parent(), "busid", "= \"" + gpus_[i].bus + "\" appears twice",
                     problems_);
     }
     for (std::size_t i = 0; i < gpus_.size(); ++i) gpus_[i].dev = static_cast<std::int64_t>(i);
@@ -165,7 +165,7 @@ class NcclReader {
         xml_.reject(gpus_[i].element, "sm",
                     "= " + std::to_string(capabilities[i]) + ", but GPU 0 has " +
                         std::to_string(capabilities.front()) +
-                        "; the GPUs of an imported node must be alike",
+                        "; the GPUs of an imported node must be identical",
                     problems_);
   }
 
@@ -219,7 +219,7 @@ class NcclReader {
         xml_.reject(gpus_[static_cast<std::size_t>(ends.first)].element, "nvlink",
                     ": has " + std::to_string(count) + " to GPU " + std::to_string(ends.second) +
                         ", which has " + std::to_string(back == pairs.end() ? 0 : back->second) +
-                        " back; both ends must say the same",
+                        " back; both ends must agree",
                     problems_);
       if (ends.first < ends.second) sketch_.nvlinks.push_back({ends.first, ends.second, count});
     }
@@ -265,13 +265,14 @@ class NcclReader {
     if (all_idle) return;  // the rate is asked for
     for (std::size_t i = 0; i < slots.size(); ++i) {
       if (slots[i].giga_transfers > 0 && slots[i].giga_transfers < fastest)
-        add_note("GPU " + std::to_string(i) +
-                 " shows a lower PCIe speed than others, as idle GPUs do; it counts as they do");
+        add_note(
+            "GPU " + std::to_string(i) +
+            " shows a lower PCIe speed than others, as idle GPUs do; it is assumed to match them");
       slots[i].giga_transfers = fastest;
       const BytesPerSec slot = slots[i].bandwidth();
       if (i == 0 || slot < sketch_.pcie_bandwidth) sketch_.pcie_bandwidth = slot;
     }
-    if (fastest == 0) add_note("NCCL did not know the speed of the PCIe slots, and takes Gen3");
+    if (fastest == 0) add_note("NCCL did not know the speed of the PCIe slots, and assumes Gen3");
   }
 
   void read_sockets() {
@@ -311,7 +312,7 @@ NodeSketch read_nccl_topology(const std::string& text, const std::string& file) 
   if (first != std::string::npos && plain[first] != '<' && plain.find("GPU0") != std::string::npos)
     throw Error(ErrorKind::kInput,
                 {{.file = file,
-                  .message = "is no XML but a matrix, as `nvidia-smi topo -m` prints it; run "
+                  .message = "is not XML but a matrix, as `nvidia-smi topo -m` prints it; run "
                              "`stepcast import nvidia-smi-topo`"}});
   return NcclReader(plain, file).read();
 }

@@ -109,7 +109,7 @@ class MatrixReader {
         const std::string expected = "GPU" + std::to_string(sketch_.gpus);
         if (word != expected || names_.size() != gpus())
           return reject(header.number, "names column " + word.substr(0, 40) + " where " + expected +
-                                           " or a NIC should stand");
+                                           " or a NIC is expected");
         ++sketch_.gpus;
       }
       if (std::ranges::find(names_, word) != names_.end())
@@ -157,8 +157,8 @@ class MatrixReader {
     for (std::size_t a = 0; a < names_.size(); ++a)
       for (std::size_t b = 0; b < a; ++b)
         if (cells_[a][b] != cells_[b][a])
-          reject(0,
-                 "says otherwise of " + names_[b] + " to " + names_[a] + " than of the way back");
+          reject(0, "has a different link from " + names_[b] + " to " + names_[a] +
+                        " than in the reverse direction");
   }
 
   /// `topo -p2p` writes whether GPUs can reach each other, not how: OK, or what is not supported.
@@ -328,10 +328,11 @@ NodeSketch read_nvidia_smi_topology(const std::string& text, const std::string& 
   const std::size_t first = plain.find_first_not_of(" \t\r\n");
   if (first != std::string::npos && plain[first] == '<' &&
       plain.find("<system") != std::string::npos)
-    throw Error(ErrorKind::kInput,
-                {{.file = file,
-                  .message = "is no matrix but XML, as NCCL dumps it; run `stepcast import "
-                             "nccl-topology`"}});
+    throw Error(
+        ErrorKind::kInput,
+        {{.file = file,
+          .message =
+              "is not a matrix but XML, as NCCL dumps it; run `stepcast import nccl-topology`"}});
   return MatrixReader(plain, file).read();
 }
 

@@ -163,7 +163,7 @@ class PlatformWriter {
                     std::to_string(kMostPlatformBytes / 1'000'000) +
                     " MB: every two GPUs of a node have a route, every two switches with NICs that "
                     "no hub joins, and every two GPUs at all where flows hash to one of several "
-                    "ways; use --gpus with fewer");
+                    "routes (ECMP); use --gpus with fewer");
   }
 
   void begin(const std::string& routing) {
@@ -233,8 +233,8 @@ std::string platform_xml(const Topology& topology, std::int64_t num_gpus) {
     throw Error(ErrorKind::kUnsupported,
                 "topology \"" + topology.name +
                     "\": ranks_per_gpu = " + std::to_string(topology.ranks_per_gpu) +
-                    ": a SimGrid platform has a host for each GPU, with links of its own, and no "
-                    "places that share one; set ranks_per_gpu to 1");
+                    ": a SimGrid platform has a host for each GPU, with dedicated links, so ranks "
+                    "can't share a GPU; set ranks_per_gpu to 1");
   return PlatformWriter(topology, num_gpus).write();
 }
 

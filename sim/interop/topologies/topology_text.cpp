@@ -31,7 +31,7 @@ class Describer {
 
   std::string text() {
     require(options_.name, "--name", "what the topology is called");
-    require(options_.device, "--device", "`stepcast list devices` shows which there are");
+    require(options_.device, "--device", "`stepcast list devices` lists them");
     require(options_.network_profile, "--network-profile", "`stepcast list network_profiles`");
     if (options_.num_nodes < 1)
       missing("--nodes", "the file describes one node; how many are there?");
@@ -46,7 +46,7 @@ class Describer {
 
  private:
   void missing(const std::string& option, const std::string& hint) {
-    problems_.add({.message = option + ": missing, and the file does not say it; " + hint});
+    problems_.add({.message = option + ": missing, and the file does not specify it; " + hint});
   }
   void require(const std::string& value, const std::string& option, const std::string& hint) {
     if (value.empty()) missing(option, hint);
@@ -77,7 +77,7 @@ class Describer {
     if (sketch_.nics.empty()) return check_alone();
     node_.nic_bandwidth = quantity<BytesPerSec>(options_.nic_bandwidth, "--nic-bandwidth",
                                                 sketch_.nics.front().bandwidth,
-                                                "the rate of one NIC, such as \"400 Gb/s\"");
+                                                "the bandwidth of one NIC, such as \"400 Gb/s\"");
     share_nics();
   }
 
@@ -100,7 +100,7 @@ class Describer {
     if (sketch_.gpus % node_.nics == 0) return;
     if (node_.nics % sketch_.gpus != 0)
       throw Error(ErrorKind::kUnsupported, std::to_string(node_.nics) +
-                                               " NICs can't be shared out evenly to " +
+                                               " NICs can't be divided evenly among " +
                                                std::to_string(sketch_.gpus) +
                                                " GPUs; choose some with --nics" + known_nics());
     const std::int64_t each = node_.nics / sketch_.gpus;
@@ -138,7 +138,7 @@ class Describer {
   BytesPerSec nvlink() {
     return quantity<BytesPerSec>(options_.nvlink_bandwidth, "--nvlink-bandwidth",
                                  device_->capabilities().nvlink_bandwidth,
-                                 "the rate of one NVLink");
+                                 "the bandwidth of one NVLink");
   }
 
   /// Every pair shows the same number. In a mesh, a GPU has that many links to each of the others;
@@ -173,9 +173,9 @@ class Describer {
                       "matrix must come from `nvidia-smi topo -m`, since -mp leaves NVLinks out");
     node_.intra = "pcie";
     node_.gpus_per_pcie_switch = sketch_.gpus_per_pcie_switch;
-    node_.intra_bandwidth =
-        quantity<BytesPerSec>(options_.pcie_bandwidth, "--pcie-bandwidth", sketch_.pcie_bandwidth,
-                              "the rate of a GPU's slot, such as \"31.5 GB/s\" for Gen4 x16");
+    node_.intra_bandwidth = quantity<BytesPerSec>(
+        options_.pcie_bandwidth, "--pcie-bandwidth", sketch_.pcie_bandwidth,
+        "the bandwidth of a GPU's PCIe slot, such as \"31.5 GB/s\" for Gen4 x16");
     describe_sockets();
     if (sketch_.nvlinks.empty()) return;
     check_nvlinks();
@@ -190,7 +190,7 @@ class Describer {
     if (switches % sketch_.sockets != 0 ||
         (!is_said && sketch_.socket_bandwidth == BytesPerSec{})) {
       sketch_.notes.push_back("the links between the " + std::to_string(sketch_.sockets) +
-                              " CPUs are left out; --socket-bandwidth says how fast they are");
+                              " CPUs are left out; --socket-bandwidth sets their bandwidth");
       return;
     }
     node_.sockets = sketch_.sockets;
@@ -234,7 +234,7 @@ class Describer {
   std::string comment() const {
     std::string comment = "no prices were given";
     if (options_.num_nodes > 1)
-      comment += "; what joins the nodes was not given: one switch that never blocks";
+      comment += "; no inter-node fabric was given, so one non-blocking switch is assumed";
     for (const std::string& note : sketch_.notes) comment += "; " + note;
     return comment;
   }

@@ -49,17 +49,17 @@ struct Missing {
   std::string_view parts;
 };
 constexpr Missing kMissing[] = {
-    {"DLRM", "tables of categories that are shared out over GPUs"},
-    {"NCF", "tables of users and things"},
-    {"RGAT", "layers on graphs"},
+    {"DLRM", "embedding tables sharded across GPUs"},
+    {"NCF", "user and item embedding tables"},
+    {"RGAT", "graph neural network layers"},
     {"GNMT", "recurrent layers"},
     {"TFT", "recurrent layers"},
-    {"Mask R-CNN", "regions of images that are cut out and classified"},
-    {"EfficientDet", "pyramids that are gone through several times"},
+    {"Mask R-CNN", "region-of-interest heads"},
+    {"EfficientDet", "repeated feature pyramids (BiFPN)"},
     {"Stable Diffusion", "U-Nets with attention"},
-    {"nnU-Net 3D", "convolutions in three dimensions"},
-    {"wav2vec", "quantised sound and its contrastive loss"},
-    {"FastPitch", "alignment of text and sound"},
+    {"nnU-Net 3D", "3D convolutions"},
+    {"wav2vec", "quantized audio and its contrastive loss"},
+    {"FastPitch", "alignment of text and audio"},
     {"HiFi-GAN", "generators and their discriminators"},
 };
 // clang-format on

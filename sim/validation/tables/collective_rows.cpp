@@ -175,7 +175,7 @@ void require_collective_columns(const CsvTable& table, std::optional<std::string
               {{.file = table.file,
                 .line = 1,
                 .path = {},
-                .message = "no table of collectives: it lacks the columns " + missing +
+                .message = "not a table of collectives: it lacks the columns " + missing +
                            "; expected are " + all + "; nodes, notes and quality may be there"}});
 }
 
@@ -197,7 +197,7 @@ TimedCollective read_collective_row(const CsvCells& cells, const CollectiveSyste
   if (row.nodes < 1 || row.nodes > row.ranks || row.per_node > system.topology.node.gpus)
     row.skipped = "more GPUs in a node than system " + system.name + " has";
   else if (row.nodes > 1 && row.nic_bandwidth.value() <= 0)
-    row.skipped = "the rate of the network was not published";
+    row.skipped = "the network bandwidth was not published";
   read_notes(cells.text("notes"), row);
   try {
     row.op = find_bench_op(cells.text("collective"));

@@ -22,7 +22,7 @@ std::optional<Dtype> dtype_of(const std::string& name) {
 TimedKernels skip(std::string reason) { return {.kernels = {}, .skipped = std::move(reason)}; }
 
 TimedKernels skip_dtype(const std::string& name) {
-  return skip("element type " + name + " is not modelled");
+  return skip("element type " + name + " is not modeled");
 }
 
 /// An operator of the tables and the kernels that it is made of. kFlat operators take the number of
@@ -128,7 +128,7 @@ TimedKernels attention_kernels(const CsvCells& cells) {
   const std::optional<Dtype> dtype = dtype_of(cells.text("dtype"));
   if (!dtype) return skip_dtype(cells.text("dtype"));
   if (cells.text("impl") == "unfused")
-    return skip("unfused attention is several kernels, of which a training stack decides");
+    return skip("unfused attention is several kernels, which depend on the training stack");
   const auto batch = cells.integer("batch"), heads = cells.integer("heads"),
              seq = cells.integer("seq"), head_dim = cells.integer("head_dim");
   if (!batch || !heads || !seq || !head_dim) return skip("the shape was not published in full");
@@ -198,7 +198,7 @@ TimedKernels memory_kernels(const CsvCells& cells) {
     return timed.kernels.empty() ? skip("operator " + op + " names no pass") : timed;
   }
   return skip("operator " + op +
-              " is not in the catalogue of kernels, or its traffic is a training stack's");
+              " is not in the kernel catalog, or its memory traffic depends on the training stack");
 }
 
 }  // namespace stepcast

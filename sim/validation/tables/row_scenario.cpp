@@ -42,7 +42,7 @@ void write_published(JsonWriter& json, const Published& published, const std::st
 
 SkipReason unknown_cluster(const std::string& cluster) {
   return {"no topology file for cluster \"" + cluster +
-          "\" (a shipped name, or a path beside the table)"};
+          "\" (a shipped name, or a path relative to the table)"};
 }
 
 PublishedRun run_of(RowAnswer answer, RowOutcome outcome) {

@@ -44,7 +44,8 @@ class Objections {
   void missing(bool has_model) {
     if (row_.num_gpus < 1) add("n_gpus was not published");
     if (!has_model && !row_.num_layers && !row_.model.empty())
-      add("model \"" + row_.model + "\" is no file (a shipped name, or a path beside the table)");
+      add("model \"" + row_.model +
+          "\" is not a file (a shipped name, or a path relative to the table)");
     if (!has_model) {
       require(row_.num_layers, "num_layers");
       require(row_.hidden_size, "hidden_size");
@@ -68,22 +69,21 @@ class Objections {
       require(row_.moe_ffn_hidden_size, "moe_ffn_hidden_size");
     }
     if (!row_.num_kv_heads.empty() && !number_of<std::int64_t>(row_.num_kv_heads))
-      add("attention of kind " + row_.num_kv_heads + " is not modelled");
+      add("attention of kind " + row_.num_kv_heads + " is not modeled");
   }
 
   void training() {
     if (!precision_of(row_.precision))
       add(row_.precision.empty() ? "precision was not published"
-                                 : "precision " + row_.precision + " is not modelled");
+                                 : "precision " + row_.precision + " is not modeled");
   }
 
   void plan() {
     if (!zero_stage_of(row_.sharding))
-      add("sharding " + row_.sharding +
-          " is not modelled (none, zero1, zero2, zero3 and hsdp are)");
+      add("sharding " + row_.sharding + " is not modeled (none, zero1, zero2, zero3 and hsdp are)");
     if (!is_interleaved(row_.schedule) && !find_published(row_.schedule))
-      add("schedule " + row_.schedule + " is not modelled");
-    if (!recompute_of(row_.recompute)) add("recompute " + row_.recompute + " is not modelled");
+      add("schedule " + row_.schedule + " is not modeled");
+    if (!recompute_of(row_.recompute)) add("recompute " + row_.recompute + " is not modeled");
   }
 
   const StepRow& row_;

@@ -63,7 +63,7 @@ std::vector<std::string> columns_without_effect(const CsvTable& table) {
     const std::optional<std::string> meant = other != std::end(kOtherNames)
                                                  ? std::string(other->second)
                                                  : nearest_name(column, known_columns());
-    lines.push_back("column \"" + column + "\" does not count" +
+    lines.push_back("column \"" + column + "\" is ignored" +
                     (meant ? ", did you mean \"" + *meant + "\"?" : ""));
   }
   return lines;

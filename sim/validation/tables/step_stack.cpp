@@ -68,8 +68,8 @@ std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::strin
   if (!base.stack) return SkipReason{"no stack profile for framework \"" + name + "\""};
   if (row.sharding == "zero3" && !base.stack->profile.fitted_plans.empty())
     return SkipReason{"stack \"" + base.stack->profile.name +
-                      "\" was fitted to runs that keep weights whole: the cost of sharding them "
-                      "(zero3) is not known for it"};
+                      "\" was fitted to runs with unsharded weights, so its cost of sharding them "
+                      "(zero3) is unknown"};
   if (base.name != name)
     assumptions.push_back("stack " + base.name + " (its year, or the precision, asks for another)");
 

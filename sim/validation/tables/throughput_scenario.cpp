@@ -24,12 +24,12 @@ std::string objection(const ThroughputRow& row, const Benchmark* benchmark) {
     const std::string parts(missing_for(row));
     return "model \"" + row.model + "\" " +
            (parts.empty() ? "is none of the known benchmarks"
-                          : "needs parts that are not modelled: " + parts);
+                          : "needs parts that are not modeled: " + parts);
   }
   if (row.num_gpus < 1) return "n_gpus was not published";
   if (!precision_of(row.precision))
     return row.precision.empty() ? "precision was not published"
-                                 : "precision " + row.precision + " is not modelled";
+                                 : "precision " + row.precision + " is not modeled";
   if (!row.micro_batch_size && !row.global_batch_size && benchmark->images == 0)
     return "micro_batch_size was not published";
   return "";
