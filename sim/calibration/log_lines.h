@@ -1,5 +1,5 @@
-// A log of a parallel program, as terminals, launchers and people save it -> plain lines, told
-// apart by the task that wrote them.
+// Splits the log of a parallel program, as saved by terminals and launchers, into plain lines, each
+// labeled with the task that wrote it.
 //
 //   0: # nThread 1 ...                    srun --label
 //   [1,0]<stdout>:# nThread 1 ...         mpirun --tag-output (Open MPI)
@@ -14,14 +14,15 @@ namespace stepcast {
 
 struct LogLine {
   int number = 0;    ///< in the file, 1-based
-  std::string task;  ///< the launcher's number of who wrote it; empty: it does not say
-  std::string text;  ///< without the launcher's label, terminal codes and blanks at the end
+  std::string task;  ///< the launcher's task ID; empty if the line has no label
+  std::string text;  ///< without the launcher's label, terminal codes and trailing whitespace
 };
 
-/// `bytes` in UTF-8 or UTF-16, lines ending in LF, CR or both. Throws Error(kInput) as utf8_text().
+/// Splits `bytes` (UTF-8 or UTF-16; lines end in LF, CR or both) into lines. Throws Error(kInput)
+/// like utf8_text().
 std::vector<LogLine> log_lines(std::string bytes, const std::string& file);
 
-/// Words of a line, parted by blanks.
+/// Splits a line at whitespace.
 std::vector<std::string> words_of(std::string_view line);
 
 }  // namespace stepcast

@@ -1,6 +1,6 @@
-// Which cluster, at whose price? Each cluster is searched for its own best plan, at the same model,
-// batch and tokens: one plan for all would favour the cluster that it was made for. Steps know no
-// price, so offers of one topology share a search.
+// Compares cluster offers by cost. Each cluster gets its own plan search with the same model, batch
+// and tokens, because one common plan would favor the cluster it was tuned for. Step time does not
+// depend on price, so offers with the same topology share a search.
 #pragma once
 
 #include <cstdint>
@@ -21,21 +21,21 @@ struct ClusterAnswer {
   std::int64_t num_gpus = 0;
   std::optional<Scenario> scenario{};  ///< without a plan of its own
   std::optional<FoundPlan> best{};     ///< with its report
-  std::string refused{};               ///< why there is none
+  std::string refused{};               ///< why there is no plan
 };
 
 struct PricedPlan {
   std::size_t offer = 0;   ///< index into OfferComparison::offers
   std::size_t answer = 0;  ///< index into OfferComparison::answers
   Bill bill{};
-  std::string refused{};  ///< why the offer is none for this run
+  std::string refused{};  ///< why the offer can't serve this run
   bool on_front = false;  ///< no other one is both faster and cheaper
-  bool tied = false;      ///< it can't be told from the cheapest
-  /// The price of a GPU hour at which it costs what the cheapest other offer does. Nothing where it
-  /// would cost more for nothing an hour.
+  bool tied = false;      ///< statistically tied with the cheapest
+  /// Break-even price per GPU hour against the cheapest other offer; nullopt if this offer would
+  /// cost more even at a price of zero.
   std::optional<DollarsPerHour> even_at{};
-  /// Of owned GPUs, by rented offer, cheapest first: the share of all hours in use above which they
-  /// are cheaper than its cheapest plan. More than 1: they never are.
+  /// For owned GPUs, per rented offer, cheapest first: the utilization (fraction of all hours in
+  /// use) above which owning is cheaper than that offer's cheapest plan. Above 1, it never is.
   struct AgainstRent {
     std::size_t offer = 0;
     double pays_above = 0;
@@ -45,13 +45,13 @@ struct PricedPlan {
 
 struct OfferComparison {
   RunSettings run;
-  Dollars value_per_day;  ///< what it is worth to be done a day earlier
+  Dollars value_per_day;  ///< value of finishing one day earlier
   std::vector<Offer> offers;
   std::vector<ClusterAnswer> answers;
-  std::vector<PricedPlan> plans;  ///< of least cost first, then what was refused
+  std::vector<PricedPlan> plans;  ///< cheapest first, then the rejected ones
 };
 
-/// Money, and what its days are worth.
+/// Returns the bill plus value_per_day for each day of the run.
 Dollars cost_of(const OfferComparison& comparison, const Bill& bill);
 
 struct OfferQuestion {
@@ -60,18 +60,18 @@ struct OfferQuestion {
   std::vector<std::int64_t> gpus = {};  ///< empty: the scenario's
   std::optional<double> tokens = {};    ///< else the scenario's
   Dollars value_per_day = {};           ///< as OfferComparison's
-  /// What a search may try, given the plan of the scenario. Its goal, `top` and `within` are not
-  /// looked at: the fastest plan is the cheapest one of its GPUs.
+  /// Returns the search options for the scenario's plan. `goal`, `top` and `within` are ignored: on
+  /// a given set of GPUs, the fastest plan is the cheapest.
   std::function<SearchOptions(const Plan& own)> options_for = {};
   /// Called before each search.
   std::function<void(const std::string& cluster)> now = {};
 };
 
-/// Throws Error(kInput) where the scenario is wrong or nobody says how many tokens there are. What
-/// stands against one cluster or offer alone is in its `refused`.
+/// Throws Error(kInput) if the scenario is invalid or the number of tokens is not given. An error
+/// that affects only one cluster or offer is stored in its `refused`.
 OfferComparison compare_offers(const OfferQuestion& question, const Library& library);
 
-/// Orders plans with their bills, and fills in all that follows from them.
+/// Sorts the plans by cost, and fills in the fields that are derived from their bills.
 void rank_by_money(OfferComparison& comparison);
 
 }  // namespace stepcast

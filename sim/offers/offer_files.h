@@ -9,11 +9,11 @@
 
 namespace stepcast {
 
-/// All offers of a file; one that ends in .csv or .tsv is a table. Topologies with a path begin in
-/// the folder of the file. Throws Error with every mistake (kInput), kIo when it can't be read.
+/// Returns all offers in a file; .csv and .tsv files are tables. Topology paths are relative to the
+/// file's directory. Throws Error: kInput with every error, kIo if the file can't be read.
 std::vector<Offer> load_offers(const std::string& path);
 
-/// A cluster at the price that its own file assumes. Throws Error(kInput) where that has none.
+/// Returns an offer at the price in the topology's file. Throws Error(kInput) if it has no price.
 Offer offer_of_topology(const std::string& name_or_path, const Library& library);
 
 }  // namespace stepcast

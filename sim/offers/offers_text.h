@@ -1,4 +1,4 @@
-// Compared offers, for people and for programs.
+// Formats a comparison of offers as text or JSON.
 #pragma once
 
 #include <chrono>

@@ -1,5 +1,5 @@
-// What would have to be true for the other one to win? Two scenarios that train the same, on the
-// same cluster or not; each rate alone is changed until both take as long.
+// Break-even analysis of two scenarios that train the same workload, on the same cluster or not.
+// Each rate is scaled alone until both take equally long.
 #pragma once
 
 #include <optional>
@@ -13,11 +13,11 @@ namespace stepcast {
 
 struct TurningPoint {
   std::string_view rate;  ///< "matrix products"
-  bool of_both = false;   ///< both have it, and it changes for both; else the slower one's
-  /// So many times the rate both are equally fast; the nearest to 1 of several, between an eighth
-  /// and eight. Nothing: no change of this rate alone does it.
+  bool of_both = false;   ///< the rate is shared and scaled in both; else only in the slower
+  /// Scale factor, from 1/8 to 8, at which both are equally fast; the one nearest to 1 if there are
+  /// several. nullopt if scaling this rate alone can't break even.
   std::optional<double> factor{};
-  double sigmas = 0;  ///< how far that is from what is known of the rate, in standard deviations
+  double sigmas = 0;  ///< size of that change, in standard deviations of the rate
 };
 
 struct Duel {
@@ -25,16 +25,16 @@ struct Duel {
   Seconds faster_time, slower_time;
   bool other_is_faster = false;
   std::vector<TurningPoint> points;  ///< likeliest first
-  /// The price of a GPU hour at which the slower one costs as much as the faster one; nothing
-  /// without prices.
+  /// Price per GPU hour at which the slower one costs as much as the faster one; nullopt without
+  /// prices.
   std::optional<DollarsPerHour> even_at{};
 };
 
 /// Throws what predict() throws.
 Duel duel(const Scenario& scenario, const Scenario& other);
 
-/// A scenario or a file, or the plan of `scenario` with some of its fields changed: "tp 4, pp 2".
-/// Throws what load_scenario() throws.
+/// Loads `other` as a scenario name or file, or applies it as plan overrides to `scenario`: "tp 4,
+/// pp 2". Throws what load_scenario() throws.
 Scenario opponent(const Scenario& scenario, const std::string& other, const Library& library);
 
 std::string duel_table(const Scenario& scenario, const Scenario& other, const Duel& duel);

@@ -1,5 +1,5 @@
-// What stages of a pipeline send each other. It is read off the program of a small pipeline, so
-// that no rule about messages stands here a second time.
+// Sizes of the messages between pipeline stages. They are read from the program of a small
+// pipeline, so that no lowering rule is duplicated here.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +20,7 @@ class BoundaryTable {
   /// Keeps a reference.
   explicit BoundaryTable(const Scenario& scenario) : scenario_(scenario) {}
 
-  /// Of a plan with a pipeline. References stay good.
+  /// Returns the messages of a pipelined plan. The reference stays valid.
   const BoundaryMessages& of(const Plan& plan);
 
  private:

@@ -1,4 +1,4 @@
-// How the step moves with what it is made of: each input alone, the rest as it is.
+// Sensitivity analysis: how the step time responds to each rate, varied one at a time.
 #pragma once
 
 #include <string>
@@ -12,26 +12,26 @@ namespace stepcast {
 
 struct InputEffect {
   std::string_view name;  ///< "matrix products"
-  /// (ln T(1.1 x) - ln T(x / 1.1)) / (2 ln 1.1) of the rate x: -0.5 halves the gain. Over all
-  /// inputs it adds up to -1, since everything twice as fast makes a step half as long; what is
-  /// missing belongs to none of them.
+  /// Elasticity of the step time T in the rate x: (ln T(1.1 x) - ln T(x / 1.1)) / (2 ln 1.1). At
+  /// -0.5, the step gains half as much as the rate. The elasticities sum to -1, since doubling
+  /// every rate halves the step; any remainder is not attributed to an input.
   double elasticity = 0;
-  double sigma = 0;    ///< how well the rate is known, one standard deviation, relative
-  Seconds fast, slow;  ///< the step at the ends of the rate's own 90 % interval
+  double sigma = 0;    ///< relative standard deviation of the rate
+  Seconds fast, slow;  ///< step times at the ends of the rate's 90 % interval
 };
 
 struct Explanation {
   Seconds step_time;
   std::vector<InputEffect> inputs;  ///< widest interval first
-  double other = 0;                 ///< what the elasticities lack to -1
+  double other = 0;                 ///< -1 minus the sum of the elasticities
 };
 
 /// Throws what predict() throws.
 Explanation explain(const Scenario& scenario);
 
-/// Per cent that a rate 10 % higher adds to the step.
+/// Returns the change of the step time, in percent, when the rate is 10 % higher.
 double gain_of(double elasticity);
-/// "Bound by matrix products: a rate 10 % higher makes the step 6.3 % shorter."
+/// Returns "Bound by matrix products: a 10 % speedup there makes the step 6.3 % shorter."
 std::string bound_by_text(const Explanation& explanation);
 
 std::string explanation_table(const Scenario& scenario, const Explanation& explanation);

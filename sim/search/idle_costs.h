@@ -1,5 +1,5 @@
-// Times of ops that no simulation undercuts: of kernels, on the fastest of the scenario's devices,
-// and of the CPU that issues them.
+// Lower bounds on op times: kernel times on the fastest of the scenario's devices, and the CPU time
+// to launch them.
 #pragma once
 
 #include <vector>

@@ -1,4 +1,4 @@
-// Times of collectives that find the fabric idle, for the ranks of a plan.
+// Times of collectives on an idle fabric, for the ranks of a plan.
 #pragma once
 
 #include <map>
@@ -19,20 +19,20 @@ class IdleNetwork {
   /// Keeps the references.
   IdleNetwork(const Scenario& scenario, const std::vector<CostModel>& models);
 
-  /// Whose ranks are asked about from here on: tp, cp, pp, dp and shard_group count.
-  /// Whether it is another grid than before.
+  /// Selects the rank grid for later queries, by tp, cp, pp, dp and shard_group. Returns whether
+  /// the grid changed.
   bool set_grid(const Plan& plan);
-  /// Whether the ranks on it are of several replicas.
+  /// Returns whether the channel spans several data-parallel replicas.
   bool joins_replicas(Channel channel) const;
-  /// Seconds of one transfer, over the fastest of the groups that the first rank of any stage is
-  /// in; of gradients and parameters over that of the first stage. 0 where it can't be told: of
-  /// groups of one, and between nodes where ways are hashed.
+  /// Returns the seconds of one transfer on the fastest group that contains the first rank of any
+  /// stage; for gradients and parameters, on the first stage's group. Returns 0 if there is no
+  /// bound: for groups of one rank, and between nodes with ECMP routing.
   double seconds(const ChannelTransfer& transfer);
   std::vector<double> seconds(const std::vector<ChannelTransfer>& transfers);
-  /// Seconds of a message between the first ranks of two stages. 0 where it can't be told.
+  /// Returns the seconds of a message between the first ranks of two stages, or 0 if unknown.
   double message(std::int64_t from_stage, std::int64_t to_stage, Bytes size) const;
-  /// Seconds until a stage's messages to the next and to the previous one have both come, when they
-  /// leave together: what a link that they share takes for the bytes of both.
+  /// Returns the seconds until a stage's simultaneous messages to the next and the previous stage
+  /// have both arrived: the time that a shared link needs for the bytes of both.
   double both_messages(std::int64_t stage, Bytes to_next, Bytes to_previous) const;
 
  private:

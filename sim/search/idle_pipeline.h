@@ -1,7 +1,7 @@
-// The passes of a schedule on idle machines: each stage runs its passes one after the other, each
-// pass waits for the tensor that another stage sends it, and none ends before the CPU has issued
-// it. Nothing else holds a stage up, so with times that no simulation undercuts, neither does any
-// simulation undercut the ends.
+// Evaluates a pipeline schedule without contention. Each stage runs its passes in order, each pass
+// waits for its input from another stage, and none ends before the CPU has launched it. Nothing
+// else delays a stage, so lower bounds on the pass times give lower bounds on the simulated end
+// times.
 #pragma once
 
 #include <array>
@@ -12,28 +12,29 @@
 
 namespace stepcast {
 
-/// Seconds, at the least.
+/// Lower bounds, in seconds.
 struct PipelineTimes {
-  std::vector<std::array<double, kNumPasses>> passes;  ///< by part of the model, by Pass
-  /// Messages from each stage to the one behind it (of the last one: to the first), and to the one
-  /// before it.
+  std::vector<std::array<double, kNumPasses>> passes;  ///< by virtual stage, by Pass
+  /// Message times from each stage to the next (from the last to the first), and to the previous
+  /// one.
   std::vector<double> to_next, to_previous;
-  /// Until both have come, where they leave together, by stage: they may share links.
+  /// Time until both messages have arrived if sent together, by stage; they may share links.
   std::vector<double> to_both;
-  /// The passes behind a message's exchange wait until it has been sent.
+  /// Whether passes after a message exchange wait until the send has completed.
   bool awaits_sends = false;
-  /// Of the CPU, as `passes`: until it has issued the last kernel of a pass, and behind it.
+  /// CPU times, indexed like `passes`: until the last kernel of a pass is launched, and after that.
   std::vector<std::array<double, kNumPasses>> issue, issue_behind;
-  /// It issues a pass when the messages before it have come and gone, and not ahead of them.
+  /// Whether the CPU waits for the preceding sends and receives before it launches a pass.
   bool host_waits = false;
 };
 
-/// When a stage has ended its last pass, and its CPU has issued it.
+/// Times at which a stage finishes its last pass, and at which its CPU has launched that pass.
 struct StageEnd {
   double passes = 0, cpu = 0;
 };
 
-/// By stage. `at`: how many stages, chunks and microbatches there are; its stage does not count.
+/// Returns the end times by stage. `at` gives the numbers of stages, chunks and microbatches; its
+/// own stage is ignored.
 std::vector<StageEnd> ends_of_stages(const Schedule& schedule, StagePosition at,
                                      const PipelineTimes& times);
 

@@ -1,9 +1,8 @@
-// How long a stretch of a program takes at the least: the longest path through its ops on an idle
-// machine. Nothing is shared, no kernel is slowed down, the CPU has issued everything, and what the
-// stretch waits for from outside has happened long ago. The engine keeps all of these waits and
-// durations or longer ones, so it never passes from the first kernel of a stretch to the end in
-// less time. Stretches that follow one another on the compute stream don't overlap there: their
-// times add up to a lower bound of the whole.
+// Lower bound on the time of a range of ops (a stretch): its critical path on an idle machine. It
+// assumes no contention, no kernel slowdown, no launch delay, and that all external dependencies
+// are met. The engine has the same dependencies and equal or longer durations, so it is never
+// faster from the first kernel of a stretch to its end. Consecutive stretches don't overlap on the
+// compute stream, so the sum of their times is a lower bound too.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +14,7 @@
 
 namespace stepcast {
 
-/// A collective of some channel. How long it takes depends on where the ranks stand.
+/// A collective on a channel. Its time depends on the placement of the ranks.
 struct ChannelTransfer {
   Channel channel{};
   TransferKey what;
@@ -31,11 +30,11 @@ class IdleStretch {
   IdleStretch(const Block& block, std::size_t begin, std::size_t end,
               std::span<const double> kernel_seconds, std::vector<ChannelTransfer>& transfers);
 
-  /// Seconds on the compute stream, with times of transfers by their numbers.
+  /// Returns the seconds on the compute stream, given the time of each transfer by index.
   double compute_time(std::span<const double> transfer_seconds) const;
-  /// The same until all streams are done.
+  /// Returns the seconds until all streams are done.
   double time_of_all(std::span<const double> transfer_seconds) const;
-  /// How long a stream is busy.
+  /// Returns the seconds for which `stream` is busy.
   double busy(Stream stream, std::span<const double> transfer_seconds) const;
 
  private:

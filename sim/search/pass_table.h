@@ -1,7 +1,7 @@
-// The least time and memory that each pass of a model's parts takes. They are read off small
+// Lower bounds on the time and memory of each pass of a model's modules. They are read from small
 // programs: a plan with two layers and one stage has the same embedding, layers and head as any
-// plan that cuts tensors alike. So no rule about parallelism is repeated here, and new techniques
-// need no change.
+// plan that shards tensors identically. So no parallelism rule is duplicated here, and new
+// techniques need no change.
 #pragma once
 
 #include <array>
@@ -18,7 +18,7 @@
 
 namespace stepcast {
 
-/// One pass of a part: with another part behind it in the same pass of a chunk, and as the last.
+/// One pass of a module: when another module follows it in the same chunk, and when it is the last.
 struct PassStretches {
   IdleStretch followed, last;
 };
@@ -26,11 +26,11 @@ struct PassStretches {
 /// The embedding, a layer of some kind, or the head.
 struct PartPasses {
   std::array<PassStretches, kNumPasses> passes;  ///< by Pass
-  /// CPU seconds until the last kernel of a pass has been issued, and behind it. By Pass.
+  /// CPU seconds until the last kernel of a pass is launched, and after that. Indexed by Pass.
   std::array<double, kNumPasses> issue{}, issue_behind{};
-  std::int64_t kept = 0;  ///< bytes from the forward to the backward pass
-  /// Bytes that a backward pass which begins with this part takes at its height, beside all that is
-  /// kept.
+  std::int64_t kept = 0;  ///< bytes saved for the backward pass
+  /// Peak bytes, in addition to the saved activations, of a backward pass that begins with this
+  /// module.
   std::int64_t extra = 0;
 };
 
@@ -39,14 +39,14 @@ struct ModelPasses {
   std::vector<ChannelTransfer> transfers;
 };
 
-/// What one microbatch takes of a whole model on one stage. A composed model has no small version.
+/// Cost of one microbatch for a whole model on one stage. A composed model has no small version.
 struct WholeModel {
   std::vector<std::array<double, kNumPasses>> kernels;  ///< seconds, by piece and Pass
   /// Bytes of parameters and gradients, of optimizer state, and of activations between the passes.
   std::int64_t weights = 0, optimizer = 0, kept = 0;
 };
 
-/// A model of two layers of that kind.
+/// Returns a model with two layers of the given kind.
 Model small_model(const Model& model, const LayerKind& kind);
 
 class PassTable {
@@ -55,7 +55,7 @@ class PassTable {
   PassTable(const Scenario& scenario, const std::vector<CostModel>& models)
       : scenario_(scenario), models_(models) {}
 
-  /// References stay good. Throws what lowering and costs throw.
+  /// Returns the passes of a plan; the reference stays valid. Throws what lowering and costs throw.
   const ModelPasses& of(const Plan& plan);
   /// Without zero_stage 2 or 3, the optimizer's state is not sharded in it.
   const WholeModel& whole_model(const Plan& plan);

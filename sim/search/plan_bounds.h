@@ -1,4 +1,4 @@
-// What a plan takes at the least, in time and in memory, without lowering it. README.md has the
+// Lower bounds on a plan's step time and memory, computed without lowering it. README.md has the
 // formulas and why the simulated step is never below them.
 #pragma once
 
@@ -20,7 +20,7 @@
 
 namespace stepcast {
 
-/// What a bound was made by.
+/// The resource that determines a bound.
 enum class BoundLine : std::uint8_t {
   kPipeline,  ///< kernels, and collectives that they wait for, along the pipeline
   kData,      ///< transfers between replicas, one after the other
@@ -34,14 +34,14 @@ constexpr std::string_view name_of(BoundLine line) {
 struct PlanBound {
   Seconds step_time;
   BoundLine line{};
-  Seconds compute{};        ///< kernels, mean over the ranks: as short a part of any step
-  double memory_share = 0;  ///< of a rank's memory, in the fullest of the stages looked at
+  Seconds compute{};        ///< mean kernel time over the ranks; a lower bound too
+  double memory_share = 0;  ///< fraction of a rank's memory; maximum of the stages examined
   bool may_fit() const { return memory_share <= kDoesNotFitFrom; }
 };
 
 class PlanBounds {
  public:
-  /// Keeps a reference. Its own plan does not count.
+  /// Keeps a reference to `scenario`, whose own plan is ignored.
   explicit PlanBounds(const Scenario& scenario);
   PlanBounds(const PlanBounds&) = delete;
 
@@ -49,12 +49,12 @@ class PlanBounds {
   /// one grid follow one another.
   PlanBound of(const Plan& plan);
 
-  /// Returns a higher bound of the same plan, or `bound`: its passes are followed one by one, with
-  /// the messages between stages. That takes about as long as a hundred bounds.
+  /// Returns a tighter bound of the same plan, or `bound`, by evaluating its passes and the
+  /// messages between stages one by one. This costs about as much as a hundred calls of of().
   PlanBound sharpened(const Plan& plan, const PlanBound& bound);
 
  private:
-  /// A part of the model on a stage: layers by kind.
+  /// A virtual stage: its layers by kind.
   struct Part {
     std::uint32_t stage = 0, chunk = 0;
     bool embedding = false, head = false;
@@ -65,12 +65,12 @@ class PlanBounds {
     std::vector<Part> parts;
     std::vector<std::uint32_t> first_part;  ///< of each stage
   };
-  /// Chunks whose activations a stage keeps at its height, and which goes back then.
+  /// Chunks whose activations a stage holds at its peak, and the chunk whose backward runs next.
   struct InFlight {
     std::vector<double> of_chunk;
     std::uint32_t next = 0;
   };
-  /// Of a part of the model, by kind.
+  /// Times of one kind of module.
   struct Times {
     std::array<double, kNumPasses> followed{}, last{};  ///< as PassStretches
     double data = 0, busy = 0;                          ///< transfers between replicas; kernels
@@ -79,7 +79,7 @@ class PlanBounds {
     std::vector<Times> kinds;
   };
 
-  /// Of a part on a stage, by Pass.
+  /// Times of a virtual stage, by Pass.
   using PartTimes = std::array<double, kNumPasses>;
 
   void enter_grid(const Plan& plan);
@@ -89,7 +89,7 @@ class PlanBounds {
   const InFlight& in_flight(const Plan& plan, std::uint32_t stage, std::int64_t microbatches);
   const OfPasses& times_of(const ModelPasses& passes);
   static PartTimes times_of(const Part& part, const OfPasses& kinds);
-  /// Behind the last backward pass.
+  /// Time after the last backward pass.
   struct UpdateTime {
     double kernels = 0, issue = 0;
   };
@@ -103,17 +103,17 @@ class PlanBounds {
   const Scenario& scenario_;
   const std::vector<CostModel> models_;
   const std::vector<std::uint32_t> order_;  ///< kinds of the model's parts
-  const bool saves_more_;                   ///< the software may save memory that comes and goes
+  const bool saves_more_;                   ///< the stack may need less transient memory
   PassTable passes_;
   UpdateTable updates_;
   BoundaryTable boundaries_;
   IdleNetwork network_;
-  const double per_microbatch_;  ///< of the CPU
+  const double per_microbatch_;  ///< CPU time
   std::map<std::tuple<std::int64_t, std::int64_t, bool>, Cut> cuts_;
   std::map<std::tuple<std::string, std::int64_t, std::int64_t, std::uint32_t, std::int64_t>,
            InFlight>
       in_flight_;
-  // Of the grid at hand:
+  // Caches for the current grid:
   std::map<const ModelPasses*, OfPasses> times_;
   std::map<std::tuple<std::int64_t, bool, bool, bool, double>, UpdateTime> update_times_;
 };

@@ -1,6 +1,6 @@
-// Plans said in part: "tp 4, pp 2, one_f_one_b". What is left out may be anything. In such words a
-// user asks about plans, keeps a search to some of them, and reads its answers (to_text of
-// plan/plan.h writes whole plans the same way).
+// Partial plans such as "tp 4, pp 2, one_f_one_b"; omitted fields match any value. Users query
+// plans, restrict a search and read its results in this notation (to_text of plan/plan.h writes
+// complete plans the same way).
 #pragma once
 
 #include <string>
@@ -17,7 +17,7 @@ bool same_plan(const Plan& a, const Plan& b);
 /// Some fields with their values.
 struct PlanPattern {
   Plan values;
-  std::vector<const FieldRow<Plan>*> fields;  ///< of `values`, those that count
+  std::vector<const FieldRow<Plan>*> fields;  ///< the fields of `values` that are set
 
   void pin(std::string_view field);  ///< Throws Error(kUsage) when plans have no such field.
   /// Returns `plan` with the values of the pattern.

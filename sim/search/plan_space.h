@@ -1,6 +1,6 @@
-// Every plan that lowering knows for a model on so many GPUs. Two plans are one when lowering
-// writes the same programs for them; each such class is visited once. What can run is
-// check_plan()'s answer (plan/rules/feasibility.h): no rule stands here a second time.
+// Enumerates every plan that lowering supports for a model and a number of GPUs. Plans that lower
+// to the same programs are equivalent, and each class is visited once. check_plan()
+// (plan/rules/feasibility.h) decides what is feasible; no rule is duplicated here.
 #pragma once
 
 #include <cstdint>
@@ -21,15 +21,15 @@ struct RareTechniques {
   bool split_backward = true;    ///< zero-bubble schedules
 
   static RareTechniques none() { return {false, false, false}; }
-  /// Those of the plan, too.
+  /// Enables the techniques that `plan` uses.
   void add(const Plan& plan);
 };
 
-/// The plan that stands for all with the same programs. Only fields that a pattern may name
-/// change.
+/// Returns the representative of all plans with the same programs. Only fields that a pattern may
+/// name change.
 Plan canonical(Plan plan, const Scenario& scenario);
 
-/// Whether the pattern's values, put into a canonical plan, make the same plan.
+/// Returns whether applying the pattern to a canonical plan gives an equivalent plan.
 bool matches(const PlanPattern& pattern, const Plan& plan, const Scenario& scenario);
 
 /// Returns the plan fields that apply to the scenario but that no search varies: all plans have the

@@ -1,5 +1,5 @@
-// Simulates one plan of a question after the other: what does not depend on the plan is made once,
-// and what depends on its grid alone once for each grid.
+// Simulates many plans of one scenario. Plan-independent state is built once, and grid-dependent
+// state once per grid.
 #pragma once
 
 #include <memory>
@@ -21,16 +21,16 @@ class PlanTimer {
  public:
   explicit PlanTimer(const Scenario& question);
 
-  /// Step time of `scenario`, the question with a plan, whose programs are `job`: what predict()
-  /// tells, but for rounding (network/flow_solver.h).
+  /// Returns the step time of `scenario`, the search scenario with a plan, whose programs are
+  /// `job`. It equals that of predict() up to rounding (network/flow_solver.h).
   Seconds step_time(const Scenario& scenario, const Job& job);
 
-  /// The report of predict().
+  /// Returns the same report as predict().
   Report report(const Scenario& scenario, Job job);
 
  private:
   std::vector<CostModel> models_;
-  std::optional<Fabric> fabric_;  ///< none where one simulation does not tell a step
+  std::optional<Fabric> fabric_;  ///< unset if one simulation does not determine the step time
   std::vector<ScheduledWay> ways_;
   KnownChannels channels_;
   std::unique_ptr<FlowSolver> solver_ = make_quick_solver();

@@ -1,4 +1,5 @@
-// The rates that a step is made of, each of which can be scaled alone.
+// The rates (throughputs, bandwidths, inverse latencies) that determine the step time. Each can be
+// scaled alone.
 #pragma once
 
 #include <cstdint>
@@ -10,19 +11,19 @@
 
 namespace stepcast {
 
-/// What two scenarios have to share for a rate to be that of both.
+/// The component that two scenarios must share for a rate to apply to both.
 enum class RateOf : std::uint8_t { kKernels, kNetwork, kHost };
 
-/// What several devices have is scaled on all of them.
+/// A scalable rate. With several device types, it is scaled on all of them.
 struct Rate {
   std::string_view name;  ///< "matrix products"
   RateOf of;
   void (*scale)(StackProfile&, NetworkProfile&, double factor);
-  double (*sigma)(const Scenario&);  ///< how well it is known, one standard deviation, relative
+  double (*sigma)(const Scenario&);  ///< relative standard deviation
 };
 std::span<const Rate> rates();
 
-/// The step when the rate is so many times what it is. Throws what predict() throws.
+/// Returns the step time with the rate multiplied by `factor`. Throws what predict() throws.
 Seconds step_with(Scenario scenario, const Job& job, const Rate& rate, double factor);
 
 }  // namespace stepcast

@@ -1,6 +1,6 @@
-// Which plan? Bounds leave out what can't be best, the rest is simulated, best bound first, until
-// no plan that is left can come near the best one: the answer is that of simulating them all.
-// README.md says how and where it ends.
+// Branch-and-bound search for the best plan. Lower bounds prune plans; the rest are simulated, best
+// bound first, until no remaining plan can come near the best. The result equals that of an
+// exhaustive search. README.md describes the method and its limits.
 //
 //   const OpenScenario open = load_open_scenario("llama3-70b-256xh100", find_library());
 //   const SearchResult result = search({open}, {});
@@ -22,7 +22,7 @@
 
 namespace stepcast {
 
-/// What is to be least, for the same tokens.
+/// The quantity to minimize for a fixed number of tokens.
 enum class Goal : std::uint8_t { kTime, kRent, kEnergy };
 constexpr std::string_view name_of(Goal goal) {
   constexpr std::string_view kNames[] = {"time", "rent", "energy"};
@@ -31,12 +31,12 @@ constexpr std::string_view name_of(Goal goal) {
 
 struct SearchOptions {
   Goal goal = Goal::kTime;
-  Dollars value_per_day{};  ///< for Goal::kRent: what it is worth to be done a day earlier
-  double within = 0.05;     ///< plans so near to the best are found, all of them
-  std::size_t top = 10;     ///< so many of them are reported in full
+  Dollars value_per_day{};  ///< for Goal::kRent: value of finishing one day earlier
+  double within = 0.05;     ///< all plans within this fraction of the best are found
+  std::size_t top = 10;     ///< number of plans that are reported in full
   PlanPattern pattern = {};
   RareTechniques techniques = {};
-  bool exhaustive = false;                ///< simulate whatever fits
+  bool exhaustive = false;                ///< simulate every plan that fits in memory
   std::optional<double> time_limit = {};  ///< seconds
   /// Called while plans are counted (`total` is 0) and simulated.
   std::function<void(std::size_t done, std::size_t total)> progress = {};
@@ -46,17 +46,17 @@ struct SearchOptions {
 struct FoundPlan {
   std::size_t question = 0;  ///< index into SearchResult::questions
   Plan plan;
-  double figure = 0;  ///< seconds, dollars or joules of a step, as the goal wants
+  double figure = 0;  ///< seconds, dollars or joules per step, depending on the goal
   Seconds step_time;
   PlanBound bound;
-  std::size_t order = 0;  ///< of its bound among all: settles ties
-  /// Of those that are reported:
+  std::size_t order = 0;  ///< rank of its bound among all plans; breaks ties
+  /// Set only for plans that are reported in full:
   std::optional<Report> report = {};
-  double chance = 0;  ///< that it is better than the first one
-  bool tied = false;  ///< it can't be told from the first one
+  double chance = 0;  ///< probability that it beats the first plan
+  bool tied = false;  ///< statistically tied with the first plan
 };
 
-/// The scenario's own plan, beside those that were found.
+/// The result for the scenario's own plan.
 struct OwnPlan {
   std::vector<Problem> refused = {};       ///< why it can't run
   std::optional<StageMemory> too_large{};  ///< the stage that does not fit
@@ -64,12 +64,12 @@ struct OwnPlan {
 };
 
 struct SearchCounts {
-  std::int64_t plans = 0;      ///< that can run, memory aside; the sum of the next four
-  std::int64_t too_large = 0;  ///< for memory
+  std::int64_t plans = 0;      ///< feasible, ignoring memory; the sum of the counts below
+  std::int64_t too_large = 0;  ///< do not fit in memory
   std::int64_t bounded = 0;    ///< can't be within `within` of the best
   std::int64_t simulated = 0;
   std::int64_t failed = 0;  ///< can't be timed
-  std::int64_t left = 0;    ///< not looked at, since time was up
+  std::int64_t left = 0;    ///< not simulated within the time limit
 };
 
 struct SearchResult {
@@ -80,19 +80,19 @@ struct SearchResult {
   RareTechniques techniques = {};
   SearchCounts counts;
   std::vector<FoundPlan> plans;  ///< best first: all that are within `within` of the best
-  std::optional<OwnPlan> own;    ///< where a question has one
-  bool complete = true;          ///< false: time was up
-  double least_left = 0;         ///< then: no plan that is left has a lower figure
-  std::string failure = {};      ///< why the first plan that failed did
+  std::optional<OwnPlan> own;    ///< set if the scenario has a plan
+  bool complete = true;          ///< false if the time limit was reached
+  double least_left = 0;         ///< if incomplete: lower bound of the remaining plans
+  std::string failure = {};      ///< error of the first plan that failed
 };
 
-/// One question for each number of GPUs. Throws Error(kInfeasible) when no plan can run, whatever
-/// its memory, with the reasons; Error(kInput) when the goal is rent and there are no prices. Where
-/// no plan fits, `plans` is empty.
+/// Searches `questions`, one scenario per number of GPUs. Throws Error(kInfeasible), with the
+/// reasons, if no plan is feasible even ignoring memory; Error(kInput) if the goal is rent and
+/// there are no prices. If no plan fits in memory, `plans` is empty.
 SearchResult search(const std::vector<OpenScenario>& questions, const SearchOptions& options);
 
-/// The smallest number of GPUs, above the question's, on which a plan fits in memory, with that
-/// plan; nothing when the cluster has not enough.
+/// The smallest number of GPUs, above the scenario's, on which a plan fits in memory, and that
+/// plan. smallest_fit() returns nullopt if the cluster is too small.
 struct SmallestFit {
   std::int64_t num_gpus = 0;
   Plan plan;

@@ -1,4 +1,4 @@
-// A search for people, and for programs.
+// Formats search results as text, JSON or CSV.
 #pragma once
 
 #include <string>
@@ -7,14 +7,14 @@
 
 namespace stepcast {
 
-/// The plans that count, the scenario's own beside them, what was left out and why, and the best
-/// plan as a scenario has it.
+/// Returns the best plans, the scenario's own plan, what was excluded and why, and the best plan as
+/// scenario JSON.
 std::string search_table(const SearchResult& result);
 
-/// How many plans were looked at, and what can't be missing. Lines that begin with two spaces.
+/// Returns the plan counts and the optimality guarantee, as lines indented by two spaces.
 std::string certificate_text(const SearchResult& result);
 
-/// The plan of `why` against the best one: `why` was searched with that pattern.
+/// Compares the best plan of `why`, a search restricted to a pattern, with the overall best.
 std::string why_text(const SearchResult& result, const SearchResult& why);
 
 /// scenarios/README.md has the keys.

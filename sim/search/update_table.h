@@ -1,5 +1,5 @@
-// What a stage does once in a step, and what it always keeps, at the least: read off two small
-// programs whose stages have one and two layers, since sizes grow by the same amount with each one.
+// Lower bounds on a stage's optimizer step and resident memory. They are extrapolated from two
+// small programs with one and two layers per stage, since sizes grow linearly with the layers.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@
 
 namespace stepcast {
 
-/// Of a stage with a number of layers.
+/// The optimizer step of a stage with a given number of layers.
 struct StageUpdate {
   IdleStretch update;  ///< from the last backward pass to the end of the step
   std::vector<ChannelTransfer> transfers;
@@ -27,8 +27,8 @@ class UpdateTable {
   UpdateTable(const Scenario& scenario, const std::vector<CostModel>& models)
       : scenario_(scenario), models_(models) {}
 
-  /// Of the first stage of a pipeline, or the last. Where layers differ, of one kind of them each:
-  /// what is least counts. References stay good.
+  /// Returns the updates of the first or the last pipeline stage, one per kind of layer; the
+  /// minimum is the bound. The reference stays valid.
   const std::vector<StageUpdate>& of(const Plan& plan, bool last_stage, std::int64_t layers);
 
  private:

@@ -1,4 +1,4 @@
-// How long steps take that are not alike: kernels, links and hosts are drawn anew for each.
+// Step time distribution under jitter: kernel, link and host delays are sampled for each step.
 #pragma once
 
 #include <cstdint>
@@ -11,28 +11,29 @@
 namespace stepcast {
 
 struct Jitter {
-  /// Standard deviation of the time of a GPU's kernels in one step, relative: normal.
+  /// Relative standard deviation of a GPU's kernel times in one step (normal distribution).
   double kernels = 0;
-  /// A node's NICs are slower than they are at best: the same, of its positive half.
+  /// Slowdown of a node's NICs: relative standard deviation of a normal distribution, of which only
+  /// the positive half is used.
   double links = 0;
-  /// A process begins its step late, by up to twice this: all times are as likely.
+  /// Mean delay of a process at the start of a step, uniform between 0 and twice this value.
   Seconds hosts{};
   int draws = 100;
   std::uint64_t seed = 1;
 };
 
-/// Reads "kernels=1%, links=5%, hosts=2 ms", of which one may do. Throws Error(kInput).
+/// Parses "kernels=1%, links=5%, hosts=2 ms"; one item is enough. Throws Error(kInput).
 Jitter read_jitter(const std::string& text);
 
-/// Receives the number of the current draw, from 0, and the share of it that has been simulated.
+/// Receives the index of the current sample, from 0, and the fraction of it that is simulated.
 using DrawProgress = std::function<void(int draw, double share)>;
 
-/// Step times of all draws, ascending. Every rank is followed by itself: a draw takes as long as a
-/// prediction with Folding::kOff.
+/// Returns the step times of all samples, ascending. Every rank is simulated separately, so a
+/// sample takes as long as a prediction with Folding::kOff.
 std::vector<Seconds> jittered_steps(const Scenario& scenario, const Job& job, const Jitter& jitter,
                                     const DrawProgress& progress = {});
 
-/// The time that `share` of ascending ones do not exceed: 0.5 for P50.
+/// Returns the quantile `share` of sorted times: 0.5 for P50.
 Seconds percentile(const std::vector<Seconds>& ascending, double share);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// What slow parts and jitter make of a prediction, in words and as JSON.
+// Reports the effect of stragglers and jitter on a prediction, as text and as JSON.
 #pragma once
 
 #include <optional>
@@ -10,24 +10,25 @@
 
 namespace stepcast {
 
-/// What was asked.
+/// The requested stragglers and jitter.
 struct Unevenness {
   std::vector<SlowPart> slow;
   std::optional<Jitter> jitter;
 };
 
 struct UnevenSteps {
-  Seconds with{}, without{};   ///< a step with the slow parts, and without; zero: there are none
+  Seconds with{}, without{};   ///< step time with and without stragglers; zero if there are none
   std::vector<Seconds> drawn;  ///< ascending; empty without jitter
 };
 
-/// `even` is the scenario without slow parts, `prediction` that with them. Jitter is drawn without.
+/// `even` is the scenario without stragglers, and `prediction` is the prediction with them. Jitter
+/// is sampled without stragglers.
 UnevenSteps uneven_steps(const Scenario& even, const Prediction& prediction,
                          const Unevenness& asked, const DrawProgress& progress = {});
 
-/// Lines below the table of a report; nothing where nothing was asked.
+/// Returns the lines that follow the report table; empty if nothing was requested.
 std::string uneven_steps_text(const Unevenness& asked, const UnevenSteps& steps);
-/// The keys "slow_parts" and "jitter", each where it was asked.
+/// Writes the keys "slow_parts" and "jitter", each only if it was requested.
 void write_uneven_steps(JsonWriter& json, const Unevenness& asked, const UnevenSteps& steps);
 
 }  // namespace stepcast

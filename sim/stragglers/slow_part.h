@@ -1,4 +1,4 @@
-// "What if one GPU, one node or its network were slower?" as a change of a scenario.
+// Stragglers: modifies a scenario so that one GPU, one node or its NICs are slower.
 #pragma once
 
 #include <cstdint>
@@ -17,18 +17,18 @@ struct SlowPart {
     kNic,   ///< all NICs of a node
   };
   What what{};
-  std::int64_t index = 0;  ///< through the whole job, in rank order
-  double factor = 1;       ///< times as slow
+  std::int64_t index = 0;  ///< global index, in rank order
+  double factor = 1;       ///< slowdown factor
 };
 
 /// Reads "gpu 5 = 1.3", "node 2 = 1.1" or "nic 2 = 4", with or without blanks. Throws
 /// Error(kInput).
 SlowPart read_slow_part(const std::string& text);
-/// The same again: "gpu 5 = 1.3".
+/// Formats a straggler as read_slow_part() reads it: "gpu 5 = 1.3".
 std::string to_text(const SlowPart& part);
 
-/// The scenario and the options of its prediction, with these parts slow. Parts of one place
-/// multiply. Throws Error(kInput) for a place that the job does not have.
+/// A scenario and its simulation options with stragglers applied. with_slow_parts() multiplies
+/// factors for the same component, and throws Error(kInput) for one that the job does not have.
 struct SlowCluster {
   Scenario scenario;
   SimulateOptions options;
@@ -36,7 +36,7 @@ struct SlowCluster {
 SlowCluster with_slow_parts(Scenario scenario, SimulateOptions options,
                             std::span<const SlowPart> parts);
 
-/// Nodes one by one, from the first to the last that the job has.
+/// Returns one group per node, from the job's first node to its last.
 std::vector<NodeGroup> single_nodes(const Topology& topology, std::int64_t num_gpus);
 
 }  // namespace stepcast

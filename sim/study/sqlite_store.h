@@ -1,4 +1,4 @@
-// Answers of a study in a file of SQLite's, with one writer.
+// Stores the results of a study in an SQLite file with a single writer.
 #pragma once
 
 #include <memory>
@@ -8,14 +8,14 @@
 
 namespace stepcast {
 
-/// Opens or creates the file. Throws Error(kIo) with what SQLite says (no store, locked by another
-/// process, disk full), here and whenever it is used; Error(kUnsupported) in a build without
+/// Opens or creates the file. This and every later use throw Error(kIo) with SQLite's message (not
+/// a store, locked by another process, disk full). Throws Error(kUnsupported) in a build without
 /// SQLite.
 std::unique_ptr<AnswerStore> open_store(const std::string& path);
 
-/// The store of one part of a study: "study.3-of-64.sqlite" for "study.sqlite".
+/// Returns the path of one shard's store: "study.3-of-64.sqlite" for "study.sqlite".
 std::string store_of_shard(const std::string& path, const Shard& shard);
-/// Those that are there, in order.
+/// Returns the paths of the existing shard stores, in order.
 std::vector<std::string> stores_of_shards(const std::string& path);
 
 }  // namespace stepcast

@@ -1,7 +1,7 @@
-// A study asks one question many times: a scenario with some of its fields varied, and for each the
-// best plan. Questions know nothing of each other, so they run in worker processes, and parts of
-// them (shards) on other machines. Answers are kept as they come: a study that was stopped, however
-// it was, goes on where it stood, and its result is the same to the byte.
+// A study is a parameter sweep: it varies fields of a scenario and searches for the best plan of
+// each configuration (a "question"). Configurations are independent, so they run in worker
+// processes, and shards of them on other machines. Results are stored as they arrive: an
+// interrupted study resumes where it stopped, with byte-identical output.
 #pragma once
 
 #include <cstddef>
@@ -18,63 +18,62 @@ namespace stepcast {
 
 struct Study {
   std::string name;
-  std::string scenario;  ///< a shipped name, or a path that begins where the program runs
+  std::string scenario;  ///< a shipped name, or a path relative to the working directory
   /// Fields with their values, as load_changed_scenario() takes them: every combination is a
   /// question, the last field changing fastest.
   std::vector<std::pair<std::string, std::vector<std::string>>> vary;
 
   std::size_t num_questions() const;
-  /// "num_gpus=64", "training.seq_len=8192" of question `number`.
+  /// Returns the overrides of configuration `number`: "num_gpus=64", "training.seq_len=8192".
   std::vector<std::string> changes(std::size_t number) const;
 };
 
 /// True for a file that has "vary".
 bool is_study(const std::string& path);
-/// scenarios/README.md has the fields. Throws Error with every mistake.
+/// Loads a study; scenarios/README.md has the fields. Throws Error listing every problem.
 Study load_study(const std::string& path);
 
-/// Questions whose number leaves `index` when it is divided by `count`.
+/// The configurations whose number modulo `count` is `index`.
 struct Shard {
   std::size_t index = 0, count = 1;
 };
-/// "3/64"; throws Error(kUsage).
+/// Parses "3/64". Throws Error(kUsage).
 Shard parse_shard(const std::string& text);
 /// Returns the shard of this process in a Slurm array, under srun or mpirun, or both; otherwise all
 /// questions. Throws Error(kUsage) if the process is one of several whose number is unknown.
 Shard shard_of_environment();
 
-/// Where answers are kept. Keys and answers are lines of text.
+/// Persistent storage for results. Keys and results are lines of text.
 class AnswerStore {
  public:
   virtual ~AnswerStore() = default;
   virtual std::map<std::string, std::string> all() = 0;
-  /// When it returns, the answer survives the end of the process and of the machine.
+  /// Stores a result durably: after the call, it survives a process or machine crash.
   virtual void keep(const std::string& key, const std::string& answer) = 0;
 };
 
 struct StudyOptions {
   Shard shard = {};
   int workers = 0;  ///< 0: one per core
-  /// What a search may try, given the plan of the scenario.
+  /// Returns the search options for the scenario's plan.
   std::function<SearchOptions(const Plan& own)> options_for = {};
-  std::string options_text = {};  ///< the same in words: answers to others don't count
+  std::string options_text = {};  ///< the options as text; other options' results are ignored
   std::function<void(std::size_t done, std::size_t total)> progress = {};
 };
 
 struct StudyAnswer {
   std::size_t number = 0;
-  /// One line of JSON: `plan` with its figures, or `refused`. Nothing: not answered yet.
+  /// One line of JSON: `plan` with its figures, or `refused`. nullopt if not computed yet.
   std::optional<std::string> answer{};
-  std::string failure{};  ///< of a worker that crashed twice; not kept
+  std::string failure{};  ///< set if a worker crashed twice; not stored
 };
 
-/// Answers what `store` (may be null) lacks, and returns the shard's questions in order. An answer
-/// counts as long as all files that its question names, the options and the version are what they
-/// were.
+/// Computes the results that `store` (may be null) lacks, and returns the shard's results in order.
+/// A stored result is valid while its input files, the options and the version are unchanged.
 std::vector<StudyAnswer> run_study(const Study& study, const Library& library,
                                    const StudyOptions& options, AnswerStore* store);
 
-/// The same without answering anything.
+/// Returns the stored results like run_study(), without computing any.
 std::vector<StudyAnswer> known_answers(const Study& study, const Library& library,
                                        const StudyOptions& options, AnswerStore& store);
 

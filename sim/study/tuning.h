@@ -1,7 +1,6 @@
-// Which value is worth its price? Predicts a scenario with each combination of tuned values. Time
-// alone would always exchange rarest and send least, so the answer is the first combination that is
-// nearly as good as the best one: whoever asks names those values first that change the training
-// least, or cost least.
+// Predicts a scenario with each combination of tuned values. Minimizing time alone would always
+// pick the least communication, so the result is the first combination that is nearly as good as
+// the best. Users list first the values that affect training least, or cost least.
 //
 //   const Tuning tuning = tune("opendiloco-1.1b-32xh100",
 //                              {read_tuned_field("plan.between_sites.period=50,100,500")}, {},
@@ -23,7 +22,7 @@ namespace stepcast {
 
 struct TuningOptions {
   Goal goal = Goal::kTime;
-  double within = 0.05;  ///< so much above the best is nearly as good
+  double within = 0.05;  ///< tolerance relative to the best
   std::function<void(std::size_t done, std::size_t total)> progress = {};
 };
 
@@ -31,7 +30,7 @@ struct TunedPrediction {
   TunedValues values;
   std::string refused = {};  ///< why there is no report
   std::optional<Report> report = {};
-  double figure = 0;  ///< of 10^12 tokens: seconds, dollars or joules, as the goal wants
+  double figure = 0;  ///< seconds, dollars or joules per 10^12 tokens, by goal
 };
 
 struct Tuning {
@@ -40,11 +39,11 @@ struct Tuning {
   TuningOptions options;
   std::vector<TunedPrediction> predictions;  ///< in the order of all_combinations()
   double best = 0;                           ///< the lowest figure
-  std::optional<std::size_t> chosen = {};    ///< nothing: all were refused
+  std::optional<std::size_t> chosen = {};    ///< nullopt if all were rejected
 };
 
-/// Throws Error(kUsage) for a range and for what changes no prediction; what load_scenario() throws
-/// where every combination is refused alike.
+/// Throws Error(kUsage) for a range and for a field that affects no prediction. Throws what
+/// load_scenario() throws if every combination is rejected for the same reason.
 Tuning tune(const std::string& scenario, const std::vector<TunedField>& fields,
             const TuningOptions& options, const Library& library);
 

@@ -1,5 +1,5 @@
-// What following predictions is worth: of the published runs among which a user would have chosen,
-// how much longer than the best one those take that were predicted to be best.
+// Measures how well predictions rank plans: among comparable published runs, how much slower the
+// run predicted to be best is than the best measured one.
 #pragma once
 
 #include <cstdint>
@@ -11,31 +11,31 @@
 
 namespace stepcast {
 
-/// A run that was measured, and its prediction, both by time per token.
+/// A measured run and its prediction, both as time per token.
 struct RankedRun {
   double measured = 0;
   Contender predicted;
 };
 
-/// Over the groups that have a choice: rows that share model, cluster and number of GPUs. Zero
-/// groups: nothing could be ranked.
+/// Statistics over the groups that offer a choice: rows that share model, cluster and number of
+/// GPUs. `groups` is 0 if nothing could be ranked.
 struct RankingSummary {
   std::int64_t groups = 0;
   double kendall_tau = 0;  ///< tau-b, median
-  /// How much longer than the best run the first in the order of predictions takes, and the best of
-  /// the first three; means.
+  /// Mean slowdown, relative to the best measured run, of the top predicted run and of the best of
+  /// the top three.
   double regret = 0;
   double regret_of_3 = 0;
-  /// Runs that can't be told from the first one (doubt.h): share of the groups where the best one
-  /// is among them, and how many there are, median.
+  /// Runs statistically tied with the top one (doubt.h): the fraction of groups in which they
+  /// include the best run, and their median number.
   double ties_hold_best = 0;
   double ties = 0;
 };
 
-/// Two lines, or nothing where nothing could be ranked.
+/// Returns two lines, or an empty string if nothing could be ranked.
 std::string to_text(const RankingSummary& ranking);
 
-/// The runs by model, cluster and number of GPUs.
+/// Ranks the runs, which are grouped by model, cluster and number of GPUs.
 RankingSummary rank(const std::map<std::string, std::vector<RankedRun>>& groups);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// How a throughput grows with the number of GPUs, predicted against measured. What a kernel's time
-// is off by falls out: left is what more GPUs cost.
+// Compares predicted and measured throughput scaling with the number of GPUs. Errors in kernel
+// times cancel, which leaves the overhead of adding GPUs.
 #pragma once
 
 #include <map>
@@ -17,9 +17,9 @@ struct ScaledRun {
   double predicted = 0;
 };
 
-/// Of every run, the throughput over that of its group's run on the fewest GPUs: predicted /
-/// measured - 1. Groups with one number of GPUs say nothing. Of several runs on the fewest GPUs the
-/// first counts, and the others are left out.
+/// Summarizes the error (predicted / measured - 1) of each run's speedup over its group's run on
+/// the fewest GPUs. Groups with a single GPU count are ignored. If several runs have the fewest
+/// GPUs, the first is the baseline and the others are ignored.
 ErrorSummary scaling_error(const std::map<std::string, std::vector<ScaledRun>>& groups);
 
 }  // namespace stepcast

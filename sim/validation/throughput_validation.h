@@ -11,7 +11,8 @@
 
 namespace stepcast {
 
-/// One answer per record, in order. Measured is the time of a step at the published throughput.
+/// Returns one result per record, in order. The measured value is the step time at the published
+/// throughput.
 std::vector<RowAnswer> answer_throughputs(const CsvTable& table, const Library& library,
                                           const WorkerPoolOptions& pool,
                                           const std::string& stack = "");

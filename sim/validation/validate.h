@@ -24,9 +24,10 @@ enum class LedgerKind : std::uint8_t {
 };
 std::string_view name_of(LedgerKind kind);
 
-/// Throws Error(kInput) when no kind has this header: what the nearest lacks, and what is known.
+/// Returns the kind of a table. Throws Error(kInput) if no kind has this header, listing the
+/// columns that the nearest kind needs and the known kinds.
 LedgerKind recognise(const CsvTable& table);
-/// Throws Error(kInput) for a table of anything else, too.
+/// Throws Error(kInput) unless the table is a table of step times.
 void require_step_times(const CsvTable& table);
 
 struct ValidateOptions {
@@ -44,7 +45,7 @@ struct ValidateOptions {
   WorkerPoolOptions pool;
 };
 
-/// Throws Error for a file that can't be read or shipped files with mistakes; rows that can't be
+/// Throws Error for a file that can't be read and for invalid shipped files. Rows that can't be
 /// predicted are skipped with their reason.
 Validation validate(const std::string& file, const Library& library,
                     const ValidateOptions& options = {});

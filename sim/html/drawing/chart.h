@@ -1,4 +1,5 @@
-// Curves as SVG: panels side by side with one legend. Colours hold on white and on black.
+// Draws line charts as SVG: panels side by side with one legend. The colors work on white and black
+// backgrounds.
 #pragma once
 
 #include <string>
@@ -9,7 +10,7 @@ namespace stepcast {
 
 struct Curve {
   std::string name;
-  std::vector<std::pair<double, double>> points;  ///< by rising x; at least one
+  std::vector<std::pair<double, double>> points;  ///< sorted by x; at least one
 };
 
 struct ChartPanel {
@@ -17,10 +18,11 @@ struct ChartPanel {
   std::vector<Curve> curves;  ///< the same names in every panel
 };
 
-/// The document. Axes begin and end at round numbers.
+/// Returns the SVG document. Axes begin and end at round numbers.
 std::string chart_svg(const std::string& title, const std::vector<ChartPanel>& panels);
 
-/// Up to some `count` round numbers from `low` to `high`, those just outside included.
+/// Returns up to about `count` round tick values from `low` to `high`, including those just
+/// outside.
 std::vector<double> round_ticks(double low, double high, int count);
 
 }  // namespace stepcast

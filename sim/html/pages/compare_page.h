@@ -1,4 +1,4 @@
-// Two traces of one scenario as a page: where their steps differ.
+// HTML page that compares two traces of one scenario.
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace stepcast {
 
-/// `a` and `b` are what the traces go by.
+/// Returns the page. `a` and `b` are the display names of the traces.
 std::string compare_page(const std::string& a, const std::string& b,
                          const TraceComparison& comparison);
 

@@ -1,4 +1,4 @@
-// What of a scenario can be moved on a page, and to where.
+// The scenario fields that the interactive page can change, and their allowed values.
 #pragma once
 
 #include <span>
@@ -12,15 +12,15 @@ namespace stepcast {
 struct Control {
   std::string field;  ///< "plan.tp"
   std::string label;
-  std::vector<std::string> values = {};  ///< from little to much
-  std::size_t chosen = 0;                ///< what the scenario has
+  std::vector<std::string> values = {};  ///< in ascending order
+  std::size_t chosen = 0;                ///< index of the scenario's value
 };
 
 std::vector<Control> controls_of(const Scenario& scenario);
 
-/// The changes of a scenario that say so, as load_changed_scenario() takes them: "plan.tp=4". The
-/// number of replicas follows from the others. Throws Error(kInput) for a field without a control,
-/// for a value that it doesn't offer, and where replicas can't share the GPUs evenly.
+/// changes_of() converts choices into overrides for load_changed_scenario(), such as "plan.tp=4",
+/// and derives dp from the other degrees. It throws Error(kInput) for a field without a control,
+/// for a value that is not offered, and if tp * pp * cp does not divide the number of GPUs.
 struct Choice {
   std::string field, value;
 };

@@ -1,4 +1,4 @@
-// What a step is bound by, as a web page: what `stepcast explain` prints, as a tornado.
+// HTML page for `stepcast explain`: the bottlenecks of a step as a tornado chart.
 #pragma once
 
 #include <string>

@@ -1,13 +1,13 @@
-// The page of `stepcast serve`: controls of a scenario over the prediction's own page, which is
-// asked for anew whenever one moves.
+// The page of `stepcast serve`: scenario controls above the prediction's report page, which is
+// requested again whenever a control changes.
 #pragma once
 
 #include <string>
 
 namespace stepcast {
 
-/// Without a word of the scenario, so that the page may be read by who lacks the key. `nonce`: of
-/// its script.
+/// Returns the page. It contains no scenario data, so it may be served to clients without the key.
+/// `nonce` is the nonce of its script.
 std::string explorer_page(const std::string& nonce);
 
 }  // namespace stepcast

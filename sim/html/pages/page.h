@@ -1,4 +1,4 @@
-// A web page in one file, which makes no request to anywhere. What it draws it also says in a
+// Builds a self-contained HTML page that makes no network requests. Every chart also appears as a
 // table, so that it can be read aloud, printed, searched and copied.
 #pragma once
 
@@ -8,22 +8,22 @@
 
 namespace stepcast {
 
-/// A figure that a reader wants first.
+/// A headline figure.
 struct Card {
   std::string label, value, note;
 };
 
-/// A piece of a bar. Pieces of one `colour` mean the same on the whole page.
+/// A segment of a stacked bar. A `colour` has the same meaning on the whole page.
 struct BarPart {
-  std::string name;  ///< shown under the pointer, with the share
-  double share = 0;  ///< of the bar's full length
+  std::string name;  ///< shown in the tooltip, with the fraction
+  double share = 0;  ///< fraction of the bar's full length
   std::size_t colour = 0;
 };
 
-/// Of drawings; browsers scale them to the page.
+/// Width of drawings; browsers scale them to the page.
 inline constexpr int kDrawingWidth = 960;
 
-/// Colours that most people can tell apart, in light and dark.
+/// Number of colors that most people can distinguish, in light and dark mode.
 inline constexpr std::size_t kPageColours = 8;
 
 using TableRow = std::vector<std::string>;
@@ -35,23 +35,24 @@ class Page {
   void heading(const std::string& text);
   void paragraph(const std::string& text);
   void cards(const std::vector<Card>& cards);
-  /// The first column is text, all others are figures, unless `text_from` says where text begins
-  /// again. `colours`: of the pieces of bars that the rows stand for, if they do.
+  /// Adds a table. The first column and the columns from `text_from` on are text; the others are
+  /// numbers. `colours` are the colors of the bar segments that the rows describe, if any.
   void table(const TableRow& header, const std::vector<TableRow>& rows,
              std::size_t text_from = std::size_t(-1), const std::vector<std::size_t>& colours = {});
-  /// Shows the first rows, and a field with this label that finds the others. A page has one such
-  /// table at most, and that has a row at least.
+  /// Adds a table that shows its first rows, with a filter field named `label` to find the others.
+  /// A page has at most one such table, which must have at least one row.
   void long_table(const std::string& label, const TableRow& header,
                   const std::vector<TableRow>& rows, std::size_t text_from);
-  /// One bar over the other, each with its name. A line stands at `limit`, where there is one.
+  /// Adds one named horizontal bar per row, and a line at `limit` if it is set.
   void bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>& rows,
             double limit = 0);
-  /// What the colours of the figures around it mean.
+  /// Adds a color legend for the adjacent charts.
   void legend(const std::vector<std::pair<std::string, std::size_t>>& colours);
-  /// `svg`: shapes of page.css's classes, drawn by the caller. `title` says what they show.
+  /// Adds a drawing. `svg` has the caller's shapes, with page.css's classes; `title` describes
+  /// them.
   void drawing(int width, int height, const std::string& title, const std::string& svg);
 
-  /// A document of SVG, which keeps its style to itself. `says`: for who can't see it.
+  /// Embeds an SVG document, whose styles stay isolated. `says` is its alt text.
   void picture(const std::string& svg, const std::string& says);
 
   std::string text() const;
@@ -60,8 +61,8 @@ class Page {
   std::string title_, body_, script_;
 };
 
-/// The same frame around a body of the caller's, with a script that runs by its `nonce`. What such
-/// a page may load is for its server to say.
+/// Returns the standard page frame around the caller's body, with a script authorized by `nonce`.
+/// The server must set the page's content security policy.
 std::string page_with_script(const std::string& title, const std::string& body,
                              const std::string& script, const std::string& nonce);
 

@@ -1,4 +1,4 @@
-// A drawing with seconds to the right and any figure upwards: dots, a curve, a limit.
+// A plot with seconds on the x axis and any quantity on the y axis: dots, a curve and a limit line.
 #pragma once
 
 #include <functional>
@@ -16,12 +16,12 @@ class Plot {
   struct Range {
     double low = 0, high = 0;
   };
-  /// Both axes end at round numbers; `label` writes a figure.
+  /// Both axes end at round numbers; `label` formats a y value.
   Plot(Range seconds, Range figures, const std::function<std::string(double)>& label);
 
-  /// Draws a line over `doubt` through the dot.
+  /// Draws a dot with a horizontal error bar that spans `doubt`.
   void dot(double seconds, Range doubt, double figure, std::size_t colour, const std::string& name);
-  /// Points are seconds and figures.
+  /// Draws a curve through (seconds, y value) points.
   void curve(const std::vector<std::pair<double, double>>& points);
   void limit(double figure);
   void add_to(Page& page, const std::string& title) const;
@@ -35,7 +35,7 @@ class Plot {
   std::string shapes_;
 };
 
-/// Labels shares on an axis: "25 %".
+/// Formats a fraction as an axis label: "25 %".
 std::string share_label(double share);
 
 }  // namespace stepcast

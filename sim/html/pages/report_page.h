@@ -1,4 +1,4 @@
-// A prediction as a web page: what `stepcast predict` prints, with pictures.
+// HTML page for `stepcast predict`: the report with charts.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// What a search found as a web page: what `stepcast search` prints, with pictures.
+// HTML page for `stepcast search`: the results with charts.
 #pragma once
 
 #include <string>

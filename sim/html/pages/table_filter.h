@@ -1,5 +1,5 @@
-// A table that is too long to show whole: its rows lie in the page as numbers of words, and a
-// script shows those that have the words which the reader types.
+// Filter for tables that are too long to show in full. The rows are stored in the page as indices
+// into a word list, and a script shows the rows that contain the words the reader types.
 #pragma once
 
 #include <string>
@@ -10,11 +10,11 @@
 
 namespace stepcast {
 
-/// So many rows are shown at once, and without scripts.
+/// Number of rows shown at once, also without scripts.
 inline constexpr std::size_t kShownRows = 50;
 
-/// Returns the field and the hidden rows, to stand right before the table. Words of a cell are
-/// parted by ", ".
+/// Returns the HTML of the filter field and the hidden rows, which must directly precede the table.
+/// Words within a cell are separated by ", ".
 std::string table_filter(const std::string& label, const std::vector<TableRow>& rows);
 std::string_view table_filter_script();
 

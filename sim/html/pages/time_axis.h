@@ -1,4 +1,4 @@
-// Drawings with seconds to the right: where a time lies, and the numbers below.
+// The horizontal time axis of a drawing: maps seconds to x coordinates and draws tick labels.
 #pragma once
 
 #include <string>
@@ -8,11 +8,11 @@ namespace stepcast {
 
 class TimeAxis {
  public:
-  /// From `low` to `high` seconds, from `left` to the right end of a page's drawings.
+  /// Maps `low` to `high` seconds onto the range from `left` to the right edge of a drawing.
   TimeAxis(double low, double high, int left);
 
   double x_of(double seconds) const;
-  /// The numbers, with their feet at `y`.
+  /// Returns the tick labels, with their baseline at `y`.
   std::string labels(int y) const;
 
  private:

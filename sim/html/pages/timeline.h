@@ -1,4 +1,4 @@
-// When each stage of a pipeline works on which microbatch, as a drawing.
+// Draws the pipeline timeline: when each stage works on which microbatch.
 #pragma once
 
 #include <string>
@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Adds it, with its legend. Long steps are cut after some thousand passes, which is said.
+/// Adds the timeline and its legend. Long steps are truncated after a few thousand passes, with a
+/// note.
 void add_timeline(Page& page, const Job& job, const Simulation& simulation);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// What a cluster is made of, how much gets through it and what it costs, as a page.
+// HTML page for a cluster: its components, bandwidth and cost.
 #pragma once
 
 #include <string>

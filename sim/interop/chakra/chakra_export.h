@@ -1,4 +1,4 @@
-// The programs of a scenario as Chakra traces, with the predicted time of every kernel.
+// Exports the programs of a scenario as Chakra traces, with the predicted time of every kernel.
 #pragma once
 
 #include <functional>

@@ -1,5 +1,5 @@
-// The file of one rank in MLCommons' Chakra format (et_def.proto): protocol buffers, each behind
-// its length, of which the first describes the file and all others are nodes.
+// Reads and writes one rank's file in MLCommons' Chakra format (et_def.proto): length-prefixed
+// protocol buffers, of which the first describes the file and all others are nodes.
 #pragma once
 
 #include <cstdint>
@@ -10,11 +10,11 @@
 
 namespace stepcast {
 
-/// All ranks together have no more.
+/// Maximum number of nodes over all ranks.
 inline constexpr std::int64_t kMostChakraNodes = 10'000'000;
 
 struct ChakraNode {
-  /// The numbers are the format's; a file may have others.
+  /// The values are defined by the format; a file may contain others.
   enum class Type : std::int64_t {
     kMetadata = 1,
     kCompute = 4,
@@ -26,12 +26,12 @@ struct ChakraNode {
   std::uint64_t id = 0;
   std::string name = {};
   Type type{};
-  std::vector<std::uint64_t> after = {};  ///< ids of the nodes that end first (data_deps)
+  std::vector<std::uint64_t> after = {};  ///< IDs of the nodes that must finish first (data_deps)
   std::uint64_t start_us = 0;
   // The others are attributes, spelled as in the file.
   std::int64_t duration_ns = 0, is_cpu_op = 0, num_ops = 0, tensor_size = 0;
   std::int64_t comm_type = 0, comm_size = 0, comm_src = 0, comm_dst = 0, comm_tag = 0;
-  std::int64_t comm_way = 0;  ///< messages between two ranks keep their order within one way
+  std::int64_t comm_way = 0;  ///< messages between two ranks with the same value stay in order
   std::string pg_name = {};
 };
 
@@ -39,7 +39,7 @@ struct ChakraCollective {
   std::int64_t comm_type;
   CollectiveKind kind;
 };
-/// The last one is a barrier: a sum of nothing.
+/// The last entry is a barrier, modeled as an empty all-reduce.
 inline constexpr ChakraCollective kChakraCollectives[] = {
     {0, CollectiveKind::kAllReduce},     {1, CollectiveKind::kReduce},
     {2, CollectiveKind::kAllGather},     {5, CollectiveKind::kBroadcast},
@@ -50,10 +50,11 @@ inline std::string chakra_file_name(const std::string& prefix, std::size_t rank)
   return prefix + "." + std::to_string(rank) + ".et";
 }
 
-/// Both throw Error(kUnsupported) in a build without protozero.
+/// Serializes nodes. This and read_chakra_file() throw Error(kUnsupported) in a build without
+/// protozero.
 std::string chakra_bytes(const std::vector<ChakraNode>& nodes);
-/// Reads gzip, too. Throws Error: kIo, kInput for what is no such file, and kUnsupported for more
-/// than `most` nodes, which is found before any node is stored.
+/// Reads a plain or gzipped trace. Throws Error: kIo, kInput if the file is not a Chakra trace, and
+/// kUnsupported for more than `most` nodes, which is detected before any node is stored.
 std::vector<ChakraNode> read_chakra_file(const std::string& file,
                                          std::int64_t most = kMostChakraNodes);
 

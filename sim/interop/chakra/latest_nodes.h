@@ -1,5 +1,5 @@
-// What something waits for, in both directions between traces and programs. Streams keep their
-// order, so the latest node of each stands for all before it.
+// Dependency sets for converting between traces and programs. Streams execute in order, so the
+// latest node of a stream represents all earlier ones.
 #pragma once
 
 #include <algorithm>

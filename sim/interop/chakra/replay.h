@@ -1,4 +1,4 @@
-// A traced job on the network of a cluster.
+// Replays a traced job on the network of a cluster.
 #pragma once
 
 #include "sim/engine/simulate.h"
@@ -7,9 +7,9 @@
 
 namespace stepcast {
 
-/// Rank r runs on GPU r, and its CPU takes no time. Where ways are hashed, it is the first draw.
-/// Throws as simulate() does; Error(kInfeasible) for more ranks than GPUs, and Error(kUnsupported)
-/// for a cluster of several devices.
+/// Simulates the job with rank r on GPU r and no CPU time. With ECMP routing it uses the first
+/// sample. Throws like simulate(), Error(kInfeasible) for more ranks than GPUs, and
+/// Error(kUnsupported) for a cluster with several device types.
 Simulation replay(const TracedJob& traced, const Cluster& cluster);
 
 }  // namespace stepcast

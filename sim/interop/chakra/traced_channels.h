@@ -1,5 +1,5 @@
-// Gives the groups and the ways of messages in a trace their channels. All programs of the job
-// share one table, and a row serves every group whose members are not in it yet.
+// Assigns channels to the process groups and point-to-point directions of a trace. All programs of
+// the job share one channel table; a row is reused for any group whose members do not use it yet.
 #pragma once
 
 #include <map>
@@ -13,12 +13,12 @@ namespace stepcast {
 
 class TracedChannels {
  public:
-  /// Keeps the reference; `job` has its ranks, and gets their groups and neighbours. `groups_file`
-  /// may be empty. Throws Error(kInput) for its mistakes.
+  /// Keeps a reference to `job`, which must already have its ranks and receives their groups and
+  /// neighbors. `groups_file` may be empty. Throws Error(kInput) for errors in that file.
   TracedChannels(Job& job, const std::string& groups_file);
 
-  /// These throw Error: kInput for ranks and groups that don't fit, kUnsupported where the table is
-  /// full. Messages continue a sentence about the node.
+  /// group() and way() throw Error: kInput for inconsistent ranks and groups, kUnsupported if the
+  /// table is full. The error messages continue a sentence about the node.
   const Group& group(const std::string& name, Rank member);
   /// Returns the sender's channel.
   Channel way(std::int64_t from, std::int64_t to, std::int64_t number);

@@ -1,5 +1,5 @@
-// Chakra traces as a job for the engine. A kernel's first dimension is its time in nanoseconds, and
-// `kernels` has a measured point for each.
+// Converts Chakra traces into a job for the engine. A kernel's first dimension is its time in
+// nanoseconds, and `kernels` has a measured point for each.
 #pragma once
 
 #include <functional>
@@ -16,9 +16,9 @@ struct TracedJob {
   std::int64_t nodes = 0, cpu_nodes = 0;
 };
 
-/// Reads PREFIX.0.et, PREFIX.1.et and so on, as many as there are. Without `groups_file` it takes
-/// PREFIX.groups.json, where that is there. Throws Error: kIo, kInput for traces that don't fit
-/// together or never end, kUnsupported for nodes that the engine has no op for.
+/// Reads PREFIX.0.et, PREFIX.1.et and so on. `groups_file` defaults to PREFIX.groups.json, if it
+/// exists. Throws Error: kIo, kInput for traces that are inconsistent or never finish, kUnsupported
+/// for nodes that the engine has no op for.
 TracedJob read_chakra(
     const std::string& prefix, std::string groups_file = {},
     const std::function<void(std::size_t done, std::size_t ranks)>& progress = {});

@@ -1,4 +1,4 @@
-// Runs of DeepSpeed by its JSON, which says nothing of the model.
+// Imports a DeepSpeed run from its JSON config, which does not describe the model.
 #pragma once
 
 #include "sim/interop/frameworks/flag_list.h"

@@ -17,27 +17,27 @@ inline constexpr const char* kProgramFlag = "program";
 
 struct Flag {
   std::string name;                      ///< "--num-layers"
-  std::vector<std::string> values = {};  ///< the words up to the next flag
+  std::vector<std::string> values = {};  ///< the arguments up to the next flag
   int line = 0;
-  std::string written_as = {};  ///< where the file calls it otherwise
+  std::string written_as = {};  ///< the name in the file, if it differs
 };
 
-/// Remembers which flags were asked for, so that the others can be named.
+/// The flags of a run. Records which ones were queried, so that the unused ones can be reported.
 class FlagList {
  public:
   FlagList(std::string file, std::vector<Flag> flags);
 
-  /// The last one of this name, which is the one that counts.
+  /// Returns the last flag with this name, which takes precedence.
   const Flag* find(std::string_view name);
   bool has(std::string_view name) { return find(name) != nullptr; }
-  /// Its first value.
+  /// Returns the first value of the flag, or `otherwise`.
   std::string word(std::string_view name, std::string_view otherwise = "");
-  /// A value that is no whole number becomes a problem.
+  /// Returns the value as an integer. Records a problem if it is not one.
   std::int64_t whole(std::string_view name, std::int64_t otherwise);
-  /// The same of a flag that must be there, and positive.
+  /// Returns the integer value of a flag that is required and must be positive.
   std::int64_t size(std::string_view name);
 
-  /// `message` continues the name: ": missing". The line is that of the flag, where it is there.
+  /// Records a problem at the flag's line, if any. `message` follows the name: ": missing".
   void refuse(std::string_view name, std::string message, bool unsupported = true);
 
   const std::vector<Flag>& all() const { return flags_; }
@@ -45,8 +45,8 @@ class FlagList {
   std::vector<std::string> never_asked() const;
   void raise_problems() const { problems_.raise_if_any(); }
 
-  bool from_log = false;       ///< then all arguments are there, most of them with their defaults
-  bool from_settings = false;  ///< of another program, whose file they were written in
+  bool from_log = false;       ///< a log lists all arguments, most with their defaults
+  bool from_settings = false;  ///< the flags come from another framework's config file
   std::vector<int> branches;   ///< lines of conditions whose every branch was read
 
  private:
@@ -61,9 +61,9 @@ class FlagList {
 /// Error(kInput) for a table of more than 200,000 arguments.
 bool logs_flag(std::string_view text, const std::string& file, std::string_view flag);
 
-/// `marker` is a flag that every run has: it tells the command among others in a script. Throws
-/// Error(kInput) where no command has it, or several do. A name with a dash in `variables`
-/// ("vocab-size") is no variable of a shell, and sets that flag.
+/// Reads the flags of a run. `marker` is a flag that every run has, and identifies the training
+/// command in a script. Throws Error(kInput) unless exactly one command has it. A name with a dash
+/// in `variables` ("vocab-size") sets that flag instead of a shell variable.
 FlagList read_flags(const std::string& text, const std::string& file, std::string_view marker,
                     const std::map<std::string, std::string>& variables);
 

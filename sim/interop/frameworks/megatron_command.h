@@ -7,9 +7,10 @@
 
 namespace stepcast {
 
-/// A script for `bash`, on every node alike: twenty steps on made-up data, which is what a
-/// prediction is compared with. What it says is read back (megatron_flags.h) before it is returned:
-/// throws Error(kUnsupported) naming the field of model or plan that Megatron-LM has no flag for.
+/// Returns a bash script, identical on every node, that trains twenty steps on mock data for
+/// comparison with a prediction. The script is parsed back (megatron_flags.h) before it is
+/// returned. Throws Error(kUnsupported) naming the model or plan field that Megatron-LM has no flag
+/// for.
 std::string megatron_command(const Scenario& scenario);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// Flags of Megatron-LM for mixtures of experts and latent attention, and back.
+// Reads and writes Megatron-LM's flags for MoE and multi-latent attention (MLA).
 #pragma once
 
 #include <string>
@@ -13,7 +13,7 @@ namespace stepcast {
 void read_megatron_experts(FlagList& flags, FrameworkRun& run);
 void read_megatron_latent_attention(FlagList& flags, Model& model);
 
-/// Words of a command, in their order.
+/// Returns the command-line arguments for these features, in order.
 std::vector<std::string> megatron_expert_flags(const Model& model, const Plan& plan);
 
 }  // namespace stepcast

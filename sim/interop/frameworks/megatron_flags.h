@@ -1,4 +1,4 @@
-// Runs of Megatron-LM by its flags, and back.
+// Imports a Megatron-LM run from its flags.
 #pragma once
 
 #include <map>
@@ -14,7 +14,7 @@ namespace stepcast {
 /// Values of --cp-comm-type, by ContextExchange.
 inline constexpr std::string_view kContextTypes[] = {"all_gather", "p2p", "a2a", "a2a+p2p"};
 
-/// How products of 8 bits are scaled, by the names of --fp8-recipe.
+/// FP8 scaling recipes, by their --fp8-recipe names.
 inline constexpr std::pair<std::string_view, ScaleRecipe> kScaleRecipes[] = {
     {"delayed", ScaleRecipe::kDelayed},
     {"tensorwise", ScaleRecipe::kCurrent},
@@ -22,10 +22,10 @@ inline constexpr std::pair<std::string_view, ScaleRecipe> kScaleRecipes[] = {
     {"mxfp8", ScaleRecipe::kMxfp8},
 };
 
-/// Reads what people have of a run: its launch script, a list of flags, or the table of arguments
-/// that it prints into its log ("tensor_model_parallel_size ..... 8"). `variables` are those of the
-/// machine that a script uses. Throws Error: kInput with every value that can't be read,
-/// kUnsupported for what changes the step and can't be expressed.
+/// Reads a run from its launch script, a list of flags, or the argument table in its log
+/// ("tensor_model_parallel_size ..... 8"). `variables` are the environment variables that a script
+/// uses. Throws Error: kInput with every value that can't be parsed, kUnsupported for unsupported
+/// settings that affect the step.
 FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
                                const std::map<std::string, std::string>& variables = {});
 
@@ -34,7 +34,7 @@ FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
 FrameworkRun read_long_megatron_log(const std::string& file,
                                     const std::map<std::string, std::string>& variables);
 
-/// The same of flags at hand.
+/// Reads a run from flags that are already parsed. Throws like read_megatron_run().
 FrameworkRun read_megatron_flags(FlagList& flags);
 
 }  // namespace stepcast

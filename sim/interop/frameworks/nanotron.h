@@ -1,4 +1,4 @@
-// Runs of nanotron by their YAML.
+// Imports a nanotron run from its YAML config.
 #pragma once
 
 #include "sim/interop/frameworks/flag_list.h"

@@ -1,12 +1,13 @@
-// Runs of NeMo and Megatron Bridge by their YAML.
+// Imports NeMo and Megatron Bridge runs from their YAML configs.
 #pragma once
 
 #include "sim/interop/frameworks/flag_list.h"
 
 namespace stepcast {
 
-/// Both build on Megatron-LM's core and call most settings as it does: what they say, as its flags,
-/// for read_megatron_flags(). Throws Error(kUnsupported) for a value that no flag expresses.
+/// Translates the settings into Megatron-LM flags for read_megatron_flags(). Both frameworks build
+/// on Megatron-Core and share most of its names. Throws Error(kUnsupported) for a value that has no
+/// flag.
 FlagList as_megatron_flags(FlagList& settings);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// What was written for another program is read again before anybody gets it.
+// Verifies an exported configuration by importing it again before it is returned.
 #pragma once
 
 #include <string>
@@ -9,15 +9,15 @@
 namespace stepcast {
 
 /// Throws Error(kUnsupported) for a scenario that no framework's flags or settings describe: a
-/// model made of parts, a teacher, weights that are frozen, sparse or rounded.
+/// composed model, or distillation.
 void check_can_be_said(const Scenario& scenario, const std::string& by_whom);
 
-/// Throws Error(kUnsupported) for the first field of model, plan or training that `said` has
-/// otherwise than the scenario. `by_whom`: "flag of Megatron-LM". How many replicas there are, and
-/// what follows from the GPUs, is not looked at.
+/// Throws Error(kUnsupported) for the first model, plan or training field in which `said` differs
+/// from the scenario. `by_whom` is a phrase such as "flag of Megatron-LM". dp and the values
+/// derived from the number of GPUs are not compared.
 void check_read_back(const Scenario& scenario, FrameworkRun said, const std::string& by_whom);
 
-/// Whether both say the same in every field but the name.
+/// Returns whether the models agree in every field but the name.
 bool same_model(const Model& a, const Model& b);
 
 }  // namespace stepcast

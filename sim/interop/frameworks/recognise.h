@@ -1,4 +1,4 @@
-// Which program wrote a file, by what is in it.
+// Detects the format of a file from its content.
 #pragma once
 
 #include <string>
@@ -6,7 +6,7 @@
 
 namespace stepcast {
 
-/// A format of `stepcast import`, or nothing. `file` is its name: TOML goes by that.
+/// Returns a format of `stepcast import`, or an empty string. TOML is detected by the name `file`.
 std::string_view format_of(const std::string& text, const std::string& file);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// What a shell script would run, word by word, without running anything: variables and arrays that
-// the script sets are put in where it uses them.
+// Splits a shell script into commands and words without running it. Variables and arrays that the
+// script sets are expanded.
 #pragma once
 
 #include <map>

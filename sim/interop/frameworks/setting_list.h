@@ -1,4 +1,4 @@
-// What readers of YAML, TOML and JSON have in common: nested objects become a list of flags.
+// Code shared by the YAML, TOML and JSON readers: flattens nested objects into a list of flags.
 #pragma once
 
 #include <string>
@@ -21,7 +21,7 @@ class SettingList {
   /// Throws Error(kInput) if `nodes` exceeds the limit on nodes.
   void check_nodes(std::size_t nodes, int line) const;
   void add(const std::string& name, std::string value, int line);
-  /// One more element of a list of plain values.
+  /// Appends an element to a list of scalar values.
   void add_element(const std::string& name, std::string value, int line);
   std::vector<Flag> take() && { return std::move(flags_); }
   const std::string& file() const { return file_; }
@@ -35,13 +35,13 @@ class SettingList {
   std::size_t nodes_ = 0, bytes_ = 0;
 };
 
-/// "parallelism" and "tp" are "parallelism.tp".
+/// Joins "parallelism" and "tp" into "parallelism.tp".
 inline std::string name_below(const std::string& object, const std::string& key) {
   return object.empty() ? key : object + "." + key;
 }
 
-/// Each throws Error(kInput) with the line of a mistake, and kUnsupported where this program was
-/// built without the library that reads such files.
+/// Both readers throw Error(kInput) with the line of an error, and Error(kUnsupported) in a build
+/// without the parser library.
 void read_yaml(const std::string& text, SettingList& settings);
 void read_toml(const std::string& text, SettingList& settings);
 

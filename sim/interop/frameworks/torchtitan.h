@@ -1,4 +1,4 @@
-// Runs of torchtitan by their configuration, in TOML or in the JSON that it writes.
+// Imports a torchtitan run from its config, in TOML or in the JSON that it writes.
 #pragma once
 
 #include <string_view>
@@ -8,7 +8,7 @@
 
 namespace stepcast {
 
-/// A model that torchtitan knows, and the shipped one that it is.
+/// A torchtitan model flavor and the equivalent shipped model.
 struct TitanFlavor {
   std::string_view name, flavor, shipped;
 };
@@ -29,8 +29,8 @@ inline constexpr TitanSchedule kTitanSchedules[] = {{"1F1B", "one_f_one_b"},
                                                     {"ZBVZeroBubble", "zb_v"},
                                                     {"DualPipeV", "dualpipe_v"}};
 
-/// Throws Error: kInput with every value that can't be read, kUnsupported for what changes the step
-/// and can't be expressed. So do the readers of the other frameworks.
+/// Throws Error: kInput with every value that can't be parsed, kUnsupported for unsupported
+/// settings that affect the step. The readers of the other frameworks do the same.
 FrameworkRun read_torchtitan_run(FlagList& settings, const FrameworkOptions& options);
 
 }  // namespace stepcast

@@ -7,9 +7,9 @@
 
 namespace stepcast {
 
-/// TOML for torchtitan 0.2, the last one that takes it: twenty steps on the text that comes with
-/// it. What it says is read back (torchtitan.h) before it is returned: throws Error(kUnsupported)
-/// naming the field that torchtitan has no setting for.
+/// Returns a TOML config for torchtitan 0.2, the last version that accepts TOML: twenty steps on
+/// its bundled dataset. The config is parsed back (torchtitan.h) before it is returned. Throws
+/// Error(kUnsupported) naming the field that torchtitan has no setting for.
 std::string torchtitan_config(const Scenario& scenario);
 
 }  // namespace stepcast

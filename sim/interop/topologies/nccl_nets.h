@@ -1,4 +1,4 @@
-// The NICs of NCCL's XML -> those that a topology counts, each with the rate that it gives.
+// Selects the NICs in NCCL's XML that a topology uses, and computes their bandwidth.
 #pragma once
 
 #include <string>
@@ -9,7 +9,7 @@
 
 namespace stepcast {
 
-/// A <net>, once.
+/// A distinct <net> element.
 struct NcclNet {
   std::string name;
   BytesPerSec port;    ///< zero: not known
@@ -17,9 +17,9 @@ struct NcclNet {
   pugi::xml_node pci;  ///< none: no PCI device
 };
 
-/// Left out, with a note, are virtual functions beside a real one, and NICs that are slower than
-/// others: nodes often have those for storage, and NCCL uses the fastest. Each of the rest gives
-/// what its port and its share of the card's slot let through.
+/// Returns the usable NICs. Drops, with a note, virtual functions of a listed physical NIC, and
+/// NICs that are slower than others: those often serve storage, and NCCL uses the fastest. Each
+/// NIC's bandwidth is limited by its port and by its share of the card's PCIe slot.
 std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets, const BoundedXml& xml,
                                    std::vector<std::string>& notes, Problems& problems);
 

@@ -10,15 +10,14 @@
 
 namespace stepcast {
 
-/// The folder of a table's file: where the paths in its rows begin.
+/// Returns the directory of a table's file, to which the paths in its rows are relative.
 std::string folder_of(const CsvTable& table);
 
-/// A path that a person gave on a command line, as it reads from the folder of any table; a name as
-/// it is.
+/// Makes a command-line path independent of any table's directory. Returns a name unchanged.
 std::string anchored(const std::string& name_or_path);
 
-/// Files that rows name, each read once. A file with a mistake is an Error; one that does not exist
-/// is a reason to skip the rows that name it.
+/// Caches the files that rows name. An invalid file throws Error; a missing file is a reason to
+/// skip the rows that name it.
 class RowLibrary {
  public:
   explicit RowLibrary(Library library, std::string folder = "")
@@ -29,20 +28,20 @@ class RowLibrary {
   /// and a path becomes absolute.
   std::string reference(const std::string& name_or_path) const;
 
-  /// Each by a shipped name, or by a path that begins in the folder of the table. Null: there is no
-  /// such file.
+  /// These lookups take a shipped name or a path relative to the table, and return null if there is
+  /// no such file.
   const Cluster* cluster(const std::string& name);
-  /// The software on that generation of GPU.
+  /// Returns the framework's stack for that GPU generation.
   const Stack* stack(const std::string& framework, const std::string& generation);
   /// Returns the name of a row's stack. That is its framework, unless a shipped stack is of the
   /// row's release or of an earlier one: "megatron-bridge-26.06" for release 26.08.
   std::string stack_name(const StepRow& row) const;
-  /// The shipped stack of the same software from the nearest year: "megatron-deepspeed-2024" for
-  /// "megatron-deepspeed-2025"; `years` apart. Empty: the name has no year, or no stack has that
-  /// software.
+  /// Returns the shipped stack of the same software from the nearest year
+  /// ("megatron-deepspeed-2024" for "megatron-deepspeed-2025"), and sets `years` to the distance.
+  /// Returns an empty string if the name has no year or no stack has that software.
   std::string nearest_year(const std::string& framework, std::int64_t& years);
   const Model* model(const std::string& name);
-  /// A shipped mixture of experts with the row's width, heads and experts. Null: there is none.
+  /// Returns a shipped MoE model with the row's width, heads and experts, or null.
   const Model* mixture_like(const StepRow& row);
 
  private:

@@ -19,7 +19,7 @@ std::optional<std::int64_t> zero_stage_of(const std::string& sharding);
 std::optional<RecomputeChoice> recompute_of(const std::string& text);
 
 bool is_interleaved(const std::string& schedule);
-/// A schedule as tables call it, and as plans spell it.
+/// A schedule's name in tables, and its name in plans.
 struct PublishedSchedule {
   std::string_view name, plan;
   /// Published for runs whose optimizer does not wait for the norm of all gradients.
@@ -27,9 +27,9 @@ struct PublishedSchedule {
 };
 const PublishedSchedule* find_published(const std::string& name);
 
-/// Returns everything in a row that no scenario can say, or that has to be published and was not;
-/// empty where there is nothing. With `has_model` the row names the file of a model, and with
-/// `has_like` a shipped mixture says what its columns leave out.
+/// Returns everything in a row that is unsupported, or required but not published; empty if there
+/// is nothing. `has_model`: the row names a model file. `has_like`: a shipped MoE model supplies
+/// what the columns omit.
 std::string objections_to(const StepRow& row, bool has_model, bool has_like);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// The columns of a table of step times: which there are, and which of a user's own say nothing.
+// The known columns of a table of step times, and detection of ignored ones.
 #pragma once
 
 #include <string>
@@ -8,9 +8,9 @@
 
 namespace stepcast {
 
-/// A line for each column that has no effect on any row, with the one that was probably meant:
-/// `column "micro_batch" does not count, did you mean "micro_batch_size"?`. A table whose plans are
-/// partly overlooked is predicted as another one.
+/// Returns a line for each column that has no effect on any row, with a suggestion: `column
+/// "micro_batch" is ignored, did you mean "micro_batch_size"?`. Otherwise a misnamed column would
+/// silently change the predicted plan.
 std::vector<std::string> columns_without_effect(const CsvTable& table);
 
 }  // namespace stepcast

@@ -1,6 +1,6 @@
-// One line of a table of throughputs: how many images, sentences or seconds of sound a model takes
-// in on so many GPUs, as it was published (README of tests/validation). Such tables name a
-// benchmark, whose scripts say the rest (benchmarks.h).
+// One row of a table of published throughputs: images, sentences or seconds of audio per second on
+// a number of GPUs (README of tests/validation). Such tables name a benchmark, whose scripts supply
+// the other settings (benchmarks.h).
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,7 @@ struct ThroughputRow {
   std::int64_t num_gpus = 0;
   std::string model;  ///< as the source calls it
   std::optional<std::int64_t> seq_len;
-  /// Of one GPU, and of a step over all of them; in samples, or in tokens where those are counted.
+  /// Batch per GPU, and per step over all GPUs; in samples, or in tokens if those are counted.
   std::optional<std::int64_t> micro_batch_size, global_batch_size;
   std::string precision;
   std::optional<double> step_time_s;
@@ -25,14 +25,14 @@ struct ThroughputRow {
   std::string sample_unit;
 };
 
-/// Without these, a table is none of throughputs.
+/// The required columns of a table of throughputs.
 inline constexpr std::string_view kThroughputColumns[] = {"id",     "framework", "cluster",
                                                           "n_gpus", "model",     "samples_per_s"};
 
 /// Throws Error(kInput) with line and column on a cell that can't be read.
 ThroughputRow read_throughput_row(const CsvTable& table, const CsvRecord& record);
 
-/// What runs share that differ in their number of GPUs alone.
+/// Returns a key shared by the runs that differ only in their number of GPUs.
 std::string scaling_group_of(const ThroughputRow& row);
 
 }  // namespace stepcast
