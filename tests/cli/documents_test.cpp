@@ -1,5 +1,5 @@
-// scenarios/README.md and topologies/calibrations/README.md against the program: every example
-// loads, every field of a table is read, every field that the program reads is in a table.
+// Compares the manual's reference pages with the program: the examples load, the program reads
+// every documented field, and every field that it reads or key that it writes is documented.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -20,8 +20,9 @@ namespace {
 const std::string kRoot = STEPCAST_SOURCE_DIR;
 const Library kShipped{kRoot};
 
+/// Returns the text of a page of the manual.
 std::string document(const std::string& name) {
-  return read_text_file(kRoot + "/" + name, 1 << 20);
+  return read_text_file(kRoot + "/tools/manual/" + name, 1 << 20);
 }
 
 /// What stands between a heading and the next heading of the same or a higher level.
@@ -49,10 +50,10 @@ std::set<std::string> fields_of(const std::string& text) {
   return fields;
 }
 
-/// Examples: blocks between ```json and ```.
-std::vector<std::string> examples_of(const std::string& text) {
+/// Returns the contents of the fenced code blocks whose info string is `info`.
+std::vector<std::string> examples_of(const std::string& text, const std::string& info) {
   std::vector<std::string> examples;
-  const std::string open = "```json\n";
+  const std::string open = "```" + info + "\n";
   for (std::size_t at = text.find(open); at != std::string::npos; at = text.find(open, at + 1)) {
     const std::size_t begin = at + open.size();
     examples.push_back(text.substr(begin, text.find("```", begin) - begin));
@@ -97,8 +98,9 @@ struct Table {
 
 void PrintTo(const Table& table, std::ostream* out) { *out << table.file << " " << table.heading; }
 
-const std::string kScenarios = "scenarios/README.md";
-const std::string kProfiles = "topologies/calibrations/README.md";
+const std::string kScenarios = "scenario.md";
+const std::string kOutput = "json-output.md";
+const std::string kProfiles = "device-profiles.md";
 
 /// Reads a profile whose part `key` is the object at hand.
 Read profile_part(const std::string& before, const std::string& after) {
@@ -143,15 +145,15 @@ Read shared_cluster(bool job) {
 }
 
 const std::vector<Table> kTables = {
-    {kScenarios, "## scenario", scenario_part("")},
+    {kScenarios, "## Top-level fields", scenario_part("")},
     {kScenarios, "## data_loader", scenario_part("data_loader")},
     {kScenarios, "## prices", scenario_part("prices")},
     {kScenarios, "## run",
      [](const JsonValue& value, Problems& problems) { read_run_settings(value, problems); }},
     {kScenarios, "## published", scenario_part("published")},
-    {kScenarios, "## shared cluster", shared_cluster(false)},
+    {kScenarios, "## Shared clusters", shared_cluster(false)},
     {kScenarios, "### jobs", shared_cluster(true)},
-    {kScenarios, "## Stacks", scenario_part("stack")},
+    {"stacks.md", "## Stack fields", scenario_part("stack")},
     {kProfiles, "## profile", read_device_profile},
     {kProfiles, "## gemm", profile_part(R"({"gemm": {"fp16": )", "}}")},
     {kProfiles, "## attention", profile_part(R"({"attention": {"fp16": )", "}}")},
@@ -179,30 +181,29 @@ INSTANTIATE_TEST_SUITE_P(Tables, DocumentedFields, ::testing::ValuesIn(kTables),
                                table.param.heading.substr(table.param.heading.find(' ') + 1));
                          });
 
-TEST(Documents, TheScenarioOfTheReadmePredicts) {
+TEST(Documents, TheScenarioOfTheManualPredicts) {
   ScratchFolder folder;
-  const std::vector<std::string> examples = examples_of(document(kScenarios));
+  const std::vector<std::string> examples = examples_of(document(kScenarios), "json scenario.json");
   ASSERT_EQ(examples.size(), 1u);
   const ProgramRun run =
       run_program({STEPCAST_BINARY, "predict", folder.write("example.json", examples[0])});
   EXPECT_EQ(run.exit_code, 0) << run.err;
 }
 
-TEST(Documents, TheProfileOfTheReadmeLoads) {
-  const std::vector<std::string> examples = examples_of(document(kProfiles));
+TEST(Documents, TheProfileOfTheManualLoads) {
+  const std::vector<std::string> examples = examples_of(document(kProfiles), "json");
   ASSERT_EQ(examples.size(), 1u);
   EXPECT_EQ(complaints(examples[0], read_device_profile), std::vector<std::string>{});
 }
 
-TEST(Documents, TheKeysOfTheResultAreThoseOfTheReadme) {
+TEST(Documents, TheKeysOfTheResultAreThoseOfTheManual) {
   const ProgramRun run = run_program(
       {STEPCAST_BINARY, "predict", kRoot + "/scenarios/gpt-22b-8xa100-full.json", "--json"});
   ASSERT_EQ(run.exit_code, 0) << run.err;
   const std::vector<std::string> written = parse_json(run.out, "stdout").root().keys();
   std::set<std::string> documented;
-  for (const char* heading :
-       {"### What was asked", "### Time", "### Memory", "### Money and energy"})
-    documented.merge(fields_of(section(document(kScenarios), heading)));
+  for (const char* heading : {"### Configuration", "### Time", "### Memory", "### Cost and energy"})
+    documented.merge(fields_of(section(document(kOutput), heading)));
   EXPECT_EQ(documented.erase("doubts"), 1u) << "a sound scenario has none";
   EXPECT_EQ(documented.erase("route_draws"), 1u) << "a node has one route for each pair";
   EXPECT_EQ(documented.erase("cp"), 1u) << "no ranks share sequences";
@@ -222,15 +223,15 @@ JsonDocument exported_step() {
   return parse_json(run.out, "stdout");
 }
 
-TEST(Documents, TheKeysOfAnExportedStepAreThoseOfTheReadmes) {
+TEST(Documents, TheKeysOfAnExportedStepAreThoseOfTheManual) {
   const JsonDocument exported = exported_step();
   const JsonValue step = exported.root();
   const auto keys = [](const JsonValue& value) {
     const std::vector<std::string> all = value.keys();
     return std::set<std::string>(all.begin(), all.end());
   };
-  EXPECT_EQ(fields_of(section(document(kScenarios), "## A step for other frameworks")), keys(step));
-  std::set<std::string> of_models = fields_of(section(document("models/README.md"), "## Fields"));
+  EXPECT_EQ(fields_of(section(document(kOutput), "## export training-step")), keys(step));
+  std::set<std::string> of_models = fields_of(section(document("models.md"), "## Fields"));
   for (const char* not_exported :
        {"source", "comment", "num_experts", "layers", "masked_token_fraction"})
     of_models.erase(not_exported);
@@ -258,13 +259,13 @@ TEST(Documents, AnExportedStepHasItsDefaultsFilledIn) {
             2);
 }
 
-TEST(Documents, TheKeysOfATopologyAreThoseOfTheReadme) {
+TEST(Documents, TheKeysOfATopologyAreThoseOfTheManual) {
   const ProgramRun run =
       run_program({STEPCAST_BINARY, "topology", "dgx-h100", "--gpus", "16", "--json"});
   ASSERT_EQ(run.exit_code, 0) << run.err;
   const std::vector<std::string> written = parse_json(run.out, "stdout").root().keys();
   EXPECT_EQ(
-      fields_of(section(document("topologies/README.md"), "## What `stepcast topology` prints")),
+      fields_of(section(document("describing-a-cluster.md"), "## What `stepcast topology` prints")),
       std::set<std::string>(written.begin(), written.end()));
 }
 

@@ -1,4 +1,4 @@
-// The tables between <!-- generated: NAME --> and <!-- end --> in the documents are derived from
+// The tables between <!-- generated: NAME --> and <!-- end --> in the manual are derived from
 // the code. STEPCAST_UPDATE_GOLDEN=1 rewrites them.
 #include <gtest/gtest.h>
 
@@ -17,7 +17,7 @@ namespace stepcast {
 namespace {
 
 void expect_current(const std::string& file, const std::map<std::string, std::string>& tables) {
-  const std::string path = STEPCAST_SOURCE_DIR "/" + file;
+  const std::string path = STEPCAST_SOURCE_DIR "/tools/manual/" + file;
   const std::string stored = read_text_file(path, 1 << 20);
   std::string current = stored;
   for (const auto& [name, table] : tables) {
@@ -37,20 +37,22 @@ std::string table_of_plan_object(std::string_view key) {
 }
 
 TEST(ReferenceTables, OfScenariosAreCurrent) {
-  expect_current("scenarios/README.md",
+  expect_current("scenario.md",
                  {{"plan", reference_table(describe(plan_fields()), {"", kExpertFields})},
-                  {"replicas", reference_table(describe(plan_fields()), {kReplicaFields})},
-                  {"between_sites", table_of_plan_object("between_sites")},
-                  {"gradient_compression", table_of_plan_object("gradient_compression")},
-                  {"servers", table_of_plan_object("servers")},
-                  {"training", reference_table(describe(training_fields()))},
-                  {"teacher", reference_table(describe(teacher_fields()))},
-                  {"traits", reference_table(describe(trait_fields()))},
-                  {"costs", reference_table(describe(cost_fields()))}});
+                  {"training", reference_table(describe(training_fields()))}});
+  expect_current("data-parallelism.md",
+                 {{"replicas", reference_table(describe(plan_fields()), {kReplicaFields})}});
+  expect_current("multi-site.md", {{"between_sites", table_of_plan_object("between_sites")}});
+  expect_current("compression-and-servers.md",
+                 {{"gradient_compression", table_of_plan_object("gradient_compression")},
+                  {"servers", table_of_plan_object("servers")}});
+  expect_current("distillation.md", {{"teacher", reference_table(describe(teacher_fields()))}});
+  expect_current("stacks.md", {{"traits", reference_table(describe(trait_fields()))},
+                               {"costs", reference_table(describe(cost_fields()))}});
 }
 
 TEST(ReferenceTables, OfModelsAreCurrent) {
-  expect_current("models/README.md",
+  expect_current("models.md",
                  {{"model", reference_table(describe(model_fields()), {""})},
                   {"layers", reference_table(describe(layer_run_fields()))},
                   {"attention", reference_table(describe(model_fields()), {kAttentionFields})},
@@ -58,7 +60,7 @@ TEST(ReferenceTables, OfModelsAreCurrent) {
 }
 
 TEST(ReferenceTables, OfCompatibilityAreCurrent) {
-  expect_current("scenarios/compatibility.md",
+  expect_current("compatibility.md",
                  {{"matrix", support_matrix()}, {"exclusions", exclusion_table()}});
 }
 
