@@ -112,6 +112,11 @@ inline std::map<BufferId, std::vector<std::pair<std::int64_t, std::int64_t>>> up
     runs[view.buffer].emplace_back(first, first + count);
   };
   const auto add_update = [&](const Compute& compute) {
+    // An optimizer that needs fp32 gradients reads the 16-bit ones with a copy.
+    for (std::size_t i = 1; compute.kernel.kind == KernelKind::kCopy && i < compute.operands.size();
+         i += 2)
+      if (program.buffers[compute.operands[i].view.buffer].name == "optimizer.fp32_gradients")
+        add(compute.operands[i - 1].view);
     if (!is_update(compute.kernel.kind)) return;
     for (std::size_t i = 0; i < compute.operands.size(); ++i)
       if (signature_of(compute.kernel.kind).slot(i).name == "gradient")

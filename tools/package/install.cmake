@@ -30,6 +30,7 @@ foreach(module stepcast_onednn_module stepcast_cuda_module)
 endforeach()
 install(DIRECTORY models topologies scenarios DESTINATION ${CMAKE_INSTALL_DATADIR}/stepcast
         FILES_MATCHING PATTERN "*.json" PATTERN "*.md")
+install(DIRECTORY tools/manual DESTINATION ${CMAKE_INSTALL_DATADIR}/stepcast/tools)
 
 # Where Debian's python3 looks for modules of packages.
 install(DIRECTORY tools/python/stepcast DESTINATION lib/python3/dist-packages

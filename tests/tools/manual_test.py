@@ -1,0 +1,163 @@
+"""The documents against the program and the source tree; tools/manual/contributing.md has the conventions.
+
+STEPCAST_BINARY is the program under test. STEPCAST_UPDATE_GOLDEN=1 rewrites the generated pages and example output.
+"""
+import concurrent.futures
+import functools
+import json
+import os
+import pathlib
+import re
+import subprocess
+import tempfile
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+MANUAL = ROOT / "tools/manual"
+STEPCAST = pathlib.Path(os.environ["STEPCAST_BINARY"]).resolve()
+FOLDERS = ("sim", "kernels", "models", "topologies", "scenarios", "tests", "tools", ".ci")
+FENCE = re.compile(r"^```([^\n]*)\n(.*?)^```$", re.M | re.S)
+PAGES = [ROOT / "README.md", *sorted(MANUAL.glob("*.md"))]
+DOCUMENTS = [ROOT / "README.md", *sorted(file for folder in FOLDERS for file in (ROOT / folder).rglob("*.md"))]
+# These are the terms that readers search the index for.
+TERMS = ("MoE", "MFU", "activation checkpointing", "gradient accumulation", "straggler", "GQA", "distillation", "FSDP",
+         "ZeRO", "ECMP", "GEMM")
+
+
+@functools.cache
+def stepcast(*arguments):
+    return subprocess.run([STEPCAST, *arguments], capture_output=True, text=True, check=True).stdout
+
+
+def commands():
+    return re.findall(r"^  (\S+) ", stepcast("--help").split("Subcommands:")[1].split("\n\n")[0], re.M)
+
+
+def command_reference():
+    def section(name):
+        return f"## {name}\n\n```text\n{stepcast(name, '--help').split('Exit codes:')[0].strip()}\n```\n"
+    links = ", ".join(f"[{name}](#{name})" for name in commands())
+    return links + "\n\n" + "\n".join(map(section, commands()))
+
+
+def catalog():
+    def section(category, names):
+        if category not in ("stacks", "schedules", "optimizers", "site_methods", "gossip_graphs", "compressors"):
+            return ", ".join(f"`{name}`" for name in names)
+        return "```text\n" + stepcast("list", category).split("\n", 1)[1].rstrip() + "\n```"
+    listed = json.loads(stepcast("list", "--json"))
+    return "\n".join(f"## {category}\n\n{section(category, names)}\n" for category, names in listed.items()
+                     if isinstance(names, list) and category != "stack_details")
+
+
+def with_examples_run(page):
+    """Returns the page with the output that its console examples have now, and the commands that failed."""
+    failures = []
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name, "work")
+        folder.mkdir()
+        pathlib.Path(name, "stepcast").symlink_to(STEPCAST)
+
+        def run(script):
+            done = subprocess.run(["bash", "-ec", script], cwd=folder, text=True, stdout=subprocess.PIPE,
+                                  stderr=subprocess.STDOUT, timeout=300,
+                                  env={**os.environ, "PATH": f"{name}:{os.environ['PATH']}"})
+            # A pipe hides the exit code of the program, but not its usage errors.
+            if done.returncode != 0 or ("|| true" not in script and re.search(r"^stepcast: ", done.stdout, re.M)):
+                failures.append(f"{page.name}: {script}\n{done.stdout}")
+            return done.stdout.replace(f"{ROOT}/", "")
+
+        def update(fence):
+            info, body = fence.group(1).split(), fence.group(2)
+            if len(info) == 2 and info[1] != "norun":
+                (folder / info[1]).write_text(body)
+            elif info == ["sh"]:
+                run(body)
+            elif info == ["console"]:
+                lines = re.findall(r"^\$ ((?:.*\\\n)*.*)", body, re.M)
+                return "```console\n" + "".join(f"$ {line}\n{run(line)}" for line in lines) + "```"
+            return fence.group(0)
+        return FENCE.sub(update, page.read_text()), failures
+
+
+def without_fences(document):
+    return FENCE.sub("", document.read_text())
+
+
+def anchors_of(document):
+    headings = re.findall(r"^#+ (.*)", without_fences(document), re.M)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+class Manual(unittest.TestCase):
+    maxDiff = None
+
+    def assert_current(self, page, text):
+        if os.environ.get("STEPCAST_UPDATE_GOLDEN"):
+            page.write_text(text)
+        self.assertEqual(page.read_text(), text, f"STEPCAST_UPDATE_GOLDEN=1 tools/test tools updates {page.name}")
+
+    def test_examples_run_and_show_their_output(self):
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            for page, (text, failures) in zip(PAGES, pool.map(with_examples_run, PAGES)):
+                with self.subTest(page.name):
+                    self.assertEqual(failures, [])
+                    self.assert_current(page, text)
+
+    def test_generated_pages_are_current(self):
+        for name, content in (("commands", command_reference()), ("catalog", catalog())):
+            page = MANUAL / f"{name}.md"
+            marker = f"<!-- generated: {name} -->\n"
+            with self.subTest(name):
+                self.assert_current(page, page.read_text().split(marker)[0] + marker + content + "<!-- end -->\n")
+
+    def test_commands_that_are_not_run_have_their_flags(self):
+        unknown = []
+        for page in PAGES:
+            scripts = [body for info, body in FENCE.findall(page.read_text()) if info == "sh norun"]
+            scripts += re.findall(r"`(stepcast [^`]*)`", without_fences(page))
+            for command, rest in re.findall(r"\bstepcast ([a-z][a-z-]*)\b([^|#;&\n]*)", "\n".join(scripts).replace("\\\n", "")):
+                known = re.findall(r"--[\w-]+", stepcast(command, "--help")) if command in commands() else None
+                flags = re.findall(r"(?<!\S)--[\w-]+", re.sub(r'"[^"]*"', "", rest))
+                if known is None or set(flags) - set(known):
+                    unknown.append(f"{page.name}: stepcast {command}{rest}")
+        self.assertEqual(unknown, [])
+
+    def test_links_and_paths_exist(self):
+        missing = []
+        for document in DOCUMENTS:
+            text = without_fences(document)
+            for path, anchor in re.findall(r"\]\((?!https?:)([^)#]*)#?([^)]*)\)", text):
+                target = document.parent / path if path else document
+                if not target.exists() or (anchor and anchor not in anchors_of(target)):
+                    missing.append(f"{document.relative_to(ROOT)}: {path}#{anchor}")
+            for path in re.findall(rf"`((?:{'|'.join(FOLDERS)})/[\w./*-]*)[` ]", text):
+                if not any(any(folder.glob(path.rstrip("/"))) for folder in (ROOT, document.parent)):
+                    missing.append(f"{document.relative_to(ROOT)}: {path}")
+        self.assertEqual(missing, [])
+
+    def test_symbols_exist_and_sources_name_existing_pages(self):
+        sources = {file: file.read_text(errors="replace") for folder in ("sim", "kernels", "tools", "tests")
+                   for file in (ROOT / folder).rglob("*") if file.suffix in (".h", ".cpp", ".cu", ".py")}
+        words = set(re.findall(r"\w+", "\n".join(sources.values())))
+        missing = [f"{document.relative_to(ROOT)}: {symbol}" for document in DOCUMENTS
+                   for symbol in re.findall(r"`(\w+(?:::\w+)+(?:\(\))?|\w+\(\))`", without_fences(document))
+                   if not set(re.findall(r"\w+", symbol)) <= words]
+        missing += [f"{file.relative_to(ROOT)}: {page}" for file, text in sources.items()
+                    for page in re.findall(rf"\b(?:{'|'.join(FOLDERS[:-1])})/[\w/-]+\.md", text)
+                    if not (ROOT / page).exists()]
+        self.assertEqual(missing, [])
+
+    def test_index_leads_to_every_page_and_term(self):
+        rows = re.findall(r"^\| \[.*?\]\((.*?)\) \|(.*)", (MANUAL / "README.md").read_text(), re.M)
+        self.assertCountEqual([page for page, _ in rows], [page.name for page in PAGES if page.name != "README.md"])
+        for term in TERMS:
+            pages = [page for page, topics in rows if term.lower() in topics.lower()]
+            self.assertTrue(any(term.lower() in (MANUAL / page).read_text().lower() for page in pages), term)
+
+    def test_readme_is_short(self):
+        self.assertLessEqual(len(re.findall(r"\S*\w\S*", (ROOT / "README.md").read_text())), 700)
+
+
+if __name__ == "__main__":
+    unittest.main()
