@@ -1,4 +1,4 @@
-// Writes a value of a parsed document as it stands there.
+// Writes a value of a parsed JSON document unchanged.
 #pragma once
 
 #include "sim/base/json_document.h"

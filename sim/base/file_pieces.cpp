@@ -129,7 +129,7 @@ void RegularFile::read(std::uint64_t offset, std::span<std::byte> bytes) const {
         ::pread(file_.number(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
     if (count < 0 && errno == EINTR) continue;
     if (count < 0) fail(path_, "cannot read", errno);
-    if (count == 0) fail(path_, "cannot read: the file has become shorter meanwhile");
+    if (count == 0) fail(path_, "cannot read: the file was truncated while being read");
     offset += static_cast<std::uint64_t>(count);
     bytes = bytes.subspan(static_cast<std::size_t>(count));
   }

@@ -132,7 +132,7 @@ void Fields::not_modelled(std::string_view key, std::int64_t none, std::string_v
   const std::int64_t value = integer(key, {}, none);
   if (value != none)
     reject_as_unsupported(key, "= " + std::to_string(value) + ": " + std::string(what) +
-                                   " is not modelled; leave it out");
+                                   " is not modeled; leave it out");
 }
 
 std::optional<std::int64_t> Fields::read_integer(std::string_view key, IntegerRange range,

@@ -1,5 +1,5 @@
-// A document with changes of another one: members of objects are replaced one by one, everything
-// else as a whole, and null takes a member away [RFC 7396, JSON Merge Patch].
+// JSON Merge Patch [RFC 7396]: objects are merged member by member, other values are replaced, and
+// null removes a member.
 #pragma once
 
 #include <span>
@@ -10,8 +10,8 @@
 
 namespace stepcast {
 
-/// `changes` in their order; of these objects only the members in `keys` count, unless that is
-/// empty. The text is on one line.
+/// Applies `changes` to `base` in order and returns the result as one line of JSON. If `keys` is
+/// not empty, only those members of the changes are applied.
 std::string merged_json(const JsonValue& base, std::span<const JsonValue> changes,
                         std::span<const std::string_view> keys = {});
 

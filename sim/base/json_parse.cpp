@@ -233,7 +233,7 @@ bool TreeBuilder::key(string_t& name) {
   levels_.back().children = 0;
   const std::string owner = path();
   return report(key_.line, key_.column, member_path(owner, name),
-                ": this key already stands on line " +
+                ": this key already appears on line " +
                     std::to_string(tree_.nodes[first->second].line) +
                     " in the same object; remove one of the two");
 }

@@ -72,7 +72,7 @@ std::string_view slip_at(std::string_view text, std::size_t at) {
     return "JSON allows no comma before a closing bracket; remove it";
   if (rest[0] == '/' || rest[0] == '#')
     return "JSON has no comments; use a \"comment\" key instead";
-  if (rest[0] == '\'') return "text stands in double quotes, not in single ones";
+  if (rest[0] == '\'') return "strings need double quotes, not single quotes";
   for (const std::string_view word : {"NaN", "nan", "Infinity", "-Infinity", "inf", "-inf"})
     if (rest.starts_with(word)) return "JSON has no NaN or infinity; leave the key out instead";
   for (const std::string_view word : {"True", "False", "None"})

@@ -27,7 +27,7 @@ LineReader::LineReader(const std::string& file) : file_(file) {
   stream_ = ::gzdopen(number, "rb");
   if (stream_ == nullptr) {
     ::close(number);
-    fail(false, "cannot read: zlib has no memory");
+    fail(false, "cannot read: zlib is out of memory");
   }
 }
 

@@ -1,4 +1,4 @@
-// Which stepcast this is: a prediction can be repeated with the same one.
+// The version of stepcast. The same version reproduces a prediction.
 #pragma once
 
 #include <string_view>

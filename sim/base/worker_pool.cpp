@@ -56,8 +56,7 @@ std::string describe_exit(int status) {
     const int signal = WTERMSIG(status);
     return "killed by signal " + std::to_string(signal) + " (" + strsignal(signal) + ")";
   }
-  return "worker left with exit code " +
-         std::to_string(WIFEXITED(status) ? WEXITSTATUS(status) : -1);
+  return "worker exited with code " + std::to_string(WIFEXITED(status) ? WEXITSTATUS(status) : -1);
 }
 
 /// The life of a worker: indices in, answers out, until the parent closes its end.

@@ -1,5 +1,5 @@
-// Machines that add up what the members of a group send them, and give everybody the sum: parameter
-// servers [Jiang et al. 2020, BytePS].
+// Parameter servers, which reduce the data that the members of a group send them and return the sum
+// to every member [Jiang et al. 2020, BytePS].
 #pragma once
 
 #include <vector>
@@ -9,17 +9,16 @@
 namespace stepcast {
 
 struct ServerShares {
-  /// By machine that does nothing else: the part of the bytes that it has. The last GPUs of the
-  /// fabric stand for them, a node each.
+  /// The fraction of the bytes that each dedicated server handles. The last GPUs of the fabric
+  /// represent these servers, one node each.
   std::vector<double> apart;
-  /// The nodes of the group serve, too. They and the machines then share the bytes so that all
-  /// network cards are busy for as long.
+  /// The group's nodes are servers too. The bytes are then split so that all NICs are busy equally
+  /// long.
   bool on_nodes = false;
-  /// Everybody gets a sum of all. Else each member gives a change and takes what is there by then:
-  /// none waits for another one.
+  /// Synchronous: every member receives the sum over all members. Otherwise each member pushes its
+  /// update and pulls the current values without waiting for the others.
   bool waits = true;
-  /// How long such an exchange takes, where others are under way at any time
-  /// (network/server_queue.h).
+  /// Duration of an asynchronous exchange while others are in flight (network/server_queue.h).
   Seconds taken{};
 
   bool are_used() const { return !apart.empty() || on_nodes; }

@@ -46,7 +46,7 @@ constexpr auto kTable = std::to_array<KernelInfo>({
     {kBatchedGemmForward, "batched_gemm_forward", kBatchedGemm, kForward, "attention", kGemmDims, {},
      "scores q k', or context p v, of unfused attention"},
     {kBatchedGemmBackward, "batched_gemm_backward", kBatchedGemm, kBackward, "attention", kGemmDims, {},
-     "one gradient product of unfused attention"},
+     "one backward GEMM of unfused attention"},
     {kFlashAttentionForward, "flash_attention_forward", kAttention, kForward, "attention", kHeads, {},
      "fused softmax(q k') v"},
     {kFlashAttentionBackward, "flash_attention_backward", kAttention, kBackward, "attention", kHeads, {},
@@ -73,7 +73,7 @@ constexpr auto kTable = std::to_array<KernelInfo>({
 
     // x in, y out; backward x and dy in, dx out.
     {kGeluForward, "gelu_forward", kMemoryBound, kForward, "activation", kStreamed,
-     {.flops = 10, .operands = 2}, "bias and GELU, or another function of one input"},
+     {.flops = 10, .operands = 2}, "bias and GELU, or another unary activation"},
     {kGeluBackward, "gelu_backward", kMemoryBound, kBackward, "activation", kStreamed,
      {.flops = 18, .operands = 3}, "gradient of bias and GELU"},
     // Gate and value in, product out; backward both and dy in, their two gradients out.
@@ -110,16 +110,16 @@ constexpr auto kTable = std::to_array<KernelInfo>({
      {.operands = 2}, "transpose, cast or concatenation"},
     // Gradient in; fp32 sum read and written.
     {kAccumulate, "accumulate", kMemoryBound, kBackward, "copy", kStreamed,
-     {.flops = 1, .operands = 1, .bytes = 8}, "adds a gradient to its fp32 sum"},
+     {.flops = 1, .operands = 1, .bytes = 8}, "accumulates a gradient in fp32"},
     {kAddGradient, "add_gradient", kMemoryBound, kBackward, "copy", kStreamed,
-     {.flops = 1, .operands = 3}, "adds a gradient to a sum of its own type"},
+     {.flops = 1, .operands = 3}, "accumulates a gradient in its own data type"},
     // fp32 gradient read; fp32 weight and both moments read and written: 4 + 3 * 8 bytes. bytes_of
     // adds the copy in the dtype of the GEMMs.
     {kAdam, "adam", kMemoryBound, kUpdate, "optimizer", kStreamed,
      {.flops = 16, .bytes = 28, .low_precision_copy = true}, "Adam step on fp32 state"},
     // fp32 gradient read; fp32 weight and momentum read and written: 4 + 2 * 8 bytes, and the copy.
     {kSgd, "sgd", kMemoryBound, kUpdate, "optimizer", kStreamed,
-     {.flops = 5, .bytes = 20, .low_precision_copy = true}, "step of gradient descent with momentum"},
+     {.flops = 5, .bytes = 20, .low_precision_copy = true}, "SGD step with momentum"},
     {kGradNorm, "grad_norm", kMemoryBound, kUpdate, "optimizer", kStreamed,
      {.flops = 2, .operands = 1}, "sum of squares of the gradients"},
 
@@ -138,17 +138,17 @@ constexpr auto kTable = std::to_array<KernelInfo>({
      {.flops = 13, .operands = 3, .vectors = 3, .needs_own_time = true, .usual_traffic = 5.0 / 3}, "gradients of a batch norm"},
     {kMaxPoolingForward, "max_pooling_forward", kMemoryBound, kForward, "pooling", kPoolingDims,
      {.flops = 1, .operands = 1, .counts = Counts::kWindows, .few_operands = 1, .needs_own_time = true, .usual_traffic = 1.8},
-     "maximum of each window of an image"},
+     "max pooling"},
     // x and dy in, dx out: the maximum is found again.
     {kMaxPoolingBackward, "max_pooling_backward", kMemoryBound, kBackward, "pooling", kPoolingDims,
      {.flops = 1, .operands = 2, .counts = Counts::kWindows, .few_operands = 1, .needs_own_time = true, .usual_traffic = 1},
-     "gradient of the windows' maxima"},
+     "gradient of max pooling"},
     {kAveragePoolingForward, "average_pooling_forward", kMemoryBound, kForward, "pooling", kPoolingDims,
      {.flops = 1, .operands = 1, .counts = Counts::kWindows, .few_operands = 1, .needs_own_time = true, .usual_traffic = 1},
-     "average of each window of an image"},
+     "average pooling"},
     {kAveragePoolingBackward, "average_pooling_backward", kMemoryBound, kBackward, "pooling", kPoolingDims,
      {.flops = 1, .operands = 1, .counts = Counts::kWindows, .few_operands = 1, .needs_own_time = true, .usual_traffic = 1},
-     "gradient of the windows' averages"},
+     "gradient of average pooling"},
 
     // x in; a 32-bit index and a value out for each that is kept. The threshold is found digit by
     // digit, in three readings; two more count and write.
@@ -160,39 +160,40 @@ constexpr auto kTable = std::to_array<KernelInfo>({
     // 72 bytes for 16.
     {kAddSparse, "add_sparse", kMemoryBound, kBackward, "compression", kKept,
      {.counts = Counts::kKept, .few_operands = 3, .few_bytes = 4, .needs_own_time = true, .usual_traffic = 4.5},
-     "adds what top_k found to a gradient"},
+     "scatter-adds the top_k elements to a gradient"},
     // x in, a byte out for each element, an fp32 scale for each block.
     {kQuantize, "quantize", kMemoryBound, kBackward, "compression", kBlocked,
      {.flops = 4, .operands = 1, .bytes = 1, .counts = Counts::kBlocks, .few_bytes = 4, .needs_own_time = true,
       .usual_traffic = 1},
-     "gradients to 8-bit integers, a scale for each block"},
+     "quantizes gradients to int8, with a scale per block"},
     {kDequantize, "dequantize", kMemoryBound, kBackward, "compression", kBlocked,
      {.flops = 1, .operands = 1, .bytes = 1, .counts = Counts::kBlocks, .few_bytes = 4, .needs_own_time = true,
       .usual_traffic = 1},
-     "the integers back to gradients"},
+     "dequantizes int8 gradients"},
     // x in, a bit out for each element. Blocks are too long for a cache: magnitudes are added up in
     // a reading of their own.
     {kPackSigns, "pack_signs", kMemoryBound, kBackward, "compression", kBlocked,
      {.flops = 3, .operands = 1, .counts = Counts::kSigns, .few_bytes = 4, .choice_bytes = 1, .needs_own_time = true, .usual_traffic = 2},
-     "signs of gradients as bits, a mean magnitude for each block"},
+     "packs gradient signs into bits, with a mean magnitude per block"},
     {kUnpackSigns, "unpack_signs", kMemoryBound, kBackward, "compression", kBlocked,
      {.flops = 1, .operands = 1, .counts = Counts::kSigns, .few_bytes = 4, .choice_bytes = 1, .needs_own_time = true, .usual_traffic = 1},
-     "the bits back to gradients"},
+     "unpacks sign bits to gradients"},
 
     // fp32 gradient and weight read, both moments read and written, direction written.
     {kLambDirection, "lamb_direction", kMemoryBound, kUpdate, "optimizer", kStreamed,
      {.flops = 18, .bytes = 28}, "moments, direction and norms of a LAMB step"},
     // Direction read, weight read and written, and the copy.
     {kLambApply, "lamb_apply", kMemoryBound, kUpdate, "optimizer", kStreamed,
-     {.flops = 2, .bytes = 12, .low_precision_copy = true}, "the step along a direction: LAMB's, Muon's, Adafactor's"},
+     {.flops = 2, .bytes = 12, .low_precision_copy = true},
+     "applies the update of LAMB, Muon or Adafactor"},
     // Both fp32 moments read, weight read and written, and the copy.
     {kFrozenAdam, "frozen_adam", kMemoryBound, kUpdate, "optimizer", kStreamed,
-     {.flops = 5, .bytes = 16, .low_precision_copy = true}, "Adam step from moments that are there"},
+     {.flops = 5, .bytes = 16, .low_precision_copy = true}, "Adam step from precomputed moments"},
     // fp32 gradient read, weight read and written, two moments of a byte each read and written, and
     // the copy; two scales read and written for each block.
     {kAdam8Bit, "adam_8bit", kMemoryBound, kUpdate, "optimizer", kBlocked,
      {.flops = 48, .bytes = 16, .low_precision_copy = true, .counts = Counts::kBlocks, .few_bytes = 16},
-     "Adam step on moments of a byte each"},
+     "Adam step with 8-bit moments"},
     // fp32 gradient read.
     {kFactorSums, "factor_sums", kMemoryBound, kUpdate, "optimizer", kRowsColumns,
      {.flops = 3, .bytes = 4, .row_bytes = 4}, "squares of a gradient, summed by row and by column"},
@@ -201,45 +202,45 @@ constexpr auto kTable = std::to_array<KernelInfo>({
      {.flops = 9, .bytes = 12, .row_bytes = 12}, "direction and norms of an Adafactor step"},
     // fp32 gradient read, momentum read and written; the direction in the kernel's type.
     {kMomentum, "momentum", kMemoryBound, kUpdate, "optimizer", kStreamed,
-     {.flops = 4, .operands = 1, .bytes = 12}, "momentum, and the direction that Muon makes orthogonal"},
+     {.flops = 4, .operands = 1, .bytes = 12}, "momentum and the update that Muon orthogonalizes"},
     // Read twice, written once.
     {kNormalize, "normalize", kMemoryBound, kUpdate, "optimizer", kStreamed,
-     {.flops = 3, .operands = 3}, "a tensor scaled to length 1"},
+     {.flops = 3, .operands = 3}, "scales a tensor to unit norm"},
     {kClipGradient, "clip_gradient", kMemoryBound, kUpdate, "optimizer", kStreamed,
-     {.flops = 1, .operands = 2}, "scales gradients of too large a norm"},
+     {.flops = 1, .operands = 2}, "clips gradients by their norm"},
     // Weights of several sites, or of neighbours, mixed.
     {kBlend, "blend", kMemoryBound, kUpdate, "optimizer", kStreamed,
-     {.flops = 3, .operands = 3}, "two tensors, each scaled, added into one"},
+     {.flops = 3, .operands = 3}, "weighted sum of two tensors"},
     // A few vectors, which stay in cache.
     {kOrthogonalize, "orthogonalize", kMemoryBound, kBackward, "compression", kVectors,
-     {.flops = 8, .operands = 2}, "a few vectors made orthonormal, one after the other"},
+     {.flops = 8, .operands = 2}, "orthonormalizes a few vectors sequentially"},
 
     // Logits in; for each expert of a token an fp32 weight and a 32-bit slot out. Backward slot and
     // gradient of the weight in, gradient of the logits out.
     {kRouteForward, "route_forward", kMemoryBound, kForward, "routing", kRouted,
      {.flops = 6, .operands = 1, .counts = Counts::kRouted, .choice_bytes = 8},
-     "scores of experts, and the best of them for each token"},
+     "MoE router scores and top-k selection"},
     {kRouteBackward, "route_backward", kMemoryBound, kBackward, "routing", kRouted,
      {.flops = 8, .operands = 2, .counts = Counts::kRouted, .choice_bytes = 8},
-     "gradient of the experts' logits"},
+     "gradient of the router logits"},
     // Tokens on one side, all rows of the experts on the other, and the slots that join them.
     {kPermuteForward, "permute_forward", kMemoryBound, kForward, "routing", kDispatched,
      {.operands = 1, .counts = Counts::kDispatched, .few_operands = 1, .choice_bytes = 4},
-     "tokens copied to the rows of their experts"},
+     "permutes tokens into expert order"},
     {kPermuteBackward, "permute_backward", kMemoryBound, kBackward, "routing", kDispatched,
      {.flops = 1, .operands = 1, .counts = Counts::kDispatched, .few_operands = 1, .choice_bytes = 4},
-     "gradients of a token's rows added up"},
+     "gradient of the token permutation"},
     {kUnpermuteForward, "unpermute_forward", kMemoryBound, kForward, "routing", kDispatched,
      {.flops = 2, .operands = 1, .counts = Counts::kDispatched, .few_operands = 1, .choice_bytes = 8},
-     "results of a token's experts, weighted and added up"},
+     "weighted sum of each token's expert outputs"},
     // Rows in and their gradient out, dy in; slot and weight in, gradient of the weight out.
     {kUnpermuteBackward, "unpermute_backward", kMemoryBound, kBackward, "routing", kDispatched,
      {.flops = 3, .operands = 2, .counts = Counts::kDispatched, .few_operands = 1, .choice_bytes = 12},
-     "gradients of the experts' results and of their weights"},
+     "gradients of the expert outputs and routing weights"},
 
     // x in, y out. Backward x and dy in, dx out; the numbers and their gradients are few.
     {kScaleChannelsForward, "scale_channels_forward", kMemoryBound, kForward, "activation", kChannels,
-     {.flops = 1, .operands = 2}, "channels of an image, each times a number (squeeze and excite)"},
+     {.flops = 1, .operands = 2}, "per-channel scaling (squeeze-and-excitation)"},
     {kScaleChannelsBackward, "scale_channels_backward", kMemoryBound, kBackward, "activation", kChannels,
      {.flops = 3, .operands = 3}, "gradients of scaled channels"},
     {kSquaredErrorForward, "squared_error_forward", kMemoryBound, kForward, "loss", kStreamed,
@@ -248,26 +249,31 @@ constexpr auto kTable = std::to_array<KernelInfo>({
      {.flops = 2, .operands = 3}, "gradient of the squared error"},
     // Logits in, twice, and for each frame the sums of paths through every label, which are few.
     {kCtcForward, "ctc_forward", kMemoryBound, kForward, "loss", kFramesClasses,
-     {.flops = 8, .operands = 1, .row_bytes = 4, .needs_own_time = true, .usual_traffic = 2}, "loss over all alignments of a text"},
+     {.flops = 8, .operands = 1, .row_bytes = 4, .needs_own_time = true, .usual_traffic = 2},
+     "CTC loss"},
     {kCtcBackward, "ctc_backward", kMemoryBound, kBackward, "loss", kFramesClasses,
-     {.flops = 8, .operands = 2, .row_bytes = 4, .needs_own_time = true, .usual_traffic = 2}, "gradient of that loss"},
+     {.flops = 8, .operands = 2, .row_bytes = 4, .needs_own_time = true, .usual_traffic = 2},
+     "gradient of the CTC loss"},
     // Logits of both in, three sums a token out; backward the same in, gradient of the student's out.
     {kDivergenceForward, "divergence_forward", kMemoryBound, kForward, "loss", kTokensVocab,
-     {.flops = 8, .operands = 2, .row_bytes = 20}, "divergence of a student's words from its teacher's"},
+     {.flops = 8, .operands = 2, .row_bytes = 20},
+     "KL divergence between teacher and student distributions"},
     {kDivergenceBackward, "divergence_backward", kMemoryBound, kBackward, "loss", kTokensVocab,
-     {.flops = 6, .operands = 3, .row_bytes = 20}, "gradient of that divergence"},
+     {.flops = 6, .operands = 3, .row_bytes = 20}, "gradient of the KL divergence"},
 
     {kSparseGemmForward, "sparse_gemm_forward", kGemm, kForward, "gemm", kGemmDims, {},
-     "y = x w, where two of each four weights are zero"},
+     "y = x w with 2:4 sparse weights"},
     {kSparseGemmDgrad, "sparse_gemm_dgrad", kGemm, kBackward, "gemm", kGemmDims, {},
-     "dx = dy w' of such weights"},
+     "dx = dy w' with 2:4 sparse weights"},
     // Weight in; out twice half of it, and two bits for each number that is kept.
     {kPruneSparse, "prune_sparse", kMemoryBound, kForward, "sparsity", kRowsColumns,
-     {.flops = 6, .operands = 2, .needs_own_time = true, .usual_traffic = 15}, "weights with two of each four left, packed along rows and columns"},
+     {.flops = 6, .operands = 2, .needs_own_time = true, .usual_traffic = 15},
+     "prunes weights to 2:4 and packs them by row and by column"},
     {kMask, "mask", kMemoryBound, kUpdate, "sparsity", kStreamed,
      {.flops = 1, .operands = 2, .bytes = 1}, "a tensor times a mask"},
     {kFakeQuantize, "fake_quantize", kMemoryBound, kForward, "rounding", kBlocked,
-     {.flops = 5, .operands = 2, .counts = Counts::kBlocks}, "numbers rounded to few bits and back"},
+     {.flops = 5, .operands = 2, .counts = Counts::kBlocks},
+     "fake quantization: quantize, then dequantize"},
 });
 // clang-format on
 

@@ -55,9 +55,9 @@ std::vector<BuiltPart> add_parts(const std::vector<Part>& parts, GraphBuilder& g
       return std::ranges::find(part.from, i) != part.from.end();
     });
     if (!given[i].empty() && !is_read)
-      throw Error(ErrorKind::kInput, parts[i].name +
-                                         " is read by no part, and is no loss; name it in a "
-                                         "\"from\"");
+      throw Error(ErrorKind::kInput,
+                  parts[i].name +
+                      " is neither a loss nor the input of another part; name it in a \"from\"");
   }
   return built;
 }
@@ -83,7 +83,7 @@ class CompositionReader {
     if (const std::size_t count = parts.keys().size(); count > kMaxParts)
       return problems_.add(parts.problem("has " + std::to_string(count) + " parts, and at most " +
                                          std::to_string(kMaxParts) +
-                                         " are read; use \"repeat\" for identical ones"));
+                                         " are supported; use \"repeat\" for identical ones"));
     composition_.written = parts;
     for (const std::string& name : parts.keys()) read_part(name, *parts.member(name));
     if (composition_.parts.empty())
@@ -93,7 +93,7 @@ class CompositionReader {
       composition_.task_seed =
           fields.integer("task_seed", {.min = 0, .max = std::int64_t{1} << 53});
     if (composition_.task_seed && composition_.tasks.empty())
-      fields.reject("task_seed", "draws the order of tasks, and the model has none; leave it out");
+      fields.reject("task_seed", "seeds the task order, but the model has no tasks; remove it");
     if (problems_.all().size() > before) return;
     try {
       settle();
@@ -116,8 +116,8 @@ class CompositionReader {
     part.repeat = fields.integer("repeat", {.min = 1, .max = 10'000}, 1);
     if (part.repeat > 1 && part.from.empty())
       fields.reject("repeat", "= " + std::to_string(part.repeat) +
-                                  " is for parts that read others, and this one begins with data; "
-                                  "leave it out, or repeat a part behind it");
+                                  " requires a part with inputs, but this part reads the training "
+                                  "data; remove it, or repeat a later part");
     part.build = kind.read(fields, problems_);
     fields.finish();
     names_.push_back(name);
@@ -134,7 +134,7 @@ class CompositionReader {
       if (found == names_.end()) {
         std::string known;
         for (const std::string& name : names_) known += (known.empty() ? ": " : ", ") + name;
-        problems_.add(value.problem("must name a part that stands before this one" + known));
+        problems_.add(value.problem("must name a part that is defined before this one" + known));
         continue;
       }
       part.from.push_back(static_cast<std::size_t>(found - names_.begin()));
@@ -150,7 +150,7 @@ class CompositionReader {
                 .share = fields.number("share", {.min = 0, .max = 1, .exclude_min = true})};
       const auto loss = std::ranges::find(names_, fields.text("loss"));
       if (loss == names_.end())
-        fields.reject("loss", "must name a part of the model that ends in one");
+        fields.reject("loss", "must name a part of the model that ends in a loss");
       else
         add_needed(static_cast<std::size_t>(loss - names_.begin()), task);
       if (fields.child("seq_len"))
@@ -175,15 +175,14 @@ class CompositionReader {
     for (const Task& task : composition_.tasks) {
       if (task.seq_len && !composition_.samples.empty())
         throw Error(ErrorKind::kInput, "task " + task.name +
-                                           " has a seq_len, which says nothing of " +
+                                           " has a seq_len, which does not apply to " +
                                            composition_.samples + "; leave it out");
       for (std::size_t i = 0; i + 1 < pieces.size(); ++i)
         if (head_of_task(task, pieces[i]).operators.size() != pieces[i].operators.size())
-          throw Error(
-              ErrorKind::kInput,
-              "task " + task.name +
-                  " does not need all that other tasks share; tasks may differ in the parts "
-                  "behind the last tensor that all of them read");
+          throw Error(ErrorKind::kInput,
+                      "task " + task.name +
+                          " does not use all layers that the other tasks share; tasks may differ "
+                          "only in the parts after the last tensor that all of them read");
       if (!has_loss(head_of_task(task, pieces.back())))
         throw Error(ErrorKind::kInput, "the \"loss\" of task " + task.name + " has none");
     }
@@ -211,7 +210,7 @@ class CompositionReader {
     composition_.compares_replicas = notes.compares_replicas;
     if (notes.has_seq_len && notes.classes > 0 && forks())
       composition_.timing_only =
-          "made-up texts have labels for one loss at a time; give the model tasks";
+          "synthetic text has labels for only one loss at a time; give the model tasks";
     composition_.layers = std::move(notes.layers);
     if (composition_.tasks.empty() && losses() == 1) composition_.head = notes.head;
     settle_context(built);
@@ -304,10 +303,9 @@ class CompositionReader {
     const auto count = std::ranges::count_if(pieces, has_words);
     const bool first = has_words(pieces.front()), last = has_words(pieces.back());
     if (count > 2 || (count == 2 && !(first && last)))
-      throw Error(
-          ErrorKind::kInput,
-          "words are shared by parts in the middle of the model; put the embedding first, or "
-          "set tied_embeddings of the lm_head to false");
+      throw Error(ErrorKind::kInput,
+                  "embedding weights are tied by parts in the middle of the model; put the "
+                  "embedding first, or set tied_embeddings of the lm_head to false");
     model_.tied_embeddings = first && last;
     model_.vocab_size = words;
   }

@@ -1,5 +1,6 @@
-// Cuts one large graph into those that stages of a pipeline, recomputation and gradient buckets
-// work with: wherever a single tensor is all that what follows needs of what came before.
+// Splits a large graph into the subgraphs that pipeline stages, activation checkpointing and
+// gradient buckets work with. A split is possible wherever later operators need only one tensor
+// from earlier ones.
 #pragma once
 
 #include <cstdint>
@@ -10,24 +11,24 @@
 
 namespace stepcast {
 
-/// Operators in a row that a graph may be cut before.
+/// A run of consecutive operators before which the graph may be split.
 struct Stretch {
   std::string name;
   std::uint32_t first_operator = 0;
   bool recomputes = false, frozen = false;  ///< as in OperatorGraph
 };
 
-/// In the order of the forward pass. The first stretch begins with the first operator. Stretches
-/// stay together where more than one tensor passes between them, where it is one that passes by, or
-/// where what makes it reads it in its backward pass; together they have the name of the last.
-/// Throws Error(kInput) where frozen and trained ones would stay together.
+/// Returns the subgraphs in forward order. The first stretch begins with the first operator.
+/// Stretches are merged if more than one tensor crosses between them, if the crossing tensor is a
+/// skip connection, or if its producer reads it in the backward pass. A merged subgraph has the
+/// name of its last stretch. Throws Error(kInput) if frozen and trained stretches would be merged.
 std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
                                      const std::vector<Stretch>& stretches);
 
 /// Returns the graph without those of its own weights that no operator reads.
 OperatorGraph without_unread_weights(OperatorGraph graph);
 
-/// Whether two graphs are the same but for names.
+/// Returns whether two graphs are identical except for names.
 bool are_alike(const OperatorGraph& one, const OperatorGraph& other);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// Layers whose MLP is many, of which every token passes through a few: a mixture of experts.
+// Mixture-of-experts (MoE) layers: each token is routed to a few of many MLPs.
 #pragma once
 
 #include <cstdint>
@@ -8,16 +8,16 @@ namespace stepcast {
 struct Experts {
   enum class Score : std::uint8_t { kSoftmax, kSigmoid };
 
-  std::int64_t count = 0;                   ///< 0: the model has none
+  std::int64_t count = 0;                   ///< 0: a dense model
   std::int64_t per_token = 0;               ///< the k of top-k
   std::int64_t ffn_hidden_size = 0;         ///< of one expert
-  std::int64_t shared_ffn_hidden_size = 0;  ///< of those that all tokens pass through, together
-  bool shared_gate = false;                 ///< each token weighs their result (Qwen2-MoE)
-  std::int64_t dense_layers = 0;            ///< the first layers have a single MLP
-  std::int64_t every = 1;  ///< of the layers behind them, every so many-th has experts
+  std::int64_t shared_ffn_hidden_size = 0;  ///< total width of the shared experts
+  bool shared_gate = false;  ///< a per-token gate scales the shared experts' output (Qwen2-MoE)
+  std::int64_t dense_layers = 0;  ///< number of dense layers at the start
+  std::int64_t every = 1;         ///< after those, one layer in this many is an MoE layer
   Score score = Score::kSoftmax;
-  bool balance_bias = false;  ///< of each expert: enters the choice, not the weights
-  /// Experts fall into groups, and those of a token lie in so many at the most.
+  bool balance_bias = false;  ///< per-expert bias that affects the selection, not the weights
+  /// Group-limited routing: the number of expert groups, and the most that one token may use.
   std::int64_t groups = 1, groups_per_token = 1;
 
   bool are_used() const { return count > 0; }

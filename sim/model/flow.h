@@ -1,5 +1,5 @@
-// What layers of images, sound and text hand to each other in a model that is made of parts: a
-// tensor, and what it holds of each sample.
+// The value that image, audio and text layers pass to each other in a composed model: a tensor and
+// its per-sample shape.
 #pragma once
 
 #include <cstdint>
@@ -8,12 +8,12 @@
 
 namespace stepcast {
 
-/// A batch of samples lies one sample behind the other. Of each, tokens are (positions, features),
-/// and planes are (features, height, width), as PyTorch lays out images (NCHW).
+/// The samples of a batch are stored consecutively. Per sample, tokens are (positions, features),
+/// and feature maps ("planes") are (features, height, width), as in PyTorch's NCHW layout.
 struct Flow {
   enum class Form : std::uint8_t { kTokens, kPlanes };
 
-  TensorId tensor = kNoTensor;  ///< kNoTensor: what samples come as, before any layer
+  TensorId tensor = kNoTensor;  ///< kNoTensor: the raw input samples, before any layer
   Form form = Form::kPlanes;
   std::int64_t features = 0;  ///< channels, or the width of a token
   std::int64_t height = 1, width = 1;
@@ -23,8 +23,8 @@ struct Flow {
   bool is_data() const { return tensor == kNoTensor; }
 };
 
-/// OperandRef::id of Source::kTokens: 0 are the ids of words, this are numbers that samples come as
-/// (pixels, sound), in the type of activations.
+/// OperandRef::id of Source::kTokens for raw sample values (pixels, audio), in the data type of
+/// activations. Id 0 selects the token IDs.
 inline constexpr std::uint32_t kSampleNumbers = 1;
 
 }  // namespace stepcast

@@ -100,9 +100,8 @@ void read_activation(Fields& fields, const std::string& type, Model& model) {
   else if (name.starts_with("gelu"))
     model.activation = Activation::kGelu;
   else
-    fields.reject_as_unsupported(key, "= \"" + name +
-                                          "\" is not modelled; known: silu in a gated "
-                                          "MLP, gelu, relu");
+    fields.reject_as_unsupported(
+        key, "= \"" + name + "\" is not modeled; known: silu in a gated MLP, gelu, relu");
 }
 
 void read_heads_and_vocabulary(Fields& fields, const std::string& type, Model& model) {
@@ -126,7 +125,7 @@ void read_opt(Fields& fields, Model& model) {
   model.linear_bias = model.qkv_bias = flag(fields, "enable_bias", true);
   if (size_named(fields, {"word_embed_proj_dim"}, model.hidden_size) != model.hidden_size)
     fields.reject_as_unsupported("word_embed_proj_dim",
-                                 "differs from hidden_size: projected embeddings are not modelled");
+                                 "differs from hidden_size: projected embeddings are not modeled");
 }
 
 /// Which heads a BERT has says the class that it is made for.
@@ -163,9 +162,9 @@ Model read_huggingface_model(Fields& fields) {
   if (family == std::end(kFamilies)) {
     std::string known;
     for (const Family& row : kFamilies) known += " " + std::string(row.model_type);
-    fields.reject_as_unsupported("model_type",
-                                 "= \"" + type + "\" is of no family that is read; known:" + known +
-                                     ". Write its sizes as models/README.md describes");
+    fields.reject_as_unsupported(
+        "model_type", "= \"" + type + "\" is not a supported model family; known:" + known +
+                          ". Write its sizes as models/README.md describes");
     return model;
   }
   model.name = name_of_model(fields, type);

@@ -31,12 +31,12 @@ void read_layers_with_experts(Fields& fields, Experts& experts) {
   experts.dense_layers = count(fields, "first_k_dense_replace", 0);
   experts.every = size_named(fields, {"interleave_moe_layer_step", "decoder_sparse_step"}, 1);
   if (size_named(fields, {"moe_layer_freq"}, 1) != 1)
-    fields.reject_as_unsupported("moe_layer_freq", "of more than 1 is not modelled");
+    fields.reject_as_unsupported("moe_layer_freq", "of more than 1 is not modeled");
   const auto exceptions = fields.value().member("mlp_only_layers");
   if (exceptions && !exceptions->elements().empty())
-    fields.reject_as_unsupported("mlp_only_layers", "= " + exceptions->excerpt() +
-                                                        ": single layers without experts are not "
-                                                        "modelled; leave it empty");
+    fields.reject_as_unsupported(
+        "mlp_only_layers", "= " + exceptions->excerpt() +
+                               ": single layers without experts are not modeled; leave it empty");
 }
 
 void read_huggingface_experts(Fields& fields, const std::string& type, Model& model) {
@@ -86,10 +86,10 @@ void check_layer_types(Fields& fields, std::int64_t period) {
   for (const JsonValue& type : types->elements())
     if ((type.as_string() == "full_attention") != (++layer % period == 0))
       return fields.reject_as_unsupported(
-          "layer_types", "lets other layers see all tokens than every one in " +
-                             std::to_string(period) +
-                             ", as this model_type is read; write its layers as models/README.md "
-                             "describes");
+          "layer_types",
+          "is supported only with full attention in one layer out of every " +
+              std::to_string(period) +
+              ", the pattern of this model_type; write its layers as models/README.md describes");
 }
 
 void read_layers_that_see_less(Fields& fields, const std::string& type, Model& model) {

@@ -10,15 +10,15 @@
 
 namespace stepcast {
 
-/// Families have their own names for one size, and null for one that is left to its default: the
-/// first of `names` that the file has a value for, or nothing.
+/// Returns the first of `names` that has a value in the file, or an empty view. Families use
+/// different names for the same size, and null for a default.
 std::string_view first_present(const Fields& fields, std::initializer_list<std::string_view> names);
 std::int64_t size_named(Fields& fields, std::initializer_list<std::string_view> names);
 std::int64_t size_named(Fields& fields, std::initializer_list<std::string_view> names,
                         std::int64_t otherwise);
 
-/// Latent attention, experts, and layers that see a part of the tokens. Call when the model's other
-/// sizes are known.
+/// Reads latent attention, experts and local attention layers. Call it after the model's other
+/// sizes have been read.
 void read_huggingface_layers(Fields& fields, const std::string& type, Model& model);
 
 }  // namespace stepcast

@@ -1,4 +1,5 @@
-// Attention whose queries, keys and values are made from short vectors (DeepSeek-V2, section 2.1).
+// Multi-head latent attention (MLA): queries, keys and values are projected from low-rank latent
+// vectors (DeepSeek-V2, section 2.1).
 #pragma once
 
 #include <cstdint>
@@ -6,10 +7,10 @@
 namespace stepcast {
 
 struct LatentAttention {
-  std::int64_t query_rank = 0;       ///< 0: queries are made from the hidden state itself
+  std::int64_t query_rank = 0;       ///< 0: queries are projected directly from the hidden state
   std::int64_t key_value_rank = 0;   ///< 0: the model has ordinary attention
-  std::int64_t head_dim = 0;         ///< of queries and keys, without what turns with the position
-  std::int64_t rotary_head_dim = 0;  ///< of that; all heads share the key's
+  std::int64_t head_dim = 0;         ///< query and key elements per head without RoPE
+  std::int64_t rotary_head_dim = 0;  ///< elements with RoPE; all heads share those of the key
   std::int64_t value_head_dim = 0;
 
   bool is_used() const { return key_value_rank > 0; }

@@ -88,7 +88,7 @@ ParameterCount count_parameters(const Model& model) {
   if (estimate > kMaxParameters)
     throw Error(ErrorKind::kInput, "model " + model.name + " has " + number_text(estimate, 3) +
                                        " parameters; at most " + number_text(kMaxParameters, 3) +
-                                       " are handled: check its sizes");
+                                       " are supported: check its sizes");
   ParameterCount count{.embedding = parameters_of<std::int64_t>(graphs, 0),
                        .per_layer = parameters_of<std::int64_t>(graphs, 1),
                        .head = parameters_of<std::int64_t>(graphs, graphs.size() - 1)};

@@ -51,7 +51,7 @@ LayerRun read_run(const JsonValue& value, const Model& model, Problems& problems
     fields.reject("num_kv_heads",
                   "= " + std::to_string(run.num_kv_heads) +
                       " must be num_heads = " + std::to_string(run.num_heads) +
-                      ": latent attention makes keys and values for every head; leave it out");
+                      ": latent attention computes keys and values for every head; leave it out");
   else if (run.num_heads % run.num_kv_heads != 0)
     fields.reject(fields.has("num_kv_heads") ? "num_kv_heads" : "num_heads",
                   ": num_kv_heads = " + std::to_string(run.num_kv_heads) +
@@ -61,7 +61,7 @@ LayerRun read_run(const JsonValue& value, const Model& model, Problems& problems
                   "= false leaves nothing of a layer without attention; leave the layer out");
   if ((run.window > 0 || run.chunk > 0) && !model.causal)
     fields.reject(run.window > 0 ? "sliding_window" : "attention_chunk_size",
-                  "is of tokens that see those before them only; set causal of the model to true");
+                  "requires causal attention; set causal of the model to true");
   if (run.window > 0 && run.chunk > 0)
     fields.reject("sliding_window", "contradicts attention_chunk_size; give one of them");
   fields.finish();
@@ -232,7 +232,7 @@ constexpr FieldRow<Model> kModelFields[] = {
                                                 "Inner width of all shared experts together")
         .range(0, kMaxWidth),
     moe_field<&Experts::shared_gate>("moe_shared_expert_gate",
-                                     "A gate weighs the result of the shared experts"),
+                                     "A gate scales the output of the shared experts"),
     moe_field<&Experts::dense_layers>("first_k_dense_replace",
                                       "Dense layers before the first MoE layer")
         .range(0, kMaxLayers),
@@ -300,29 +300,26 @@ void check_experts(Fields& fields, const Model& model) {
                       " layers with experts; lower it, or set num_experts to 0");
   if (e.shared_gate && e.shared_ffn_hidden_size == 0)
     fields.reject("moe_shared_expert_gate",
-                  "= true weighs shared experts; give "
-                  "moe_shared_expert_intermediate_size");
+                  "= true requires shared experts; give moe_shared_expert_intermediate_size");
 }
 
 void check_latent(Fields& fields, const Model& model) {
   const LatentAttention& latent = model.latent_attention;
   if (model.num_kv_heads != model.num_heads)
-    fields.reject("num_kv_heads", "= " + std::to_string(model.num_kv_heads) +
-                                      ": latent attention makes keys and "
-                                      "values for each of num_heads = " +
-                                      std::to_string(model.num_heads) + "; leave it out");
+    fields.reject("num_kv_heads",
+                  "= " + std::to_string(model.num_kv_heads) +
+                      ": latent attention computes keys and values for each of num_heads = " +
+                      std::to_string(model.num_heads) + "; leave it out");
   if (latent.rotary_head_dim % 2 != 0)
     fields.reject("qk_rope_head_dim", "= " + std::to_string(latent.rotary_head_dim) +
-                                          " must be even: rotary positions turn pairs");
+                                          " must be even: RoPE rotates pairs of elements");
   if (model.position_embedding != PositionEmbedding::kRotary)
     fields.reject("kv_lora_rank",
-                  "is of latent attention, which has rotary "
-                  "positions; set position_embedding to "
-                  "\"rotary\"");
+                  "selects latent attention, which requires rotary positions; set "
+                  "position_embedding to \"rotary\"");
   if (model.qk_norm != QkNorm::kNone)
     fields.reject("qk_norm",
-                  "is of ordinary attention; latent attention has "
-                  "norms of its own: leave it out");
+                  "does not apply to latent attention, which has its own norms; remove it");
 }
 
 }  // namespace
@@ -351,8 +348,8 @@ void check_layer_fields(Fields& fields, const Model& model) {
                                       heads + " (" + divisors_text(model.num_heads) + ")");
   if (model.position_embedding == PositionEmbedding::kRotary && model.head_dim % 2 != 0)
     fields.reject("head_dim", "= " + std::to_string(model.head_dim) +
-                                  " must be even: rotary position embedding turns pairs; change "
-                                  "head_dim or position_embedding");
+                                  " must be even: rotary position embedding rotates pairs of "
+                                  "elements; change head_dim or position_embedding");
   if (model.activation == Activation::kSwiglu && !model.gated_mlp)
     fields.reject("gated_mlp",
                   "= false contradicts activation = \"swiglu\", which is gated; leave "
@@ -363,8 +360,7 @@ void check_layer_fields(Fields& fields, const Model& model) {
                   "\"layer_norm\"");
   if (model.post_norms && model.linear_bias)
     fields.reject("post_norms",
-                  "= true behind layers with a bias is not modelled; set linear_bias "
-                  "to false");
+                  "= true is not supported after layers with a bias; set linear_bias to false");
 }
 
 std::string_view name_of(Norm norm) { return kNormNames[static_cast<std::size_t>(norm)]; }

@@ -29,7 +29,7 @@ void check_head(Fields& fields, const Model& model) {
     fields.reject("nsp_head", "= true reads the pooler's output; set pooler to true as well");
   if (model.causal && (model.pooler || model.mlm_head))
     fields.reject(model.pooler ? "pooler" : "mlm_head",
-                  "= true belongs to a bidirectional model; set causal to false, or leave it out");
+                  "= true requires a bidirectional model; set causal to false, or leave it out");
 }
 
 /// A model file of ours.

@@ -10,14 +10,14 @@ constexpr Optimizer kTable[] = {
     {"adamw", KernelKind::kAdam, 2, 1e-3,
      "Adam with decoupled weight decay, of the same cost [Loshchilov and Hutter 2019]"},
     {"adam_8bit", KernelKind::kAdam8Bit, 0, 1e-3,
-     "Adam with moments of a byte each, and a scale for every 256 [Dettmers et al. 2022]"},
+     "Adam with 8-bit moments and a scale per 256 elements [Dettmers et al. 2022]"},
     {"adafactor", KernelKind::kFactorDirection, 0, 1e-2,
-     "of second moments only the sums of rows and columns [Shazeer and Stern 2018]"},
+     "second moments factored into row and column sums [Shazeer and Stern 2018]"},
     {"muon", KernelKind::kMomentum, 0, 1e-3,
-     "momentum of the layers' matrices, made orthogonal; all else is Adam's [Jordan et al. 2024]"},
+     "orthogonalized momentum for the layers' matrices, Adam for the rest [Jordan et al. 2024]"},
     {"lamb", KernelKind::kLambDirection, 2, 1e-2,
-     "Adam's direction, as long as each tensor is large: for large batches [You et al. 2020]"},
-    {"sgd", KernelKind::kSgd, 1, 1e-1, "gradient descent with momentum, as torch.optim.SGD's"},
+     "Adam with a per-tensor trust ratio, for large batches [You et al. 2020]"},
+    {"sgd", KernelKind::kSgd, 1, 1e-1, "SGD with momentum, as in torch.optim.SGD"},
 };
 
 }  // namespace

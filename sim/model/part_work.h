@@ -10,12 +10,12 @@
 namespace stepcast {
 
 struct PartWork {
-  Flops forward{};      ///< of one sequence, as forward_flops_per_sequence() counts
-  bool frozen = false;  ///< the model says so (OperatorGraph::frozen)
+  Flops forward{};      ///< per sequence, as in forward_flops_per_sequence()
+  bool frozen = false;  ///< frozen by the model (OperatorGraph::frozen)
   bool has_weights = false;
 };
 
-/// In the order of the forward pass: embedding, layers, head, or the pieces of a composition.
+/// Returns the work in forward order: embedding, layers and head, or the pieces of a composition.
 std::vector<PartWork> work_of_parts(const Model& model, std::int64_t seq_len);
 
 }  // namespace stepcast

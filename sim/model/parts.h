@@ -1,5 +1,5 @@
-// A model as a list of parts: what lowering cuts into stages, and what parameters and FLOPs are
-// read off. A new kind of layer is a graph (layers/) and a row of parts_of().
+// A model as a list of parts. Lowering assigns them to pipeline stages, and parameters and FLOPs
+// are counted from them. A new kind of layer needs a graph (layers/) and a row in parts_of().
 #pragma once
 
 #include <cstdint>
@@ -11,41 +11,42 @@
 
 namespace stepcast {
 
-/// What one rank computes of a part.
+/// Builds the graph that one rank computes for a part.
 using PartGraph = std::function<OperatorGraph(const LocalShape&)>;
 
 struct ModelParts {
-  /// Layers of one kind in a row, or what stands before or behind all layers.
+  /// Consecutive layers of one kind, or the part before or after all layers.
   struct Run {
     std::uint32_t kind = 0;
     std::int64_t count = 1;
   };
 
   std::vector<PartGraph> kinds;
-  /// In the order of the forward pass. The first one begins with token ids and the last one ends in
-  /// the loss; those between take and give (local_tokens, H), and are the layers.
+  /// In forward order. The first run reads token IDs and the last ends in the loss. Those in
+  /// between are the layers, with input and output (local_tokens, H).
   std::vector<Run> runs;
 
-  /// The kind of every part, one by one.
+  /// Returns the kind of every part, in forward order.
   std::vector<std::uint32_t> in_order() const;
 };
 
-/// Whether the last part reads the word embedding as well.
+/// Returns whether the last part also reads the word embedding.
 inline bool ends_share_words(const Model& model) {
   return model.tied_embeddings || model.more_predictions > 0;
 }
 
-/// Embedding, layers of each kind, head. Keeps a reference to `model`.
+/// Returns the embedding, the layers of each kind and the head. Keeps a reference to `model`.
 ModelParts parts_of(const Model& model);
 
-/// Of those that one token passes through: of experts, as many as it has. All else counts.
+/// Returns the number of parameters that are active per token: all except the experts that the
+/// token is not routed to.
 std::int64_t active_parameters(const Model& model);
 
-/// The model as layers of that kind have it.
+/// Returns the model with the settings of that kind of layer.
 Model as_layer(const Model& model, const LayerKind& kind);
-/// The kinds of layers that the model has; one where all are alike.
+/// Returns the model's kinds of layers; a single one if all layers are identical.
 std::vector<LayerKind> layer_kinds(const Model& model);
-/// Transformer layers that are alike, in a transformer or in any part of a composed model.
+/// A set of identical transformer layers, in a transformer or in any part of a composed model.
 struct LayerType {
   Model model;  ///< as_layer()
   LayerKind kind;
@@ -64,7 +65,7 @@ struct LanguageHead {
 };
 std::optional<LanguageHead> head_of(const Model& model);
 
-/// The model with so many layers, all of that kind.
+/// Returns the model with `count` layers, all of that kind.
 Model with_layers(const Model& model, const LayerKind& kind, std::int64_t count);
 
 }  // namespace stepcast

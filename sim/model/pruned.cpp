@@ -21,8 +21,8 @@ Model pruned(const Model& model, const Remaining& left) {
       model.latent_attention.is_used())
     throw Error(ErrorKind::kUnsupported,
                 model.name +
-                    " has layers of several kinds, experts, latent attention or parts, of "
-                    "which nothing can be taken away here; change its file by hand");
+                    " has layers of several kinds, experts, latent attention or parts, for which "
+                    "pruning is not supported; change its file by hand");
   Model less = model;
   take_away("--layers", left.layers, less.num_layers);
   take_away("--heads", left.heads, less.num_heads);
@@ -37,10 +37,9 @@ Model pruned(const Model& model, const Remaining& left) {
                 "--heads " + std::to_string(less.num_heads) + " must be a multiple of the " +
                     std::to_string(less.num_kv_heads) + " key-value heads; change one of them");
   if (count_parameters(less).total == count_parameters(model).total)
-    throw Error(ErrorKind::kUsage,
-                "nothing is taken away from " + model.name +
-                    "; say what is to be left: --layers, --heads, --kv-heads, --hidden-size or "
-                    "--ffn-hidden-size");
+    throw Error(ErrorKind::kUsage, "nothing is pruned from " + model.name +
+                                       "; specify the remaining size: --layers, --heads, "
+                                       "--kv-heads, --hidden-size or --ffn-hidden-size");
   std::string size = parameters_text(count_parameters(less).total);  // "4.54 B parameters"
   size = size.substr(0, size.rfind(' '));
   std::erase(size, ' ');

@@ -1,5 +1,5 @@
-// A smaller model of the same kind: structured pruning takes away layers, heads and widths, and
-// what is left is a dense model like any other.
+// Structured pruning: removes layers, heads and width from a model. The result is an ordinary dense
+// model.
 #pragma once
 
 #include <cstdint>
@@ -8,14 +8,15 @@
 
 namespace stepcast {
 
-/// What is to be left; 0: as many as there are.
+/// The sizes after pruning; 0 keeps the model's size.
 struct Remaining {
   std::int64_t layers = 0, heads = 0, kv_heads = 0, hidden_size = 0, ffn_hidden_size = 0;
 };
 
-/// Called "4.54B of Llama 3 8B". Heads keep their size. Throws Error(kUsage) for more than the
-/// model has, for query heads that don't share out among the key heads, and where nothing is taken
-/// away; kUnsupported for layers of several kinds, and models made of parts.
+/// Returns the pruned model, named like "4.54B of Llama 3 8B". The head size is unchanged. Throws
+/// Error(kUsage) if a size exceeds the model's, if the KV heads do not divide the query heads, or
+/// if nothing is pruned. Throws Error(kUnsupported) for several kinds of layers and for composed
+/// models.
 Model pruned(const Model& model, const Remaining& left);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// What the tasks of a model (composition.h) make of a step: which microbatch is for which one, what
-// it passes through, and how long its texts are.
+// Multi-task training (composition.h): the task of each microbatch, the operators that it runs, and
+// its sequence length.
 #pragma once
 
 #include <cstdint>
@@ -17,15 +17,15 @@ std::span<const Task> tasks_of(const Model& model);
 /// of all tasks.
 OperatorGraph head_of_task(const Task& task, const OperatorGraph& head);
 
-/// Deals out `count` microbatches or sites by the shares, and returns the task of one of them.
-/// Tasks have them one after the other, the first task the last ones, so that a sample keeps its
-/// task whatever the number of replicas is.
+/// Assigns `count` microbatches or sites to tasks by their shares, and returns the task of
+/// `number`. Each task gets a contiguous range, the first task the last one, so that a sample's
+/// task does not depend on the number of replicas.
 std::uint32_t task_of(const Model& model, std::int64_t number, std::int64_t count);
 
 /// Returns the numbers of the microbatches in the order in which they run. The last one stays last.
 std::vector<std::uint32_t> drawn_order(std::uint64_t seed, std::uint32_t microbatches);
 
-/// Returns the tokens of a sequence in the mean over the tasks; `seq_len` is the training's.
+/// Returns the average sequence length over the tasks; `seq_len` is the training's.
 double mean_seq_len(const Model& model, std::int64_t seq_len);
 
 }  // namespace stepcast

@@ -10,11 +10,11 @@ namespace {
 
 constexpr Compressor kCompressors[] = {
     {"top_k", true, "the largest elements only, as indices and values [Lin et al. 2018]"},
-    {"int8", true, "a byte for each element, and a scale for every 256"},
-    {"sign", false, "a bit for each element, in two rounds [Karimireddy et al. 2019]"},
+    {"int8", true, "int8 quantization with a scale per 256 elements"},
+    {"sign", false, "one sign bit per element, in two rounds [Karimireddy et al. 2019]"},
     {"one_bit_adam", false,
-     "signs of Adam's first moment, once its second one stands still [Tang et al. 2021]"},
-    {"power_sgd", false, "each matrix as the product of two thin ones [Vogels et al. 2019]"},
+     "signs of Adam's first moment, after the second moment is frozen [Tang et al. 2021]"},
+    {"power_sgd", false, "low-rank factorization of each matrix [Vogels et al. 2019]"},
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
-// Ways to send gradients smaller than they are, as a table. What a way runs and keeps is
-// lowering/replicas/compressed_sum.cpp's.
+// The table of gradient compression methods. Their ops and buffers are defined in
+// lowering/replicas/compressed_sum.cpp.
 #pragma once
 
 #include <span>
@@ -11,8 +11,8 @@ namespace stepcast {
 
 /// A row of the table.
 struct Compressor {
-  std::string_view name;  ///< what gradient_compression.method says
-  /// Every rank gets what all others send, so that bytes grow with the ranks; else sums travel.
+  std::string_view name;  ///< the value of gradient_compression.method
+  /// The method all-gathers, so its traffic grows with the number of ranks. Otherwise it reduces.
   bool gathers = false;
   std::string_view description;
 };
@@ -21,8 +21,8 @@ std::span<const Compressor> compressor_table();
 /// Throws Error(kInput) listing the names that exist.
 const Compressor& find_compressor(std::string_view name);
 
-/// Bytes that a rank receives for each that a ring of fp32 sums brings it, among so many ranks:
-/// above 1 the method can't pay. 1 without compression.
+/// Returns the bytes that a rank receives, relative to an fp32 ring all-reduce over `ranks` ranks.
+/// Above 1 the method cannot pay off. Returns 1 without compression.
 double traffic_beside_a_ring(const GradientCompression& compression, std::int64_t ranks);
 
 }  // namespace stepcast

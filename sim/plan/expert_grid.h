@@ -1,7 +1,6 @@
-// Experts lie on a second grid over the ranks of a stage: etp * ep * edp = tp * cp * dp, of each
-// site (Megatron-LM's parallel_state.py). Numbered as tp, then cp, then dp rises, ranks next to
-// each other share out an expert, such groups share out all experts, and what follows trains the
-// same ones again.
+// Experts use a second process grid over the ranks of a stage: etp * ep * edp = tp * cp * dp, per
+// site (Megatron-LM's parallel_state.py). With ranks ordered by tp, then cp, then dp, adjacent
+// ranks shard one expert, ep such groups hold all experts, and the following ranks replicate them.
 #pragma once
 
 #include "sim/plan/rank_grid.h"
@@ -12,12 +11,12 @@ struct ExpertGrid {
   /// The plan must have passed check_experts().
   explicit ExpertGrid(const Plan& plan);
 
-  std::int64_t tensor_ranks = 1;  ///< etp: share out each expert
-  std::int64_t ranks = 1;         ///< ep: share out the experts
-  std::int64_t copies = 1;        ///< edp: train the same weights of experts
-  std::int64_t sharers = 1;       ///< of `copies`, those in one shard group
-  std::int64_t near = 1;          ///< of `ranks`, those on one node (ExpertPlan::node_gpus)
-  /// Else experts lie as all other weights do.
+  std::int64_t tensor_ranks = 1;  ///< etp: ranks that shard each expert
+  std::int64_t ranks = 1;         ///< ep: ranks that partition the experts
+  std::int64_t copies = 1;        ///< edp: replicas of each expert
+  std::int64_t sharers = 1;       ///< the number of `copies` in one shard group
+  std::int64_t near = 1;          ///< the number of `ranks` on one node (ExpertPlan::node_gpus)
+  /// If false, experts are placed like all other weights.
   bool is_own = false;
 
   struct Place {

@@ -56,9 +56,11 @@ ExpertLoad read_expert_load(const JsonValue& value, Problems& problems) {
   if (const auto tokens = fields.child("tokens")) {
     for (const char* const key : {"skew", "seed"})
       if (fields.has(key))
-        fields.reject(key, "is for shares that are drawn, and tokens say them; leave one out");
+        fields.reject(key,
+                      "applies to a randomly sampled load, but tokens gives the load explicitly; "
+                      "remove one of them");
     if (!tokens->is_array() || tokens->elements().empty())
-      fields.reject("tokens", "must be a list: how many tokens came to each expert");
+      fields.reject("tokens", "must be a list with the number of tokens routed to each expert");
     else
       for (const JsonValue& one : tokens->elements()) {
         const auto count = one.as_number();
@@ -67,7 +69,7 @@ ExpertLoad read_expert_load(const JsonValue& value, Problems& problems) {
         load.tokens.push_back(count.value_or(1));
       }
     if (!load.tokens.empty() && sum_of(load.tokens) <= 0)
-      fields.reject("tokens", "are all 0; give those of a step");
+      fields.reject("tokens", "are all 0; give the token counts of one step");
   } else {
     load.skew = fields.number("skew", {.min = 0, .max = 1000});
     load.seed = fields.integer("seed", {.min = 0, .max = 1'000'000'000}, 0);
@@ -104,25 +106,25 @@ std::vector<Problem> check_expert_load(const ExpertLoad* load, const Experts& ex
     return {{.path = std::string("training.expert_load") + field, .message = std::move(message)}};
   };
   if (!experts.are_used())
-    return refuse("is for a mixture of experts, and the model has none; leave it out");
+    return refuse("requires an MoE model, but the model has no experts; remove it");
   if (plan.capacity_factor > 0)
     return refuse(
-        "changes nothing with plan.capacity_factor = " + number_text(plan.capacity_factor, 6) +
-        ", under which all experts compute as many rows; leave one of them out");
+        "has no effect with plan.capacity_factor = " + number_text(plan.capacity_factor, 6) +
+        ", which pads all experts to the same size; remove one of them");
   const auto counted = static_cast<std::int64_t>(load->tokens.size());
   if (counted > 0 && counted != experts.count)
-    return refuse(": " + std::to_string(counted) +
-                      " numbers must be as many as the model has experts, " +
-                      std::to_string(experts.count),
+    return refuse("has " + std::to_string(counted) +
+                      " entries, but it must have one per expert: " + std::to_string(experts.count),
                   ".tokens");
   // A token goes to an expert once.
   const double most =
       static_cast<double>(experts.count) / static_cast<double>(experts.per_token) - 1;
   if (load->skew > most)
-    return refuse("= " + number_text(load->skew, 6) +
-                      " must be at most num_experts / experts_per_token - 1 = " +
-                      number_text(most, 6) + ": then the fullest expert gets every token",
-                  ".skew");
+    return refuse(
+        "= " + number_text(load->skew, 6) +
+            " must be at most num_experts / experts_per_token - 1 = " + number_text(most, 6) +
+            ": at that value the most loaded expert gets every token",
+        ".skew");
   return {};
 }
 

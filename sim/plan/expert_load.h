@@ -1,5 +1,5 @@
-// How many tokens come to which expert. Experts never get as much, and the rank with the fullest of
-// them keeps all others waiting.
+// The number of tokens routed to each expert. The load is never perfectly balanced, and all ranks
+// wait for the most loaded one.
 #pragma once
 
 #include <cstdint>
@@ -12,26 +12,26 @@
 namespace stepcast {
 
 struct ExpertLoad {
-  /// Of the fullest expert: how much more than the mean it gets, over the mean (MaxVio of Wang et
-  /// al. 2024, Auxiliary-Loss-Free Load Balancing Strategy for Mixture-of-Experts). Shares are
-  /// drawn from the seed.
+  /// (max load - mean load) / mean load over the experts (MaxVio of Wang et al. 2024,
+  /// Auxiliary-Loss-Free Load Balancing Strategy for Mixture-of-Experts). The shares are sampled
+  /// from `seed`.
   double skew = 0;
   std::int64_t seed = 0;
-  std::vector<double> tokens = {};  ///< of each expert, as counted; instead of what is drawn
+  std::vector<double> tokens = {};  ///< measured count per expert; replaces the sampled load
 };
 
 /// Reads {"skew": 0.7, "seed": 1} or {"tokens": [...]}.
 ExpertLoad read_expert_load(const JsonValue& value, Problems& problems);
 
-/// What each of `experts` gets, over what each would get if they all got as much: 1 in the mean.
-/// Drawn shares have a log-normal distribution. The load has passed check_expert_load().
+/// Returns the load of each expert relative to a balanced load, so the average is 1. Sampled shares
+/// are log-normal. The load must have passed check_expert_load().
 std::vector<double> expert_shares(const ExpertLoad& load, std::int64_t experts);
 
-/// The same of the fullest of `ranks` that have as many experts each, in their order. 1 without a
-/// load.
+/// Returns the relative load of the most loaded of `ranks` ranks, which hold equal, contiguous
+/// ranges of experts. Returns 1 if `load` is null.
 double fullest_rank(const ExpertLoad* load, std::int64_t experts, std::int64_t ranks);
 
-/// Why the load does not fit the model or its plan; nothing without a load.
+/// Returns the conflicts of the load with the model or the plan; none if `load` is null.
 std::vector<Problem> check_expert_load(const ExpertLoad* load, const Experts& experts,
                                        const ExpertPlan& plan);
 

@@ -137,13 +137,13 @@ std::int64_t exchanges_to_all(const GossipGraph& graph, std::int64_t sites,
 std::span<const GossipGraph> gossip_graph_table() {
   static const GossipGraph kGraphs[] = {
       {"one_peer_exponential", one_peer_exponential, false,
-       "one peer an exchange, 1, 2, 4, ... places on by turns [Ying et al. 2021]"},
+       "one peer per exchange, cycling through offsets 1, 2, 4, ... [Ying et al. 2021]"},
       {"there_and_back_exponential", there_and_back_exponential, false,
-       "the same on both sides by turns: what SGP's script does [Assran et al. 2019]"},
-      {"exponential", all_exponential, false, "all peers 1, 2, 4, ... places on at once"},
-      {"ring", ring, false, "both neighbours on a ring (D-PSGD) [Lian et al. 2017]"},
-      {"torus", torus, true, "the four neighbours on a torus of q x q sites"},
-      {"complete", complete, false, "everybody, by messages: for few sites"},
+       "one peer per exchange, at offsets +-1, 2, 4, ..., as in SGP's script [Assran et al. 2019]"},
+      {"exponential", all_exponential, false, "all peers at offsets 1, 2, 4, ... at once"},
+      {"ring", ring, false, "both neighbors on a ring (D-PSGD) [Lian et al. 2017]"},
+      {"torus", torus, true, "the four neighbors on a torus of q x q sites"},
+      {"complete", complete, false, "all other sites, point to point; for few sites"},
   };
   return kGraphs;
 }

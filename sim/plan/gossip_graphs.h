@@ -1,6 +1,6 @@
-// Who mixes weights with whom, as a table. All graphs look alike from every site: a neighbour is so
-// many places away, on a ring of all sites or on a torus of q x q. So one eigenvalue for each
-// frequency says how fast sites agree.
+// The table of gossip graphs, which define the sites that average weights with each other. All
+// graphs are symmetric: a neighbor is at a fixed offset on a ring of all sites or on a q x q torus.
+// One eigenvalue per frequency therefore gives the rate of convergence.
 #pragma once
 
 #include <cstdint>
@@ -14,17 +14,18 @@
 
 namespace stepcast {
 
-/// Where a site sends; it receives from as far on the other side.
+/// The offset that a site sends to. It receives from the opposite offset.
 struct GossipPeer {
   std::int64_t down = 0;   ///< rows of a torus; 0 on a ring
-  std::int64_t right = 0;  ///< places in the row, which ends where it begins
+  std::int64_t right = 0;  ///< columns; a row wraps around
   bool operator==(const GossipPeer&) const = default;
 };
 
 /// A row of the table.
 struct GossipGraph {
   std::string_view name;
-  /// The peers of each exchange, by turns; the same for ever where there is one turn.
+  /// Returns the peers of successive exchanges, which repeat cyclically. A static graph has one
+  /// turn.
   std::function<std::vector<std::vector<GossipPeer>>(std::int64_t sites)> turns;
   bool torus = false;  ///< the number of sites is a square
   std::string_view description;
@@ -36,19 +37,19 @@ const GossipGraph& find_gossip_graph(std::string_view name);
 /// Returns the row that the rule names, or the graph of its distances.
 GossipGraph gossip_graph_of(const BetweenSites& rule);
 
-/// The peers that a site has at some time, each once.
+/// Returns the distinct peers of a site over all turns.
 std::vector<GossipPeer> all_peers(const GossipGraph& graph, std::int64_t sites);
-/// The site that `site` sends to, or with `back` the one that it receives from.
+/// Returns the site that `site` sends to or, with `back`, receives from.
 std::int64_t site_at(const GossipGraph& graph, std::int64_t sites, std::int64_t site,
                      const GossipPeer& peer, bool back = false);
 
-/// How sites that take the mean with their neighbours come to agree.
+/// How fast sites converge when they average with their neighbors.
 struct GossipSpeed {
-  /// What is left of a disagreement after an exchange, at the worst: the second largest eigenvalue
-  /// of the mixing matrix, or where peers change by turns the geometric mean over them. 1 minus it
-  /// is the spectral gap.
+  /// The worst-case fraction of a disagreement that remains after an exchange: the second largest
+  /// eigenvalue of the mixing matrix, or the geometric mean over the turns of a time-varying graph.
+  /// The spectral gap is 1 minus this value.
   double left = 0;
-  /// Exchanges until every site has heard of every other one.
+  /// Number of exchanges until information from every site has reached every other site.
   std::int64_t exchanges_to_all = 0;
 };
 GossipSpeed gossip_speed(const GossipGraph& graph, std::int64_t sites);

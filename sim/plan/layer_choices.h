@@ -1,5 +1,5 @@
-// What a plan says about the inside of a layer: how ranks that share it exchange its tensors, and
-// which of them the backward pass makes again instead of keeping them.
+// A plan's choices within a layer: how the ranks that shard it exchange tensors, and which
+// activations the backward pass recomputes instead of saving.
 #pragma once
 
 #include <cstdint>
@@ -12,21 +12,20 @@
 
 namespace stepcast {
 
-/// How ranks that share sequences (Plan::cp) come to the keys and values of the others.
+/// How context-parallel ranks (Plan::cp) obtain each other's keys and values.
 enum class ContextExchange : std::uint8_t {
-  kAllGather,  ///< all of them before attention [Llama Team 2024, section 3.3.2]
-  kRing,       ///< they go round, one rank further with each step of attention [Liu et al. 2023]
+  kAllGather,  ///< all-gather before attention [Llama Team 2024, section 3.3.2]
+  kRing,       ///< ring attention: one hop per attention step [Liu et al. 2023]
   kUlysses,    ///< each rank gets all tokens of some heads [Jacobs et al. 2023]
-  kTwoLevel,   ///< heads among neighbours (Plan::cp_heads), a ring of such groups
+  kTwoLevel,   ///< Ulysses among neighbors (Plan::cp_heads), and a ring of such groups
 };
 
-/// Which collectives of tensor-parallel ranks run beside products. Each does what those before it
-/// do, too.
+/// Which tensor-parallel collectives overlap with GEMMs. Each level includes the previous ones.
 enum class TensorOverlap : std::uint8_t {
   kNone,
-  kBulk,       ///< backward: whole collectives beside whole products
-  kPipelined,  ///< forward: outputs are reduced in parts, each beside the product of the next
-  kRing,       ///< inputs go round in parts, each beside the product of the one before
+  kBulk,       ///< backward: whole collectives overlap with whole GEMMs
+  kPipelined,  ///< forward: each output chunk is reduced during the next chunk's GEMM
+  kRing,       ///< input chunks move along a ring, each during the previous chunk's GEMM
 };
 
 enum class Recompute : std::uint8_t {
@@ -35,26 +34,27 @@ enum class Recompute : std::uint8_t {
   kFull,        ///< every layer from its input
   kModules,     ///< some modules of every layer
   kBlock,       ///< the first layers of every chunk from their inputs, the others not at all
-  kToFit,       ///< as kBlock, of as few layers as fit in memory; a scenario settles it
-  kByOperator,  ///< of every layer what is cheap, and every second product (torchtitan)
-  kEvery,       ///< one layer in so many from its input, the others not at all
-  kUniform,     ///< groups of so many layers, each from the input of its first one (Megatron-LM)
+  kToFit,       ///< kBlock with the fewest layers that fit in memory; the scenario resolves it
+  kByOperator,  ///< the cheap operators and every second GEMM of each layer (torchtitan)
+  kEvery,       ///< every Nth layer from its input, the others not at all
+  kUniform,     ///< groups of N layers, each from the input of its first layer (Megatron-LM)
 };
 
-/// Parts of a layer, by the names of Megatron-LM's --recompute-modules.
+/// Modules of a layer, named as in Megatron-LM's --recompute-modules.
 enum class LayerModule : std::uint8_t { kCoreAttention, kMlp, kNorm };
 inline constexpr int kNumLayerModules = 3;
 
-/// What Recompute leaves open.
+/// The parameters of a Recompute mode.
 struct RecomputeDetail {
   EnumSet<LayerModule> modules = {};  ///< kModules
-  std::int64_t layers = 1;            ///< kBlock, kEvery, kUniform: of a chunk
-  Bytes budget{0};  ///< kToFit: what a rank may take of its GPU; 0: as much as there is
+  std::int64_t layers = 1;            ///< kBlock, kEvery, kUniform: N, counted within a chunk
+  Bytes budget{0};                    ///< kToFit: GPU memory that a rank may use; 0: all of it
 
   bool operator==(const RecomputeDetail&) const = default;
 };
 
-/// As plans spell them; those with a number or a size begin what recompute_text() says.
+/// Returns the name that plans use. For modes with a number or a size, it is the first word of
+/// recompute_text().
 constexpr std::string_view name_of(Recompute recompute) {
   constexpr std::string_view kNames[] = {"none",   "selective",   "full",  "modules", "first",
                                          "to_fit", "by_operator", "every", "uniform"};
@@ -73,7 +73,7 @@ constexpr std::string_view name_of(LayerModule module) {
   return kNames[static_cast<std::size_t>(module)];
 }
 
-/// Whether it runs whole layers again, but not all of them alike.
+/// Returns whether the mode recomputes whole layers but does not treat all layers the same.
 constexpr bool differs_by_layer(Recompute recompute) {
   return recompute == Recompute::kBlock || recompute == Recompute::kEvery ||
          recompute == Recompute::kUniform;
@@ -85,9 +85,9 @@ struct RecomputeChoice {
 };
 /// "none", "selective", "full", "mlp+layernorm", "first 2", "every 2", "to_fit", "to_fit 70 GiB".
 std::string recompute_text(Recompute recompute, const RecomputeDetail& detail);
-/// What that text means; nothing where it is none of these.
+/// Parses the output of recompute_text(). Returns nothing for any other text.
 std::optional<RecomputeChoice> read_recompute(std::string_view text);
-/// All that may be written, for messages.
+/// Returns the accepted forms, for error messages.
 std::string recompute_forms();
 
 }  // namespace stepcast

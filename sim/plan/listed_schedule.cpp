@@ -120,9 +120,10 @@ class Checker {
       listed_.splits_backward |= at(place).what == 'I' || at(place).what == 'W';
     });
     if (listed_.num_parts % num_stages() != 0)
-      return add("has " + std::to_string(listed_.num_parts) + " parts of the model in " +
-                 std::to_string(num_stages()) +
-                 " rows; every row is a stage, and all have equally many parts");
+      return add(
+          "has " + std::to_string(listed_.num_parts) + " virtual stages in " +
+          std::to_string(num_stages()) +
+          " rows; each row is a pipeline rank, and all need the same number of virtual stages");
     std::optional<Place> misplaced;
     for (const bool turns_back : {listed_.num_parts == 2 * num_stages(), false}) {
       listed_.turns_back = turns_back;
@@ -134,14 +135,15 @@ class Checker {
     }
     add(*misplaced, "belongs to row " +
                         std::to_string(listed_.rows[listed_.stage_of(at(*misplaced).part)]) +
-                        ": parts go round over the rows (part 0 in the first one), or lie in a V");
+                        ": virtual stages are assigned to rows round-robin (0 in the first row) or "
+                        "in a V shape");
   }
 
   void find_passes() {
     for_all([&](const Place& place) {
       const ListedPass& pass = at(place);
       const auto [first, is_new] = places_.try_emplace(key(pass, pass.what), place);
-      if (!is_new) add(place, "is there twice: first in " + where(first->second));
+      if (!is_new) add(place, "appears twice: first in " + where(first->second));
     });
     for (std::uint32_t part = 0; part < listed_.num_parts; ++part)
       for (std::uint32_t m = 0; m < listed_.num_microbatches; ++m) check_complete(part, m);
@@ -155,7 +157,7 @@ class Checker {
     if (!has('F')) add(row + name + "F" + number);
     if (has('B') && (has('I') || has('W')))
       return add(places_.at({part, m, 'B'}),
-                 "makes all gradients, and so does " + name + (has('I') ? "I" : "W") + number +
+                 "computes all gradients, and so does " + name + (has('I') ? "I" : "W") + number +
                      " in " + where(places_.at({part, m, has('I') ? 'I' : 'W'})));
     if (has('B')) return;
     if (!has('I') && !has('W')) return add(row + name + "B" + number);
@@ -185,7 +187,7 @@ class Checker {
     for_all([&](const Place& place) {
       for (const Place& before : needed_by(at(place)))
         if (before.stage == place.stage && before.index > place.index)
-          add(place, "comes before what it needs: " + text_of(at(before)) + " in column " +
+          add(place, "comes before its dependency: " + text_of(at(before)) + " in column " +
                          std::to_string(at(before).column));
     });
   }
@@ -212,11 +214,11 @@ class Checker {
     for (const auto& [way, messages] : ways)
       for (std::size_t i = 1; i < messages.size(); ++i)
         if (messages[i].first.index < messages[i - 1].first.index) {
-          add(messages[i].second, "comes behind " + text_of(at(messages[i - 1].second)) +
-                                      ", but what they need is made "
-                                      "the other way round in row " +
-                                      std::to_string(listed_.rows[messages[i].first.stage]) +
-                                      "; stages keep the order of messages");
+          add(messages[i].second,
+              "comes after " + text_of(at(messages[i - 1].second)) +
+                  ", but their inputs are produced in the opposite order in row " +
+                  std::to_string(listed_.rows[messages[i].first.stage]) +
+                  "; stages keep the order of messages");
           break;
         }
   }
@@ -245,8 +247,8 @@ class Checker {
     for (std::uint32_t stage = 0; stage < num_stages(); ++stage)
       if (next[stage] < passes(stage).size()) {
         const auto [waiting, needed] = *missing(stage);
-        add(waiting, "waits for ever for " + text_of(at(needed)) + " in " + where(needed) +
-                         ", which comes behind passes that wait, too");
+        add(waiting, "waits forever for " + text_of(at(needed)) + " in " + where(needed) +
+                         ", which comes after passes that are also blocked");
       }
   }
 
@@ -286,11 +288,12 @@ ListedSchedule read_schedule(const std::string& file, const std::string& text) {
       if (cell.empty()) continue;
       std::vector<ListedPass> passes = read_cell(cell);
       if (passes.empty())
-        problems.add({.file = file,
-                      .path = "row " + std::to_string(row) + ", column " + std::to_string(column),
-                      .message = "= \"" + std::string(cell.substr(0, 40)) +
-                                 "\" is no pass; write PART, F, I, W or B, and MICROBATCH, as in "
-                                 "\"2F0\""});
+        problems.add(
+            {.file = file,
+             .path = "row " + std::to_string(row) + ", column " + std::to_string(column),
+             .message =
+                 "= \"" + std::string(cell.substr(0, 40)) +
+                 "\" is not a pass; write PART, F, I, W or B, and MICROBATCH, as in \"2F0\""});
       for (ListedPass& pass : passes) {
         pass.column = column;
         stage.push_back(pass);
@@ -321,8 +324,7 @@ std::vector<Problem> check_listed(const ListedSchedule& listed, const Plan& plan
   };
   compare(std::ssize(listed.stages), "stages (rows)", plan.pp, "pp");
   if (problems.empty())
-    compare(listed.chunks(), "parts of the model on each stage", plan.virtual_stages,
-            "virtual_stages");
+    compare(listed.chunks(), "virtual stages per rank", plan.virtual_stages, "virtual_stages");
   compare(listed.num_microbatches, "microbatches", microbatches,
           "global_batch_size / (dp * micro_batch_size)");
   return problems;

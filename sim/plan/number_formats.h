@@ -1,4 +1,4 @@
-// What products of 8 and 4 bits are scaled by, and what else is held in few bits.
+// How FP8 and FP4 GEMMs are scaled, and what else is stored in low precision.
 #pragma once
 
 #include <cstdint>
@@ -11,25 +11,25 @@
 namespace stepcast {
 
 struct NumberFormats {
-  ScaleRecipe recipe = ScaleRecipe::kDelayed;  ///< of Training::precision fp8 and fp4
-  /// Weights are held and gathered as products read them, without a copy in 16 bits.
+  ScaleRecipe recipe = ScaleRecipe::kDelayed;  ///< for Training::precision fp8 and fp4
+  /// Weights are stored and all-gathered in low precision, without a 16-bit copy.
   bool low_precision_gather = false;
-  std::int64_t full_precision_layers = 0;  ///< the first and the last so many stay in 16 bits
-  /// Numbers with one scale for a tensor are kept a second time, transposed, since the tensor cores
-  /// multiply them in one layout only (Hopper). The device decides; a scenario settles it.
+  std::int64_t full_precision_layers = 0;  ///< layers at each end of the model that stay in 16 bits
+  /// Tensors with per-tensor scales also have a transposed copy, because the tensor cores support
+  /// only one layout (Hopper). The scenario sets this from the device.
   bool transposed_copies = true;
 
   bool operator==(const NumberFormats&) const = default;
 };
 
-/// What "precision" of a training may be.
+/// An accepted value of a training's "precision".
 struct Precision {
   std::string_view name;  ///< "mxfp8"
   Dtype dtype{};
-  ScaleRecipe recipe = ScaleRecipe::kDelayed;  ///< where the dtype is scaled
+  ScaleRecipe recipe = ScaleRecipe::kDelayed;  ///< used if the dtype has scales
 };
 std::span<const Precision> precisions();
-/// The name of such a row; the recipes of tensors and of blocks of 128 are all "fp8".
+/// Returns the name of a precision. The per-tensor and 128-block recipes are all "fp8".
 std::string_view precision_name(Dtype dtype, ScaleRecipe recipe);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// Parameter servers: machines that add up what replicas send them [Jiang et al. 2020, BytePS].
+// Parameter servers: machines that reduce the replicas' gradients [Jiang et al. 2020, BytePS].
 #pragma once
 
 #include <cstdint>
@@ -8,11 +8,11 @@
 namespace stepcast {
 
 struct ParameterServers {
-  std::int64_t count = 0;       ///< machines of their own, without GPUs, on the cluster's network
-  BytesPerSec nic_bandwidth{};  ///< of such a machine, per direction; 0: as a node with GPUs has
-  bool on_workers = false;      ///< nodes with GPUs serve, too
-  bool hashed = false;          ///< parts of tensors go to servers by a hash; else all have as much
-  bool waits = true;            ///< for all replicas; else each goes on with what is there
+  std::int64_t count = 0;       ///< dedicated machines without GPUs on the cluster's network
+  BytesPerSec nic_bandwidth{};  ///< per dedicated machine and direction; 0: that of a GPU node
+  bool on_workers = false;      ///< GPU nodes are servers too
+  bool hashed = false;          ///< shards are assigned to servers by a hash; otherwise evenly
+  bool waits = true;            ///< synchronous; if false, replicas do not wait for each other
 
   bool are_used() const { return count > 0 || on_workers; }
 };

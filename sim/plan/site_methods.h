@@ -1,4 +1,4 @@
-// Published ways to keep sites together, by name. Each gives the defaults of a rule between sites.
+// Published methods for synchronizing sites, by name. Each sets the defaults of BetweenSites.
 #pragma once
 
 #include <span>

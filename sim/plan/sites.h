@@ -1,7 +1,6 @@
-// Replicas in several places. Those of one site add up their gradients in every step, as data
-// parallelism does; between sites holds a rule that keeps their weights together with less
-// communication: a mean every so many steps (local SGD, DiLoCo), or one with a few neighbours
-// (gossip).
+// Training across sites. The replicas of one site reduce their gradients in every step, as in
+// ordinary data parallelism. Sites synchronize with less communication: they average periodically
+// (local SGD, DiLoCo), or with a few neighbors (gossip).
 #pragma once
 
 #include <cstdint>
@@ -14,42 +13,43 @@ namespace stepcast {
 struct BetweenSites {
   enum class Pattern : std::uint8_t {
     kAllReduce,  ///< the mean over all sites
-    kGossip,     ///< with the neighbours of `graph`
-    kServers,    ///< with parameter servers, of which none waits for another (plan/servers.h)
+    kGossip,     ///< with the neighbors in `graph`
+    kServers,    ///< asynchronously, through parameter servers (plan/servers.h)
   };
   enum class Exchange : std::uint8_t {
-    kWeights,        ///< sites take the mean of their weights
-    kWeightChanges,  ///< an optimizer of its own steps along the mean of what they changed
-    kGradients,      ///< sites take the mean of their gradients, before the optimizer's step
+    kWeights,        ///< sites average their weights
+    kWeightChanges,  ///< an outer optimizer steps along the average weight change
+    kGradients,      ///< sites average their gradients before the optimizer step
   };
-  /// Elements as they travel. What is added up is fp32.
+  /// The data type on the wire. Accumulation is in fp32.
   enum class Wire : std::uint8_t { kFp32, kBf16, kFp16, kInt8 };
   enum class Optimizer : std::uint8_t { kNesterov, kSgd };
 
   Pattern pattern = Pattern::kAllReduce;
   std::string graph = "one_peer_exponential";  ///< a row of gossip_graphs.cpp
-  /// Takes the place of `graph`: for each turn, how many places on a site's peers are.
+  /// Replaces `graph`: the offsets of a site's peers for each successive exchange.
   std::vector<std::vector<std::int64_t>> distances = {};
   std::int64_t period = 1;  ///< steps from one exchange to the next
-  std::int64_t delay = 0;   ///< steps that what was sent may travel before it counts
-  /// Of all_reduce: in so many parts, one after the other at equal distances within a period.
+  std::int64_t delay = 0;   ///< steps that a message may be in flight before it is applied
+  /// For all_reduce: the number of fragments, whose exchanges are evenly spaced within a period.
   std::int64_t fragments = 1;
   Exchange exchange = Exchange::kWeights;
   Wire wire = Wire::kFp32;
-  /// Of Exchange::kWeightChanges; the defaults are DiLoCo's (Douillard et al. 2023, section 3).
+  /// The outer optimizer of Exchange::kWeightChanges. The defaults are DiLoCo's (Douillard et al.
+  /// 2023, section 3).
   Optimizer optimizer = Optimizer::kNesterov;
   double learning_rate = 0.7, momentum = 0.9;
-  /// Steps before this one sum their gradients over all sites (post-local SGD).
+  /// Earlier steps all-reduce their gradients over all sites (post-local SGD).
   std::int64_t from_step = 0;
-  /// Each site trains one task of the model. Trunks are merged, and heads stay where they are.
+  /// Each site trains one task of the model. Trunks are averaged, and heads stay local.
   bool own_tasks = false;
 
   bool touches_gradients() const { return exchange == Exchange::kGradients || from_step > 1; }
 };
 
-/// "all_reduce every 500 steps", "gossip (ring)"
+/// Returns a summary such as "all_reduce every 500 steps" or "gossip (ring)".
 std::string to_text(const BetweenSites& rule);
-/// As plans spell it.
+/// Returns the name that plans use.
 std::string_view name_of(BetweenSites::Wire wire);
 
 }  // namespace stepcast

@@ -34,8 +34,10 @@ class SmallerWeightsCheck {
     for (const std::int64_t side :
          {model_.hidden_size / plan_.tp, model_.ffn_hidden_size / plan_.tp, model_.head_dim})
       if (side % 4 != 0)
-        return add(path, "= \"2:4\" needs matrices whose sides 4 divides, and a rank has one of " +
-                             std::to_string(side) + "; change plan.tp, or leave it out");
+        return add(path,
+                   "= \"2:4\" needs matrix dimensions that are multiples of 4, but a rank has a "
+                   "dimension of " +
+                       std::to_string(side) + "; change plan.tp, or leave it out");
   }
 
   void check_rounding(const FakeQuantization& rounding) {
@@ -46,15 +48,15 @@ class SmallerWeightsCheck {
       if (rounding.weight_bits > 0 && columns % rounding.group != 0)
         return add(std::string(path) + ".group", "= " + std::to_string(rounding.group) +
                                                      " must divide the " + std::to_string(columns) +
-                                                     " weights in a row that a rank has");
+                                                     " weights per row on each rank");
   }
 
   void check_frozen_layers(const SmallerWeights& smaller) {
     if (!smaller.frozen_embedding && smaller.frozen_layers == 0) return;
     if (model_.composition)
-      return add("training.frozen",
-                 "is for models of one kind of layer; say \"frozen\": true in those of the model's "
-                 "parts that are");
+      return add(
+          "training.frozen",
+          "does not apply to a model made of parts; set \"frozen\": true in the parts to freeze");
     if (smaller.frozen_layers > model_.num_layers)
       add("training.frozen.layers",
           "= " + std::to_string(smaller.frozen_layers) +

@@ -1,5 +1,4 @@
-// What a training does with weights besides moving all of them: it leaves some as they are, or
-// rounds what products read.
+// Training options for weights: freezing, fake quantization and 2:4 sparsity.
 #pragma once
 
 #include <cstdint>
@@ -13,33 +12,31 @@
 
 namespace stepcast {
 
-/// Linear layers read weights and inputs that were rounded to few bits and back, so that a model
-/// gets used to what it will be served with. Nothing gets faster by it.
+/// Quantization-aware training (QAT): linear layers read weights and inputs that were quantized and
+/// dequantized, so that the model adapts to its inference precision. It gives no speedup.
 struct FakeQuantization {
-  std::int64_t weight_bits = 0;      ///< 0: as they are
-  std::int64_t group = 32;           ///< weights in a row that share a scale
-  std::int64_t activation_bits = 0;  ///< each token has a scale, on each rank; 0: as they are
+  std::int64_t weight_bits = 0;      ///< 0: not quantized
+  std::int64_t group = 32;           ///< consecutive weights that share a scale
+  std::int64_t activation_bits = 0;  ///< one scale per token and rank; 0: not quantized
 
   bool is_used() const { return weight_bits > 0 || activation_bits > 0; }
 };
 
 struct SmallerWeights {
-  bool frozen_embedding = false;   ///< words and positions; the output matrix too, where it is tied
-  std::int64_t frozen_layers = 0;  ///< the first so many
+  bool frozen_embedding = false;   ///< word and position embeddings, and a tied output matrix
+  std::int64_t frozen_layers = 0;  ///< number of frozen layers, from the first
   FakeQuantization rounding = {};
-  /// Of each four weights of a layer's products two are left out, anew in every forward pass:
-  /// "2:4".
+  /// 2:4 sparsity: two of every four weights of a layer's GEMMs are pruned in each forward pass.
   bool sparse = false;
 };
 
 /// Returns whether any part is frozen. Unlike frozen_parts(), it builds no graph.
 bool has_frozen_weights(const Model& model, const Training& training);
 
-/// By part of the model, in the order of the forward pass: whether its weights stay as they are,
-/// since the model or the training says so.
+/// Returns, for each part in forward order, whether the model or the training freezes its weights.
 std::vector<bool> frozen_parts(const Model& model, const Training& training);
 
-/// Why they can't be trained so; nothing where all weights are.
+/// Returns every reason why these options cannot be used with the model and the plan.
 std::vector<Problem> check_smaller_weights(const Model& model, const Plan& plan,
                                            const Training& training);
 

@@ -50,7 +50,7 @@ class Unroller {
         refuse(std::string("has a \"") + letter + "\"");
       return std::string(1, letter);
     }
-    if (++depth_ > 20) refuse("has brackets in too many others");
+    if (++depth_ > 20) refuse("has parentheses that are nested too deeply");
     std::string inside = sequence();
     --depth_;
     if (at_ == text_.size()) refuse("has a \"(\" that is never closed");
@@ -63,7 +63,7 @@ class Unroller {
     std::size_t times = 0, digits = 0;
     for (++at_; at_ < text_.size() && text_[at_] >= '0' && text_[at_] <= '9'; ++at_, ++digits)
       times = std::min(times * 10 + static_cast<std::size_t>(text_[at_] - '0'), kMostLetters + 1);
-    if (digits == 0) refuse("has a \"*\" without a number behind it");
+    if (digits == 0) refuse("has a \"*\" without a number after it");
     if (times * item.size() > kMostLetters) refuse("is too long");
     std::string all;
     for (std::size_t i = 0; i < times; ++i) all += item;
@@ -98,9 +98,9 @@ class UnevenEnds {
     parts.front().layers -= stages_.embedding_as_layer ? 1 : 0;
     parts.back().layers -= stages_.loss_as_layer ? 1 : 0;
     if (parts.front().layers < 0 || parts.back().layers < 0)
-      return refuse("plan.pp", "= " + spelled(plan_.pp) +
-                                   " leaves no place for the embedding or the loss as a layer; "
-                                   "lower it");
+      return refuse("plan.pp",
+                    "= " + spelled(plan_.pp) +
+                        " leaves no room for the embedding or the loss as a layer; lower it");
     return parts;
   }
 
@@ -126,7 +126,7 @@ class UnevenEnds {
                       : "the " + spelled(std::max<std::int64_t>(slots, 0)) +
                             " layers that first_stage_layers and last_stage_layers leave";
       refuse("plan.pp",
-             "= " + spelled(plan_.pp) + " does not share out " + what + " evenly" +
+             "= " + spelled(plan_.pp) + " does not split " + what + " evenly" +
                  (given > 0
                       ? " among the " + spelled(std::max<std::int64_t>(others, 0)) + " other stages"
                       : "") +
@@ -166,9 +166,9 @@ std::vector<PartLayers> read_layout(const std::string& layout) {
                     "\" has a layer for multi-token prediction (m), which no model here has; leave "
                     "it out");
   if (!letters.starts_with('E') || letters.rfind('E') != 0)
-    refuse("must begin with the embedding, and have one: E");
+    refuse("must begin with the embedding (E) and contain it only once");
   if (!letters.ends_with('L') || letters.find('L') != letters.size() - 1)
-    refuse("must end with the loss, and have one: L");
+    refuse("must end with the loss (L) and contain it only once");
   std::vector<PartLayers> parts(1);
   for (const char letter : letters) {
     if (letter == '|') parts.emplace_back();

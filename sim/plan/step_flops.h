@@ -1,4 +1,4 @@
-// What throughput and model FLOP/s utilisation count of a training step.
+// The FLOPs and tokens of a training step, as throughput and MFU count them.
 #pragma once
 
 #include "sim/base/quantity.h"
@@ -7,15 +7,15 @@
 
 namespace stepcast {
 
-/// The forward pass of every part, once more for the gradients of its inputs and once for those of
-/// its weights, where either are needed; and the forward pass of a teacher. Without frozen parts
-/// and a teacher that is training_flops().
+/// Returns the model FLOPs of a step: each part's forward pass, the same amount again for its input
+/// gradients and for its weight gradients where they are needed, and the teacher's forward pass.
+/// Without frozen parts and a teacher, this equals training_flops().
 Flops step_flops(const Model& model, const Training& training);
 
 /// Returns the tokens of a global batch, or its samples where it has no tokens.
 double step_tokens(const Model& model, const Training& training);
 
-/// Returns what the teacher has of the FLOPs.
+/// Returns the teacher's share of the FLOPs.
 double teacher_share(const Model& model, const Training& training);
 
 }  // namespace stepcast

@@ -24,17 +24,18 @@ std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const T
   if (!taught || !own) return problems;
   if (taught->tokens != own->tokens || counted_in(teacher) != counted_in(model))
     add("teacher.model",
-        "makes logits for other tokens than its student; both must read the same samples and "
-        "texts");
+        "computes logits for different tokens than its student; both must read the same samples "
+        "and texts");
   if (teacher.vocab_size != model.vocab_size)
-    add("teacher.model", "has " + std::to_string(teacher.vocab_size) + " words, and its student " +
-                             std::to_string(model.vocab_size) +
-                             ": they are compared word by word; take a teacher with the student's "
-                             "vocabulary");
+    add("teacher.model",
+        "has " + std::to_string(teacher.vocab_size) + " vocabulary entries, but the student has " +
+            std::to_string(model.vocab_size) +
+            "; distillation compares their logits, so use a teacher with the student's vocabulary");
   const bool runs = training.teacher->runs();
   if (training.teacher->top_k > model.vocab_size)
     add("teacher.top_k", "= " + std::to_string(training.teacher->top_k) + " must be at most the " +
-                             std::to_string(model.vocab_size) + " words of the model; 64 is usual");
+                             std::to_string(model.vocab_size) +
+                             " vocabulary entries of the model; 64 is usual");
   if (runs && teacher.experts.are_used())
     add("teacher.model",
         "has experts, which are not supported in a teacher that runs; use a dense one, or on "
@@ -42,17 +43,17 @@ std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const T
         true);
   if (runs && teacher.more_predictions > 0)
     add("teacher.model.mtp_num_layers",
-        "predicts further tokens, which a student does not learn; set it to 0");
+        "enables multi-token prediction, which a student does not learn; set it to 0");
   std::int64_t parts = plan.pp * plan.virtual_stages;
   if (training.teacher->own_ranks)
     parts = plan.stages ? std::ranges::count(plan.stages->parts, 0, &PartLayers::layers) : 0;
   if (parts == 0)
     add("teacher.on",
-        "= \"own_ranks\" needs stages without layers of the student; for three of four say \"pp\": "
-        "4, \"pipeline_layout\": \"E|||t*" +
+        "= \"own_ranks\" needs stages without layers of the student; for three of four stages, set "
+        "\"pp\": 4, \"pipeline_layout\": \"E|||t*" +
             std::to_string(model.num_layers) + "L\" in the plan");
   if (runs && teacher.num_layers < parts)
-    add("plan.pp", "has " + std::to_string(parts) + " parts, and the teacher only " +
+    add("plan.pp", "has " + std::to_string(parts) + " virtual stages, but the teacher has only " +
                        std::to_string(teacher.num_layers) + " layers for them; use fewer stages");
   return problems;
 }

@@ -1,5 +1,5 @@
-// A model that another one learns from: its words for each token take the place of the word that
-// follows.
+// Knowledge distillation: the teacher's next-token distribution replaces the next token as the
+// student's target.
 #pragma once
 
 #include <cstdint>
@@ -12,28 +12,29 @@
 namespace stepcast {
 
 struct Teacher {
-  /// Runs forward alone, with the degrees of the student: weights in 16 bits (32 where
-  /// training has no others), without gradients or an optimizer's state, whole on every replica.
+  /// Runs only the forward pass, with the student's parallel degrees. Its weights are in 16 bits
+  /// (32 in fp32 training) and are not sharded over replicas. It has no gradients or optimizer
+  /// state.
   Model model;
   double temperature = 1;  ///< logits of both models are divided by it
-  /// Its layers lie on the stages that hold none of the student's, instead of beside those. Its
-  /// last hidden state travels on to the student's loss, where its logits are made.
+  /// The teacher's layers are on the stages that have no student layers, instead of sharing stages.
+  /// Its last hidden state is sent to the student's loss, where its logits are computed.
   bool own_ranks = false;
-  /// The squared error of the last hidden states counts so much in the loss. With 0 it has none.
+  /// Weight in the loss of the squared error between the last hidden states; 0 disables it.
   double hidden_weight = 0;
-  /// It ran before training, and wrote so many of its likeliest words for each token to disk. With
-  /// 0 it runs in every step.
+  /// Offline distillation: the number of top logits per token that are stored on disk. With 0, the
+  /// teacher runs in every step.
   std::int64_t top_k = 0;
 
   bool runs() const { return top_k == 0; }
-  /// A word on disk is its id in 32 bits and its log-probability in 16.
+  /// An entry on disk is a 32-bit token ID and a 16-bit log-probability.
   Bytes stored_per_token() const { return Bytes(6 * top_k); }
 };
 
-/// Reads {"model": ..., "temperature": 2}. `model` is that of the file that the object names.
+/// Reads {"model": ..., "temperature": 2}. `model` is the model that the object refers to.
 Teacher read_teacher(const JsonValue& value, Model model, Problems& problems);
 
-/// Why the teacher can't teach this model under this plan; nothing without one.
+/// Returns every reason why the teacher cannot be used with this model and plan, if there is one.
 std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const Training& training);
 
 }  // namespace stepcast

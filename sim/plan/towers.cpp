@@ -21,7 +21,7 @@ std::string why_not_towers(const Model& model, const Plan& plan) {
     if (std::ranges::find(parts, tower.part, &Part::name) != parts.end()) continue;
     std::string known;
     for (const Part& part : parts) known += (known.empty() ? "" : ", ") + part.name;
-    return "names \"" + tower.part + "\", which is no part of the model; it has " + known;
+    return "names \"" + tower.part + "\", which is not a part of the model; it has " + known;
   }
   if (stages == plan.pp) return "";
   return "has " + std::to_string(stages) +
@@ -70,11 +70,11 @@ std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Pr
     const std::int64_t pieces = (is_last ? model.num_layers + 2 : part.last_piece + 1) - placed;
     if (pieces == 0)
       return refuse("has \"" + part.name +
-                    "\", which can't be cut from the tower before it; leave it out");
+                    "\", which can't be split from the tower before it; leave it out");
     if (pieces < tower->stages)
       return refuse("gives \"" + part.name + "\" " + std::to_string(tower->stages) +
-                    " stages, and it can be cut into " + std::to_string(pieces) +
-                    " at the most; give it fewer");
+                    " stages, but it can be split into " + std::to_string(pieces) +
+                    " at most; give it fewer");
     // The ends of a tower are small pieces, so that its first and last stages take what is left.
     const std::int64_t left = pieces % tower->stages;
     for (std::int64_t i = 0; i < tower->stages; ++i) {

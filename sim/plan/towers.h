@@ -1,5 +1,4 @@
-// Towers on ranks of their own: stages of a pipeline that are given to the parts of a model by
-// name.
+// Towers on dedicated ranks: pipeline stages that are assigned to a model's parts by name.
 #pragma once
 
 #include <vector>
@@ -13,8 +12,8 @@ namespace stepcast {
 void read_towers(const JsonValue& value, Problems& problems, Plan& plan);
 std::string towers_json(const Plan& plan);
 
-/// Returns what each stage holds. A tower's pieces are shared out as evenly as goes.
-/// Fills `why`, and returns nothing, where the model can't be cut so.
+/// Returns the contents of each stage. A tower's pieces are distributed as evenly as possible. Sets
+/// `why` and returns nothing if the model cannot be split that way.
 std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Problem& why);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// The rows with which every program's tables of streams and channels begin, and walks over the ops
-// of one channel.
+// The initial rows of every program's stream and channel tables, and iteration over the ops of one
+// channel.
 #pragma once
 
 #include <optional>
@@ -10,11 +10,11 @@
 
 namespace stepcast {
 
-/// In the order of Stream and Channel.
+/// Return the rows in the order of Stream and Channel.
 std::vector<StreamRow> first_streams();
 std::vector<ChannelRow> first_channels();
 
-/// Nothing for ops that meet nobody.
+/// Returns the channel of an op, or nothing if the op does not communicate.
 std::optional<Channel> channel_of(const What& what);
 
 inline const ChannelRow& row_of(const Program& program, Channel channel) {
@@ -24,7 +24,7 @@ inline bool is_group(const Program& program, Channel channel) {
   return row_of(program, channel).kind == ChannelKind::kGroup;
 }
 
-/// Which channels the called blocks of a program use, by Channel.
+/// Returns, for each Channel, whether a called block of the program uses it.
 std::vector<bool> channels_used(const Program& program);
 
 /// Walks the ops of one channel in the order of issue, without expanding anything else.

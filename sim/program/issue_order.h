@@ -1,7 +1,7 @@
-// Which ops of a program have surely ended when another one starts, call by call. A block is looked
-// at once, whatever the number of its calls: BlockOrder says for each of its ops what has ended of
-// the same call, and which clocks from before the call count besides. IssueOrder keeps those clocks
-// while the calls are issued one after the other.
+// The happens-before order of a program's ops, call by call. Each block is analyzed once, however
+// often it is called: BlockOrder records, for each op, which ops of the same call have finished and
+// which clocks from before the call also apply. IssueOrder maintains those clocks as the calls are
+// issued in sequence.
 #pragma once
 
 #include <algorithm>
@@ -18,14 +18,15 @@
 
 namespace stepcast {
 
-/// What has surely ended at one moment of a call.
+/// The ops that are guaranteed to have finished at one point of a call.
 template <int kStreams>
 struct Past {
   StreamClock<kStreams> ended;  ///< ops of this call, by stream
-  std::uint32_t whole = 0;      ///< streams, as bits, of which all issued before the call has ended
-  std::uint32_t known = 0;      ///< index into BlockOrder::known: what the call finds
+  /// Bit mask of streams whose ops from before the call have all finished.
+  std::uint32_t whole = 0;
+  std::uint32_t known = 0;  ///< index into BlockOrder::known: the clocks from before the call
 
-  /// Whether op `number` of this call on `stream` has ended.
+  /// Returns whether op `number` of this call on `stream` has finished.
   bool has(Stream stream, std::uint32_t number) const {
     return is_whole(stream) && ended[stream] >= number;
   }
@@ -45,15 +46,16 @@ struct BlockOrder {
 
   std::vector<OpPlace> ops;  ///< by position
   std::vector<Past<kStreams>> pasts;
-  /// Sets of clocks from before the call: those of streams, by number, kHost, and behind it those
-  /// of the events in `awaited`.
+  /// Sets of clocks from before the call. Clocks are numbered by stream, then kHost, then the
+  /// events in `awaited`.
   std::vector<std::vector<std::uint32_t>> known;
-  std::vector<EventId> awaited;  ///< that the block waits for before it signals them itself
-  std::vector<Signal> signals;   ///< the last of each event that some call awaits from before it
-  /// Clocks behind the block: by stream, then that of the CPU.
+  std::vector<EventId> awaited;  ///< events that the block waits for before it signals them itself
+  std::vector<Signal> signals;   ///< the last signal of each event that a later call waits for
+  /// Clocks after the block: by stream, then that of the CPU.
   std::array<Past<kStreams>, kStreams + 1> left;
-  std::vector<std::uint32_t> held_back;  ///< those of them that the block moves
-  std::vector<std::uint32_t> left_from;  ///< the sets of `known` that these and signals rest on
+  std::vector<std::uint32_t> held_back;  ///< the clocks in `left` that the block advances
+  /// The sets of `known` that those clocks and `signals` depend on.
+  std::vector<std::uint32_t> left_from;
   StreamClock<kStreams> issued;
 
   /// What the CPU has waited for has ended whenever anything is issued after it.
@@ -62,7 +64,7 @@ struct BlockOrder {
   const Past<kStreams>& before(std::uint32_t op) const { return pasts[ops[op].past]; }
 };
 
-/// Works a BlockOrder out, op by op.
+/// Computes a BlockOrder, op by op.
 template <int kStreams>
 class BlockOrderFinder {
  public:
@@ -106,13 +108,13 @@ class BlockOrderFinder {
     if (op.signals != kNone) signal(op.signals, drained(op.stream));
   }
 
-  /// What has ended when the next op of the stream starts.
+  /// Returns what has finished when the next op of the stream starts.
   Clock now(Stream stream) {
     Clock clock = order_.left[static_cast<std::size_t>(stream)];
     join(clock, order_.left[kHost]);
     return clock;
   }
-  /// What has ended once everything issued so far on the stream has.
+  /// Returns what has finished once all ops issued so far on the stream have.
   Clock drained(Stream stream) {
     Clock clock = now(stream);
     clock.whole |= 1u << static_cast<unsigned>(stream);
@@ -163,7 +165,7 @@ class BlockOrderFinder {
   std::vector<std::uint32_t> signal_of_;           // by event: index into the block's signals
 };
 
-/// The blocks that a program calls. Others are empty.
+/// The BlockOrder of each block that a program calls. Those of other blocks are empty.
 template <int kStreams>
 struct ProgramOrder {
   explicit ProgramOrder(const Program& program) : blocks(program.blocks.size()) {
@@ -200,8 +202,8 @@ struct ProgramOrder {
   std::vector<std::uint32_t> event_of;  ///< by event: index into `awaited`
 };
 
-/// Follows the calls of a program in the order of issue: enter(), questions, leave(). Positions
-/// count the ops of a stream over the whole step, from 1 on.
+/// Steps through the calls of a program in issue order: enter(), queries, leave(). Positions are
+/// 1-based and count the ops of a stream over the whole step.
 template <int kStreams>
 class IssueOrder {
  public:
@@ -217,12 +219,12 @@ class IssueOrder {
     block_ = &order_.blocks[call.block];
     microbatch_ = call.microbatch;
   }
-  /// False when the call waits for an event that nothing before it signals.
+  /// Returns false if the call waits for an event that nothing before it signals.
   bool finds_signals() {
     return std::ranges::all_of(block_->awaited, [&](EventId id) { return event(id).signalled; });
   }
 
-  /// Up to which position the ops of `stream` have ended at a moment of the call.
+  /// Returns the position up to which the ops of `stream` have finished at a point of the call.
   std::uint32_t ended(const Past<kStreams>& past, Stream stream) const {
     if (past.is_whole(stream)) return position(stream, past.ended[stream]);
     std::uint32_t ended = 0;
@@ -231,7 +233,7 @@ class IssueOrder {
     return ended;
   }
   Clock ended(const Past<kStreams>& past) const { return ended(past, known(past.known)); }
-  /// Of the op that is `number` on its stream in this call.
+  /// Returns the position of op `number` of this call on `stream`.
   std::uint32_t position(Stream stream, std::uint32_t number) const {
     return issued_[stream] + number;
   }
@@ -256,7 +258,7 @@ class IssueOrder {
     bool signalled = false;
     Clock clock;
   };
-  /// What a set of clocks from before the call comes to.
+  /// Returns the combined clock of a set of clocks from before the call.
   Clock known(std::uint32_t set) const {
     const std::vector<std::uint32_t>& sources = block_->known[set];
     Clock clock = clock_of(sources.front());

@@ -1,5 +1,5 @@
-// Steps that differ: some blocks run in every so many steps only (Block::period). A program then
-// stands for the steps of a period, and what follows picks one of them.
+// Steps that differ: some blocks run only every N steps (Block::period). A program then represents
+// all steps of a period, and these functions select one of them.
 #pragma once
 
 #include <cstdint>
@@ -21,15 +21,15 @@ struct AlikeSteps {
   std::int64_t times = 1;  ///< how many there are in a period
 };
 
-/// By first step; a single one where all steps are alike. Of those that come round for ever: steps
-/// before the last `Block::first` are none of them.
+/// Returns the kinds of steps, ordered by their first step; a single one if all steps are
+/// identical. Only the steady state counts: steps before the last `Block::first` are excluded.
 std::vector<AlikeSteps> kinds_of_steps(const Job& job);
 
-/// The program, or the job, of one step: calls that this one leaves out are gone.
+/// Return the program or the job of one step, without the calls that this step skips.
 Program program_of_step(Program program, std::int64_t step);
 Job job_of_step(Job job, std::int64_t step);
-/// Returns the job with the blocks emptied that the step leaves out. Unlike in job_of_step(), calls
-/// and ops keep their numbers.
+/// Returns the job with the blocks that the step skips emptied. Unlike in job_of_step(), calls and
+/// ops keep their numbers.
 Job job_with_blocks_of_step(Job job, std::int64_t step);
 /// Returns whether job_of_step() would leave the job as it is.
 bool runs_all_blocks(const Job& job, std::int64_t step);

@@ -1,6 +1,6 @@
-// How many bytes a rank sends in a step, by channel. Collectives count as rings send them, whatever
-// algorithm is chosen: that is what a method asks of a network [nccl-tests, doc/PERFORMANCE.md,
-// "Bus Bandwidth"].
+// The bytes that a rank sends in a step, by channel. Collectives are counted as ring algorithms,
+// whichever algorithm is chosen, as a measure of the demand on the network [nccl-tests,
+// doc/PERFORMANCE.md, "Bus Bandwidth"].
 #pragma once
 
 #include <vector>
@@ -9,13 +9,13 @@
 
 namespace stepcast {
 
-/// Of one op, between so many members; a mean over them. 0 for what meets nobody.
+/// Returns the average bytes per member that one op sends, or 0 if the op does not communicate.
 double bytes_sent(const What& what, std::size_t members);
 
-/// Members of a rank's group on the channel of the op; 1 where it meets nobody.
+/// Returns the size of the rank's group on the op's channel, or 1 if the op does not communicate.
 std::size_t members_of(const Job& job, const RankPlace& place, const What& what);
 
-/// By Channel, of a whole step; where steps differ, a mean over their period.
+/// Returns the bytes per step for each Channel, averaged over the period if steps differ.
 std::vector<double> bytes_sent(const Job& job, Rank rank);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Part of verify(Program): every op of every call, one after the other. It is the reference for
-// verify_calls.h, and has the words for what is wrong.
+// The slow path of verify(Program), which checks every op of every call in order. It is the
+// reference for verify_calls.h and produces the error messages.
 #pragma once
 
 #include "sim/program/findings.h"
@@ -7,8 +7,8 @@
 
 namespace stepcast {
 
-/// Follows every expanded op in the order of issue, with a state for each buffer and event
-/// instance. Ids must be in range.
+/// Checks every expanded op in issue order, with a state for each buffer and event instance. Ids
+/// must be in range.
 void check_ops(const Program& program, Findings& findings);
 
 }  // namespace stepcast

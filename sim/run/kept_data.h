@@ -1,5 +1,4 @@
-// What a run keeps beside its GPUs, and what leaves the data centre: fields of "run" that count
-// where an offer has a price for them.
+// A run's storage and data egress: fields of "run" that matter if an offer has a price for them.
 #pragma once
 
 #include <cstdint>
@@ -10,9 +9,9 @@
 namespace stepcast {
 
 struct KeptData {
-  std::int64_t checkpoints = 3;   ///< so many are there at a time
-  Bytes data;                     ///< stored from the first step to the last: what is trained on
-  std::optional<Bytes> egress{};  ///< leaves at the end; else one checkpoint does
+  std::int64_t checkpoints = 3;   ///< number of checkpoints retained
+  Bytes data;                     ///< training data, stored for the whole run
+  std::optional<Bytes> egress{};  ///< transferred out at the end; default: one checkpoint
 };
 
 /// Reads its fields of "run", and leaves the others to run_settings.h.

@@ -81,7 +81,7 @@ Bill bill_of(const Offer& offer, const RunSettings& settings, const RunStep& ste
 std::string refusal(const Offer& offer, const Bill& bill) {
   if (!bill.run.ends) return "never done: it stops more often than it gets to a checkpoint";
   if (offer.max_gpus > 0 && bill.gpus > static_cast<double>(offer.max_gpus))
-    return "has " + std::to_string(offer.max_gpus) + " GPUs at the most";
+    return "has " + std::to_string(offer.max_gpus) + " GPUs at most";
   const double hours = bill.run.time.value() / kHour;
   if (offer.max_hours > 0 && hours > offer.max_hours)
     return "ends after " + number_text(offer.max_hours / 24, 3) + " days, and the run takes " +

@@ -1,6 +1,5 @@
-// What somebody asks for the hours of GPUs, and what a training run costs under it. Offers are data
-// of the user, with a date and a source; nothing here knows a price. scenarios/README.md has the
-// fields.
+// GPU price offers, and the cost of a training run under an offer. Offers are user data with a date
+// and a source; no prices are built in. scenarios/README.md lists the fields.
 #pragma once
 
 #include <chrono>
@@ -18,7 +17,7 @@ namespace stepcast {
 
 enum class Term : std::uint8_t {
   kOnDemand,  ///< paid by the hour
-  kSpot,      ///< the same, and taken away at times
+  kSpot,      ///< paid by the hour, and preemptible
   kReserved,  ///< at least min_hours are paid, used or not
   kBlock,     ///< whole days, paid ahead
   kOwned,     ///< bought
@@ -28,70 +27,70 @@ constexpr std::string_view name_of(Term term) {
   return kNames[static_cast<std::size_t>(term)];
 }
 
-/// What a provider asks for bytes. G is 10^9, and a month a twelfth of 365 days.
+/// A provider's storage and egress prices. G is 10^9, and a month is a twelfth of 365 days.
 struct DataPrices {
   Dollars stored_gb_month;
-  Dollars egress_gb;  ///< that leave the data centre
+  Dollars egress_gb;  ///< per GB that leaves the data center
 };
 
-/// Bytes of one run, as they are paid.
+/// The billable bytes of one run.
 struct RunData {
-  double stored = 0;  ///< all the time
+  double stored = 0;  ///< for the whole run
   double egress = 0;
 };
 
 struct Offer {
-  std::string file;  ///< it stands in
+  std::string file;  ///< the file that defines the offer
   std::string name;
-  std::string topology;  ///< a shipped name, or a path that begins where the program runs
+  std::string topology;  ///< a shipped name, or a path relative to the working directory
   std::string provider, region, instance;
   Term term{};
-  DollarsPerHour price;  ///< of a GPU; of owned ones it follows from the next
+  DollarsPerHour price;  ///< per GPU; for owned GPUs it is derived from `ownership`
   std::optional<Ownership> ownership{};
-  double share_in_use = 1;   ///< of all hours, of owned GPUs
+  double share_in_use = 1;   ///< utilization of owned GPUs, as a fraction of all hours
   double min_hours = 0;      ///< paid whether used or not
-  Dollars upfront_per_gpu;   ///< paid once, and ahead, beside the hours
-  double upfront_share = 0;  ///< of the price of the hours: paid ahead, too
+  Dollars upfront_per_gpu;   ///< one-time payment in addition to the hourly price
+  double upfront_share = 0;  ///< fraction of the hourly charges that is prepaid
   DataPrices data_prices{};
-  double max_hours = 0;                   ///< 0: as long as one likes
-  std::int64_t max_gpus = 0;              ///< 0: as many as one likes
-  double interruptions_per_node_day = 0;  ///< of a node of 8 GPUs
+  double max_hours = 0;                   ///< 0: unlimited
+  std::int64_t max_gpus = 0;              ///< 0: unlimited
+  double interruptions_per_node_day = 0;  ///< per node of 8 GPUs
   Seconds notice;                         ///< before an interruption
-  Seconds wait;                           ///< after it, until there are GPUs again
-  /// Of owned GPUs, instead of the topology's.
+  Seconds wait;                           ///< after an interruption, until GPUs are available again
+  /// For owned GPUs; overrides the topology's.
   std::optional<DollarsPerJoule> electricity_price{};
   std::optional<double> power_usage_effectiveness{};
   std::chrono::year_month_day valid_on{};
   std::string source;
 };
 
-/// One offer, or {"offers": [...]}.
+/// Reads one offer, or {"offers": [...]}.
 std::vector<Offer> read_offers(const JsonValue& root, Problems& problems);
 Offer read_offer(const JsonValue& value, Problems& problems);
 
-/// "2026-06-01"; nothing for what is no day.
+/// Parses "2026-06-01". Returns nothing for an invalid date.
 std::optional<std::chrono::year_month_day> parse_date(std::string_view text);
 std::string to_text(std::chrono::year_month_day date);
 
 struct Bill {
   WholeRun run;  ///< with the interruptions of the offer
   double paid_hours = 0;
-  DollarsPerHour price;  ///< of a GPU in each paid hour
-  Dollars upfront;       ///< of offer.upfront_per_gpu
+  DollarsPerHour price;  ///< per GPU and paid hour
+  Dollars upfront;       ///< from offer.upfront_per_gpu
   Dollars storage, egress;
-  Dollars money;         ///< all of it
-  Dollars due_at_start;  ///< the part of it that is paid before the first hour
-  /// What owned GPUs cost, by part; `capital` and `operation` as if they were always in use.
+  Dollars money;         ///< the total cost
+  Dollars due_at_start;  ///< the part of the total that is paid before the first hour
+  /// The cost breakdown of owned GPUs; `capital` and `operation` assume full utilization.
   std::optional<OwnedHour> owned{};
-  double gpus = 0;  ///< paid, spare ones too
+  double gpus = 0;  ///< billed GPUs, including spares
 };
 
-/// `step` has no prices; its power is at the wall of a building with `usage_effectiveness`, where
-/// a joule costs `electricity`.
+/// Returns the cost of a run under `offer`. `step` has no prices. Its power is facility power at a
+/// PUE of `usage_effectiveness`, and a joule costs `electricity`.
 Bill bill_of(const Offer& offer, const RunSettings& settings, const RunStep& step,
              DollarsPerJoule electricity, double usage_effectiveness, const RunData& data = {});
 
-/// Why such a run can't have these GPUs ("has 64 GPUs at the most"); empty: it can.
+/// Returns why the offer cannot serve this run ("has 64 GPUs at most"), or "" if it can.
 std::string refusal(const Offer& offer, const Bill& bill);
 
 }  // namespace stepcast

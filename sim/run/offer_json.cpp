@@ -42,14 +42,14 @@ void reject_fields_of_other_terms(Fields& fields, Term term) {
   for (const OfTerm& row : kOfTerm)
     if (fields.has(row.field) && std::ranges::find(row.terms, term) == row.terms.end()) {
       fields.child(row.field);
-      fields.reject(row.field, ": says nothing about an offer whose term is " +
-                                   std::string(name_of(term)) + "; it is of term " +
+      fields.reject(row.field, ": does not apply to an offer whose term is " +
+                                   std::string(name_of(term)) + "; it applies to term " +
                                    std::string(name_of(row.terms.front())));
     }
   if (term == Term::kOwned && fields.has("price_per_gpu_hour")) {
     fields.child("price_per_gpu_hour");
     fields.reject("price_per_gpu_hour",
-                  ": follows from capital and years where the term is owned; leave it out");
+                  ": is derived from capital and years when the term is owned; leave it out");
   }
 }
 
@@ -113,7 +113,7 @@ std::chrono::year_month_day read_date(Fields& fields) {
   const std::string text = fields.text("valid_on");
   const auto date = parse_date(text);
   if (!date && fields.has("valid_on"))
-    fields.reject("valid_on", "= \"" + text + "\" must be a day such as \"2026-06-01\"");
+    fields.reject("valid_on", "= \"" + text + "\" must be a date such as \"2026-06-01\"");
   return date.value_or(std::chrono::year_month_day{});
 }
 

@@ -1,5 +1,5 @@
-// From a step to the last token: days, money and energy, with what failures, checkpoints and
-// planned stops take. Arithmetic alone; the step is a prediction's.
+// Extrapolates a predicted step to a whole run: time, cost and energy, including failures,
+// checkpoints and planned stops. It uses closed-form arithmetic only.
 #pragma once
 
 #include "sim/base/quantity.h"
@@ -8,11 +8,11 @@
 
 namespace stepcast {
 
-/// What a run is made of.
+/// The properties of the step that a run repeats.
 struct RunStep {
   Seconds time;
   double tokens = 0;
-  double nodes = 1;  ///< any one of them stops the job
+  double nodes = 1;  ///< a failure of any node stops the job
   double gpus_per_node = 8;
   DollarsPerHour rent_per_gpu_hour;
   Watts power;                   ///< of the whole job, at the wall
@@ -21,14 +21,14 @@ struct RunStep {
 
 struct WholeRun {
   double steps = 0;
-  Seconds time;      ///< from the first step to the last, all of the next five
+  Seconds time;      ///< total duration: the sum of the next five
   Seconds training;  ///< with evaluation
   Seconds saving, repeated, restarts, planned_stops;
   Seconds between_failures;
   Seconds checkpoint_interval;
   Dollars rent;  ///< with spare nodes
   Dollars network;
-  Joules energy;     ///< as if power did not fall while training stands still
+  Joules energy;     ///< assumes full power even while training is stalled
   bool ends = true;  ///< false: it fails more often than it can restart; times are infinite
 
   double goodput() const { return training / time; }
@@ -36,10 +36,10 @@ struct WholeRun {
 
 WholeRun whole_run(const RunSettings& settings, const RunStep& step);
 
-/// What a GPU hour of one's own costs, per hour in which it is available.
+/// The inputs to the cost of an owned GPU, per hour in which it is available.
 struct Ownership {
-  Dollars capital;      ///< of a node with its part of the network
-  double interest = 0;  ///< a year
+  Dollars capital;      ///< per node, including its share of the network
+  double interest = 0;  ///< per year
   double years = 0;
   double resale = 0;     ///< share of the capital at the end
   double operation = 0;  ///< share of the capital, each year
@@ -50,7 +50,7 @@ struct Ownership {
 struct OwnedHour {
   DollarsPerHour capital, operation, energy;
   DollarsPerHour all() const { return capital + operation + energy; }
-  /// The share of all hours in use above which owning is cheaper than this rent.
+  /// Returns the utilization above which owning is cheaper than `rent`.
   double pays_above(DollarsPerHour rent) const { return (capital + operation) / (rent - energy); }
 };
 OwnedHour owned_hour(const Ownership& ownership);

@@ -1,4 +1,4 @@
-// What drivers and logs call a GPU, against the names of devices.
+// Matches the GPU names in drivers and logs with device names.
 #pragma once
 
 #include <string>
@@ -7,8 +7,8 @@
 
 namespace stepcast {
 
-/// Whether the name that the driver gives a GPU has the device's chip as a word: "NVIDIA H100 80GB
-/// HBM3" that of H100-SXM-80GB. The chip of an RTX card includes its model number.
+/// Returns whether the driver's name for a GPU contains the device's chip as a word: "NVIDIA H100
+/// 80GB HBM3" matches H100-SXM-80GB. The chip of an RTX card includes its model number.
 bool has_chip_of(const std::string& gpu, const Device& device);
 
 }  // namespace stepcast

@@ -16,10 +16,10 @@ DataCenter read_data_center(const JsonValue& value, Problems& problems,
   if (const auto fabric = fields.required_child("fabric"))
     center.fabric = read_fabric(*fabric, problems, groups);
   if (faultless && !fabric_shape(center.fabric.kind).has_gateway)
-    fields.reject("fabric",
-                  "= " + std::string(fabric_shape(center.fabric.kind).name) +
-                      " has no switch that all nodes reach, where a WAN could begin; take "
-                      "another kind");
+    fields.reject(
+        "fabric",
+        "= " + std::string(fabric_shape(center.fabric.kind).name) +
+            " has no switch that all nodes reach, which a WAN gateway needs; use another kind");
   fields.finish();
   return center;
 }
@@ -36,7 +36,7 @@ WanLink read_wan_link(const JsonValue& value, const Topology& topology, Problems
   link.latency = read_latency(fields, "latency");
   if (faultless && link.a == link.b)
     fields.reject("b", "= \"" + std::string(names[static_cast<std::size_t>(link.b)]) +
-                           "\" must differ from a; a data centre has no WAN to itself");
+                           "\" must differ from a; a data center has no WAN to itself");
   fields.finish();
   return link;
 }
@@ -50,7 +50,7 @@ void check_data_centers(const JsonValue& list, const Topology& topology, Problem
     for (std::size_t j = 0; j < i; ++j)
       if (topology.data_centers[i].name == topology.data_centers[j].name)
         problems.add(rows[i].problem("is called \"" + topology.data_centers[i].name +
-                                     "\", as another data centre is; names must differ"));
+                                     "\", as another data center is; names must differ"));
   }
   if (nodes != topology.num_nodes)
     problems.add(list.problem("have " + std::to_string(nodes) + " nodes in all, but there are " +

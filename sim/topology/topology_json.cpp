@@ -29,14 +29,15 @@ void read_nics(Fields& fields, const Faultless& faultless, Node& node) {
     fields.reject("dead_nics", "= " + std::to_string(node.dead_nics) +
                                    " must leave one of the nics " + found + " alive");
   else if (built > node.gpus)
-    fields.reject("nics", found + " must not exceed gpus = " + gpus +
-                              "; give several NICs of one GPU as one with the sum of their rates");
+    fields.reject("nics",
+                  found + " must not exceed gpus = " + gpus +
+                      "; give several NICs of one GPU as one with the sum of their bandwidths");
   else if (built > 0 && node.gpus % built != 0 && 2 * built > node.gpus)
     node.dead_nics += node.gpus - built;
   else if (built > 0 && node.gpus % built != 0)
     fields.reject("nics", found + " must divide gpus = " + gpus +
-                              ", so that every NIC serves as many GPUs; give as many as the node "
-                              "was built with, and say how many of them are dead in dead_nics");
+                              ", so that every NIC serves the same number of GPUs; give the number "
+                              "of installed NICs, and the number of failed ones in dead_nics");
 }
 
 /// Cards with several ports, or in slots that are slower than they.
@@ -70,7 +71,7 @@ Node read_node(JsonValue value, Problems& problems) {
   const bool is_grid = node.intra == IntraNode::kTorus || node.intra == IntraNode::kHammingMesh;
   if (!is_grid && node.gpus > kMostGpusOfSwitch)
     fields.reject("gpus", "= " + std::to_string(node.gpus) + " must be at most " +
-                              std::to_string(kMostGpusOfSwitch) + " in a node that is no grid");
+                              std::to_string(kMostGpusOfSwitch) + " in a node that is not a grid");
   shape.read(fields, problems, node);
   fields.finish();
   return node;
@@ -142,7 +143,7 @@ void read_nodes(Fields& fields, Problems& problems, Topology& topology,
                 const FindDevice& find_device) {
   if (const auto groups = fields.child("node_groups")) {
     for (const std::string_view key : {"num_nodes", "node"})
-      if (fields.has(key)) fields.reject(key, "must not stand beside node_groups");
+      if (fields.has(key)) fields.reject(key, "cannot be combined with node_groups");
     fields.child("num_nodes"), fields.child("node");
     return read_groups(*groups, topology, problems, find_device);
   }
@@ -174,7 +175,7 @@ void check_size(Fields& fields, const Topology& topology) {
 void read_fabrics(Fields& fields, Problems& problems, Topology& topology) {
   topology.fabric.kind = FabricKind::kSingleSwitch;
   if (fields.has("data_centers")) {
-    if (fields.has("fabric")) fields.reject("fabric", "must not stand beside data_centers");
+    if (fields.has("fabric")) fields.reject("fabric", "cannot be combined with data_centers");
     fields.child("fabric");
     return read_data_centers(fields, problems, topology);
   }
@@ -193,7 +194,7 @@ void read_sharing(Fields& fields, Problems& problems, Topology& topology) {
       return fields.reject(
           "ranks_per_gpu",
           "= " + std::to_string(topology.ranks_per_gpu) +
-              " must divide the gpus of every node, which are the places of ranks, and one has " +
+              " must divide the gpus of every node, which count rank slots, and one has " +
               std::to_string(group.node.gpus));
 }
 
@@ -260,7 +261,7 @@ BytesPerSec read_rate(Fields& fields, std::string_view key, Problems& problems) 
   const BytesPerSec rate = fields.quantity<BytesPerSec>(key);
   if (faultless && fields.has(key) && (rate < kSlowestLink || rate > kFastestLink))
     fields.reject(key, "= " + fields.value().member(key)->excerpt() +
-                           " must lie between 1 kB/s and 1 PB/s per direction");
+                           " must be between 1 kB/s and 1 PB/s per direction");
   return rate;
 }
 

@@ -68,7 +68,7 @@ class CsvParser {
       record.fields.push_back(peek() == '"' ? quoted_field() : plain_field());
       if (invalid_ && *invalid_ < at_)
         fail(file_, line_, column_,
-             "holds a letter that is not UTF-8; save the table as \"CSV UTF-8\"");
+             "contains a character that is not UTF-8; save the table as \"CSV UTF-8\"");
     } while (take(separator_));
     end_of_line();
     return record;
@@ -122,7 +122,7 @@ class CsvParser {
     skip_blanks();
     if (!ends_field())
       fail(file_, line_, column_,
-           "goes on after its closing quote; double the quotes inside a field");
+           "has text after its closing quote; double the quotes inside a field");
     return cell_text(field);
   }
 
@@ -311,8 +311,7 @@ std::vector<std::string> CsvTable::missing_columns(std::span<const std::string_v
 }
 
 CsvTable parse_csv(std::string bytes, const std::string& name) {
-  if (bytes.size() > kMaxCsvBytes)
-    fail(name, 0, "", "is larger than 64 MiB, the most that is read");
+  if (bytes.size() > kMaxCsvBytes) fail(name, 0, "", "is larger than 64 MiB, the size limit");
   const std::string whole = utf8_text(std::move(bytes), name);
   std::string_view text(whole);
   const std::optional<char> given = take_separator_line(text);

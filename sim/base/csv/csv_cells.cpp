@@ -44,8 +44,8 @@ std::optional<double> CsvCells::figure(std::string_view column, const std::strin
   const ParsedNumber number = parse_table_number(cell, table_.decimal_mark);
   if (number.bad == BadNumber::kAmbiguous)
     reject(column,
-           "may hold thousands or a decimal mark, and the table does not say which; write it "
-           "without a mark between thousands, and a point for the decimals");
+           "is ambiguous: the separator could be a thousands or a decimal mark; write it without "
+           "thousands separators and with a decimal point");
   if (number.bad == BadNumber::kNoNumber)
     reject(column, "must be " + kind + ", or empty when it was not published");
   return number.value;

@@ -1,5 +1,5 @@
-// Numbers of spreadsheets: "1.5", "1,5", "1,024", "1.024,5", "1 024". Which mark is the decimal one
-// is a property of the table, found from its cells.
+// Parses numbers as spreadsheets write them: "1.5", "1,5", "1,024", "1.024,5", "1 024". The decimal
+// mark is a property of the table and is inferred from its cells.
 #pragma once
 
 #include <cstdint>
@@ -11,14 +11,14 @@ namespace stepcast {
 enum class DecimalMark : std::uint8_t {
   kPoint,
   kComma,
-  kUnknown,  ///< no cell says: "1,024" may be either
-  kBoth,     ///< some cells say the one, some the other
+  kUnknown,  ///< no cell decides it: "1,024" may be either
+  kBoth,     ///< some cells use a point, others a comma
 };
 
-/// What a single cell shows: kUnknown for everything that reads with either mark.
+/// Returns the mark that one cell implies, or kUnknown if the cell parses with either mark.
 DecimalMark decimal_mark_of(std::string_view cell);
 
-/// Not a number, or more than one.
+/// Why a cell could not be parsed: it is not a number, or it has several readings.
 enum class BadNumber : std::uint8_t { kNone, kNoNumber, kAmbiguous };
 
 struct ParsedNumber {
@@ -26,7 +26,7 @@ struct ParsedNumber {
   BadNumber bad = BadNumber::kNone;
 };
 
-/// `cell` without blanks around it, not empty.
+/// Parses `cell`, which must be non-empty and have no surrounding whitespace.
 ParsedNumber parse_table_number(std::string_view cell, DecimalMark mark);
 
 }  // namespace stepcast

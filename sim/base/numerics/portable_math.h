@@ -1,15 +1,14 @@
-// Exponential, logarithm and normal distribution from additions, products and quotients alone:
-// equal bits on every machine, which libm's are not.
+// Exponential, logarithm and normal CDF built from basic arithmetic only. Unlike those of libm, the
+// results are bit-identical on every machine.
 #pragma once
 
 namespace stepcast {
 
-/// e^x, to some 1e-15. 0 and infinity where doubles end.
+/// Returns e^x, accurate to about 1e-15. Underflows to 0 and overflows to infinity.
 double exponential(double x);
-/// Of a positive number, to some 1e-15.
+/// Returns the natural logarithm of a positive number, accurate to about 1e-15.
 double natural_log(double x);
-/// The share of a normal distribution that lies below x standard deviations from its mean, to 1e-7
-/// (Abramowitz and Stegun 1964, 26.2.17).
+/// Returns the standard normal CDF at x, accurate to 1e-7 (Abramowitz and Stegun 1964, 26.2.17).
 double normal_below(double x);
 
 }  // namespace stepcast

@@ -16,10 +16,10 @@ class RandomDraws {
     z = (z ^ (z >> 27)) * 0x94d049bb133111ebULL;
     return z ^ (z >> 31);
   }
-  /// In [0, 1).
+  /// Returns a uniform sample in [0, 1).
   double uniform() { return static_cast<double>(next() >> 11) * 0x1p-53; }
-  /// A sum of twelve has deviation 1, and needs no function of libm, whose last bits differ from
-  /// machine to machine. It ends at 6.
+  /// Returns an approximately standard normal sample in [-6, 6], from a sum of twelve uniform
+  /// samples. This avoids libm, whose last bits differ between machines.
   double normal() {
     double sum = -6;
     for (int i = 0; i < 12; ++i) sum += uniform();

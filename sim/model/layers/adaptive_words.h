@@ -1,6 +1,6 @@
-// Words in clusters by how rare they are [Grave et al. 2017, Efficient softmax approximation for
-// GPUs]: rare ones have narrower vectors, and their logits are made only for the few tokens whose
-// next word is one of them. Embedding and output share all tables.
+// Adaptive softmax [Grave et al. 2017, Efficient softmax approximation for GPUs]. The vocabulary is
+// clustered by frequency. Rare clusters have narrower embeddings, and their logits are computed
+// only for the tokens whose target is in the cluster. Input and output share all tables.
 #pragma once
 
 #include <cstdint>
@@ -13,19 +13,19 @@ namespace stepcast {
 struct WordClusters {
   struct Cluster {
     std::int64_t words = 0;
-    double share = 1;  ///< of the tokens, those whose word is in it; of the first one unused
+    double share = 1;  ///< fraction of the tokens in this cluster; unused for the first
   };
-  std::vector<Cluster> clusters;  ///< from the most frequent words to the rarest
-  /// Vectors of each cluster are so many times narrower than those of the one before. Above 1 every
-  /// cluster has a matrix that makes them as wide as a token.
+  std::vector<Cluster> clusters;  ///< from the most frequent to the rarest
+  /// Each cluster's embeddings are narrower than the previous cluster's by this factor. Above 1,
+  /// every cluster has a projection to the hidden size.
   std::int64_t narrower = 1;
 
   std::int64_t words() const;
 };
 
-/// Tokens (local_tokens, H) of words; dropout follows.
+/// Appends the embedding and returns (local_tokens, H); dropout follows.
 TensorId add_clustered_words(GraphBuilder& graph, const WordClusters& of);
-/// The loss of (local_tokens, H).
+/// Appends the loss for an input of shape (local_tokens, H).
 void add_clustered_loss(GraphBuilder& graph, TensorId input, const WordClusters& of);
 
 }  // namespace stepcast

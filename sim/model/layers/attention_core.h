@@ -1,6 +1,6 @@
-// Attention between queries, keys and values, wherever they lie. Self-attention finds all three in
-// one packed tensor; attention to another sequence takes queries from one tensor, keys and values
-// from others.
+// The attention core, for any layout of queries, keys and values. Self-attention reads all three
+// from one packed tensor; cross-attention reads queries from one tensor, and keys and values from
+// others.
 #pragma once
 
 #include <cmath>
@@ -22,10 +22,10 @@ struct AttentionCore {
   std::int64_t batch = 0, heads = 0, kv_heads = 0;  ///< sequences, and this rank's heads
   std::int64_t query_tokens = 0, key_tokens = 0;    ///< of a sequence
   std::int64_t dim = 0, value_dim = 0;
-  std::int64_t window = 0;  ///< as LayerRun has it
+  std::int64_t window = 0;  ///< see LayerRun
   bool causal = false;
   std::vector<WeightId> sinks = {};
-  /// Added to the scores, as large as they are: what positions make of them.
+  /// A position-dependent bias with the shape of the scores, which is added to them.
   TensorId more_scores = kNoTensor;
 
   std::int64_t rows() const { return batch * query_tokens; }
@@ -33,15 +33,16 @@ struct AttentionCore {
   float scale() const { return 1 / std::sqrt(static_cast<float>(dim)); }
 };
 
-/// One fused kernel. Dao 2023 (FlashAttention-2): keeps queries, keys, values, the result and one
-/// log-sum per query and head. Result (batch query_tokens, heads value_dim), sequence by sequence.
+/// Appends one fused kernel (Dao 2023, FlashAttention-2). It saves queries, keys, values, the
+/// result and one log-sum-exp per query and head. The result is (batch * query_tokens, heads *
+/// value_dim), sequence by sequence.
 TensorId add_fused_attention(GraphBuilder& graph, const AttentionCore& core);
-/// The same with scores, softmax and weighted values each through memory.
+/// Appends unfused attention: scores, softmax and context are each written to memory.
 TensorId add_unfused_attention(GraphBuilder& graph, const AttentionCore& core);
-/// The one of these two that the software runs.
+/// Appends fused or unfused attention, whichever the stack uses.
 TensorId add_attention_core(GraphBuilder& graph, const AttentionCore& core);
 
-/// The layout of a product's operand turned round.
+/// Returns the layout of a transposed GEMM operand.
 Layout transposed(Layout layout);
 /// result (m, n) = a (m, k) b (k, n) for every sequence and head.
 KernelCall batched_product(const GraphBuilder& graph, KernelKind kind, const OperandRef& a,

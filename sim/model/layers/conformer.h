@@ -1,5 +1,5 @@
-// Conformers [Gulati et al. 2020]: transformer layers with a convolution along time between
-// attention and MLP, on frames that two convolutions have made fewer.
+// Conformers [Gulati et al. 2020]: transformer layers with a convolution over time between
+// attention and MLP, on frames that two convolutions have subsampled.
 #pragma once
 
 #include "sim/model/flow.h"
@@ -7,12 +7,12 @@
 
 namespace stepcast {
 
-/// Half an MLP, attention by distances, a convolution of `window` frames, half an MLP, norm
-/// (figure 1). Tokens in and out.
+/// Appends a half-step MLP, relative-position attention, a convolution over `window` frames,
+/// another half-step MLP and a norm (figure 1). Input and result are tokens.
 TensorId add_conformer_layer(GraphBuilder& graph, TensorId stream, std::int64_t window);
 
-/// Convolutions of 3 x 3 with stride 2 over time and frequency, so often, and a linear layer to the
-/// graph's hidden size. `sound`: (1, frames, frequencies).
+/// Appends `times` 3 x 3 convolutions with stride 2 over time and frequency, and a linear layer to
+/// the graph's hidden size. `sound` is (1, frames, frequencies).
 Flow add_fewer_frames(GraphBuilder& graph, const Flow& sound, std::int64_t channels,
                       std::int64_t times);
 

@@ -1,4 +1,4 @@
-// Where the heads of attention lie in tensors that pack them.
+// The layout of attention heads in packed QKV tensors.
 #pragma once
 
 #include <algorithm>
@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// Heads of this rank, and where they lie. With fewer key heads than ranks, ranks hold copies of
-/// them. A row of a packed tensor holds the queries of all heads, then the keys, then the values.
+/// This rank's heads and their layout. With fewer KV heads than ranks, KV heads are replicated. A
+/// row of a packed tensor holds the queries of all heads, then the keys, then the values.
 struct Heads {
   explicit Heads(const GraphBuilder& graph)
       : query(graph.model().num_heads / graph.shape().tp),
@@ -23,13 +23,13 @@ struct Heads {
         window(graph.run().window) {
     const std::int64_t chunk = graph.run().chunk;
     if (chunk == 0 || chunk >= tokens) return;
-    batch *= tokens / chunk;  // chunks are as sequences of their own
+    batch *= tokens / chunk;  // each chunk acts as a separate sequence
     tokens = chunk;
   }
   std::int64_t query, key;
   std::int64_t dim, value_dim;  ///< of queries and keys, and of values and results
   std::int64_t batch, tokens;   ///< tokens of whole sequences
-  std::int64_t window;          ///< as LayerRun has it
+  std::int64_t window;          ///< see LayerRun
 
   std::int64_t keys_width() const { return key * (dim + value_dim); }  ///< values included
   std::int64_t projection() const { return query * dim + keys_width(); }
@@ -51,7 +51,7 @@ struct Heads {
   Layout k() const { return per_head(query * dim, projection(), dim, key); }
   Layout v() const { return per_head((query + key) * dim, projection(), value_dim, key); }
   Layout context() const { return per_head(0, results_width(), value_dim, query); }
-  /// Of fused attention of so many queries to so many keys (AttentionDims).
+  /// Returns the AttentionDims of fused attention with these numbers of queries and keys.
   KernelDims attention(std::int64_t queries, std::int64_t keys) const {
     return {batch,
             query,

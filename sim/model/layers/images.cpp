@@ -32,7 +32,7 @@ std::string size_text(const Flow& flow) {
 void refuse_data(const Flow& input) {
   if (input.is_data())
     throw Error(ErrorKind::kInput,
-                "has a layer that can't read samples as they come; begin with a convolution");
+                "has a layer that cannot read raw input samples; begin with a convolution");
 }
 
 /// What every operator on samples begins as: data has no gradient.
@@ -49,13 +49,13 @@ Operator operator_on(const std::string& name, const Flow& input, const Flow& out
 Flow add_convolution(GraphBuilder& graph, const Flow& input, const Convolution& layer) {
   if (input.form != Flow::Form::kPlanes)
     throw Error(ErrorKind::kInput,
-                "has convolutions, which read planes, and tokens come; read a part that gives "
-                "planes, or use a part \"dense\" or \"transformer\"");
+                "has convolutions, which need feature maps, but its input is tokens; read a part "
+                "that outputs feature maps, or use a part \"dense\" or \"transformer\"");
   if (input.features % layer.groups != 0 || layer.channels % layer.groups != 0)
     throw Error(ErrorKind::kInput, "groups = " + std::to_string(layer.groups) +
                                        " must divide the " + std::to_string(input.features) +
-                                       " channels that come and the " +
-                                       std::to_string(layer.channels) + " that leave");
+                                       " input channels and the " + std::to_string(layer.channels) +
+                                       " output channels");
   const std::int64_t padding = layer.padding.value_or((layer.width - 1) / 2);
   const std::int64_t rows = layer.padding.value_or((layer.height - 1) / 2);
   const ConvolutionDims dims{.images = graph.shape().batch,
@@ -105,7 +105,7 @@ Flow add_convolution(GraphBuilder& graph, const Flow& input, const Convolution& 
         graph.streaming(KernelKind::kCopy, y.elements(), 0, {absent(), value(output.tensor, y)}));
     op.wgrad.push_back(graph.streaming(KernelKind::kCopy, y.elements() / 2, 0,
                                        {absent(), graph.gradient_of_weight(op.weights.back())}));
-    graph.notes().timing_only = "biases of convolutions have no kernel of their own";
+    graph.notes().timing_only = "convolution biases have no kernel";
   }
   if (!input.is_data()) {
     op.saved = {input.tensor};
@@ -157,7 +157,7 @@ Flow add_frozen_norm(GraphBuilder& graph, const std::string& name, const Flow& i
   op.backward = {graph.streaming(KernelKind::kCopy, elements, 0,
                                  {gradient(output.tensor, all), gradient(input.tensor, all)})};
   graph.add(std::move(op));
-  graph.notes().timing_only = "norms that are frozen have no statistics to work with";
+  graph.notes().timing_only = "frozen norms have no running statistics";
   return output;
 }
 
@@ -196,7 +196,7 @@ Flow add_squeeze_and_excite(GraphBuilder& graph, const std::string& name, const 
            {value(input.tensor, all), value(flow.tensor, factors), gradient(output.tensor, all),
             gradient(input.tensor, all), gradient(flow.tensor, factors)})};
   graph.add(std::move(op));
-  graph.notes().timing_only = "no kernel here scales channels (squeeze and excite)";
+  graph.notes().timing_only = "there is no kernel for channel scaling (squeeze-and-excitation)";
   return output;
 }
 
@@ -220,7 +220,7 @@ Flow add_upsampling(GraphBuilder& graph, const std::string& name, const Flow& in
   op.backward = {call(KernelKind::kAveragePoolingForward,
                       {gradient(output.tensor, y), gradient(input.tensor, x)})};
   graph.add(std::move(op));
-  graph.notes().timing_only = "planes are made larger by a kernel that is timed only";
+  graph.notes().timing_only = "the upsampling kernel is only simulated";
   return output;
 }
 
@@ -284,7 +284,7 @@ Flow add_pooling(GraphBuilder& graph, const Flow& input, const Pooling& layer) {
 Flow add_mean_of_planes(GraphBuilder& graph, const std::string& name, const Flow& input) {
   if (input.height != input.width)
     throw Error(ErrorKind::kInput,
-                "planes of " + size_text(input) + " have no square window that covers them");
+                "feature maps of " + size_text(input) + " have no square window that covers them");
   return add_pooling(graph, input,
                      {.name = name, .maximum = false, .window = input.width, .stride = 1});
 }

@@ -1,5 +1,5 @@
-// Layers of planes: convolutions and what stands between them. Each function appends to a graph and
-// returns what carries on. Images are whole on every rank.
+// Layers on feature maps ("planes"): convolutions, norms, activations and pooling. Each function
+// appends to a graph and returns its output. Images are not sharded across ranks.
 #pragma once
 
 #include <optional>
@@ -12,48 +12,48 @@ namespace stepcast {
 
 struct Convolution {
   std::string name = {};
-  std::int64_t channels = 0;           ///< of the result
-  std::int64_t height = 1, width = 1;  ///< of the window
+  std::int64_t channels = 0;           ///< output channels
+  std::int64_t height = 1, width = 1;  ///< kernel size
   std::int64_t stride = 1;
-  std::int64_t groups = 1;  ///< results of one see the inputs of the same one alone
-  /// Rows and columns of zeros on each side; default: so many that a stride of 1 keeps the size of
-  /// a plane whose window has odd sides.
+  std::int64_t groups = 1;  ///< each output group reads only its input group
+  /// Zero padding on each side. The default preserves the size at stride 1 with an odd kernel size.
   std::optional<std::int64_t> padding = {};
-  bool bias = false;    ///< a kernel of its own adds it, and timing is all that it is there for
-  bool shared = false;  ///< has the weights of the layer of its name that came before, if one did
+  bool bias = false;    ///< added by a separate kernel, which is only simulated
+  bool shared = false;  ///< reuses the weights of an earlier layer of the same name, if any
 };
-/// Throws Error(kInput) where groups don't divide the channels, or nothing is left
-/// of the plane.
+/// Appends a convolution. Throws Error(kInput) if `groups` does not divide the channels, or if the
+/// output would be empty.
 Flow add_convolution(GraphBuilder& graph, const Flow& input, const Convolution& layer);
 
-/// Statistics are those of the microbatch, on every rank its own (torch.nn.BatchNorm2d).
+/// Appends a batch norm with per-rank microbatch statistics (torch.nn.BatchNorm2d).
 Flow add_batch_norm(GraphBuilder& graph, const std::string& name, const Flow& input);
 
-/// Statistics and weights that stay as they are: gain and bias of each channel, without parameters.
+/// Appends a frozen batch norm: a fixed gain and bias per channel, without parameters.
 Flow add_frozen_norm(GraphBuilder& graph, const std::string& name, const Flow& input);
-/// Hu et al. 2017 (Squeeze-and-Excitation Networks): the mean of each channel passes through two
-/// linear layers, the first of `squeezed` results, and says how much of the channel is left.
+/// Appends squeeze-and-excitation (Hu et al. 2017). The channel means pass through two linear
+/// layers, the first with `squeezed` outputs, and the result scales each channel.
 Flow add_squeeze_and_excite(GraphBuilder& graph, const std::string& name, const Flow& input,
                             std::int64_t squeezed, KernelArguments::Function function);
-/// Planes of twice the height and width, every number four times, or one less where `height` and
-/// `width` are odd.
+/// Appends 2x nearest-neighbor upsampling. The result has one row or column less if `height` or
+/// `width` is odd.
 Flow add_upsampling(GraphBuilder& graph, const std::string& name, const Flow& input,
                     std::int64_t height, std::int64_t width);
 
-/// An activation. ReLU keeps its result for the backward pass, as in place, others their input.
+/// Appends an activation. ReLU saves its output for the backward pass, as if in place; the others
+/// save their input.
 Flow add_function(GraphBuilder& graph, const std::string& name, const Flow& input,
                   KernelArguments::Function function);
 
 struct Pooling {
   std::string name = {};
-  bool maximum = true;  ///< else the mean
+  bool maximum = true;  ///< false: average pooling
   std::int64_t window = 2, stride = 2, padding = 0;
 };
 Flow add_pooling(GraphBuilder& graph, const Flow& input, const Pooling& layer);
-/// The mean of every plane: a row of features for each sample.
+/// Appends global average pooling, which gives one row of features per sample.
 Flow add_mean_of_planes(GraphBuilder& graph, const std::string& name, const Flow& input);
 
-/// Of two tensors of one shape; throws Error(kInput) where they differ.
+/// Appends the sum of two tensors. Throws Error(kInput) if their shapes differ.
 Flow add_sum(GraphBuilder& graph, const std::string& name, const Flow& branch, const Flow& other);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Layers of models that read more than one sequence of tokens: decoders that ask an encoder, and
-// attention whose projections are no single product.
+// Attention variants: cross-attention to an encoder, and self-attention without a packed QKV
+// projection.
 #pragma once
 
 #include <optional>
@@ -9,36 +9,37 @@
 
 namespace stepcast {
 
-/// Rows of another sequence: what an encoder made. This rank has as many of them as of its own.
+/// The output of an encoder. This rank holds as many of its sequences as of the decoder's.
 struct OtherSequence {
   TensorId tensor = kNoTensor;
-  std::int64_t tokens = 0;  ///< of each sequence
+  std::int64_t tokens = 0;  ///< per sequence
   std::int64_t width = 0;
 };
 
-/// Of attention that knows how far tokens are apart.
+/// Settings of relative-position attention.
 struct RelativePositions {
-  std::int64_t memory = 0;       ///< tokens of the segment before that a sequence sees as well
-  bool both_directions = false;  ///< tokens see those behind them: distances have a sign
+  std::int64_t memory = 0;       ///< tokens of the previous segment that a sequence also attends to
+  bool both_directions = false;  ///< tokens also attend to later ones, so distances are signed
 };
 
-/// What a layer has beside what its model says.
+/// Properties of a layer that its Model does not describe.
 struct LayerForm {
-  OtherSequence asks = {};  ///< with a tensor: the layer attends to it after its own tokens
-  /// Queries, keys and values are products of their own, and keys have no bias (Whisper).
+  OtherSequence asks = {};  ///< if it has a tensor, cross-attention to it follows self-attention
+  /// Queries, keys and values have separate GEMMs, and keys have no bias (Whisper).
   bool unbiased_keys = false;
   std::optional<RelativePositions> relative = {};
 
   bool has_packed_projection() const { return !unbiased_keys && !relative; }
 };
 
-/// Self-attention with its projections as `form` says; input and result (local_tokens, H).
+/// Appends self-attention with separate projections. Input and result are (local_tokens, H).
 TensorId add_attention_apart(GraphBuilder& graph, TensorId input);
-/// Queries of `input` ask the other sequence, without a mask; input and result (local_tokens, H).
+/// Appends unmasked cross-attention from `input` to the other sequence. Input and result are
+/// (local_tokens, H).
 TensorId add_cross_attention(GraphBuilder& graph, TensorId input, const LayerForm& form);
 
-/// Timed only: no data has a segment before it, and distances are encoded as nothing. Input and
-/// result (local_tokens, H).
+/// Appends relative-position attention, for simulation only: the data has no previous segment, and
+/// distances are not encoded. Input and result are (local_tokens, H).
 TensorId add_relative_attention(GraphBuilder& graph, TensorId input, const RelativePositions& form);
 
 }  // namespace stepcast

@@ -76,10 +76,11 @@ Flow add_frame_windows(GraphBuilder& graph, const std::string& name, const Flow&
   const std::int64_t frames = input.positions(), features = input.features;
   const std::int64_t samples = graph.shape().batch, middle = window / 2;
   if (window % 2 == 0 || frames % stride != 0 || 2 * stride > window + 1)
-    throw Error(ErrorKind::kInput,
-                "a window of " + std::to_string(window) + " frames with stride " +
-                    std::to_string(stride) + " on " + std::to_string(frames) +
-                    " must be odd, at least twice its stride less one, and the stride divide them");
+    throw Error(ErrorKind::kInput, "a window of " + std::to_string(window) +
+                                       " frames with stride " + std::to_string(stride) + " on " +
+                                       std::to_string(frames) +
+                                       " must be odd and at least 2 * stride - 1, and the stride "
+                                       "must divide the number of frames");
   Flow output = input;
   output.form = Flow::Form::kTokens;
   output.height = 1;

@@ -1,4 +1,5 @@
-// What sound needs beside the layers of planes (images.h): frames as tokens, and windows of them.
+// Layers that audio models need in addition to those of images.h: frames as tokens, and windows of
+// frames.
 #pragma once
 
 #include <string>
@@ -9,13 +10,14 @@ namespace stepcast {
 
 Flow add_dropout(GraphBuilder& graph, const std::string& name, const Flow& input);
 
-/// Planes as tokens: a row of all channels for every position; and tokens as planes of one row.
+/// Convert feature maps to tokens (one row of all channels per position), and tokens to feature
+/// maps of height 1.
 Flow add_frames_of_planes(GraphBuilder& graph, const std::string& name, const Flow& planes);
 Flow add_planes_of_frames(GraphBuilder& graph, const std::string& name, const Flow& frames);
 
-/// The frames that each result of a convolution along time reads, side by side, so that a linear
-/// layer convolves them; edges are padded with zeros. Throws Error(kInput) for windows of even
-/// length, and for strides that leave frames out.
+/// Concatenates the frames that each output of a convolution over time reads (im2col), so that a
+/// linear layer computes the convolution. Edges are zero-padded. Throws Error(kInput) for windows
+/// of even length, and for strides that skip frames.
 Flow add_frame_windows(GraphBuilder& graph, const std::string& name, const Flow& input,
                        std::int64_t window, std::int64_t stride);
 

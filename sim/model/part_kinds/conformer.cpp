@@ -27,15 +27,15 @@ PartBuild read_conformer(Fields& fields, Problems&) {
                       " must divide hidden_size = " + std::to_string(model.hidden_size));
   if (window % 2 == 0)
     fields.reject("window", "= " + std::to_string(window) +
-                                " must be odd, so that a frame stands in its middle");
+                                " must be odd, so that it is centered on a frame");
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
     const Flow clip = begin_with_sound(graph, inputs, sound);
     if (!clip.is_data())
       throw Error(ErrorKind::kInput, "begins with \"sound\"; leave \"from\" out");
     share_out(graph, 1);
     graph.notes().timing_only =
-        "attention by distances and gates by the logistic function are timed only; use parts "
-        "\"audio\" and \"transformer\"";
+        "relative-position attention and sigmoid gates are only simulated; use parts \"audio\" and "
+        "\"transformer\"";
     LocalShape shape = graph.shape();
     GraphBuilder::Scope scope(graph, model, shape);
     Flow flow =

@@ -87,7 +87,7 @@ PartBuild read_contrastive(Fields& fields, Problems&) {
       throw Error(ErrorKind::kInput, "compares two towers, and \"from\" gives " +
                                          std::to_string(inputs.size()) +
                                          "; write [\"vision\", \"text\"]");
-    graph.notes().timing_only = "no made-up samples come in pairs";
+    graph.notes().timing_only = "synthetic data has no paired samples";
     graph.notes().compares_replicas = true;
     keep_whole(graph);
     graph.begin_stretch("head", false);

@@ -26,8 +26,7 @@ PartBuild read_ctc_head(Fields& fields, Problems&) {
     const Flow flow = only_input(graph, inputs);
     graph.begin_stretch("head", false);
     share_out(graph, 1);
-    graph.notes().timing_only =
-        "the loss over all alignments of a text has no kernel of its own; use a part \"lm_head\"";
+    graph.notes().timing_only = "the CTC loss has no kernel; use a part \"lm_head\"";
     const TensorId logits = add_classes(graph, flow, classes);
     const std::int64_t frames = graph.shape().batch * flow.positions();
     const TensorId paths = graph.tensor("paths", frames, Dtype::kFp32);

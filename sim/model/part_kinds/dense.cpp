@@ -25,11 +25,11 @@ PartBuild read_dense(Fields& fields, Problems&) {
     Flow flow = only_input(graph, inputs);
     if (flatten) flow = {.tensor = flow.tensor, .features = flow.elements()};
     if (flow.form == Flow::Form::kPlanes && flow.positions() > 1)
-      throw Error(
-          ErrorKind::kInput,
-          "reads tokens, and planes of " + std::to_string(flow.height) + " x " +
-              std::to_string(flow.width) +
-              " come; set flatten, or end the part before it in mean_pooling over all of them");
+      throw Error(ErrorKind::kInput, "needs tokens, but its input is feature maps of " +
+                                         std::to_string(flow.height) + " x " +
+                                         std::to_string(flow.width) +
+                                         " positions; set flatten, or end the part before it in "
+                                         "mean_pooling over all of them");
     flow.form = Flow::Form::kTokens;
     keep_whole(graph);
     for (std::size_t i = 0; i < widths.size(); ++i) {

@@ -99,7 +99,7 @@ PartBuild read_detector(Fields& fields, Problems&) {
     if (inputs.empty() || (detector.boxes.size() > 1 && detector.boxes.size() != inputs.size()))
       throw Error(ErrorKind::kInput, "has boxes for " + std::to_string(detector.boxes.size()) +
                                          " levels, and " + std::to_string(inputs.size()) +
-                                         " come; change one of them");
+                                         " are given; change one of them");
     graph.begin_stretch("head", false);
     std::vector<Flow> classes, places;
     std::int64_t boxes = 0;
@@ -116,7 +116,7 @@ PartBuild read_detector(Fields& fields, Problems&) {
                        batch * boxes * kCoordinates);
     add_loss_of_classes(graph, add_rows(graph, "classes.rows", classes, detector.classes), boxes,
                         detector.classes);
-    graph.notes().timing_only = "no made-up images have boxes";
+    graph.notes().timing_only = "synthetic images have no bounding boxes";
     return {};
   };
 }

@@ -41,16 +41,15 @@ std::int64_t text_length(GraphBuilder& graph, std::int64_t tokens) {
   GraphNotes& notes = graph.notes();
   if (tokens > 0) {
     if (notes.samples.empty())
-      throw Error(
-          ErrorKind::kInput,
-          "has \"tokens\", which is for texts beside images or clips, behind the part that "
-          "begins with those; leave it out, and texts are as long as the training's seq_len");
+      throw Error(ErrorKind::kInput,
+                  "has \"tokens\", which applies only to text that follows an image or audio input "
+                  "part; remove it to use the training's seq_len");
     notes.timing_only =
-        "texts of a length of their own have no data; leave \"tokens\" of the embedding out";
+        "there is no data for text with a separate length; remove \"tokens\" from the embedding";
     return tokens;
   }
   if (!notes.samples.empty())
-    throw Error(ErrorKind::kInput, "needs \"tokens\", those of a text: the model is trained on " +
+    throw Error(ErrorKind::kInput, "needs \"tokens\", the text length: the model is trained on " +
                                        notes.samples + ", and its training has no seq_len");
   notes.has_seq_len = true;
   return graph.shape().seq_len;
@@ -74,11 +73,12 @@ PartBuild read_embedding(Fields& fields, Problems& problems) {
                                     " must be the sum of words of the clusters, " +
                                     std::to_string(clusters->words()));
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
-    if (!inputs.empty()) throw Error(ErrorKind::kInput, "begins with words; leave \"from\" out");
+    if (!inputs.empty())
+      throw Error(ErrorKind::kInput, "reads token IDs from the training data; remove \"from\"");
     GraphNotes& notes = graph.notes();
     if (notes.words != 0 && notes.words != model.vocab_size)
       throw Error(ErrorKind::kInput,
-                  "shares its words with the embedding before it, which has vocab_size = " +
+                  "shares its weights with the embedding before it, which has vocab_size = " +
                       std::to_string(notes.words) + "; use the same");
     notes.words = model.vocab_size;
     notes.words_inside = notes.stretches.back().first_operator > 0;
@@ -98,7 +98,7 @@ PartBuild read_embedding(Fields& fields, Problems& problems) {
     if (clusters) {
       share_out(graph, 1);
       notes.timing_only =
-          "words in clusters have no data that is sorted by them; leave clusters out";
+          "there is no data sorted by vocabulary cluster (adaptive softmax); remove clusters";
       flow.tensor = add_clustered_words(graph, *clusters);
       return std::vector{add_dropout(graph, "embedding.dropout", flow)};
     }

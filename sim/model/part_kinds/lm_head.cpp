@@ -19,8 +19,8 @@ PartBuild read_lm_head(Fields& fields, Problems&) {
     if (own.vocab_size == 0) own.vocab_size = words;
     if (own.vocab_size == 0 || (own.tied_embeddings && own.vocab_size != words))
       throw Error(ErrorKind::kInput,
-                  "uses the words of an embedding before it, and finds none of that size; give "
-                  "vocab_size, and \"tied_embeddings\": false");
+                  "needs an earlier embedding with the same vocabulary size, but there is none; "
+                  "give vocab_size, and \"tied_embeddings\": false");
     own.hidden_size = flow.features;
     LocalShape shape = graph.shape();
     shape.seq_len = flow.positions();

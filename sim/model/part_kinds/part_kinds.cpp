@@ -5,21 +5,21 @@ namespace {
 
 constexpr PartKind kKinds[] = {
     {"convolutions", read_convolutions, "layers of convolutions on images, with norms and pooling"},
-    {"classifier", read_classifier, "classes of each sample, and what they are off by"},
-    {"regression", read_regression, "numbers for each sample, and their squared error"},
-    {"contrastive", read_contrastive, "which samples of two towers belong together, as in CLIP"},
-    {"u_net", read_u_net, "a U-Net: a class for every pixel"},
-    {"pyramid", read_pyramid, "planes of several sizes, each told what smaller ones have seen"},
-    {"detector", read_detector, "classes and places of boxes on planes of several sizes"},
-    {"patches", read_patches, "tokens from patches of an image"},
-    {"embedding", read_embedding, "words of a text as tokens"},
+    {"classifier", read_classifier, "classification head with a cross-entropy loss"},
+    {"regression", read_regression, "regression head with a squared-error loss"},
+    {"contrastive", read_contrastive, "contrastive loss between two towers, as in CLIP"},
+    {"u_net", read_u_net, "U-Net for per-pixel classification"},
+    {"pyramid", read_pyramid, "feature pyramid network (FPN)"},
+    {"detector", read_detector, "detection head: classes and boxes on multi-scale feature maps"},
+    {"patches", read_patches, "patch embedding of an image"},
+    {"embedding", read_embedding, "token embedding of text"},
     {"transformer", read_transformer, "layers of attention and MLP: encoder, decoder, or both"},
-    {"lm_head", read_lm_head, "words of each token, and what they are off by"},
+    {"lm_head", read_lm_head, "language-model head with a cross-entropy loss"},
     {"dense", read_dense, "linear layers on every token: a projector"},
-    {"audio", read_audio, "tokens from the spectrum of sound"},
+    {"audio", read_audio, "tokens from an audio spectrogram"},
     {"sound_convolutions", read_sound_convolutions, "blocks of convolutions along time"},
     {"conformer", read_conformer, "a Conformer: attention and convolutions along time"},
-    {"ctc_head", read_ctc_head, "classes of each frame, and the loss over all alignments"},
+    {"ctc_head", read_ctc_head, "per-frame classification head with a CTC loss"},
 };
 
 }  // namespace
@@ -45,19 +45,19 @@ Flow only_input(GraphBuilder& graph, const std::vector<Flow>& inputs,
                 const std::optional<Flow>& image) {
   if (image && inputs.empty()) {
     if (!graph.notes().samples.empty())
-      throw Error(ErrorKind::kInput, "a model has one part that begins with samples, and " +
+      throw Error(ErrorKind::kInput, "only one part may read input samples, and " +
                                          graph.notes().samples + " came before");
     graph.notes().samples = "images";
     return graph.notes().sample = *image;
   }
   if (image)
     throw Error(ErrorKind::kInput,
-                "has \"image\", which it would begin with, and \"from\"; leave one of them out");
+                "has both \"image\" and \"from\" as its input; remove one of them");
   if (inputs.size() != 1)
     throw Error(ErrorKind::kInput,
                 inputs.empty()
-                    ? "needs something to read; name a part in \"from\""
-                    : "reads a single tensor, and " + std::to_string(inputs.size()) + " come");
+                    ? "needs an input; name a part in \"from\""
+                    : "reads a single tensor, and " + std::to_string(inputs.size()) + " are given");
   return inputs.front();
 }
 

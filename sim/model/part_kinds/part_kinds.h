@@ -1,5 +1,5 @@
-// The kinds that a model's parts are of, one file each. To add one: its file, its declaration here,
-// and a row in part_kinds.cpp.
+// The kinds of model parts, one per file. To add a kind, write its file, declare it here, and add a
+// row in part_kinds.cpp.
 #pragma once
 
 #include <span>
@@ -13,23 +13,22 @@ namespace stepcast {
 
 struct PartKind {
   std::string_view name;
-  /// Reads what is the kind's own of a part, and returns what appends it to a graph.
+  /// Reads the fields specific to this kind, and returns the function that appends the part.
   PartBuild (*read)(Fields& fields, Problems& problems);
   std::string_view description;
 };
 std::span<const PartKind> part_kinds();
 
-/// Reads "image": [channels, height, width], of a part that begins with images. Nothing where it
-/// has none.
+/// Reads "image": [channels, height, width] of an input part. Returns nothing if it is absent.
 std::optional<Flow> read_image(Fields& fields);
-/// What a part of one input reads: what comes to it, else the images that it begins with. Throws
-/// Error(kInput) where it has neither, or both.
+/// Returns the only input of a part: the output of another part, or else its images. Throws
+/// Error(kInput) if it has neither or both.
 Flow only_input(GraphBuilder& graph, const std::vector<Flow>& inputs,
                 const std::optional<Flow>& image = {});
 
-/// Returns a row for each sample: its first token, or the means of its planes.
+/// Returns one row per sample: its first token, or the means of its feature maps.
 Flow add_summary(GraphBuilder& graph, const Flow& flow);
-/// What classes of `count` things in each sample are off by.
+/// Appends the classification loss for `count` predictions per sample.
 void add_loss_of_classes(GraphBuilder& graph, TensorId logits, std::int64_t count,
                          std::int64_t classes);
 

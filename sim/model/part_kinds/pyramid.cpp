@@ -17,7 +17,7 @@ void check_levels(const std::vector<Flow>& levels) {
     if (small.height != (large.height + 1) / 2 || small.width != (large.width + 1) / 2)
       throw Error(
           ErrorKind::kInput,
-          "reads planes of " + text(large) + ", then " + text(small) +
+          "reads feature maps of " + text(large) + ", then " + text(small) +
               "; name the largest first in \"from\", each with twice the sides of the next");
   }
 }
@@ -30,8 +30,8 @@ PartBuild read_pyramid(Fields& fields, Problems&) {
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
     if (inputs.empty())
       throw Error(ErrorKind::kInput,
-                  "needs planes to read; name the parts that make them in "
-                  "\"from\", the one with the largest planes first");
+                  "needs feature maps as input; name the parts that produce them in \"from\", the "
+                  "largest first");
     check_levels(inputs);
     const auto convolution = [&](const std::string& name, std::size_t level, const Flow& input,
                                  std::int64_t window, std::int64_t stride = 1) {

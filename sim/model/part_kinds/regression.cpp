@@ -37,7 +37,7 @@ PartBuild read_regression(Fields& fields, Problems&) {
   return [values](GraphBuilder& graph, const std::vector<Flow>& inputs) -> std::vector<Flow> {
     const Flow input = only_input(graph, inputs);
     if (graph.notes().samples.empty())
-      graph.notes().timing_only = "no made-up texts have numbers to learn";
+      graph.notes().timing_only = "synthetic text has no regression targets";
     keep_whole(graph);
     graph.begin_stretch("head", false);
     const Flow flow = add_summary(graph, input);

@@ -40,7 +40,7 @@ Block read_block(const JsonValue& value, Problems& problems) {
               .dropout = fields.boolean("dropout", false)};
   if (block.window % 2 == 0)
     fields.reject("window", "= " + std::to_string(block.window) +
-                                " must be odd, so that a frame stands in its middle");
+                                " must be odd, so that it is centered on a frame");
   if (block.residual != Residual::kNone && block.stride > 1)
     fields.reject("stride", "= " + std::to_string(block.stride) +
                                 " leaves fewer frames than the residual has; use 1, or residual "
@@ -127,11 +127,11 @@ Flow begin_with_sound(GraphBuilder& graph, const std::vector<Flow>& inputs,
   GraphNotes& notes = graph.notes();
   if (!inputs.empty())
     throw Error(ErrorKind::kInput,
-                "has \"sound\", which it would begin with, and \"from\"; leave one of them out");
+                "has both \"sound\" and \"from\" as its input; remove one of them");
   if (!notes.samples.empty() || notes.has_seq_len)
     throw Error(ErrorKind::kInput,
-                "a model has one part that begins with samples, before all parts "
-                "of text; put this one first");
+                "only one part may read input samples, and it must precede all text parts; put "
+                "this one first");
   notes.samples = "clips";
   notes.sample = {.features = 1, .height = sound->width, .width = sound->features};
   return *sound;

@@ -1,4 +1,4 @@
-// What parts of text have in common.
+// Helpers shared by the text and audio parts.
 #pragma once
 
 #include <numeric>
@@ -7,12 +7,12 @@
 
 namespace stepcast {
 
-/// Tokens of each text: `tokens` of a part, or where it leaves them out (0) the training's seq_len.
+/// Returns the sequence length: `tokens`, or the training's seq_len if `tokens` is 0.
 std::int64_t text_length(GraphBuilder& graph, std::int64_t tokens);
 
 Norm read_norm(Fields& fields);
 
-/// Only so many ranks, or a divisor of it, can share out the model.
+/// Restricts the tensor-parallel size to divisors of `ranks`.
 inline void share_out(GraphBuilder& graph, std::int64_t ranks) {
   graph.notes().tensor_ranks = std::gcd(graph.notes().tensor_ranks, ranks);
 }
@@ -20,14 +20,14 @@ inline void share_out(GraphBuilder& graph, std::int64_t ranks) {
 /// Every tensor-parallel rank computes all of this part, on all tokens.
 inline void keep_whole(GraphBuilder& graph) { graph.notes().has_whole_parts = true; }
 
-/// Reads "sound": [frequencies, frames], of a part that begins with clips.
+/// Reads "sound": [frequencies, frames] of a part whose input is audio clips.
 std::optional<Flow> read_sound(Fields& fields);
-/// What a part of one input reads: what comes to it, else the clips that it begins with.
+/// Returns the only input of a part: the output of another part, or else its audio clips.
 Flow begin_with_sound(GraphBuilder& graph, const std::vector<Flow>& inputs,
                       const std::optional<Flow>& sound);
 
-/// Tokens of all inputs, one input behind the other in every sample. Throws Error(kInput) where
-/// widths differ from `hidden_size`.
+/// Concatenates the tokens of all inputs within each sample. Throws Error(kInput) if a width
+/// differs from `hidden_size`.
 Flow join_tokens(GraphBuilder& graph, const std::vector<Flow>& inputs, std::int64_t hidden_size);
 
 }  // namespace stepcast

@@ -95,9 +95,9 @@ std::optional<RelativePositions> read_positions(Fields& fields, Model& model) {
   model.position_embedding = choice == 1 ? PositionEmbedding::kRotary : PositionEmbedding::kNone;
   if (choice == 2) return RelativePositions{.memory = memory};
   if (memory > 0)
-    fields.reject("memory", "= " + std::to_string(memory) +
-                                " needs to know how far tokens are apart; set position_embedding "
-                                "to \"relative\"");
+    fields.reject("memory",
+                  "= " + std::to_string(memory) +
+                      " requires relative positions; set position_embedding to \"relative\"");
   return {};
 }
 
@@ -116,12 +116,12 @@ Flow join_tokens(GraphBuilder& graph, const std::vector<Flow>& inputs, std::int6
                   "reads tokens; put a part before it that makes them (embedding, audio, patches)");
     if (input.features != hidden_size)
       throw Error(ErrorKind::kInput, "has hidden_size = " + std::to_string(hidden_size) +
-                                         ", but tokens of width " + std::to_string(input.features) +
-                                         " come; change it, or put a part \"dense\" between");
+                                         ", but its input has width " +
+                                         std::to_string(input.features) +
+                                         " per token; change it, or put a part \"dense\" between");
     all.width += input.positions();
   }
-  if (inputs.empty())
-    throw Error(ErrorKind::kInput, "needs something to read; name a part in \"from\"");
+  if (inputs.empty()) throw Error(ErrorKind::kInput, "needs an input; name a part in \"from\"");
   if (inputs.size() == 1) return inputs.front();
   keep_whole(graph);
   const auto rows = [&](std::int64_t first, std::int64_t count, std::int64_t of) {
@@ -170,7 +170,7 @@ PartBuild read_transformer(Fields& fields, Problems& problems) {
     if (asks) {
       if (inputs.size() < 2)
         throw Error(ErrorKind::kInput,
-                    "has cross_attention, and \"from\" must end in the part that it asks: "
+                    "has cross_attention, so \"from\" must end with the part that it attends to: "
                     "[\"words\", \"encoder\"]");
       const Flow& asked = inputs.back();
       form.asks = {.tensor = join_tokens(graph, {asked}, asked.features).tensor,
@@ -181,7 +181,7 @@ PartBuild read_transformer(Fields& fields, Problems& problems) {
     Flow flow = join_tokens(graph, inputs, model.hidden_size);
     if (relative)
       graph.notes().timing_only =
-          "attention by distances is timed only; use another position_embedding";
+          "relative-position attention is only simulated; use another position_embedding";
     LocalShape shape = graph.shape();
     shape.seq_len = flow.positions();
     if (form.has_packed_projection()) shape.dtype = graph.notes().product_dtype;

@@ -135,7 +135,7 @@ void build(GraphBuilder& graph, const UNet& net, const std::vector<Flow>& inputs
   for (std::size_t i = levels.size() - 1; i-- > 0;) {
     if (levels[i].height != 2 * flow.height || levels[i].width != 2 * flow.width)
       throw Error(ErrorKind::kInput,
-                  "halves the sides of its planes " + std::to_string(levels.size() - 1) +
+                  "halves the sides of its feature maps " + std::to_string(levels.size() - 1) +
                       " times, and they must be even each time; change image or widths");
     const std::string number = std::to_string(i);
     const Flow larger = add_enlarging(graph, "enlarged" + number, flow, levels[i]);
@@ -146,7 +146,7 @@ void build(GraphBuilder& graph, const UNet& net, const std::vector<Flow>& inputs
   const Flow planes =
       add_convolution(graph, flow, {.name = "classes", .channels = net.classes, .bias = true});
   add_loss_of_classes(graph, add_rows_of_pixels(graph, planes), planes.positions(), net.classes);
-  graph.notes().timing_only = "no made-up images have a class for each pixel";
+  graph.notes().timing_only = "synthetic images have no per-pixel labels";
 }
 
 }  // namespace
@@ -160,7 +160,7 @@ PartBuild read_u_net(Fields& fields, Problems&) {
         net.widths.push_back(*number);
     if (net.widths.empty() || net.widths.size() != list->elements().size())
       fields.reject("widths", "must be a list of channels, each from 1 to " +
-                                  std::to_string(kMost) + ", the largest planes first");
+                                  std::to_string(kMost) + ", the largest feature maps first");
   }
   net.classes = fields.integer("classes", {.min = 2, .max = kMost});
   return [net](GraphBuilder& graph, const std::vector<Flow>& inputs) -> std::vector<Flow> {

@@ -308,17 +308,18 @@ void settle_stages(Fields& fields, Plan& plan) {
   const bool counts = stages.embedding_as_layer || stages.loss_as_layer;
   if (ends && counts)
     fields.reject(stages.embedding_as_layer ? "embedding_as_layer" : "loss_as_layer",
-                  "is another way to say what first_stage_layers and last_stage_layers say; leave "
-                  "one of them out");
+                  "conflicts with first_stage_layers and last_stage_layers, which set the same "
+                  "thing; remove one of them");
   if (!stages.layout.empty() && (ends || counts))
     fields.reject("pipeline_layout",
-                  "says where all layers are; leave out what else says how many the ends have");
+                  "places all layers; remove the other fields that set the layers of the first and "
+                  "last stage");
   if (!stages.towers.empty() && (!stages.layout.empty() || ends || counts))
-    fields.reject("towers", "says where all layers are; leave out what else says that");
+    fields.reject("towers", "places all layers; remove the other fields that place layers");
   if (stages.places_layers() && fields.has("stage_balance"))
     fields.reject("stage_balance",
-                  "is for plans that do not say which layers a stage has; leave it "
-                  "out, or what says that");
+                  "applies only when layers are not assigned to stages explicitly; remove it, or "
+                  "the explicit assignment");
   try {
     if (fields.has("pipeline_layout"))
       field_access::to_change(plan.stages).parts = read_layout(stages.layout);
@@ -357,7 +358,8 @@ Plan read_plan(JsonValue value, Problems& problems) {
   settle_stages(fields, plan);
   settle_sites(fields, plan);
   if (fields.has("bucket_elements") && fields.has("bucket_size"))
-    fields.reject("bucket_elements", "and bucket_size say the same thing twice; leave one out");
+    fields.reject("bucket_elements",
+                  "and bucket_size both set the size of a bucket; remove one of them");
   fields.finish();
   return plan;
 }

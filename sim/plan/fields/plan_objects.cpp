@@ -22,7 +22,7 @@ void check_gossip(Fields& fields, const BetweenSites& rule) {
   else if (rule.delay > 1)
     fields.reject_as_unsupported(
         "delay", equal_to(rule.delay) +
-                     " is not supported; messages may travel beside one step: use 0 or 1");
+                     " is not supported; messages can overlap with at most one step: use 0 or 1");
   if (rule.from_step > 1)
     fields.reject_as_unsupported(
         "from_step", equal_to(rule.from_step) + " is not supported for gossip; leave it out");
@@ -41,7 +41,7 @@ void check_means(Fields& fields, const BetweenSites& rule) {
     fields.reject_as_unsupported(
         "delay",
         equal_to(rule.delay) +
-            " is not supported for means of weights; use 0, or set exchange to \"weight_changes\"");
+            " is not supported for weight averaging; use 0, or set exchange to \"weight_changes\"");
   else if (rule.delay > most)
     fields.reject("delay", equal_to(rule.delay) +
                                " times the fragments must not exceed the period, nor 1000; use " +
@@ -105,13 +105,13 @@ void check_between_sites(Fields& fields, Plan& plan) {
   if (!fields.has("method") && !fields.has("pattern")) fields.choice("pattern", kSitePatterns);
   if (rule.fragments > rule.period)
     fields.reject("fragments", equal_to(rule.fragments) +
-                                   " are exchanged in steps of their own, and a period has " +
+                                   " each need a separate step, but the period is " +
                                    std::to_string(rule.period) + "; use fewer, or a longer period");
   if (rule.own_tasks && (rule.pattern != BetweenSites::Pattern::kAllReduce ||
                          rule.exchange != BetweenSites::Exchange::kWeights || rule.from_step > 1))
-    fields.reject_as_unsupported(
-        "own_tasks",
-        "is supported for means of weights from the first step on; use the method \"local_sgd\"");
+    fields.reject_as_unsupported("own_tasks",
+                                 "is supported only for weight averaging from the first step on; "
+                                 "use the method \"local_sgd\"");
   rule.pattern == BetweenSites::Pattern::kGossip ? check_gossip(fields, rule)
                                                  : check_means(fields, rule);
 }
@@ -125,7 +125,7 @@ void check_gradient_compression(Fields& fields, Plan& plan) {
                       "give a number of steps that plain Adam runs first (15 to 25 % of "
                       "all)");
   if (compression.method == "one_bit_adam" && !compression.error_feedback)
-    fields.reject("error_feedback", "is a part of one_bit_adam; leave it out");
+    fields.reject("error_feedback", "is required by one_bit_adam; leave it out");
 }
 
 void check_parameter_servers(Fields& fields, Plan& plan) {

@@ -61,8 +61,9 @@ constexpr FieldRow<Training> kFakeQuantizationFields[] = {
 
 void check_fake_quantization(Fields& fields, Training& training) {
   if (!field_access::to_read(training.smaller_weights).rounding.is_used())
-    fields.reject("weights",
-                  "rounds nothing, and neither does activations; say \"int4\" or \"int8\"");
+    fields.reject(
+        "weights",
+        "quantizes nothing, and neither does activations; set one of them to \"int4\" or \"int8\"");
 }
 
 /// Text is the path of a file, which the reader of the scenario opens.
@@ -190,7 +191,7 @@ Training read_training_of(JsonValue value, Problems& problems, const std::string
   if (samples.empty() && !fields.has("seq_len"))
     read_value(fields, find_field(training_fields(), "seq_len")->spec, {}, true);
   if (!samples.empty() && fields.has("seq_len"))
-    fields.reject("seq_len", "says nothing of " + samples + "; leave it out");
+    fields.reject("seq_len", "does not apply to " + samples + "; leave it out");
   fields.finish();
   return training;
 }
@@ -207,8 +208,8 @@ Teacher read_teacher(const JsonValue& value, Model model, Problems& problems) {
   read_fields(teacher_fields(), fields, problems, teacher);
   if (!teacher.runs() && teacher.hidden_weight > 0)
     fields.reject("hidden_weight",
-                  "needs the teacher's hidden states, and only logits lie on disk; leave it out, "
-                  "or set on to \"same_ranks\"");
+                  "needs the teacher's hidden states, but only logits are stored on disk; leave it "
+                  "out, or set on to \"same_ranks\"");
   fields.finish();
   return teacher;
 }

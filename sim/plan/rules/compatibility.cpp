@@ -383,7 +383,7 @@ constexpr Exclusion kExclusions[] = {
     {{&kOneBitAdam},
      {&kEp},
      kUnsupported,
-     "experts have their moments on other ranks than the dense weights",
+     "the moments of experts and of dense weights are on different ranks",
      "use another method, or ep 1"},
     {{&kCp},
      {&kUnfusedAttention},

@@ -16,14 +16,13 @@ std::vector<Problem> check_composition(const Model& model, const Plan& plan,
   };
   if (composition.tensor_ranks % plan.tp != 0)
     add("plan.tp", plan.tp,
-        composition.tensor_ranks == 1
-            ? "can't share out this model, as its parts are made and joined; use 1"
-            : "must divide " + std::to_string(composition.tensor_ranks) +
-                  ", the heads that all parts can share out");
+        composition.tensor_ranks == 1 ? "cannot shard the parts of this model; use 1"
+                                      : "must divide " + std::to_string(composition.tensor_ranks) +
+                                            ", the number of heads that all parts can shard");
   else if (plan.tp > 1 && plan.sequence_parallel && composition.has_whole_parts)
     problems.push_back({.path = "plan.sequence_parallel",
-                        .message = "shares out tokens, and a part of this model reads all of them "
-                                   "on every rank; turn it off"});
+                        .message = "shards tokens, but a part of this model needs all tokens on "
+                                   "every rank; turn it off"});
   if (static_cast<double>(plan.micro_batch_size) * static_cast<double>(composition.most_elements) >
       0x1p56)
     add("plan.micro_batch_size", plan.micro_batch_size,
@@ -45,7 +44,7 @@ std::string batch_text(const Model& model, const Training& training) {
   if (counts_samples(model)) return batch + " " + counted_in(model);
   if (const double mean = mean_seq_len(model, training.seq_len);
       mean < static_cast<double>(training.seq_len))
-    return batch + " x " + number_text(mean, 6) + " tokens in the mean";
+    return batch + " x " + number_text(mean, 6) + " tokens on average";
   return batch + " x " + std::to_string(training.seq_len) + " tokens";
 }
 

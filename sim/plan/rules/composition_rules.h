@@ -1,4 +1,4 @@
-// Which plans a model made of parts can run, beside the rules for all models.
+// Additional plan rules for composed models.
 #pragma once
 
 #include <string>
@@ -11,11 +11,11 @@ namespace stepcast {
 
 struct Model;
 
-/// Every reason against the plan; `model` has a composition.
+/// Returns every reason why the plan cannot run. `model` must have a composition.
 std::vector<Problem> check_composition(const Model& model, const Plan& plan,
                                        const Training& training);
 
-/// "2048 x 4096 tokens", or of a model whose samples have no tokens "256 images".
+/// Returns "2048 x 4096 tokens", or "256 images" for a model whose samples have no tokens.
 std::string batch_text(const Model& model, const Training& training);
 
 }  // namespace stepcast

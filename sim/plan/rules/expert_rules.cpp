@@ -48,7 +48,7 @@ class ExpertCheck {
       if (row.spec.topic == kExpertFields && !has_default(row, plan_))
         add(std::string(row.spec.key),
             "= " + value_text(row.spec, row.get(plan_)) +
-                " is for a mixture of experts, and the model has none; leave it out");
+                " requires an MoE model, but the model has no experts; remove it");
   }
 
   void check_degrees() {
@@ -85,7 +85,7 @@ class ExpertCheck {
     if (experts.ffn_hidden_size % grid_.tensor_ranks != 0)
       add(plan_.experts.tensor_ranks > 0 ? "etp" : "tp",
           "= " + whole_text(grid_.tensor_ranks) +
-              " shares out each expert, and must divide their width, " +
+              " shards each expert and must divide the expert width, " +
               whole_text(experts.ffn_hidden_size) + " (" +
               divisors_text(experts.ffn_hidden_size, grid_.tensor_ranks) +
               (plan_.experts.tensor_ranks > 0 ? ")" : "); or set etp to 1"));
@@ -99,11 +99,11 @@ class ExpertCheck {
     if (grid_.tensor_ranks > 1 && std::ranges::any_of(layer_types(model_), has_biases))
       add(plan_.experts.tensor_ranks > 0 ? "etp" : "tp",
           "= " + whole_text(grid_.tensor_ranks) +
-              " ranks would each add the biases of an expert that they share out; set etp to 1");
+              " ranks would each add the bias of the expert that they shard; set etp to 1");
     // Megatron-LM asks for it, too: each rank routes its own tokens.
     if (plan_.tp > 1 && !plan_.sequence_parallel)
-      add("sequence_parallel", "must be true where a model with experts has tp = " +
-                                   whole_text(plan_.tp) + ": each rank routes tokens of its own");
+      add("sequence_parallel", "must be true for an MoE model with tp = " + whole_text(plan_.tp) +
+                                   ": each rank routes its own tokens");
   }
 
   void check_dispatcher() {
@@ -112,39 +112,34 @@ class ExpertCheck {
     if (experts.dispatcher == kAllToAll) return;
     const std::string is = "= \"" + std::string(name_of(experts.dispatcher)) + "\" ";
     if (grid_.ranks == 1)
-      add("dispatcher",
-          is + "is for tokens that travel to their experts, and ep = 1; leave it out");
+      add("dispatcher", is + "requires expert parallelism, but ep = 1; remove it");
     else if (grid_.tensor_ranks > 1)
-      add("dispatcher", is + "is for whole experts; set etp to 1, or use \"all_to_all\"");
+      add("dispatcher", is + "requires unsharded experts; set etp to 1, or use \"all_to_all\"");
     else if (experts.dispatcher == kByNode && grid_.ranks % grid_.near != 0)
-      add("dispatcher", is + "needs as many ranks of ep = " + whole_text(grid_.ranks) +
-                            " on every node, which has room for " + whole_text(grid_.near) +
-                            "; use \"all_to_all\"");
+      add("dispatcher", is + "needs the ranks of ep = " + whole_text(grid_.ranks) +
+                            " split evenly over nodes, and a node has room for " +
+                            whole_text(grid_.near) + "; use \"all_to_all\"");
   }
 
   void check_shared_overlap() {
     if (!plan_.experts.shared_overlap) return;
     if (model_.experts.shared_ffn_hidden_size == 0)
-      add("shared_expert_overlap",
-          "is for experts that all tokens pass through, and the model has "
-          "none; leave it out");
+      add("shared_expert_overlap", "requires shared experts, but the model has none; remove it");
     else if (grid_.ranks == 1)
-      add("shared_expert_overlap",
-          "is for tokens that travel to their experts, and ep = 1; leave it out");
+      add("shared_expert_overlap", "requires expert parallelism, but ep = 1; remove it");
   }
 
   /// Passes of two microbatches take turns: a schedule must have pairs of them.
   void check_overlap() {
     if (!plan_.experts.overlap) return;
     const auto refuse = [&](const std::string& why) { add("ep_overlap", why); };
-    if (grid_.ranks == 1)
-      return refuse("is for tokens that travel to their experts, and ep = 1; leave it out");
+    if (grid_.ranks == 1) return refuse("requires expert parallelism, but ep = 1; remove it");
     const bool alone = plan_.pp == 1 && plan_.schedule == "one_f_one_b";
     const bool listed = plan_.stages && plan_.stages->schedule;
     if (!alone && !listed && !pairs_passes(plan_.schedule))
       refuse("needs forward and backward passes in pairs, which schedule \"" + plan_.schedule +
              "\" with pp = " + whole_text(plan_.pp) +
-             " has not; use \"interleaved\", \"dualpipe\" or \"dualpipe_v\", or pp = 1 with "
+             " does not have; use \"interleaved\", \"dualpipe\" or \"dualpipe_v\", or pp = 1 with "
              "\"one_f_one_b\"");
   }
 

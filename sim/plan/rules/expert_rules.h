@@ -1,4 +1,4 @@
-// What a plan for experts asks of the model and of the rest of the plan.
+// The constraints of expert parallelism on the model and the rest of the plan.
 #pragma once
 
 #include <vector>
@@ -8,12 +8,12 @@
 
 namespace stepcast {
 
-/// All reasons why experts can't lie so; part of check_plan(), whose rules about positive degrees
-/// and sites have passed.
+/// Returns every reason why the experts cannot be placed as planned. check_plan() calls it after
+/// its checks of positive degrees and of sites have passed.
 std::vector<Problem> check_experts(const Model& model, const Plan& plan, const Training& training);
 
-/// Puts experts on as many ranks as the plan wants, or the next smaller number that its degrees and
-/// the model allow.
+/// Keeps the plan's expert-parallel size, or lowers it to the next value that the plan's other
+/// degrees and the model allow.
 void fit_experts(const Model& model, Plan& plan);
 
 }  // namespace stepcast

@@ -155,7 +155,7 @@ class PlanCheck {
     if (plan_.cp > 1 && !composition_of(model).parts.back().splits_context)
       add("plan.cp", "= " + text(plan_.cp) + " cannot shard the tokens of the teacher; use cp 1");
     for (Problem& problem : teacher.problems_)
-      add(problem.path, problem.message + "; so many has the teacher");
+      add(problem.path, problem.message + "; this applies to the teacher model");
   }
 
   void check_sparse_products() {
@@ -163,8 +163,8 @@ class PlanCheck {
     for (const NodeGroup& group : topology_.groups_for(num_gpus_))
       if (!group.device.capabilities().sparse_gemms)
         return add("training.sparsity",
-                   "= \"2:4\" makes nothing faster on " + group.device.name +
-                       ", which has no sparse products; leave it out, or use an A100 or later");
+                   "= \"2:4\" gives no speedup on " + group.device.name +
+                       ", which has no sparse GEMMs; remove it, or use an A100 or later");
   }
 
   void check_sequence_parallel() {
@@ -208,8 +208,7 @@ class PlanCheck {
     if (!plan_.tp_overlap || *plan_.tp_overlap == TensorOverlap::kNone) return;
     const std::string value = "= \"" + std::string(name_of(*plan_.tp_overlap)) + "\" ";
     if (plan_.tp == 1)
-      return add("plan.tp_overlap",
-                 value + "is for tensor-parallel ranks, and tp = 1; leave it out");
+      return add("plan.tp_overlap", value + "requires tensor parallelism, but tp = 1; remove it");
     if (*plan_.tp_overlap == TensorOverlap::kBulk) return;
     if (!plan_.sequence_parallel)
       return add("plan.tp_overlap",
@@ -217,8 +216,8 @@ class PlanCheck {
     const std::int64_t tokens = plan_.micro_batch_size * training_.seq_len / plan_.cp;
     if (tokens % (4 * plan_.tp) != 0)
       add("plan.tp_overlap",
-          value + "cuts products in four, and needs a multiple of 4 * tp = " + text(4 * plan_.tp) +
-              " tokens on a rank, not " + text(tokens) + "; use \"bulk\"");
+          value + "splits GEMMs into four chunks and needs a multiple of 4 * tp = " +
+              text(4 * plan_.tp) + " tokens on a rank, not " + text(tokens) + "; use \"bulk\"");
   }
 
   void check_context_exchange() {
@@ -229,8 +228,7 @@ class PlanCheck {
     if (heads < 2 || heads >= plan_.cp || plan_.cp % heads != 0)
       return add("plan.cp_heads",
                  "= " + text(heads) + " must divide cp = " + text(plan_.cp) +
-                     " and be neither 1 nor all of it; use cp_exchange \"ring\" or "
-                     "\"ulysses\" for those");
+                     " and be neither 1 nor cp; use cp_exchange \"ring\" or \"ulysses\" for those");
     check_shares_heads("plan.cp_heads", heads, "a smaller cp_heads, or cp_exchange \"ring\"");
   }
 
@@ -243,10 +241,10 @@ class PlanCheck {
       const std::int64_t keys = std::max<std::int64_t>(1, layer.num_kv_heads / plan_.tp);
       if (queries % ranks == 0 && keys % ranks == 0) continue;
       const bool few_keys = queries % ranks == 0;
-      return add(field, "= " + text(ranks) + " ranks share out heads, and must divide the " +
+      return add(field, "= " + text(ranks) + " ranks shard the heads and must divide the " +
                             text(few_keys ? keys : queries) +
                             (few_keys ? " key-value heads" : " heads") +
-                            " that tp leaves to a rank (" +
+                            " per tensor-parallel rank (" +
                             (few_keys ? "num_kv_heads = " + text(layer.num_kv_heads)
                                       : "num_heads = " + text(layer.num_heads)) +
                             ", tp = " + text(plan_.tp) + "); use " + way_out);
@@ -267,13 +265,13 @@ class PlanCheck {
       add("training.global_batch_size",
           "= " + text(training_.global_batch_size) + " gives " +
               microbatches_text(plan_, training_) + " microbatches, and at most " +
-              text(kMaxMicrobatches) + " can be followed; use a larger dp or micro_batch_size");
+              text(kMaxMicrobatches) + " can be simulated; use a larger dp or micro_batch_size");
     else if (num_microbatches() * model_.num_layers > kMaxLayerPasses)
       add("training.global_batch_size",
           "= " + text(training_.global_batch_size) + " gives " +
               microbatches_text(plan_, training_) + " microbatches; times num_layers = " +
               text(model_.num_layers) + " that is more than the " + text(kMaxLayerPasses) +
-              " that can be followed; use a larger dp or micro_batch_size");
+              " that can be simulated; use a larger dp or micro_batch_size");
   }
 
   void check_training() {
@@ -341,7 +339,7 @@ class PlanCheck {
     const char* const path = "plan.gradient_compression.method";
     if (plan_.replicas_of_site() * plan_.cp == 1)
       add(path,
-          method + "is for gradients of several replicas; leave it out, or use more than one");
+          method + "requires more than one data-parallel replica; remove it, or add replicas");
   }
 
   void check_sharding() {

@@ -31,8 +31,8 @@ class ReplicaCheck {
     if (group == 0) return;
     const std::string is = "= " + std::to_string(group);
     if (plan_.zero_stage == 0)
-      return add("shard_group", is + " has nothing to share out with zero_stage = 0; use 1, 2 or "
-                                     "3, or leave it out");
+      return add("shard_group",
+                 is + " has nothing to shard with zero_stage = 0; use 1, 2 or 3, or leave it out");
     std::string possible = divisors_text(copies, group);
     if (possible.starts_with("1, ")) possible.erase(0, 3);  // which is no group
     if (copies % group != 0)
@@ -64,7 +64,7 @@ class ReplicaCheck {
                               "one piece; turn that on, or leave grad_buckets out");
     if (replicas_.overlap_param_gather && plan_.zero_stage != 1 && plan_.zero_stage != 2)
       add("overlap_param_gather",
-          "is about weights that are gathered once a step, which " + stage() +
+          "applies to weights that are all-gathered once per step, which " + stage() +
               (plan_.zero_stage == 0 ? " does not do" : " does for every pass") +
               "; use zero_stage 1 or 2, or leave it out");
   }
@@ -74,7 +74,8 @@ class ReplicaCheck {
     const auto needs_gathers = [&](const char* field, bool is_usual) {
       if (!is_usual && plan_.zero_stage != 3)
         add(field,
-            "is about weights that are gathered for every pass, as with zero_stage = 3, not " +
+            "applies to weights that are all-gathered for every pass, as with zero_stage = 3, "
+            "not " +
                 stage() + "; change one of them");
       return !is_usual && plan_.zero_stage == 3;
     };
@@ -99,12 +100,11 @@ class ReplicaCheck {
     const std::string is = "= " + std::to_string(group) + " ";
     if (sharers % group != 0 || group == sharers)
       add("secondary_group", is + "must divide the " + std::to_string(sharers) +
-                                 " ranks that share out the weights (" +
-                                 divisors_text(sharers, group) +
-                                 ") and be fewer than they; or leave it out");
+                                 " ranks that shard the weights (" + divisors_text(sharers, group) +
+                                 ") and be less than that; or remove it");
     else if (!replicas_.reshard_after_forward || !replicas_.reshard_root)
-      add("secondary_group", is + "is for backward passes that gather all weights again; leave "
-                                  "out reshard_after_forward and reshard_root, or this");
+      add("secondary_group", is + "requires backward passes that all-gather all weights again; "
+                                  "remove it, or remove reshard_after_forward and reshard_root");
   }
 
   void check_offload() {
@@ -114,7 +114,7 @@ class ReplicaCheck {
     const bool gradients = replicas_.offload >= Offload::kGradients;
     const std::int64_t needed = replicas_.offload == Offload::kWeights ? 3 : 2;
     if (gradients && (plan_.zero_stage < needed || plan_.sharers() == 1))
-      add("offload", is + "needs what replicas share out, with a zero_stage of " +
+      add("offload", is + "requires sharding, with a zero_stage of " +
                          (needed == 3 ? "3" : "2 or 3") +
                          " and several replicas; change that, or use \"optimizer\"");
     if (!replicas_.offload_activations) check_hosts("offload", is);
@@ -125,9 +125,9 @@ class ReplicaCheck {
       if (node.host_link > BytesPerSec{} && node.host_memory > Bytes{} &&
           node.host_memory_bandwidth > BytesPerSec{})
         continue;
-      return add(field, is + "needs nodes whose hosts are known, and " + topology_.name +
-                            " does not say host_link, host_memory and host_memory_bandwidth of all "
-                            "its nodes; give them, or leave it out");
+      return add(field, is + "needs a description of the hosts, but " + topology_.name +
+                            " does not set host_link, host_memory and host_memory_bandwidth for "
+                            "all its nodes; set them, or remove this field");
     }
   }
 

@@ -1,4 +1,4 @@
-// What the choices of a ReplicaPlan ask of the rest of the plan, and of the cluster.
+// The constraints of a ReplicaPlan on the rest of the plan and on the cluster.
 #pragma once
 
 #include <vector>
@@ -8,13 +8,12 @@
 
 namespace stepcast {
 
-/// All reasons why these replicas can't do so; part of check_plan(), whose rules about positive
-/// degrees have passed.
+/// Returns every reason why the ReplicaPlan cannot run. check_plan() calls it after its checks of
+/// positive degrees have passed.
 std::vector<Problem> check_replicas(const Plan& plan, const Topology& topology,
                                     std::int64_t num_gpus);
 
-/// Leaves out the choices that the plan's degrees, schedule and zero_stage, or the software, do not
-/// allow.
+/// Resets the choices that the plan's degrees, schedule and zero_stage, or the stack, do not allow.
 void drop_what_does_not_apply(Plan& plan, const Traits& traits);
 
 }  // namespace stepcast

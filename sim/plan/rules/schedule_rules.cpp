@@ -64,8 +64,8 @@ class ScheduleCheck {
       if (turns_back() && turn < parts.size() &&
           (parts[turn - 1] == PartLayers{} || parts[turn] == PartLayers{}))
         add("plan.pp", "= " + digits(plan_.pp) +
-                           " leaves a part without layers at the last stage, "
-                           "where the model turns back; give it one");
+                           " leaves a virtual stage without layers on the last rank, where the V "
+                           "turns; give it a layer");
       return;
     }
     const std::int64_t chunks = plan_.pp * plan_.virtual_stages;
@@ -158,7 +158,7 @@ class ScheduleCheck {
       add(said ? "plan.microbatch_group_size" : "plan.virtual_stages",
           "= " + digits(said ? group : plan_.virtual_stages) + " takes " +
               microbatches_text(plan_, training_) + " microbatches in groups of " + digits(group) +
-              ", and each group, also what is left for the last one, must have at least pp = " +
+              ", and each group, including the last one, must have at least pp = " +
               digits(plan_.pp) + "; change one of them, or use virtual_stages = 1");
   }
 

@@ -1,4 +1,4 @@
-// What layers, stages, microbatches and a schedule ask of each other.
+// The constraints between layers, stages, microbatches and the pipeline schedule.
 #pragma once
 
 #include <cstdint>
@@ -11,23 +11,23 @@
 
 namespace stepcast {
 
-/// Whether stages run several parts of the model under this schedule (Plan::virtual_stages).
+/// Returns whether the schedule uses virtual stages (Plan::virtual_stages).
 bool takes_chunks(std::string_view schedule);
-/// Whether the schedule places a copy of the model at each end of the pipeline.
+/// Returns whether the schedule places a copy of the model at each end of the pipeline.
 bool holds_two_copies(std::string_view schedule);
-/// Whether it runs a forward and a backward pass as a pair, which ep_overlap interleaves.
+/// Returns whether the schedule pairs a forward with a backward pass, as ep_overlap requires.
 bool pairs_passes(std::string_view schedule);
 
-/// Of one step of a stage; a whole number where the batch divides.
+/// Returns the number of microbatches per step and stage. It is exact if batch_divides().
 inline std::int64_t microbatches(const Plan& plan, const Training& training) {
   return training.global_batch_size / (plan.dp * plan.micro_batch_size);
 }
 bool batch_divides(const Plan& plan, const Training& training);
-/// "512 / (8 * 1) = 64"
+/// Returns the calculation for messages: "512 / (8 * 1) = 64".
 std::string microbatches_text(const Plan& plan, const Training& training);
 
-/// All reasons why the stages can't have these layers or run in this order; part of check_plan(),
-/// whose rules about positive degrees have passed.
+/// Returns every reason why the layer assignment or the schedule cannot run. check_plan() calls it
+/// after its checks of positive degrees have passed.
 std::vector<Problem> check_schedule(const Model& model, const Plan& plan, const Training& training,
                                     const Traits& traits);
 

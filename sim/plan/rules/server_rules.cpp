@@ -13,15 +13,14 @@ std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
     problems.push_back({.path = std::move(path), .message = std::move(message)});
   };
   if (plan.dp * plan.cp == 1)
-    add("plan.servers", "is for gradients of several replicas; leave it out, or use more than one");
+    add("plan.servers", "requires more than one data-parallel replica; remove it, or add replicas");
   if (!topology.data_centers.empty())
-    add("plan.servers", "stand in one data centre, and " + topology.name +
+    add("plan.servers", "must be in a single data center, but " + topology.name +
                             " has several; use another cluster, or sites");
   if (plan.servers.count > 0 && topology.node.nics == 0)
     add("plan.servers.count", "= " + std::to_string(plan.servers.count) +
                                   " are reached over a network, and the nodes of " + topology.name +
-                                  " have no network cards; give them some (nics), or leave servers "
-                                  "out");
+                                  " have no NICs; set nics, or remove servers");
   if (topology.ranks_per_gpu > 1)
     problems.push_back({.path = "plan.servers",
                         .message = "is not supported where ranks share GPUs; use another cluster",
@@ -29,10 +28,9 @@ std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
   std::int64_t nodes = 0;
   for (const NodeGroup& group : topology.groups_for(num_gpus)) nodes += group.num_nodes;
   if (plan.servers.on_workers && plan.servers.count > nodes)
-    add("plan.servers.count", "= " + std::to_string(plan.servers.count) + " is more than the " +
-                                  std::to_string(nodes) +
-                                  " nodes of workers, which then had nothing to serve; set "
-                                  "on_workers to false");
+    add("plan.servers.count",
+        "= " + std::to_string(plan.servers.count) + " is more than the " + std::to_string(nodes) +
+            " worker nodes, which would then have nothing to serve; set on_workers to false");
   return problems;
 }
 

@@ -1,5 +1,5 @@
-// The key `servers` of a plan, what parameter servers ask of the rest of it, and the machines that
-// they add to a cluster.
+// Parameter servers (a plan's `servers`): their constraints on the plan, and the machines that they
+// add to a cluster.
 #pragma once
 
 #include <vector>
@@ -9,12 +9,12 @@
 
 namespace stepcast {
 
-/// All reasons why the plan can't do so; part of check_plan().
+/// Returns every reason why the plan's servers cannot run. Called by check_plan().
 std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
                                    std::int64_t num_gpus);
 
-/// The nodes that `num_gpus` ranks are on, and a node with one place for each server of its own:
-/// the last ones. What it returns has no more nodes.
+/// Returns a topology with only the nodes of `num_gpus` ranks, followed by one single-slot node for
+/// each dedicated server.
 Topology with_servers(const Topology& topology, const ParameterServers& servers,
                       std::int64_t num_gpus);
 

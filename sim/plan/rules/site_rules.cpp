@@ -30,13 +30,13 @@ void check_distances(const Plan& plan, std::vector<Problem>& problems) {
   for (const std::vector<std::int64_t>& turn : plan.between_sites.distances)
     for (const std::int64_t places : turn) {
       if (places % plan.sites == 0)
-        return add("has the distance " + std::to_string(places) + ", at which each of " + sites +
+        return add("has the offset " + std::to_string(places) + ", at which each of " + sites +
                    " is its own peer; leave it out");
       groups = std::gcd(groups, places % plan.sites);
     }
   if (groups > 1)
     add("leaves " + sites + " in " + std::to_string(groups) +
-        " groups that never hear of each other; add the distance 1");
+        " disconnected groups; add the offset 1");
 }
 
 }  // namespace

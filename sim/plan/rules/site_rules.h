@@ -1,4 +1,4 @@
-// What sites ask of the rest of a plan.
+// The constraints of sites on the rest of a plan.
 #pragma once
 
 #include <vector>

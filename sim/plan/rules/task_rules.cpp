@@ -39,7 +39,8 @@ class TaskCheck {
         "seq_len = " + std::to_string(*task.seq_len) + " of task " + task.name;
     if (*task.seq_len > training_.seq_len)
       add("training.seq_len", "= " + std::to_string(training_.seq_len) +
-                                  " is that of the longest texts; raise it to " + length);
+                                  " must cover the longest sequences of any task; raise it to " +
+                                  length);
     if (plan_.sequence_parallel && *task.seq_len % plan_.tp != 0)
       add("plan.tp", "= " + std::to_string(plan_.tp) + " must divide " + length +
                          " with sequence_parallel; or turn sequence_parallel off");
@@ -61,7 +62,7 @@ class TaskCheck {
       return add(path, "needs a model with tasks; give it some, or leave this out");
     if (const std::string why = why_shares_are_missed(plan_.sites); !why.empty())
       add("plan.sites", "= " + std::to_string(plan_.sites) +
-                            " are dealt out by the shares of the tasks, and " + why +
+                            " are assigned to tasks by their shares, and " + why +
                             "; use more sites, or other shares");
     const OperatorGraph heads = pieces_of(model_, {.batch = 1, .seq_len = 1}).back();
     std::set<std::string> taken;
@@ -70,8 +71,8 @@ class TaskCheck {
       for (const Weight& weight : head.weights)
         if (weight.home == WeightHome::kGraph && !taken.insert(weight.name).second)
           return add(path, "can't merge " + weight.name +
-                               ", which tasks share behind the last place where the model can be "
-                               "cut; give each task a part of its own for it");
+                               ", which tasks share after the last point where the model can be "
+                               "split; give each task a separate part for it");
     }
   }
 
@@ -82,14 +83,14 @@ class TaskCheck {
       shares[task_of(model_, i, count)] += 1 / static_cast<double>(count);
     double mean = 0;
     for (std::size_t i = 0; i < tasks_.size(); ++i) {
-      if (shares[i] == 0) return "none is for task " + tasks_[i].name;
+      if (shares[i] == 0) return "none is assigned to task " + tasks_[i].name;
       mean += shares[i] * static_cast<double>(tasks_[i].seq_len.value_or(training_.seq_len));
     }
     const double wanted = mean_seq_len(model_, training_.seq_len);
     if (std::abs(mean / wanted - 1) <= 0.01) return "";
-    return "their texts have " + number_text(mean, 4) +
-           " tokens in the mean, more than 1 % off the " + number_text(wanted, 4) +
-           " of the shares";
+    return "their sequences have " + number_text(mean, 4) +
+           " tokens on average, more than 1 % off the " + number_text(wanted, 4) +
+           " that the shares imply";
   }
 
   const Model& model_;

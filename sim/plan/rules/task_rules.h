@@ -1,4 +1,4 @@
-// What a plan has to keep to where the model has several tasks.
+// Plan rules for multi-task models.
 #pragma once
 
 #include <vector>
@@ -8,7 +8,7 @@
 
 namespace stepcast {
 
-/// Returns every reason for which the tasks can't be trained so.
+/// Returns every reason why the tasks cannot be trained with this plan.
 std::vector<Problem> check_tasks(const Model& model, const Plan& plan, const Training& training);
 
 }  // namespace stepcast

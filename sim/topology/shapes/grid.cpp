@@ -29,7 +29,7 @@ void check_product(Fields& fields, const Node& node, const std::vector<std::int6
   if (places != node.gpus)
     fields.reject("gpus",
                   "= " + std::to_string(node.gpus) +
-                      " must be the number of places in the grid, the product of its sides");
+                      " must be the number of positions in the grid, the product of its sides");
 }
 
 std::int64_t Grid::stride(std::size_t d) const {

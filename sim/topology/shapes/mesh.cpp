@@ -126,7 +126,7 @@ void check_connected(const JsonValue& value, const Node& node, Problems& problem
   if (parts == 1) return;
   std::size_t lost = 0;
   while (part[lost] == part[0]) ++lost;
-  problems.add(value.problem("leaves no way from GPU 0 to GPU " + std::to_string(lost) +
+  problems.add(value.problem("leaves no route from GPU 0 to GPU " + std::to_string(lost) +
                              "; add links until the " + std::to_string(node.gpus) +
                              " GPUs are connected"));
 }

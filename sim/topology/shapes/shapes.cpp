@@ -10,7 +10,7 @@ namespace {
 constexpr std::array kNodeShapes = {
     NodeShape{IntraNode::kNvswitch, "nvswitch", "every GPU linked to one non-blocking NVSwitch",
               read_nvswitch, wire_nvswitch},
-    NodeShape{IntraNode::kMesh, "mesh", "NVLinks pair by pair, relayed by GPUs in between",
+    NodeShape{IntraNode::kMesh, "mesh", "point-to-point NVLinks, relayed by intermediate GPUs",
               read_mesh, wire_mesh},
     NodeShape{IntraNode::kPcie, "pcie", "GPUs and NICs under PCIe switches, CPUs between them",
               read_pcie, wire_pcie},
@@ -34,11 +34,12 @@ constexpr std::array kFabricShapes = {
                 "all NICs of a node on one leaf, two or three levels, hashed or sprayed", true,
                 read_fat_tree, nullptr, wire_fat_tree},
     FabricShape{FabricKind::kDragonfly, "dragonfly",
-                "groups of routers, all joined; minimal or Valiant's routing", true, read_dragonfly,
+                "fully connected groups of routers; minimal or Valiant routing", true,
+                read_dragonfly, nullptr, wire_dragonfly},
+    FabricShape{FabricKind::kFullMesh, "full_mesh",
+                "one switch per pod, with a link between every two pods", true, read_full_mesh,
                 nullptr, wire_dragonfly},
-    FabricShape{FabricKind::kFullMesh, "full_mesh", "pods behind a switch each, every two joined",
-                true, read_full_mesh, nullptr, wire_dragonfly},
-    FabricShape{FabricKind::kGraph, "graph", "switches and links one by one", false,
+    FabricShape{FabricKind::kGraph, "graph", "an explicit list of switches and links", false,
                 read_switch_graph, check_switch_graph, wire_switch_graph},
 };
 

@@ -144,9 +144,8 @@ void read_switches(Fields& fields, Problems& problems, FabricSpec& fabric) {
     if (name.empty() || has_control_characters(name))
       problems.add(element.problem("must be the name of a switch, without control characters"));
     else if (std::ranges::find(fabric.switches, name) != fabric.switches.end())
-      problems.add(element.problem("= \"" + name +
-                                   "\" stands here a second time; every switch needs "
-                                   "a name of its own"));
+      problems.add(
+          element.problem("= \"" + name + "\" is defined twice; switch names must be unique"));
     if (fabric.switches.size() == kMostSwitches)
       return problems.add(element.problem("is one too many; there may be " +
                                           std::to_string(kMostSwitches) + " switches"));
