@@ -1,5 +1,6 @@
-// Programs whose blocks take the same time, op by op: those of stages in the middle of a pipeline,
-// which differ in the order of their calls. What follows from blocks alone is found out once.
+// Finds programs whose blocks take the same time, op by op, such as the middle stages of a
+// pipeline, which differ only in the order of their calls. Results that depend only on blocks are
+// then computed once.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +10,7 @@
 
 namespace stepcast {
 
-/// By program: the first one with such blocks, which may be itself.
+/// Returns, for each program, the first program with equivalent blocks, which may be itself.
 std::vector<std::uint32_t> first_alike(const Job& job);
 
 }  // namespace stepcast

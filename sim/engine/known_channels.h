@@ -1,6 +1,6 @@
-// Channels of the jobs that were simulated on a fabric, for the next one whose ranks meet in the
-// same places: plans of one grid differ in what they send, and not in who sends to whom. What a
-// communicator loads, and which ranks are alike, is then found out once for all of them.
+// Caches the channels of jobs simulated on one fabric, for later jobs with the same communicators.
+// Plans with the same rank grid differ in what they send but not in who sends to whom, so link
+// loads and rank equivalence are computed once for all of them.
 #pragma once
 
 #include <cstdint>
@@ -14,20 +14,20 @@ namespace stepcast {
 
 class KnownChannels {
  public:
-  /// All that is asked must be of one fabric, and of options that are alike but for what is
-  /// reported.
+  /// Returns the job's channels, from the cache if possible. All calls must use the same fabric,
+  /// and options that differ only in what is reported.
   std::shared_ptr<const JobChannels> find(const Job& job, const std::vector<ProgramIndex>& programs,
                                           const std::vector<TransferKey>& transfers,
                                           const Fabric& fabric, const SimulateOptions& options);
 
  private:
-  /// Numbers that are the same where find_channels() returns the same.
+  /// Equal keys imply equal results of find_channels().
   using Key = std::vector<std::uint32_t>;
   static Key key_of(const Job& job, const std::vector<ProgramIndex>& programs,
                     const std::vector<TransferKey>& transfers);
 
   std::map<Key, std::shared_ptr<const JobChannels>> known_;
-  std::size_t size_ = 0;  ///< of all of it, in numbers
+  std::size_t size_ = 0;  ///< total size of the cache, in stored numbers
 };
 
 }  // namespace stepcast

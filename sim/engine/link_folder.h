@@ -1,4 +1,4 @@
-// What channels of one class load together on one link of each class.
+// Computes the combined load of a class of channels on one representative link of each link class.
 #pragma once
 
 #include <cstdint>
@@ -14,11 +14,11 @@ namespace stepcast {
 /// weight of one member on all links of L together: both sides count (member, link) pairs.
 class LinkFolder {
  public:
-  /// Keeps references. `left_out`, by link, may be empty.
+  /// Keeps references to both arguments. `left_out` is indexed by link and may be empty.
   LinkFolder(const Classes& links, const std::vector<bool>& left_out)
       : links_(links), left_out_(left_out), weights_(links.count(), 0) {}
 
-  /// Link classes in order of first occurrence, each as often as it weighs.
+  /// Returns the link classes in order of first occurrence, each repeated according to its weight.
   std::vector<std::uint32_t> fold(std::span<const LinkWeight> links, std::uint32_t members);
 
  private:

@@ -1,5 +1,5 @@
-// What a step moved over each link, and for whom. Found after the run, from the plans of all
-// transfers: what a link carries does not depend on when it does so.
+// The bytes that a step moved over each link, and their origin. Computed after the run from the
+// plans of all transfers, because a link's total traffic does not depend on timing.
 #pragma once
 
 #include <vector>
@@ -9,7 +9,8 @@
 
 namespace stepcast {
 
-/// The busiest link of each place (place_of(LinkKind)) that carries anything; the busiest first.
+/// Returns the busiest link of each network tier (place_of(LinkKind)) that carries traffic, busiest
+/// first.
 std::vector<LinkUse> find_busiest_links(const PreparedJob& job, ChannelPlans& plans);
 
 }  // namespace stepcast

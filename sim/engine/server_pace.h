@@ -1,5 +1,5 @@
-// Replicas that ask parameter servers without waiting for each other: how long they wait there
-// depends on how long they compute in between, and the other way round nothing does.
+// Timing of asynchronous parameter servers. The time that replicas wait for the servers depends on
+// their compute time between exchanges, but not vice versa.
 #pragma once
 
 #include <optional>
@@ -9,8 +9,9 @@
 
 namespace stepcast {
 
-/// Simulates a step without the exchanges, finds their time, and writes it into the job's groups
-/// (ServerShares::taken). `of_worker` replicas wait for each other. Nothing where all replicas do.
+/// Simulates a step without the exchanges, computes their duration, and stores it in the job's
+/// groups (ServerShares::taken). `of_worker` is the number of replicas that synchronize with each
+/// other. Returns nullopt if all replicas do.
 std::optional<ServerPace> settle_server_pace(Job& job, const Fabric& fabric, const JobCosts& costs,
                                              const SimulateOptions& options,
                                              std::int64_t of_worker);

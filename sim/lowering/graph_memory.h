@@ -1,24 +1,24 @@
-// When the tensors of a graph are taken and given back: it follows from the steps that touch them.
+// Derives when a graph's tensors are allocated and freed from the steps that access them.
 #pragma once
 
 #include "sim/lowering/graph_steps.h"
 
 namespace stepcast {
 
-/// Where a layer stands among those that run again together, one after the other, before the
-/// backward pass of the last of them. Only the first one's input is kept for that.
+/// A layer's position in a group of consecutive layers that are recomputed together, before the
+/// backward pass of the last one. Only the first layer's input is saved.
 struct AgainTogether {
   bool first = true, last = true;
   bool alone() const { return first && last; }
 };
 
-/// Adds kTake and kGiveBack to the lists, and says what outlives its pass. A tensor is taken when
-/// the operator that makes it begins, and given back when the last one is over that reads it, in
-/// whichever pass that is; a tensor that is made again before it is read again does not wait for
-/// that. What an operator needs for itself alone (a gathered input) lives from the first step that
-/// touches it to the last. The graph's input is there when the forward pass begins, the gradient of
-/// its output when the backward pass does; its output and the gradient of its input are left to
-/// whoever comes next.
+/// Inserts allocations (kTake) and frees (kGiveBack) into the step lists, and marks the tensors
+/// that outlive their pass. A tensor is allocated when its producer begins and freed after its last
+/// reader ends, in whichever pass; a tensor that is recomputed before its next read is freed
+/// without waiting for that read. An operator's temporary (a gathered input) lives from the first
+/// step that accesses it to the last. The graph's input exists when the forward pass begins, and
+/// its output gradient when the backward pass begins. Its output and its input gradient are left
+/// for their consumers to free.
 void place_memory(const OperatorGraph& graph, GraphSteps& steps, AgainTogether group = {});
 
 }  // namespace stepcast

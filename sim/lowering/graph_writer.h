@@ -1,5 +1,5 @@
-// Writes the steps of a graph for one of its instances: tensors and weights become views of
-// buffers, collectives get their channel and stream.
+// Emits the steps of a graph for one of its instances: maps tensors and weights to buffer views,
+// and assigns channels and streams to collectives.
 #pragma once
 
 #include <span>
@@ -15,11 +15,12 @@ namespace stepcast {
 
 class GraphWriter {
  public:
-  /// Keeps the references.
+  /// Keeps references to its arguments.
   GraphWriter(StageWriter& writer, const Step& step, const GroupChannels& groups,
               const GraphInstance& instance);
 
-  /// A layer that runs again together with others leaves that to write_again().
+  /// Emits one pass. If the layer is recomputed as part of a group, write_again() emits the
+  /// recomputation.
   void write(Pass pass);
   void write_again();
 
@@ -38,15 +39,16 @@ class GraphWriter {
   void set_phase(const GraphStep& step);
   void exchange(const SlotExchange& exchange);
   void launch(const Operator& op, std::uint32_t index, std::span<const KernelCall> calls);
-  /// What follows kernels that wrote weight gradients apart: the addition to the sums.
+  /// Accumulates weight gradients that kernels wrote to temporaries.
   void add_weight_gradients(const Operator& op, std::uint32_t index);
 
-  // operands.cpp: what the operands of a kernel are in this instance.
+  // Defined in operands.cpp: resolve a kernel's operands for this instance.
   Operand operand(const Operator& op, std::uint32_t index, const OperandRef& ref,
                   const OperandSlot& slot);
   Operand gradient_operand(const OperandRef& ref, Access access);
   Operand weight_gradient_operand(const Operator& op, std::uint32_t index, const OperandRef& ref);
-  /// Where kernels write: the sum, or a tensor that is added to it.
+  /// Returns where kernels write a weight gradient: the accumulator, or a temporary that is added
+  /// to it.
   View weight_gradient(const Operator& op, std::uint32_t index, WeightId id) const;
   View weight_sum(WeightId id) const;
   View at_home(WeightId id, BufferId WeightBuffers::*buffer) const;
@@ -57,9 +59,10 @@ class GraphWriter {
   const GraphInstance& instance_;
   Pass pass_{};
   bool again_ = false;
-  /// What has been written of the gradients so far: a second contribution is added.
+  /// Gradient regions written so far; later contributions to them accumulate.
   std::vector<std::pair<TensorId, Layout>> gradients_written_;
-  std::vector<std::pair<WeightId, Layout>> weights_written_;  ///< whose gradients
+  /// Weights whose gradients are written.
+  std::vector<std::pair<WeightId, Layout>> weights_written_;
 };
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// The graphs of a model as a plan runs them, before any stage gives them buffers.
+// The operator graphs of a model under a plan, before stages assign buffers to them.
 #pragma once
 
 #include <functional>
@@ -16,14 +16,14 @@ namespace stepcast {
 struct Task;
 struct TeacherGraphs;
 
-/// Changes the steps of a graph, as the caller of lower() wants it.
+/// A transformation of a graph's steps, supplied by the caller of lower().
 using StepEdit = std::function<void(const OperatorGraph&, GraphSteps&)>;
 
-/// The graphs of a model's parts with the steps of their passes; the same for all stages.
+/// The graphs of a model's parts with the steps of their passes, shared by all stages.
 class ModelGraphs {
  public:
-  /// `edits` come after the techniques of the table. `chunks`: how the layers are cut, where some
-  /// of each are run again and others not.
+  /// `edits` are applied after the techniques of the table. `chunks` is the split of the layers,
+  /// needed if only some layers of each chunk are recomputed.
   ModelGraphs(const Step& step, const ModelParts& parts, const std::vector<StepEdit>& edits,
               const std::vector<Chunk>& chunks);
   struct Entry {
@@ -36,16 +36,16 @@ class ModelGraphs {
       return !weights.empty() && weights.back().group.home == WeightHome::kWordEmbedding;
     }
     bool outlives(const Slot& slot) const { return steps.outlives[slot_number(graph, slot)]; }
-    /// Gradients come back through it.
+    /// Returns whether the graph has a backward pass.
     bool has_backward() const { return !steps.of(Pass::kBackward).empty(); }
   };
 
   const std::vector<Entry>& kinds() const { return kinds_; }
-  /// Counts the tasks that are trained; a model without any has one.
+  /// Returns the number of trained tasks; a model without explicit tasks has one.
   std::uint32_t tasks() const { return static_cast<std::uint32_t>(orders_.size()); }
-  /// Returns the kind of every part, as microbatches of a task pass through them.
+  /// Returns the kind of every part, in the order in which a task's microbatches pass through them.
   const std::vector<std::uint32_t>& order(std::uint32_t task = 0) const { return orders_[task]; }
-  /// Indices into kinds().
+  /// Return indices into kinds().
   std::size_t embedding(std::uint32_t task = 0) const { return order(task).front(); }
   std::size_t layer(std::int64_t number, std::uint32_t task = 0) const {
     return order(task)[static_cast<std::size_t>(number) + 1];
@@ -53,10 +53,10 @@ class ModelGraphs {
   std::size_t head(std::uint32_t task = 0) const { return order(task).back(); }
   /// Returns the first part that reads the word embedding, or the number of parts.
   std::size_t first_with_words() const;
-  /// Of the model that this one learns from; null without.
+  /// Returns the graphs of the distillation teacher, or null.
   const TeacherGraphs* teacher() const { return teacher_.get(); }
-  /// Whether a part before the one with that number has weights that are trained: gradients come
-  /// back over the boundary between them. The embedding is part 0, layer 0 part 1.
+  /// Returns whether any part before `part` has trainable weights, so that gradients cross the
+  /// boundary before it. The embedding is part 0, and layer 0 is part 1.
   bool trains_before(std::int64_t part) const { return first_trained_ < part; }
 
  private:
@@ -67,7 +67,8 @@ class ModelGraphs {
                 const std::vector<Chunk>& chunks);
   void add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
            AgainTogether group = {});
-  /// Once more all kinds, as layers at the ends have them whose products stay in 16 bits.
+  /// Adds a second version of every kind, for the first and last layers whose GEMMs stay in 16
+  /// bits.
   void add_full_precision(const Step& step, const ModelParts& parts,
                           const std::vector<StepEdit>& edits);
   void leave_out_frozen(const Step& step, const std::vector<StepEdit>& edits);
@@ -77,7 +78,7 @@ class ModelGraphs {
   std::vector<Entry> kinds_;
   std::vector<std::vector<std::uint32_t>> orders_;  ///< by task
   std::shared_ptr<const TeacherGraphs> teacher_;
-  std::int64_t first_trained_ = 0;  ///< part
+  std::int64_t first_trained_ = 0;  ///< index of the first part with trainable weights
 };
 
 }  // namespace stepcast

@@ -10,7 +10,7 @@
 
 namespace stepcast {
 
-/// Ranks that communicate: a row of groups.cpp, which exists if there are several.
+/// A set of communicating ranks: a row of groups.cpp, which exists if there is more than one rank.
 struct RankSet {
   std::string_view name;
   std::int64_t size = 1;
@@ -53,7 +53,7 @@ struct ParameterGroup {
   std::int64_t updated(std::int64_t count) const {
     return shards_optimizer ? shard_of(count) : count;
   }
-  /// Returns whether the optimizer needs each tensor in a run of its own.
+  /// Returns whether the optimizer needs a separate run for each tensor.
   bool updates_by_tensor() const;
 };
 

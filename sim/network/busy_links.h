@@ -1,4 +1,4 @@
-// Which links set the pace of collectives that run at once, and whose bytes are on them.
+// Finds the bottleneck links of concurrent collectives, and which collectives load them.
 #pragma once
 
 #include <span>
@@ -11,13 +11,14 @@ namespace stepcast {
 
 struct BusyLink {
   LinkId link = 0;
-  std::string_view place;  ///< place_of(LinkKind)
-  std::int64_t alike = 0;  ///< links of the place that are as busy
-  double busy = 0;         ///< share of the time for which it moves bytes at full rate
-  std::vector<std::size_t> loaded_by{};  ///< places in `plans`, those with most bytes first
+  std::string_view place;                ///< place_of(LinkKind)
+  std::int64_t alike = 0;                ///< number of equally busy links in this tier
+  double busy = 0;                       ///< fraction of the time at full bandwidth
+  std::vector<std::size_t> loaded_by{};  ///< indices into `plans`, most bytes first
 };
 
-/// The busiest link of every place, the busiest first. `plans` run at once and take `time`.
+/// Returns the busiest link of every network tier, busiest first. `plans` run concurrently and take
+/// `time`.
 std::vector<BusyLink> busiest_links(const Fabric& fabric, const NetworkProfile& profile,
                                     std::span<const FlowPlan> plans, Seconds time);
 

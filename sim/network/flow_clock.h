@@ -1,11 +1,11 @@
-// The clock of transfers that share links: what is left of every transfer, when it ends at its
-// present rate, and the calls that are due. How links are divided is another class's: `Links` has
+// The event loop for transfers that share links. It tracks each transfer's remaining bytes, its end
+// time at the current rate, and pending callbacks. Bandwidth sharing is delegated to `Links`:
 //
-//   using Transfer = ...;                          // one under way
-//   void reset(std::span<const double> capacities);  // no transfer is under way
+//   using Transfer = ...;                            // a transfer in flight
+//   void reset(std::span<const double> capacities);  // no transfer is in flight
 //   Transfer start(std::span<const std::uint32_t> path, double rate_bound);  // <= 0: no bound
-//   void share();                                  // finds the rates of all transfers
-//   double rate(const Transfer& transfer) const;   // bytes per second, as of the last share()
+//   void share();                                    // computes the rates of all transfers
+//   double rate(const Transfer& transfer) const;     // bytes per second, as of the last share()
 //   void end(std::vector<Transfer>& transfers);
 #pragma once
 
@@ -35,18 +35,18 @@ class FlowClock final : public FlowSolver {
   std::uint64_t num_flows() const override { return num_flows_; }
 
  private:
-  /// Ends that are closer than this, in seconds, are one instant: their transfers were meant to end
-  /// together, and rounding parted them.
+  /// Transfers whose end times differ by less than this many seconds end together, because the
+  /// difference is rounding error.
   static constexpr double kInstant = 1e-12;
-  /// Transfers are whole numbers of so many bytes, so that those which rounding alone parted are
-  /// equal.
+  /// Transfer sizes are rounded to multiples of this many bytes, so that sizes that differ only by
+  /// rounding error become equal.
   static constexpr double kLeastBytes = 1.0 / (1 << 20);
 
   static double whole(double bytes) {
     return std::max(1.0, std::floor(bytes / kLeastBytes + 0.5)) * kLeastBytes;
   }
 
-  /// A transfer under way.
+  /// A transfer in flight.
   struct Flow {
     typename Links::Transfer transfer;
     Callback done;
@@ -86,7 +86,7 @@ template <typename Links>
 void FlowClock<Links>::reset(std::span<const double> capacities) {
   for (double capacity : capacities)
     STEPCAST_CHECK(std::isfinite(capacity) && capacity > 0, "link capacity must be positive");
-  for (Flow& flow : flows_) flow.end = 0;  // those that an exception left under way
+  for (Flow& flow : flows_) flow.end = 0;  // an exception may have left flows in flight
   end_flows();
   due_.clear();
   links_.reset(capacities);
@@ -131,8 +131,8 @@ void FlowClock<Links>::enqueue(double date, std::uint64_t order, Callback&& call
   std::push_heap(due_.begin(), due_.end(), std::greater<>());
 }
 
-/// What a transfer has moved is counted only when its rate changes, so that rounding does not add
-/// up over all that happens beside it.
+/// Updates a transfer's progress only when its rate changes, so that rounding errors do not
+/// accumulate over unrelated events.
 template <typename Links>
 void FlowClock<Links>::share() {
   links_.share();
@@ -149,8 +149,8 @@ void FlowClock<Links>::share() {
   }
 }
 
-/// Ends the transfers whose time has come. Their calls go through the queue, so that those that end
-/// together are called in order of their start.
+/// Ends the transfers that are due. Their callbacks go through the queue, so transfers that end
+/// together are reported in the order in which they started.
 template <typename Links>
 void FlowClock<Links>::end_flows() {
   const auto still_under_way = [this](const Flow& flow) { return flow.end > now_ + kInstant; };

@@ -1,19 +1,18 @@
-// What a connection between far ends carries. A collective library gives each connection a buffer
-// of some slots; a slot is filled again once its bytes have arrived, have been taken, and word of
-// it has come back. So no more than the buffer is under way in a round trip, whatever the line's
-// rate.
+// Throughput limits of high-latency connections. A collective library gives each connection a
+// buffer of several slots, and reuses a slot only after its data has arrived, been consumed and
+// been acknowledged. So at most one buffer is sent per round trip, whatever the link bandwidth.
 #pragma once
 
 #include "sim/cost/network_profile.h"
 
 namespace stepcast {
 
-/// Bytes per second of one channel between two ranks of a ring or tree, `one_way` apart by their
-/// links. Infinite where these have no latency, or the profile no buffers.
+/// Returns the bytes per second of one ring or tree channel between two ranks with link latency
+/// `one_way`. Returns infinity if the latency is zero or the profile has no buffers.
 double connection_rate(const NetworkProfile& profile, Protocol protocol, Seconds one_way);
 
-/// The same of one channel of a message: its pieces fill a quarter of each slot (NCCL 2.30,
-/// NCCL_P2P_NET_CHUNKSIZE).
+/// Returns the bytes per second of one point-to-point channel, whose chunks fill a quarter of each
+/// slot (NCCL 2.30, NCCL_P2P_NET_CHUNKSIZE).
 double message_channel_rate(const NetworkProfile& profile, Seconds one_way);
 
 }  // namespace stepcast

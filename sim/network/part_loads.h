@@ -1,4 +1,4 @@
-// Loads of transfers that carry parts of a buffer, which need be no whole numbers of anything.
+// Link loads of transfers that carry arbitrary fractions of a buffer.
 #pragma once
 
 #include <algorithm>
@@ -13,7 +13,8 @@ class PartLoads {
  public:
   explicit PartLoads(const Fabric& fabric) : fabric_(fabric) {}
 
-  /// `part` of the buffer from one GPU to another. Returns the latency of the links.
+  /// Adds a transfer of the fraction `part` of the buffer between two GPUs. Returns the route's
+  /// latency.
   Seconds add(std::uint32_t from, std::uint32_t to, double part) {
     path_.clear();
     fabric_.route(from, to, path_);
@@ -21,8 +22,8 @@ class PartLoads {
     return fabric_.latency_of(path_);
   }
 
-  /// Seconds that the busiest link inside nodes, or between them, needs at nominal capacity for
-  /// each byte of the buffer.
+  /// Returns the seconds per buffer byte that the busiest intra-node or inter-node link needs at
+  /// nominal capacity.
   double busiest(bool inter_node) const {
     double most = 0;
     for (const auto& [link, part] : parts_)
@@ -31,8 +32,8 @@ class PartLoads {
     return most;
   }
 
-  /// A unit flow carries `unit` of the buffer. The busiest link has its exact load, others as near
-  /// as whole numbers come.
+  /// The loads as integer weights of a unit flow, which carries the fraction `unit` of the buffer.
+  /// The busiest link's load is exact; the others are rounded.
   struct Unit {
     LinkWeights links = {};
     double unit = 0;
@@ -52,7 +53,7 @@ class PartLoads {
   }
 
  private:
-  /// Loads are counted in so many parts of the largest, unless whole numbers of the smallest do.
+  /// The unit is the largest load divided by this number, or the smallest load if that is larger.
   static constexpr double kParts = 48;
 
   const Fabric& fabric_;

@@ -1,4 +1,4 @@
-// A kind of collective by an algorithm whose loads somebody has to ask for (schedule_loads.h).
+// A collective with an algorithm whose link loads are computed only on request (schedule_loads.h).
 #pragma once
 
 #include "sim/collective/kind.h"

@@ -1,5 +1,5 @@
-// What a sum over parameter servers loads: every node sends its part to each server and gets the
-// sum back, while the GPUs of a node share out what leaves it.
+// Link loads of a reduction through parameter servers. Every node sends a shard to each server and
+// receives the sum; the GPUs of a node split its outgoing traffic.
 #pragma once
 
 #include "sim/collective/servers.h"
@@ -12,26 +12,25 @@ struct FlowPlan;
 struct NetworkProfile;
 
 struct ServerLoads {
-  /// Seconds that the busiest link inside nodes, and the busiest between them, needs at nominal
-  /// capacity for each byte of the buffer. Parts of the buffer go there and come back at the same
-  /// time.
+  /// Seconds per buffer byte that the busiest intra-node and inter-node links need at nominal
+  /// capacity. Pushes and pulls overlap.
   double intra = 0, inter = 0;
-  Seconds latency;  ///< of the links, there and back, on the longest way
-  /// The unit flow carries `unit` of the buffer. The busiest link has its exact load, others as
-  /// near as whole numbers come.
+  Seconds latency;  ///< round-trip link latency of the longest route
+  /// The unit flow carries the fraction `unit` of the buffer. The busiest link's load is exact; the
+  /// others are rounded to integer weights.
   LinkWeights links;
   double unit = 0;
-  /// Members don't wait for each other (ServerShares::waits); then all above is empty.
+  /// False if members are asynchronous (ServerShares::waits); the fields above are then empty.
   bool waits = true;
   Seconds taken;
 };
 
-/// `gpus` of the group, node by node. Throws Error(kUnsupported) for more nodes that serve than can
-/// be followed pair by pair.
+/// Returns the loads for `group`, whose GPUs are ordered by node. Throws Error(kUnsupported) if too
+/// many nodes act as servers to simulate every pair.
 ServerLoads find_server_loads(const Fabric& fabric, const GroupGeometry& group,
                               const ServerShares& shares);
 
-/// An all_reduce of `size` bytes.
+/// Returns the flows of an all-reduce of `size` bytes through the servers.
 FlowPlan plan_by_servers(const ServerLoads& loads, const NetworkProfile& profile, Bytes size);
 
 }  // namespace stepcast

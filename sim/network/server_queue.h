@@ -1,9 +1,8 @@
-// Replicas that ask parameter servers without waiting for each other: how long an exchange takes
-// once all are under way, each at another point of its step. Followed flow by flow on the network's
-// clock, for some steps of every replica.
+// Steady-state exchange time of asynchronous replicas with parameter servers, each replica at a
+// different point of its step. Simulated flow by flow for several steps of every replica.
 //
-// The bound that no order of arrivals beats: n replicas with a step of C, whose bytes take m over
-// one network card, get at most min(n / (C + 2 m), s / m) steps a second out of s servers.
+// Upper bound for any order of arrivals: n replicas with step time C, whose bytes take time m over
+// one NIC, complete at most min(n / (C + 2 m), s / m) steps per second with s servers.
 #pragma once
 
 #include <cstdint>
@@ -16,20 +15,20 @@
 namespace stepcast {
 
 struct ServerQueue {
-  std::vector<std::vector<std::uint32_t>> workers;  ///< the GPUs of each
+  std::vector<std::vector<std::uint32_t>> workers;  ///< the GPUs of each worker
   ServerShares shares;
-  Bytes size;    ///< that a GPU gives and takes
-  Seconds step;  ///< of a worker between two exchanges
+  Bytes size;    ///< bytes that a GPU pushes and pulls
+  Seconds step;  ///< a worker's time between two exchanges
 };
 
 struct ServerPace {
-  Seconds exchange;          ///< mean, with its waiting
-  double updates_per_s = 0;  ///< exchanges of all
-  /// Updates of others that a worker has not seen when it gives its own, in the mean.
+  Seconds exchange;          ///< mean duration, including queuing
+  double updates_per_s = 0;  ///< exchanges of all workers
+  /// Mean number of other workers' updates that a worker has not seen when it pushes its own.
   double staleness = 0;
 };
 
-/// The profile was made for_generation().
+/// Simulates the queue. `profile` must be a result of for_generation().
 ServerPace find_server_pace(const Fabric& fabric, const NetworkProfile& profile,
                             const ServerQueue& queue);
 

@@ -1,10 +1,10 @@
-// Which of two plans is faster can be surer than how fast either is: one profile times the kernels
-// of both, and is off for both alike.
+// Uncertainty of a comparison between plans. Their order can be more certain than either step time,
+// because one profile times the kernels of both, so their errors are correlated.
 #pragma once
 
 namespace stepcast {
 
-/// A plan that is better than the best one in at least one case of ten can't be told from it.
+/// A plan is tied with the best plan if it is better with at least this probability.
 inline constexpr double kTiedFrom = 0.1;
 
 /// Relative standard deviation of a plan's own error, without the error that all plans for one
@@ -13,16 +13,18 @@ inline constexpr double kTiedFrom = 0.1;
 /// at least four plans were counted.
 inline constexpr double kOwnSigma = 0.036;
 
-/// A plan among those for one model on one cluster.
+/// One of several plans for the same model on the same cluster.
 struct Contender {
-  double figure = 0;               ///< less is better
+  double figure = 0;               ///< the compared metric; lower is better
   double communication_share = 0;  ///< Report::communication_share
-  /// Relative standard deviations that plans have in common: of the stack, and of the network.
+  /// Relative standard deviations of the errors that all plans share: the stack's and the
+  /// network's.
   double stack_sigma = 0, network_sigma = 0;
 };
 
-/// Probability that `plan` is better than `best`, whose figure is no higher.
-/// With steps t, and shares s of the inputs j of doubt sigma_j,
+/// Returns the probability that `plan` is better than `best`, whose figure must be no higher. With
+/// predicted step times t, and s_ij the fraction of step i that depends on input j, whose
+/// uncertainty is sigma_j:
 ///   ln(T_i / T_k) = ln(t_i / t_k) +- sqrt(sum_j (s_ij - s_kj)^2 sigma_j^2 + 2 sigma_own^2)
 double chance_of_better(const Contender& best, const Contender& plan);
 

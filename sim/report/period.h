@@ -1,5 +1,4 @@
-// Steps that differ, and what they send from site to site: the parts of a report that speak of a
-// period of them.
+// Reports for plans whose steps differ: means over one period of steps, and traffic between sites.
 #pragma once
 
 #include <vector>
@@ -10,13 +9,15 @@ namespace stepcast {
 
 struct StepReport {
   Report report;
-  std::int64_t times = 1;  ///< in a period
+  std::int64_t times = 1;  ///< occurrences of this step in a period
 };
 
-/// Means over all steps; links are those of the dearest. Of a single kind its own report.
+/// Returns the mean report over all steps, with the links of the slowest step. If there is only one
+/// kind of step, returns its report.
 Report mean_over_period(const std::vector<StepReport>& steps);
 
-/// Nothing for a plan with one site. `job` has the calls of all steps.
+/// Returns the traffic between sites, or nullopt for a plan with one site. `job` must contain the
+/// calls of all steps.
 std::optional<SitesReport> sites_report(const Scenario& scenario, const Job& job,
                                         const std::vector<StepReport>& steps);
 

@@ -1,4 +1,4 @@
-// A prediction as scalars for TensorBoard, beside those of a live run.
+// Converts a prediction to TensorBoard scalars, for comparison with those of a live run.
 #pragma once
 
 #include <string>
@@ -9,12 +9,12 @@
 
 namespace stepcast {
 
-/// "wait/data-parallel communication", "wait/pipeline transfers": as Report::idle names them.
+/// Returns the tag of a channel's wait time, named as in Report::idle: "wait/pipeline transfers".
 std::string wait_tag(const ChannelRow& channel);
-/// "bytes_sent/data-parallel communication"
+/// Returns the tag of a channel's traffic: "bytes_sent/data-parallel communication".
 std::string bytes_tag(const ChannelRow& channel);
 
-/// `step_time_s`, `tokens_per_s`, `wait/...` and `bytes_sent/...`: means over ranks.
+/// Returns `step_time_s`, `tokens_per_s`, `wait/...` and `bytes_sent/...`, as means over ranks.
 std::vector<EventScalar> predicted_scalars(const Job& job, const Report& report);
 
 }  // namespace stepcast

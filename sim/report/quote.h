@@ -1,6 +1,6 @@
-// A quotation that can be repeated: a scenario with all that it names, and the step that was
-// predicted of it. The file is a scenario like any other; predicting it says whether the step is
-// still the same, and what changed since.
+// A quote is a reproducible snapshot of a prediction: a scenario with all referenced files inlined,
+// and its predicted step time. The file is an ordinary scenario. Predicting it again reports
+// whether the step time is still the same, and what has changed.
 #pragma once
 
 #include <span>
@@ -10,12 +10,14 @@
 
 namespace stepcast {
 
-/// The scenario with these changes (scenario/written_out.h) and its step as one document.
+/// Returns one document with the scenario, after `changes` (scenario/written_out.h), and
+/// `step_time`.
 std::string quotation(const std::string& name_or_path, const Library& library,
                       std::span<const std::string> changes, Seconds step_time);
 
-/// What became of the quoted step, in a sentence or two, now that `step_time` is predicted: empty
-/// for a scenario that quotes none. `changes` are those of the prediction.
+/// Returns a sentence or two that compare the quoted step time with the newly predicted
+/// `step_time`, or an empty string if the scenario has no quote. `changes` are the overrides of the
+/// new prediction.
 std::string quote_remark(const std::string& name_or_path, const Library& library,
                          std::span<const std::string> changes, Seconds step_time);
 

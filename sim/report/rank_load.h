@@ -1,4 +1,4 @@
-// How uneven the load of a prediction with experts is.
+// Expert load imbalance of an MoE prediction.
 #pragma once
 
 #include "sim/plan/expert_grid.h"
@@ -7,8 +7,8 @@
 
 namespace stepcast {
 
-/// Tokens that come to the experts of the fullest rank, over the mean; every rank is timed as that
-/// one.
+/// Returns the number of tokens routed to the experts of the most loaded rank, relative to the
+/// mean. Every rank is timed with this load.
 inline double fullest_rank(const Scenario& scenario) {
   return fullest_rank(scenario.training.expert_load.get(), scenario.model.experts.count,
                       ExpertGrid(scenario.plan).ranks);

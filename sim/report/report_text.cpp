@@ -264,7 +264,7 @@ std::string speed_text(const Scenario& scenario, const Report& report) {
   if (!report.warning.empty())
     text += "  warning         " + wrapped(report.warning, kFigureColumn, " ");
   for (const Problem& doubt : doubts(scenario))
-    text += "  suspicious      " + wrapped(doubt.text(), kFigureColumn, " ");
+    text += "  warning         " + wrapped(doubt.text(), kFigureColumn, " ");
   if (report.num_nodes > 1 || report.idle_gpus > 0)
     text += "  placement       " + wrapped(placement_text(scenario), kFigureColumn, " ");
   text += printed("  %-16s%s\n", (counted_in(scenario.model) + "/s").c_str(),

@@ -1,4 +1,4 @@
-// What a whole run is made of, read off a report.
+// Extracts from a step's report the inputs for estimating a whole training run.
 #pragma once
 
 #include "sim/report/report.h"
@@ -7,7 +7,7 @@ namespace stepcast {
 
 std::int64_t num_gpus(const Report& report);
 
-/// With the prices of the scenario. `report` is that of its step.
+/// Returns the step with the prices of `scenario`. `report` must be that scenario's report.
 RunStep run_step(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// A topology with the profiles that time its devices and its network. Scenarios, tables of step
-// times and `stepcast check` of a topology alone read them here, so that all refuse the same.
+// A topology with its device and network profiles. Scenarios, tables of step times and `stepcast
+// check` of a topology all use this reader, so they reject the same inputs.
 #pragma once
 
 #include <cstdint>
@@ -13,29 +13,30 @@ namespace stepcast {
 
 struct Cluster {
   Topology topology;
-  DeviceProfile device_profile;  ///< of topology.device, as is the next
+  DeviceProfile device_profile;  ///< for topology.device, as is network_profile
   NetworkProfile network_profile;
-  std::vector<DeviceKind> further_devices;  ///< of nodes that have another one
-  /// By node group: 0 is topology.device, 1 the first further one.
+  std::vector<DeviceKind> further_devices;  ///< other device types among the nodes
+  /// Device index of each node group: 0 is topology.device, 1 is further_devices[0].
   std::vector<std::uint32_t> device_of_group;
 };
 
-/// What a scenario names itself, instead of its topology.
+/// Profiles that a scenario sets to override those of its topology.
 struct OwnProfiles {
   std::optional<JsonValue> device{}, network{};
 };
 
-/// Reads a cluster in two steps, since which of its nodes count follows from the plan. Keeps
-/// references to the last two arguments.
+/// Reads a cluster in two steps, because the plan determines which nodes are used. Keeps references
+/// to `references` and `problems`.
 class ClusterReader {
  public:
-  /// Without a topology, which is a mistake that is reported already, own profiles are read still.
+  /// If `topology` is missing (an error that was already reported), the profiles in `own` are still
+  /// read.
   ClusterReader(std::optional<JsonValue> topology, OwnProfiles own, References& references,
                 Problems& problems);
 
-  /// To be called when nothing was wrong so far. `in_use` says of each node group whether ranks run
-  /// there: each of their devices needs a profile that times it, and a network profile that knows
-  /// it, unless `num_ranks` is 1: a rank alone sends nothing.
+  /// Reads the profiles of the devices in use. Call it only if there were no errors so far.
+  /// `in_use` specifies for each node group whether ranks run on it. Each such device needs a
+  /// device profile and, unless `num_ranks` is 1, a network profile that covers it.
   void read_devices(const std::vector<bool>& in_use, std::int64_t num_ranks);
 
   Cluster cluster;
@@ -50,12 +51,13 @@ class ClusterReader {
   OwnProfiles own_;
   References& references_;
   Problems& problems_;
-  std::vector<std::string> names_;  // of the profiles of further devices, as nodes name them
+  std::vector<std::string> names_;  // profile names of further devices, as the nodes give them
 };
 
-/// All of a cluster, as load_scenario() would judge it. Throws one Error with every mistake.
+/// Reads and validates a whole cluster, as load_scenario() does. Throws one Error with all
+/// problems.
 Cluster read_cluster(const JsonValue& topology, const Library& library);
-/// The same of a shipped name, or of a path that may lead anywhere.
+/// Loads and validates a cluster from a shipped name or any path. Throws as read_cluster() does.
 Cluster load_cluster(const std::string& name_or_path, const Library& library);
 
 }  // namespace stepcast

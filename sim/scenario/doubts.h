@@ -1,6 +1,5 @@
-// What a file says that no product has, or that easily is a slip: no mistake, since nobody knows
-// every cluster, and worth a look before money is spent on it. `stepcast check` and reports print
-// these.
+// Warnings about input values that match no real product or are likely slips. They are not errors,
+// because unusual clusters exist. `stepcast check` and reports print them.
 #pragma once
 
 #include <vector>
@@ -9,12 +8,12 @@
 
 namespace stepcast {
 
-/// Each has the path of the value ("node.nic_bandwidth") and no file.
+/// Return the warnings, each with the path of the value ("node.nic_bandwidth") and without a file.
 std::vector<Problem> doubts(const Model& model);
 std::vector<Problem> doubts(const Device& device);
 std::vector<Problem> doubts(const Topology& topology);
-/// Those of its model and its topology, and of what its plan makes of the nodes. Rank r is taken to
-/// run on GPU r.
+/// Returns the warnings about the scenario's model and topology, and about how its plan maps to
+/// nodes. Assumes that rank r runs on GPU r.
 std::vector<Problem> doubts(const Scenario& scenario);
 
 }  // namespace stepcast

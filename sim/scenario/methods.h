@@ -1,5 +1,6 @@
-// Several ways to train a model, each as what it changes in two scenarios: one that is trained, and
-// one of the cluster that is asked about. scenarios/README.md describes the file.
+// A comparison of training methods. Each method is a set of changes to two scenarios: a small one
+// that is trained, and one on the target cluster that is predicted. scenarios/README.md describes
+// the file.
 #pragma once
 
 #include <optional>
@@ -11,10 +12,10 @@
 namespace stepcast {
 
 struct Method {
-  std::string name;                     ///< unlike those of the others
+  std::string name;                     ///< unique in the comparison
   Scenario trained;                     ///< small enough for this machine
-  Scenario asked;                       ///< the same method on the cluster
-  std::optional<double> learning_rate;  ///< instead of the optimizer's own
+  Scenario asked;                       ///< the same method on the target cluster
+  std::optional<double> learning_rate;  ///< overrides the optimizer's default
 };
 
 struct MethodComparison {
@@ -22,8 +23,8 @@ struct MethodComparison {
   std::vector<Method> methods;
 };
 
-/// Throws Error with every mistake of the file, or those of the first method whose scenarios are
-/// wrong, with its name.
+/// Loads a comparison. Throws Error with all problems of the file, or with the name and problems of
+/// the first method whose scenarios are invalid.
 MethodComparison load_methods(const std::string& path, const Library& library);
 
 }  // namespace stepcast

@@ -10,7 +10,7 @@
 namespace stepcast {
 
 struct NodePlacement {
-  std::vector<std::int64_t> nodes;  ///< in rank order; empty: the first ones, as cables go
+  std::vector<std::int64_t> nodes;  ///< in rank order; empty: the first nodes in cabling order
   std::string description = "in leaf order";  ///< for reports
   /// All nodes that the scenario allows, of which `nodes` are the first; empty: any.
   std::vector<std::int64_t> allowed_nodes{};
@@ -21,13 +21,13 @@ struct NodePlacement {
 /// domains whose GPUs are not shared among ranks.
 bool can_leave_gpus_idle(const Topology& topology);
 
-/// For a job of `num_gpus` GPUs. Mistakes go to `problems`: nodes that are not there, named twice,
-/// or too few.
+/// Reads the placement of a job with `num_gpus` GPUs. Adds errors to `problems`: nodes that do not
+/// exist, are listed twice, or are too few.
 NodePlacement read_node_placement(const JsonValue& value, const Topology& topology,
                                   std::int64_t num_gpus, Problems& problems);
 
-/// Returns the GPU of every rank on `nodes`, counted through all nodes of the topology. A positive
-/// `gpus_per_node` takes only so many of each node; with it, an empty list stands for all nodes.
+/// Returns the topology-wide GPU index of every rank on `nodes`. A positive `gpus_per_node` limits
+/// the GPUs used on each node; an empty `nodes` then means all nodes.
 std::vector<std::uint32_t> gpus_on(const std::vector<std::int64_t>& nodes, const Topology& topology,
                                    std::int64_t num_gpus, std::int64_t gpus_per_node = 0);
 

@@ -1,13 +1,13 @@
-// "recompute": "to_fit" in numbers: the fewest layers that have to be run again.
+// Resolves "recompute": "to_fit" to the smallest number of layers that must be recomputed.
 #pragma once
 
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
-/// `plan` for the scenario, which must be able to run; where it recomputes to fit, with the fewest
-/// first layers of every chunk with which all ranks keep to the budget, or to the memory that they
-/// have. With all layers where even that is too much. Other plans stay as they are.
+/// Returns `plan`, which must be feasible for the scenario, with "to_fit" resolved: it recomputes
+/// the fewest leading layers of every chunk for which all ranks stay within the budget or their
+/// device memory, or all layers if no number fits. Other plans are returned unchanged.
 Plan with_least_recompute(const Scenario& scenario, Plan plan);
 
 }  // namespace stepcast

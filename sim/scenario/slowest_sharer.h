@@ -1,5 +1,5 @@
-// Ranks that share sequences wait for each other in every layer, so that the slowest of them sets
-// the pace: its programs tell the time of all.
+// Context-parallel ranks wait for each other in every layer, so the program of the slowest one
+// determines the time of all.
 #pragma once
 
 #include <cstdint>
@@ -9,8 +9,8 @@
 
 namespace stepcast {
 
-/// The index, among ranks that share sequences, of the one whose attention takes longest. Their
-/// kernels differ in shape, and nothing else does. Nothing where no ranks share any.
+/// Returns the index of the context-parallel rank whose attention takes longest, or nullopt without
+/// context parallelism. The ranks differ only in the shapes of their kernels.
 std::optional<std::int64_t> slowest_sharer(const Scenario& scenario);
 
 }  // namespace stepcast

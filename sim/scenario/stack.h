@@ -1,8 +1,9 @@
-// A stack: which training software runs, what it changes in the program, and what its work costs
-// beside the kernels' own times. scenarios/README.md documents the files.
+// A stack describes the training software: how it changes the program, and its overheads in
+// addition to kernel times. scenarios/README.md documents the files.
 //
-// A stack may be said as "like" another one, with what differs: the choices below, traits, costs.
-// Its "on" holds the same by generation of GPU. So one name stands for today's software on any GPU.
+// A stack can inherit from another one with "like" and override the choices below, traits and
+// costs. Its "on" holds such overrides by GPU generation, so one name can represent current
+// software on any GPU.
 #pragma once
 
 #include <span>
@@ -15,13 +16,13 @@
 
 namespace stepcast {
 
-/// What reports and lists say of a stack.
+/// The description of a stack in reports and lists.
 struct Software {
-  std::string name;       ///< "Megatron-LM"; empty: not said
-  std::int64_t year = 0;  ///< of the version; 0: not said
-  std::string use;        ///< when to take this stack
-  std::string fitted_to;  ///< which runs its figures come from
-  std::string newer;      ///< the shipped stack of its later versions; empty: there is none
+  std::string name;       ///< "Megatron-LM"; empty: unspecified
+  std::int64_t year = 0;  ///< year of the version; 0: unspecified
+  std::string use;        ///< when to use this stack
+  std::string fitted_to;  ///< the runs that its values were fitted to
+  std::string newer;      ///< the shipped stack for later versions; empty: none
 };
 
 struct Stack {
@@ -30,24 +31,25 @@ struct Stack {
   Software software;
 };
 
-/// "Megatron-LM of 2021, attention unfused"; the name of the stack where its software is not said.
+/// Returns a description such as "Megatron-LM of 2021, attention unfused", or the stack's name if
+/// its software is unspecified.
 std::string software_text(const Stack& stack);
 
-/// Things that a person chooses when they run a framework. They stand for traits and costs.
+/// A framework option that a user chooses. It is shorthand for a set of traits and costs.
 struct StackChoice {
   std::string_view key;
-  /// What a step is off by, one sigma, where this was chosen otherwise than in the runs that the
-  /// stack was fitted to.
+  /// Uncertainty of the step time (one sigma) if this option differs from the runs that the stack
+  /// was fitted to.
   double sigma;
-  /// What the stack does now: "attention unfused".
+  /// Returns the stack's current setting as text: "attention unfused".
   std::string (*text)(const Stack& stack);
-  /// Reads the key, if it is there.
+  /// Reads the key, if present.
   void (*read)(Fields& fields, Stack& stack);
 };
 const std::vector<StackChoice>& stack_choices();
 
-/// Makes the choice called `key` as if a file gave it `value`. Throws Error(kInput) for an unknown
-/// key or value.
+/// Sets the option `key` to `value`, as a stack file would. Throws Error(kInput) for an unknown key
+/// or value.
 void choose(Stack& stack, std::string_view key, std::string_view value);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// A stack that is no longer what was fitted.
+// Tracks how a stack differs from its fitted configuration.
 #pragma once
 
 #include <string>
@@ -7,8 +7,8 @@
 
 namespace stepcast {
 
-/// Writes down that the stack differs from the one that was fitted: it is transferred at best, and
-/// its doubt grows by `sigma`, in quadrature.
+/// Records that the stack differs from its fitted configuration: its grade becomes `transferred` at
+/// best, and `sigma` is added to its uncertainty in quadrature.
 void note_change(Stack& stack, const std::string& change, double sigma);
 
 }  // namespace stepcast

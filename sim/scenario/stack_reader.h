@@ -1,4 +1,4 @@
-// scenarios/stacks/*.json, or an object in their place -> Stack.
+// Reads a Stack from scenarios/stacks/*.json or from an inline object.
 #pragma once
 
 #include <string>
@@ -10,8 +10,9 @@ namespace stepcast {
 
 class StackReader {
  public:
-  /// `generation`: of the GPUs that it is to run on; empty: what holds for any. Keeps references to
-  /// its arguments; mistakes go to `problems`, which `references` has, too.
+  /// `generation` is that of the target GPUs; if it is empty, only the settings common to all
+  /// generations apply. Keeps references to `references` and `problems`. Errors go to `problems`,
+  /// which must be the list that `references` uses.
   StackReader(References& references, Problems& problems, std::string generation)
       : references_(references), problems_(problems), generation_(std::move(generation)) {}
 
@@ -19,7 +20,8 @@ class StackReader {
 
  private:
   Stack like(const JsonValue& value);
-  /// Choices, traits and costs of an object. `whole`: it must have traits and costs.
+  /// Applies the choices, traits and costs of an object. With `whole`, traits and costs are
+  /// required.
   void apply(Fields& fields, bool whole, Stack& stack);
   void read_generations(const JsonValue& on, Stack& stack);
 
@@ -29,9 +31,8 @@ class StackReader {
   int depth_ = 0;
 };
 
-/// A short name of the traits and figures that a stack file says, whatever it says about them.
-/// Files that were fitted hold it ("fitted_figures"): a copy with other figures is not what was
-/// fitted.
+/// Returns a fingerprint of the traits and costs of a stack file, ignoring their metadata. Fitted
+/// files store it in "fitted_figures", so that a copy with edited values is detected.
 std::string figures_print(const JsonValue& stack);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Does a pipeline stage fit on its GPU? The walk through a program counts tensors; this adds what
-// the training software takes beside them.
+// Decides whether a pipeline stage fits on its GPU. The memory analysis of a program counts
+// tensors; this adds the overhead of the training software.
 #pragma once
 
 #include <cstdint>
@@ -12,8 +12,8 @@
 
 namespace stepcast {
 
-/// Does a rank fit? Between "fits" and "does not fit" lies what fragmentation decides (tight), and
-/// what the software can save by means that no program here has (may fit).
+/// Whether a rank fits in memory. "tight" means that fragmentation decides; "may fit" means that
+/// the software has memory optimizations that are not modeled.
 enum class Fit : std::uint8_t { kFits, kTight, kMayFit, kDoesNotFit };
 constexpr std::string_view name_of(Fit fit) {
   constexpr std::string_view kNames[] = {"fits", "tight", "may fit", "does not fit"};
@@ -25,10 +25,10 @@ struct StageMemory {
   std::string name;  ///< Program::name
   PeakMemory peak;
   Bytes reserved;       ///< what the allocator and the CUDA context hold at the peak
-  Bytes held;           ///< of it, by the allocator
-  Bytes capacity;       ///< what a rank has of the device
-  Bytes on_host;        ///< what a rank keeps in the memory of its host
-  Bytes host_capacity;  ///< its part of that
+  Bytes held;           ///< the allocator's part of `reserved`
+  Bytes capacity;       ///< device memory available to a rank
+  Bytes on_host;        ///< host memory used by a rank
+  Bytes host_capacity;  ///< host memory available to a rank
   Fit fit = Fit::kFits;
 
   double share() const { return reserved / capacity; }
@@ -40,20 +40,22 @@ struct StageMemory {
 inline constexpr double kTightFrom = 0.85;
 inline constexpr double kDoesNotFitFrom = 1.0;
 
-/// `capacity`: what a rank has of its device; `host_capacity`: of the memory of its host.
+/// Returns the memory use of `program`. `capacity` and `host_capacity` are the device and host
+/// memory available to one rank.
 StageMemory assess_memory(const Program& program, const StackProfile& stack, Bytes capacity,
                           Bytes host_capacity = Bytes(0));
 
-/// Means by which the scenario's software may need less memory than the programs say: they save
-/// what comes and goes, not what stays. Mostly empty.
+/// Returns the unmodeled optimizations by which the scenario's software may need less memory than
+/// predicted. They reduce transient memory, not resident memory. Usually empty.
 std::vector<std::string> unmodelled_savings(const Scenario& scenario);
 
-/// The same of a program of the scenario, which may fit by such means.
+/// Returns the memory use of one of the scenario's programs; unmodeled optimizations can make it
+/// "may fit".
 StageMemory assess_memory(const Scenario& scenario, const Program& program);
 
-/// Whether every stage of the scenario fits with `plan` in place of its own. Of GPUs of several
-/// devices the smallest counts. A plan that can't be lowered does not fit. `budget`: less than all
-/// of their memory; 0: all.
+/// Returns whether every stage fits if the scenario uses `plan`. With several device types, the
+/// smallest memory counts. A plan that cannot be lowered does not fit. A nonzero `budget` sets a
+/// limit below the device memory.
 bool fits_in_memory(const Scenario& scenario, const Plan& plan, Bytes budget = Bytes(0));
 
 }  // namespace stepcast

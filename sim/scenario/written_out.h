@@ -1,5 +1,5 @@
-// A scenario as one document that names no other file: what it named stands in it. So it can be
-// kept, mailed and predicted years later, and each value of each part can be changed by its path.
+// Inlines every file that a scenario references into one self-contained document. It can be
+// archived, shared and predicted years later, and any value in it can be overridden by its path.
 #pragma once
 
 #include <cstdint>
@@ -11,10 +11,10 @@
 
 namespace stepcast {
 
-/// A file that was written into the document.
+/// A file that was inlined into the document.
 struct UsedFile {
   std::string file;
-  std::uint64_t fingerprint = 0;  ///< of its text
+  std::uint64_t fingerprint = 0;  ///< hash of the file's text
 
   bool operator==(const UsedFile&) const = default;
 };
@@ -24,15 +24,15 @@ struct WrittenScenario {
   std::vector<UsedFile> files;
 };
 
-/// `changes` are such as "plan.tp=4", "topology.node.nic_bandwidth=200 Gb/s", "topology=dgx-h200"
-/// or "stack.gemm_efficiency=0.9" (of a stack, what is none of its keys is one of `costs`). Whether
-/// names and values are right is asked by who reads the document. A "quote" of the scenario is left
-/// out. Throws Error(kUsage) for a change that says nothing, and what load_scenario() throws for
-/// files that can't be read.
+/// Returns the inlined scenario with `changes` applied, such as "plan.tp=4",
+/// "topology.node.nic_bandwidth=200 Gb/s", "topology=dgx-h200" or "stack.gemm_efficiency=0.9" (a
+/// key that a stack does not have refers to its `costs`). Names and values are validated only when
+/// the document is read. The scenario's "quote" is removed. Throws Error(kUsage) for a malformed
+/// change, and the errors of load_scenario() for unreadable files.
 WrittenScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes = {});
 
-/// load_scenario() of the scenario with these changes.
+/// Loads a scenario as load_scenario() does, with `changes` applied.
 Scenario load_changed_scenario(const std::string& name_or_path, const Library& library,
                                std::span<const std::string> changes);
 

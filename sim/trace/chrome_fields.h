@@ -1,4 +1,4 @@
-// Values of a Chrome trace as its JSON writes them.
+// Formats values for the JSON of a Chrome trace.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +16,7 @@ inline std::string json_quoted(std::string_view text) {
   return out;
 }
 
-/// The format's microseconds, with three decimals.
+/// Returns the time in microseconds, the format's unit, with three decimals.
 inline std::string micros(std::int64_t nanoseconds) {
   return printed("%lld.%03lld", static_cast<long long>(nanoseconds / 1000),
                  static_cast<long long>(nanoseconds % 1000));

@@ -1,4 +1,5 @@
-// The products that make a matrix nearly orthogonal [Jordan et al. 2024, Muon; Newton and Schulz].
+// The Newton-Schulz iteration: GEMMs that approximately orthogonalize a matrix [Jordan et al. 2024,
+// Muon].
 #pragma once
 
 #include <cstdint>
@@ -9,20 +10,20 @@ namespace stepcast {
 
 inline constexpr int kNewtonSchulzSteps = 5;
 
-/// 5 (4 m^2 n + 2 m^3) for sides m <= n.
+/// Returns 5 (4 m^2 n + 2 m^3) for a matrix with sides m <= n.
 Flops newton_schulz_flops(std::int64_t rows, std::int64_t columns);
 
-/// Memory that all matrices of a stage use in turn.
+/// Emits the iteration, with a workspace that all matrices of a stage reuse.
 class NewtonSchulz {
  public:
-  /// For matrices of at most `elements` elements, and `side` on their shorter side. Both `dtype`.
+  /// Allocates for matrices with at most `elements` elements and a shorter side of at most `side`.
   NewtonSchulz(StageWriter& writer, Dtype products, Dtype stored, std::int64_t elements,
                std::int64_t side);
 
-  /// The dense matrix (rows, columns) at `x`, to be filled before run() and read after it.
+  /// Returns a view of the dense (rows, columns) matrix x, to be filled before run() and read after
+  /// it.
   View matrix(std::int64_t rows, std::int64_t columns) const;
-  /// x is scaled to length 1, and then becomes 3.4445 x - 4.7750 x x' x + 2.0315 (x x')^2 x, five
-  /// times.
+  /// Normalizes x, then applies x = 3.4445 x - 4.7750 x x' x + 2.0315 (x x')^2 x five times.
   void run(std::int64_t rows, std::int64_t columns);
   void free();
 

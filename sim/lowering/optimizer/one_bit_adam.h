@@ -1,5 +1,5 @@
-// 1-bit Adam [Tang et al. 2021, algorithm 1], once second moments stand still: what replicas sum is
-// their first moment, by signs alone, and gradients stay where they were made.
+// 1-bit Adam [Tang et al. 2021, algorithm 1] after the second moments are frozen. Replicas reduce
+// their sign-compressed first moments, and gradients stay local.
 #pragma once
 
 #include "sim/lowering/stage_buffers.h"
@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// In place of a sum of gradients and the optimizer's step. Gradients are fp32.
+/// Emits the ops that replace the gradient reduction and the optimizer step. Gradients must be
+/// fp32.
 void write_one_bit_adam(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
 }  // namespace stepcast

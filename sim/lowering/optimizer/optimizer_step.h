@@ -1,5 +1,5 @@
-// Writes the optimizer's step, once gradients are summed: it clips them by their norm, updates the
-// parameters (all of them, or this rank's share), and gathers the shares of the other replicas.
+// Emits the optimizer step that follows the gradient reduction: clips gradients by their norm,
+// updates the parameters (all, or this rank's shard), and all-gathers the other replicas' shards.
 #pragma once
 
 #include <vector>
@@ -13,27 +13,28 @@
 
 namespace stepcast {
 
-/// Whether 1-bit Adam exchanges its first moment instead of gradients, in a step that `compresses`.
+/// Returns whether 1-bit Adam exchanges its first moment instead of gradients, in a step that
+/// `compresses`.
 bool sums_moments(const Step& step, bool compresses);
 
 class OptimizerStep {
  public:
-  /// Keeps the references. The gather among replicas reaches `gathered`.
+  /// Keeps references to its arguments. The all-gather among replicas signals `gathered`.
   OptimizerStep(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                 const GroupChannels& groups, StateOnHost& host, EventId gathered);
 
-  /// Writes the step into the block that is open.
+  /// Emits the step into the open block.
   void write(bool compresses);
 
  private:
   void clip();
-  /// Computes this rank's part of the norm, of expert-parallel weights or of all others.
+  /// Computes this rank's partial gradient norm, for the expert-parallel weights or for all others.
   void compute_norm(bool of_experts);
   void add_norm_of_experts();
   void reduce_norm(BufferId norm, Stream stream, Channel channel, EventId done);
   std::vector<UpdatedTensor> updated_tensors() const;
   void update();
-  /// Returns the fp32 buffer that the tensors now have their gradients in, or kNone.
+  /// Returns the fp32 buffer that now holds the tensors' gradients, or kNone.
   BufferId widen_gradients(std::vector<UpdatedTensor>& tensors);
   View norm_of_all() const;
   Compute update_of(const std::vector<UpdatedTensor>& tensors) const;

@@ -1,6 +1,6 @@
-// Updates that need a figure of each whole tensor before any of its weights moves: LAMB's norms
-// [You et al. 2020, algorithm 2]. Every tensor is a run of its own then, so that ranks share out
-// each, and add up what they know of it in between. Rows that pad a vocabulary count, too.
+// Updates that need a per-tensor statistic before any weight changes, such as LAMB's norms [You et
+// al. 2020, algorithm 2]. Each tensor is then a separate run, so ranks shard it individually and
+// all-reduce their partial statistics. Vocabulary padding rows are included.
 #pragma once
 
 #include <vector>
@@ -11,18 +11,19 @@
 
 namespace stepcast {
 
-/// What this rank updates of a tensor.
+/// The slice of a tensor that this rank updates.
 struct UpdatedTensor {
   View parameters, gradients;
   std::int64_t count = 0;
-  std::int64_t state = 0;  ///< element of each moment, and of the fp32 copy, where its own begin
-  bool whole = false;      ///< tensor-parallel ranks hold the same
-  const WeightTensor* tensor = nullptr;  ///< null where runs are not of single tensors
-  bool of_layer = false;                 ///< not of the embedding or the head
+  std::int64_t state = 0;  ///< element offset into each moment and the fp32 master copy
+  bool whole = false;      ///< replicated across tensor-parallel ranks
+  const WeightTensor* tensor = nullptr;  ///< null if a run spans several tensors
+  bool of_layer = false;                 ///< belongs to a layer, not to the embedding or the head
   const ParameterGroup* group = nullptr;
 };
 
-/// `total` elements in all tensors. Directions take the place of the gradients.
+/// Emits the update of `tensors`, which have `total` elements. Update directions overwrite the
+/// gradients.
 void update_tensors(StageWriter& writer, const GroupChannels& groups, const OptimizerBuffers& state,
                     std::vector<UpdatedTensor> tensors, std::int64_t total);
 

@@ -1,5 +1,5 @@
-// Optimizers that keep something else than fp32 numbers for every weight. Each has a file of its
-// own, which declares what it keeps and writes its step.
+// Optimizers whose state is not simply fp32 values per weight. Each has a file that declares its
+// state and emits its step.
 #pragma once
 
 #include <vector>
@@ -14,20 +14,20 @@ struct OwnUpdate {
   StageWriter& writer;
   const Step& step;
   const GroupChannels& groups;
-  const OptimizerBuffers& state;  ///< without moments; the fp32 copy may be there
-  View norm = {};                 ///< of all gradients, where they are clipped
+  const OptimizerBuffers& state;  ///< has no moments; may have the fp32 master copy
+  View norm = {};                 ///< global gradient norm, if gradients are clipped
   std::vector<UpdatedTensor> tensors;
-  std::int64_t total = 0;  ///< elements in all of them
+  std::int64_t total = 0;  ///< elements in all tensors
 };
 
-/// The row of the optimizer says which (Optimizer::update).
+/// Emits the update that Optimizer::update selects.
 void write_own_update(const OwnUpdate& update);
 
-/// Moments of a byte each, with an fp32 scale for every 256.
+/// Emits 8-bit Adam: one byte per moment, with an fp32 scale per 256 elements.
 void write_adam_8bit(const OwnUpdate& update);
-/// Sums of the squares of rows and columns.
+/// Emits Adafactor, whose state is the row and column sums of squares.
 void write_adafactor(const OwnUpdate& update);
-/// Momentum, made orthogonal by whole matrices.
+/// Emits Muon, which orthogonalizes the momentum of each whole matrix.
 void write_muon(const OwnUpdate& update);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Which stages of a pipeline have the same blocks, but for the names and numbers of their layers:
-// those in the middle of a deep one. Where programs are only timed, their blocks are written once.
+// Finds pipeline stages whose blocks differ only in the names and indices of their layers, such as
+// the middle stages of a deep pipeline. For timing-only programs, these blocks are emitted once.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 
 namespace stepcast {
 
-/// Numbers that are equal for stages whose blocks take the same time and memory.
+/// Returns a key that is equal for stages whose blocks take the same time and memory.
 std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& graphs,
                                           const std::vector<Chunk>& parts, std::uint32_t stage);
 

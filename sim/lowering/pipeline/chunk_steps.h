@@ -1,5 +1,5 @@
-// What a model chunk does in a pass beside the steps of its graphs: which graph comes when, and,
-// where ranks share out their weights, when those are gathered and released, and gradients reduced.
+// The schedule of a model chunk within a pass: the order of its graphs and, with sharded weights,
+// when weights are all-gathered and released and when gradients are reduced.
 #pragma once
 
 #include <cstdint>
@@ -12,16 +12,16 @@ namespace stepcast {
 struct ChunkStep {
   enum class Kind : std::uint8_t {
     kGraph,            ///< all steps of the graph
-    kGatherWeights,    ///< begins to; takes their memory
-    kWaitForWeights,   ///< until they are there
-    kReleaseWeights,   ///< gives their memory back
-    kTakeGradients,    ///< memory for all gradients of the graph's weights
-    kReduceGradients,  ///< begins to
-    kAddGradients,     ///< waits, adds this rank's part to its sum, and gives the memory back
+    kGatherWeights,    ///< allocates the weights and starts their all-gather
+    kWaitForWeights,   ///< waits for the all-gather
+    kReleaseWeights,   ///< frees the gathered weights
+    kTakeGradients,    ///< allocates the gradients of all of the graph's weights
+    kReduceGradients,  ///< starts the reduction
+    kAddGradients,     ///< waits, accumulates this rank's shard, and frees the gradients
   };
   Kind kind{};
-  std::size_t graph = 0;  ///< of the chunk
-  std::size_t count = 1;  ///< of graphs from there on: gradients that are reduced together
+  std::size_t graph = 0;  ///< index in the chunk
+  std::size_t count = 1;  ///< number of graphs, from `graph` on, that are reduced together
 };
 
 struct GraphWeights {
@@ -31,11 +31,11 @@ struct GraphWeights {
   bool read_backward = true;
 };
 
-/// The order of a pass over graphs with such weights. Shared-out weights are gathered for
-/// one graph at a time, those of ReplicaPlan::prefetch further ones while it works (FSDP2: a gather
-/// waits for the copy-out of the one before it, not for its layer), and released behind it.
-/// Gradients are reduced behind every graph, or every few that make a bucket, while the next one
-/// works; one reduction is under way at a time.
+/// Returns the steps of a pass over graphs with `weights`. Sharded weights are all-gathered for one
+/// graph at a time and released after it. ReplicaPlan::prefetch further graphs are gathered while
+/// it computes (as in FSDP2, an all-gather waits for the previous one's copy-out, not for its
+/// layer). Gradients are reduced after every graph, or every bucket of graphs, overlapped with the
+/// next graph. One reduction is in flight at a time.
 std::vector<ChunkStep> chunk_steps(Pass pass, const std::vector<GraphWeights>& weights,
                                    const Step& step);
 

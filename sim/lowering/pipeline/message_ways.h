@@ -1,5 +1,5 @@
-// The channels and streams on which stages pass on tensors. Forward is the way of the parts of the
-// model: with a V it leads from the first stage to the last, and then back.
+// The channels and streams for point-to-point transfers between stages. Activations follow the
+// order of the model's parts: in a V schedule, from the first stage to the last and then back.
 #pragma once
 
 #include <vector>
@@ -9,25 +9,25 @@
 
 namespace stepcast {
 
-/// One end of a way of messages.
+/// The sending or receiving end of a connection.
 struct MessageSide {
   Channel channel{};
   Stream stream{};
 };
 
-/// Between a part and the one behind it, on two neighbouring stages.
+/// The connections between two consecutive model parts on adjacent stages.
 struct MessageWay {
   MessageSide send_activation, receive_activation;
   MessageSide send_gradient, receive_gradient;
 };
 
-/// The way forward; every program has its channels.
+/// Returns the connections from the first stage toward the last. Every program has their channels.
 MessageWay way_there();
-/// The way back, which has channels of its own, so that messages of one kind keep their order.
-/// Declares them, behind all others.
+/// Declares and returns the connections from the last stage toward the first. They use separate
+/// channels, after all others, so that messages of one kind stay in order.
 MessageWay declare_way_back(ProgramBuilder& program);
-/// Places a rank on the way back, whose first channel is `first`: tensors come from the next stage
-/// and go to the previous one.
+/// Sets a rank's peers for the reverse direction, whose first channel is `first`: activations come
+/// from the next stage and go to the previous one.
 void place_on_way_back(RankPlace& place, std::size_t first, Rank previous, Rank next);
 
 }  // namespace stepcast

@@ -1,7 +1,7 @@
-// Where passes stop, so that others may go on: while the tokens of one microbatch are on their way
-// to experts or back, the kernels of another run (DeepSeek-V3, section 3.2.1; Megatron-LM's
-// --overlap-moe-expert-parallel-comm). A pass becomes blocks, one from each stop to the next, and
-// the stage calls those of two passes in turn.
+// Interleaves passes to overlap expert-parallel communication: while one microbatch's tokens are
+// dispatched or combined, another's kernels run (DeepSeek-V3, section 3.2.1; Megatron-LM's
+// --overlap-moe-expert-parallel-comm). A pass is split at these stops into blocks, and the stage
+// alternates between the blocks of two passes.
 #pragma once
 
 #include <algorithm>
@@ -14,8 +14,9 @@
 
 namespace stepcast {
 
-/// How many stops come before each step of the pass, and last of all how many there are. Gradients
-/// of weights stop where those of inputs do: parts with one number belong together.
+/// Returns the number of stops before each step of the pass, followed by the total. The
+/// weight-gradient pass has the same stops as the input-gradient pass, so segments with equal
+/// indices correspond.
 std::vector<std::uint32_t> stops_before(const GraphSteps& steps, Pass pass);
 
 /// The blocks of a pass.
@@ -24,8 +25,8 @@ struct PassParts {
   std::uint32_t count = 1;
 };
 
-/// Calls `call(pass, part)` for all parts of passes that run as one: the backward ones begin, since
-/// they have tokens on their way first.
+/// Calls `call(pass, part)` for all segments of interleaved passes. Backward passes go first,
+/// because they are the first to communicate tokens.
 template <typename Call>
 void in_turn(std::span<const Action> round, std::span<const PassParts> parts, Call call) {
   std::uint32_t most = 0;

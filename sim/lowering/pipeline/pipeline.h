@@ -1,10 +1,10 @@
-// One stage of the pipeline: blocks of compute, the messages between them, and the calls in the
-// order that the schedule wants.
+// Lowers one pipeline stage: its compute blocks, the messages between them, and the calls in
+// schedule order.
 //
-// Between two passes a stage exchanges: it sends what the first made and receives what the second
-// needs, both at once as Megatron-LM's send_forward_recv_backward does. The receive is posted
-// without waiting for the compute before it, so a message needs only its sender: no cycle of stages
-// that all wait for their own sends can arise.
+// Between two passes, a stage sends the output of the first and receives the input of the second
+// concurrently, as Megatron-LM's send_forward_recv_backward does. The receive is posted without
+// waiting for the preceding compute, so a message depends only on its sender, and stages cannot
+// deadlock in a cycle of sends.
 #pragma once
 
 #include <array>
@@ -37,36 +37,35 @@ class PipelineStage {
 
   Program lower(const std::vector<Action>& actions) &&;
 
-  /// The same in two steps, for several stages that are alike (alike_stages.h): first the blocks,
-  /// then the program of each stage. After the last one, nothing is left here.
+  /// Perform lower() in two steps, for several equivalent stages (alike_stages.h): emit the blocks
+  /// once, then build each stage's program. The call with `is_last` consumes this object's state.
   void write_blocks();
   Program program(const StagePosition& at, const std::vector<Action>& actions, bool is_last);
 
  private:
-  /// The messages of one chunk and one direction of passing; blocks are kNone where there is no
-  /// message.
+  /// The messages of one chunk in one direction. A block is kNone if there is no such message.
   struct Messages {
     BlockId receive = kNone, send = kNone, release = kNone;
     EventId received = kNone, sent = kNone;
     Stream received_on{}, sent_on{};
-    BufferId part = kNone;            ///< what arrives, when the tensor travels in parts
-    std::vector<EventId> sent_after;  ///< beside computed(): what the sent tensor waits for
+    BufferId part = kNone;            ///< receive buffer, if the tensor is sent in slices
+    std::vector<EventId> sent_after;  ///< events that the send waits for, besides computed()
   };
   struct Passes {
     PassParts usual;
     PassParts last;                       ///< of the last microbatch, where gradient buckets start
-    const Action* last_action = nullptr;  ///< that microbatch's
-    PassParts first;                      ///< of the first microbatch, where it does more
+    const Action* last_action = nullptr;  ///< the last microbatch's action
+    PassParts first;                      ///< of the first microbatch, if it does extra work
     const Action* first_action = nullptr;
     Messages messages;
   };
-  /// Of a chunk of this stage.
+  /// The position of one of this stage's chunks in the model.
   struct PartAt {
-    /// Among the parts; messages over the boundary behind part g have tag g.
+    /// Index among the model's parts. Messages across the boundary after part g have tag g.
     std::uint32_t number = 0;
-    /// Null where nothing comes from, or goes to, another stage.
+    /// Null if the input does not come from, or the output does not go to, another stage.
     const MessageWay *input = nullptr, *output = nullptr;
-    /// Whether gradients cross the same boundaries: not where nothing before them is trained.
+    /// Whether gradients cross these boundaries; false if no earlier weights are trainable.
     bool gives_gradient = true, gets_gradient = true;
   };
 
@@ -96,16 +95,16 @@ class PipelineStage {
   Bytes message_size(BufferId whole);
   std::optional<Channel> part_sent() const;
 
-  /// The blocks since that one.
+  /// Returns the blocks emitted since `first`.
   PassParts parts_since(BlockId first);
   const PassParts& parts_of(const Action& action);
   void call_pass(const Action& action);
   void call_round(std::span<const Action> round);
-  /// Sends what `before` made and receives what `after` needs; either may be empty. Passes that
-  /// need no message run `meanwhile`.
+  /// Sends the outputs of `before` and receives the inputs of `after`; either may be empty. The
+  /// passes in `meanwhile` need no message and overlap with the transfers.
   void call_exchange(std::span<const Action> before, std::span<const Action> meanwhile,
                      std::span<const Action> after);
-  /// The passes from `begin` on that run without an exchange in between.
+  /// Returns the leading passes of `rest` that run without an exchange between them.
   std::span<const Action> round_at(std::span<const Action> rest) const;
   static std::span<const Action> weight_passes_at(std::span<const Action> rest);
   void call_host_wait(Stream stream, std::uint32_t microbatch);
@@ -123,12 +122,12 @@ class PipelineStage {
   FirstGather first_gather_;
   std::vector<MessageWay> ways_;
   std::vector<PartAt> parts_;    ///< by chunk
-  std::uint32_t all_parts_ = 0;  ///< of the model
+  std::uint32_t all_parts_ = 0;  ///< number of parts in the model
   const TeacherGraphs* teacher_ = nullptr;
   std::array<std::vector<Passes>, kNumPasses> passes_;  ///< by Pass, by task and chunk
   std::array<BlockId, kMaxStreams> host_waits_{};       ///< by Stream, with p2p_host_wait
   std::vector<EventId> loss_done_;                      ///< what the head's backward pass waits for
-  std::uint32_t task_ = 0;                              ///< whose passes are being written
+  std::uint32_t task_ = 0;                              ///< the task whose passes are being emitted
   BlockId gather_ = kNone;
   DataParallel::UpdateBlocks update_;
   BlocksBetweenSites sites_;

@@ -15,18 +15,19 @@ struct Chunk {
   std::int64_t num_layers = 0;
   bool embedding = false;  ///< starts with the embedding
   bool head = false;       ///< ends with the head
-  /// Follows the chunk before it on its stage: what lies between them is handed over.
+  /// Directly follows the previous chunk on the same stage, so their tensors are passed locally.
   bool follows = false;
   bool copy = false;  ///< another stage holds the same part, and counts it in the gradient norm
-  std::int64_t first_taught = 0, num_taught = 0;  ///< layers of the teacher beside it
+  std::int64_t first_taught = 0, num_taught = 0;  ///< teacher layers placed with this chunk
 };
 
-/// The model in pp * virtual_stages parts, in order. Layers are shared out as the plan lays them
-/// out (plan/stage_plan.h), else as `balance` says. Throws Error(kUnsupported) when they don't
-/// divide as the rule wants.
+/// Splits the model into pp * virtual_stages chunks, in order. Layers are assigned by the plan's
+/// layout (plan/stage_plan.h), or else by `balance`. Throws Error(kUnsupported) if they cannot be
+/// divided that way.
 std::vector<Chunk> cut_model(const Model& model, const Plan& plan, StageBalance balance);
 
-/// What lies on the stages, by place (Schedule::place): the parts, once for each copy of the model.
+/// Returns the chunks of all stages, indexed as in Schedule::place, once for each copy of the
+/// model.
 std::vector<Chunk> placed_parts(const Model& model, const Plan& plan, StageBalance balance,
                                 std::uint32_t copies);
 

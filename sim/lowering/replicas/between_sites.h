@@ -1,6 +1,6 @@
-// How sites keep their weights together (plan/sites.h): blocks around those of an ordinary step,
-// each of which says in which steps it runs. A new pattern is a file with such a function, and a
-// case in between_sites.cpp.
+// Weight synchronization between sites (plan/sites.h): extra blocks around an ordinary step, each
+// of which specifies the steps in which it runs. To add a pattern, add a file with such a function
+// and a case in between_sites.cpp.
 #pragma once
 
 #include <vector>
@@ -11,31 +11,33 @@
 namespace stepcast {
 
 struct BlocksBetweenSites {
-  std::vector<BlockId> before = {};  ///< the first forward pass
-  std::vector<BlockId> amid = {};    ///< the site's sum of gradients and the optimizer's step
-  std::vector<BlockId> after = {};   ///< the optimizer's step
+  std::vector<BlockId> before = {};  ///< run before the first forward pass
+  /// Run between the site's gradient reduction and the optimizer step.
+  std::vector<BlockId> amid = {};
+  std::vector<BlockId> after = {};  ///< run after the optimizer step
 };
 
-/// Nothing for a plan with one site. `summed` is reached when the site has its gradients.
+/// Emits the blocks; there are none for a plan with one site. `summed` is signaled when the site's
+/// gradients are reduced.
 BlocksBetweenSites write_between_sites(StageWriter& writer, const Step& step,
                                        const StageBuffers& buffers, const GroupChannels& groups,
                                        const std::vector<EventId>& summed);
 
-/// Every `period` steps the mean over all sites: local SGD, or with weight changes and an optimizer
-/// of its own DiLoCo.
+/// Emits an average over all sites every `period` steps: of the weights (local SGD), or of their
+/// deltas with an outer optimizer (DiLoCo).
 BlocksBetweenSites write_site_means(StageWriter& writer, const Step& step, SiteShare& share,
                                     const GroupChannels& groups, std::int64_t fragment = 0);
 
-/// In the steps before `from_step`, the mean of the gradients of all sites.
+/// Emits the average of all sites' gradients, for the steps before `from_step`.
 BlockId write_mean_of_gradients(StageWriter& writer, const Step& step, SiteShare& gradients,
                                 const GroupChannels& groups, const std::vector<EventId>& summed);
 
-/// Every `period` steps a mean with a few neighbours (gossip.cpp).
+/// Emits an average with a few neighbors every `period` steps (gossip.cpp).
 BlocksBetweenSites write_gossip(StageWriter& writer, const Step& step, SiteShare& share,
                                 const std::vector<EventId>& summed);
 
-/// The type in which elements travel. 8-bit integers have none of their own: any of one byte will
-/// do for what is only timed.
+/// Returns the dtype in which elements are sent. Int8 has no Dtype and is only timed, so any
+/// one-byte type represents it.
 Dtype dtype_of(BetweenSites::Wire wire);
 
 }  // namespace stepcast

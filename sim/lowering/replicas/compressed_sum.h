@@ -1,4 +1,4 @@
-// The sum of gradients over replicas, sent smaller than it is (plan/compressors.h).
+// Compressed gradient reduction across replicas (plan/compressors.h).
 #pragma once
 
 #include "sim/lowering/stage_buffers.h"
@@ -7,8 +7,8 @@
 
 namespace stepcast {
 
-/// Inside the update block, before anything reads the sums: backward is over, and every replica has
-/// its own gradients.
+/// Emits the reduction. Call it inside the update block, before any op reads the reduced gradients,
+/// when the backward pass is complete and every replica has its local gradients.
 void write_compressed_sum(StageWriter& writer, const Step& step,
                           const std::vector<WeightBuffers>& weights);
 

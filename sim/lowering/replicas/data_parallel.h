@@ -1,5 +1,5 @@
-// What replicas do together: gradients are summed, in buckets beside the last backward passes or in
-// one piece after them. The optimizer's step follows (optimizer_step.h).
+// Data-parallel gradient reduction, either in buckets overlapped with the last backward passes or
+// all at once after them. The optimizer step follows (optimizer_step.h).
 #pragma once
 
 #include <span>
@@ -18,39 +18,40 @@ namespace stepcast {
 
 class DataParallel {
  public:
-  /// Keeps the references.
+  /// Keeps references to its arguments.
   DataParallel(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                const GroupChannels& groups, StateOnHost& host);
 
-  /// Inside a backward block of the last microbatch: the gradients of `instance` are complete.
-  /// Starts a bucket when enough have gathered, if the chunk may have several.
+  /// Marks the gradients of `instance` as complete; call it inside a backward block of the last
+  /// microbatch. With `several_buckets`, starts a bucket's reduction once it is full.
   void gradients_ready(const GraphInstance& instance, bool several_buckets);
-  /// Starts what is left of the chunk.
+  /// Starts the reduction of the chunk's remaining gradients.
   void end_of_chunk();
   /// All-reduces the accumulated shards of these graphs between shard groups, once the last
   /// microbatch has added to them (Step::defers_all_reduce).
   void shards_ready(std::span<const GraphInstance> graphs);
 
   struct UpdateBlocks {
-    /// The sum of gradients is a block of its own where sites exchange it before the update.
+    /// The gradient reduction is a separate block if sites exchange its result before the update.
     BlockId sum = kNone;
-    std::vector<EventId> summed = {};  ///< reached when that block's collectives have ended
-    /// There are two where gradients are compressed from some step on, and each step runs one.
+    std::vector<EventId> summed = {};  ///< signaled when that block's collectives end
+    /// Two blocks if gradient compression starts at a later step; each step runs one of them.
     std::vector<BlockId> updates = {};
   };
-  /// After the last backward pass: reduction, tied embedding, norm, update, gather.
+  /// Emits everything after the last backward pass: gradient reduction, tied-embedding reduction,
+  /// norm, update and all-gather.
   UpdateBlocks write_update_blocks();
 
  private:
-  /// A bucket under way whose wire copy must be cast back.
+  /// A bucket in flight whose communication buffer must be cast back.
   struct Cast {
     BufferId wire = kNone;
     std::vector<WeightBuffers> gradients;
-    std::int64_t updated = 0;  ///< elements of which this rank needs the sum
+    std::int64_t updated = 0;  ///< elements whose reduced values this rank needs
   };
 
   BlockId write_update_block(bool compresses);
-  /// Returns what a block waits for whose first op reads gradients.
+  /// Returns the events that a block must wait for if its first op reads gradients.
   std::vector<EventId> gradients_made() const;
   void sum_gradients(bool compresses);
   std::vector<CollectivePart> gradient_parts(const std::vector<WeightBuffers>& weights) const;
@@ -58,7 +59,7 @@ class DataParallel {
                                          const std::vector<WeightBuffers>& weights) const;
   void reduce_bucket(std::vector<WeightBuffers>& bucket);
   void reduce(const std::vector<WeightBuffers>& weights);
-  /// The update will wait for the event.
+  /// Makes the update wait for the event.
   void await(EventId summed);
   BufferId cast_to_wire(const std::vector<WeightBuffers>& weights, std::int64_t elements);
   void cast_back(const Cast& cast);
@@ -77,7 +78,7 @@ class DataParallel {
   OptimizerStep optimizer_;
   EventId partial_reduced_;
   ShardGroups shard_groups_;
-  std::vector<EventId> summed_;  ///< reached by the last reductions that were started
+  std::vector<EventId> summed_;  ///< signaled by the most recently started reductions
   std::vector<WeightBuffers> bucket_, expert_bucket_;
   std::vector<Cast> casts_;
 };

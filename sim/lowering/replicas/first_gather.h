@@ -1,6 +1,6 @@
-// Where each rank updates its part of the weights, all need the others' before they go on. This
-// gathers them bucket by bucket when the next step begins, beside its first forward passes, instead
-// of behind the update (ReplicaPlan::overlap_param_gather).
+// With a sharded optimizer, every rank needs the other ranks' updated weights. This all-gathers
+// them bucket by bucket at the start of the next step, overlapped with its first forward passes,
+// instead of after the update (ReplicaPlan::overlap_param_gather).
 #pragma once
 
 #include <utility>
@@ -14,16 +14,17 @@ namespace stepcast {
 
 class FirstGather {
  public:
-  /// Buckets are those of the gradients. Keeps the references.
+  /// Uses the same buckets as the gradients. Keeps references to its arguments.
   FirstGather(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
-  /// The first block of the step; kNone where weights are whole when it begins.
+  /// Emits the first block of the step. Returns kNone if the weights are already complete when the
+  /// step begins.
   BlockId write_block();
-  /// Compute that follows waits for the weights of the graph.
+  /// Makes subsequent compute wait for the graph's weights.
   void wait_for(const GraphInstance& graph);
 
  private:
-  /// Of weights that the same ranks share out.
+  /// A bucket of weights that are sharded across the same ranks.
   struct Bucket {
     std::vector<WeightBuffers> weights;
     std::int64_t elements = 0;

@@ -1,5 +1,5 @@
-// The channels on which sites talk to their neighbours: one pair for every distance at which a
-// neighbour lies, so that a rank has numbered peers.
+// The channels for gossip between sites: one pair for each neighbor distance, so that a rank's
+// peers are numbered.
 #pragma once
 
 #include "sim/plan/rank_grid.h"
@@ -7,8 +7,8 @@
 
 namespace stepcast {
 
-/// Says who is at the other ends of the rank at `at`; the first such channel is `first`. Nothing
-/// for plans without gossip.
+/// Sets the peers of the rank at `at`, starting at channel `first`. Does nothing for plans without
+/// gossip.
 void place_among_neighbours(RankPlace& place, std::size_t first, const Plan& plan,
                             const RankGrid& grid, const RankCoordinates& at);
 

@@ -1,5 +1,5 @@
-// Parameter servers as programs see them: groups whose sums they make, and for replicas that don't
-// wait for each other an exchange of what each has changed.
+// Lowers parameter servers: the groups whose reductions they perform and, for asynchronous
+// replicas, the exchange of weight deltas.
 #pragma once
 
 #include "sim/lowering/replicas/between_sites.h"
@@ -7,18 +7,18 @@
 
 namespace stepcast {
 
-/// Says which servers add up for the groups of replicas. Where parts of tensors go by a hash, the
-/// weights of the programs say how much each gets.
+/// Assigns servers to the data-parallel groups. If tensor partitions are assigned by hash, each
+/// server's share is computed from the programs' weights.
 void place_servers(Job& job, const Plan& plan);
 
-/// Of a rank's bytes: the parts of so many servers. BytePS cuts every tensor in parts of 4,096,000
-/// bytes at the most, numbers tensors by name, and sends a part where the DJB2 hash of its key
-/// says.
+/// Returns each server's fraction of a rank's bytes. BytePS splits every tensor into partitions of
+/// at most 4,096,000 bytes, numbers tensors by name, and assigns a partition by the DJB2 hash of
+/// its key.
 std::vector<double> hashed_shares(const std::vector<std::pair<std::string, Bytes>>& tensors,
                                   std::int64_t servers);
 
-/// After its own step a replica gives servers what it has changed, and takes what they have by
-/// then: its change and those of others that came before.
+/// Emits the asynchronous exchange: after its step, a replica pushes its weight delta and pulls the
+/// servers' weights, which include its own and all earlier updates.
 BlocksBetweenSites write_server_exchange(StageWriter& writer, SiteShare& share,
                                          const GroupChannels& groups);
 

@@ -1,5 +1,5 @@
-// Where replicas share out their weights in several groups, each rank holds the same part as one of
-// every other group: what the groups have summed of its gradients is added up over all of them.
+// Hybrid sharding (HSDP): each rank holds the same shard as one rank of every other shard group.
+// Gradients that were reduced within the groups are all-reduced across them.
 #pragma once
 
 #include <vector>
@@ -12,12 +12,12 @@ namespace stepcast {
 
 class ShardGroups {
  public:
-  /// Keeps the references.
+  /// Keeps references to its arguments.
   ShardGroups(StageWriter& writer, const Step& step, const GroupChannels& groups)
       : writer_(writer), step_(step), groups_(groups) {}
 
-  /// Adds up this rank's parts of gradients, which are complete within the group once `reduced` is
-  /// reached. Returns the event at which they are complete: `reduced` where there is one group.
+  /// All-reduces this rank's gradient shards, which are complete within the group once `reduced` is
+  /// signaled. Returns the event that signals the result, or `reduced` if there is only one group.
   EventId add_up(const std::vector<View>& parts, std::int64_t elements, Dtype dtype,
                  EventId reduced);
 

@@ -1,5 +1,5 @@
-// Which of the ranks that train the same weights keeps what of them: ZeRO, FSDP and their kin as a
-// table. No code asks for a stage number; it asks how something is held.
+// The table of ZeRO and FSDP stages: which training state is sharded across data-parallel ranks.
+// Other code queries how state is held, never the stage number.
 #pragma once
 
 #include <cstdint>
@@ -8,19 +8,19 @@
 namespace stepcast {
 
 enum class Held : std::uint8_t {
-  kWhole,    ///< by every rank
-  kPartial,  ///< by every rank, but only its own part is ever complete
-  kSplit,    ///< each rank has its part
+  kWhole,    ///< replicated on every rank
+  kPartial,  ///< allocated in full on every rank, but only its own shard is ever complete
+  kSplit,    ///< sharded: each rank holds only its shard
 };
 
 /// A row of the table (Rajbhandari et al. 2020, figure 1).
 struct Sharding {
-  std::int64_t zero_stage = 0;  ///< what Plan::zero_stage says
+  std::int64_t zero_stage = 0;  ///< matches Plan::zero_stage
   Held parameters{}, gradients{}, optimizer{};
   std::string_view description;
 };
 
-/// Throws Error(kUnsupported) with the stages that exist.
+/// Returns the row of a ZeRO stage. Throws Error(kUnsupported) listing the valid stages.
 const Sharding& find_sharding(std::int64_t zero_stage);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Weights of which every rank keeps a part: gathered for a graph while it works, its gradients
-// reduced behind it. What chunk_steps.h lists, in ops.
+// Emits the ops for the steps of chunk_steps.h: sharded weights are all-gathered while their graph
+// runs, and their gradients are reduced after it.
 #pragma once
 
 #include <map>
@@ -17,24 +17,26 @@ namespace stepcast {
 
 class SharedWeights {
  public:
-  /// Keeps the references.
+  /// Keeps references to its arguments.
   SharedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                 const GroupChannels& groups, StateOnHost& host);
 
-  /// All but kGraph, for a chunk with these graphs.
+  /// Emits a step of any kind except kGraph, for a chunk with `graphs`.
   void write(Pass pass, const ChunkStep& step, const std::vector<GraphInstance>& graphs);
 
  private:
   using Graphs = std::span<const GraphInstance>;
-  /// Returns the trained weights of the graphs, the last first, as backward passes come to them.
+  /// Returns the trainable weights of the graphs in reverse order, as the backward pass visits
+  /// them.
   static std::vector<const WeightBuffers*> weights_of(Graphs graphs);
 
   void gather(Pass pass, const GraphInstance& graph);
-  /// Takes the buffers of the gather, and returns it. The weights have the same sharers.
+  /// Allocates the buffers of an all-gather and returns the op. The weights must have the same
+  /// shard group.
   CollectiveOp gather_of(Pass pass, const std::vector<const WeightBuffers*>& all);
   void wait(Pass pass, const GraphInstance& graph);
-  /// Weights as they travel: a rank's part, and all parts. The same buffers where nothing is
-  /// rounded.
+  /// Communication buffers for a rank's shard and for all shards. Without quantization, they are
+  /// the weight buffers themselves.
   struct Wire {
     BufferId part = kNone, all = kNone;
   };
@@ -44,7 +46,8 @@ class SharedWeights {
   void reduce(Graphs graphs);
   void add(Graphs graphs);
   void add_on_host(const std::vector<const WeightBuffers*>& all);
-  /// Where gradients travel in another type than they are made in: a copy for the way.
+  /// Returns a communication buffer for gradients that are reduced in a different dtype than they
+  /// are computed in.
   BufferId wire_of(const WeightBuffers& weights);
 
   StageWriter& writer_;
@@ -52,13 +55,14 @@ class SharedWeights {
   const GroupChannels& groups_;
   ShardGroups shard_groups_;
   StateOnHost& host_;
-  /// Of the gathers that are under way at once, by turns: an event means its latest signal.
+  /// Events of the concurrent all-gathers, used in rotation because an event refers to its latest
+  /// signal.
   std::vector<EventId> gathered_;
   EventId reduced_ = kNone;
-  EventId summed_ = kNone;  ///< over all shard groups
+  EventId summed_ = kNone;  ///< signaled after the reduction across all shard groups
   std::size_t gathers_ = 0, waits_ = 0;
-  std::vector<BufferId> wires_;       ///< of the reduction under way, as weights_of()
-  std::map<BufferId, Wire> rounded_;  ///< under way, by the buffer that they are gathered in
+  std::vector<BufferId> wires_;       ///< buffers of the reduction in flight, in weights_of() order
+  std::map<BufferId, Wire> rounded_;  ///< all-gathers in flight, by destination buffer
 };
 
 }  // namespace stepcast

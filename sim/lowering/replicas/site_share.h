@@ -1,6 +1,6 @@
-// What a rank exchanges with other sites: its equal part of the weights that its site holds, so
-// that all of a site's network cards take part and every byte leaves a shard group once. Numbers
-// are the fp32 ones, whose rounded copies 16-bit weights are.
+// The slice of the weights that a rank exchanges with other sites. A site's ranks have equal
+// slices, so all of its NICs are used and every byte leaves a shard group once. The values are the
+// fp32 master weights, from which 16-bit weights are cast.
 #pragma once
 
 #include <array>
@@ -15,15 +15,16 @@ namespace stepcast {
 
 class SiteShare {
  public:
-  /// Where a buffer is asked for: the weights themselves, or in a share of gradients those. All
-  /// other buffers hold the share in one piece.
+  /// As a buffer argument, denotes the weights themselves (or the gradients, in a share of
+  /// gradients). Any other buffer holds the share contiguously.
   static constexpr BufferId kWeights = kNone;
 
-  /// Keeps the references. Of so many fragments only the one with this number: every so manieth
-  /// part of the model, as layers lie in fragments that are far apart [Douillard et al. 2025].
+  /// Keeps references to its arguments. Covers only fragment number `fragment` of `fragments`,
+  /// which is every `fragments`-th part of the model (the strided pattern of [Douillard et al.
+  /// 2025]).
   SiteShare(StageWriter& writer, const Step& step, const StageBuffers& buffers,
             std::int64_t fragment = 0, std::int64_t fragments = 1, bool of_gradients = false);
-  /// Returns the same share of the gradients, which the site has summed.
+  /// Returns the corresponding share of the gradients, after their reduction within the site.
   static SiteShare of_gradients(StageWriter& writer, const Step& step,
                                 const StageBuffers& buffers) {
     return {writer, step, buffers, 0, 1, true};
@@ -32,21 +33,21 @@ class SiteShare {
   std::int64_t elements() const { return elements_; }
   Bytes size(Dtype dtype) const { return Bytes(elements_ * size_of(dtype)); }
 
-  /// to = from, in another type where theirs differ.
+  /// Copies `from` to `to`, casting if their dtypes differ.
   void copy(BufferId from, BufferId to);
   /// z = a x + b y, all fp32; z may be x or y.
   void blend(double a, BufferId x, double b, BufferId y, BufferId z);
-  /// The ranks of the site give each other the parts that they changed.
+  /// All-gathers the updated slices among the ranks of the site.
   void spread();
   /// The CPU waits for the optimizer's all-gathers of the weights, which run on other streams.
   void wait_for_weights();
 
  private:
   struct Piece {
-    View weights;                       ///< this rank's part of a run, fp32
-    View all;                           ///< the run, where this rank keeps all of it
-    View rounded, all_rounded;          ///< the same of 16-bit weights
-    std::int64_t first = 0, count = 0;  ///< in a buffer of the share
+    View weights;                       ///< this rank's slice of a run, fp32
+    View all;                           ///< the whole run, if this rank holds it
+    View rounded, all_rounded;          ///< the corresponding views of the 16-bit weights
+    std::int64_t first = 0, count = 0;  ///< range in a buffer that holds the share
   };
 
   /// The pieces of weights that the same ranks shard.

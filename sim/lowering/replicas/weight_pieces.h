@@ -1,5 +1,5 @@
-// The weights of a stage as replicas share them: run by run, each with the part that this rank
-// updates. Both the sum of gradients and the optimizer's step go through them.
+// A stage's weights as a list of runs, each with the shard that this rank updates. The gradient
+// reduction and the optimizer step both iterate over them.
 #pragma once
 
 #include <vector>
@@ -8,7 +8,7 @@
 
 namespace stepcast {
 
-/// One run of some weights; it points into them.
+/// One run of a set of weights. It does not own what it points to.
 struct WeightPiece {
   const WeightBuffers* weights;
   const WeightRun* run;
@@ -16,11 +16,11 @@ struct WeightPiece {
 std::vector<WeightPiece> weight_pieces(const std::vector<WeightBuffers>& weights);
 std::int64_t count_of(const std::vector<WeightBuffers>& weights);
 
-/// Return what this rank updates of a run, and what it has the sums of.
+/// Return the parameters of a run that this rank updates, and their reduced gradients.
 View own_parameters(const WeightPiece& piece);
 View own_gradients(const WeightPiece& piece);
 
-/// Returns the weights by the ranks that shard them: the dense ones first.
+/// Returns the weights grouped by the ranks that shard them, dense weights first.
 std::vector<std::vector<WeightBuffers>> by_data_group(const std::vector<WeightBuffers>& weights);
 
 /// Returns the event that a collective over the weights' data group signals: `dense` for dense

@@ -1,6 +1,6 @@
-// What layers keep from their forward to their backward pass goes to the memory of the host in
-// between (ReplicaPlan::offload_activations): copied down behind the layer, and up again while the
-// layer before its backward pass works.
+// Offloads saved activations to host memory (ReplicaPlan::offload_activations). They are copied to
+// the host after a layer's forward pass, and prefetched during the backward pass that precedes the
+// layer's own.
 #pragma once
 
 #include <array>
@@ -20,10 +20,10 @@ class KeptOnHost {
   KeptOnHost(StageWriter& writer, const Step& step, const StageBuffers& buffers,
              const StateOnHost& host);
 
-  /// Behind the forward pass of a graph: its tensors leave.
+  /// Offloads a graph's saved tensors. Call it after the graph's forward pass.
   void store(const GraphInstance& graph);
-  /// Before the backward pass of graph `number` of the chunk: its tensors are there, and those of
-  /// the one that comes next are on their way.
+  /// Waits for the saved tensors of the chunk's graph `number` and starts prefetching those needed
+  /// next. Call it before that graph's backward pass.
   void fetch(const ChunkBuffers& chunk, std::size_t number);
 
  private:
@@ -36,11 +36,11 @@ class KeptOnHost {
 
   StageWriter& writer_;
   const StateOnHost& host_;
-  std::map<BufferId, BufferId> on_host_;  ///< by buffer of the device
+  std::map<BufferId, BufferId> on_host_;  ///< by device buffer
   EventId stored_ = kNone;
-  std::array<EventId, 2> fetched_{};  ///< by turns: an event means its latest signal
+  std::array<EventId, 2> fetched_{};  ///< alternated, because an event refers to its latest signal
   std::size_t fetches_ = 0;
-  bool is_under_way_ = false;  ///< what the next backward pass needs
+  bool is_under_way_ = false;  ///< the next backward pass's tensors are being fetched
 };
 
 }  // namespace stepcast

@@ -1,6 +1,6 @@
-// Weights as products of 8 and 4 bits read them. Their copies are made in the first forward pass of
-// a step and kept (Transformer Engine's is_first_microbatch); where ranks share the weights out,
-// each pass makes them anew of what it gathered.
+// Quantized weight copies for FP8 and FP4 GEMMs. They are created in the first forward pass of a
+// step and cached (Transformer Engine's is_first_microbatch). With sharded weights, each pass
+// quantizes the gathered weights again.
 #pragma once
 
 #include "sim/lowering/groups.h"
@@ -12,16 +12,17 @@ namespace stepcast {
 
 class ScaledWeights {
  public:
-  /// Keeps the references.
+  /// Keeps references to its arguments.
   ScaledWeights(StageWriter& writer, const Step& step, const GroupChannels& groups);
 
-  /// Whether the first forward pass of a step does more than the others.
+  /// Returns whether the copies are created only in the first forward pass of a step.
   bool are_made_once() const { return step_.shape.scales_products() && !step_.splits_parameters(); }
-  /// Before the kernels of the graph.
+  /// Emits the casts. Call it before the graph's kernels.
   void make(const GraphInstance& graph, Pass pass, bool first_of_step);
-  /// Behind them.
+  /// Frees the graph's copies if this pass reads them. Call it after the graph's kernels.
   void give_back(const GraphInstance& graph, Pass pass);
-  /// As a pass begins: delayed scales come from maxima that tensor-parallel ranks have in common.
+  /// Reduces the amax values of delayed scaling across tensor-parallel ranks. Call it at the start
+  /// of a pass.
   void share_maxima(const ChunkBuffers& chunk, Pass pass);
 
  private:

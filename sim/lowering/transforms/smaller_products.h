@@ -1,12 +1,11 @@
-// Products of layers that read their weights in a smaller form than these are kept in: rounded to
-// few bits and back, so that training gets used to it, or with two of each four left.
+// GEMMs on fake-quantized weights (quantization-aware training) or on 2:4 sparse weights.
 #pragma once
 
 #include "sim/lowering/step.h"
 
 namespace stepcast {
 
-/// Edits the linear layers of a transformer layer, as Training::smaller_weights says.
+/// Applies Training::smaller_weights to the linear layers of a transformer layer.
 void make_products_smaller(const Step& step, OperatorGraph& graph);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Weights, their gradients or the optimizer's state in the memory of the host: what the CPU works
-// on there, and the copies that bring it what it needs (ReplicaPlan::offload).
+// Offloads weights, gradients or optimizer state to host memory (ReplicaPlan::offload): emits the
+// CPU's work on them and the copies that it needs.
 #pragma once
 
 #include <functional>
@@ -15,41 +15,43 @@ namespace stepcast {
 
 class StateOnHost {
  public:
-  /// Keeps the references.
+  /// Keeps references to its arguments.
   StateOnHost(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
-  /// This rank's part of a run of a microbatch's gradients, which are to be added to the sum.
+  /// This rank's shard of one run of a microbatch's gradients, and the accumulator that it is added
+  /// to.
   struct Reduced {
     View gradients, sum;
     std::int64_t count = 0;
   };
-  /// What the optimizer computes for these parts.
+  /// Returns the optimizer kernel for `parts`.
   using Optimize = std::function<Compute(const std::vector<UpdatedTensor>& parts)>;
-  /// The optimizer's step on the CPU: gradients come down, new weights go up, where they do not lie
-  /// there anyway.
+  /// Emits the optimizer step on the CPU. Copies gradients to the host and updated weights to the
+  /// device, unless they reside on the host.
   void update(std::vector<UpdatedTensor> parts, const Optimize& optimize);
-  /// The CPU's share of the norm of all gradients, which lie there. `norm` writes the device's.
+  /// Emits the CPU's part of the global norm, for gradients on the host. `norm` is the kernel that
+  /// writes the device's norm.
   void norm(Compute norm);
 
-  /// Copies this rank's sums of a microbatch's gradients down once `reduced`, and adds them to
-  /// those of the microbatches before it. Frees `wires` behind the copies.
+  /// Copies this rank's reduced gradients of a microbatch to the host once `reduced` is signaled,
+  /// and accumulates them there. Frees `wires` after the copies.
   void add_gradients(const std::vector<Reduced>& parts, const std::vector<BufferId>& wires,
                      EventId reduced);
-  /// Copies a rank's part of some weights to `to`. The returned event says that it is there.
+  /// Copies a rank's weight shard to `to`. Returns the event that signals completion.
   EventId fetch(BufferId parameters, BufferId to);
-  /// Of copies to the host, and from it.
+  /// Return the streams for device-to-host and host-to-device copies.
   Stream down() const { return down_; }
   Stream up() const { return up_; }
 
  private:
-  /// So many bytes of its memory that the CPU reads or writes.
+  /// Emits CPU work that reads or writes `bytes` of host memory.
   void work(std::int64_t bytes, Compute kernel);
 
   StageWriter& writer_;
   const Step& step_;
   Stream down_{}, up_{};
   EventId copied_down_ = kNone, copied_up_ = kNone;
-  /// Where copies begin or end, as long as all that this rank updates.
+  /// Staging buffers for the copies, sized for everything that this rank updates.
   BufferId gradients_ = kNone, weights_ = kNone;
   std::map<BufferId, BufferId> norms_;  ///< by the norm on the device
 };

@@ -1,5 +1,5 @@
-// The model that another one learns from (plan/teacher.h), as the ranks of its student run it: the
-// same microbatches through all of its layers, forward, before those of the student.
+// The distillation teacher (plan/teacher.h) as the student's ranks run it: each microbatch passes
+// forward through the teacher's layers before the student's.
 #pragma once
 
 #include <vector>
@@ -20,11 +20,11 @@ struct TeacherGraphs {
   ModelGraphs graphs;
 };
 
-/// Shares out the teacher's layers over the parts of its student, or over those without layers, as
-/// evenly as goes. `copies` of the parts lie one behind the other.
+/// Distributes the teacher's layers as evenly as possible over the student's chunks, or over those
+/// without layers. `parts` holds `copies` consecutive copies of the model.
 void place_teacher(const Teacher& teacher, std::uint32_t copies, std::vector<Chunk>& parts);
 
-/// What the teacher has where its student has these parts.
+/// Returns the teacher's chunks that are placed with the student's `parts`.
 std::vector<Chunk> taught_beside(const std::vector<Chunk>& parts);
 
 }  // namespace stepcast

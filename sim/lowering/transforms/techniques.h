@@ -1,5 +1,5 @@
-// Techniques that change what a pass does, or when: each edits the lists of a graph's steps. A new
-// one is a file in techniques/ and a row in techniques.cpp.
+// Techniques that change what a pass does or in which order, each by editing a graph's step lists.
+// To add one, add a file in techniques/ and a row in techniques.cpp.
 #pragma once
 
 #include <span>
@@ -10,7 +10,7 @@
 
 namespace stepcast {
 
-/// A row of the table. Rows are applied in its order.
+/// A row of the technique table. Rows are applied in table order.
 struct Technique {
   std::string_view name;
   bool (*applies)(const Step&, const OperatorGraph&);

@@ -1,5 +1,4 @@
-// The operations that nccl-tests measures, by name, and how it is launched: what a reader of its
-// logs needs to know.
+// The operations and launch modes of nccl-tests, as needed to read its logs.
 #pragma once
 
 #include <cstdint>
@@ -26,13 +25,14 @@ struct BenchOpInfo {
 };
 std::span<const BenchOpInfo> bench_ops();
 std::string_view name_of(BenchOp op);
-/// By name, with or without its underscores. Throws Error(kInput) listing the names.
+/// Returns the operation called `name`, with or without underscores. Throws Error(kInput) listing
+/// the valid names.
 BenchOp find_bench_op(std::string_view name);
 
-/// busbw / algbw for `ranks` ranks.
+/// Returns busbw / algbw for `ranks` ranks.
 double busbw_factor(BenchOp op, int ranks);
 
-/// Who launches the collective.
+/// How the collective is launched.
 enum class BenchLaunch : std::uint8_t {
   kProcessPerGpu,
   kSingleProcess,  ///< one process for all GPUs of a node, as nccl-tests -g 8

@@ -1,4 +1,5 @@
-// A list of passes in which each kind of pass of a chunk takes the microbatches in their order.
+// Builds a list of passes in which each kind of pass of a chunk processes the microbatches in
+// order.
 #pragma once
 
 #include <array>
@@ -11,12 +12,11 @@ namespace stepcast {
 
 class PassList {
  public:
-  /// Chunk c has `microbatches` microbatches, beginning with first[c]. Passes beyond them are left
-  /// out.
+  /// Chunk c has `microbatches` microbatches, starting at first[c]. Passes beyond them are dropped.
   explicit PassList(std::uint32_t microbatches, std::array<std::uint32_t, 2> first = {0, 0})
       : microbatches_(microbatches), first_(first) {}
 
-  /// `one_with_next`: as Action's.
+  /// Appends the chunk's next pass of this kind. See Action::one_with_next.
   void add(Pass pass, std::uint32_t chunk, bool one_with_next = false) {
     const std::uint32_t microbatch = next_[static_cast<std::size_t>(pass)][chunk]++;
     if (microbatch < microbatches_)

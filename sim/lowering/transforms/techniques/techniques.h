@@ -1,11 +1,11 @@
-// The edits behind the table of techniques.cpp, one file each.
+// The edits listed in techniques.cpp, one per file.
 #pragma once
 
 #include "sim/lowering/graph_steps.h"
 
 namespace stepcast {
 
-/// Operators from `first` to before `last`.
+/// The operators in [first, last).
 struct OperatorRange {
   std::uint32_t first = 0, last = 0;
 };
@@ -13,31 +13,32 @@ struct OperatorRange {
 std::vector<OperatorRange> ranges_of(const OperatorGraph& graph, bool (*wanted)(const Operator&));
 inline bool is_in_mlp(const Operator& op) { return op.role >= OperatorRole::kMlp; }
 
-/// Korthikanti et al. 2022, section 5: what the attention core keeps for itself alone is made again
-/// when the backward pass comes to it.
+/// Selective recomputation: recomputes the attention core's internal activations when the backward
+/// pass reaches it (Korthikanti et al. 2022, section 5).
 void run_attention_again(const OperatorGraph& graph, GraphSteps& steps);
-/// The feed-forward block is run again from its input.
+/// Recomputes the MLP from its input.
 void run_mlp_again(const OperatorGraph& graph, GraphSteps& steps);
-/// What norms write is given back, and written again for the operator that reads it.
+/// Frees the outputs of norms and recomputes them for the operators that read them.
 void run_norms_again(const OperatorGraph& graph, GraphSteps& steps);
-/// What is never kept (Operator::always_again) is made again for the operators that read it.
+/// Recomputes tensors that are never saved (Operator::always_again) for the operators that read
+/// them.
 void run_unkept_again(const OperatorGraph& graph, GraphSteps& steps);
-/// What is cheap, and every second product, is run again before the layer's backward pass.
+/// Recomputes cheap operators and every second GEMM before the layer's backward pass.
 void run_cheap_operators_again(const OperatorGraph& graph, GraphSteps& steps);
-/// Every layer is run again from its input before its backward pass.
+/// Recomputes every layer from its input before its backward pass.
 void run_all_again(const OperatorGraph& graph, GraphSteps& steps);
 
-/// Experts that all tokens pass through work while rows are on their way to the others and back.
+/// Overlaps shared experts with the dispatch and combine of the routed experts' tokens.
 void run_shared_experts_beside(const OperatorGraph& graph, GraphSteps& steps);
 
-/// Collectives of an operator with weights run beside its products: each begins as soon as there is
-/// what it reads, and is waited for when its result is needed. The gather of the input runs beside
-/// the gradient of the input, the reduction of that beside the gradient of the weights.
+/// Overlaps the collectives of an operator with weights with its GEMMs: each starts as soon as its
+/// input is ready and is waited for when its result is needed. The input all-gather overlaps with
+/// the input-gradient GEMM, and the reduction of that gradient with the weight-gradient GEMM.
 void overlap_exchanges(const OperatorGraph& graph, GraphSteps& steps);
 
-/// Products that make weight gradients move to a pass of their own, with the collectives that only
-/// they need (Qi et al. 2023, section 2). What other operators make of their weights' gradients,
-/// norms for instance, stays.
+/// Moves weight-gradient GEMMs, and the collectives that only they need, to a separate pass (Qi et
+/// al. 2023, section 2). The weight gradients of other operators, such as norms, stay in the
+/// backward pass.
 void split_backward(const OperatorGraph& graph, GraphSteps& steps);
 
 }  // namespace stepcast
