@@ -9,8 +9,8 @@
 
 namespace stepcast::cpu {
 
-/// As adam(), which gets what the bytes stand for; what it leaves is rounded to the nearest. A
-/// second moment above 0 does not become 0: the next step would divide by it.
+/// Dequantizes the moments, applies adam(), and requantizes them to the nearest value. A positive
+/// second moment is never rounded to 0, since the next step would divide by it.
 void adam_8bit(const Adam& settings, const QuantizeShape& shape, const float* gradient,
                float* weights, const ByteMoments& moments);
 

@@ -1,16 +1,16 @@
-// What a core can do at most, measured: the name of a cloud machine's processor says neither its
-// clock nor its units.
+// Measures the peak FLOP/s of a CPU core. The processor name of a cloud machine identifies neither
+// its clock nor its vector units.
 #pragma once
 
 namespace stepcast::cpu {
 
-/// Operations per second that the calling thread's core reaches in chains of fused multiply-adds,
-/// in the widest vectors that are fastest here: the peak of fp32. Takes some 20 ms; strangers on
-/// the core lower it for as long as they stay, so the best of many short runs counts.
+/// Returns the fp32 peak FLOP/s of the calling thread's core, measured with chains of fused
+/// multiply-adds at the fastest vector width. Takes about 20 ms. Other processes on the core lower
+/// the result while they run, so the best of many short runs is used.
 double measured_peak_flops();
 
-/// Of 16-bit products over fp32: 2 with AVX-512's own bf16, 16 with AMX, else 1 [Intel 64 and IA-32
-/// optimization manual, operations per cycle].
+/// Returns the speedup of 16-bit GEMMs over fp32: 2 with AVX-512 BF16, 16 with AMX, otherwise 1
+/// [Intel 64 and IA-32 optimization manual, operations per cycle].
 double half_precision_factor();
 
 }  // namespace stepcast::cpu

@@ -1,12 +1,12 @@
-// Parts of the program that are loaded when they are needed.
+// Locates the modules that the program loads on demand.
 #pragma once
 
 #include <filesystem>
 
 namespace stepcast {
 
-/// A library that belongs to this program: beside it or, where it is installed, in ../lib/stepcast.
-/// Tests lie a folder below it. Where there is none, the first place that was tried.
+/// Returns the path of a module: next to the executable, in its parent folder (for tests), or in
+/// ../lib/stepcast (when installed). If it is not found, returns the first path tried.
 inline std::filesystem::path program_part(const char* library) {
   std::error_code ignored;
   const std::filesystem::path folder =

@@ -1,5 +1,5 @@
-// Gradients, or moments, of which only signs are sent: a bit for each element, and what magnitude
-// they have in the mean.
+// Sign compression of gradients or moments: one bit per element, and the mean magnitude of each
+// block.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,7 @@
 
 namespace stepcast::cpu {
 
-/// Bit i % 8 of codes[i / 8] says whether x[i] >= 0; scales[b] is the mean magnitude of block b
+/// Sets bit i % 8 of codes[i / 8] if x[i] >= 0, and scales[b] to the mean magnitude of block b
 /// [Karimireddy et al. 2019, algorithm 1].
 void pack_signs(const QuantizeShape& shape, const float* x, std::uint8_t* codes, float* scales);
 

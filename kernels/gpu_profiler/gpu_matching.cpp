@@ -47,8 +47,8 @@ const Device& match_gpu(const GpuFacts& gpu, const std::vector<Device>& devices)
   throw Error(ErrorKind::kUnsupported,
               "\"" + gpu.name + "\" with " + std::to_string(gpu.num_sms) + " SMs and " +
                   std::to_string(gpu.memory_bytes >> 20) +
-                  " MiB is no shipped device: write its datasheet into a file as in "
-                  "topologies/devices/, and name that with --as");
+                  " MiB is not a shipped device: write its datasheet to a file like those in "
+                  "topologies/devices/, and pass it with --as");
 }
 
 }  // namespace stepcast

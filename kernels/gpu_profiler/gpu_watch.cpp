@@ -30,8 +30,9 @@ void require_cool(const SensorReadings& state, const std::string& name) {
   const std::string at =
       state.temperature_c ? "is at " + whole(*state.temperature_c) + " C" : std::string("is hot");
   if (state.limits && state.limits->heat)
-    refuse(name, at + " and slowed down by heat; let it cool down, look after its cooling, and run "
-                      "this again");
+    refuse(
+        name,
+        at + " and thermally throttled; let it cool down, check its cooling, and run this again");
   if (state.temperature_c && state.slowdown_temperature_c &&
       *state.temperature_c > *state.slowdown_temperature_c - kMarginC)
     refuse(name, at + ", and slows down at " + whole(*state.slowdown_temperature_c) +
@@ -45,14 +46,14 @@ void require_undisturbed(const GpuSensors& sensors, const std::string& name) {
   require_cool(state, name);
   if (state.limits && state.limits->power_supply)
     refuse(name,
-           "is slowed down by the power supply of its machine (power brake); its figures "
-           "would not be those of the GPU");
+           "is throttled by its machine's power supply (power brake); timings would not be "
+           "representative");
   const auto processes = sensors.processes();
   if (!processes || processes->empty()) return;
   std::string who = text_of(processes->front());
   if (processes->size() > 1) who += ", and " + std::to_string(processes->size() - 1) + " more";
   refuse(name, "is in use by another process (" + who +
-                   "), which would be in every figure; end it, or choose another GPU with "
+                   "), which would distort every timing; end it, or choose another GPU with "
                    "CUDA_VISIBLE_DEVICES");
 }
 
@@ -91,15 +92,16 @@ std::vector<std::string> GpuWatch::disturbances() const {
   std::vector<std::string> lines;
   const auto times = [](std::size_t count) { return std::to_string(count) + " samples "; };
   if (hot_ > 0)
-    lines.push_back(times(hot_) + "met a GPU slowed down by heat (up to " +
+    lines.push_back(times(hot_) + "ran while the GPU was thermally throttled (up to " +
                     whole(highest_temperature_c_) + " C) and do not count");
   if (braked_ > 0)
-    lines.push_back(times(braked_) + "met a GPU slowed down by its power supply and do not count");
+    lines.push_back(times(braked_) +
+                    "ran while the GPU was throttled by its power supply and do not count");
   if (shared_ > 0) {
     std::string who;
     for (const std::uint32_t pid : strangers_)
       who += (who.empty() ? "" : ", ") + std::to_string(pid);
-    lines.push_back(times(shared_) + "met another process on the GPU (pid " + who +
+    lines.push_back(times(shared_) + "overlapped with another process on the GPU (pid " + who +
                     ") and do not count");
   }
   return lines;

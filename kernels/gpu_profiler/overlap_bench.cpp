@@ -223,7 +223,8 @@ namespace {
 
 double share_taken(const RateBeside& beside, const Neighbour& neighbour) {
   if (beside.rate <= 0)
-    throw Error(ErrorKind::kUnsupported, "nothing was timed beside the " + to_text(neighbour) +
+    throw Error(ErrorKind::kUnsupported, "nothing was timed concurrently with the " +
+                                             to_text(neighbour) +
                                              "; run the overlap benchmark to its end");
   return std::max(0.0, 1 - beside.rate);
 }
@@ -232,7 +233,7 @@ double bounded(double value, double most, const char* field, std::vector<std::st
   if (value <= most) return value;
   char text[160];
   std::snprintf(text, sizeof text,
-                "%s comes out as %.1f, and a stack can have %.1f at the most: %.1f is taken", field,
+                "%s was measured as %.1f, but a stack allows at most %.1f: using %.1f", field,
                 value, most, most);
   notes.emplace_back(text);
   return most;

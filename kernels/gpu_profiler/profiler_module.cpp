@@ -25,7 +25,7 @@ void require_gpu(const GpuPresence& presence, int number) {
            "); install one for CUDA " + version_text(presence.runtime) +
            " or later, or profile the CPU with --device cpu");
   if (presence.driver < presence.runtime && !presence.error.empty())
-    refuse("the NVIDIA driver is too old: it serves CUDA " + version_text(presence.driver) +
+    refuse("the NVIDIA driver is too old: it supports CUDA " + version_text(presence.driver) +
            ", and stepcast was built with CUDA " + version_text(presence.runtime) + " (" +
            presence.error + "); update the driver, or build with an older CUDA");
   if (presence.gpus == 0)

@@ -1,4 +1,4 @@
-// Experts: who goes where, and the rows that are sent there.
+// Launchers of MoE routing and token permutation.
 #include "kernels/launch/cpu_launchers.h"
 #include "kernels/launch/cpu_results.h"
 #include "kernels/launch/launch_shapes.h"

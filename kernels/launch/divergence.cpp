@@ -1,4 +1,4 @@
-// The loss of a student, on the fast kernels and on plain loops.
+// Launchers of the distillation loss, for the optimized and the reference kernels.
 #include "kernels/cpu/divergence.h"
 
 #include <algorithm>

@@ -31,8 +31,8 @@ void with_element_type(Dtype dtype, Run run) {
     case Dtype::kFp4:
       break;
   }
-  throw Error(ErrorKind::kUnsupported, "a kernel is to work on " + std::string(name_of(dtype)) +
-                                           "; only a GPU's matrix products do");
+  throw Error(ErrorKind::kUnsupported, "a kernel was given " + std::string(name_of(dtype)) +
+                                           "; only GEMMs on a GPU support this dtype");
 }
 
 }  // namespace stepcast

@@ -16,7 +16,7 @@ namespace {
 void require_fp32(const Launch& launch, bool or_tf32 = false) {
   const Dtype dtype = launch.kernel.dtype;
   if (dtype == Dtype::kFp32 || (or_tf32 && dtype == Dtype::kTf32)) return;
-  refuse(launch, "only fp32 is computed");
+  refuse(launch, "only fp32 is supported");
 }
 
 }  // namespace
@@ -25,9 +25,9 @@ ConvolutionShape convolution_shape(const Launch& launch, OfConvolution types) {
   if (types == OfConvolution::kFp32 || size_of(launch.kernel.dtype) != 2)
     require_fp32(launch, true);
   const ConvolutionDims c = convolution_dims(launch.kernel);
-  if (c.window_height != c.window_width) refuse(launch, "only square windows are computed");
-  if (c.groups > 1) refuse(launch, "channels in groups are not computed");
-  if (c.fewer_rows > 0) refuse(launch, "only equal padding of all sides is computed");
+  if (c.window_height != c.window_width) refuse(launch, "only square windows are supported");
+  if (c.groups > 1) refuse(launch, "grouped channels are not supported");
+  if (c.fewer_rows > 0) refuse(launch, "only equal padding on all sides is supported");
   return {.images = c.images,
           .in_channels = c.in_channels,
           .height = c.height,

@@ -1,11 +1,12 @@
-// The matrices of a batch, one by one, for launchers of kernels that know a single one.
+// Selects one matrix of a batch, for launchers of unbatched kernels.
 #pragma once
 
 #include "kernels/launch/launch.h"
 
 namespace stepcast {
 
-/// Of results that share memory (Layout::repeat), all but the first are added to it.
+/// Returns matrix number `matrix` of `batch`. Among results that share memory (Layout::repeat), all
+/// but the first accumulate.
 inline LiveOperand matrix_of(const LiveOperand& batch, std::int64_t matrix) {
   const Layout& all = batch.layout;
   LiveOperand one = batch;

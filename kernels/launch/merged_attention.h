@@ -1,4 +1,4 @@
-// Results of attention to several sets of keys as one: each counts by its part of the softmax
+// Merges the attention results for several sets of keys, each weighted by its share of the softmax
 // [Dao et al. 2022, FlashAttention, section 3.1].
 #pragma once
 
@@ -6,8 +6,8 @@
 
 namespace stepcast {
 
-/// For add_gradient with KernelArguments::merges_attention: (x, log_sum of x) go into (sum, log_sum
-/// of sum). Arithmetic is double.
+/// Implements add_gradient with KernelArguments::merges_attention: merges (x, log_sum of x) into
+/// (sum, log_sum of sum). Arithmetic is double.
 void merge_attention(const Launch& launch);
 
 }  // namespace stepcast

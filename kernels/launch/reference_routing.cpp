@@ -1,4 +1,4 @@
-// Experts, by the loops of kernels/reference/ in fp64.
+// Launchers of MoE routing with the fp64 kernels of kernels/reference/.
 #include <vector>
 
 #include "kernels/launch/launch_shapes.h"

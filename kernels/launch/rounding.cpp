@@ -1,4 +1,4 @@
-// Numbers rounded to few bits and back, by cores and on plain loops.
+// Launchers of fake quantization, for the CPU and the reference kernels.
 #include <algorithm>
 #include <cmath>
 

@@ -1,8 +1,7 @@
-// Weights of which two of each four are zero. Cores have no products for them: they are unpacked,
-// and multiplied like all others.
+// 2:4 sparse weights. CPUs have no sparse GEMM, so the weights are unpacked for a dense GEMM.
 //
-// A packed weight holds two numbers of each four, and behind them all the places of these, two bits
-// each: nine sixteenths of a weight in 16 bits. Fours lie along the rows, or along the columns.
+// A packed weight stores two values of each group of four, followed by all their 2-bit indices:
+// 9/16 of the size of a dense 16-bit weight. Groups run along the rows or along the columns.
 #include "kernels/launch/sparse_products.h"
 
 #include <algorithm>

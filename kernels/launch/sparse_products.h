@@ -1,4 +1,4 @@
-// Launchers of products with weights of which two of each four are zero (sparse_products.cpp).
+// Launchers of GEMMs with 2:4 sparse weights (sparse_products.cpp).
 #pragma once
 
 #include "kernels/launch/launch.h"

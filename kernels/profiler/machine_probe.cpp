@@ -86,13 +86,13 @@ std::string unlike_this_machine(const DeviceProfile& profile, const Device& core
   for (const auto& [key, here] : machine_facts())
     for (const auto& [earlier_key, there] : profile.provenance)
       if (key == earlier_key && there != here && (key == "caches" || key == "blas"))
-        return "is of another \"" + machine->second + "\" than this one: " + key + " \"" + there +
-               "\" there, \"" + here + "\" here";
+        return "was measured on a different \"" + machine->second + "\" than this one: " + key +
+               " \"" + there + "\" there, \"" + here + "\" here";
   const double off = least_off([&] { return off_here(profile, core); });
   if (off <= kMostOff) return "";
   return printed(
-      "is of another \"%s\" than this one, or other work keeps this one busy: kernels take %.1f "
-      "times as long, or as short",
+      "was measured on a different \"%s\" than this one, or other work keeps this one busy: kernel "
+      "times differ by a factor of %.1f",
       machine->second.c_str(), off);
 }
 

@@ -1,5 +1,5 @@
-// Is a profile of this machine? Clouds call many processors by one name, with other clocks, vector
-// units and caches behind it.
+// Checks whether a profile was measured on this machine. Cloud providers use one processor name for
+// CPUs with different clocks, vector units and caches.
 #pragma once
 
 #include <functional>
@@ -9,20 +9,21 @@
 
 namespace stepcast {
 
-/// Why a profile of a core is not of this machine, though its processor has the same name: by other
-/// caches or another BLAS in its provenance, and by the times of a few kernels, which takes a
-/// second at most. Empty when nothing speaks against it, or when it does not name its machine.
+/// Returns why a CPU profile does not match this machine although the processor name does: other
+/// caches or another BLAS in its provenance, or different times for a few kernels (measured in at
+/// most a second). Returns an empty string if nothing differs or the profile names no machine.
 std::string unlike_this_machine(const DeviceProfile& profile, const Device& core);
 
-/// How far `profile` is off on this core: the median over a few products and memory-bound kernels
-/// of the larger over the smaller time, told and measured. 1 when it knows none of them.
+/// Returns the error of `profile` on this core: the median, over a few GEMMs and memory-bound
+/// kernels, of the ratio of the larger to the smaller of predicted and measured time. Returns 1 if
+/// the profile covers none of them.
 double off_here(const DeviceProfile& profile, const Device& core);
-/// No profile is so far off on the machine that it was measured on: 1.1 under load, against 1.45 of
-/// another processor of one name.
+/// The error above which a profile is from another machine. The same machine reaches 1.1 under
+/// load; a different processor with the same name reaches 1.45.
 inline constexpr double kMostOff = 1.25;
 
-/// Other work slows a machine down for moments, and another machine stays as it is: `probe` is
-/// asked until it is within kMostOff, at most kProbes times. Returns its least answer.
+/// Calls `probe` until its result is within kMostOff, at most kProbes times, and returns the
+/// smallest result. Interference from other work is transient, whereas a different machine is not.
 double least_off(const std::function<double()>& probe);
 inline constexpr int kProbes = 10;
 

@@ -31,8 +31,9 @@ void require_usable(const ProfileRun& run, const std::vector<std::string>& notes
   if (run.unknown > 0 && !notes.empty())
     why += ": " + notes.back();
   else if (run.unknown > 0)
-    why += ": other work has the cores of this machine (" + std::to_string(run.dropped) +
-           " samples lost theirs); run it when the machine is idle";
+    why += ": other processes are using the CPU cores of this machine (" +
+           std::to_string(run.dropped) +
+           " samples were preempted); run it when the machine is idle";
   else if (!run.refused.empty())
     why += ": " + to_text(run.refused.front().first) + " " + run.refused.front().second +
            (run.refused.size() > 1
@@ -49,18 +50,20 @@ std::string profile_table(const Device& device, const ProfileRun& run,
       "device " + device.name + ": " + std::to_string(run.timed.size()) + " kernels timed";
   if (run.kept > 0) text += " (" + std::to_string(run.kept) + " of them before)";
   text += ", " + std::to_string(fitted.profile.points.all().size()) + " kept as points\n";
-  if (!run.complete) text += "incomplete: a rerun with the same output goes on\n";
+  if (!run.complete) text += "incomplete: rerun with the same output to resume\n";
   if (run.dropped > 0)
     text += std::to_string(run.dropped) +
             " samples were disturbed by other work and do not count, " +
             std::to_string(run.samples) + " do\n";
-  if (run.unknown > 0) text += std::to_string(run.unknown) + " kernels never had a whole sample\n";
+  if (run.unknown > 0)
+    text += std::to_string(run.unknown) + " kernels never had an undisturbed sample\n";
   for (const auto& [kernel, why] : run.refused)
     text += "not timed: " + to_text(kernel) + " " + why + "\n";
-  if (fitted.errors.empty()) return text + "too few shapes for a model: the points alone count\n";
+  if (fitted.errors.empty())
+    return text + "too few shapes to fit a model: only the measured points are used\n";
   text += "\nmodel                        fitted  held out    median       p90      bias\n";
   for (const ModelError& error : fitted.errors) text += model_line(error);
-  return text + "errors are those of the shapes held out, of the fitted ones where none was\n";
+  return text + "errors are on held-out shapes, or on the fitted shapes if none was held out\n";
 }
 
 std::string profile_json(const Device& device, const ProfileRun& run, const FittedProfile& fitted) {

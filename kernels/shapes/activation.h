@@ -11,8 +11,8 @@ enum class ActivationFunction : std::uint8_t {
   kRelu,
 };
 
-/// A matrix of activations. x, y and their gradients have the same shape and lie densely unless a
-/// row stride is named.
+/// A matrix of activations. x, y and their gradients have the same shape and are dense unless a row
+/// stride is given.
 struct ActivationShape {
   ActivationFunction kind{};
   std::int64_t rows = 0;

@@ -1,5 +1,5 @@
-// Adafactor [Shazeer and Stern 2018, algorithm 4]: of the second moments of a matrix only the sums
-// of its rows and columns are kept. Ranks that share a matrix add up their sums in between.
+// Adafactor [Shazeer and Stern 2018, algorithm 4] stores only the row and column sums of a matrix's
+// second moments. Ranks that shard a matrix all-reduce these sums between the two kernels.
 #pragma once
 
 #include <cstdint>
@@ -8,15 +8,14 @@
 
 namespace stepcast {
 
-/// Added to every square, so that rows of zeros divide by something.
+/// Added to every square, so that all-zero rows do not cause a division by zero.
 inline constexpr float kLeastSquare = 1e-30F;
 
-/// Of the old sums that step `step`, from 1, keeps: 1 - step^-0.8.
+/// Returns the decay of the old sums at `step` (from 1): 1 - step^-0.8.
 float adafactor_decay(std::int64_t step);
 
-/// A step goes along the direction, times this: the root mean square of the weights, but 1e-3 at
-/// least, divided by that of the direction where the latter is above 1. `elements` are those of the
-/// whole tensor.
+/// Returns the scale of the update direction: the RMS of the weights (at least 1e-3), divided by
+/// the RMS of the direction if that exceeds 1. `elements` is the size of the unsharded tensor.
 float adafactor_ratio(const LambNorms& norms, std::int64_t elements);
 
 struct FactoredShape {

@@ -1,6 +1,6 @@
-// Adam whose moments are bytes [Dettmers et al. 2022, "8-bit Optimizers via Block-wise
-// Quantization"]. A byte stands for one of 256 numbers between -1 and 1 (second moments: 0 and 1),
-// dense near 0, times the largest magnitude of its block.
+// Adam with 8-bit moments [Dettmers et al. 2022, "8-bit Optimizers via Block-wise Quantization"]. A
+// byte encodes one of 256 values between -1 and 1 (second moments: 0 and 1), dense near 0, times
+// the largest magnitude of its block.
 #pragma once
 
 #include <array>
@@ -11,14 +11,14 @@
 
 namespace stepcast {
 
-/// The numbers that bytes stand for, ascending, and the middles between neighbours.
+/// The quantization table: the value of each code, ascending, and the midpoints between neighbors.
 struct ByteScale {
   std::array<float, 256> values;
   std::array<float, 255> middles;
 };
-/// Section 2.2: seven powers of ten from 1e-6 up, each with twice as many equal parts as the one
-/// below, and of each part its middle; 0; and 1. With a sign half as many parts, and their
-/// negatives.
+/// Returns the table of section 2.2: seven decades from 1e-6 up, each split into twice as many
+/// equal intervals as the one below, with the midpoint of each interval; plus 0 and 1. The signed
+/// table has half as many intervals, and their negatives.
 const ByteScale& byte_scale(bool has_sign);
 
 /// State of both moments of n parameters: bytes, and a scale for each block.

@@ -1,5 +1,5 @@
-// Batch norm of images, in training: every channel is normalised over the images and pixels of this
-// rank [Ioffe and Szegedy 2015]. The backward pass computes the statistics again from x.
+// Batch norm of images in training mode: every channel is normalized over the images and pixels of
+// this rank [Ioffe and Szegedy 2015]. The backward pass recomputes the statistics from x.
 #pragma once
 
 #include <cstdint>

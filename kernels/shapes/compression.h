@@ -1,4 +1,4 @@
-// Compression of gradients before they are sent: the largest elements only, or eight bits each.
+// Gradient compression for communication: top-k sparsification or 8-bit quantization.
 #pragma once
 
 #include <algorithm>
@@ -6,7 +6,7 @@
 
 namespace stepcast {
 
-/// int8 quantisation in blocks: element i of block b is scales[b] * q[i].
+/// Blockwise int8 quantization: element i of block b is scales[b] * q[i].
 struct QuantizeShape {
   std::int64_t n = 0;
   std::int64_t block = 256;  ///< elements that share a scale; the last block may be shorter
@@ -14,13 +14,13 @@ struct QuantizeShape {
   constexpr std::int64_t blocks() const { return (n + block - 1) / block; }
 };
 
-/// The few vectors that a matrix is sent as [Vogels et al. 2019, PowerSGD], one behind the other.
+/// The vectors of a low-rank factor, stored consecutively [Vogels et al. 2019, PowerSGD].
 struct Vectors {
   std::int64_t count = 0, length = 0;
 };
 
-/// Of a row that depends on those before it: what is made orthogonal in its place. Numbers between
-/// -1 and 1 that look like chance, as signs alone are often dependent, too.
+/// Returns an element of the row that replaces a linearly dependent row in orthogonalization. The
+/// values are pseudorandom in [-1, 1), since rows of random signs are often dependent too.
 constexpr float stand_in(std::int64_t row, std::int64_t column) {
   std::uint32_t mixed = (static_cast<std::uint32_t>(row) + 1) * 2654435761U +
                         (static_cast<std::uint32_t>(column) + 1) * 2246822519U;
@@ -28,7 +28,8 @@ constexpr float stand_in(std::int64_t row, std::int64_t column) {
   mixed = (mixed ^ mixed >> 13) * 3266489917U;
   return static_cast<float>(mixed >> 8) * 0x1p-23F - 1.0F;
 }
-/// What is left of the square of a row's length, below which it counts as dependent.
+/// A row is linearly dependent if orthogonalization leaves at most this fraction of its squared
+/// norm.
 inline constexpr double kDependent = 1e-13;
 
 }  // namespace stepcast

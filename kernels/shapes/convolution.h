@@ -1,5 +1,5 @@
-// Two-dimensional convolution, as one GEMM per image over columns of patches (im2col), or by oneDNN
-// where that is there and faster (tuned_kernels.h).
+// 2D convolution, as one GEMM per image over columns of patches (im2col), or with oneDNN if it is
+// available and faster (tuned_kernels.h).
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@ struct ConvolutionShape {
   std::int64_t out_width() const { return (width + 2 * padding - kernel) / stride + 1; }
   std::int64_t patch() const { return in_channels * kernel * kernel; }
   std::int64_t positions() const { return out_height() * out_width(); }
-  /// Floats of the workspace: the patches of one image, (patch, positions).
+  /// Returns the workspace size in floats: the patches of one image, (patch, positions).
   std::int64_t workspace() const { return patch() * positions(); }
 };
 

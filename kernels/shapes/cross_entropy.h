@@ -1,7 +1,7 @@
-// Cross-entropy of logits, whole or split over ranks by columns of the vocabulary.
+// Cross-entropy of logits, unsharded or vocabulary-parallel.
 //
-// The split form is that of Megatron-LM (Shoeybi et al. 2019, section 3), with a reduction over the
-// ranks after each of the first two steps; on one rank the steps simply follow each other:
+// The parallel form is that of Megatron-LM (Shoeybi et al. 2019, section 3), with an all-reduce
+// after each of the first two steps; a single rank runs the same steps without communication:
 //   1. row_maxima          m[t]                         reduce with maximum
 //   2. exp_sums            sums[t] and picked[t]        reduce with sum
 //   3. losses              log(sums[t]) - picked[t]
@@ -13,8 +13,8 @@
 namespace stepcast {
 
 /// This rank holds columns first .. last - 1 of the logits: logits (tokens, last - first), dense.
-/// targets (tokens) are columns of the whole vocabulary; a negative target is left out: its loss
-/// and its gradient are 0.
+/// targets (tokens) index the full vocabulary. A negative target is ignored: its loss and gradient
+/// are 0.
 struct CrossEntropyShape {
   std::int64_t tokens = 0;
   std::int32_t first = 0;

@@ -5,8 +5,8 @@
 
 namespace stepcast {
 
-/// A block of `rows` by `cols` elements inside wider rows: cuts a tensor along its last dimension,
-/// or pastes it together again.
+/// A block of `rows` by `cols` elements inside wider rows, used to split or concatenate tensors
+/// along the last dimension.
 struct CopyShape {
   std::int64_t rows = 0;
   std::int64_t cols = 0;

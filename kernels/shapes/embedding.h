@@ -1,5 +1,5 @@
-// Table lookup and its gradient, for word, position and segment embeddings, whole or split over
-// ranks by rows.
+// Table lookup and its gradient for token, position and segment embeddings, unsharded or sharded by
+// rows.
 #pragma once
 
 #include <cstdint>

@@ -1,11 +1,11 @@
-// Matrix products, on OpenBLAS: c = alpha * op(a) op(b) + beta * c, all row-major, fp32
-// accumulation. One struct says all of it, batches included.
+// GEMMs on OpenBLAS: c = alpha * op(a) op(b) + beta * c, all row-major, with fp32 accumulation. One
+// struct describes both single and batched GEMMs.
 //
-// The three products of a linear layer y(T, N) = x(T, K) w(K, N):
+// The three GEMMs of a linear layer y(T, N) = x(T, K) w(K, N):
 //   forward  {.m = T, .n = N, .k = K}                                       gemm(g, x, w, y)
 //   dgrad    {.m = T, .n = K, .k = N, .transpose_b = true}                  gemm(g, dy, w, dx)
 //   wgrad    {.m = K, .n = N, .k = T, .transpose_a = true, .beta = 1}       gemm(g, x, dy, dw)
-// beta = 1 adds, beta = 0 overwrites whatever was there, NaN included.
+// beta = 1 accumulates; beta = 0 overwrites the old contents, including NaN.
 #pragma once
 
 #include <cstdint>
@@ -14,10 +14,10 @@
 
 namespace stepcast {
 
-/// Where the matrices of a batch lie: matrix (o, i) begins o * outer + (i / share) * inner elements
-/// after the first. Two levels reach the heads (inner) of the sequences (outer) inside a
-/// token-major buffer; share > 1 lets a group of query heads read one key head. A result with
-/// share > 1 is added to by each of the group: give it beta = 1.
+/// Strides of a batch: matrix (o, i) starts o * outer + (i / share) * inner elements after the
+/// first. The two levels address the heads (inner) of the sequences (outer) in a token-major
+/// buffer; share > 1 lets a group of query heads read one key head. Every member of the group
+/// accumulates into a result with share > 1, so it needs beta = 1.
 struct BatchStride {
   std::int64_t outer = 0;
   std::int64_t inner = 0;
@@ -28,14 +28,14 @@ struct Gemm {
   std::int64_t m = 0;
   std::int64_t n = 0;
   std::int64_t k = 0;
-  bool transpose_a = false;  ///< a lies as (k, m)
-  bool transpose_b = false;  ///< b lies as (n, k)
-  std::int64_t lda = 0;      ///< elements from row to row as it lies; 0: rows follow each other
+  bool transpose_a = false;  ///< a is stored as (k, m)
+  bool transpose_b = false;  ///< b is stored as (n, k)
+  std::int64_t lda = 0;      ///< row stride as stored, in elements; 0: contiguous rows
   std::int64_t ldb = 0;
   std::int64_t ldc = 0;
   float alpha = 1;
   float beta = 0;
-  std::int64_t outer = 1;  ///< outer * inner products
+  std::int64_t outer = 1;  ///< the batch has outer * inner GEMMs
   std::int64_t inner = 1;
   BatchStride a{};
   BatchStride b{};

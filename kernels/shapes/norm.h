@@ -1,5 +1,5 @@
-// Layer norm and RMS norm over the last dimension. The backward passes compute their statistics
-// again from x, so that nothing but x is kept between the passes.
+// Layer norm and RMS norm over the last dimension. The backward passes recompute the statistics
+// from x, so only x is saved.
 #pragma once
 
 #include <cstdint>

@@ -25,17 +25,17 @@ struct Sgd {
   float gradient_scale = 1;
 };
 
-/// Sums of squares of a tensor of weights, and of the direction in which LAMB would move it.
+/// Squared norms of a weight tensor and of its LAMB update direction.
 struct LambNorms {
   double weights = 0;
   double direction = 0;
 };
 
-/// Norm of the weights over that of the direction; 1 when either is 0.
+/// Returns the norm of the weights divided by the norm of the direction, or 1 if either is 0.
 float trust_ratio(const LambNorms& norms);
 
-/// What to multiply a gradient of this norm by, so that its norm is at most max_norm. 1 when it
-/// already is; PyTorch's clip_grad_norm_: max_norm / (norm + 1e-6).
+/// Returns the factor that clips a gradient of this norm to max_norm, or 1 if it is within the
+/// limit. As in PyTorch's clip_grad_norm_: max_norm / (norm + 1e-6).
 float clip_factor(double norm, double max_norm);
 
 }  // namespace stepcast

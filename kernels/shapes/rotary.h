@@ -1,5 +1,5 @@
 // Rotary position embedding [Su et al. 2021, RoFormer, equation 34]: pairs of elements of every
-// query and key head are turned by an angle that grows with the token's position.
+// query and key head are rotated by an angle that grows with the token's position.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +13,8 @@ enum class RotaryPairs : std::uint8_t {
   kInterleaved,  ///< 2 i and 2 i + 1: RoFormer, GPT-J
 };
 
-/// Tokens are those of `sequences` stretches of `tokens` each; the first of each has position
-/// first_position. Element (row, head, i) is x[row * stride + head * head_dim + i].
+/// The input has `sequences` segments of `tokens` tokens, each starting at position first_position.
+/// Element (row, head, i) is x[row * stride + head * head_dim + i].
 struct RotaryShape {
   std::int64_t sequences = 0;
   std::int64_t tokens = 0;

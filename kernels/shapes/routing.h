@@ -1,9 +1,9 @@
-// Mixtures of experts: which experts a token goes to and with which weight, and tokens as rows that
-// lie expert by expert, there and back.
+// MoE routing: selects each token's experts and weights, and permutes tokens into rows grouped by
+// expert and back.
 //
-// Every expert has as many rows, expert e those from e capacity on. It takes tokens in their order
-// until its rows are full. A token's slots are its rows at its experts, the best expert first; -1
-// where the expert was full: such a token is dropped there, which gives and takes nothing.
+// Every expert has `capacity` rows; those of expert e start at e * capacity. An expert accepts
+// tokens in order until it is full. A token's slots are its rows at its experts, best expert first.
+// A slot is -1 if the expert was full: the token is dropped there, with no output and no gradient.
 //
 // T is float, Bf16 or Fp16; arithmetic is fp32.
 #pragma once
@@ -15,17 +15,16 @@ namespace stepcast {
 struct RouteShape {
   std::int64_t tokens = 0;
   std::int64_t experts = 0;
-  std::int64_t chosen = 0;    ///< experts of a token
-  std::int64_t capacity = 0;  ///< rows of an expert
-  bool sigmoid = false;       ///< of a logit, as its score; else the softmax over all experts
-  bool normalised = false;    ///< scores of the chosen ones are divided by their sum
-  float scale = 1;            ///< of the weights
-  /// Experts fall into so many groups, in their order, and those of a token lie in
-  /// `chosen_groups` of them: where the best scores, so many as a group gets experts in the mean,
-  /// add up to the most.
+  std::int64_t chosen = 0;    ///< experts per token (top-k)
+  std::int64_t capacity = 0;  ///< rows per expert
+  bool sigmoid = false;       ///< score is the sigmoid of the logit, not the softmax over experts
+  bool normalised = false;    ///< divide the chosen experts' scores by their sum
+  float scale = 1;            ///< multiplies the routing weights
+  /// Group-limited routing: the experts form `groups` consecutive groups, and a token's experts
+  /// come from the `chosen_groups` groups whose counted() best scores have the largest sum.
   std::int64_t groups = 1, chosen_groups = 1;
 
-  /// Scores of a group that count for it.
+  /// Returns the number of top scores that are summed to rank a group.
   constexpr std::int64_t counted() const {
     return chosen > chosen_groups ? chosen / chosen_groups : 1;
   }
@@ -36,9 +35,9 @@ inline constexpr float kLeastScore = 1e-20F;
 
 struct DispatchShape {
   std::int64_t tokens = 0;
-  std::int64_t width = 0;   ///< elements of a row
-  std::int64_t chosen = 0;  ///< slots of a token
-  std::int64_t rows = 0;    ///< of all experts
+  std::int64_t width = 0;   ///< elements per row
+  std::int64_t chosen = 0;  ///< slots per token
+  std::int64_t rows = 0;    ///< total over all experts
 };
 
 }  // namespace stepcast

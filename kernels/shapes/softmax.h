@@ -13,7 +13,7 @@ struct SoftmaxShape {
   bool causal = false;  ///< query i sees keys 0 .. i + keys - queries: the last query sees them all
   float scale = 1;      ///< of the scores, before the softmax
 
-  /// Keys that query `i` of a matrix sees.
+  /// Returns the number of keys that query `i` of a matrix attends to.
   std::int64_t seen(std::int64_t i) const {
     if (!causal) return keys;
     const std::int64_t count = i + keys - queries + 1;

@@ -42,9 +42,8 @@ void write_profile(const NetworkProfile& profile, const std::string& source,
   read_network_profile(parse_json(json.text(), file).root(), problems);
   if (!problems.empty())
     throw Error(ErrorKind::kInput,
-                "the timings are those of no network: a profile made of them would say " +
-                    problems.all().front().text() +
-                    "; check the log, and that --topology is its machine");
+                "the timings do not fit a valid network profile: " + problems.all().front().text() +
+                    "; check the log, and that --topology is the machine it was measured on");
   write_text_file_atomically(file, json.text());
   std::fprintf(stderr, "network profile: %s\n", file.c_str());
 }
@@ -169,41 +168,42 @@ void add_calibrate_network(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<CalibrateArguments>();
   options
       .add("inputs", arguments->inputs,
-           "what nccl-tests printed (text, or JSON of -J), or tables of timings (.csv)")
+           "nccl-tests output (text, or JSON from -J), or timing tables (.csv)")
       .required();
-  const Option& machine =
-      options
-          .add("--topology", arguments->topology,
-               "the machine: a shipped name or a file; without it, one table of many systems")
-          .named_in("topologies");
+  const Option& machine = options
+                              .add("--topology", arguments->topology,
+                                   "the measured machine: a shipped name or a file; omit it for "
+                                   "one table of many systems")
+                              .named_in("topologies");
   options
       .add("--network-profile", arguments->network_profile,
-           "where to start: a shipped name or a file (the topology's)")
+           "initial profile: a shipped name or a file (default: the topology's)")
       .named_in("network_profiles")
       .needs(machine);
-  options.add("--op", arguments->op, "what ran, where a log does not say").needs(machine);
-  options.add("--gpus", arguments->gpus, "ranks, where a log does not say")
+  options.add("--op", arguments->op, "the collective, if the log does not name it").needs(machine);
+  options.add("--gpus", arguments->gpus, "number of ranks, if the log does not give it")
       .between(1, 1 << 24)
       .needs(machine);
-  options.add("--nodes", arguments->nodes, "nodes, where a log does not say")
+  options.add("--nodes", arguments->nodes, "number of nodes, if the log does not give it")
       .between(1, 1 << 24)
       .needs(machine);
   options
       .add("--leave-out", arguments->leave_out,
-           "of many systems: system = predict each by a fit to the others, with --one-sweep "
-           "start from that fit; none")
+           "cross-validation over many systems: system predicts each from a fit to the others "
+           "(--one-sweep starts from that fit); none disables it")
       .one_of({"system", "none"})
       .excludes(machine);
   const Option& one_sweep =
       options
           .add("--one-sweep", arguments->one_sweep,
-               "of many systems: calibrate each on one sweep, and show its errors on all")
+               "with many systems: calibrate each on one sweep, and show its errors on all sweeps")
           .excludes(machine);
   options
       .add("-o,--output", arguments->output,
-           "write the profile to this file; of many systems, the shared ones to this folder")
+           "write the profile to this file; with many systems, write the shared profiles to this "
+           "folder")
       .excludes(one_sweep);
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("--json", arguments->json, "print JSON instead of the table");
   run = [arguments] {
     return arguments->topology.empty() ? fit_systems(*arguments) : calibrate_machine(*arguments);
   };

@@ -63,17 +63,18 @@ Sound check_device(const std::string& file, const Library& library) {
   if (known.contains(device.generation)) return {.doubts = doubts(device)};
   std::string names;
   for (const std::string& name : known) names += " " + name;
-  return {.doubts = {{.path = "generation",
-                      .message = "= \"" + device.generation +
-                                 "\" is known to no shipped network profile: clusters of it need "
-                                 "one of their own (topologies/networks/README.md); known:" +
-                                 names}}};
+  return {.doubts = {
+              {.path = "generation",
+               .message = "= \"" + device.generation +
+                          "\" is not in any shipped network profile: clusters of this generation "
+                          "need a custom profile (topologies/networks/README.md); known:" +
+                          names}}};
 }
 
 /// All that `predict` does before its clocks start.
 Sound check_scenario(const std::string& file, const Library& library) {
   const Scenario scenario = load_scenario(file, library);
-  Activity activity("writing the programs");
+  Activity activity("building the programs");
   stepcast::check(scenario, fitting_job(scenario, activity));
   return {.parameters = count_parameters(scenario.model).total, .doubts = doubts(scenario)};
 }
@@ -81,7 +82,7 @@ Sound check_scenario(const std::string& file, const Library& library) {
 /// The same for `jobs`.
 Sound check_shared_cluster(const std::string& file, const Library& library) {
   const SharedCluster cluster = load_shared_cluster(file, library);
-  Activity activity("writing the programs");
+  Activity activity("building the programs");
   for (const ClusterJob& job : cluster.jobs) fitting_job(job.scenario, activity);
   stepcast::check(cluster);
   return {.doubts = doubts(cluster.topology)};
@@ -121,8 +122,9 @@ const FileKind& kind_of(const std::string& file) {
   for (const FileKind& kind : file_kinds())
     known += (known.empty() ? "a " : ", a ") + std::string(kind.name) + " (\"" +
              std::string(kind.telling_keys[0]) + "\")";
-  throw Error(ErrorKind::kInput,
-              {{.file = file, .message = "has no key that tells what it is; known: " + known}});
+  throw Error(
+      ErrorKind::kInput,
+      {{.file = file, .message = "has no key that identifies the kind of file; known: " + known}});
 }
 
 struct Checked {
@@ -151,9 +153,9 @@ Checked check(const std::string& file, const Library& library) {
 std::string to_text(const Checked& checked) {
   if (checked.mistakes) return "";
   const std::int64_t parameters = checked.sound.parameters;
-  std::string text = checked.file + ": a sound " + std::string(checked.kind) +
+  std::string text = checked.file + ": a valid " + std::string(checked.kind) +
                      (parameters > 0 ? ", " + parameters_text(parameters) : "") + "\n";
-  for (const Problem& doubt : checked.sound.doubts) text += "doubtful: " + doubt.text() + "\n";
+  for (const Problem& doubt : checked.sound.doubts) text += "warning: " + doubt.text() + "\n";
   return text;
 }
 
@@ -223,7 +225,7 @@ void add_check(Options& options, std::function<int()>& run) {
   const auto json = std::make_shared<bool>(false);
   options.add("files", *files, "scenarios, models, topologies, devices, stacks, profiles, offers")
       .required();
-  options.add("--json", *json, "one JSON document: files and their problems");
+  options.add("--json", *json, "print the files and their problems as JSON");
   run = [files, json] { return check_command(*files, *json); };
 }
 

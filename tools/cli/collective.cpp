@@ -80,15 +80,16 @@ std::string to_json(const CollectiveSetup& setup, const Sweep& sweep) {
 std::string remarks(const CollectiveSetup& setup, const Sweep& sweep) {
   std::string text;
   if (sweep.route_draws > 1)
-    text += "# ways are hashed: medians of " + std::to_string(sweep.route_draws) + " draws\n";
+    text +=
+        "# routes are hashed (ECMP): medians of " + std::to_string(sweep.route_draws) + " seeds\n";
   if (!setup.network.note.empty()) text += "# " + setup.network.note + "\n";
   if (sweep.sizes.empty()) return text;
   const SweptSize& last = sweep.sizes.back();
   if (last.plan.uncontended <= Seconds(0)) return text;
-  text += printed("# the last one in nine cases of ten: %.2f to %.2f us\n", last.low.value() * 1e6,
+  text += printed("# last size, 90 %% interval: %.2f to %.2f us\n", last.low.value() * 1e6,
                   last.high.value() * 1e6);
   for (const SweptLink& link : sweep.hot_links)
-    text += printed("# busy at it: %-6s %5.1f %%  ", link.place.c_str(), 100 * link.busy) +
+    text += printed("# utilization: %-6s %5.1f %%  ", link.place.c_str(), 100 * link.busy) +
             link.name + (link.alike > 1 ? ", one of " + std::to_string(link.alike) : "") + "\n";
   return text;
 }
@@ -138,21 +139,24 @@ int run_collective(const SweepArguments& arguments) {
 
 /// Declares --live and what only it has. Returns --live, for others to exclude it.
 Option& add_live_options(Options& options, LiveSweep& sweep) {
-  Option& live = options.add("--live", sweep.live,
-                             "measure between processes of this machine, over its memory, instead");
-  options.add("--ranks", sweep.ranks, "with --live: processes, pinned to cores in turn (2)")
+  Option& live = options.add(
+      "--live", sweep.live,
+      "measure between processes on this machine, over shared memory, instead of predicting");
+  options
+      .add("--ranks", sweep.ranks,
+           "with --live: number of processes, pinned to CPU cores round-robin (default: 2)")
       .between(2, 64)
       .needs(live);
-  options.add("--rounds", sweep.rounds, "with --live: samples of every size (20)")
+  options.add("--rounds", sweep.rounds, "with --live: samples per size (default: 20)")
       .between(1, 100'000)
       .needs(live);
-  options.add("--iterations", sweep.iterations, "with --live: operations per sample (20)")
+  options.add("--iterations", sweep.iterations, "with --live: operations per sample (default: 20)")
       .between(1, 100'000)
       .needs(live);
   options
       .add("--write-profile", sweep.profile,
-           "with --live: time all operations, one at a time, and write this network profile; "
-           "a profile that is there keeps what it says of other numbers of ranks")
+           "with --live: time every collective and write this network profile; an existing profile "
+           "keeps its entries for other rank counts")
       .writes_file()
       .needs(live);
   return live;
@@ -169,27 +173,30 @@ void add_collective(Options& options, std::function<int()>& run) {
       .excludes(live);
   options.add(
       "--op", simulated.op,
-      "all_reduce (which it is unless said), all_gather, reduce_scatter, broadcast, reduce, "
-      "all_to_all, sendrecv");
-  options.add("--gpus", simulated.gpus, "ranks, one on each GPU (8)")
+      "all_reduce (default), all_gather, reduce_scatter, broadcast, reduce, all_to_all, sendrecv");
+  options.add("--gpus", simulated.gpus, "number of ranks, one per GPU (default: 8)")
       .between(1, 1 << 24)
       .excludes(live);
-  options.add("--per-node", simulated.per_node, "ranks in a node (all GPUs)")
+  options.add("--per-node", simulated.per_node, "ranks per node (default: all GPUs of the node)")
       .between(1, 1 << 24)
       .excludes(live);
-  options.add("--min", arguments->min, "smallest size (8)");
-  options.add("--max", arguments->max, "largest size (8G; 16M with --live)");
-  options.add("--factor", arguments->factor, "from one size to the next (2)").between(2, 1 << 20);
+  options.add("--min", arguments->min, "smallest message size (default: 8)");
+  options.add("--max", arguments->max, "largest message size (default: 8G; 16M with --live)");
+  options.add("--factor", arguments->factor, "multiplication factor between sizes (default: 2)")
+      .between(2, 1 << 20);
   options
       .add("--network-profile", simulated.network_profile,
-           "another than the topology's: a shipped name or a file")
+           "override the topology's network profile: a shipped name or a file")
       .named_in("network_profiles")
       .excludes(live);
   options
       .add("--algorithm", simulated.algorithm,
-           "as NCCL_ALGO: ring, \"ring,tree\", \"^tree\" (the fastest of the usual ones)")
+           "as in NCCL_ALGO: ring, \"ring,tree\", \"^tree\" (default: the fastest of the standard "
+           "algorithms)")
       .excludes(live);
-  options.add("--protocol", simulated.protocol, "as NCCL_PROTO: LL, LL128, Simple (the fastest)")
+  options
+      .add("--protocol", simulated.protocol,
+           "as in NCCL_PROTO: LL, LL128, Simple (default: the fastest)")
       .excludes(live);
   options
       .add("--single-process", simulated.single_process,
@@ -197,10 +204,10 @@ void add_collective(Options& options, std::function<int()>& run) {
       .excludes(live);
   options
       .add("--concurrent", simulated.concurrent,
-           "several groups at once, as NCCL_TESTS_SPLIT: \"MOD 8\" (ranks 0, 8, 16, ... are a "
-           "group), \"DIV 8\" (ranks 0 to 7 are), \"AND 0x7\", \"OR 0x7\"")
+           "run several groups concurrently, as in NCCL_TESTS_SPLIT: \"MOD 8\" (ranks 0, 8, 16, "
+           "... form a group), \"DIV 8\" (ranks 0 to 7 form a group), \"AND 0x7\", \"OR 0x7\"")
       .excludes(live);
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("--json", arguments->json, "print JSON instead of the table");
   run = [arguments] { return run_collective(*arguments); };
 }
 

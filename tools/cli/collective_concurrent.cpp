@@ -212,7 +212,7 @@ std::string to_table(const CollectiveSetup& setup, const std::string& split,
     text += line;
   }
   for (const LoadedLink& loaded : table.hot_links)
-    text += printed("# busy at the last size: %-6s %5.1f %%  ",
+    text += printed("# utilization at the last size: %-6s %5.1f %%  ",
                     std::string(loaded.link.place).c_str(), 100 * loaded.link.busy) +
             loaded.name + ": " + groups_text(loaded.first_gpus) + "\n";
   return text;
@@ -226,8 +226,8 @@ std::string concurrent_collectives(const CollectiveSetup& setup, const std::stri
     throw Error(ErrorKind::kUnsupported,
                 "--concurrent: the first " + std::to_string(setup.gpus) + " GPUs of topology \"" +
                     setup.topology.name +
-                    "\" are of several generations, and groups that run at once are predicted for "
-                    "one; take --gpus of one generation (stepcast jobs knows several)");
+                    "\" span several generations, which is not supported for concurrent groups; "
+                    "reduce --gpus to one generation (stepcast jobs supports several)");
   std::deque<ConcurrentDraw> draws;
   do draws.emplace_back(setup, split, draws.size());
   while (std::ssize(draws) < draws.front().fabric.num_route_draws());

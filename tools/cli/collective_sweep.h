@@ -1,4 +1,4 @@
-// The sweep of `stepcast collective`: one operation of one group, size by size.
+// The sweep of `stepcast collective`: one collective on one group, over a range of sizes.
 #pragma once
 
 #include <string>
@@ -10,12 +10,12 @@ namespace stepcast::cli {
 
 struct SweptSize {
   std::int64_t size = 0;
-  FlowPlan plan;          ///< of the draw of hashed ways that lies in the middle; without its links
-  Seconds low{}, high{};  ///< hold the time on a machine of this kind in nine cases of ten
+  FlowPlan plan;          ///< of the median ECMP seed; without its links
+  Seconds low{}, high{};  ///< 90 % interval of the time on this kind of machine
   double algbw_gb_s = 0, busbw_gb_s = 0;
 };
 
-/// A link that sets the pace of the largest size.
+/// A bottleneck link at the largest size.
 struct SweptLink {
   std::string place, name;
   std::int64_t alike = 0;

@@ -101,16 +101,14 @@ int compare_command(const CompareArguments& arguments) {
 
 void add_compare(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<CompareArguments>();
-  options.add("a", arguments->a, "a trace of predict --trace or live --trace").required();
-  options.add("b", arguments->b, "another one of the same scenario").required();
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("a", arguments->a, "a trace from predict --trace or live --trace").required();
+  options.add("b", arguments->b, "a second trace of the same scenario").required();
+  options.add("--json", arguments->json, "print JSON instead of the table");
   options
       .add("--timeline", arguments->timeline,
-           "write both as one Chrome trace (.json or .json.gz), rank beside rank")
+           "write both as one Chrome trace (.json or .json.gz), with matching ranks side by side")
       .writes_file();
-  options
-      .add("--report", arguments->page,
-           "write a web page with pictures, one file that needs no network")
+  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
       .writes_file();
   run = [arguments] { return compare_command(*arguments); };
 }

@@ -1,5 +1,5 @@
-// Completion of command lines: a script for each shell, with the words of every command in it.
-// Names that the library has are asked for when they are wanted, so that one's own are among them.
+// Shell completion: one script per shell, containing the options of every command. Library names
+// are queried at completion time, so that the user's own files are included.
 #include <algorithm>
 #include <functional>
 

@@ -20,7 +20,7 @@ int compare_with(const Scenario& scenario, const ExplainArguments& arguments) {
   const Scenario other = opponent(scenario, arguments.against, find_library());
   Duel result;
   {
-    Activity activity("looking for what would make both equally fast");
+    Activity activity("searching for break-even points");
     result = duel(scenario, other);
   }
   print(arguments.json ? duel_json(scenario, other, result) : duel_table(scenario, other, result));
@@ -30,11 +30,11 @@ int compare_with(const Scenario& scenario, const ExplainArguments& arguments) {
 int explain_command(const ExplainArguments& arguments) {
   const Scenario scenario = load_scenario(arguments.scenario, find_library());
   if (!arguments.against.empty() && !arguments.page.empty())
-    throw Error(ErrorKind::kUsage, "--report draws a single scenario; leave out --against");
+    throw Error(ErrorKind::kUsage, "--report supports only a single scenario; remove --against");
   if (!arguments.against.empty()) return compare_with(scenario, arguments);
   Explanation explanation;
   {
-    Activity activity("simulating with other rates");
+    Activity activity("simulating with scaled rates");
     explanation = explain(scenario);
   }
   if (!arguments.page.empty()) write_output(arguments.page, explain_page(scenario, explanation));
@@ -51,11 +51,13 @@ void add_explain(Options& options, std::function<int()>& run) {
       .named_in("scenarios")
       .required();
   options.add("--against", arguments->against,
-              "instead: what would have to be true for another scenario, or a plan such as "
-              "\"tp 4, pp 2\", to win: each rate alone");
-  options.add("--report", arguments->page, "a web page of one file, with the table as a picture")
+              "compare with another scenario, or a plan such as \"tp 4, pp 2\": how much each rate "
+              "alone would have to change for it to win");
+  options
+      .add("--report", arguments->page,
+           "write a self-contained HTML report with the table as a chart")
       .writes_file();
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("--json", arguments->json, "print JSON instead of the table");
   run = [arguments] { return explain_command(*arguments); };
 }
 

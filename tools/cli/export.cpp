@@ -32,7 +32,7 @@ void platform(const ExportArguments& arguments) {
 Scenario exported_scenario(const ExportArguments& arguments) {
   if (arguments.gpus != 0)
     throw Error(ErrorKind::kUsage,
-                "--gpus is of simgrid-platform; a scenario says how many GPUs it takes");
+                "--gpus applies only to simgrid-platform; a scenario sets its own number of GPUs");
   return load_scenario(arguments.name, find_library());
 }
 
@@ -44,7 +44,7 @@ void scenario_for(const ExportArguments& arguments) {
 void chakra_traces(const ExportArguments& arguments) {
   if (arguments.output == "-")
     throw Error(ErrorKind::kUsage,
-                "export chakra writes a file for each rank; give -o what their names begin with");
+                "export chakra writes one file per rank; give their common prefix with -o");
   Progress progress("ranks");
   export_chakra(exported_scenario(arguments), arguments.output,
                 [&](std::size_t done, std::size_t ranks) { progress.update(done, ranks); });
@@ -85,15 +85,17 @@ void add_export(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<ExportArguments>();
   options
       .add("format", arguments->format,
-           "simgrid-platform (of a topology, XML of version 4.1), training-step (of a scenario, "
-           "JSON with every default filled in), megatron-lm or torchtitan (the command or the "
-           "configuration that runs a scenario), chakra (a trace of each rank: OUTPUT.0.et, ...)")
+           "simgrid-platform (a topology as XML, version 4.1), training-step (a scenario as JSON "
+           "with every default filled in), megatron-lm or torchtitan (the command or configuration "
+           "that runs a scenario), chakra (one trace per rank: OUTPUT.0.et, ...)")
       .required();
   options.add("name", arguments->name, "the topology or the scenario: a shipped name or a file")
       .required();
   options.add("-o,--output", arguments->output, "the file to write; - is standard output")
       .required();
-  options.add("--gpus", arguments->gpus, "simgrid-platform: only the first so many (all)")
+  options
+      .add("--gpus", arguments->gpus,
+           "simgrid-platform: export only the first N GPUs (default: all)")
       .between(1, 1 << 24);
   run = [arguments] { return export_command(*arguments); };
 }

@@ -99,21 +99,26 @@ void add_fit(Options& options, std::function<int()>& run) {
       .named_in("stacks")
       .required();
   options
-      .add("--framework", fit.frameworks, "rows of these frameworks (the one called as the stack)")
+      .add("--framework", fit.frameworks,
+           "fit the rows of these frameworks (default: the one named like the stack)")
       .separated_by(',');
   options
-      .add("--where", arguments->where, "only rows whose column begins so: kind=pretrain-dense-3d")
+      .add("--where", arguments->where,
+           "only rows whose column starts with a prefix, such as kind=pretrain-dense-3d")
       .may_repeat();
-  options.add("--parameters", fit.parameters, "what may move (whatever matters to the rows)")
+  options
+      .add("--parameters", fit.parameters, "parameters to fit (default: all that affect the rows)")
       .separated_by(',');
   options.add("--leave-out", fit.leave_out,
-              "column whose values are left out in turn and predicted (model); or none");
-  options.add("--workers", fit.pool.workers, "processes (one for each core)").between(1, 1024);
+              "column for leave-one-out cross-validation, or none (default: model)");
+  options
+      .add("--workers", fit.pool.workers, "number of worker processes (default: one per CPU core)")
+      .between(1, 1024);
   options
       .add("-o,--output", arguments->output,
-           "write the fitted stack to this file, and the fitted networks beside it")
+           "write the fitted stack to this file, and the fitted network profiles next to it")
       .writes_file();
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("--json", arguments->json, "print JSON instead of the table");
   run = [arguments] { return fit_command(*arguments); };
 }
 

@@ -63,7 +63,7 @@ std::map<std::string, std::string> variables_of(const std::vector<std::string>& 
   for (const std::string& word : words) {
     const std::size_t equals = word.find('=');
     if (equals == 0 || equals == std::string::npos)
-      throw Error(ErrorKind::kUsage, "--set " + word + ": NAME=VALUE, such as NNODES=16");
+      throw Error(ErrorKind::kUsage, "--set " + word + ": expected NAME=VALUE, such as NNODES=16");
     variables[word.substr(0, equals)] = word.substr(equals + 1);
   }
   return variables;
@@ -108,8 +108,8 @@ template <FrameworkRun (*read)(const ImportArguments& arguments)>
 std::string scenario_of(const ImportArguments& arguments, const Library& library) {
   if (arguments.run.topology.empty())
     throw Error(ErrorKind::kUsage,
-                "a run does not say on what cluster; add it with --topology (stepcast list "
-                "topologies)");
+                "a run's configuration does not name its cluster; add it with --topology (stepcast "
+                "list topologies)");
   const FrameworkRun run = read(arguments);
   FrameworkOptions options = arguments.run;
   options.name = arguments.options.name;
@@ -160,9 +160,9 @@ void refuse_useless_options(const Format& format, const Options& options) {
     if (!option.given || !option.names.starts_with("--") || option.names == "--name") continue;
     const bool of_runs = std::ranges::find(kOptionsOfRuns, option.names) != kOptionsOfRuns.end();
     if (format.about != (of_runs ? Subject::kRun : Subject::kNode))
-      throw Error(ErrorKind::kUsage, option.names + " is of " + (of_runs ? "runs" : "nodes") +
-                                         ", and " + std::string(format.name) +
-                                         " has none; leave it out");
+      throw Error(ErrorKind::kUsage,
+                  option.names + " applies only to " + (of_runs ? "runs" : "nodes") + ", and " +
+                      std::string(format.name) + " does not describe one; remove the option");
   }
 }
 
@@ -175,7 +175,7 @@ const Format& format_asked_for(const ImportArguments& arguments) {
           : format_of(read_text_file(arguments.file, kMaxImportBytes), arguments.file);
   if (format.empty())
     throw Error(ErrorKind::kInput, {{.file = arguments.file,
-                                     .message = "is of no program that is known; say its format "
+                                     .message = "has an unrecognized format; specify the format "
                                                 "instead of auto (stepcast import --help)"}});
   std::fprintf(stderr, "read as: %s\n", std::string(format).c_str());
   return find_format(std::string(format));
@@ -197,33 +197,39 @@ void add_import(Options& options, std::function<int()>& run) {
   ImportOptions& import = arguments->options;
   options
       .add("format", arguments->format,
-           "auto (what the file looks like), nccl-topology (XML of NCCL_TOPO_DUMP_FILE), "
-           "nvidia-smi-topo (nvidia-smi topo -m), "
-           "huggingface-config (a model's config.json), megatron-lm (a launch script, a list of "
-           "flags, or the arguments in a run's log), or the configuration of a run of "
-           "megatron-bridge, nemo, torchtitan, nanotron or deepspeed")
+           "auto (detect the format), nccl-topology (XML from NCCL_TOPO_DUMP_FILE), "
+           "nvidia-smi-topo (nvidia-smi topo -m), huggingface-config (a model's config.json), "
+           "megatron-lm (a launch script, a list of flags, or the arguments in a run's log), or a "
+           "run configuration of megatron-bridge, nemo, torchtitan, nanotron or deepspeed")
       .required();
-  options.add("file", arguments->file, "what the other program wrote").required();
+  options.add("file", arguments->file, "the file to import").required();
   options.add("-o,--output", arguments->output, "the file to write; - is standard output")
       .writes_file()
       .required();
-  options.add("--name", import.name,
-              "of the topology, the model or the scenario (that of the output file, or of the "
-              "weights)");
-  options.add("--topology", arguments->run.topology, "of a run: the cluster, a name or a file")
+  options.add(
+      "--name", import.name,
+      "name of the topology, model or scenario (default: that of the output file or the weights)");
+  options
+      .add("--topology", arguments->run.topology,
+           "for a run: the cluster, a shipped name or a file")
       .named_in("topologies");
-  options.add("--gpus", arguments->run.num_gpus, "of a run: how many, where its file does not say")
+  options
+      .add("--gpus", arguments->run.num_gpus,
+           "for a run: number of GPUs, if the file does not give it")
       .between(1, 1 << 24);
   options
       .add("--set", arguments->variables,
-           "of a run: a variable that its script takes from elsewhere, as NNODES=16, or a setting "
-           "of its configuration")
+           "for a run: set an external variable of its script, such as NNODES=16, or a "
+           "configuration setting")
       .may_repeat();
   options
-      .add("--model", arguments->run.model,
-           "of a run: a shipped name or a file, where its configuration has no sizes")
+      .add(
+          "--model", arguments->run.model,
+          "for a run: the model, a shipped name or a file, if the configuration has no model sizes")
       .named_in("models");
-  options.add("--seq-len", arguments->run.seq_len, "of a run: tokens, where its file has none")
+  options
+      .add("--seq-len", arguments->run.seq_len,
+           "for a run: sequence length in tokens, if the file does not give it")
       .between(1, 1 << 24);
   options.add("--device", import.device, "a shipped device or a file").named_in("devices");
   options
@@ -232,15 +238,16 @@ void add_import(Options& options, std::function<int()>& run) {
       .named_in("device_profiles");
   options.add("--network-profile", import.network_profile, "a shipped name or a file")
       .named_in("network_profiles");
-  options.add("--nodes", import.num_nodes, "how many such nodes there are").between(1, 1 << 20);
+  options.add("--nodes", import.num_nodes, "number of nodes").between(1, 1 << 20);
   options.add("--nics", import.nics, "only these NICs, separated by commas").separated_by(',');
-  options.add("--nic-bandwidth", import.nic_bandwidth, "of one NIC, such as \"400 Gb/s\"");
+  options.add("--nic-bandwidth", import.nic_bandwidth, "bandwidth per NIC, such as \"400 Gb/s\"");
   options.add("--nvlink-bandwidth", import.nvlink_bandwidth,
-              "of one NVLink and direction (that of the device's generation)");
-  options.add("--pcie-bandwidth", import.pcie_bandwidth, "of a GPU's slot and direction");
-  options.add("--socket-bandwidth", import.socket_bandwidth,
-              "between two CPUs, per direction, where PCIe joins the GPUs");
-  options.add("--host-power", import.host_power, "of a node but for its GPUs, under load");
+              "bandwidth per NVLink and direction (default: that of the device's generation)");
+  options.add("--pcie-bandwidth", import.pcie_bandwidth, "bandwidth per GPU slot and direction");
+  options.add(
+      "--socket-bandwidth", import.socket_bandwidth,
+      "bandwidth between two CPU sockets, per direction, if the GPUs are connected by PCIe");
+  options.add("--host-power", import.host_power, "power of a node under load, excluding its GPUs");
   run = [arguments, &options] { return import_command(*arguments, options); };
 }
 

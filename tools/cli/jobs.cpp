@@ -82,7 +82,7 @@ std::string to_json(const SharedCluster& cluster, const SharedPrediction& predic
 
 SharedPrediction predict_aloud(const SharedCluster& cluster, bool ignore_memory,
                                const SimulateOptions& options) {
-  Activity activity("writing the programs");
+  Activity activity("building the programs");
   if (!ignore_memory)
     for (const ClusterJob& job : cluster.jobs) fitting_job(job.scenario, activity);
   activity.now("simulating");
@@ -107,16 +107,16 @@ void add_jobs(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<JobsArguments>();
   options
       .add("file", arguments->file,
-           "jobs and their places: a shipped name (scenarios/shared) or a file")
+           "jobs and their placement: a shipped name (scenarios/shared) or a file")
       .named_in("shared_clusters")
       .required();
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("--json", arguments->json, "print JSON instead of the table");
   options
       .add("--trace", arguments->trace,
            "write a Chrome trace (.json or .json.gz) of all jobs together")
       .writes_file();
   options.add("!--no-fold", arguments->fold,
-              "simulate every rank apart, also those that would be alike");
+              "simulate every rank separately, including equivalent ranks");
   options.add("--ignore-memory", arguments->ignore_memory,
               "predict plans that do not fit in memory");
   run = [arguments] { return jobs_command(*arguments); };

@@ -202,8 +202,8 @@ void add_list(Options& options, std::function<int()>& run) {
   const auto json = std::make_shared<bool>(false);
   std::vector<std::string> names;
   for (const Category& row : kCategories) names.push_back(row.name);
-  options.add("category", *category, "only this category").one_of(names);
-  options.add("--json", *json, "one JSON document instead of text");
+  options.add("category", *category, "list only this category").one_of(names);
+  options.add("--json", *json, "print JSON instead of text");
   run = [category, json] {
     const Library library = find_library();
     *json ? print_json(*category, library) : print_text(*category, library);

@@ -54,7 +54,7 @@ class Server {
     } catch (const boost::system::system_error& error) {
       throw Error(ErrorKind::kIo, "can't listen on port " + std::to_string(port) +
                                       " of this machine: " + error.code().message() +
-                                      "; without --port any free one is taken");
+                                      "; omit --port to use any free port");
     }
     port_ = std::to_string(acceptor_.local_endpoint().port());
   }

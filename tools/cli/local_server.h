@@ -1,5 +1,5 @@
-// A web server for the person at this machine: on the loopback address alone, for pages that it
-// served itself, with a key that only who started it knows.
+// A local web server. It listens only on the loopback address, accepts requests only from pages
+// that it served, and requires a key known only to the user who started it.
 #pragma once
 
 #include <cstdint>
@@ -9,9 +9,9 @@
 namespace stepcast::cli {
 
 struct LocalPages {
-  /// What "GET /" gives. `nonce`: of the scripts that may run in it.
+  /// Returns the page for "GET /". `nonce` authorizes the scripts that may run in it.
   std::function<std::string(const std::string& nonce)> page;
-  /// What "POST /ask" gives for a JSON document: another one.
+  /// Returns the JSON response to the JSON body of "POST /ask".
   std::function<std::string(const std::string& question)> answer;
 };
 
@@ -22,9 +22,8 @@ struct LocalServerLimits {
   int seconds_to_read = 10;
 };
 
-/// Serves until the process is told to end (SIGINT, SIGTERM). Calls `started` with the address, the
-/// key behind "#key=", once it listens. `port` 0: any that is free. Throws Error(kIo) where it
-/// can't listen.
+/// Serves until SIGINT or SIGTERM. Once listening, calls `started` with the URL, which has the key
+/// after "#key=". `port` 0 selects any free port. Throws Error(kIo) if it cannot listen.
 void serve_locally(std::uint16_t port, const LocalPages& pages,
                    const std::function<void(const std::string& address)>& started,
                    const LocalServerLimits& limits = {});

@@ -67,12 +67,12 @@ std::string manual_page(const About& about, const std::deque<Command>& commands)
 void add_manuals(const About& about, std::deque<Command>& commands) {
   Command& manual = commands.emplace_back();
   manual.name = "manual";
-  manual.description = "this program's page for man";
+  manual.description = "print the man page";
   manual.run = [&] { return print(manual_page(about, commands)), 0; };
 
   Command& complete = commands.emplace_back();
   complete.name = "completion";
-  complete.description = "a script that completes command lines in a shell";
+  complete.description = "print a shell completion script";
   const auto shell = std::make_shared<std::string>();
   complete.options.add("shell", *shell, "source <(stepcast completion bash)")
       .required()

@@ -1,4 +1,4 @@
-// What a package has beside the program, written from what the commands declare.
+// The man page and shell completion scripts, generated from the commands' declarations.
 #pragma once
 
 #include <deque>
@@ -8,13 +8,14 @@
 
 namespace stepcast::cli {
 
-/// A page for `man`.
+/// Returns the man page.
 std::string manual_page(const About& about, const std::deque<Command>& commands);
 
-/// A script that completes command lines, for "bash", "zsh" or "fish".
+/// Returns the completion script for "bash", "zsh" or "fish".
 std::string completion(const std::string& shell, const std::deque<Command>& commands);
 
-/// Adds the commands that print the two. They refer to `commands`.
+/// Adds the commands that print the man page and completion scripts. They keep a reference to
+/// `commands`.
 void add_manuals(const About& about, std::deque<Command>& commands);
 
 }  // namespace stepcast::cli

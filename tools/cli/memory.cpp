@@ -13,7 +13,7 @@ int memory_command(const std::string& file, bool json) {
   const Scenario scenario = load_scenario(file, find_library());
   Report report;
   {
-    const Activity activity("walking through memory");
+    const Activity activity("computing peak memory");
     report = predict_memory(scenario, build_timed_programs(scenario));
   }
   print(json ? memory_json(scenario, report) : memory_table(scenario, report));
@@ -26,7 +26,7 @@ void add_memory(Options& options, std::function<int()>& run) {
   const auto scenario = std::make_shared<std::string>();
   const auto json = std::make_shared<bool>(false);
   options.add("scenario", *scenario, "a shipped name or a file").named_in("scenarios").required();
-  options.add("--json", *json, "one JSON document instead of the table");
+  options.add("--json", *json, "print JSON instead of the table");
   run = [scenario, json] { return memory_command(*scenario, *json); };
 }
 

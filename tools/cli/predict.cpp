@@ -53,7 +53,7 @@ void write_events(const Prediction& prediction, const std::string& folder) {
 }
 
 Prediction predict_aloud(const Scenario& scenario, bool ignore_memory, SimulateOptions options) {
-  Activity activity("writing the programs");
+  Activity activity("building the programs");
   Job job = fitting_job(scenario, activity, ignore_memory);
   activity.now("simulating");
   options.progress = [&](double share) { activity.advance(share); };
@@ -65,7 +65,7 @@ UnevenSteps uneven_steps_aloud(const Scenario& even, const Prediction& predictio
   Activity activity("simulating");
   return uneven_steps(even, prediction, asked, [&](int draw, double share) {
     const int draws = asked.jitter->draws;
-    activity.now("jitter: draw " + std::to_string(draw + 1) + " of " + std::to_string(draws));
+    activity.now("jitter: sample " + std::to_string(draw + 1) + " of " + std::to_string(draws));
     activity.advance((draw + share) / draws);
   });
 }
@@ -141,24 +141,23 @@ void add_predict(Options& options, std::function<int()>& run) {
   options.add("scenario", arguments->scenario, "a shipped name or a file")
       .named_in("scenarios")
       .required();
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("--json", arguments->json, "print JSON instead of the table");
   options.add("--trace", arguments->trace, "write a Chrome trace (.json or .json.gz) for Perfetto")
       .writes_file();
-  options
-      .add("--report", arguments->page,
-           "write a web page with pictures, one file that needs no network")
+  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
       .writes_file();
   options
       .add("--tensorboard", arguments->tensorboard,
-           "also write times, waits and bytes sent for TensorBoard, into a folder of the run")
+           "also write times, waits and bytes sent to this TensorBoard run folder")
       .writes_folder();
-  options.add("--memory", arguments->memory, "also what makes the peak of the fullest stage");
+  options.add("--memory", arguments->memory,
+              "also break down the peak memory of the most loaded stage");
   options.add("--ignore-memory", arguments->ignore_memory,
               "predict a plan that does not fit in memory");
   options
       .add("--tokens", arguments->tokens,
-           "also days, money and energy to the last of so many tokens (15e12), with failures and "
-           "restarts")
+           "also predict days, cost and energy to train on this many tokens (such as 15e12), "
+           "including failures and restarts")
       .number_in(1, 1e18);
   options
       .add("--set", arguments->changes,
@@ -167,23 +166,24 @@ void add_predict(Options& options, std::function<int()>& run) {
       .may_repeat();
   options
       .add("--freeze", arguments->quote,
-           "write the scenario with all that it names and its step to one file; predicting that "
-           "file says whether the step is still the same")
+           "write a snapshot of the scenario, all files it references and its prediction; "
+           "predicting the snapshot reports whether the result has changed")
       .writes_file();
   options
       .add("--slow", arguments->slow,
-           "what if a part is slower: \"gpu 5 = 1.3\" takes 1.3 times as long for its kernels, as "
-           "do "
-           "all of \"node 2 = 1.1\"; \"nic 2 = 4\" slows the NICs of node 2")
+           "add a straggler: \"gpu 5 = 1.3\" makes that GPU's kernels take 1.3 times as long, "
+           "\"node 2 = 1.1\" slows all GPUs of node 2, \"nic 2 = 4\" slows the NICs of node 2")
       .may_repeat();
-  const Option& jitter = options.add(
-      "--jitter", arguments->jitter,
-      "steps that are not alike, as in kernels=1%,links=5%,hosts=2ms: P50, P90 and P99 of them");
-  options.add("--draws", arguments->draws, "so many of those steps")
+  const Option& jitter = options.add("--jitter", arguments->jitter,
+                                     "add random step-to-step variation, such as "
+                                     "kernels=1%,links=5%,hosts=2ms, and report P50, P90 and P99");
+  options.add("--draws", arguments->draws, "number of steps to sample for --jitter")
       .between(1, 100'000)
       .with_default_shown()
       .needs(jitter);
-  options.add("--seed", arguments->seed, "of the draws").between(0, 1'000'000'000).needs(jitter);
+  options.add("--seed", arguments->seed, "random seed for --jitter")
+      .between(0, 1'000'000'000)
+      .needs(jitter);
   arguments->simulation.declare(options);
   run = [arguments] { return predict_command(*arguments); };
 }

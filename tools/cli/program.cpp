@@ -24,7 +24,7 @@ void add_program(Options& options, std::function<int()>& run) {
   const auto scenario = std::make_shared<std::string>();
   const auto rank = std::make_shared<std::int64_t>(0);
   options.add("scenario", *scenario, "a shipped name or a file").named_in("scenarios").required();
-  options.add("--rank", *rank, "global rank (0)");
+  options.add("--rank", *rank, "global rank (default: 0)");
   run = [scenario, rank] { return program_command(*scenario, *rank); };
 }
 

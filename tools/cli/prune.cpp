@@ -36,13 +36,15 @@ void add_prune(Options& options, std::function<int()>& run) {
   const auto size = [&](const char* option, std::int64_t& value, const char* what) {
     options.add(option, value, what).between(1, 1'000'000);
   };
-  size("--layers", arguments->left.layers, "layers that are left (all)");
-  size("--heads", arguments->left.heads, "attention heads that are left in each layer (all)");
-  size("--kv-heads", arguments->left.kv_heads, "key-value heads that are left (as many as fit)");
-  size("--hidden-size", arguments->left.hidden_size, "width of the residual stream (all)");
-  size("--ffn-hidden-size", arguments->left.ffn_hidden_size, "width of the MLPs (all)");
-  options.add("--name", arguments->name, "what the smaller model is called");
-  options.add("-o,--output", arguments->output, "the file to write; - is standard output (-)")
+  size("--layers", arguments->left.layers, "number of layers to keep (default: all)");
+  size("--heads", arguments->left.heads, "attention heads to keep per layer (default: all)");
+  size("--kv-heads", arguments->left.kv_heads, "key-value heads to keep (default: as many as fit)");
+  size("--hidden-size", arguments->left.hidden_size, "hidden size to keep (default: unchanged)");
+  size("--ffn-hidden-size", arguments->left.ffn_hidden_size,
+       "MLP hidden size to keep (default: unchanged)");
+  options.add("--name", arguments->name, "name of the pruned model");
+  options
+      .add("-o,--output", arguments->output, "the file to write; - is standard output (default: -)")
       .writes_file();
   run = [arguments] { return prune_command(*arguments); };
 }

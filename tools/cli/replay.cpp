@@ -72,14 +72,14 @@ void add_replay(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<ReplayArguments>();
   options
       .add("trace", arguments->prefix,
-           "NAME of the files NAME.0.et, NAME.1.et, ..., or the first of them")
+           "the prefix NAME of the files NAME.0.et, NAME.1.et, ..., or the first file")
       .required();
   options.add("--topology", arguments->topology, "the cluster: a shipped name or a file")
       .named_in("topologies")
       .required();
   options.add("--groups", arguments->groups,
-              "a file with the ranks of each group (NAME.groups.json)");
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+              "a file with the ranks of each process group (default: NAME.groups.json)");
+  options.add("--json", arguments->json, "print JSON instead of the table");
   run = [arguments] { return replay_command(*arguments); };
 }
 

@@ -25,47 +25,53 @@ struct Row {
 };
 
 constexpr Row kCommands[] = {
-    {"predict", add_predict, "step time, memory, money and energy of a scenario, and why"},
-    {"search", add_search, "the fastest or cheapest plan for a scenario's model and cluster"},
-    {"explain", add_explain, "how the step moves with each rate: what it is bound by"},
-    {"jobs", add_jobs, "several scenarios on one cluster: what each loses by the others"},
-    {"memory", add_memory, "memory of every pipeline stage, and what makes its peak"},
-    {"program", add_program, "the program that one rank runs"},
-    {"check", add_check, "read a scenario, model, topology or stack and report every mistake"},
+    {"predict", add_predict, "predict the step time, memory, cost and energy of a scenario"},
+    {"search", add_search, "find the fastest or cheapest plan for a scenario's model and cluster"},
+    {"explain", add_explain,
+     "find bottlenecks: the sensitivity of the step time to each hardware rate"},
+    {"jobs", add_jobs, "predict how jobs that share a cluster slow each other down"},
+    {"memory", add_memory, "break down the peak memory of every pipeline stage"},
+    {"program", add_program, "print the program that one rank runs"},
+    {"check", add_check, "check a scenario, model, topology or stack and report every error"},
     {"schema", add_schema,
-     "the JSON Schema of a kind of file, for completion and checks in editors"},
-    {"list", add_list, "what can be named: models, topologies, stacks, kernels, schedules"},
-    {"collective", add_collective, "times and bandwidths of a collective by size, as nccl-tests"},
-    {"topology", add_topology, "what a cluster is made of, its bisection, cost, and a route"},
+     "print the JSON Schema of a kind of file, for completion and checks in editors"},
+    {"list", add_list,
+     "list the available models, topologies, stacks, kernels, schedules and more"},
+    {"collective", add_collective,
+     "predict the time and bandwidth of a collective by size, like nccl-tests"},
+    {"topology", add_topology,
+     "show a cluster's components, bisection bandwidth, cost and a route"},
     {"import", add_import,
-     "a scenario from a framework's configuration, or a topology from a node's dump"},
+     "import a scenario from a framework's configuration, or a topology from a node's dump"},
     {"export", add_export,
-     "a topology as a platform of SimGrid's, or a training step for other programs"},
-    {"replay", add_replay, "what the step of Chakra traces takes on the network of a cluster"},
-    {"prune", add_prune, "a model file with fewer layers, heads or widths"},
+     "export a topology as a SimGrid platform, or a training step for other tools"},
+    {"replay", add_replay, "replay Chakra traces on a cluster's network and predict the step time"},
+    {"prune", add_prune, "write a model file with fewer layers or heads, or smaller hidden sizes"},
     {"validate", add_validate, "predict the rows of a table of measurements and print the errors"},
     {"profile", add_profile, "time kernels on this machine and write a device profile"},
     {"fit", add_fit, "calibrate a stack and a network from measured step times"},
-    {"calibrate-network", add_calibrate_network, "network profiles from timed collectives"},
-    {"live", add_live,
-     "train a scenario for real, on cores or GPUs, of this machine or under mpirun"},
+    {"calibrate-network", add_calibrate_network,
+     "fit network profiles to measured collective timings"},
+    {"live", add_live, "run real training of a scenario on CPUs or GPUs, locally or under mpirun"},
     {"methods", add_methods,
-     "one small model trained by several methods, and what their steps take on a cluster"},
+     "train a small model with several methods, and predict their step times on a cluster"},
     {"tune", add_tune,
-     "which learning rate and batch learn best, which period, density or servers are worth it"},
-    {"compare", add_compare, "two traces of one scenario, op by op: predicted and measured, say"},
-    {"serve", add_serve, "a page on this machine whose sliders move a scenario"},
-    {"worker", add_worker, "answer one command line after the other, for programs that ask often"},
+     "tune hyperparameters: learning rate, batch size, sync period, density or servers"},
+    {"compare", add_compare,
+     "compare two traces of one scenario op by op, such as predicted and measured"},
+    {"serve", add_serve, "serve a local web page with sliders for exploring a scenario"},
+    {"worker", add_worker,
+     "run a stream of commands in one process, for programs that make many queries"},
 };
 
 constexpr About kAbout = {
     .description =
-        "stepcast predicts what one training step of a model takes on a cluster under a parallel "
+        "stepcast predicts the time of one training step of a model on a cluster under a parallel "
         "plan.",
     .version = "stepcast " STEPCAST_VERSION,
     .footer =
-        "Exit codes: 0 done, 2 usage, 3 bad input file, 4 infeasible plan, 5 I/O, 6 unsupported, "
-        "7 a live rank failed, 70 our bug.",
+        "Exit codes: 0 success, 2 usage, 3 bad input file, 4 infeasible plan, 5 I/O, 6 "
+        "unsupported, 7 a live rank failed, 70 internal error.",
 };
 
 /// `mistake` of the parser, or that the first word is no command.

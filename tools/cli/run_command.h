@@ -1,10 +1,10 @@
-// From the words of a command line to the command that runs.
+// Dispatches a command line to its command.
 #pragma once
 
 namespace stepcast::cli {
 
-/// Runs the command that the words name; `argv[0]` is the program. Returns its exit code. Words
-/// that can't be read leave it as Error(kUsage), other mistakes as the command throws them.
+/// Runs the command that the arguments name, and returns its exit code; `argv[0]` is the program.
+/// Throws Error(kUsage) for invalid arguments, and propagates the command's errors.
 int run_command(int argc, char** argv);
 
 }  // namespace stepcast::cli

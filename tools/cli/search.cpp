@@ -32,7 +32,7 @@ struct SearchArguments {
 std::int64_t gpus_of(const std::string& text) {
   if (!text.empty() && text.size() < 8 && text.find_first_not_of("0123456789") == std::string::npos)
     if (const std::int64_t gpus = std::stoll(text); gpus > 0) return gpus;
-  throw Error(ErrorKind::kUsage, "--gpus " + text + ": numbers of GPUs such as 64,128");
+  throw Error(ErrorKind::kUsage, "--gpus " + text + ": expected GPU counts such as 64,128");
 }
 
 std::vector<OpenScenario> questions_of(const SearchArguments& arguments) {
@@ -50,7 +50,7 @@ std::vector<OpenScenario> questions_of(const SearchArguments& arguments) {
                     .path = "num_gpus",
                     .message = "= " + std::to_string(open.scenario.num_gpus) + ": " +
                                topology.name + " has " + counted(topology.num_gpus(), "GPU") +
-                               "; take fewer, or a cluster with more nodes"}});
+                               "; use fewer, or a cluster with more nodes"}});
   }
   return questions;
 }
@@ -101,7 +101,7 @@ SearchResult search_aloud(const std::vector<OpenScenario>& questions, SearchOpti
             to_text(fit->plan);
   else
     text += ", nor on any larger part of " + scenario.topology.name +
-            "; take GPUs with more memory, or a cluster with more nodes";
+            "; use GPUs with more memory, or a cluster with more nodes";
   throw Error(ErrorKind::kInfeasible, {{.file = scenario.file, .path = "plan", .message = text}});
 }
 
@@ -131,7 +131,8 @@ int answer_study(const SearchArguments& arguments) {
                 "or --topologies; "
                 "its \"vary\" may have num_gpus and topology");
   if (!arguments.page.empty())
-    throw Error(ErrorKind::kUsage, "a study has no page for --report; --csv writes its answers");
+    throw Error(ErrorKind::kUsage,
+                "--report is not supported for a study; --csv writes its results");
   StudyOptions options;
   options.options_for = [&](const Plan& own) { return search_options(arguments, own); };
   options.options_text = options_text(arguments);
@@ -146,8 +147,8 @@ int search_command(const SearchArguments& arguments) {
   if (arguments.offers.any()) return compare_clusters(arguments);
   if (arguments.value_per_day && arguments.goal != "rent")
     throw Error(ErrorKind::kUsage,
-                "--value-per-day weighs days against money: give it with --goal rent, --offers or "
-                "--topologies");
+                "--value-per-day trades training time against cost: use it with --goal rent, "
+                "--offers or --topologies");
   const std::vector<OpenScenario> questions = questions_of(arguments);
   SearchOptions options = search_options(arguments, questions.front().scenario.plan);
   const SearchResult result = search_aloud(questions, options);
@@ -170,80 +171,82 @@ void add_search(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<SearchArguments>();
   options
       .add("scenario", arguments->scenario,
-           "a shipped name or a file; its own plan may be missing, or not run. Or a study: a file "
-           "that varies fields of a scenario, and asks for the best plan of each")
+           "a shipped name or a file, whose plan may be missing or infeasible; or a study: a file "
+           "that varies fields of a scenario to find the best plan for each combination")
       .named_in("scenarios")
       .required();
   options
       .add("--gpus", arguments->gpus,
-           "numbers of GPUs to search for instead of the scenario's, such as 64,128")
+           "GPU counts to search instead of the scenario's, such as 64,128")
       .separated_by(',');
-  Option& goal = options.add("--goal", arguments->goal, "what is to be least for the same tokens");
+  Option& goal =
+      options.add("--goal", arguments->goal, "objective to minimize for a fixed number of tokens");
   goal.one_of({"time", "rent", "energy"}).with_default_shown();
   options
       .add("--fix", arguments->fixed,
-           "fields of the plan that stay as the scenario has them, such as schedule,zero_stage")
+           "plan fields to keep at the scenario's values, such as schedule,zero_stage")
       .separated_by(',');
   options
       .add("--free", arguments->freed,
-           "also try what not every framework has: cp (context parallelism), zero_stage (2 and 3), "
-           "schedule (zero-bubble ones), or all")
+           "also search options that not every framework supports: cp (context parallelism), "
+           "zero_stage (2 and 3), schedule (zero-bubble schedules), or all")
       .separated_by(',')
       .one_of({"cp", "zero_stage", "schedule", "all"});
   Option& within = options.add("--within", arguments->within,
-                               "per cent: find all plans that are so near to the best");
+                               "find all plans within this percentage of the best");
   within.number_in(0, 1000).with_default_shown();
-  Option& top = options.add("--top", arguments->top, "how many plans to show");
+  Option& top = options.add("--top", arguments->top, "number of plans to show");
   top.between(1, 1000).with_default_shown();
-  Option& why =
-      options.add("--why", arguments->why,
-                  "also say why not such a plan: \"tp 4, pp 2\", what is left out being free");
+  Option& why = options.add(
+      "--why", arguments->why,
+      "also explain why a plan such as \"tp 4, pp 2\" is not chosen; omitted fields are searched");
   options
       .add("--time-limit", arguments->time_limit,
-           "seconds after which the best plan so far is the answer")
+           "stop after this many seconds and report the best plan so far")
       .number_in(0, 1e9);
   options
       .add("--tokens", arguments->tokens,
-           "days and money to the last of so many tokens (15e12), with failures and restarts")
+           "predict days and cost to train on this many tokens (such as 15e12), including failures "
+           "and restarts")
       .number_in(1, 1e18);
   options
       .add("--value-per-day", arguments->value_per_day,
-           "USD that it is worth to be done a day earlier: counts beside the money (--goal rent, "
-           "--offers, --topologies)")
+           "value in USD of finishing one day earlier, weighed against cost (with --goal rent, "
+           "--offers or --topologies)")
       .number_in(0, 1e12);
   Option& csv =
       options
-          .add("--csv", arguments->csv,
-               "write all plans that were found, or the answers of a study, for a spreadsheet")
+          .add("--csv", arguments->csv, "write all plans found, or the results of a study, as CSV")
           .writes_file();
-  Option& page = options
-                     .add("--report", arguments->page,
-                          "write a web page with pictures, one file that needs no network")
-                     .writes_file();
+  Option& page =
+      options.add("--report", arguments->page, "write a self-contained HTML report with charts")
+          .writes_file();
   options.add("--exhaustive", arguments->exhaustive, "simulate every plan that fits in memory");
-  options.add("--json", arguments->json, "one JSON document instead of the table").excludes(why);
-  Option& offers =
+  options.add("--json", arguments->json, "print JSON instead of the table").excludes(why);
+  Option& offers = options
+                       .add("--offers", arguments->offers.files,
+                            "price files (JSON or CSV): find the best plan, training days and cost "
+                            "for each offered cluster, and the cheapest offer")
+                       .separated_by(',');
+  Option& topologies =
       options
-          .add("--offers", arguments->offers.files,
-               "files of prices (JSON or CSV): the best plan of each of their clusters, days and "
-               "money until the last token, and which offer is the cheapest")
+          .add("--topologies", arguments->offers.topologies,
+               "like --offers, for these clusters at the prices in their topology files")
           .separated_by(',');
-  Option& topologies = options
-                           .add("--topologies", arguments->offers.topologies,
-                                "the same of clusters at the prices that their files assume")
-                           .separated_by(',');
   for (Option* const compared : {&offers, &topologies})
     compared->excludes(goal).excludes(within).excludes(top).excludes(why).excludes(csv).excludes(
         page);
   options.add("--today", arguments->offers.today,
-              "the day from which the age of prices is counted (the clock's)");
+              "date from which the age of prices is counted (default: today)");
   options.add("--store", arguments->study.store,
-              "study: a file for answers, as they come; the same command goes on from there");
+              "study: append results to this file; rerunning the command resumes from it");
   options.add("--shard", arguments->study.shard,
-              "study: answer only part 3 of 64, as 3/64, into a store of its own (what a Slurm "
-              "array, srun or mpirun says of this process)");
-  options.add("--merge", arguments->study.merge, "study: put the stores of all parts together");
-  options.add("--workers", arguments->study.workers, "study: processes (one per core)")
+              "study: run only one shard, such as 3/64, into a separate store (default: set by a "
+              "Slurm array, srun or mpirun)");
+  options.add("--merge", arguments->study.merge, "study: merge the stores of all shards");
+  options
+      .add("--workers", arguments->study.workers,
+           "study: number of worker processes (default: one per CPU core)")
       .between(1, 4096);
   run = [arguments] { return search_command(*arguments); };
 }

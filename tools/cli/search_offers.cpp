@@ -15,7 +15,7 @@ namespace {
 std::chrono::year_month_day day_of(const std::string& text) {
   if (text.empty()) return std::chrono::floor<std::chrono::days>(std::chrono::system_clock::now());
   if (const auto date = parse_date(text)) return *date;
-  throw Error(ErrorKind::kUsage, "--today " + text + ": a day such as 2026-06-01");
+  throw Error(ErrorKind::kUsage, "--today " + text + ": expected a date such as 2026-06-01");
 }
 
 }  // namespace

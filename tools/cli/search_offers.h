@@ -1,4 +1,4 @@
-// `stepcast search` with several clusters: what their best plans cost until the last token.
+// `stepcast search` over several clusters: compares the total training cost of their best plans.
 #pragma once
 
 #include <string>
@@ -9,13 +9,13 @@
 namespace stepcast::cli {
 
 struct OfferArguments {
-  std::vector<std::string> files;       ///< of offers
-  std::vector<std::string> topologies;  ///< at the prices that they assume
-  std::string today;                    ///< empty: the day of this machine's clock
+  std::vector<std::string> files;       ///< price files
+  std::vector<std::string> topologies;  ///< at the prices in their files
+  std::string today;                    ///< empty: the system date
   bool any() const { return !files.empty() || !topologies.empty(); }
 };
 
-/// Prints the comparison; `question` lacks its offers.
+/// Prints the comparison. The offers of `question` are filled in from `arguments`.
 int search_offers(OfferQuestion question, const OfferArguments& arguments, bool json);
 
 }  // namespace stepcast::cli

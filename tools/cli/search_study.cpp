@@ -15,8 +15,8 @@ namespace {
 void merge_stores(const std::string& path, AnswerStore& store) {
   const std::vector<std::string> parts = stores_of_shards(path);
   if (parts.empty())
-    throw Error(ErrorKind::kIo, "--merge: there are no parts beside " + path + ", such as " +
-                                    store_of_shard(path, {.index = 0, .count = 2}));
+    throw Error(ErrorKind::kIo, "--merge: there are no shard stores next to " + path +
+                                    ", such as " + store_of_shard(path, {.index = 0, .count = 2}));
   const auto known = store.all();
   for (const std::string& part : parts)
     for (const auto& [key, answer] : open_store(part)->all())
@@ -30,9 +30,9 @@ void report(const Study& study, const std::vector<StudyAnswer>& answers, bool js
   const auto failed = std::ranges::count_if(
       answers, [](const StudyAnswer& answer) { return !answer.failure.empty(); });
   if (failed > 0)
-    throw Error(ErrorKind::kInternal, counted(failed, "question") +
-                                          " ended with a crashed worker, twice; the same "
-                                          "command asks them again");
+    throw Error(ErrorKind::kInternal,
+                counted(failed, "question") +
+                    " ended with a crashed worker, twice; rerun the command to retry them");
 }
 
 }  // namespace
@@ -44,7 +44,8 @@ int search_study(const std::string& file, StudyOptions options, const StudyArgum
   options.workers = arguments.workers;
   if (arguments.merge) {
     if (arguments.store.empty())
-      throw Error(ErrorKind::kUsage, "--merge needs --store, the name that the parts began with");
+      throw Error(ErrorKind::kUsage,
+                  "--merge needs --store, with the name that the shards were given");
     const std::unique_ptr<AnswerStore> store = open_store(arguments.store);
     merge_stores(arguments.store, *store);
     report(study, known_answers(study, library, options, *store), json, csv);
@@ -53,7 +54,7 @@ int search_study(const std::string& file, StudyOptions options, const StudyArgum
   options.shard = arguments.shard.empty() ? shard_of_environment() : parse_shard(arguments.shard);
   if (options.shard.count > 1 && arguments.store.empty())
     throw Error(ErrorKind::kUsage,
-                "a part of a study needs --store, where --merge finds its answers");
+                "a shard of a study needs --store, where --merge finds its results");
   std::unique_ptr<AnswerStore> store;
   if (!arguments.store.empty()) store = open_store(store_of_shard(arguments.store, options.shard));
   std::vector<StudyAnswer> answers;

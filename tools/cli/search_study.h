@@ -1,4 +1,4 @@
-// `stepcast search` with a study: many questions, in worker processes and on several machines.
+// `stepcast search` for a study: many searches, in worker processes and on several machines.
 #pragma once
 
 #include <string>
@@ -8,14 +8,14 @@
 namespace stepcast::cli {
 
 struct StudyArguments {
-  std::string store;  ///< empty: answers are not kept
-  std::string shard;  ///< empty: what the environment says
+  std::string store;  ///< empty: results are not stored
+  std::string shard;  ///< empty: taken from the environment
   bool merge = false;
   int workers = 0;
   bool any() const { return !store.empty() || !shard.empty() || merge || workers > 0; }
 };
 
-/// `options` has what a search may try.
+/// Runs the study in `file`. `options` defines the search space.
 int search_study(const std::string& file, StudyOptions options, const StudyArguments& arguments,
                  bool json, const std::string& csv);
 

@@ -117,7 +117,8 @@ int serve_command(const ServeArguments& arguments) {
                            return explorer.answer(question);
                          }};
   serve_locally(static_cast<std::uint16_t>(arguments.port), pages, [](const std::string& address) {
-    print("Open " + address + "\nThe key in it is yours alone. Ctrl-C ends the server.\n");
+    print("Open " + address +
+          "\nKeep the key in this URL private. Press Ctrl-C to stop the server.\n");
   });
   return 0;
 }
@@ -129,7 +130,7 @@ void add_serve(Options& options, std::function<int()>& run) {
   options.add("scenario", arguments->scenario, "a shipped name or a file")
       .named_in("scenarios")
       .required();
-  options.add("--port", arguments->port, "of this machine; 0: any that is free")
+  options.add("--port", arguments->port, "local port to listen on; 0: any free port")
       .between(0, 65535)
       .with_default_shown();
   run = [arguments] { return serve_command(*arguments); };

@@ -121,7 +121,7 @@ std::string devices_text(const View& view) {
 }
 
 std::string counts_text(const FabricReport& fabric, std::int64_t sharing) {
-  std::string text = printed("  %-28s %9lld\n", sharing > 1 ? "places of ranks" : "GPUs",
+  std::string text = printed("  %-28s %9lld\n", sharing > 1 ? "rank slots" : "GPUs",
                              static_cast<long long>(fabric.gpus));
   const auto add = [&](const std::string& what, std::int64_t count) {
     if (count > 0)
@@ -173,8 +173,8 @@ BytesPerSec bisection_per_gpu(const FabricReport& fabric) {
 
 std::string bisection_text(const FabricReport& fabric) {
   return printed(
-             "\n  bisection    %s, %s a GPU of the smaller half (max-flow; alike parts merged to "
-             "%lld vertices)\n",
+             "\n  bisection    %s, %s per GPU of the smaller half (max-flow; symmetric parts "
+             "merged to %lld vertices)\n",
              to_text(fabric.bisection).c_str(), to_text(bisection_per_gpu(fabric)).c_str(),
              static_cast<long long>(fabric.merged_vertices)) +
          printed("  diameter     %lld hops\n", static_cast<long long>(fabric.diameter_hops)) +
@@ -336,15 +336,14 @@ void add_topology(Options& options, std::function<int()>& run) {
   options.add("topology", arguments->topology, "a shipped name or a file")
       .named_in("topologies")
       .required();
-  options.add("--gpus", arguments->gpus, "only the first so many, in whole nodes (all)")
+  options.add("--gpus", arguments->gpus, "only the first N GPUs, in whole nodes (default: all)")
       .between(1, 1 << 24);
-  options.add("--route", arguments->route, "two GPUs, A:B (the first and the last)");
-  options.add("--svg", arguments->svg, "draws the cluster into this file").writes_file();
-  options
-      .add("--report", arguments->page,
-           "write a web page with pictures, one file that needs no network")
+  options.add("--route", arguments->route,
+              "show the route between two GPUs, A:B (default: the first and the last)");
+  options.add("--svg", arguments->svg, "draw the cluster in this SVG file").writes_file();
+  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
       .writes_file();
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("--json", arguments->json, "print JSON instead of the table");
   run = [arguments] {
     const View view = look_at(*arguments);
     if (!arguments->page.empty())

@@ -54,42 +54,46 @@ void add_tune(Options& options, std::function<int()>& run) {
       .required();
   options
       .add("--vary", arguments->vary,
-           "a field and its values, those first that you would rather have: "
-           "plan.between_sites.period=10,50,500; with --live also learning_rate=1e-4..1e-1")
+           "a field and its values, in order of preference: plan.between_sites.period=10,50,500; "
+           "with --live also learning_rate=1e-4..1e-1")
       .may_repeat()
       .required();
-  options.add("--json", live.json, "one JSON document instead of the table");
+  options.add("--json", live.json, "print JSON instead of the table");
   Option& trains = options.add("--live", arguments->trains,
-                               "train the trials on this machine, and keep the best third of them "
-                               "again and again, by their loss on held-out data");
+                               "train the trials on this machine with successive halving: each "
+                               "round keeps the best third by held-out loss");
   options
       .add("--goal", arguments->goal,
-           "of predictions: what is to be low for the same tokens (time)")
+           "without --live: objective to minimize for a fixed number of tokens (default: time)")
       .one_of({"time", "rent", "energy"})
       .excludes(trains);
   options
       .add("--within", arguments->within_percent,
-           "of predictions: percent above the best that are nearly as good (5)")
+           "without --live: percentage above the best that counts as nearly as good (default: 5)")
       .number_in(0, 1000)
       .excludes(trains);
   const Option& trials =
-      options.add("--trials", live.trials, "to begin with (27)").between(1, 10'000).needs(trains);
+      options.add("--trials", live.trials, "initial number of trials (default: 27)")
+          .between(1, 10'000)
+          .needs(trains);
   options
       .add("--steps", live.steps,
-           "of the trials that are left; with another batch as many as have the same tokens (81)")
+           "training steps of the final trials; other batch sizes train on the same number of "
+           "tokens (default: 81)")
       .between(1, 1'000'000)
       .needs(trains);
   options
       .add("--hyperband", live.hyperband,
-           "several times, from many short trials to few long ones, whose number --steps decides")
+           "use Hyperband: several brackets, from many short trials to few long ones; --steps "
+           "determines their number")
       .needs(trains)
       .excludes(trials);
-  options.add("--seed", live.seed, "of weights, data and trials (1)")
+  options.add("--seed", live.seed, "random seed for weights, data and trials (default: 1)")
       .number_in(0, 9007199254740992.0)
       .needs(trains);
-  options.add("--text", live.text, "train on the bytes of a file, not on a made-up task")
+  options.add("--text", live.text, "train on the bytes of a file instead of synthetic data")
       .needs(trains);
-  options.add("--device", live.device, "as of stepcast live (auto)")
+  options.add("--device", live.device, "as in stepcast live (default: auto)")
       .one_of({"cpu", "cuda", "auto"})
       .needs(trains);
   run = [arguments] { return tune_command(*arguments); };

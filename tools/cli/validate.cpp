@@ -94,10 +94,10 @@ void add_validate(Options& options, std::function<int()>& run) {
            "table of step times, throughputs, collectives or kernels (CSV), or a folder of "
            "scenarios with published figures")
       .required();
-  options.add("--json", arguments->json, "one JSON document instead of the table");
-  options.add("--rows", arguments->rows, "also a line for each row");
+  options.add("--json", arguments->json, "print JSON instead of the table");
+  options.add("--rows", arguments->rows, "also print a line for each row");
   const Option& by =
-      options.add("--by", arguments->options.by, "labels to group by (framework,kind)")
+      options.add("--by", arguments->options.by, "labels to group by, such as framework,kind")
           .separated_by(',');
   options.add("--stack", arguments->options.stack,
               "predict step times with this stack, a shipped name or a file, instead of the row's");
@@ -105,7 +105,9 @@ void add_validate(Options& options, std::function<int()>& run) {
       .add("--write-scenarios", arguments->scenarios,
            "write the scenario of each row into this folder, for predict")
       .writes_folder();
-  options.add("--workers", arguments->options.pool.workers, "processes (one for each core)")
+  options
+      .add("--workers", arguments->options.pool.workers,
+           "number of worker processes (default: one per CPU core)")
       .between(1, 1024);
   run = [arguments, &by] {
     arguments->by_given = by.given;

@@ -10,8 +10,8 @@ namespace {
 Error needs_kernels(const std::string& command) {
   return {ErrorKind::kUnsupported,
           "stepcast " + command +
-              " runs kernels, which this build leaves out; `tools/quickstart --kernels` in the "
-              "sources of stepcast builds them, too"};
+              " runs kernels, which this build does not include; build them with `tools/quickstart "
+              "--kernels` in the stepcast sources"};
 }
 
 std::function<int()> refuse(Options& options, const std::string& command) {

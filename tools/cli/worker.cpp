@@ -1,5 +1,5 @@
-// Programs that ask often start stepcast once: each line of standard input is a question, each line
-// of standard output its answer.
+// stepcast worker: runs many commands in one process. Each line of standard input is a request, and
+// each line of standard output is its response.
 #include <algorithm>
 #include <array>
 #include <exception>
@@ -28,7 +28,7 @@ std::vector<std::string> words_of(std::string line) {
   Problems problems;
   Fields fields(request.root(), problems);
   std::vector<std::string> words{"stepcast"};
-  if (const auto arguments = fields.required_child("arguments", "an array of words"))
+  if (const auto arguments = fields.required_child("arguments", "an array of strings"))
     for (const JsonValue& word : arguments->elements()) {
       if (const auto text = word.as_string())
         words.push_back(*text);
@@ -36,12 +36,13 @@ std::vector<std::string> words_of(std::string line) {
         problems.add(word.problem("= " + word.excerpt() + " must be text"));
     }
   if (words.size() == 1 && problems.empty())
-    fields.reject("arguments", "must be an array of words: [\"predict\", \"mine.json\"]");
+    fields.reject("arguments", "must be an array of strings: [\"predict\", \"mine.json\"]");
   const std::string folder = fields.text("folder", "");
   fields.finish();
   problems.raise_if_any();
   if (std::ranges::find(kApart, words[1]) != kApart.end())
-    throw Error(ErrorKind::kUsage, words[1] + " does not run in a worker: start stepcast for it");
+    throw Error(ErrorKind::kUsage,
+                words[1] + " does not run in a worker: run it as a separate stepcast command");
   std::error_code failed;
   if (!folder.empty()) std::filesystem::current_path(folder, failed);
   if (failed)

@@ -21,9 +21,9 @@ void wait_for_work(Wait wait) {
   } catch (const Error& error) {
     throw Error(error.kind(),
                 std::string(error.what()) +
-                    "; an op that was issued before did it: CUDA_LAUNCH_BLOCKING=1 in the "
-                    "environment makes the op at fault report it, with --through-host where there "
-                    "are several ranks: a send of NCCL would wait for its receive");
+                    "; the error comes from an earlier op: set CUDA_LAUNCH_BLOCKING=1 to make that "
+                    "op report it, and with several ranks add --through-host, since an NCCL send "
+                    "would block on its receive");
   }
 }
 

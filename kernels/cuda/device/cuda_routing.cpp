@@ -1,4 +1,4 @@
-// Experts: who goes where, and the rows that are sent there.
+// Launchers of MoE routing and token permutation.
 #include "kernels/cuda/device/cuda_launchers.h"
 #include "kernels/cuda/device/device_results.h"
 #include "kernels/cuda/ops/routing.h"

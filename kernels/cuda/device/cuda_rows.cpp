@@ -33,10 +33,9 @@ void with_exponentials(const Launch& launch, const LiveOperand& exponentials, Ru
 void norm_backward(const Launch& launch, bool centred) {
   const LiveOperand &x = launch.operands[0], &dx = launch.operands[3];
   if (!dx || !launch.operands[4])
-    throw Error(
-        ErrorKind::kUnsupported,
-        "norms of frozen layers, and the first one behind them, run on cores alone; train on "
-        "those, or leave \"frozen\" out");
+    throw Error(ErrorKind::kUnsupported,
+                "norms of frozen layers, and the first norm after them, are supported only on CPU "
+                "ranks; train on CPU, or remove \"frozen\"");
   const AddedOnDevice dweight(launch.operands[4], *launch.device);
   const AddedOnDevice dbias(launch.operands[5], *launch.device, ScratchUse::kSecondResult);
   with_operands(launch, [&]<typename T>(auto at) {

@@ -83,8 +83,7 @@ std::unique_ptr<Exchange> nccl_exchange(const Job& job, const RankContext& conte
        std::span(job.programs[rank.place.program].channels).subspan(kFirstChannels))
     if (row.kind != ChannelKind::kGroup)
       throw Error(ErrorKind::kUnsupported,
-                  "messages that go back through the pipeline have no communicator of NCCL; use "
-                  "--through-host");
+                  "backward pipeline messages have no NCCL communicator; use --through-host");
   return std::make_unique<NcclExchange>(context.rank(), rank);
 }
 

@@ -53,11 +53,11 @@ void check(const AttentionShape& shape) {
   if (shape.head_dim > 256)
     throw Error(ErrorKind::kUnsupported, "fused attention of head_dim " +
                                              std::to_string(shape.head_dim) +
-                                             " on a GPU; it has 256 at the most");
+                                             " on a GPU; the maximum is 256");
   if (shape.values() != shape.head_dim || shape.window > 0)
     throw Error(ErrorKind::kUnsupported,
-                "fused attention with a window, or with values of another head_dim than keys, has "
-                "no kernel on a GPU here; CPU ranks have one");
+                "fused attention with a sliding window, or with different head_dim for values and "
+                "keys, is not supported on a GPU; use CPU ranks");
 }
 
 }  // namespace

@@ -1,6 +1,6 @@
-// Optimizers whose moments are smaller than two numbers per weight, on a GPU: kernels/cpu/ says
-// what is computed (adam_8bit.h, adafactor.h, and optimizer.h for momentum and frozen_adam).
-// Weights, gradients and directions are fp32 unless a type is named.
+// GPU kernels of optimizers whose state is smaller than two floats per weight. kernels/cpu/ defines
+// the results (adam_8bit.h, adafactor.h, and optimizer.h for momentum and frozen_adam). Weights,
+// gradients and directions are fp32 unless a type is named.
 #pragma once
 
 #include <vector>
@@ -11,7 +11,7 @@
 
 namespace stepcast::cuda {
 
-/// What the bytes of first and second moments stand for, in device memory.
+/// The dequantization tables of the first and second moments, in device memory.
 class DeviceByteScales {
  public:
   explicit DeviceByteScales(DeviceContext& /*context*/)
@@ -22,7 +22,7 @@ class DeviceByteScales {
   DeviceArray<ByteScale> scales_;
 };
 
-/// Moments lie in device memory.
+/// Applies one 8-bit Adam update. `moments` points to device memory.
 template <typename G>
 void adam_8bit(const Adam& settings, const Clip& clip, const QuantizeShape& shape,
                const DeviceByteScales& scales, const G* gradient, float* weights,
@@ -44,12 +44,12 @@ template <typename G, typename D>
 void momentum(const Sgd& settings, const Clip& clip, std::int64_t n, const G* gradient, float* u,
               D* direction, DeviceContext& context);
 
-/// y = x / |x|, 0 where x is.
+/// Computes y = x / |x|, or 0 if x is 0.
 template <typename T>
 void normalize(std::int64_t n, const T* x, T* y, DeviceContext& context);
 
-/// w = decay * w - step * ratio * direction. The ratio is Adafactor's where there are `norms`, of a
-/// tensor of `elements`; else 1.
+/// Computes w = decay * w - step * ratio * direction. If `norms` is given, the ratio is Adafactor's
+/// for a tensor of `elements` elements; otherwise it is 1.
 template <typename D>
 void apply_direction(float step, float decay, const float* norms, std::int64_t elements,
                      std::int64_t n, const D* direction, float* weights, DeviceContext& context);

@@ -1,14 +1,15 @@
-// Between the files of pooling (pooling.h is what others use): windows that halve a plane both
-// ways, which are those of most networks, 3 x 3 with a padding of 1 and 2 x 2 without. Two results
-// side by side belong to a block of 2 x 4 elements of x. Which windows a block has a part in is
-// known to the compiler, and its rows are read 16 bytes at a time.
+// Internal to pooling (the public header is pooling.h): fast paths for the common windows that
+// halve both dimensions of a plane, 3 x 3 with padding 1 and 2 x 2 without padding. Two adjacent
+// outputs correspond to a 2 x 4 block of x. The windows that overlap a block are known at compile
+// time, and its rows are read 16 bytes at a time.
 #pragma once
 
 #include "kernels/cuda/ops/pooling.h"
 
 namespace stepcast::cuda {
 
-/// Whether this is such a pooling, with whole blocks; all pointers are at multiples of 16 bytes.
+/// Returns whether `shape` is such a pooling with complete blocks. All pointers must be 16-byte
+/// aligned.
 bool halves(const PoolingShape& shape);
 
 void max_forward_halving(const PoolingShape& shape, const float* x, float* y,

@@ -1,4 +1,4 @@
-// Experts on a GPU: kernels/cpu/routing.h says what is computed. T is float, Bf16 or Fp16.
+// MoE routing on a GPU; kernels/cpu/routing.h defines the results. T is float, Bf16 or Fp16.
 #pragma once
 
 #include "kernels/cuda/ops/device_context.h"
@@ -6,7 +6,7 @@
 
 namespace stepcast::cuda {
 
-/// At most 64 groups.
+/// Supports at most 64 expert groups.
 template <typename T>
 void route_forward(const RouteShape& shape, const T* logits, const float* bias, float* weights,
                    std::int32_t* slots, DeviceContext& context);

@@ -1,4 +1,4 @@
-// Signs of gradients on a GPU: kernels/shapes/compression.h says what is computed.
+// Sign compression of gradients on a GPU; kernels/shapes/compression.h defines the results.
 #pragma once
 
 #include "kernels/cuda/ops/device_context.h"

@@ -1,4 +1,4 @@
-// A kernel that does nothing for a while.
+// A kernel that busy-waits.
 #pragma once
 
 #include "kernels/cuda/wrappers/stream.h"

@@ -30,7 +30,7 @@ std::string why_insufficient() {
   if (cudaDriverGetVersion(&driver) != cudaSuccess || driver == 0)
     return "no NVIDIA driver is installed";
   (void)cudaRuntimeGetVersion(&runtime);
-  return "the NVIDIA driver serves CUDA up to " + cuda_version_text(driver) +
+  return "the NVIDIA driver supports CUDA up to " + cuda_version_text(driver) +
          ", and this build has CUDA " + cuda_version_text(runtime) + "; install a newer driver";
 }
 

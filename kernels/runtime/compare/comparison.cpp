@@ -61,15 +61,15 @@ class RoundsOfRun {
     simulate(placeholder_profile(job_), false);
     if (!std::ranges::all_of(ranks_, &RankRecords::lost_known)) {
       comparison.not_measurable =
-          "this system does not say when a rank loses its core (/proc/thread-self/schedstat)";
+          "this system does not report when a rank is preempted (/proc/thread-self/schedstat)";
       return;
     }
     find_clean_steps(comparison);
     if (static_cast<double>(clean_.size()) < kLeastClean * static_cast<double>(comparison.steps)) {
       comparison.worth_another_try = true;
-      comparison.not_measurable =
-          printed("other programs had the cores in %zu of %zu steps; try again when they are done",
-                  comparison.disturbed, comparison.steps);
+      comparison.not_measurable = printed(
+          "other programs used the CPU cores in %zu of %zu steps; try again when they are done",
+          comparison.disturbed, comparison.steps);
       return;
     }
     try {

@@ -16,7 +16,7 @@ DeviceBlock CpuDevice::allocate(Bytes size) {
   void* memory = mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (memory == MAP_FAILED)
     throw Error(ErrorKind::kInfeasible,
-                "this machine gives no " + to_text(size) + "; use a smaller model or batch");
+                "this machine cannot allocate " + to_text(size) + "; use a smaller model or batch");
   DeviceBlock block(static_cast<std::byte*>(memory),
                     [bytes](std::byte* begin) { munmap(begin, bytes); });
   touch_all_pages(block.get(), bytes);

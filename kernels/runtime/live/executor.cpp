@@ -124,7 +124,7 @@ void check_runnable(const Program& program, LauncherTable launchers) {
           unsupported("the device has no kernel " + std::string(info(kernel.kind).name));
         if (kernel.dtype == Dtype::kFp16)
           unsupported(
-              "gradients in fp16 vanish unless the loss is scaled, which programs don't do; set "
+              "fp16 gradients underflow without loss scaling, which is not supported; set "
               "training.precision to \"bf16\" or \"fp32\"");
         if (kernel.dtype == Dtype::kFp8)
           unsupported("no tensor has a scale, which " + to_text(kernel) +

@@ -82,15 +82,15 @@ void* gpu_module_entry(const char* name) {
   const fs::path file = module_file();
   std::error_code ignored;
   if (!fs::exists(file, ignored))
-    unsupported("this build has no part for GPUs (" + file.string() +
+    unsupported("this build has no GPU module (" + file.string() +
                 "): build it where CMake finds CUDA, with -DSTEPCAST_CUDA=ON");
   void* const library = ::dlopen(file.c_str(), RTLD_NOW | RTLD_LOCAL);
   if (library == nullptr)
-    unsupported("the part for GPUs can't be loaded: " + std::string(::dlerror()) +
+    unsupported("the GPU module can't be loaded: " + std::string(::dlerror()) +
                 "; put the libraries that it names on LD_LIBRARY_PATH");
   void* const entry = ::dlsym(library, name);
   if (entry == nullptr)
-    unsupported(file.string() + " is not the part for GPUs of this build: it has no " + name);
+    unsupported(file.string() + " is not the GPU module of this build: it has no " + name);
   return entry;
 }
 
@@ -100,9 +100,9 @@ const GpuModule& load_gpu_module() {
 
 std::vector<GpuState> find_gpus(const GpuModule& module) {
   std::array<int, 2> ends{};
-  if (::pipe2(ends.data(), O_CLOEXEC) != 0) unsupported("no pipe to a process that asks for GPUs");
+  if (::pipe2(ends.data(), O_CLOEXEC) != 0) unsupported("can't create a pipe for GPU detection");
   const pid_t child = ::fork();
-  if (child < 0) unsupported("no process to ask for GPUs");
+  if (child < 0) unsupported("can't start a process for GPU detection");
   if (child == 0) write_and_leave(ends[1], gpus_as_text(module));
   ::close(ends[1]);
   const std::string text = read_all(ends[0]);
@@ -110,7 +110,7 @@ std::vector<GpuState> find_gpus(const GpuModule& module) {
   int status = 0;
   ::waitpid(child, &status, 0);
   if (WIFSIGNALED(status))
-    unsupported("the driver of the GPUs ended the process that asked for them with signal " +
+    unsupported("the GPU driver ended the GPU detection process with signal " +
                 std::to_string(WTERMSIG(status)));
   return gpus_of_text(text);
 }

@@ -61,7 +61,7 @@ void check_alike(std::span<const GpusInSight> by_rank, const GpuPlacement& place
   }
   if (const std::string differ = differences(names); !differ.empty())
     throw Error(ErrorKind::kUnsupported, "live ranks compute on GPUs of one kind: " + differ +
-                                             "; take nodes of one kind into the hostfile");
+                                             "; list only nodes of one kind in the hostfile");
   require_agreement("versions of driver, CUDA and NCCL", versions);
 }
 

@@ -1,20 +1,20 @@
-// Where images come from.
+// Sources of image batches.
 #pragma once
 
 #include "kernels/runtime/live/batch_source.h"
 
 namespace stepcast {
 
-/// Batches of samples that consist of numbers. A sample is a sequence of one token, whose label
-/// says the class.
+/// A source of dense numeric samples. A sample is a sequence of one token, whose label is the
+/// class.
 class SampleSource : public BatchSource {
  public:
-  /// Number `index` of a sample, as its planes lie in memory.
+  /// Returns element `index` of a sample, in the memory order of its planes.
   virtual float number(std::int64_t sample, std::int64_t index) const = 0;
 };
 
-/// Stripes: the class gives their direction and how far they are apart, the number of the sample
-/// where they begin, and a third of the brightness is noise. Learnable for some 30 classes.
+/// Synthetic stripe images. The class determines direction and spacing, the sample number
+/// determines the phase, and a third of the brightness is noise. Learnable for about 30 classes.
 class StripesTask final : public SampleSource {
  public:
   StripesTask(std::int64_t height, std::int64_t width, std::int64_t classes, std::uint64_t seed)

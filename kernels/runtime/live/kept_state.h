@@ -1,5 +1,5 @@
-// A copy of what steps hand on, weights and the optimizer's state, in memory of the host: kernels
-// that are timed by themselves change it.
+// A host copy of the state that persists across steps (weights and optimizer state). It is needed
+// because timing kernels in isolation modifies that state.
 #pragma once
 
 #include <cstddef>
@@ -14,20 +14,21 @@ namespace stepcast {
 
 class KeptState {
  public:
-  /// Takes the memory for the copy. All outlive it.
+  /// Allocates the copy. All arguments must outlive this object.
   KeptState(const Program& program, const Executor& executor, LiveDevice& device,
             RankContext& context);
 
-  /// Both take seconds for each few billion parameters. Every piece is a sign of life of the rank.
+  /// take() saves the state and restore() writes it back. Both take seconds per few billion
+  /// parameters, and send a heartbeat after each chunk.
   void take();
   void restore();
 
  private:
   struct Copy {
-    std::span<std::byte> memory;         ///< of the device
-    std::unique_ptr<std::byte[]> bytes;  ///< as many, untouched until the first take()
+    std::span<std::byte> memory;         ///< on the device
+    std::unique_ptr<std::byte[]> bytes;  ///< same size; untouched until the first take()
   };
-  /// visit(piece on the device, the same of the copy)
+  /// Calls visit(chunk on the device, matching chunk of the copy) for each chunk.
   template <typename Visit>
   void for_pieces(const char* what, Visit visit);
 

@@ -1,4 +1,5 @@
-// What a rank has beside its program: its device, its communicators and its place among the others.
+// The runtime state of a rank besides its program: its device, communicators and position in the
+// job.
 #pragma once
 
 #include <array>
@@ -17,8 +18,8 @@ struct LiveRank {
   RankPlace place;
   std::array<std::unique_ptr<Communicator>, kMaxChannels> groups;  ///< by Channel; null: no group
   std::unique_ptr<Communicator> world;                             ///< all ranks of the job
-  /// All ranks again, once for each way of messages: they may overtake those of other ways. By the
-  /// first Channel of the two sides of a way.
+  /// One communicator of all ranks per message direction, so that messages may overtake those of
+  /// other directions. Indexed by the lower Channel of a direction's two sides.
   std::array<std::unique_ptr<Communicator>, kMaxChannels> ways;
   std::unique_ptr<LiveDevice> device;
   std::unique_ptr<Exchange> exchange;  ///< between devices
@@ -26,12 +27,12 @@ struct LiveRank {
   Communicator* group(Channel channel) const {
     return groups[static_cast<std::size_t>(channel)].get();
   }
-  /// Of this rank in the group; 0 of 1 where it has none.
+  /// Returns this rank's index in the group. Without a group, the index is 0 and the size is 1.
   std::int64_t index(Channel channel) const { return group(channel) ? group(channel)->index() : 0; }
   std::int64_t size(Channel channel) const { return group(channel) ? group(channel)->size() : 1; }
 };
 
-/// As the job places the rank that `context` is.
+/// Creates the device and communicators of the rank of `context`, as the job places it.
 LiveRank connect(const Job& job, RankContext& context, const LivePlatform& platform);
 
 }  // namespace stepcast

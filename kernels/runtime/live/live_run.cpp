@@ -84,7 +84,7 @@ class RankRun {
     if (round >= 0 && timed) keep_op_times(begin);
     if (!std::isfinite(record.loss))
       throw Error(ErrorKind::kLiveRank, "the loss of step " + std::to_string(record.step) +
-                                            " is no number any more; try a lower learning rate");
+                                            " is not finite; try a lower learning rate");
   }
 
   /// Of the last step; when it did not end, the op at hand lasts until now.
@@ -262,16 +262,14 @@ void check_live(const Job& job, const LiveOptions& options) {
   for (const Program& program : job.programs) {
     check_runnable(program, options.platform->launchers());
     if (!options.platform->on_cores() && program.batch.first_tokens.size() > 1)
-      throw Error(
-          ErrorKind::kUnsupported,
-          "ranks that share sequences train on cores only, as kernels of GPUs know one piece "
-          "of a sequence; set plan.cp to 1, or use --device cpu");
+      throw Error(ErrorKind::kUnsupported,
+                  "live context parallelism is supported only on CPU ranks, since the GPU kernels "
+                  "handle only one chunk of a sequence; set plan.cp to 1, or use --device cpu");
     if (!options.platform->on_cores() &&
         std::ranges::any_of(program.buffers, [](const Buffer& buffer) { return buffer.on_host; }))
       throw Error(ErrorKind::kUnsupported,
-                  "tensors in the memory of the host train on cores only, where that is the only "
-                  "memory; leave offload and offload_activations out of the plan, or use --device "
-                  "cpu");
+                  "live offloading to host memory is supported only on CPU ranks; remove offload "
+                  "and offload_activations from the plan, or use --device cpu");
   }
 }
 

@@ -1,6 +1,6 @@
-// What a rank does beside its steps: it reads a saved model before them, changes the learning rate
-// between them, and writes a model behind them (kernels/runtime/training). All ranks do it
-// together, each in its own process, so that it may use their communicators.
+// Hooks around a rank's steps: they load a checkpoint before the first step, change the learning
+// rate between steps, and save checkpoints after them (kernels/runtime/training). All ranks call
+// the hooks together, each in its own process, so a hook may use the communicators.
 #pragma once
 
 #include <functional>
@@ -13,7 +13,7 @@
 
 namespace stepcast {
 
-/// All outlive the companion.
+/// The state that a hook can access. All references outlive the hook.
 struct RankAtWork {
   const Job& job;
   RankContext& context;
@@ -24,12 +24,12 @@ struct RankAtWork {
 class StepCompanion {
  public:
   virtual ~StepCompanion() = default;
-  /// Executor::steps() says how many steps have been done.
+  /// Executor::steps() gives the number of completed steps.
   virtual void before_step() {}
   virtual void after_step() {}
 };
 
-/// Called by every rank before its first step, with the weights filled in.
+/// Creates the hook. Every rank calls it before its first step, after the weights are initialized.
 using MakeCompanion = std::function<std::unique_ptr<StepCompanion>(const RankAtWork&)>;
 
 }  // namespace stepcast

@@ -27,7 +27,7 @@ std::int64_t elsewhere_of(const LiveDevice& device) {
   const std::int64_t mebibytes = std::strtoll(text, &end, 10);
   if (*end != '\0' || mebibytes < 1 || mebibytes > 4096)
     throw Error(ErrorKind::kUsage, "STEPCAST_CACHE_MIB = \"" + std::string(text) +
-                                       "\" must be a whole number from 1 to 4096");
+                                       "\" must be an integer from 1 to 4096");
   return mebibytes << 20;
 }
 

@@ -17,15 +17,16 @@ TextTask::TextTask(std::string text, std::int64_t seq_len, std::uint64_t seed,
   if (!is_held_out) held_out_ = trained_;
   if (trained_.count > 0 && held_out_.count > 0) return;
   if (trained_.count > 0)
-    throw Error(ErrorKind::kInput,
-                {{.file = file,
-                  .message = "has " + std::to_string(size) +
-                             " bytes, the last tenth of which are held out; training.seq_len = " +
-                             std::to_string(seq_len) + " needs one more than that of them"}});
+    throw Error(
+        ErrorKind::kInput,
+        {{.file = file,
+          .message = "has " + std::to_string(size) +
+                     " bytes, the last tenth of which are held out; training.seq_len = " +
+                     std::to_string(seq_len) + " needs at least seq_len + 1 held-out bytes"}});
   throw Error(ErrorKind::kInput,
               {{.file = file,
                 .message = "has " + std::to_string(text_.size()) + " bytes; training.seq_len = " +
-                           std::to_string(seq_len) + " needs one more than that"}});
+                           std::to_string(seq_len) + " needs at least seq_len + 1 bytes"}});
 }
 
 std::int32_t TextTask::token(std::int64_t sequence, std::int64_t position) const {

@@ -44,8 +44,8 @@ void check_comparable(const MpiGroup& group, const CoreShare& share, bool on_cor
     throw Error(ErrorKind::kUnsupported,
                 "--compare under mpirun is for ranks with a core each, and up to " +
                     std::to_string(share.turns) +
-                    " share one; leave mpirun out: stepcast live starts the ranks itself, and "
-                    "those that wait leave the core to the others");
+                    " share one; run without mpirun: stepcast live then starts the ranks itself, "
+                    "and waiting ranks yield the core to the others");
 }
 
 /// Where ranks run; the same for all.

@@ -161,7 +161,7 @@ void MpiPulse::find_standing(double now) const {
     // Keepers (rank_watch.h) see a stopped rank themselves, and sooner: they say more of it.
     if (now - seen.alive_at > stand_still_s_ * 1.5)
       throw Error(ErrorKind::kLiveRank,
-                  described(rank) + " was stopped or is in an endless loop: no sign of life for " +
+                  described(rank) + " was stopped or is in an endless loop: no heartbeat for " +
                       std::to_string(static_cast<int>(now - seen.alive_at)) + " s, in \"" +
                       seen.beat.operation.data() + '"');
     all_wait = all_wait && seen.beat.waits_for >= 0 && now - seen.moved_at > stand_still_s_;

@@ -49,7 +49,7 @@ int required(int descriptor, const char* call, pid_t child) {
   const int error = errno;
   ::kill(child, SIGKILL);
   ::waitpid(child, nullptr, 0);
-  throw Error(ErrorKind::kIo, std::string("a rank can't be looked after: ") + call + ": " +
+  throw Error(ErrorKind::kIo, std::string("a rank can't be monitored: ") + call + ": " +
                                   std::strerror(error) + "; Linux 5.3 or later is needed");
 }
 

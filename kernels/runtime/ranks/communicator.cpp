@@ -69,7 +69,8 @@ std::string differences(std::span<const SaidByRank> by_rank) {
 void require_agreement(std::string_view what, std::span<const SaidByRank> by_rank) {
   if (const std::string differ = differences(by_rank); !differ.empty())
     throw Error(ErrorKind::kLiveRank, "ranks do not agree on the " + std::string(what) + ": " +
-                                          differ + "; start all of them in one way");
+                                          differ +
+                                          "; start all ranks with the same build and options");
 }
 
 }  // namespace stepcast

@@ -93,7 +93,7 @@ void combine(Element element, ReduceOp reduce, const std::byte* a, const std::by
       break;
   }
   throw Error(ErrorKind::kUnsupported,
-              "a sum of bytes (fp8 is only passed on between ranks): reduce fp32, bf16 or fp16");
+              "fp8 can be sent between ranks but not reduced: reduce fp32, bf16 or fp16");
 }
 
 }  // namespace stepcast

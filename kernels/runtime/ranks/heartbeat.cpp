@@ -57,7 +57,7 @@ std::optional<Heartbeats::Verdict> Heartbeats::check(const std::vector<pid_t>& p
 }
 
 std::string Heartbeats::circle(const std::vector<pid_t>& processes) const {
-  std::string text = "ranks wait for each other since " + seconds_text(limit_s_) + ":";
+  std::string text = "ranks have been waiting for each other for " + seconds_text(limit_s_) + ":";
   for (int rank = 0; rank < board_.ranks(); ++rank) {
     if (processes[static_cast<std::size_t>(rank)] == 0) continue;
     const RankState& state = board_.state(rank);

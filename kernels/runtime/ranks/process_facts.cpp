@@ -80,8 +80,7 @@ std::string stopped_for(double seconds) {
 }
 
 std::string silent_for(double seconds) {
-  return "showed no sign of life for " + seconds_text(seconds) +
-         " (--stand-still gives it more time)";
+  return "sent no heartbeat for " + seconds_text(seconds) + " (--stand-still gives it more time)";
 }
 
 }  // namespace stepcast

@@ -71,9 +71,10 @@ class CaughtSignals {
 ProcessGroup::ProcessGroup(const ProcessGroupOptions& options)
     : options_(options), board_(options.sizes) {
   if (options.stand_still_s < kShortestStandStill)
-    throw Error(ErrorKind::kUsage,
-                "a rank that stands still for less than 2 s may just have lost its core; got " +
-                    std::to_string(options.stand_still_s) + " s");
+    throw Error(
+        ErrorKind::kUsage,
+        "the stall timeout must be at least 2 s, since a rank may just have been preempted; got " +
+            std::to_string(options.stand_still_s) + " s");
 }
 
 void ProcessGroup::run(const RankMain& rank_main) {

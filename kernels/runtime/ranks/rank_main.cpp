@@ -31,7 +31,7 @@ RankEnd call_rank_main(RankContext& context, const RankMain& rank_main) {
   } catch (const std::exception& error) {
     return {.why = error.what()};
   } catch (...) {
-    return {.why = "threw something that is no exception"};
+    return {.why = "threw an object that is not a std::exception"};
   }
 }
 

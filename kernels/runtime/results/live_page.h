@@ -1,4 +1,4 @@
-// A live run as a page: its losses, steps and memory, and the prediction beside them.
+// HTML report of a live run: losses, step times and memory, compared with the prediction.
 #pragma once
 
 #include <string>

@@ -30,7 +30,7 @@ LivePeak peak_of_gpus(const std::vector<GpuFacts>& used, const std::vector<Devic
     } catch (const Error& error) {
       if (error.kind() != ErrorKind::kUnsupported) throw;
       return unknown("\"" + gpu.name + "\" with " + std::to_string(gpu.num_sms) +
-                     " SMs is no shipped device (topologies/devices/)");
+                     " SMs is not a shipped device (topologies/devices/)");
     }
     sum += found->peak(precision);
   }

@@ -66,7 +66,7 @@ std::string utilization_line(const LiveRun& run) {
   if (run.peak.rate.value() <= 0)
     return printed("model FLOP/s %s; of an unknown peak: %s\n", to_text(found->rate()).c_str(),
                    run.peak.unknown.c_str());
-  return printed("model FLOP/s utilisation %.1f %%: %s of the %s of %s\n",
+  return printed("model FLOP/s utilization %.1f %%: %s of the %s of %s\n",
                  100 * (found->rate() / run.peak.rate), to_text(found->rate()).c_str(),
                  to_text(run.peak.rate).c_str(), run.peak.of.c_str());
 }
@@ -172,8 +172,8 @@ std::string step_lines(const LiveComparison& comparison) {
                     share_text(bubble->measured, comparison.measured).c_str());
   if (comparison.ranks_per_core > 1)
     text += printed(
-        "up to %d ranks share a core or a GPU: an op's time holds the turns of the\n"
-        "others, and where a wait ends is rough\n",
+        "up to %d ranks share a core or a GPU: op times include the time slices of the\nother "
+        "ranks, and wait times are approximate\n",
         static_cast<int>(comparison.ranks_per_core));
   return text;
 }
@@ -291,7 +291,7 @@ std::string live_table(const LiveRun& run) {
                     times.timed);
   } else if (run.outcome.failure.empty()) {
     text +=
-        printed("step time: none measured, since the first %d steps warm up; take more --steps\n",
+        printed("step time: none measured, since the first %d steps warm up; increase --steps\n",
                 static_cast<int>(kWarmUpSteps));
   }
   text += utilization_line(run);

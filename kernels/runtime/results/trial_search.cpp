@@ -31,7 +31,7 @@ double read_rate(const std::string& text) {
   if (end == text.c_str() || *end != 0 || !(rate > 0 && rate <= 1e30))
     throw Error(ErrorKind::kUsage,
                 "--vary learning_rate: \"" + text +
-                    "\" is no learning rate; expected a number above 0, 1e30 at the most");
+                    "\" is not a valid learning rate; expected a number above 0 and at most 1e30");
   return rate;
 }
 
@@ -118,11 +118,10 @@ std::string trials_table(const TrialSearch& search, const std::vector<LiveTrial>
     for (const TrialLosses::Behind& behind : trial.losses.rungs) lengths.insert(behind.steps);
   }
   const int column = static_cast<int>(width);
-  std::string text = search.scenario + ", trained on " + device + ", seed " +
-                     std::to_string(search.seed) +
-                     "\nlosses on held-out data, behind as many tokens as so many steps of the "
-                     "scenario have\n\n" +
-                     printed("  %-*s", column, "trial");
+  std::string text =
+      search.scenario + ", trained on " + device + ", seed " + std::to_string(search.seed) +
+      "\nlosses on held-out data, after as many tokens as the given number of scenario steps\n\n" +
+      printed("  %-*s", column, "trial");
   for (const std::int64_t steps : lengths) text += printed(" %11s", counted(steps, "step").c_str());
   text += "\n";
   for (const LiveTrial* const trial : in_order(trials)) {

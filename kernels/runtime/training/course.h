@@ -1,5 +1,5 @@
-// The course of a training around its steps: where it begins, how fast it learns, when it is
-// evaluated, and when the model is saved.
+// Training configuration around the steps: resuming, the learning rate schedule, evaluation and
+// checkpointing.
 //
 //   options.companion = companion_of(course);       // course outlives the run
 #pragma once
@@ -18,36 +18,37 @@ namespace stepcast {
 
 struct TrainingCourse {
   RateSettings rate = {};
-  std::int64_t last_step = 0;  ///< counted from the begin of the training, not of the run
+  std::int64_t last_step = 0;  ///< counted from the start of training, not of the run
 
   struct Resumed {
     Safetensors file;
     SavedProgress progress;
   };
   std::optional<Resumed> resumed = {};
-  ModelLayout layout = {};  ///< where something is resumed or saved
+  ModelLayout layout = {};  ///< set when resuming or saving
 
-  std::string save;             ///< file of the model; empty: it is not saved
-  std::int64_t save_every = 0;  ///< steps; 0: behind the last one alone
-  Metadata metadata = {};       ///< beside how far it is
+  std::string save;             ///< checkpoint file; empty: do not save
+  std::int64_t save_every = 0;  ///< steps; 0: only after the last step
+  Metadata metadata = {};       ///< saved in addition to the progress
 
   std::int64_t evaluate_every = 0;    ///< steps; 0: never
   std::int64_t evaluation_steps = 1;  ///< batches of held-out data
   const BatchSource* batches = nullptr;
   PlateauSettings plateau = {};
-  Plateau before = {};  ///< what a resumed training had seen
+  Plateau before = {};  ///< state restored from the checkpoint
 
-  /// With more than one, each step is followed by their disagreement, for which records have room
-  /// where they keep channels.
+  /// If above 1, the disagreement between sites is computed after each step. Records have space for
+  /// it if they keep channels.
   std::int64_t compared_sites = 1;
 };
 
 MakeCompanion companion_of(const TrainingCourse& course);
 
-/// Times that a run of so many steps saves the model or evaluates it: for the room to tell of it.
+/// Returns the number of checkpoints and evaluations in a run of `steps` steps. The caller uses it
+/// to size the buffer for their records.
 std::int64_t tellings(const TrainingCourse& course, std::int64_t steps);
 
-/// What a saved model says of earlier evaluations.
+/// Returns the plateau state stored in a checkpoint's metadata.
 Plateau plateau_in(const Metadata& metadata);
 
 }  // namespace stepcast

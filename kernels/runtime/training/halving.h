@@ -1,7 +1,7 @@
-// Successive halving: many trials train for a few steps, the best third of them for three times as
-// many, and so on until one is left [Jamieson and Talwalkar 2016]. Hyperband does so several times,
-// from many short trials to few long ones, since nobody knows beforehand how soon a good trial
-// shows [Li et al. 2018, algorithm 1].
+// Successive halving: many trials train for a few steps, the best third for three times as many,
+// and so on until one is left [Jamieson and Talwalkar 2016]. Hyperband repeats this in several
+// brackets, from many short trials to few long ones, since it is not known in advance how early a
+// good trial stands out [Li et al. 2018, algorithm 1].
 #pragma once
 
 #include <cstddef>
@@ -12,25 +12,27 @@
 
 namespace stepcast {
 
-/// So many trials train for so many steps, each from the start: what a trial learns in its last
-/// step belongs to a training of that length.
+/// One round in which `trials` trials train for `steps` steps. Each trains from scratch, so its
+/// final loss is that of a training run of this length.
 struct Rung {
   std::int64_t trials = 0, steps = 0;
 
   bool operator==(const Rung&) const = default;
 };
 
-/// The best 1 / kKept of a rung go on.
+/// The best 1 / kKept of a rung's trials advance.
 inline constexpr std::int64_t kKept = 3;
 
-/// `halvings` times fewer, and so often three times as long, up to `steps`.
+/// Returns `halvings` + 1 rungs. Each has a third of the trials and three times the steps of the
+/// previous one, and the last has `steps` steps.
 std::vector<Rung> rungs_of(std::int64_t trials, std::int64_t steps, int halvings);
-/// Down to one or two trials, which train for `steps`, as long as the first have a step.
+/// Returns rungs that end with one or two trials of `steps` steps, or fewer rungs if the first
+/// would otherwise have less than one step.
 std::vector<Rung> successive_halving(std::int64_t trials, std::int64_t steps);
-/// Brackets of trials of their own.
+/// Returns the Hyperband brackets, each with separate trials.
 std::vector<std::vector<Rung>> hyperband(std::int64_t steps);
 
-/// What came of a trial: its loss behind so many steps, of every rung that it was in.
+/// The result of a trial: its steps and loss in every rung that it reached.
 struct TrialLosses {
   struct Behind {
     std::int64_t steps = 0;
@@ -39,13 +41,14 @@ struct TrialLosses {
   std::vector<Behind> rungs;
 };
 
-/// Trains trials 0 to rungs.front().trials - 1. `train` returns a loss. Of equal ones the earlier
-/// trial is better; one that diverged goes nowhere.
+/// Trains trials 0 to rungs.front().trials - 1. `train` returns a loss. Ties go to the earlier
+/// trial, and a diverged trial does not advance.
 std::vector<TrialLosses> run_rungs(
     std::span<const Rung> rungs,
     const std::function<double(std::size_t trial, std::int64_t steps)>& train);
 
-/// The lowest loss behind the most steps, of those that did not diverge if there are any.
+/// Returns the trial with the lowest loss among those that trained longest, preferring trials that
+/// did not diverge.
 std::size_t best_trial(std::span<const TrialLosses> trials);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Where the numbers of a model lie on a rank: of each weight tensor the elements that it keeps, and
-// what its optimizer keeps beside them. Read off the program, so that it holds for every plan.
+// Locates a rank's slices of the weights and of the optimizer state. The locations are derived from
+// the program, so they are valid for every plan.
 #pragma once
 
 #include <cstdint>
@@ -14,36 +14,36 @@
 namespace stepcast {
 
 inline constexpr std::string_view kWeightItself = "weight";
-/// Weights that this rank's optimizer updates: others may be those of the step before, until they
-/// are gathered.
+/// Weights that this rank's optimizer updates. Other weights may be one step stale until they are
+/// all-gathered.
 inline constexpr std::string_view kUpdated = "updated";
-/// The fp32 numbers that 16-bit weights are rounded from.
+/// The fp32 master weights from which 16-bit weights are rounded.
 inline constexpr std::string_view kMasterCopy = "master";
 
 struct HeldNumbers {
   std::string what;          ///< one of these names, or the optimizer's: "moment1"
-  std::uint32_t tensor = 0;  ///< of Program::weights
+  std::uint32_t tensor = 0;  ///< index into Program::weights
   BufferId buffer = kNone;
-  std::int64_t at = 0;                ///< element of the buffer
+  std::int64_t at = 0;                ///< offset in the buffer, in elements
   std::int64_t first = 0, count = 0;  ///< elements of this rank's shard of the tensor
 };
 
-/// Of one rank.
+/// Returns all weight and optimizer state slices of one rank.
 std::vector<HeldNumbers> held_numbers(const Program& program, const LiveRank& rank);
 
-/// What optimizers of the program keep beside weights, each once, in the order of its kernels.
+/// Returns the distinct names of the program's optimizer states, in kernel order.
 std::vector<std::string> kept_beside_weights(const Program& program);
 
-/// Numbers that sites keep for each weight from one exchange to the next: what they had in common
-/// at the last one, and how fast that moves.
+/// Per-weight state that sites keep between exchanges: their common weights at the last exchange,
+/// and the outer velocity.
 struct KeptBySites {
   std::string name;          ///< in HeldNumbers: "sites.velocity"
-  bool begins_as_weights{};  ///< where nothing is known of them yet; else as zeros
+  bool begins_as_weights{};  ///< initial value: the weights if true, otherwise zeros
   auto operator<=>(const KeptBySites&) const = default;
 };
 std::vector<KeptBySites> kept_by_sites(const Program& program);
 
-/// A buffer whose numbers steps hand on, and that belongs to no weight; kNone: there is none.
+/// Returns a buffer that persists across steps but belongs to no weight, or kNone.
 BufferId kept_by_itself(const Program& program);
 
 }  // namespace stepcast

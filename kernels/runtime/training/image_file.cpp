@@ -14,13 +14,13 @@ namespace {
 
 [[noreturn]] void refuse_image(const std::string& path, const std::string& why) {
   throw Error(ErrorKind::kInput,
-              path + " can't be read as an image: " + why + "; convert it, or take it out");
+              path + " can't be read as an image: " + why + "; convert it, or remove it");
 }
 
 RgbImage black_image(const std::string& path, std::int64_t height, std::int64_t width) {
   if (height < 1 || width < 1 || height * width > 100'000'000)
     refuse_image(path, "it has " + std::to_string(height) + " x " + std::to_string(width) +
-                           " pixels, and 1 to 100 million are read");
+                           " pixels, but only 1 to 100 million are supported");
   return {height, width, std::vector<std::uint8_t>(static_cast<std::size_t>(3 * height * width))};
 }
 

@@ -1,4 +1,4 @@
-// PNG and JPEG files as pixels.
+// Decodes PNG and JPEG files.
 #pragma once
 
 #include <cstdint>
@@ -12,9 +12,9 @@ struct RgbImage {
   std::vector<std::uint8_t> pixels = {};  ///< (height, width, 3), row-major
 };
 
-/// The file's first bytes say which format it has. Throws Error: kIo where it can't be read, kInput
-/// where it is no such image or has more than 100 million pixels, kUnsupported in a build without
-/// the libraries.
+/// Reads an image, detecting the format from its first bytes. Throws Error: kIo if the file cannot
+/// be read, kInput if it is not PNG or JPEG or has more than 100 million pixels, kUnsupported in a
+/// build without the image libraries.
 RgbImage read_image_file(const std::string& path);
 
 }  // namespace stepcast

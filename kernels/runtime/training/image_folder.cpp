@@ -45,7 +45,7 @@ std::vector<LabelledFile> files_by_class(const std::string& folder) {
     if (files.empty() || files.back().label != label)
       throw Error(
           ErrorKind::kInput,
-          entry.string() + " is a class without .png or .jpg files; add some, or take it out");
+          entry.string() + " is a class without .png or .jpg files; add some, or remove it");
     ++label;
   }
   return files;
@@ -97,15 +97,16 @@ void check_files(const std::string& folder, const std::vector<LabelledFile>& fil
   if (const std::int64_t classes = files.back().label + 1;
       settings.classes > 0 && classes > settings.classes)
     throw Error(ErrorKind::kInput,
-                has + " of " + std::to_string(classes) + " classes, and the model knows " +
+                has + " of " + std::to_string(classes) + " classes, but the model has " +
                     std::to_string(settings.classes) + "; raise \"classes\" of its classifier");
   if (settings.shape.features != 1 && settings.shape.features != 3)
-    throw Error(ErrorKind::kUnsupported, has + ", and the model reads " +
-                                             std::to_string(settings.shape.features) +
-                                             " channels; give its \"image\" 1 or 3");
+    throw Error(ErrorKind::kUnsupported,
+                has + ", and the model reads " + std::to_string(settings.shape.features) +
+                    " channels; set the channels of its \"image\" to 1 or 3");
   if (const std::int64_t most = (std::int64_t{1} << 31) / settings.shape.elements();
       std::ssize(files) > most)
-    throw Error(ErrorKind::kUnsupported, has + ", and 2 GiB of samples are kept; take " +
+    throw Error(ErrorKind::kUnsupported, has +
+                                             ", but at most 2 GiB of samples are supported; use " +
                                              std::to_string(most) + " or fewer");
 }
 

@@ -1,5 +1,4 @@
-// A user's images as batches: a folder with one folder for each class, as torchvision's
-// ImageFolder.
+// Image batches from a folder with one subfolder per class, like torchvision's ImageFolder.
 #pragma once
 
 #include <cstdint>
@@ -12,15 +11,15 @@
 
 namespace stepcast {
 
-/// Every image is cut to the model's proportions around its middle, scaled, and kept in memory.
-/// Samples are drawn from them by their number, so all plans see the same ones.
+/// Every image is center-cropped to the model's aspect ratio, resized and kept in memory. The
+/// sample number determines the image, so all plans see the same data.
 class ImageFolder final : public SampleSource {
  public:
   struct Settings {
     Flow shape;                ///< of a sample, with 1 channel or 3
-    std::int64_t classes = 0;  ///< that the model tells apart; 0: it has no classifier
+    std::int64_t classes = 0;  ///< of the model's classifier; 0: it has none
     std::uint64_t seed = 0;
-    bool holds_out = false;  ///< every tenth image is for evaluations alone
+    bool holds_out = false;  ///< reserve every tenth image for evaluation
     std::function<void(std::size_t done, std::size_t total)> progress = {};
   };
   /// Throws as read_image_file() does; Error(kInput) for too few images or too many classes, and
@@ -29,9 +28,9 @@ class ImageFolder final : public SampleSource {
 
   /// Returns the class: folders are numbered in the order of their names.
   std::int32_t token(std::int64_t sequence, std::int64_t position) const override;
-  /// Black is -1, and white 1.
+  /// Returns a pixel value from -1 (black) to 1 (white).
   float number(std::int64_t sample, std::int64_t index) const override;
-  /// Returns a number that differs between folders with other samples.
+  /// Returns a fingerprint of the samples.
   std::uint64_t print() const;
 
  private:

@@ -28,10 +28,10 @@ double stairs(double /*done*/, std::int64_t step, const RateSettings& settings) 
 }
 
 constexpr RateSchedule kTable[] = {
-    {"constant", constant, "stays as it is behind the warm-up"},
-    {"linear", linear, "falls to the lowest along a line"},
-    {"cosine", cosine, "falls to the lowest along half a wave"},
-    {"step", stairs, "is multiplied by a factor every so many steps"},
+    {"constant", constant, "constant after the warmup"},
+    {"linear", linear, "decays linearly to the minimum"},
+    {"cosine", cosine, "decays to the minimum along a half cosine"},
+    {"step", stairs, "is multiplied by a factor every N steps"},
 };
 
 }  // namespace

@@ -1,5 +1,4 @@
-// The learning rate by the number of the step: rows of a table, which `stepcast live
-// --rate-schedule` names.
+// Learning rate schedules, selected with `stepcast live --rate-schedule`.
 #pragma once
 
 #include <cstdint>
@@ -11,18 +10,18 @@ namespace stepcast {
 
 struct RateSettings {
   std::string schedule = "constant";
-  double rate = 1e-3;         ///< the highest
-  std::int64_t warm_up = 0;   ///< steps in which it rises from 0 to that
-  std::int64_t steps = 0;     ///< at which it has come to `lowest`
-  double lowest = 0;          ///< part of `rate`
-  std::int64_t every = 1000;  ///< "step": steps after which it is lowered
-  double factor = 0.1;        ///< by which
+  double rate = 1e-3;         ///< peak learning rate
+  std::int64_t warm_up = 0;   ///< steps of warmup from 0 to `rate`
+  std::int64_t steps = 0;     ///< step at which the rate reaches `lowest`
+  double lowest = 0;          ///< minimum, as a fraction of `rate`
+  std::int64_t every = 1000;  ///< "step" schedule: steps between decays
+  double factor = 0.1;        ///< "step" schedule: decay factor
 };
 
 struct RateSchedule {
   std::string_view name;
-  /// Part of the highest rate. `done` is what lies behind the warm-up, 0 to 1 at `steps`; `step`
-  /// counts from there, too, from 1.
+  /// Returns the fraction of the peak rate. `done` is the progress after the warmup, from 0 to 1 at
+  /// `steps`; `step` also counts from the end of the warmup, starting at 1.
   double (*part)(double done, std::int64_t step, const RateSettings& settings);
   std::string_view description;
 };
@@ -31,7 +30,7 @@ std::span<const RateSchedule> rate_schedules();
 /// Throws Error(kInput) listing the names that exist.
 const RateSchedule& find_rate_schedule(std::string_view name);
 
-/// Of a step, counted from 1.
+/// Returns the learning rate of `step`, counted from 1.
 double learning_rate_at(std::int64_t step, const RateSettings& settings);
 
 }  // namespace stepcast

@@ -73,7 +73,7 @@ std::string methods_table(const MethodCurves& curves) {
   text += printed("%-24s %10s %10s %12s | %12s %12s\n", "", "measured", "measured", "measured",
                   "simulated", "simulated");
   text += printed("%-24s %10s %10s %12s | %12s %12s\n", "method", "last loss",
-                  printed("to %.4g", common).c_str(), "sent a step", "step",
+                  printed("to %.4g", common).c_str(), "sent/step", "step",
                   printed("to %.4g", common).c_str());
   for (const MethodCurve& curve : curves.methods) {
     const std::int64_t steps = steps_to(curve, common);
@@ -86,10 +86,9 @@ std::string methods_table(const MethodCurves& curves) {
                     to_text(curve.step * static_cast<double>(steps)).c_str());
   }
   return text + printed(
-                    "\nLosses are means of %lld steps; all methods come to %.4g. They are those of "
-                    "the small model: "
-                    "the simulation\nsays how long its steps take on the cluster, not how the "
-                    "large one would learn.\n",
+                    "\nLosses are means over %lld steps; all methods reach %.4g. They are the "
+                    "small model's losses: the simulation\npredicts step times on the cluster, not "
+                    "how the large model would converge.\n",
                     static_cast<long long>(
                         std::max<std::int64_t>(1, length_of(curves.methods.front()) / 20)),
                     common);

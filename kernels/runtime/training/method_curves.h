@@ -1,6 +1,6 @@
-// What came of training one small model by several methods: measured losses by step, beside the
-// simulated time of a step on the cluster that is asked about. The two are never mixed up: nothing
-// here says that a method trains the large model better.
+// Results of training one small model with several methods: measured losses per step, and the
+// simulated step time on the target cluster. The two are kept separate: nothing here claims that a
+// method trains the large model better.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +13,8 @@ namespace stepcast {
 
 struct MethodCurve {
   std::string name;
-  std::vector<double> losses;  ///< measured, by step
-  std::vector<double> sent;    ///< bytes that a rank has sent up to each step, a mean over ranks
+  std::vector<double> losses;         ///< measured, by step
+  std::vector<double> sent;           ///< cumulative bytes sent per rank, by step (mean over ranks)
   Seconds step, step_low, step_high;  ///< predicted on the cluster, and its 90 % interval
 };
 
@@ -25,13 +25,14 @@ struct MethodCurves {
   std::vector<MethodCurve> methods;
 };
 
-/// Mean of the twentieth part of all steps up to `step` (from 1): losses of single steps jump
-/// about.
+/// Returns the mean loss over a window of 1/20 of all steps that ends at `step` (from 1), since
+/// single-step losses are noisy.
 double smoothed_loss(const MethodCurve& curve, std::int64_t step);
 
-/// The lowest loss that every method comes to: how long each needs to it can be compared.
+/// Returns the lowest loss that every method reaches, so that their times to reach it are
+/// comparable.
 double common_loss(const MethodCurves& curves);
-/// The first step at which a curve is there; 0: never.
+/// Returns the first step at which the curve reaches `loss`, or 0 if it never does.
 std::int64_t steps_to(const MethodCurve& curve, double loss);
 
 std::string methods_table(const MethodCurves& curves);

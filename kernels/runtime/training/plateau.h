@@ -8,18 +8,17 @@
 namespace stepcast {
 
 struct PlateauSettings {
-  std::int64_t patience =
-      0;                ///< evaluations without a better loss, and then it is lowered; 0: never
-  double factor = 0.5;  ///< by which
+  std::int64_t patience = 0;  ///< evaluations without improvement before a decay; 0: never
+  double factor = 0.5;        ///< decay factor
 };
 
-/// What is known of the evaluations so far.
+/// The state accumulated over the evaluations so far.
 struct Plateau {
   double best = std::numeric_limits<double>::infinity();
-  std::int64_t waited = 0;  ///< evaluations since then
-  double factor = 1;        ///< of the learning rate
+  std::int64_t waited = 0;  ///< evaluations since the last improvement or decay
+  double factor = 1;        ///< current multiplier of the learning rate
 
-  /// True where the rate is lowered.
+  /// Records an evaluation loss. Returns true if the learning rate is lowered.
   bool add(double loss, const PlateauSettings& settings);
 };
 

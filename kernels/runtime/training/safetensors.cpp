@@ -19,7 +19,8 @@ constexpr const char* kMetadataKey = "__metadata__";
 constexpr std::uint64_t kLengthBytes = 8;
 
 [[noreturn]] void refuse(const std::string& path, const std::string& message) {
-  throw Error(ErrorKind::kInput, {{.file = path, .message = "is no safetensors file: " + message}});
+  throw Error(ErrorKind::kInput,
+              {{.file = path, .message = "is not a safetensors file: " + message}});
 }
 
 std::string header_of(const RegularFile& file, const std::string& path) {
@@ -74,7 +75,7 @@ Read read_tensor(const std::string& name, const JsonValue& value, std::uint64_t 
     wrong(": data_offsets " + std::to_string(first) + " to " + std::to_string(last) +
           " are not those of its shape");
   if (static_cast<std::uint64_t>(last) > size - data)
-    wrong(": its data end behind the file, which may have been cut off");
+    wrong(": its data extend past the end of the file, which may be truncated");
   read.tensor.begin = data + static_cast<std::uint64_t>(first);
   read.end = data + static_cast<std::uint64_t>(last);
   return read;
@@ -139,7 +140,7 @@ Safetensors::Safetensors(const std::string& path) : file_(path) {
     if (first != end) refuse(path, "data of its tensors overlap or leave gaps");
     end = last;
   }
-  if (end != file_.size()) refuse(path, "there are bytes behind its last tensor");
+  if (end != file_.size()) refuse(path, "there are extra bytes after its last tensor");
 }
 
 void Safetensors::read(const StoredTensor& tensor, std::int64_t first,

@@ -29,20 +29,20 @@ struct StoredTensor {
 
 using Metadata = std::map<std::string, std::string>;
 
-/// All that stands before the data of such tensors, which follow in this order. `begin` is not
-/// read.
+/// Returns the bytes that precede the data of `tensors`, which follow in this order. Ignores
+/// `begin`.
 std::string safetensors_header(const std::vector<StoredTensor>& tensors, const Metadata& metadata);
 
 /// A file of fp32 tensors, open for reading.
 class Safetensors {
  public:
-  /// Throws Error(kIo) when it can't be read, Error(kInput) with the place when it is no such file,
-  /// Error(kUnsupported) for elements other than F32.
+  /// Opens the file. Throws Error(kIo) if it cannot be read, Error(kInput) with the location if it
+  /// is not a safetensors file, and Error(kUnsupported) for dtypes other than F32.
   explicit Safetensors(const std::string& path);
 
   const Metadata& metadata() const { return metadata_; }
   const std::map<std::string, StoredTensor>& tensors() const { return tensors_; }
-  /// Elements of a tensor from `first` on.
+  /// Reads elements of a tensor, starting at `first`.
   void read(const StoredTensor& tensor, std::int64_t first, std::span<float> values) const;
 
  private:

@@ -154,7 +154,7 @@ std::int64_t number_in(const Safetensors& file, const std::string& path, const c
     throw Error(ErrorKind::kInput,
                 {{.file = path,
                   .path = std::string("__metadata__.") + key,
-                  .message = ": missing, or no whole number; stepcast live --save writes it"}});
+                  .message = ": missing, or not an integer; stepcast live --save writes it"}});
   return number;
 }
 
@@ -173,13 +173,13 @@ ModelLayout layout_of(const Scenario& scenario, const Job& job) {
   for (const Program& program : job.programs) {
     if (const BufferId other = kept_by_itself(program); other != kNone)
       throw Error(ErrorKind::kUnsupported,
-                  scenario.file + ": steps hand on " + program.buffers[other].name +
-                      ", which is part of no weight: a saved model has no place for it");
+                  scenario.file + ": steps carry over " + program.buffers[other].name +
+                      ", which belongs to no weight, so a checkpoint cannot store it");
     for (const std::string& name : kept_beside_weights(program))
       if (std::ranges::find(kept, name) == kept.end())
-        throw Error(ErrorKind::kUnsupported,
-                    scenario.file + ": the plan keeps \"" + name +
-                        "\" beside weights, which another plan could not go on with");
+        throw Error(ErrorKind::kUnsupported, scenario.file + ": the plan keeps \"" + name +
+                                                 "\" in addition to the weights, so another plan "
+                                                 "could not resume from the checkpoint");
   }
   std::erase(kept, kMasterCopy);
   kept.insert(kept.begin(), std::string(kWeightItself));

@@ -1,12 +1,11 @@
-// One complete model in a file, whatever plan trained it: every weight tensor whole, as a rank
-// alone would have it, and what the optimizer keeps beside it. Any other plan goes on from there.
+// Plan-independent checkpoints: one file holds every weight tensor unsharded, as on a single rank,
+// and its optimizer state. Any plan can resume from it.
 //
-//   layer3.attention.qkv.weight                       rows (or elements) are the model's own: what
-//   optimizer.moment1.layer3.attention.qkv.weight     pads a vocabulary is left out
-//   sites.velocity.layer3.attention.qkv.weight        where sites meet every so many steps
+//   layer3.attention.qkv.weight                       rows (or elements) are the model's own;
+//   optimizer.moment1.layer3.attention.qkv.weight     vocabulary padding is omitted
+//   sites.velocity.layer3.attention.qkv.weight        if sites synchronize periodically
 //
-// The metadata say how far the training was: "steps", "sequences", "seed", and the "model" and
-// "optimizer" that it had.
+// The metadata records the progress ("steps", "sequences", "seed") and the "model" and "optimizer".
 #pragma once
 
 #include <cstdint>
@@ -20,38 +19,40 @@
 
 namespace stepcast {
 
-/// What the file of a model holds, in its order.
+/// The tensors of a checkpoint, in file order.
 struct ModelLayout {
   struct Entry {
     std::string weight;  ///< name in WeightTensor
-    std::string what;    ///< as HeldNumbers; kWeightItself also stands for its fp32 copy
+    std::string what;    ///< as in HeldNumbers; kWeightItself also covers the fp32 master copy
     StoredTensor stored;
-    /// What it is where a file lacks it: a training may begin to meet other sites rarely.
+    /// The default if the file lacks the tensor: a resumed run may newly enable periodic
+    /// synchronization between sites.
     enum class Otherwise : std::uint8_t { kMissing, kWeights, kZeros } otherwise{};
   };
   std::vector<Entry> entries;
 };
 
-/// Throws Error(kUnsupported) where ranks of the job keep more than that: a run that goes on
-/// without it would be another one.
+/// Returns the checkpoint layout. Throws Error(kUnsupported) if ranks keep additional state, since
+/// resuming without it would change the results.
 ModelLayout layout_of(const Scenario& scenario, const Job& job);
 
 struct SavedProgress {
   Executor::Position position;
   std::uint64_t seed = 1;  ///< of the data
 };
-/// Throws Error(kInput) where the file has not all of the layout, with everything that is missing.
+/// Returns the saved progress. Throws Error(kInput), listing everything that is missing, if the
+/// file does not cover the layout.
 SavedProgress check_saved(const Safetensors& file, const std::string& path,
                           const ModelLayout& layout, const Scenario& scenario);
 
-/// Fills weights and optimizer state of one rank, and goes to that position. Every rank reads what
-/// it needs, by itself.
+/// Loads one rank's weights and optimizer state, and moves to the saved position. Every rank reads
+/// its shards independently.
 void load_model(const Safetensors& file, const ModelLayout& layout, const SavedProgress& progress,
                 const RankAtWork& work);
 
-/// Of all ranks together; rank 0 writes. Where replicas differ, as between exchanges that are rare,
-/// their mean is saved. Returns why the file could not be written, on rank 0; empty: it is there. A
-/// run that ends meanwhile leaves the file as it was.
+/// Saves a checkpoint. All ranks call it together, and rank 0 writes. If replicas differ, as
+/// between periodic exchanges, their mean is saved. On rank 0, returns the write error, or an empty
+/// string on success. If the run is interrupted, the existing file is left unchanged.
 std::string save_model(const std::string& path, const ModelLayout& layout, const Metadata& metadata,
                        const RankAtWork& work);
 

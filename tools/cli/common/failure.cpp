@@ -15,8 +15,9 @@ Failure failure_of(const std::exception_ptr& thrown) {
   } catch (const OutputIsInput& error) {
     return {.text = error.what(), .kind = ErrorKind::kUsage};
   } catch (const std::bad_alloc&) {
-    return {.text = "stepcast: this job needs more memory than this machine gives",
-            .kind = ErrorKind::kUnsupported};
+    return {
+        .text = "stepcast: out of memory: this job needs more memory than this machine provides",
+        .kind = ErrorKind::kUnsupported};
   } catch (const std::exception& error) {
     return {.text = std::string("stepcast: internal error, please report it with the input: ") +
                     error.what(),

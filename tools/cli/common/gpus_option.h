@@ -13,7 +13,7 @@ inline std::int64_t gpus_of_option(std::int64_t gpus, const Topology& topology) 
   throw Error(ErrorKind::kInfeasible, "--gpus " + std::to_string(gpus) + ": topology \"" +
                                           topology.name + "\" has " + counted(there, "GPU") + " (" +
                                           counted(topology.num_nodes, "node") +
-                                          "); take fewer, or raise its num_nodes");
+                                          "); use fewer, or raise its num_nodes");
 }
 
 }  // namespace stepcast::cli

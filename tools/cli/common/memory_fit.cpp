@@ -18,9 +18,9 @@ std::string way_out(const Plan& plan) {
 }  // namespace
 
 Job fitting_job(const Scenario& scenario, Activity& activity, bool ignore_memory) {
-  activity.now("writing the programs");
+  activity.now("building the programs");
   Job job = build_timed_programs(scenario);
-  activity.now("walking through memory");
+  activity.now("computing peak memory");
   if (!ignore_memory) require_fit(scenario, predict_memory(scenario, job));
   return job;
 }
@@ -33,10 +33,10 @@ void require_fit(const Scenario& scenario, const Report& report) {
           ErrorKind::kInfeasible,
           {{.file = scenario.file,
             .path = "plan.offload",
-            .message = "does not fit on the host: a rank of " + stage.name + " keeps " +
+            .message = "does not fit on the host: a rank of " + stage.name + " stores " +
                        to_text(stage.on_host) + " there, and has " + to_text(stage.host_capacity) +
-                       " of the node's host_memory; try a larger shard group, or leave " +
-                       "offload out; --ignore-memory predicts anyway"}});
+                       " of the node's host_memory; try a larger shard group, or remove " +
+                       "offload; --ignore-memory predicts anyway"}});
   const StageMemory& fullest = report.memory[report.fullest_stage];
   throw Error(
       ErrorKind::kInfeasible,
@@ -45,7 +45,7 @@ void require_fit(const Scenario& scenario, const Report& report) {
         .message = "does not fit in memory: " + fullest.name + " needs " +
                    to_text(fullest.reserved) + " of " + to_text(report.memory_capacity) +
                    " (peak at " + fullest.peak.cause + "); try " + way_out(scenario.plan) +
-                   "; `stepcast memory` shows the parts, --ignore-memory predicts anyway"}});
+                   "; `stepcast memory` shows the breakdown, --ignore-memory predicts anyway"}});
 }
 
 }  // namespace stepcast::cli

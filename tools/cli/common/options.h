@@ -1,5 +1,5 @@
-// What a command takes, as data. Commands declare it; the parser, the help, the man page and the
-// completion of shells read it.
+// Declarative description of a command's arguments. The parser, the help, the man page and shell
+// completion are derived from it.
 #pragma once
 
 #include <cstddef>
@@ -13,7 +13,7 @@
 
 namespace stepcast::cli {
 
-/// The variable that gets the value. Its type says what is accepted; a bool is a flag.
+/// The variable that receives the value. Its type determines what is accepted; a bool is a flag.
 using Target = std::variant<bool*, std::string*, int*, std::int64_t*, std::uint64_t*, double*,
                             std::optional<double>*, std::vector<std::string>*>;
 
@@ -26,21 +26,21 @@ class Option {
 
   Option& required() { return is_required = true, *this; }
   Option& one_of(std::vector<std::string> values) { return choices = std::move(values), *this; }
-  /// For whole numbers.
+  /// Restricts an integer option to a range.
   Option& between(std::int64_t least, std::int64_t most) {
     return whole_range.emplace(least, most), *this;
   }
-  /// For all others; "nan" is refused.
+  /// Restricts a floating-point option to a range; "nan" is rejected.
   Option& number_in(double least, double most) { return number_range.emplace(least, most), *this; }
-  /// One value holds several, with `separator` between them.
+  /// Splits the value into a list at `separator`.
   Option& separated_by(char separator) { return delimiter = separator, *this; }
-  /// May be a name that `stepcast list CATEGORY` shows, or a file.
+  /// Accepts a name that `stepcast list CATEGORY` shows, or a file.
   Option& named_in(std::string listed) { return category = std::move(listed), *this; }
-  /// Of a list: given several times, it has the values of all.
+  /// Allows a list option to be repeated; the values accumulate.
   Option& may_repeat() { return repeats = true, *this; }
-  /// May stand without a value, which then is `value`.
+  /// Allows the option without a value, which then means `value`.
   Option& bare_means(std::string value) { return bare_value = std::move(value), *this; }
-  /// The help gives the default. Without this, the text of the help does where it is of use.
+  /// Shows the default in the help. Otherwise the help text states it where useful.
   Option& with_default_shown() { return shows_default = true, *this; }
   /// Marks a string as the name of an output file, or "-". Before the command runs, the file is
   /// checked to be writable, and it must differ from the command's inputs and other outputs.
@@ -51,12 +51,13 @@ class Option {
   Option& excludes(const Option& other) { return excluded.push_back(&other), *this; }
 
   bool is_flag() const { return std::holds_alternative<bool*>(target); }
-  /// "-o" and "--output", or the name of what has a place.
+  /// Returns the option's names, such as "-o" and "--output", or the name of a positional argument.
   std::vector<std::string> words() const;
-  /// Its value stands alone, at its place among others of this kind.
+  /// Returns whether this is a positional argument.
   bool has_place() const { return names.find('-') != 0 && names.find('!') != 0; }
 
-  const std::string names;  ///< "-o,--output"; "!--no-fold" clears its bool; "scenario" has a place
+  /// Such as "-o,--output"; "!--no-fold" clears its bool; "scenario" is positional.
+  const std::string names;
   const Target target;
   const std::string help;
   bool is_required = false, shows_default = false, repeats = false;
@@ -81,7 +82,7 @@ class Options {
     return options_.emplace_back(std::move(names), Target(&value), std::move(help));
   }
 
-  /// Words that no option takes are no mistake; nothing reads them.
+  /// Silently ignores arguments that match no option.
   void ignore_others() { ignores_others_ = true; }
   bool ignores_others() const { return ignores_others_; }
 

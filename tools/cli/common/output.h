@@ -1,11 +1,11 @@
-// Where print() writes.
+// Redirection of print().
 #pragma once
 
 #include <string>
 
 namespace stepcast::cli {
 
-/// While one lives, what commands print is kept in it. One at a time.
+/// Captures everything that commands print during its lifetime. Only one may exist at a time.
 class PrintedText {
  public:
   PrintedText();

@@ -23,7 +23,7 @@ CLI::Validator number_in(double least, double most) {
             char* end = nullptr;
             const double value = std::strtod(text.c_str(), &end);
             if (end != text.c_str() && *end == '\0' && value >= least && value <= most) return {};
-            return "\"" + text + "\" is no number from " + range;
+            return "\"" + text + "\" is not a number from " + range;
           },
           "in [" + printed("%g - %g", least, most) + "]"};
 }

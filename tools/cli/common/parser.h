@@ -1,4 +1,4 @@
-// The words of a command line, held against what the commands declare.
+// Parses a command line against the options that the commands declare.
 #pragma once
 
 #include <deque>
@@ -15,18 +15,18 @@ struct Command {
   std::function<int()> run;  ///< returns the exit code
 };
 
-/// What the program is, around its commands.
+/// Program-level text for the help and the man page.
 struct About {
   const char *description, *version, *footer;
 };
 
 struct Parsed {
-  Command* command = nullptr;  ///< null: `text` is all that is to be said
-  std::string text;            ///< help or version, or what is wrong with the words
+  Command* command = nullptr;  ///< null: only print `text`
+  std::string text;            ///< help, version or usage error
   bool wrong = false;
 };
 
-/// Fills the variables of the command that the words name.
+/// Parses the arguments into the variables of the command that they name.
 Parsed parse(const About& about, std::deque<Command>& commands, int argc, char** argv);
 
 }  // namespace stepcast::cli

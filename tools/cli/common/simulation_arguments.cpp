@@ -5,13 +5,12 @@ namespace stepcast::cli {
 void SimulationArguments::declare(Options& options) {
   options
       .add("--fidelity", fidelity,
-           "fluid: a collective is one activity; message: every chunk is a flow (small jobs)")
+           "fluid: each collective is one activity; message: each chunk is a flow (for small jobs)")
       .one_of({"fluid", "message"});
   options
       .add("--no-fold", folding,
-           "simulate ranks apart that would be alike: without a value or with none all of "
-           "them, with dp only data-parallel replicas; full folds whatever is alike, as "
-           "without this option")
+           "simulate equivalent ranks separately: none (or no value) unfolds all ranks, dp unfolds "
+           "only data-parallel replicas, full folds all equivalent ranks (the default)")
       .bare_means("none")
       .one_of({"none", "dp", "full"});
 }

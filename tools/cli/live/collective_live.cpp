@@ -118,7 +118,7 @@ int run_live_sweep(const LiveSweep& sweep, const std::string& op,
   if (!sweep.profile.empty()) {
     if (json)
       throw Error(ErrorKind::kUsage,
-                  "stepcast: --write-profile writes its JSON to the file; leave --json out");
+                  "stepcast: --write-profile writes its JSON to the file; remove --json");
     print(write_live_network_profile(sweep, {sizes.begin(), sizes.end()}, sweep.profile));
     return 0;
   }

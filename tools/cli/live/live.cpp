@@ -66,7 +66,7 @@ void check_cores(const Job& job) {
     throw Error(ErrorKind::kUnsupported,
                 std::to_string(job.ranks.size()) + " ranks on the " + std::to_string(cores) +
                     " cores of this machine would mostly wait for each other; at most " +
-                    std::to_string(kMostSharing * cores) + " are run");
+                    std::to_string(kMostSharing * cores) + " are supported");
 }
 
 /// When each op of the last step ran, from the step's begin.
@@ -134,7 +134,7 @@ void raise_failures(const LiveRun& run) {
     if (rank.measured != rank.predicted)
       throw Error(ErrorKind::kLiveRank,
                   rank.name + " had " + std::to_string(rank.measured.value()) +
-                      " bytes alive at its peak, and the memory walk says " +
+                      " bytes allocated at its peak, but the predicted peak is " +
                       std::to_string(rank.predicted.value()) + "; please report this scenario");
 }
 
@@ -240,8 +240,8 @@ void check_devices(const Scenario& scenario) {
   if (!scenario.further_devices.empty())
     throw Error(ErrorKind::kUnsupported,
                 scenario.file +
-                    ": the plan uses nodes of several devices, "
-                    "and live ranks are all alike; take nodes of one device");
+                    ": the plan uses nodes with different devices, but live ranks must be "
+                    "identical; use nodes with one kind of device");
 }
 
 /// An hour of training is not to end at a folder that is not there. (Under mpirun the folder may be
@@ -325,50 +325,54 @@ void add_live(Options& options, std::function<int()>& run) {
       .named_in("scenarios")
       .required();
   const Option& steps =
-      options.add("--steps", arguments->steps, "steps to train (20)").between(1, 1'000'000);
+      options.add("--steps", arguments->steps, "number of training steps (default: 20)")
+          .between(1, 1'000'000);
   arguments->seed_option =
       &options
            .add("--seed", arguments->seed,
-                "of weights and data (1; with --resume that of the saved training)")
+                "random seed for weights and data (default: 1; with --resume, the checkpoint's)")
            .number_in(0, 9007199254740992.0);
   options
       .add("--learning-rate", arguments->learning_rate,
-           "instead of the optimizer's own (stepcast list optimizers)")
+           "override the optimizer's default learning rate (stepcast list optimizers)")
       .number_in(0, 1e30);
-  const Option& text =
-      options.add("--text", arguments->text, "train on the bytes of a file, not on a made-up task");
+  const Option& text = options.add("--text", arguments->text,
+                                   "train on the bytes of a file instead of synthetic data");
   options
       .add("--images", arguments->images,
-           "train on a folder that has a folder of PNG or JPEG files for each class")
+           "train on a folder with one subfolder of PNG or JPEG files per class")
       .excludes(text);
   options
-      .add("--device", arguments->device,
-           "cpu: cores; cuda: GPUs; auto: what the scenario's topology has (auto)")
+      .add(
+          "--device", arguments->device,
+          "cpu: CPU cores; cuda: GPUs; auto: the device of the scenario's topology (default: auto)")
       .one_of({"cpu", "cuda", "auto"});
-  options.add("--reference", arguments->reference, "plain loops instead of fast kernels");
+  options.add("--reference", arguments->reference,
+              "use the plain reference kernels instead of the optimized ones");
   options.add("--through-host", arguments->through_host,
-              "GPUs communicate by memory of the host, as those that share one do, not by NCCL");
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+              "communicate through host memory instead of NCCL, as ranks that share a GPU do");
+  options.add("--json", arguments->json, "print JSON instead of the table");
   options.add("--trace", arguments->trace,
               "write a Chrome trace of the last step (.json or .json.gz) for Perfetto; with "
-              "--compare the predicted step beside a measured one");
-  options.add("--report", arguments->page,
-              "write a web page with pictures, one file that needs no network");
+              "--compare, the predicted step next to a measured one");
+  options.add("--report", arguments->page, "write a self-contained HTML report with charts");
   const Option& tensorboard =
       options.add("--tensorboard", arguments->tensorboard,
-                  "write losses, times, waits and bytes sent as curves into a folder of the run");
+                  "write losses, times, waits and bytes sent to this TensorBoard run folder");
   options.add("--loss-csv", arguments->loss_csv, "write step,loss to a file");
   options
       .add("--stand-still", arguments->stand_still_s,
-           "seconds after which a rank that does nothing has failed (10)")
+           "timeout in seconds after which a stalled rank counts as failed (default: 10)")
       .number_in(2, 1e6);
   options.add("--local", arguments->local,
-              "ranks on this machine, though mpirun started this process");
-  Option& compare = options.add(
-      "--compare", arguments->compare,
-      "time kernels and steps in turn, predict the steps from the kernels, and print both");
+              "run all ranks on this machine, even if mpirun started this process");
+  Option& compare = options.add("--compare", arguments->compare,
+                                "alternate between timing kernels and steps, predict the step time "
+                                "from the kernels, and print both");
   compare.excludes(steps).excludes(tensorboard);  // it has rounds
-  options.add("--rounds", arguments->rounds, "with --compare: of kernels and 4 steps (8)")
+  options
+      .add("--rounds", arguments->rounds,
+           "with --compare: number of rounds, each timing the kernels and 4 steps (default: 8)")
       .between(2, 10'000)
       .needs(compare);
   add_course_options(options, arguments->course, compare);

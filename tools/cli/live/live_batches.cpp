@@ -15,9 +15,9 @@ std::unique_ptr<BatchSource> live_batches(const std::string& text, bool holds_ou
   if (counts_samples(scenario.model)) {
     const Composition& composition = composition_of(scenario.model);
     if (!text.empty())
-      throw Error(ErrorKind::kUnsupported, "--text is for models that read words, and " +
+      throw Error(ErrorKind::kUnsupported, "--text is for models that read text, but " +
                                                scenario.model.name + " reads " +
-                                               composition.samples + "; leave it out");
+                                               composition.samples + "; remove the option");
     constexpr std::int64_t kPatterns = 10;  // of stripes, where the model has no classes
     return std::make_unique<StripesTask>(composition.sample.height, composition.sample.width,
                                          composition.classes > 0 ? composition.classes : kPatterns,
@@ -25,9 +25,10 @@ std::unique_ptr<BatchSource> live_batches(const std::string& text, bool holds_ou
   }
   if (text.empty()) return std::make_unique<CountingTask>(scenario.model.vocab_size, seed);
   if (scenario.model.vocab_size < 256)
-    throw Error(ErrorKind::kUnsupported,
-                "--text needs a model.vocab_size of 256 or more, a word for every byte; it is " +
-                    std::to_string(scenario.model.vocab_size));
+    throw Error(
+        ErrorKind::kUnsupported,
+        "--text needs a model.vocab_size of 256 or more, one token ID per byte value; it is " +
+            std::to_string(scenario.model.vocab_size));
   return std::make_unique<TextTask>(read_text_file(text, kMostTextBytes), scenario.training.seq_len,
                                     seed, text, holds_out);
 }
@@ -38,7 +39,7 @@ std::unique_ptr<BatchSource> live_images(const std::string& folder, bool holds_o
   if (counted_in(model) != "images")
     throw Error(ErrorKind::kUnsupported, "--images is for models that read images, and " +
                                              model.name + " reads " + counted_in(model) +
-                                             "; leave it out");
+                                             "; remove the option");
   Progress progress("images");
   const ImageFolder::Settings settings{
       .shape = composition_of(model).sample,

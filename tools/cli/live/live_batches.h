@@ -1,4 +1,4 @@
-// What ranks of a live run learn from: a text, images, or a made-up task.
+// Training data of a live run: a text file, images or a synthetic task.
 #pragma once
 
 #include <cstddef>
@@ -11,16 +11,17 @@
 
 namespace stepcast::cli {
 
-/// A text has no more.
+/// Maximum size of a text file.
 inline constexpr std::size_t kMostTextBytes = std::size_t{1} << 30;
 
-/// `text`: a file, or empty for the task. `holds_out`: its last tenth is for evaluations. Throws
-/// Error(kUnsupported) where the model has fewer words than there are bytes.
+/// Returns batches from the file `text`, or from the synthetic task if it is empty. `holds_out`
+/// reserves the last tenth for evaluation. Throws Error(kUnsupported) if the vocabulary has fewer
+/// than 256 entries.
 std::unique_ptr<BatchSource> live_batches(const std::string& text, bool holds_out,
                                           const Scenario& scenario, std::uint64_t seed);
 
-/// Reads a folder of classes of images, and says how far it is. Throws as ImageFolder does, and
-/// Error(kUnsupported) where the model reads no images.
+/// Reads a folder with one subfolder of images per class, and reports progress. Throws as
+/// ImageFolder does, and Error(kUnsupported) if the model does not take images.
 std::unique_ptr<BatchSource> live_images(const std::string& folder, bool holds_out,
                                          const Scenario& scenario, std::uint64_t seed);
 

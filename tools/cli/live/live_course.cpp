@@ -16,17 +16,16 @@ std::vector<std::string> schedule_names() {
 }
 
 void add_model_files(Options& options, CourseArguments& arguments, const Option& compare) {
-  Option& save =
-      options.add("--save", arguments.save,
-                  "write the whole model with the optimizer's state behind the last step "
-                  "(safetensors), whatever the plan");
+  Option& save = options.add("--save", arguments.save,
+                             "after the last step, save a checkpoint of the unsharded model and "
+                             "optimizer state (safetensors), for any plan");
   save.excludes(compare);
-  options.add("--save-every", arguments.save_every, "with --save: also every so many steps")
+  options.add("--save-every", arguments.save_every, "with --save: also save every N steps")
       .between(1, kMostSteps)
       .needs(save);
   options
       .add("--resume", arguments.resume,
-           "go on with a model that --save wrote, under this plan or any other")
+           "resume from a checkpoint written by --save, with the same or a different plan")
       .excludes(compare);
 }
 
@@ -34,41 +33,48 @@ void add_rates(Options& options, CourseArguments& arguments, const Option& compa
   RateSettings& rate = arguments.rate;
   options
       .add("--rate-schedule", rate.schedule,
-           "of the learning rate: constant, linear, cosine, or step by step (constant)")
+           "learning rate schedule: constant, linear, cosine or step (default: constant)")
       .one_of(schedule_names())
       .excludes(compare);
-  options.add("--warm-up", rate.warm_up, "steps in which the learning rate rises from 0 (0)")
+  options
+      .add("--warm-up", rate.warm_up,
+           "warmup steps, in which the learning rate rises from 0 (default: 0)")
       .between(0, kMostSteps)
       .excludes(compare);
   options
       .add("--schedule-steps", rate.steps,
-           "the step at which the rate is at its lowest (the last one of the run)")
+           "step at which the learning rate reaches its minimum (default: the last step)")
       .between(1, kMostSteps)
       .excludes(compare);
-  options.add("--lowest-rate", rate.lowest, "as a part of the learning rate (0)")
+  options
+      .add("--lowest-rate", rate.lowest,
+           "minimum learning rate, as a fraction of the learning rate (default: 0)")
       .number_in(0, 1)
       .excludes(compare);
-  options.add("--lower-every", rate.every, "steps, of the schedule \"step\" (1000)")
+  options
+      .add("--lower-every", rate.every,
+           "steps between decays of the \"step\" schedule (default: 1000)")
       .between(1, kMostSteps)
       .excludes(compare);
   options
       .add("--lower-by", rate.factor,
-           "what the rate is multiplied by, of --lower-every and --patience (0.1)")
+           "learning rate decay factor for --lower-every and --patience (default: 0.1)")
       .number_in(0, 1)
       .excludes(compare);
 }
 
 void add_evaluations(Options& options, CourseArguments& arguments, const Option& compare) {
-  Option& every = options.add("--evaluate-every", arguments.evaluate_every,
-                              "steps after which the loss on held-out data is measured; of --text "
-                              "the last tenth is held out");
+  Option& every = options.add(
+      "--evaluate-every", arguments.evaluate_every,
+      "measure the loss on held-out data every N steps; with --text, the last tenth is held out");
   every.between(1, kMostSteps).excludes(compare);
-  options.add("--evaluation-steps", arguments.evaluation_steps, "batches of an evaluation (1)")
+  options
+      .add("--evaluation-steps", arguments.evaluation_steps, "batches per evaluation (default: 1)")
       .between(1, 10'000)
       .needs(every);
   options
       .add("--patience", arguments.patience,
-           "evaluations without a lower loss after which the learning rate is lowered")
+           "lower the learning rate after this many evaluations without improvement")
       .between(1, kMostSteps)
       .needs(every);
 }

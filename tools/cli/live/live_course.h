@@ -1,4 +1,4 @@
-// stepcast live: where a training begins, how fast it learns, when it is evaluated and saved.
+// Options of `stepcast live` for resuming, the learning rate schedule, evaluation and checkpoints.
 #pragma once
 
 #include <cstdint>
@@ -17,15 +17,15 @@ struct CourseArguments {
   std::int64_t evaluate_every = 0, evaluation_steps = 1, patience = 0;
 };
 
-/// `compare`, of the same options, has nothing of all that.
+/// Adds these options. They cannot be combined with `compare`, which is in the same `options`.
 void add_course_options(Options& options, CourseArguments& arguments, const Option& compare);
 
-/// Of a run that does `steps` steps. `seed` is that of the data: unless it was `given`, a resumed
-/// training keeps its own. Throws as Safetensors and check_saved() do.
+/// Returns the configuration of a run of `steps` steps. `seed` is the data seed: a resumed run sets
+/// it to the checkpoint's unless it was `given`. Throws as Safetensors and check_saved() do.
 TrainingCourse course_of(const CourseArguments& arguments, const Scenario& scenario, const Job& job,
                          std::int64_t steps, std::uint64_t& seed, bool given);
 
-/// What ranks must have in common.
+/// Returns the settings on which all ranks must agree, as text.
 std::string course_text(const TrainingCourse& course);
 
 }  // namespace stepcast::cli

@@ -60,14 +60,15 @@ void check_room(const std::string& gpu, const std::vector<int>& ranks, const Gpu
   }
   if (needed <= room.free) return;
   const bool more = ranks.size() > 1 && further_context > Bytes{0};
-  throw Error(
-      ErrorKind::kInfeasible,
-      gpu + " has " + to_text(room.free) + " of its " + to_text(room.total) + " free, and " +
-          count_of(ranks.size()) + (ranks.size() == 1 ? " needs " : " on it need ") +
-          to_text(needed) + ": " + largest +
-          (libraries > Bytes{0} ? "; libraries take up to " + to_text(libraries) : "") +
-          (more ? "; a further process takes " + to_text(further_context) : "") +
-          "; recompute, use a smaller model or micro_batch_size, or end what else is on it");
+  throw Error(ErrorKind::kInfeasible,
+              gpu + " has " + to_text(room.free) + " of its " + to_text(room.total) +
+                  " free, and " + count_of(ranks.size()) +
+                  (ranks.size() == 1 ? " needs " : " on it need ") + to_text(needed) + ": " +
+                  largest +
+                  (libraries > Bytes{0} ? "; libraries take up to " + to_text(libraries) : "") +
+                  (more ? "; each additional process takes " + to_text(further_context) : "") +
+                  "; use recompute, a smaller model or micro_batch_size, or stop other processes "
+                  "on the GPU");
 }
 
 void check_memory(const GpuRooms& rooms, const std::vector<GpusInSight>& sights,
@@ -95,16 +96,16 @@ void check_placement(const std::vector<GpusInSight>& sights, const GpuPlacement&
     const GpusInSight& sight = sights[static_cast<std::size_t>(rank)];
     const std::string gpu = text_of(sight, placement.number(rank));
     if (!has_chip_of(sight.gpus[static_cast<std::size_t>(placement.number(rank))].name, device))
-      throw Error(ErrorKind::kUnsupported,
-                  scenario.file + ": the topology is of " + device.name + ", and rank " +
-                      std::to_string(rank) + " would compute on " + gpu +
-                      "; name a topology of such GPUs, or take other nodes");
+      throw Error(ErrorKind::kUnsupported, scenario.file + ": the topology uses " + device.name +
+                                               ", and rank " + std::to_string(rank) +
+                                               " would compute on " + gpu +
+                                               "; use a topology with these GPUs, or other nodes");
     if (const std::size_t there = placement.together(rank).size(); there > most)
       throw Error(ErrorKind::kInfeasible,
                   count_of(there) + " would share " + gpu + ", and a " + device.name +
                       " of the topology is for " + count_of(most) +
-                      ": start fewer ranks on each node (mpirun --map-by ppr:N:node), or take a "
-                      "topology that says ranks_per_gpu, as h200-shared-2");
+                      ": start fewer ranks on each node (mpirun --map-by ppr:N:node), or use a "
+                      "topology that sets ranks_per_gpu, such as h200-shared-2");
   }
 }
 
@@ -137,8 +138,9 @@ void check_host_room(const Job& job) {
 ChosenDevice on_cores(LiveRanks& ranks, const DeviceChoice& choice, const Scenario& scenario,
                       const Job& job) {
   if (choice.through_host)
-    throw Error(ErrorKind::kUsage,
-                "--through-host is of GPUs, and these ranks compute on cores; leave it out");
+    throw Error(
+        ErrorKind::kUsage,
+        "--through-host applies only to GPUs, but these ranks run on CPU cores; remove the option");
   const std::size_t cores = ranks.on_this_machine() ? usable_cores().size() : 0;
   if (ranks.on_this_machine()) check_host_room(job);
   if (!choice.reference) cpu::check_products();
@@ -169,14 +171,14 @@ ChosenDevice choose_device(const DeviceChoice& choice, LiveRanks& ranks, const S
                     (choice.device == "auto" && !choice.reference && has_gpus(scenario));
   if (!gpus) return on_cores(ranks, choice, scenario, job);
   if (choice.reference)
-    throw Error(ErrorKind::kUsage, "--reference is plain loops on cores; leave --device cuda out");
+    throw Error(ErrorKind::kUsage, "--reference runs only on CPU cores; remove --device cuda");
   try {
     return on_gpus(ranks, choice, scenario, job, library);
   } catch (const Error& error) {
     if (choice.device == "cuda" || error.kind() != ErrorKind::kUnsupported) throw;
-    throw Error(error.kind(), scenario.file + ": the topology is of " +
+    throw Error(error.kind(), scenario.file + ": the topology uses " +
                                   scenario.topology.device.name + ", and " + error.what() +
-                                  " (--device cpu trains it on cores)");
+                                  " (--device cpu trains it on CPU cores)");
   }
 }
 

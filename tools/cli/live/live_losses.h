@@ -1,5 +1,5 @@
-// The losses of a live run as a table, "step,loss": complete at the end, and as they come until
-// then.
+// Writes the losses of a live run as CSV ("step,loss"): incrementally during the run, and in full
+// at the end.
 #pragma once
 
 #include <cstddef>
@@ -11,15 +11,16 @@
 
 namespace stepcast::cli {
 
-/// Whoever kills a run finds the losses that it had. What can't be written is no matter here: the
-/// end of the run says it.
+/// Appends losses as they arrive, so that they survive if the run is killed. Write errors are
+/// ignored here and reported at the end of the run.
 class LossFile {
  public:
   explicit LossFile(std::string file) : file_(std::move(file)) {}
 
-  /// Of the run's first step, before update().
+  /// Sets the number of the run's first step. Call it before update().
   void begin_at(std::int64_t step) { first_step_ = step; }
-  /// `losses` are all so far; fewer than before are those of a run that begins anew.
+  /// Writes the new entries of `losses`, which holds all losses so far. A shorter list than before
+  /// means that the run has restarted.
   void update(const std::vector<double>& losses);
 
  private:
@@ -29,7 +30,7 @@ class LossFile {
   std::size_t written_ = 0;
 };
 
-/// Writes all of them at once or not at all; of an incomplete run the last line says that.
+/// Writes all losses atomically. The last line marks an incomplete run.
 void write_losses(const std::vector<double>& losses, std::int64_t first_step, bool complete,
                   const std::string& file);
 

@@ -105,17 +105,19 @@ int methods_command(const MethodsArguments& arguments) {
 
 void add_methods(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<MethodsArguments>();
-  options.add("file", arguments->file, "what is trained, what is asked, and the methods")
+  options
+      .add("file", arguments->file,
+           "a file that names the scenario to train, the scenario to predict, and the methods")
       .required();
-  options.add("--steps", arguments->steps, "steps that each method trains (100)")
+  options.add("--steps", arguments->steps, "training steps per method (default: 100)")
       .between(1, 1'000'000);
-  options.add("--seed", arguments->seed, "of weights and data (1)")
+  options.add("--seed", arguments->seed, "random seed for weights and data (default: 1)")
       .number_in(0, 9007199254740992.0);
-  options.add("--device", arguments->device, "as of stepcast live (auto)")
+  options.add("--device", arguments->device, "as in stepcast live (default: auto)")
       .one_of({"cpu", "cuda", "auto"});
-  options.add("--json", arguments->json, "one JSON document instead of the table");
+  options.add("--json", arguments->json, "print JSON instead of the table");
   options.add("--csv", arguments->csv, "write every step of every method to a file").writes_file();
-  options.add("--svg", arguments->svg, "draw losses over steps, bytes and predicted seconds")
+  options.add("--svg", arguments->svg, "plot the loss against steps, bytes sent and predicted time")
       .writes_file();
   run = [arguments] { return methods_command(*arguments); };
 }

@@ -1,4 +1,4 @@
-// stepcast tune --live: trials that train.
+// stepcast tune --live: hyperparameter search with real training runs.
 #pragma once
 
 #include <string>

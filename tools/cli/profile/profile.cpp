@@ -136,8 +136,8 @@ void raise_if_broken(const ProfileArguments& arguments, const ProfileRun& run) {
   const std::string kept = arguments.output.empty()
                                ? ""
                                : "; " + std::to_string(run.timed.size()) +
-                                     " times taken before are in " + arguments.output +
-                                     ", and a rerun goes on from there";
+                                     " earlier timings are saved in " + arguments.output +
+                                     ", and a rerun resumes from there";
   throw Error(ErrorKind::kLiveRank, run.broken + kept);
 }
 
@@ -175,7 +175,7 @@ int measure(const ProfileArguments& arguments) {
   fitted.profile.provenance.emplace_back("date", today());
   if (const std::string kept = earlier ? merge_profiles(*earlier, fitted.profile) : "";
       !kept.empty())
-    std::fprintf(stderr, "kept of the earlier profile, since no kernels tell better: %s\n",
+    std::fprintf(stderr, "kept from the earlier profile, since no new timings improve on it: %s\n",
                  kept.c_str());
   print(arguments.json ? profile_json(device, run, fitted) : profile_table(device, run, fitted));
   if (!arguments.output.empty())
@@ -205,10 +205,10 @@ std::vector<MeasuredKernel> read_anchors(const std::string& file) {
 void require_of_a_kind(const Device& from, const Device& to) {
   if ((from.generation == "cpu") == (to.generation == "cpu")) return;
   const auto kind = [](const Device& device) {
-    return device.name + (device.generation == "cpu" ? " is a core" : " is a GPU");
+    return device.name + (device.generation == "cpu" ? " is a CPU core" : " is a GPU");
   };
   throw Error(ErrorKind::kUnsupported,
-              "kernels are not carried over between cores and GPUs: " + kind(from) + ", and " +
+              "profiles cannot be transferred between CPUs and GPUs: " + kind(from) + ", and " +
                   kind(to) + "; name a profile and a device of one kind");
 }
 
@@ -235,24 +235,25 @@ int profile_command(const ProfileArguments& arguments) {
 
 /// Declares --overlap and what belongs to it.
 Option& add_overlap(Options& options, ProfileArguments& arguments, const Option& from) {
-  Option& overlap = options
-                        .add("--overlap", arguments.overlap,
-                             "time what transfers take from kernels beside them, on a GPU")
-                        .excludes(from);
+  Option& overlap =
+      options
+          .add("--overlap", arguments.overlap,
+               "measure how much overlapped communication slows down kernels on a GPU")
+          .excludes(from);
   options
       .add("--stack", arguments.overlapping.stack,
-           "the stack whose slowdowns are set in the output of --overlap")
+           "the stack that receives the slowdowns measured by --overlap")
       .named_in("stacks")
       .needs(overlap);
   options
       .add("--p2p-channels", arguments.overlapping.channels.message,
-           "SMs that a send or a receive holds: one for each of NCCL's channels to a peer")
+           "SMs used by a send or receive: one per NCCL channel to a peer")
       .between(1, 64)
       .with_default_shown()
       .needs(overlap);
   options
       .add("--channels", arguments.overlapping.channels.collective,
-           "SMs that a collective holds: one for each of NCCL's channels")
+           "SMs used by a collective: one per NCCL channel")
       .between(1, 64)
       .with_default_shown()
       .needs(overlap);
@@ -265,7 +266,7 @@ void require_gpu_for_its_options(const ProfileArguments& arguments,
   if (arguments.on != "cpu") return;
   for (const Option* option : of_gpus)
     if (option->given)
-      throw Error(ErrorKind::kUsage, option->names + " is of GPUs; leave --device cpu out");
+      throw Error(ErrorKind::kUsage, option->names + " applies only to GPUs; remove --device cpu");
 }
 
 }  // namespace
@@ -274,76 +275,82 @@ void add_profile(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<ProfileArguments>();
   const Option& output = options
                              .add("-o,--output", arguments->output,
-                                  "device profile to write; one that is there is completed")
+                                  "device profile to write; an existing profile is extended")
                              .writes_file();
   Option& from = options
                      .add("--transfer-from", arguments->transfer_from,
-                          "carry this profile over to another device, unmeasured")
+                          "transfer this profile to another device without measuring")
                      .named_in("device_profiles");
-  const Option& to = options.add("--to", arguments->transfer_to, "the device of the transfer")
+  const Option& to = options.add("--to", arguments->transfer_to, "target device of --transfer-from")
                          .named_in("devices")
                          .needs(from);
   from.needs(to).needs(output);
   const Option& anchors = options
                               .add("--anchors", arguments->anchors,
-                                   "kernels timed on the target: a JSON list as a profile's points")
+                                   "kernel timings from the target device: a JSON list in the "
+                                   "format of a profile's points")
                               .needs(from);
   options
       .add("--anchors-condition", arguments->anchors_condition,
-           "how they were timed: sustained, as in training, or burst, in short runs")
+           "how the anchors were timed: sustained (as in training) or burst (short runs)")
       .one_of({"sustained", "burst"})
       .with_default_shown()
       .needs(anchors);
   // What is said of a measurement would be ignored in a transfer.
   options
       .add("--device", arguments->on,
-           "cpu: a core; cuda: a GPU; auto: what --for runs on, else a GPU where there is one")
+           "cpu: one CPU core; cuda: a GPU; auto: the device of the --for scenario, otherwise a "
+           "GPU if there is one")
       .one_of({"cpu", "cuda", "auto"})
       .with_default_shown()
       .excludes(from);
-  const Option& gpu =
-      options.add("--gpu", arguments->gpu.number, "number of the GPU, as CUDA counts them")
-          .between(0, 1023)
+  const Option& gpu = options.add("--gpu", arguments->gpu.number, "CUDA device index of the GPU")
+                          .between(0, 1023)
+                          .excludes(from);
+  const Option& as =
+      options
+          .add("--as", arguments->gpu.as,
+               "the GPU's device (datasheet), if the driver's name does not identify it")
           .excludes(from);
-  const Option& as = options
-                         .add("--as", arguments->gpu.as,
-                              "the device that the GPU is, when the driver's name does not say it")
-                         .excludes(from);
   const Option& overlap = add_overlap(options, *arguments, from).excludes(as);
   const Option& scenario =
       options
           .add("--for", arguments->scenario,
-               "time just the kernels of this scenario (else a grid of shapes)")
+               "time only the kernels of this scenario (default: a grid of shapes)")
           .named_in("scenarios")
           .excludes(from)
           .excludes(overlap);
   const Option& quick =
       options
           .add("--quick", arguments->gpu.quick,
-               "a smaller grid of every kind of kernel: minutes on a GPU, not an hour")
+               "use a smaller grid for every kind of kernel: minutes on a GPU instead of an hour")
           .excludes(from)
           .excludes(overlap)
           .excludes(scenario);
-  options.add("--again", arguments->again, "measure anew what the output file has already")
+  options.add("--again", arguments->again, "remeasure kernels that are already in the output file")
       .excludes(from)
       .excludes(overlap);
-  options.add("--rounds", arguments->rounds, "samples of each kernel are spread over so many")
+  options
+      .add("--rounds", arguments->rounds,
+           "number of rounds over which each kernel's samples are spread")
       .between(2, 1000)
       .with_default_shown()
       .excludes(from);
   options
       .add("--budget", arguments->budget,
-           "seconds after which no round begins; 0: none (60; a GPU's grid: 3600)")
+           "time limit in seconds after which no new round starts; 0: no limit (default: 60; 3600 "
+           "for a GPU grid)")
       .number_in(0, 1e6)
       .excludes(from);
   options
       .add("--points-within", arguments->points_within,
-           "keep the points whose two halves of rounds agree so closely")
+           "keep only points whose timings in the two halves of the rounds agree within this "
+           "tolerance")
       .number_in(0, 1)
       .with_default_shown()
       .excludes(from)
       .excludes(overlap);
-  options.add("--json", arguments->json, "one JSON document instead of the table").excludes(from);
+  options.add("--json", arguments->json, "print JSON instead of the table").excludes(from);
   run = [arguments, &gpu, &as, &overlap, &quick] {
     require_gpu_for_its_options(*arguments, {&gpu, &as, &overlap, &quick});
     return profile_command(*arguments);

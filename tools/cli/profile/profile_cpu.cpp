@@ -58,8 +58,8 @@ std::unique_ptr<ProfileTarget> cpu_target(const std::optional<Scenario>& scenari
   if (device.generation != "cpu")
     throw Error(ErrorKind::kUnsupported,
                 scenario->file + ": runs on " + device.name +
-                    ", not on CPU cores; leave --device cpu out, choose a scenario on CPU ranks "
-                    "(scenarios/live-*.json), or carry a profile over with --transfer-from");
+                    ", not on CPU cores; remove --device cpu, choose a scenario on CPU ranks "
+                    "(scenarios/live-*.json), or transfer a profile with --transfer-from");
   return std::make_unique<CpuTarget>(device, cases_of(build_programs(*scenario)));
 }
 

@@ -43,7 +43,7 @@ class GpuTarget final : public ProfileTarget {
   }
   std::vector<std::string> notes() const override {
     std::vector<std::string> notes = notes_;
-    for (const std::string& line : gpu_->unknown()) notes.push_back("not watched: " + line);
+    for (const std::string& line : gpu_->unknown()) notes.push_back("not monitored: " + line);
     return notes;
   }
 
@@ -79,7 +79,7 @@ void require_device(const Scenario& scenario, const Device& here, const GpuFacts
   throw Error(ErrorKind::kUnsupported,
               scenario.file + ": runs on " + wanted.name + ", and this GPU (" + gpu.name + ") is " +
                   here.name +
-                  "; choose a scenario on that, or carry its profile over with --transfer-from");
+                  "; choose a scenario for this GPU, or transfer its profile with --transfer-from");
 }
 
 }  // namespace
@@ -107,7 +107,7 @@ std::unique_ptr<ProfileTarget> gpu_target(const std::optional<Scenario>& scenari
   if (scenario && scenario->topology.device.generation == "cpu")
     throw Error(ErrorKind::kUnsupported, scenario->file + ": runs on " +
                                              scenario->topology.device.name +
-                                             ", not on a GPU; leave --device cuda out");
+                                             ", not on a GPU; remove --device cuda");
   auto gpu = std::make_unique<OpenedGpu>(load_profiler_module(), choice.number);
   Device device = device_of(gpu->device().facts(), choice, library);
   if (scenario) require_device(*scenario, device, gpu->device().facts());

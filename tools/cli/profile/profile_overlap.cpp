@@ -32,13 +32,14 @@ std::string rate_text(const RateBeside& beside) {
 
 std::string table(const OverlapRun& run, const GpuFacts& gpu) {
   char line[160];
-  std::snprintf(line, sizeof line,
-                "%s, %d SMs; rates of kernels beside transfers, of those alone\n", gpu.name.c_str(),
-                gpu.num_sms);
+  std::snprintf(
+      line, sizeof line,
+      "%s, %d SMs; kernel throughput overlapped with transfers, relative to running alone\n",
+      gpu.name.c_str(), gpu.num_sms);
   std::string text = line;
-  text += "product       " + to_text(run.product) + "\n";
+  text += "GEMM          " + to_text(run.product) + "\n";
   text += "memory-bound  " + to_text(run.memory_bound) + "\n\n";
-  text += "beside                   product  memory-bound     it moves\n";
+  text += "overlapped with             GEMM  memory-bound    bandwidth\n";
   for (const OverlapFigure& figure : run.figures) {
     std::snprintf(line, sizeof line, "%-22s%s    %s  %6.0f GB/s\n",
                   to_text(figure.neighbour).c_str(), rate_text(figure.product).c_str(),
@@ -51,8 +52,8 @@ std::string table(const OverlapRun& run, const GpuFacts& gpu) {
 std::string slowdowns(const StackProfile& stack, const TransferChannels& channels) {
   char line[200];
   std::snprintf(line, sizeof line,
-                "\nof a collective with %d channels: collective_sms %.1f, collective_memory_share "
-                "%.3f\nof a message with %d channels: p2p_sms %.1f\n",
+                "\ncollective with %d channels: collective_sms %.1f, collective_memory_share "
+                "%.3f\nmessage with %d channels: p2p_sms %.1f\n",
                 channels.collective, stack.collective_sms, stack.collective_memory_share,
                 channels.message, stack.p2p_sms);
   return line;
@@ -115,8 +116,8 @@ int measure_overlap_command(const OverlapArguments& arguments, const GpuChoice& 
                             const OverlapOutput& output, const TimingOptions& options) {
   if (!output.output.empty() && arguments.stack.empty())
     throw Error(ErrorKind::kUsage,
-                "--overlap -o FILE writes a stack: name the one whose slowdowns are to be set with "
-                "--stack");
+                "--overlap -o FILE writes a stack: use --stack to name the stack that receives the "
+                "slowdowns");
   const Library library = find_library();
   StackProfile stack;
   if (!arguments.stack.empty())

@@ -41,7 +41,7 @@ template <typename Found>
 const Found& repeatable(const std::vector<Found>& found) {
   for (const Found& one : found)
     if (one.status == CUDNN_STATUS_SUCCESS && one.determinism == CUDNN_DETERMINISTIC) return one;
-  throw Error(ErrorKind::kUnsupported, "cuDNN has no repeatable kernel for this convolution");
+  throw Error(ErrorKind::kUnsupported, "cuDNN has no deterministic kernel for this convolution");
 }
 
 constexpr int kAsked = 8;  ///< kernels that cuDNN is asked to name

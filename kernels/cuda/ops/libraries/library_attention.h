@@ -1,6 +1,6 @@
-// The border to cuDNN's attention, whose forward pass uses what ours can't: products of four warps
-// and the copy engine of Hopper and its successors. In the emulation
-// (tests/emulation/library_attention_plain.cpp) there is none.
+// Interface to cuDNN's attention, whose forward pass uses features that stepcast's kernel cannot:
+// four-warp matrix instructions and the copy engine of Hopper and later GPUs. It is unavailable in
+// the emulation (tests/emulation/library_attention_plain.cpp).
 #pragma once
 
 #include <memory>
@@ -10,7 +10,7 @@
 
 namespace stepcast::cuda {
 
-/// Its choice of a kernel is kept per shape and layout, and so is that it has none.
+/// Caches cuDNN's kernel choice, or the lack of a kernel, per shape and layout.
 class LibraryAttention {
  public:
   explicit LibraryAttention(DeviceContext& context);
@@ -18,8 +18,9 @@ class LibraryAttention {
   LibraryAttention(const LibraryAttention&) = delete;
   LibraryAttention& operator=(const LibraryAttention&) = delete;
 
-  /// As attention_forward(); T is Bf16 or Fp16, and all views lie at multiples of 16 bytes. False,
-  /// and nothing is issued, where cuDNN has no kernel for it, or none that is faster than ours.
+  /// Computes the same result as attention_forward(). T is Bf16 or Fp16, and all views are 16-byte
+  /// aligned. Returns false and launches nothing if cuDNN has no kernel for the shape, or none that
+  /// is faster than stepcast's.
   template <typename T>
   bool forward(const AttentionShape& shape, const AttentionOperands<T>& operands);
 

@@ -33,7 +33,7 @@ std::uint32_t alignment_of(const void* pointer, std::int64_t offset, LtType type
 }
 
 [[noreturn]] void unsupported(const std::string& why) {
-  throw Error(ErrorKind::kUnsupported, "a matrix product on the GPU: " + why);
+  throw Error(ErrorKind::kUnsupported, "GEMM on the GPU: " + why);
 }
 
 void check_types(const Product& p) {
@@ -42,27 +42,28 @@ void check_types(const Product& p) {
                     (p.dtype == Dtype::kFp8 && p.result != Dtype::kFp8);
   if (!fits)
     unsupported("of " + std::string(name_of(p.dtype)) + " into " + std::string(name_of(p.result)) +
-                "; the result is fp32 or of the operands' type");
+                "; the result must be fp32 or have the operands' type");
 }
 
 void check_epilogue(const Product& p) {
   if (p.epilogue == Epilogue::kNone) return;
   if (p.shape.outer * p.shape.inner != 1 || p.shape.beta != 0 || p.shape.alpha != 1)
-    unsupported("a bias or GELU of a batch, or of a product that is added or scaled");
+    unsupported(
+        "a bias or GELU epilogue is not supported for a batched, accumulated or scaled GEMM");
 }
 
 /// What cuBLASLt asks of 8-bit operands [cuBLAS documentation, cublasLtMatmul(), FP8 kernels].
 void check_fp8(const Product& p, const LtArguments& arguments) {
   if (p.dtype != Dtype::kFp8) return;
   if (p.shape.transpose_a || !p.shape.transpose_b)
-    unsupported("fp8 operands lie as (m, k) and (n, k) only");
+    unsupported("fp8 operands must have the layouts (m, k) and (n, k)");
   if (p.fp8_a == Fp8::kE5m2 && p.fp8_b == Fp8::kE5m2)
-    unsupported("one of two fp8 operands is e4m3");
+    unsupported("at least one of the two fp8 operands must be e4m3");
   if (p.shape.m % 16 != 0 || p.shape.n % 16 != 0 || p.shape.k % 16 != 0)
     unsupported("m = " + std::to_string(p.shape.m) + ", n = " + std::to_string(p.shape.n) +
                 ", k = " + std::to_string(p.shape.k) + " of fp8 must be multiples of 16");
   for (const std::uint32_t alignment : arguments.alignment)
-    if (alignment < 16) unsupported("fp8 operands begin at multiples of 16 bytes");
+    if (alignment < 16) unsupported("fp8 operands must be aligned to 16 bytes");
 }
 
 /// Matrices (o, i) of the batch that one call can reach: `count` of them, `step` inner ones apart.

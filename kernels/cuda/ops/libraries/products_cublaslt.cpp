@@ -154,7 +154,7 @@ Plan::Plan(cublasLtHandle_t handle, const LtArguments& arguments, const LtPointe
                                      preference.get(), 1, &best, &found);
   if (status != CUBLAS_STATUS_NOT_SUPPORTED) check(status);
   if (found == 0)
-    throw Error(ErrorKind::kUnsupported, "cuBLASLt has no kernel on this GPU for a product of " +
+    throw Error(ErrorKind::kUnsupported, "cuBLASLt has no kernel on this GPU for a GEMM of " +
                                              std::to_string(arguments.c.columns) + " x " +
                                              std::to_string(arguments.c.rows) + " results with " +
                                              std::to_string(size_of(arguments.a.type)) +

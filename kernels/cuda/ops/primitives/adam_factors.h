@@ -1,4 +1,4 @@
-// What kernels of Adam and its kin compute with on a GPU, besides the element at hand.
+// Per-step constants shared by the GPU kernels of Adam and related optimizers.
 #pragma once
 
 #include <cuda_runtime.h>
@@ -10,7 +10,7 @@
 
 namespace stepcast::cuda {
 
-/// Of Adam, computed once on the host.
+/// Adam's constants for one step, computed once on the host.
 struct AdamFactors {
   float learning_rate, beta1, beta2, epsilon, decay, weight_decay, gradient_scale;
   float correction1, correction2;  ///< 1 / (1 - beta^step)
@@ -31,7 +31,7 @@ struct AdamFactors {
                               (1 - std::pow(static_cast<double>(beta), static_cast<double>(step))));
   }
 
-  /// Updates the moments of an element; its corrected m / (sqrt(v) + epsilon).
+  /// Updates the moments of an element and returns its bias-corrected m / (sqrt(v) + epsilon).
   __device__ float direction(float gradient, float& moment1, float& moment2) const {
     moment1 = beta1 * moment1 + (1 - beta1) * gradient;
     moment2 = beta2 * moment2 + (1 - beta2) * gradient * gradient;

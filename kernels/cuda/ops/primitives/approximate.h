@@ -1,6 +1,6 @@
-// Powers and quotients as a GPU's special function units compute them: one instruction each, where
-// the exact functions take eight to twenty. Errors are a few units of the last place of fp32, far
-// below what a 16-bit result shows; results below the smallest normal number are 0.
+// Approximate exp2 and reciprocal on the GPU's special function units: one instruction each,
+// whereas the exact functions take eight to twenty. Errors are a few fp32 ULPs, far below 16-bit
+// precision. Subnormal results are flushed to 0.
 #pragma once
 
 #include <cmath>
@@ -16,13 +16,13 @@ inline constexpr float kLog2E = 1.4426950409f;
 inline float exp2_approximate(float x) { return std::exp2(x); }
 inline float reciprocal_approximate(float x) { return 1 / x; }
 #else
-/// 2^x within 2 units [PTX ISA, ex2.approx.ftz.f32]; 0 for -infinity.
+/// Returns 2^x within 2 ULPs [PTX ISA, ex2.approx.ftz.f32]; 0 for -infinity.
 __device__ __forceinline__ float exp2_approximate(float x) {
   float result;
   asm("ex2.approx.ftz.f32 %0, %1;" : "=f"(result) : "f"(x));
   return result;
 }
-/// 1 / x within 1 unit [PTX ISA, rcp.approx.ftz.f32]; 0 for infinity.
+/// Returns 1 / x within 1 ULP [PTX ISA, rcp.approx.ftz.f32]; 0 for infinity.
 __device__ __forceinline__ float reciprocal_approximate(float x) {
   float result;
   asm("rcp.approx.ftz.f32 %0, %1;" : "=f"(result) : "f"(x));

@@ -1,4 +1,5 @@
-// Elements in global memory as fp32 in registers, 16 bytes at a time where they lie so.
+// Vectorized loads and stores between global memory and fp32 registers, 16 bytes at a time where
+// alignment allows.
 #pragma once
 
 #include <cstring>
@@ -48,7 +49,7 @@ __device__ __forceinline__ float to_float(Fp16 x) {
   asm("cvt.f32.f16 %0, %1;" : "=f"(result) : "h"(x.bits));
   return result;
 }
-/// To nearest, ties to even.
+/// Rounds to nearest, ties to even.
 template <typename T>
 __device__ __forceinline__ T from_float(float x) {
   if constexpr (sizeof(T) == sizeof(float)) {
@@ -62,7 +63,7 @@ __device__ __forceinline__ T from_float(float x) {
     return result;
   }
 }
-/// Two numbers rounded to a 16-bit T; `low` is the element at the lower address.
+/// Rounds two floats to a 16-bit T and packs them; `low` is the element at the lower address.
 template <typename T>
 __device__ __forceinline__ std::uint32_t pair_of(float low, float high) {
   std::uint32_t word;
@@ -72,7 +73,7 @@ __device__ __forceinline__ std::uint32_t pair_of(float low, float high) {
     asm("cvt.rn.f16x2.f32 %0, %1, %2;" : "=r"(word) : "f"(high), "f"(low));
   return word;
 }
-/// The other way round: an instruction for each number.
+/// Unpacks two 16-bit values, with one instruction each. The inverse of pair_of().
 template <typename T>
 __device__ __forceinline__ void split_pair(std::uint32_t word, float& low, float& high) {
   if constexpr (std::is_same_v<T, Bf16>) {
@@ -85,8 +86,8 @@ __device__ __forceinline__ void split_pair(std::uint32_t word, float& low, float
   }
 }
 
-// One transaction of 4, 8 or 16 bytes of global memory. Left to itself, the compiler makes several
-// of some.
+// Loads 4, 8 or 16 bytes of global memory in one transaction. Without inline PTX, the compiler
+// splits some of these loads.
 template <int N>
 __device__ __forceinline__ void read_line(const void* from, std::uint32_t* words) {
   static_assert(N == 1 || N == 2 || N == 4);
@@ -120,7 +121,8 @@ __device__ __forceinline__ void write_line(void* to, const std::uint32_t* words)
 }
 #endif
 
-/// N elements as they lie in global memory: up to 16 bytes in one transaction, 32 in two.
+/// A vector of N elements in their memory format: up to 16 bytes move in one transaction, 32 in
+/// two.
 template <typename T, int N>
 struct Pack {
   static constexpr int kWords = N * sizeof(T) / 4, kLine = kWords < 4 ? kWords : 4;
@@ -179,7 +181,7 @@ __device__ __forceinline__ void save(T* to, const float (&values)[N]) {
   pack.write(to);
 }
 
-/// Elements of a pack of 16 bytes: of the narrowest of the types.
+/// Number of elements of the narrowest of the types that fit in 16 bytes.
 template <typename... T>
 inline constexpr int kWidest = ((sizeof(T) == 2) || ...) ? 8 : 4;
 

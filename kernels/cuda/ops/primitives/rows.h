@@ -1,4 +1,5 @@
-// Kernels of a block per row: how many threads it has, and its packs.
+// Helpers for kernels with one thread block per row: block sizes, and loops over a row's vectors
+// (packs).
 #pragma once
 
 #include "kernels/cuda/ops/primitives/pack.h"
@@ -8,7 +9,8 @@ namespace stepcast::cuda {
 
 inline constexpr int kMostRowThreads = 512;
 
-/// Whole warps, one pack per thread where a row is short.
+/// Returns the block size for a row: a multiple of the warp size, with one pack per thread if the
+/// row is short.
 inline dim3 row_threads(std::int64_t cols, int width) {
   const std::int64_t packs = (cols + width - 1) / width;
   const std::int64_t whole = (packs + kWarp - 1) / kWarp * kWarp;
@@ -17,8 +19,8 @@ inline dim3 row_threads(std::int64_t cols, int width) {
                                                               : kMostRowThreads));
 }
 
-/// visit(col) for the packs of a row that are this thread's. All but the first visit to memory of a
-/// row find it in the first cache: the rows of the blocks on a multiprocessor fit there.
+/// Calls visit(col) for this thread's packs of a row. Every pass over a row after the first hits
+/// L1, because the rows of all blocks on an SM fit there.
 template <int N, typename Visit>
 __device__ __forceinline__ void for_packs(std::int64_t cols, Visit visit) {
   for (std::int64_t col = static_cast<std::int64_t>(threadIdx.x) * N; col < cols;
@@ -26,8 +28,8 @@ __device__ __forceinline__ void for_packs(std::int64_t cols, Visit visit) {
     visit(col);
 }
 
-/// Elements of a pack at column col from `end` on become `hidden`. Of all packs but one in a row,
-/// nothing is asked by element.
+/// Sets the elements from column `end` on to `hidden` in the pack at column `col`. Packs that end
+/// before `end` need no per-element test.
 template <int N, typename Column>
 __device__ __forceinline__ void hide_from(Column end, Column col, float hidden,
                                           float (&values)[N]) {
@@ -37,21 +39,22 @@ __device__ __forceinline__ void hide_from(Column end, Column col, float hidden,
     if (col + i >= end) values[i] = hidden;
 }
 
-/// Threads of a block whose threads hold so many packs of a row each, or 0 where the row is longer.
+/// Returns the block size at which each thread holds `held` packs of a row, or 0 if the row is too
+/// long.
 inline unsigned holding_threads(std::int64_t cols, int width, int held) {
   const std::int64_t packs = (cols + width - 1) / width;
   const std::int64_t threads = ((packs + held - 1) / held + kWarp - 1) / kWarp * kWarp;
   return threads <= kMostRowThreads ? static_cast<unsigned>(threads) : 0;
 }
 
-/// visit(i, col) for the packs of a row that are this thread's, i = 0, 1, ... kHeld is how many it
-/// holds in registers at the most; 0: none, and i is always 0.
+/// Calls visit(i, col) for this thread's packs of a row, i = 0, 1, ... kHeld is the maximum number
+/// of packs kept in registers; if it is 0, i is always 0.
 template <int N, int kHeld, typename Visit>
 __device__ __forceinline__ void for_held(std::int64_t cols, Visit visit) {
   if constexpr (kHeld == 0) {
     for_packs<N>(cols, [&](std::int64_t col) { visit(0, col); });
   } else {
-    // Rows that are held are short.
+    // Rows kept in registers are short, so int suffices.
     const int count = static_cast<int>(cols), own = static_cast<int>(threadIdx.x) * N,
               step = static_cast<int>(blockDim.x) * N;
 #pragma unroll
@@ -60,7 +63,7 @@ __device__ __forceinline__ void for_held(std::int64_t cols, Visit visit) {
   }
 }
 
-/// A thread's packs of a row: all are asked for at once, so that their ways overlap.
+/// A thread's packs of a row. All loads are issued at once so that their latencies overlap.
 template <int N, int kHeld, typename T>
 class Row {
  public:
@@ -68,7 +71,7 @@ class Row {
     if constexpr (kHeld > 0)
       for_held<N, kHeld>(cols, [&](int i, int col) { packs_[i].read(row + col); });
   }
-  /// Pack i, at column col.
+  /// Reads pack i, which is at column col.
   __device__ __forceinline__ void get(int i, std::int64_t col, float (&values)[N]) const {
     if constexpr (kHeld > 0)
       packs_[i].get(values);
