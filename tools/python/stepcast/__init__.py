@@ -1,4 +1,4 @@
-"""What a step of distributed training takes on a cluster.
+"""Predicts the time, memory and cost of a distributed training step on a cluster.
 
     import stepcast
 
@@ -8,12 +8,12 @@
     best = stepcast.search("llama3-70b-256xh100", gpus=[128, 256]).best
     stepcast.predict("llama3-70b-256xh100", num_gpus=best.num_gpus, plan=best.plan)
 
-A scenario is a shipped name, a file or a dict. Further keywords change its keys: objects are merged
-(plan={"micro_batch_size": 2} keeps the rest of the plan), None takes a key away, and a plan that search()
-found takes the place of the scenario's. Answers are the
-documents of `stepcast ... --json`, whose keys scenarios/README.md explains, also by attribute.
+A scenario is a shipped name, a file or a dict. Keyword arguments override its keys: objects are merged
+(plan={"micro_batch_size": 2} keeps the rest of the plan), None removes a key, and a plan returned by
+search() replaces the scenario's. Results are the JSON documents of `stepcast ... --json`, described in
+the manual; their keys are also attributes.
 
-The stepcast program does the work, in a process that goes on for the next question. It is found in
+The stepcast program does the work, in a process that is reused across queries. It is found in
 $STEPCAST_PROGRAM, else in this package where a wheel bundled it, else on the PATH.
 """
 
@@ -34,7 +34,7 @@ _shared: Worker | None = None
 
 
 def _worker() -> Worker:
-    """The process that answers the functions of this module; one that died is replaced."""
+    """Returns the worker shared by this module's functions, restarting it if it has died."""
     global _shared
     with _lock:
         if _shared is None or not _shared.alive:
@@ -44,7 +44,7 @@ def _worker() -> Worker:
 
 
 def predict(scenario: Scenario, *, tokens: float | None = None, ignore_memory: bool = False, **changes: Any) -> Step:
-    """Time, memory, money and energy of a step; with `tokens` also of the whole run."""
+    """Predicts the time, memory, cost and energy of a step; with `tokens`, also of the entire run."""
     return _worker().predict(scenario, tokens=tokens, ignore_memory=ignore_memory, **changes)
 
 
@@ -60,12 +60,12 @@ def search(
     tokens: float | None = None,
     **changes: Any,
 ) -> Plans:
-    """The best plan for the scenario's model and cluster, and all that can't be told from it."""
+    """Finds the best plan for the scenario's model and cluster, and all plans tied with it."""
     return _worker().search(
         scenario, gpus=gpus, goal=goal, free=free, fix=fix, within=within, top=top, tokens=tokens, **changes
     )
 
 
 def explain(scenario: Scenario, **changes: Any) -> Answer:
-    """How the step moves with each rate of the cluster: what it is bound by."""
+    """Finds bottlenecks: returns the sensitivity of the step time to each hardware rate."""
     return _worker().explain(scenario, **changes)

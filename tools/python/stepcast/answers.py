@@ -1,4 +1,4 @@
-"""Documents that stepcast answers with: dicts whose keys are attributes too, and tables in notebooks."""
+"""Result types: dicts whose keys are also attributes, displayed as tables in notebooks."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Answer(dict[str, Any]):
 
 
 class Plan(Answer):
-    """A whole plan: as a change of a scenario it takes the place of the scenario's, and is not merged with it."""
+    """A complete plan. As an override, it replaces the scenario's plan instead of being merged with it."""
 
 
 def _table(rows: Iterable[Sequence[str]], header: Sequence[str] = ()) -> str:
@@ -34,7 +34,7 @@ def _gib(size: float) -> str:
 
 
 class Step(Answer):
-    """What `stepcast predict` says of a step."""
+    """The result of `stepcast predict`."""
 
     def _speed(self) -> tuple[str, str]:
         if "tokens_per_s" in self:
@@ -59,7 +59,7 @@ def _plan_text(plan: dict[str, Any]) -> str:
 
 
 class Plans(Answer):
-    """What `stepcast search` found: plans in their order, the best one first."""
+    """The result of `stepcast search`: ranked plans, best first."""
 
     def __init__(self, document: dict[str, Any]) -> None:
         super().__init__(document)
@@ -68,17 +68,17 @@ class Plans(Answer):
 
     @property
     def best(self) -> Answer:
-        """The first plan: its `plan` can stand in a scenario as it is."""
+        """The best plan. Its `plan` can be used in a scenario unchanged."""
         found: Answer = self["plans"][0]
         return found
 
     @property
     def tied(self) -> list[Answer]:
-        """The best plan and those that can't be told from it."""
+        """The best plan and those tied with it within the prediction's uncertainty."""
         return [plan for plan in self["plans"] if plan.get("tied")]
 
     def to_pandas(self) -> Any:
-        """A DataFrame with a row for each plan and its fields in columns of their own. Needs pandas."""
+        """Returns a DataFrame with one row per plan and one column per field. Needs pandas."""
         import pandas
 
         return pandas.DataFrame([{**plan, **plan["plan"], "plan": _plan_text(plan["plan"])} for plan in self["plans"]])
@@ -94,4 +94,4 @@ class Plans(Answer):
             )
             for plan in self["plans"]
         ]
-        return _table(rows, header=("step time", "to the best", "can't be told from it", "GPUs", "plan"))
+        return _table(rows, header=("step time", "vs. best", "tied with best", "GPUs", "plan"))

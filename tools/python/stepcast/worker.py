@@ -1,4 +1,4 @@
-"""A stepcast process that answers one question after the other."""
+"""A persistent stepcast process that runs one query at a time."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ Kind = TypeVar("Kind", bound=Answer)
 
 
 class StepcastError(Exception):
-    """What the command line would have said, with its exit code: 2 usage, 3 bad input, 4 infeasible plan,
-    5 input or output, 6 unsupported, 70 a fault of stepcast. None where the process ended by itself."""
+    """The command line's error message, with its exit code: 2 usage, 3 bad input, 4 infeasible plan,
+    5 I/O, 6 unsupported, 70 internal error. The code is None if the process ended unexpectedly."""
 
     def __init__(self, message: str, exit_code: int | None = None) -> None:
         super().__init__(message)
@@ -33,7 +33,7 @@ def find_program() -> str:
     found = shutil.which(named or (str(BUNDLED_PROGRAM) if BUNDLED_PROGRAM.exists() else "stepcast"))
     if found is None:
         raise StepcastError(
-            f"$STEPCAST_PROGRAM = {named!r} is no program that runs"
+            f"$STEPCAST_PROGRAM = {named!r} is not an executable program"
             if named
             else "no stepcast on the PATH: install its package, or set STEPCAST_PROGRAM to build/stepcast"
         )
@@ -41,7 +41,7 @@ def find_program() -> str:
 
 
 def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
-    """`base` with the keys of `changes`: objects are merged, None takes a key away, a Plan replaces the old one."""
+    """Returns `base` updated by `changes`: objects are merged, None removes a key, a Plan replaces the old one."""
     result = dict(base)
     for key, value in changes.items():
         old = result.get(key)
@@ -55,7 +55,7 @@ def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any
 
 
 class Worker:
-    """Keeps the process between questions, which saves its start. Threads may share one: they take turns.
+    """Reuses one process across queries to save startup time. Thread-safe: queries are serialized.
 
     with stepcast.Worker() as worker:
         times = [worker.predict(scenario).step_time_s for scenario in many]
@@ -82,7 +82,7 @@ class Worker:
         return self._process.poll() is None
 
     def close(self) -> None:
-        """Ends the process; questions after this are errors."""
+        """Ends the process. Later queries raise StepcastError."""
         with self._turn:
             for stream in (self._process.stdin, self._process.stdout):
                 if stream is not None:
@@ -93,7 +93,7 @@ class Worker:
             self._messages.close()
 
     def ask(self, words: Sequence[str], folder: str | None = None) -> str:
-        """What the command line `stepcast WORDS` prints, paths beginning in `folder` (the current one)."""
+        """Returns the output of `stepcast WORDS`. Paths are relative to `folder` (default: the current one)."""
         question = json.dumps({"arguments": list(words), "folder": os.path.abspath(folder or os.getcwd())})
         with self._turn:
             line = self._exchange(question)
@@ -131,7 +131,7 @@ class Worker:
         return kind(json.loads(self.ask([command, "--json", *options, "--", text], folder), object_hook=Answer))
 
     def _scenario(self, scenario: Scenario, changes: Mapping[str, Any]) -> tuple[str, str | None]:
-        """The word that names or holds the scenario, and where its paths begin."""
+        """Returns the argument that names or contains the scenario, and the base folder of its paths."""
         if isinstance(scenario, Mapping):
             return json.dumps(merged(scenario, changes)), None
         name = os.fspath(scenario)
