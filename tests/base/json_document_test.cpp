@@ -136,7 +136,7 @@ TEST(JsonSyntax, EachSlipHasItsSentenceAndPlace) {
       {"{\"a\": 1 \"b\": 2}", "1:9: unexpected '\"'; expected ',' or '}'"},
       {"{a: 1}", "1:2: unexpected 'a'; expected a key in double quotes"},
       {"{\"a\": 1} x", "1:10: unexpected 'x'; expected the end of the file"},
-      {"{\"a\": 'b'}", "1:7: text stands in double quotes, not in single ones"},
+      {"{\"a\": 'b'}", "1:7: strings need double quotes, not single quotes"},
       {"// no\n{}", "1:1: JSON has no comments; use a \"comment\" key instead"},
       {"{\"a\": 1, # no\n\"b\": 2}", "1:10: JSON has no comments; use a \"comment\" key instead"},
       {"[NaN]", "1:2: JSON has no NaN or infinity; leave the key out instead"},
@@ -181,9 +181,9 @@ TEST(JsonStructure, EveryDuplicateKeyIsReported) {
   EXPECT_EQ(refusal("{\"a\": 1,\n"
                     " \"b\": [0, {\"c\": 1, \"c\": 2}],\n"
                     " \"\\u0061\": 3}"),
-            "a.json:2:20: b[1].c: this key already stands on line 2 in the same object; "
+            "a.json:2:20: b[1].c: this key already appears on line 2 in the same object; "
             "remove one of the two\n"
-            "a.json:3:2: a: this key already stands on line 1 in the same object; "
+            "a.json:3:2: a: this key already appears on line 1 in the same object; "
             "remove one of the two");
   EXPECT_NO_THROW(parse_json("{\"a\": {\"a\": [{\"a\": 1}, {\"a\": 1}]}}", "a.json"));
 }

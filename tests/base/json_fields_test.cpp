@@ -193,7 +193,7 @@ TEST(Fields, WhatIsNotModelledIsNoMistakeInTheFile) {
   EXPECT_EQ(problems_of("{}", read), "");
   EXPECT_EQ(problems_of("{\"cp\": 1}", read), "");
   EXPECT_EQ(problems_of("{\"cp\": 2}", read),
-            "a.json:1:2: cp = 2: context parallelism is not modelled; leave it out");
+            "a.json:1:2: cp = 2: context parallelism is not modeled; leave it out");
   EXPECT_EQ(kind_of_error("{\"cp\": 2}", read), ErrorKind::kUnsupported);
   EXPECT_EQ(kind_of_error("{\"cp\": 2, \"unknown\": 1}", read), ErrorKind::kInput);
 }

@@ -192,7 +192,7 @@ TEST(NcclTestsForms, ARunThatWasStoppedEndsInHalfARow) {
     EXPECT_EQ(log.runs.at(0).points.size(), 1u) << end;
     ASSERT_EQ(log.left_out.size(), 1u) << end;
     EXPECT_NE(log.left_out[0].text().find("the program was stopped"), std::string::npos);
-    EXPECT_NE(refused(begin + end + "\n" + kRow + "\n").find("no whole row"), std::string::npos);
+    EXPECT_NE(refused(begin + end + "\n" + kRow + "\n").find("incomplete row"), std::string::npos);
   }
   // The time of a row that has lost its second half counts.
   const NcclTestsLog log = parse(begin + "  4096  1024  float  sum  -1  17.1  0.2  0.2  0  16");
@@ -216,7 +216,7 @@ TEST(NcclTestsForms, WhatTimesNothingOfUseIsSaid) {
   for (std::size_t at = cpu_time.find("  time "); at != std::string::npos;
        at = cpu_time.find("  time ", at))
     cpu_time.replace(at, 7, " cputime ");
-  EXPECT_NE(refused(cpu_time).find("-C made nccl-tests print the time of the CPU"),
+  EXPECT_NE(refused(cpu_time).find("-C made nccl-tests print CPU time"),
             std::string::npos);
   EXPECT_NE(refused(prolog("alltoallv_perf", 2) + table).find("run.log:2: \"alltoallv_perf\""),
             std::string::npos);
@@ -224,7 +224,7 @@ TEST(NcclTestsForms, WhatTimesNothingOfUseIsSaid) {
   // Both processes believe that they are rank 0, and write at once.
   const std::string twice = prolog("all_reduce_perf", 1) +
                             "#  Rank  0 Group  0 Pid 200 on  node-1 device  0 [0x07] H100\n";
-  EXPECT_NE(refused(twice + table).find("rank 0 is there twice"), std::string::npos);
+  EXPECT_NE(refused(twice + table).find("rank 0 appears twice"), std::string::npos);
   // Beside a run of use it is left out.
   const NcclTestsLog log =
       parse(prolog("gather_perf", 2) + table + prolog("all_reduce_perf", 2) + table);

@@ -93,8 +93,8 @@ TEST(Chakra, NamesWhatIsWrongWithATrace) {
                        {.id = 2, .type = kReceive, .after = {1}}};
   const std::pair<Nodes, const char*> cases[] = {
       {{{.id = 1, .type = kCompute, .after = {7}}}, "t.0.et: node 1 depends on node 7"},
-      {{{.id = 1, .type = kCompute, .after = {1}}}, "circle"},
-      {{{.id = 1}, {.id = 1}}, "stands twice"},
+      {{{.id = 1, .type = kCompute, .after = {1}}}, "form a cycle"},
+      {{{.id = 1}, {.id = 1}}, "appears twice"},
       {{{.type = kCompute, .num_ops = 5}}, "no time"},
       {{{.type = kSend, .comm_dst = 2}}, "to rank 2"},
       {{{.type = kCollective, .comm_type = 3}}, "comm_type 3"},
@@ -103,7 +103,7 @@ TEST(Chakra, NamesWhatIsWrongWithATrace) {
       {{{.id = 1, .type = kSend, .comm_dst = 1},
         {.id = 2, .type = kCollective, .after = {1}, .comm_size = 8}},
        "waits"},
-      {{}, "no work"},
+      {{}, "no GPU work"},
   };
   for (const auto& [nodes, words] : cases) {
     try {

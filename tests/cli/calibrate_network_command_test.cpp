@@ -96,7 +96,7 @@ TEST_F(CalibrateNetworkCommand, ATableOfSomethingElseIsToldWhatItLacks) {
   for (const ProgramRun& ran : {calibrate(table), run({"calibrate-network", table}),
                                 run({"calibrate-network", table, "--one-sweep"})}) {
     EXPECT_EQ(ran.exit_code, 3);
-    EXPECT_NE(ran.err.find("gemm.csv:1: no table of collectives: it lacks the columns "),
+    EXPECT_NE(ran.err.find("gemm.csv:1: not a table of collectives: it lacks the columns "),
               std::string::npos)
         << ran.err;
     EXPECT_NE(ran.err.find("expected are "), std::string::npos) << ran.err;
@@ -108,7 +108,7 @@ TEST_F(CalibrateNetworkCommand, ATableOfSomethingElseIsToldWhatItLacks) {
            "t.csv",
            "id,system,collective,nodes,n_gpus,size_bytes,time_us\nr1,a,all_reduce,2,16,1024,9\n")});
   EXPECT_EQ(none.exit_code, 3);
-  EXPECT_NE(none.err.find("r1, for one: "), std::string::npos) << none.err;
+  EXPECT_NE(none.err.find("r1, for example: "), std::string::npos) << none.err;
 }
 
 TEST_F(CalibrateNetworkCommand, LogsNeedATopologyThatExists) {

@@ -74,7 +74,7 @@ TEST_F(CompareCommand, OtherProgramsAreRefused) {
       run_program({STEPCAST_BINARY, "compare", predicted("live-tiny-1", "a.json"),
                    predicted("live-tiny-tp2", "b.json")});
   EXPECT_EQ(run.exit_code, 3);
-  EXPECT_NE(run.err.find("does not do the same in both"), std::string::npos) << run.err;
+  EXPECT_NE(run.err.find("runs different ops"), std::string::npos) << run.err;
   EXPECT_EQ(run_program({STEPCAST_BINARY, "compare", "/nowhere/a", "/nowhere/b"}).exit_code, 5);
 }
 

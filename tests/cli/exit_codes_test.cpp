@@ -277,8 +277,8 @@ TEST(Output, CheckSaysWhatAFileIsAndGathersTheMistakesOfAll) {
        root + "topologies/networks/nccl-ib.json", root + "scenarios/stacks/megatron-lm.json"});
   EXPECT_EQ(sound.exit_code, 0) << sound.err;
   for (const char* kind :
-       {"a sound scenario", "a sound model", "a sound topology", "a sound device\n",
-        "a sound device profile", "a sound network profile", "a sound stack"})
+       {"a valid scenario", "a valid model", "a valid topology", "a valid device\n",
+        "a valid device profile", "a valid network profile", "a valid stack"})
     EXPECT_NE(sound.out.find(kind), std::string::npos) << kind;
 
   const ProgramRun bad = stepcast_run({"check", root + "tests/corpus/scenario/tp_zero.json",

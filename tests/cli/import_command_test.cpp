@@ -37,10 +37,10 @@ TEST(ImportCommand, MakesAModelOfAConfigOfHuggingFace) {
   const ProgramRun imported = run({"import", "huggingface-config", config, "-o", file});
   ASSERT_EQ(imported.exit_code, 0) << imported.err;
   // The checkpoint of Qwen2.5 1.5B has 1,543,714,304.
-  EXPECT_EQ(run({"check", config, file}).out, config + ": a sound model, 1.544 B parameters\n" +
-                                                  file + ": a sound model, 1.544 B parameters\n");
+  EXPECT_EQ(run({"check", config, file}).out, config + ": a valid model, 1.544 B parameters\n" +
+                                                  file + ": a valid model, 1.544 B parameters\n");
   EXPECT_NE(run({"import", "huggingface-config", config, "-o", file, "--nodes", "2"})
-                .err.find("--nodes is of nodes, and huggingface-config has none"),
+                .err.find("--nodes applies only to nodes, and huggingface-config does not"),
             std::string::npos);
 }
 

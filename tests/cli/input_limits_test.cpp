@@ -118,7 +118,7 @@ TEST_F(InputLimits, TomlHasALimitOnDepth) {
   const std::string dots(100, '.');
   expect_error(import_file("text.toml", "# " + dots + "\na = \"\\\"" + dots + "\"\nb = '''\n'" +
                                             dots + "'''\nc = [" + repeated("0.5, ", 100) + "]\n"),
-               "is of no program that is known");
+               "has an unrecognized format");
 }
 
 TEST_F(InputLimits, AScriptHasOneLimitForAllOfItsVariables) {
@@ -137,7 +137,7 @@ TEST_F(InputLimits, ManyFlagsAndKeysAreRead) {
   const auto keys = [](int count) {
     return "{" + numbered("\"", "\": 0, ", count) + "\"last\": 0}";
   };
-  expect_error(import_file("keys.json", keys(99'999)), "is of no program that is known");
+  expect_error(import_file("keys.json", keys(99'999)), "has an unrecognized format");
   expect_error(import_file("keys.json", keys(100'000)), "more than 100000 keys");
   expect_error(stepcast({"search", folder_.write("study.json", R"({"scenario": "a", "vary": )" +
                                                                    keys(100) + "}")}),
@@ -182,9 +182,9 @@ TEST_F(InputLimits, AFileOfZerosOrOfOneRepeatedNodeIsNoChakraTrace) {
   };
   const ProgramRun zeros = replay(std::string(1 << 20, '\0'));
   if (zeros.exit_code == 6) GTEST_SKIP() << zeros.err;
-  expect_error(zeros, "no Chakra trace");
+  expect_error(zeros, "not a Chakra trace");
   // An empty header, then messages of two bytes: field 1 (the id) is 7.
-  expect_error(replay('\0' + repeated("\x02\x08\x07", 1'000)), "node 7 stands twice");
+  expect_error(replay('\0' + repeated("\x02\x08\x07", 1'000)), "node 7 appears twice");
 }
 
 }  // namespace

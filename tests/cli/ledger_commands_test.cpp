@@ -77,7 +77,7 @@ TEST_F(LedgerCommand, AHeaderThatLacksColumnsIsToldWhichTheyAre) {
   for (const ProgramRun& ran :
        {run({"validate", mine}), run({"fit", mine, "--stack", "megatron-lm-2022"})}) {
     EXPECT_EQ(ran.exit_code, 3);
-    EXPECT_NE(ran.err.find("mine.csv:1: the header is that of no table of measurements; it lacks "
+    EXPECT_NE(ran.err.find("mine.csv:1: the header matches no known measurement table; it lacks "
                            "num_layers, hidden_size to be one of step_times; known: "),
               std::string::npos)
         << ran.err;
@@ -97,7 +97,7 @@ TEST_F(LedgerCommand, FitWritesAStackThatPredictsTheRows) {
   const JsonValue root = parse_json(ran.out, "stdout").root();
   EXPECT_EQ(root.member("parameters")->elements().size(), 1u);
   EXPECT_LT(number(*root.member("fitted"), "mean_abs"), 0.05);
-  EXPECT_EQ(run({"check", file}).out, file + ": a sound stack\n");
+  EXPECT_EQ(run({"check", file}).out, file + ": a valid stack\n");
   const JsonValue costs = *read_json_file(file).root().member("costs");
   EXPECT_EQ(costs.member("name")->as_string(), "mine");
   EXPECT_EQ(number(costs, "gemm_efficiency"),
@@ -123,7 +123,7 @@ TEST_F(LedgerCommand, FitUpdatesAStackInPlace) {
         run({"fit", ledger_, "--stack", stack, "--framework", "megatron-lm-2022", "--parameters",
              "gemm_efficiency", "--leave-out", "none", "-o", file});
     ASSERT_EQ(ran.exit_code, 0) << ran.err;
-    EXPECT_EQ(run({"check", file}).out, file + ": a sound stack\n");
+    EXPECT_EQ(run({"check", file}).out, file + ": a valid stack\n");
   }
 }
 
@@ -148,7 +148,7 @@ TEST_F(LedgerCommand, AClusterMayBeAFileBesideTheTable) {
   const std::string ledger = folder_.write("mine.csv", text);
   const ProgramRun nothing = run({"validate", ledger});
   EXPECT_NE(nothing.out.find("no topology file for cluster \"c/mine.json\" (a shipped name, or a "
-                             "path beside the table)"),
+                             "path relative to the table)"),
             std::string::npos);
   EXPECT_EQ(nothing.exit_code, 6) << "no row was predicted";
   EXPECT_NE(nothing.err.find("mine.csv: no row was predicted; "), std::string::npos) << nothing.err;
@@ -183,7 +183,7 @@ TEST_F(LedgerCommand, ARowMayNameAModelAndAStackByFile) {
             predicted(run({"validate", table("llama3-8b", "nanotron"), "--rows", "--json"})));
   const ProgramRun unknown = run({"validate", table("llama4-8b", "nanotron")});
   EXPECT_EQ(unknown.exit_code, 6);
-  EXPECT_NE(unknown.err.find("model \"llama4-8b\" is no file"), std::string::npos) << unknown.err;
+  EXPECT_NE(unknown.err.find("model \"llama4-8b\" is not a file"), std::string::npos) << unknown.err;
 }
 
 TEST_F(LedgerCommand, ColumnsThatDoNotCountAreNamed) {
@@ -193,11 +193,11 @@ TEST_F(LedgerCommand, ColumnsThatDoNotCountAreNamed) {
     text.replace(text.find(from), std::string(from).size(), to);
   const std::string mine = folder_.write("mine.csv", text);
   const ProgramRun ran = run({"validate", mine, "--json"});
-  EXPECT_EQ(ran.err, mine + ": column \"zero_stage\" does not count, did you mean \"sharding\"?\n" +
+  EXPECT_EQ(ran.err, mine + ": column \"zero_stage\" is ignored, did you mean \"sharding\"?\n" +
                          mine +
-                         ": column \"micro_batch\" does not count, did you mean "
+                         ": column \"micro_batch\" is ignored, did you mean "
                          "\"micro_batch_size\"?\n" +
-                         mine + ": column \"colour\" does not count\n");
+                         mine + ": column \"colour\" is ignored\n");
   EXPECT_EQ(parse_json(ran.out, "stdout").root().member("notes")->elements().size(), 3u);
   EXPECT_EQ(run({"validate", ledger_}).err, "");
 }

@@ -187,7 +187,7 @@ TEST(LiveCommand, FailedRankIsExitCodeSevenAndWhatWasDoneIsPrinted) {
   const ProgramRun run =
       live({shipped("live-tiny-dp2"), "--steps", "50", "--learning-rate", "1e30", "--json"});
   EXPECT_EQ(run.exit_code, 7);
-  EXPECT_NE(run.err.find("is no number any more"), std::string::npos) << run.err;
+  EXPECT_NE(run.err.find("is not finite"), std::string::npos) << run.err;
   const JsonDocument result = document(run);
   EXPECT_EQ(result.root().member("complete")->as_boolean(), false);
   EXPECT_FALSE(result.root().member("losses")->elements().empty());
@@ -326,7 +326,7 @@ TEST(LiveCommand, WhatCannotRunIsRefused) {
   EXPECT_EQ(live({shipped("live-tiny-1"), "--compare", "--steps", "9"}).exit_code, 2);
   const ProgramRun through = live({shipped("live-tiny-1"), "--through-host"});
   EXPECT_EQ(through.exit_code, 2);
-  EXPECT_NE(through.err.find("--through-host is of GPUs"), std::string::npos) << through.err;
+  EXPECT_NE(through.err.find("--through-host applies only to GPUs"), std::string::npos) << through.err;
 }
 
 TEST(LiveCommand, NumbersOutOfTheirRangeAreRefusedInAShortLine) {
@@ -336,7 +336,7 @@ TEST(LiveCommand, NumbersOutOfTheirRangeAreRefusedInAShortLine) {
   for (const auto& [option, value] : wrong) {
     const ProgramRun run = live({shipped("live-tiny-1"), option, value});
     EXPECT_EQ(run.exit_code, 2) << option << " " << value;
-    EXPECT_NE(run.err.find(option + ": \"" + value + "\" is no number from "), std::string::npos)
+    EXPECT_NE(run.err.find(option + ": \"" + value + "\" is not a number from "), std::string::npos)
         << run.err;
     EXPECT_LT(run.err.size(), 120u) << run.err;
   }

@@ -84,7 +84,7 @@ TEST_F(LiveDevice, AutoTakesWhatTheTopologyHas) {
   EXPECT_EQ(device_of(run), "1 x emulated GPU");
   const ProgramRun none = live({}, {kEmulated, "STEPCAST_EMULATED_GPUS=0"});
   EXPECT_EQ(none.exit_code, 6);
-  EXPECT_NE(none.err.find("two.json: the topology is of H100-SXM-80GB, and no GPU can be used: no "
+  EXPECT_NE(none.err.find("two.json: the topology uses H100-SXM-80GB, and no GPU can be used: no "
                           "CUDA-capable device is detected"),
             std::string::npos)
       << none.err;
@@ -98,13 +98,13 @@ TEST_F(LiveDevice, WhatIsMissingIsSaid) {
   };
   const std::vector<std::string> cuda = {"--device", "cuda"};
   expect_said(live(cuda, {"STEPCAST_CUDA_MODULE=/nowhere/module.so"}), 6,
-              "this build has no part for GPUs (/nowhere/module.so)");
+              "this build has no GPU module (/nowhere/module.so)");
   expect_said(live(cuda, {"STEPCAST_CUDA_MODULE=/etc/passwd"}), 6, "can't be loaded");
   expect_said(live(cuda, {kEmulated, "STEPCAST_EMULATED_GPUS=0"}), 6, "no CUDA-capable device");
   expect_said(live(cuda, {kEmulated, "STEPCAST_EMULATED_GPUS=-1"}), 6,
               "no NVIDIA driver is installed");
   expect_said(live(cuda, {kEmulated, "STEPCAST_EMULATED_GPUS=-2"}), 6,
-              "the NVIDIA driver serves CUDA up to 11.8, and this build has CUDA 13.0");
+              "the NVIDIA driver supports CUDA up to 11.8, and this build has CUDA 13.0");
   expect_said(live({"--device", "cuda", "--reference"}), 2, "--reference");
   expect_said(live({"--device", "gpu"}), 2, "gpu");
 }
@@ -188,7 +188,7 @@ TEST_F(LiveDevice, AnUnknownPeakIsSaidInsteadOfAUtilization) {
   const JsonDocument document = parse_json(gpu.out, "stdout");
   EXPECT_FALSE(document.root().member("model_flops_utilization"));
   EXPECT_EQ(document.root().member("peak_unknown")->as_string(),
-            "\"emulated GPU\" with 4 SMs is no shipped device (topologies/devices/)");
+            "\"emulated GPU\" with 4 SMs is not a shipped device (topologies/devices/)");
   const ProgramRun cores = live({"--device", "cpu"}, {kEmulated}, "4");
   EXPECT_NE(cores.out.find("core as measured"), std::string::npos) << cores.out;
 }

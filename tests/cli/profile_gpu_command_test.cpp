@@ -80,7 +80,7 @@ TEST_F(ProfileOnGpu, WritesTheKernelsOfAScenarioInBothConditionsAndARerunKeepsTh
 
 TEST_F(ProfileOnGpu, WhatIsMissingIsToldPlainlyAndNothingIsWritten) {
   expect_refused(profile("no driver"), "no NVIDIA driver is installed");
-  expect_refused(profile("old driver"), "too old: it serves CUDA 12.4");
+  expect_refused(profile("old driver"), "too old: it supports CUDA 12.4");
   expect_refused(profile("no gpu"), "no GPU can be used here (CUDA: no device)");
   expect_refused(profile("h200"), "this GPU (NVIDIA H200) is H200-SXM-141GB");
   expect_refused(run({"--device", "cuda", "--gpu", "3", "-o", file()}), "there are 1 GPUs here");
@@ -88,7 +88,7 @@ TEST_F(ProfileOnGpu, WhatIsMissingIsToldPlainlyAndNothingIsWritten) {
 
 TEST_F(ProfileOnGpu, AGpuThatIsHotOrInUseIsRefused) {
   expect_refused(profile("", {"FAKE_NVML_REASONS=0x40", "FAKE_NVML_TEMPERATURE=91"}),
-                 "is at 91 C and slowed down by heat");
+                 "is at 91 C and thermally throttled");
   expect_refused(profile("", {"FAKE_NVML_PROCESSES=1"}),
                  "in use by another process (pid 1000 with 30000 MB)");
 }
@@ -98,9 +98,9 @@ TEST_F(ProfileOnGpu, WithoutAPartForGpusThatIsSaid) {
     return run_program({STEPCAST_BINARY, "profile", "--device", "cuda", "-o", file()},
                        {.environment = {"STEPCAST_CUDA_MODULE=" + module}});
   };
-  expect_refused(without("/nowhere/libstepcast_cuda.so"), "no part for GPUs");
+  expect_refused(without("/nowhere/libstepcast_cuda.so"), "no GPU module");
   expect_refused(without(kScenario), "can't be loaded");
-  expect_refused(without("libm.so.6"), "no part for GPUs");
+  expect_refused(without("libm.so.6"), "no GPU module");
 }
 
 TEST_F(ProfileOnGpu, OutOfMemoryInTheSweepRefusesThoseKernelsAlone) {

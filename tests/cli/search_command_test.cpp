@@ -59,7 +59,7 @@ TEST(SearchCommand, TellsWhyNotAnotherPlan) {
   const ProgramRun run =
       search(question(R"("hidden_size": 4096)"), {"--why", "tp 8, recompute full"});
   ASSERT_EQ(run.exit_code, 0) << run.err;
-  EXPECT_NE(run.out.find("behind the best of all:\n  tp 8, pp 1, dp 1"), std::string::npos)
+  EXPECT_NE(run.out.find("worse than the overall best:\n  tp 8, pp 1, dp 1"), std::string::npos)
       << run.out;
 }
 
@@ -133,7 +133,7 @@ TEST(PredictCommand, KeepsAQuotation) {
   EXPECT_NE(again.out.find(": the same today."), std::string::npos) << again.out;
   const ProgramRun other =
       run_program({STEPCAST_BINARY, "predict", quote, "--set", "stack.gemm_efficiency=0.5"});
-  EXPECT_NE(other.out.find("its inputs were changed since."), std::string::npos) << other.out;
+  EXPECT_NE(other.out.find("its inputs have changed since."), std::string::npos) << other.out;
 }
 
 TEST(PredictCommand, GoesToTheLastToken) {

@@ -56,7 +56,7 @@ std::string refusal_on(const std::string& topology) {
 }
 
 TEST(SparseTraining, IsRefusedWhereHardwareGainsNothing) {
-  EXPECT_NE(refusal_on("v100-16g-1x100").find("has no sparse products"), std::string::npos);
+  EXPECT_NE(refusal_on("v100-16g-1x100").find("has no sparse GEMMs"), std::string::npos);
   EXPECT_EQ(refusal_on("dgx-h100"), "");
 }
 

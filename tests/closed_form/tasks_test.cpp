@@ -85,8 +85,8 @@ TEST(Towers, SayWhereTheModelCannotBeCut) {
   const auto expect = [](const std::string& towers, const std::string& words) {
     expect_refusal(kClip, {"plan.pp=4", "plan.dp=64", "plan.towers=" + towers}, words);
   };
-  expect(R"({"vision": 2, "text": 2})", "cut into 1 at the most");
-  expect(R"({"vision": 2, "text": 1, "pairs": 1})", "can't be cut from the tower before it");
+  expect(R"({"vision": 2, "text": 2})", "split into 1 at most");
+  expect(R"({"vision": 2, "text": 1, "pairs": 1})", "can't be split from the tower before it");
   expect(R"({"vision": 2, "text": 1})", "has 3 stages, and must have pp = 4");
   expect(R"({"image": 4})", "it has pixels, vision, words, text, pairs");
   expect("[3, 1]", "1 stage or more");

@@ -80,7 +80,7 @@ TEST(CollectiveChoices, KnowTheirPlace) {
 
 TEST(CollectiveChoices, RefuseWhatIsUnknownOrEmpty) {
   EXPECT_NE(refusal(R"({"algorithm": "rong"})").find("did you mean \"ring\"?"), std::string::npos);
-  EXPECT_NE(refusal(R"({"algorithm": "ring;tree"})").find("must say of which kind"),
+  EXPECT_NE(refusal(R"({"algorithm": "ring;tree"})").find("must name the collective"),
             std::string::npos);
   EXPECT_NE(refusal(R"({"algorithm": "allgathr:ring"})").find("kind of collective"),
             std::string::npos);
@@ -91,10 +91,10 @@ TEST(CollectiveChoices, RefuseWhatIsUnknownOrEmpty) {
 
 TEST(CollectiveChoices, RefuseOverridesThatSayNothingOrTwoThings) {
   EXPECT_NE(refusal(R"({"overrides": [{"collective": "reduce", "algorithm": "ring"}]})")
-                .find("overrides[0]: must say \"from\" or \"below\""),
+                .find("overrides[0]: needs a size in \"from\" or \"below\""),
             std::string::npos);
   EXPECT_NE(refusal(R"({"overrides": [{"collective": "reduce", "from": "1 B"}]})")
-                .find("prescribes nothing"),
+                .find("overrides nothing"),
             std::string::npos);
   EXPECT_NE(refusal(R"({"overrides": [{"collective": "reduce", "from": "2 B", "below": "1 B",
                         "algorithm": "ring"}]})")

@@ -116,7 +116,7 @@ TEST(MeasuredKernels, MistakesNameTheirPlaceAndTheRule) {
   };
   expect(R"({"kernel": "gelu", "dtype": "fp32", "dims": [8], "time": "1 us"})", "gelu_forward");
   expect(R"({"kernel": "copy", "dtype": "fp32", "dims": [8, 8], "time": "1 us"})",
-         "dims = [...] must hold the whole numbers [elements] of copy");
+         "dims = [...] must hold the integers [elements] of copy");
   expect(R"({"kernel": "gemm_forward", "dtype": "fp32", "dims": [8, 0, 8], "time": "1 us"})",
          "[m, n, k, batch]");
   // A window of 5 on 4 pixels: with stride 2 a rounded quotient would still leave one result.

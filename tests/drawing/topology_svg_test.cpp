@@ -103,8 +103,8 @@ TEST(TopologySvg, CountsCablesNotDirections) {
 }
 
 TEST(TopologySvg, ExplainsThinLinesOnlyWhereThereAreSome) {
-  EXPECT_TRUE(says(draw(nvswitch_cluster(2)), "never what limits"));
-  EXPECT_FALSE(says(draw(torus_cluster({4, 4})), "never what limits"));
+  EXPECT_TRUE(says(draw(nvswitch_cluster(2)), "never the bottleneck"));
+  EXPECT_FALSE(says(draw(torus_cluster({4, 4})), "never the bottleneck"));
 }
 
 TEST(TopologySvg, IsTheSameBytesEveryTime) {

@@ -150,7 +150,7 @@ TEST(Torchtitan, ConfigurationsComeBackAsTheSameStep) {
 TEST(Torchtitan, ConfigurationsRefuseWhatTheyCannotSay) {
   const Scenario scenario =
       load_scenario("gpt3-175b-1024xa100", Library{.root = STEPCAST_SOURCE_DIR});
-  EXPECT_NE(refusal([&] { torchtitan_config(scenario); }).find("torchtitan names its models"),
+  EXPECT_NE(refusal([&] { torchtitan_config(scenario); }).find("torchtitan selects models by name"),
             std::string::npos);
 }
 

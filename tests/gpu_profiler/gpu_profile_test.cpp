@@ -121,7 +121,7 @@ TEST_F(GpuProfileTest, HeatThatComesInTheMiddleIsSaid) {
   };
   const GpuProfileRun result = run();
   EXPECT_GT(result.run.dropped, 0u);
-  EXPECT_NE(result.notes.back().find("slowed down by heat"), std::string::npos);
+  EXPECT_NE(result.notes.back().find("thermally throttled"), std::string::npos);
 }
 
 }  // namespace

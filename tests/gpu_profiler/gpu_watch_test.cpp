@@ -43,7 +43,7 @@ TEST(GpuWatch, WhereNothingIsKnownNothingIsRefused) {
 TEST(GpuWatch, AHotOrSlowedGpuIsRefusedWithItsTemperatures) {
   SimulatedSensors sensors;
   sensors.now = {.temperature_c = 93, .limits = ClockLimits{.heat = true}};
-  EXPECT_TRUE(has(refusal(sensors), "GPU 0 (NVIDIA H200) is at 93 C and slowed down by heat"));
+  EXPECT_TRUE(has(refusal(sensors), "GPU 0 (NVIDIA H200) is at 93 C and thermally throttled"));
   sensors.now = {.temperature_c = 88, .slowdown_temperature_c = 92, .limits = ClockLimits{}};
   EXPECT_TRUE(has(refusal(sensors), "is at 88 C, and slows down at 92 C")) << refusal(sensors);
   sensors.now = {.limits = ClockLimits{.power_supply = true}};
@@ -69,7 +69,7 @@ TEST(GpuWatch, HeatAndPowerBrakesSpoilSamplesAndTheirPowerLimitDoesNot) {
   sensors.now.limits = ClockLimits{.power_supply = true};
   EXPECT_FALSE(watch.undisturbed(2));
   ASSERT_EQ(watch.disturbances().size(), 2u);
-  EXPECT_TRUE(has(watch.disturbances()[0], "1 samples met a GPU slowed down by heat (up to 91 C)"));
+  EXPECT_TRUE(has(watch.disturbances()[0], "1 samples ran while the GPU was thermally throttled (up to 91 C)"));
 }
 
 // This process came after `before` was asked; its id may be another one in a container.

@@ -35,7 +35,7 @@ TEST(RequireGpu, TellsNoDriverFromOneThatIsTooOld) {
   EXPECT_TRUE(has(none, "CUDA 13.0")) << none;
   EXPECT_TRUE(has(none, "--device cpu")) << none;
   const std::string old = refusal({.driver = 12040, .runtime = 13000, .error = words});
-  EXPECT_TRUE(has(old, "too old: it serves CUDA 12.4, and stepcast was built with CUDA 13.0"))
+  EXPECT_TRUE(has(old, "too old: it supports CUDA 12.4, and stepcast was built with CUDA 13.0"))
       << old;
 }
 

@@ -75,10 +75,10 @@ TEST(GpuPlacement, OtherGpusAndOtherVersionsAreToldWithRanksAndHosts) {
   EXPECT_EQ(refusal({a, a}, ErrorKind::kUnsupported), "");
   EXPECT_EQ(refusal({a, a, sight("b", 2, {"01"}, "NVIDIA A100")}, ErrorKind::kUnsupported),
             "live ranks compute on GPUs of one kind: ranks 0 on a, 1 on a have \"NVIDIA H200\", "
-            "rank 2 on b has \"NVIDIA A100\"; take nodes of one kind into the hostfile");
+            "rank 2 on b has \"NVIDIA A100\"; list only nodes of one kind in the hostfile");
   EXPECT_EQ(refusal({a, a, sight("b", 2, {"01"}, "NVIDIA H200", "2")}, ErrorKind::kLiveRank),
             "ranks do not agree on the versions of driver, CUDA and NCCL: ranks 0 on a, 1 on a "
-            "have \"1\", rank 2 on b has \"2\"; start all of them in one way");
+            "have \"1\", rank 2 on b has \"2\"; start all ranks with the same build and options");
 }
 
 }  // namespace

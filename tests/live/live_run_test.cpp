@@ -82,7 +82,7 @@ TEST(LiveRun, LossThatIsNoNumberEndsTheRunAndKeepsItsSteps) {
   TinyTraining tiny;
   tiny.plan.dp = 2;
   const LiveOutcome outcome = run(tiny, {.adam = {.learning_rate = 1e30}, .steps = 50});
-  EXPECT_NE(outcome.failure.find("is no number any more"), std::string::npos) << outcome.failure;
+  EXPECT_NE(outcome.failure.find("is not finite"), std::string::npos) << outcome.failure;
   const Job job = lower(tiny.model, tiny.plan, tiny.training, tiny.traits);
   const std::vector<double> kept = outcome.losses(job);
   ASSERT_GE(kept.size(), 1u);
@@ -137,12 +137,12 @@ TEST(LiveRun, ProgramsThatCannotRunAreRefusedBeforeARankStarts) {
   };
   TinyTraining half, positions, gate, keys, many;
   half.training.precision = Dtype::kFp16;
-  EXPECT_NE(refusal(half).find("the loss is scaled"), std::string::npos);
+  EXPECT_NE(refusal(half).find("without loss scaling"), std::string::npos);
   positions.model.position_embedding = PositionEmbedding::kAlibi;
   positions.model.max_positions = 0;
   EXPECT_NE(refusal(positions).find("set position_embedding"), std::string::npos);
   gate.model.gated_mlp = true;
-  EXPECT_NE(refusal(gate).find("only SiLU has a kernel"), std::string::npos);
+  EXPECT_NE(refusal(gate).find("kernel only for SiLU"), std::string::npos);
   keys.become_llama();
   keys.model.num_kv_heads = 2;
   keys.plan.tp = 4;

@@ -34,7 +34,7 @@ TEST(TextTask, ShortTextIsRefusedByName) {
   } catch (const Error& error) {
     EXPECT_EQ(error.kind(), ErrorKind::kInput);
     EXPECT_EQ(std::string(error.what()),
-              "short.txt: has 4 bytes; training.seq_len = 4 needs one more than that");
+              "short.txt: has 4 bytes; training.seq_len = 4 needs at least seq_len + 1 bytes");
   }
 }
 

@@ -95,15 +95,15 @@ TEST(Composition, SaysWhatDoesNotFit) {
                            R"({"kind": "bottleneck", "width": 2, "channels": 8}]})";
   EXPECT_EQ(why_not("{" + body + R"(, "c": {"kind": "classifier", "from": "body", "classes": 4}})"),
             "");
-  EXPECT_NE(why_not("{" + body + "}").find("body is read by no part, and is no loss"),
+  EXPECT_NE(why_not("{" + body + "}").find("body is neither a loss nor the input of another part"),
             std::string::npos);
   EXPECT_NE(why_not("{" + body + R"(, "c": {"kind": "classifier", "from": "boy", "classes": 4}})")
-                .find("must name a part that stands before this one: body"),
+                .find("must name a part that is defined before this one: body"),
             std::string::npos);
   EXPECT_NE(why_not(R"({"body": {"kind": "convolutions", "layers": [)"
                     R"({"kind": "convolution", "channels": 8, "window": 3}]},)"
                     R"("c": {"kind": "classifier", "from": "body", "classes": 4}})")
-                .find("needs something to read"),
+                .find("needs an input"),
             std::string::npos);
 }
 
@@ -123,21 +123,21 @@ TEST(Composition, BeginsWithALayerThatReadsSamples) {
   for (const char* const first :
        {R"({"kind": "max_pooling", "window": 2}, )", R"({"kind": "basic_block", "channels": 3}, )"})
     EXPECT_NE(why_not_layers(first + two).find("begin with a convolution"), std::string::npos);
-  EXPECT_NE(why_not_layers(two, R"(, "repeat": 2)").find("repeat = 2 is for parts that read"),
+  EXPECT_NE(why_not_layers(two, R"(, "repeat": 2)").find("repeat = 2 requires a part with inputs"),
             std::string::npos);
 }
 
 TEST(Composition, PlanesAreNoTokens) {
   const std::string conv = R"({"kind": "convolution", "channels": 8, "window": 3})";
   const std::string dense = R"(, "d": {"kind": "dense", "from": "i", "widths": [8, 8]})";
-  EXPECT_NE(why_not_layers(conv + ", " + conv, "", dense, "d").find("planes of 8 x 8 come"),
+  EXPECT_NE(why_not_layers(conv + ", " + conv, "", dense, "d").find("feature maps of 8 x 8 positions"),
             std::string::npos);
   EXPECT_EQ(why_not_layers(conv + R"(, {"kind": "mean_pooling", "window": 8})", "", dense, "d"),
             "");
   EXPECT_NE(why_not(R"({"a": {"kind": "audio", "sound": [8, 16], "layers": [{"channels": 8}]},
       "i": {"kind": "convolutions", "from": "a", "layers": [)" +
                     conv + R"(]}, "c": {"kind": "classifier", "from": "i", "classes": 4}})")
-                .find("read planes, and tokens come"),
+                .find("need feature maps, but its input is tokens"),
             std::string::npos);
 }
 
@@ -154,9 +154,9 @@ TEST(Composition, LevelsOfAPyramidHaveHalfTheSidesEach) {
                    R"(}, "d": {"kind": "detector", "from": "p", "classes": 5, "boxes": 3}})");
   };
   EXPECT_EQ(with(R"(["large", "small"])", 2), "");
-  EXPECT_NE(with(R"(["small", "large"])", 2).find("reads planes of 8 x 8, then 15 x 15"),
+  EXPECT_NE(with(R"(["small", "large"])", 2).find("reads feature maps of 8 x 8, then 15 x 15"),
             std::string::npos);
-  EXPECT_NE(with(R"(["large", "small"])", 4).find("reads planes of 15 x 15, then 4 x 4"),
+  EXPECT_NE(with(R"(["large", "small"])", 4).find("reads feature maps of 15 x 15, then 4 x 4"),
             std::string::npos);
 }
 

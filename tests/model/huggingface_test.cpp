@@ -176,10 +176,10 @@ TEST(HuggingFaceConfig, WhatIsNotModelledIsSaidByItsKey) {
   const std::string gemma = R"({"model_type": "gemma2", "num_hidden_layers": 2, "hidden_size": 64,
       "num_attention_heads": 4, "intermediate_size": 128, "vocab_size": 256,
       "layer_types": ["full_attention", "full_attention"]})";
-  EXPECT_NE(refusal(gemma, ErrorKind::kUnsupported).find("layer_types lets other layers see all"),
+  EXPECT_NE(refusal(gemma, ErrorKind::kUnsupported).find("layer_types is supported only with full attention"),
             std::string::npos);
   EXPECT_NE(refusal(R"({"model_type": "whisper"})", ErrorKind::kUnsupported)
-                .find("model_type = \"whisper\" is of no family that is read; known: llama"),
+                .find("model_type = \"whisper\" is not a supported model family; known: llama"),
             std::string::npos);
   EXPECT_NE(refusal(R"({"model_type": "llama", "hidden_size": 64})", ErrorKind::kInput)
                 .find("num_hidden_layers: missing"),

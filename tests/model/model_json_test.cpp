@@ -148,7 +148,7 @@ TEST(ReadModel, KnowsWhatLatentAttentionAsksOfTheModel) {
   EXPECT_COMPLAINT(latent + R"(, "qk_rope_head_dim": 2, "head_dim": 16})",
                    "head_dim requires kv_lora_rank 0");
   EXPECT_COMPLAINT(latent + R"(, "qk_rope_head_dim": 2, "num_kv_heads": 2})",
-                   "num_kv_heads = 2: latent attention makes keys");
+                   "num_kv_heads = 2: latent attention computes keys");
   EXPECT_COMPLAINT(model_text(R"("v_head_dim": 4)"), "v_head_dim requires kv_lora_rank");
 }
 

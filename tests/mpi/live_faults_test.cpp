@@ -143,7 +143,7 @@ TEST(LiveFaultsUnderMpi, StepsUntilAFailureArePrinted) {
                                   "--steps", "50", "--learning-rate", "1e30", "--json"},
                                  folder.root());
   EXPECT_EQ(ran.exit_code, 7) << ran.err;
-  EXPECT_NE(ran.err.find("is no number any more"), std::string::npos) << ran.err;
+  EXPECT_NE(ran.err.find("is not finite"), std::string::npos) << ran.err;
   expect_incomplete_steps(ran);
 }
 

@@ -142,7 +142,7 @@ TEST_F(LiveGpusUnderMpi, AComparisonThatCannotBePredictedEndsAllRanks) {
   EXPECT_FALSE(run.timed_out);
   expect_refused(
       run, 6,
-      "ranks that share a core or a GPU are simulated only where transfers slow no kernel down");
+      "ranks that share a CPU core or a GPU are supported only if communication does not slow");
 }
 
 /// Each node has a GPU of the same number and bus id.
@@ -165,7 +165,7 @@ TEST_F(LiveGpusUnderMpi, OtherGpusThanTheTopologysAreRefused) {
   const std::string two = scenario(2, R"("tp": 2)");
   const std::vector<std::string> a100 = {"STEPCAST_EMULATED_NAME=NVIDIA A100-SXM4-80GB"};
   expect_refused(on_ranks(2, live(two, 2, a100)), 6,
-                 "the topology is of H100-SXM-80GB, and rank 0 would compute on GPU 0 (NVIDIA "
+                 "the topology uses H100-SXM-80GB, and rank 0 would compute on GPU 0 (NVIDIA "
                  "A100-SXM4-80GB) of ");
   expect_refused(on_two(live(two, 2), live(two, 2, a100)), 6,
                  "live ranks compute on GPUs of one kind: rank 0 has \"" + std::string(kH100) +

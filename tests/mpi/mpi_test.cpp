@@ -348,7 +348,7 @@ TEST(LiveUnderMpi, ComparesWhereEachRankHasACore) {
                                  folder.root());
   if (std::thread::hardware_concurrency() < 2) {
     EXPECT_EQ(ran.exit_code, 6) << ran.err;
-    EXPECT_NE(ran.err.find("share one; leave mpirun out"), std::string::npos) << ran.err;
+    EXPECT_NE(ran.err.find("share one; run without mpirun"), std::string::npos) << ran.err;
     return;
   }
   ASSERT_EQ(ran.exit_code, 0) << ran.err;

@@ -393,7 +393,7 @@ TEST(Choices, ThatAreImpossibleAreRefusedWithWhatIsPossible) {
   } catch (const Error& error) {
     EXPECT_EQ(error.kind(), ErrorKind::kUnsupported);
     const std::string text = error.what();
-    EXPECT_NE(text.find("\"nvls\" does not do all_reduce among 16 GPUs on 2 nodes"),
+    EXPECT_NE(text.find("\"nvls\" does not support all_reduce among 16 GPUs on 2 nodes"),
               std::string::npos)
         << text;
     EXPECT_NE(text.find("ring (LL, LL128, Simple) tree (LL, LL128, Simple)"), std::string::npos)

@@ -109,7 +109,7 @@ TEST(GroupGeometry, RefusesMoreChannelsThanAnyCommunicatorHas) {
     FAIL();
   } catch (const Error& error) {
     EXPECT_EQ(error.kind(), ErrorKind::kUnsupported);
-    EXPECT_NE(std::string(error.what()).find("give several NICs"), std::string::npos);
+    EXPECT_NE(std::string(error.what()).find("describe several NICs"), std::string::npos);
   }
 }
 

@@ -181,11 +181,11 @@ TEST(ScheduledWays, RefusalsSayWhatIsMissing) {
   const auto expect = [](const std::string& text, const std::string& part) {
     EXPECT_NE(text.find(part), std::string::npos) << text;
   };
-  expect(refusal(nodes, 24, all_reduce, Algorithm::kHalvingDoubling), "a power of two of GPUs");
-  expect(refusal(nodes, 20, all_reduce, Algorithm::kHierarchical), "equally many GPUs");
+  expect(refusal(nodes, 24, all_reduce, Algorithm::kHalvingDoubling), "a power-of-two number");
+  expect(refusal(nodes, 20, all_reduce, Algorithm::kHierarchical), "same number of GPUs");
   expect(refusal(nodes, 16, all_gather, Algorithm::kPat), "one GPU per node");
   expect(refusal(nodes, 16, all_gather, Algorithm::kTorus), "no such algorithm");
-  expect(refusal(torus({3, 4}), 12, all_reduce, Algorithm::kTorus), "sides are equal");
+  expect(refusal(torus({3, 4}), 12, all_reduce, Algorithm::kTorus), "equal sides");
 }
 
 }  // namespace

@@ -130,8 +130,8 @@ TEST(SwitchLoads, AreRefusedWithTheReason) {
     EXPECT_NE(text.find(part), std::string::npos) << text;
   };
   const Topology good = wide({.nodes = 2});
-  says(refusal(wide({.nodes = 1}), kAllReduce, with_sharp()), "it is for several nodes");
-  says(refusal(good, kBroadcast, with_sharp()), "switches do all_reduce, all_gather");
+  says(refusal(wide({.nodes = 1}), kAllReduce, with_sharp()), "it requires several nodes");
+  says(refusal(good, kBroadcast, with_sharp()), "switches support only all_reduce");
   says(refusal(good, kAllReduce, ideal_network_profile()),
        "network profile \"ideal\" has no \"sharp_efficiency\"");
   Topology mesh = good;

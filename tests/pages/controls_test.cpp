@@ -50,7 +50,7 @@ TEST_F(Controls, OfferNothingElse) {
   EXPECT_NE(refusal({{"plan.tp", "3"}}).find("plan.tp = 3 is not offered"), std::string::npos);
   EXPECT_NE(refusal({{"topology", "/etc/passwd"}}).find("no control for topology"),
             std::string::npos);
-  EXPECT_NE(refusal({{"num_gpus", "16"}}).find("take 32 GPUs for a copy of the model"),
+  EXPECT_NE(refusal({{"num_gpus", "16"}}).find("take 32 GPUs per model replica"),
             std::string::npos);
 }
 

@@ -44,7 +44,7 @@ TEST(CompositionRules, AClassifierIsWholeOnEveryRankAndReadsAllTokens) {
   const Model model = text_model(R"({"kind": "classifier", "from": "t", "classes": 4})");
   EXPECT_EQ(reasons(model, {.tp = 2}, training), "");
   EXPECT_NE(reasons(model, {.tp = 2, .sequence_parallel = true}, training)
-                .find("reads all of them on every rank; turn it off"),
+                .find("needs all tokens on every rank; turn it off"),
             std::string::npos);
 }
 
@@ -59,7 +59,7 @@ TEST(CompositionRules, SequenceParallelRanksShareTextsEvenly) {
 TEST(CompositionRules, HaveNoExpertsToLoad) {
   Training training{.global_batch_size = 4, .seq_len = 8};
   training.expert_load = std::make_shared<const ExpertLoad>(ExpertLoad{.skew = 2});
-  EXPECT_NE(reasons(text_model(kHead), {}, training).find("the model has none"), std::string::npos);
+  EXPECT_NE(reasons(text_model(kHead), {}, training).find("the model has no experts"), std::string::npos);
 }
 
 }  // namespace

@@ -61,7 +61,7 @@ TEST(ExpertLoad, AnEvenOneIsNone) {
 
 TEST(ExpertLoad, RefusesWhatIsNoLoad) {
   EXPECT_NE(refusal(R"({"skew": -1})").find("skew"), std::string::npos);
-  EXPECT_NE(refusal(R"({"tokens": [1, 2], "seed": 3})").find("leave one out"), std::string::npos);
+  EXPECT_NE(refusal(R"({"tokens": [1, 2], "seed": 3})").find("remove one of them"), std::string::npos);
   EXPECT_NE(refusal(R"({"tokens": [0, 0]})").find("all 0"), std::string::npos);
   EXPECT_NE(refusal(R"({"tokens": ["many"]})").find("must be a number"), std::string::npos);
 }
@@ -75,10 +75,10 @@ TEST(ExpertLoad, SaysWhatDoesNotFitModelAndPlan) {
   EXPECT_TRUE(check_expert_load(nullptr, {}, {}).empty());
   EXPECT_EQ(why({.skew = 1}, four, {}), "");
   EXPECT_NE(why({.skew = 1.1}, four, {}).find("at most"), std::string::npos);
-  EXPECT_NE(why({.skew = 1}, {}, {}).find("the model has none"), std::string::npos);
+  EXPECT_NE(why({.skew = 1}, {}, {}).find("the model has no experts"), std::string::npos);
   EXPECT_NE(why({.skew = 1}, four, {.capacity_factor = 2}).find("capacity_factor"),
             std::string::npos);
-  EXPECT_NE(why({.tokens = {1, 2}}, four, {}).find("as many as the model has experts, 4"),
+  EXPECT_NE(why({.tokens = {1, 2}}, four, {}).find("must have one per expert: 4"),
             std::string::npos);
 }
 

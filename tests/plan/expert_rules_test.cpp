@@ -103,7 +103,7 @@ TEST(CheckExperts, AModelWithoutExpertsHasNoneToShareOut) {
   EXPECT_EQ(c.first(), "");
   c.plan.experts.ranks = 2;
   EXPECT_EQ(c.first(),
-            "plan.ep = 2 is for a mixture of experts, and the model has none; leave it out");
+            "plan.ep = 2 requires an MoE model, but the model has no experts; remove it");
 }
 
 TEST(FitExperts, TakesTheNextSmallerNumberOfRanks) {

@@ -190,9 +190,7 @@ TEST(CheckPlan, RanksThatShareOutHeadsNeedWholeOnes) {
   EXPECT_EQ(c.reasons(), Reasons{});
   c.plan.cp_exchange = ContextExchange::kUlysses;
   EXPECT_EQ(c.reasons(),
-            Reasons{"plan.cp = 4 ranks share out heads, and must divide the 2 key-value heads that "
-                    "tp leaves to a rank (num_kv_heads = 8, tp = 4); use cp_exchange \"two_level\" "
-                    "or \"ring\""});
+            Reasons{"plan.cp = 4 ranks shard the heads and must divide the 2 key-value heads per tensor-parallel rank (num_kv_heads = 8, tp = 4); use cp_exchange \"two_level\" or \"ring\""});
   c.plan.cp_exchange = ContextExchange::kTwoLevel;
   c.plan.cp_heads = 2;
   EXPECT_EQ(c.reasons(), Reasons{});
@@ -257,7 +255,7 @@ TEST(CheckPlan, GroupsOfMicrobatchesFillThePipeline) {
   EXPECT_EQ(
       c.reasons(),
       Reasons{"plan.virtual_stages = 3 takes 24 / (4 * 1) = 6 microbatches in groups of 4, and "
-              "each group, also what is left for the last one, must have at least pp = 4; "
+              "each group, including the last one, must have at least pp = 4; "
               "change one of them, or use virtual_stages = 1"});
   StagePlan stages;
   stages.microbatch_group_size = 6;
@@ -337,7 +335,7 @@ TEST(CheckPlan, ManyLayersOfManyMicrobatchesAreRefused) {
   c.training.global_batch_size = 2501;
   EXPECT_EQ(c.reasons(), Reasons{"training.global_batch_size = 2501 gives 2501 / (1 * 1) = 2501 "
                                  "microbatches; times num_layers = 1600 that is more than the "
-                                 "4000000 that can be followed; use a larger dp or "
+                                 "4000000 that can be simulated; use a larger dp or "
                                  "micro_batch_size"});
 }
 

@@ -41,19 +41,19 @@ TEST(ListedSchedule, TwoPassesMayRunAsOne) {
 
 TEST(ListedSchedule, MistakesHaveARowAndAColumn) {
   for (const auto& [text, why] : {
-           std::pair{"0F0,0X0", "row 1, column 2 = \"0X0\" is no pass"},
-           {"0F0,0B0,0B0", "row 1, column 3 = \"0B0\" is there twice: first in row 1, column 2"},
+           std::pair{"0F0,0X0", "row 1, column 2 = \"0X0\" is not a pass"},
+           {"0F0,0B0,0B0", "row 1, column 3 = \"0B0\" appears twice: first in row 1, column 2"},
            {"0F0,0B0,0F1", "row 1 lacks 0B1"},
            {"0F0,0I0", "row 1 lacks 0W0"},
-           {"0F0,0B0,0W0", "makes all gradients, and so does 0W0 in row 1, column 3"},
-           {"0B0,0F0", "row 1, column 1 = \"0B0\" comes before what it needs: 0F0 in column 2"},
+           {"0F0,0B0,0W0", "computes all gradients, and so does 0W0 in row 1, column 3"},
+           {"0B0,0F0", "row 1, column 1 = \"0B0\" comes before its dependency: 0F0 in column 2"},
            {"1F0,0B0\n0F0,1B0", "row 1, column 1 = \"1F0\" belongs to row 2"},
-           {"0F0,0B0\n1F0,1B0,2F0,2B0", "has 3 parts of the model in 2 rows"},
+           {"0F0,0B0\n1F0,1B0,2F0,2B0", "has 3 virtual stages in 2 rows"},
            {"0F0,0F1,0B0,0B1\n1F1,1F0,1B0,1B1", "stages keep the order of messages"},
            // Stage 0 wants the gradients of microbatch 0 before it begins with 1, stage 1 wants
            // both.
            {"0F0,0B0,0F1,0B1\n1F0,1F1,1B0,1B1",
-            "row 1, column 2 = \"0B0\" waits for ever for 1B0 "
+            "row 1, column 2 = \"0B0\" waits forever for 1B0 "
             "in row 2, column 3"},
            {"", "has no passes"},
        })

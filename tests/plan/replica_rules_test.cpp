@@ -25,7 +25,7 @@ TEST(ReplicaRules, GroupsDivideTheRanksThatTrainTheSameWeights) {
             Reasons{"plan.shard_group = 6 must divide dp = 16 (2, 4, 8, 16); or leave it out"});
   EXPECT_EQ(
       reasons(shared_out(0, {.shard_group = 8})),
-      Reasons{"plan.shard_group = 8 has nothing to share out with zero_stage = 0; use 1, 2 or "
+      Reasons{"plan.shard_group = 8 has nothing to shard with zero_stage = 0; use 1, 2 or "
               "3, or leave it out"});
   Plan plan = shared_out(3, {.shard_group = 2});
   plan.cp = 4;
@@ -50,7 +50,7 @@ TEST(ReplicaRules, FirstGathersAreOfWeightsThatAreWhole) {
   EXPECT_EQ(reasons(shared_out(1, first)), Reasons{});
   EXPECT_EQ(
       reasons(shared_out(0, first)),
-      Reasons{"plan.overlap_param_gather is about weights that are gathered once a step, which "
+      Reasons{"plan.overlap_param_gather applies to weights that are all-gathered once per step, which "
               "zero_stage = 0 does not do; use zero_stage 1 or 2, or leave it out"});
 }
 
@@ -63,7 +63,7 @@ TEST(ReplicaRules, GatheredWeightsStayOnlyWhereBackwardFollowsForward) {
                     "forward pass, as with pp = 1 and \"one_f_one_b\"; with a pipeline use "
                     "zero_stage 1, which gathers weights once a step"});
   EXPECT_EQ(reasons(shared_out(1, {.prefetch = 2})),
-            Reasons{"plan.prefetch is about weights that are gathered for every pass, as with "
+            Reasons{"plan.prefetch applies to weights that are all-gathered for every pass, as with "
                     "zero_stage = 3, not zero_stage = 1; change one of them"});
 }
 
@@ -103,7 +103,7 @@ TEST(ReplicaRules, NothingIsSaidTwice) {
   };
   EXPECT_EQ(first_problem(R"({"overlap_grad_reduce": true, "bucket_size": "1 MB",
                               "bucket_elements": 5})"),
-            "and bucket_size say the same thing twice; leave one out");
+            "and bucket_size both set the size of a bucket; remove one of them");
   EXPECT_EQ(first_problem(R"({"zero_stage": 3, "prefetch": 2, "limit_all_gathers": false})"),
             "requires limit_all_gathers; change that, or remove the field");
 }

@@ -93,7 +93,7 @@ TEST(Sites, GossipOnAGivenGraphAsOnTheNamedOne) {
 
 TEST(Sites, RefuseRulesThatCannotKeepThemTogether) {
   const std::pair<const char*, const char*> cases[] = {
-      {R"("method": "sgp", "graph": [4, -6])", "2 groups that never hear"},
+      {R"("method": "sgp", "graph": [4, -6])", "2 disconnected groups"},
       {R"("method": "sgp", "graph": [1, 16])", "its own peer"},
       {R"("method": "sgp", "graph": [])", "must list"},
       {R"("method": "sgp", "graph": [[1], 2])", "must list"},

@@ -35,7 +35,7 @@ std::string refusal(const std::string& layout) {
 TEST(PipelineLayout, MistakesAreNamed) {
   for (const auto& [layout, why] : {std::pair{"tt|L", "must begin with the embedding"},
                                     {"Ett", "must end with the loss"},
-                                    {"EtE|L", "must begin with the embedding, and have one"},
+                                    {"EtE|L", "must begin with the embedding (E) and contain it only once"},
                                     {"E(tt|L", "never closed"},
                                     {"Et)L", "closes nothing"},
                                     {"Et*|L", "without a number"},
@@ -69,7 +69,7 @@ TEST(StagePlan, EndsMayHaveLayersOfTheirOwn) {
   Case c;
   c.stages.first_stage_layers = 4;
   EXPECT_EQ(c.parts(),
-            "plan.pp = 4 does not share out the 20 layers that first_stage_layers and "
+            "plan.pp = 4 does not split the 20 layers that first_stage_layers and "
             "last_stage_layers leave evenly among the 3 other stages; change one of "
             "them, or give a pipeline_layout");
   c.stages.last_stage_layers = 2;
@@ -93,7 +93,7 @@ TEST(StagePlan, EndsOfTheModelMayCountAsLayers) {
   c.stages.embedding_as_layer = c.stages.loss_as_layer = true;
   EXPECT_EQ(c.parts(), "E5|6|6|5L");
   c.stages.loss_as_layer = false;
-  EXPECT_NE(c.parts().find("does not share out"), std::string::npos);
+  EXPECT_NE(c.parts().find("does not split"), std::string::npos);
   c.model.num_layers = 3;
   EXPECT_EQ(c.parts(), "E0|1|1|1L");
 }

@@ -182,7 +182,7 @@ TEST(ProcessGroup, AnEndlessLoopIsNamedAndNotThoseThatWaitForIt) {
     return 0;
   });
   EXPECT_TRUE(contains(failure.text, "rank 0 ") &&
-              contains(failure.text, "showed no sign of life for") &&
+              contains(failure.text, "sent no heartbeat for") &&
               contains(failure.text, "a loop without end"))
       << failure.text;
   EXPECT_EQ(failure.outcomes[0].ending, Ending::kStoodStill);
@@ -197,7 +197,7 @@ TEST(ProcessGroup, RanksThatWaitForEachOtherAreAllNamed) {
     world->receive(1 - context.rank(), std::span(&byte, 1));
     return 0;
   });
-  EXPECT_TRUE(contains(failure.text, "wait for each other")) << failure.text;
+  EXPECT_TRUE(contains(failure.text, "waiting for each other")) << failure.text;
   EXPECT_TRUE(contains(failure.text,
                        "rank 0 in \"receive 0\" for rank 1; "
                        "rank 1 in \"receive 1\" for rank 0"))

@@ -1,4 +1,4 @@
-// Where ranks wait for tokens on their way to experts, the report says what could hide that.
+// Where ranks wait for MoE token dispatch and combine, the report says what could hide that.
 #include <gtest/gtest.h>
 
 #include "sim/stepcast.h"
@@ -11,7 +11,7 @@ std::string warning_of(const std::string& scenario) {
 }
 
 TEST(Report, SaysThatWaitsForExpertsCanBeHidden) {
-  EXPECT_NE(warning_of("qwen3-30b-a3b-16xh100").find("wait for tokens on their way to experts"),
+  EXPECT_NE(warning_of("qwen3-30b-a3b-16xh100").find("wait for MoE token dispatch and combine"),
             std::string::npos);
   EXPECT_EQ(warning_of("deepseek-v3-2048xh800").find("experts"), std::string::npos);  // ep_overlap
   EXPECT_EQ(warning_of("mixtral-8x7b-64xh100").find("experts"), std::string::npos);

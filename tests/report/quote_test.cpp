@@ -65,11 +65,11 @@ TEST(Quote, SaysWhatChanged) {
                 .find("today +5 %: the inputs are the same, so the program changed"),
             std::string::npos);
   const std::vector<std::string> changes = {"plan.micro_batch_size=1"};
-  EXPECT_NE(quote_remark(file, copy.files, changes, Seconds(2.1)).find("inputs were changed"),
+  EXPECT_NE(quote_remark(file, copy.files, changes, Seconds(2.1)).find("inputs have changed"),
             std::string::npos);
   copy.folder.write("topologies/dgx-a100-80g.json", "{}");
   EXPECT_NE(quote_remark(file, copy.files, {}, Seconds(2))
-                .find("and were not asked: topologies/dgx-a100-80g.json."),
+                .find("(not used here): topologies/dgx-a100-80g.json."),
             std::string::npos);
   EXPECT_EQ(quote_remark(name, kShipped, {}, Seconds(2)), "");
 }

@@ -43,7 +43,7 @@ TEST(ReportTable, SaysWhosePricesTheyAreAndLeavesOutWhatHasNone) {
   expect_parts(report_table(small.scenario, small.report()),
                {"10.0 USD rent", "(prices assumed: see the topology)"});
   small.scenario.own_prices = true;
-  expect_parts(report_table(small.scenario, small.report()), {"(prices: the scenario's)"});
+  expect_parts(report_table(small.scenario, small.report()), {"(prices from the scenario)"});
 }
 
 TEST(ReportTable, CountsTheMemoryOfTinyModelsInMebibytes) {

@@ -93,7 +93,7 @@ TEST(Report, AStackBeyondWhatItWasFittedOnIsGradedDownAndSaysSo) {
   EXPECT_EQ(known.grade, Grade::kFitted);
   small.scenario.stack.fitted_precisions = {Dtype::kFp8};
   const Report other_precision = small.report();
-  EXPECT_NE(other_precision.warning.find("was fitted on ampere and hopper in fp8, and this is bf16 "
+  EXPECT_NE(other_precision.warning.find("was fitted on ampere and hopper in fp8, but this is bf16 "
                                          "on hopper"),
             std::string::npos)
       << other_precision.warning;

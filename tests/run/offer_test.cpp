@@ -89,7 +89,7 @@ TEST(Offer, BlocksAreWholeDaysAndEnd) {
   const Offer days = offer(R"("price_per_gpu_hour": "2 USD/h", "max_hours": 336)", "block");
   EXPECT_EQ(refusal(days, bill(days, 1)), "ends after 14 days, and the run takes 30");
   const Offer small = offer(R"("price_per_gpu_hour": "2 USD/h", "max_gpus": 64)", "block");
-  EXPECT_EQ(refusal(small, bill(small, 32)), "has 64 GPUs at the most");
+  EXPECT_EQ(refusal(small, bill(small, 32)), "has 64 GPUs at most");
 }
 
 // A year of 8 GPUs at 1.20 USD/h is 84,096 USD, and 4,000 USD for each of them come on top, ahead.
@@ -150,10 +150,10 @@ TEST(Offer, WithoutDateOrSourceIsRefused) {
   EXPECT_NE(mistake(rest + R"(, "source": "s"})").find("valid_on: missing"), std::string::npos);
   EXPECT_NE(mistake(rest + R"(, "valid_on": "2026-06-01"})").find("source: missing"),
             std::string::npos);
-  EXPECT_NE(mistake(rest + R"(, "source": "s", "valid_on": "2026-02-30"})").find("must be a day"),
+  EXPECT_NE(mistake(rest + R"(, "source": "s", "valid_on": "2026-02-30"})").find("must be a date"),
             std::string::npos);
   EXPECT_NE(mistake(rest + R"(, "source": "s", "valid_on": "2026-06-01", "notice": "1 s"})")
-                .find("it is of term spot"),
+                .find("it applies to term spot"),
             std::string::npos);
   EXPECT_NE(mistake(R"({"offers": []})").find("must be a list"), std::string::npos);
 }

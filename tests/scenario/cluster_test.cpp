@@ -50,7 +50,7 @@ TEST(Cluster, ATopologyAloneIsRefusedInTheWordsOfItsScenarios) {
           {R"("device": "H200-SXM-141GB", "device_profile": "h200", "network_profile": "ethernet")",
            "network_profile = \"ethernet\": not shipped"},
           {R"("device": "T4", "device_profile": "t4", "network_profile": "nccl-ib")",
-           "does not say how fast devices of generation \"turing\""}}) {
+           "has no intra-node efficiency for generation \"turing\""}}) {
     folder.write("mine.json", topology_of(parts));
     const std::string alone = refusal([&] { load_cluster(topology, kShipped); });
     EXPECT_EQ(alone, refusal([&] { load_scenario(scenario, kShipped); }));

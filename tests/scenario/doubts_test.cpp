@@ -36,7 +36,7 @@ TEST(Doubts, NvlinkCountedBothWays) {
   EXPECT_TRUE(says(doubts(topology), "node.intra_bandwidth lets a GPU send 600 GB/s"));
   Topology mesh = load_topology("dgx1-v100-32g", kShipped);
   mesh.node.intra_bandwidth = BytesPerSec(50e9);  // six links of 25 GB/s each way
-  EXPECT_TRUE(says(doubts(mesh), "lets a GPU send 300 GB/s, and the NVLinks"))
+  EXPECT_TRUE(says(doubts(mesh), "lets a GPU send 300 GB/s, but the NVLinks"))
       << text_of(doubts(mesh));
 }
 
@@ -63,7 +63,7 @@ TEST(Doubts, AModelWhoseSizeIsNotThatOfItsName) {
   model.gated_mlp = false;
   model.activation = Activation::kGelu;
   model.tied_embeddings = true;
-  EXPECT_TRUE(says(doubts(model), "\"Llama 3 8B\" speaks of another size than 5.626 B parameters"))
+  EXPECT_TRUE(says(doubts(model), "\"Llama 3 8B\" suggests a different size than the model's 5.626 B"))
       << text_of(doubts(model));
   model.name = "8x7B of somebody's";
   EXPECT_TRUE(doubts(model).empty());
@@ -87,7 +87,7 @@ TEST(Doubts, TensorGroupsThatStraddleNodesThatTheyWouldFitInto) {
   EXPECT_TRUE(says(doubts(scenario), "plan.tp = 8: 4 of 4 tensor-parallel groups straddle nodes"))
       << text_of(doubts(scenario));
   EXPECT_TRUE(says(doubts(scenario),
-                   "topology.node_groups[1].node has 8 GPUs a node and begins at "
+                   "topology.node_groups[1].node has 8 GPUs per node and begins at "
                    "GPU 6"));
   scenario.topology.node_groups = {whole, smaller};
   EXPECT_TRUE(doubts(scenario).empty());

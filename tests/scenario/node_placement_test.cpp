@@ -40,7 +40,7 @@ TEST(NodePlacement, RefusesWhatIsNotThere) {
   read(R"({"nodes": [0, 4]})", nvswitch_cluster(4), 16, &problem);
   EXPECT_NE(problem.find("must be a node, 0 to 3"), std::string::npos) << problem;
   read(R"({"nodes": [1, 1]})", nvswitch_cluster(4), 16, &problem);
-  EXPECT_NE(problem.find("second time"), std::string::npos) << problem;
+  EXPECT_NE(problem.find("listed twice"), std::string::npos) << problem;
   read(R"({"nodes": [1]})", nvswitch_cluster(4), 16, &problem);
   EXPECT_NE(problem.find("give it more nodes"), std::string::npos) << problem;
   read(R"("anywhere")", nvswitch_cluster(4), 16, &problem);

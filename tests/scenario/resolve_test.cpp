@@ -104,7 +104,7 @@ TEST_F(Resolve, AnUnknownNameListsWhatIsShipped) {
 TEST_F(Resolve, NamesHoldNothingThatCannotBePrinted) {
   for (const std::string& name :
        {std::string(""), std::string("al\npha"), std::string("alpha\0.json", 11)})
-    EXPECT_NE(refusal(name).find("no name of a file"), std::string::npos);
+    EXPECT_NE(refusal(name).find("not a valid file name"), std::string::npos);
 }
 
 TEST_F(Resolve, TheFirstFolderThatHasANameCounts) {

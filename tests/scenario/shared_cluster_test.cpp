@@ -81,9 +81,9 @@ TEST_F(LoadSharedCluster, JobsThatShareAGpuAreBothNamed) {
 
 TEST_F(LoadSharedCluster, PlacesThatDoNotFitAreRefused) {
   EXPECT_TRUE(says(refusal(job("a", R"("first_gpu": 16380)")), "has GPUs 0 to 16383"));
-  EXPECT_TRUE(says(refusal(job("a", R"("gpus": [0, 1])")), "has 2 GPUs, and its plan needs 8"));
+  EXPECT_TRUE(says(refusal(job("a", R"("gpus": [0, 1])")), "has 2 GPUs, but its plan needs 8"));
   EXPECT_TRUE(says(refusal(job("a", R"("gpus": [0, 1, 2, 3, 4, 5, 6, 6])")), "shares GPU 6"));
-  EXPECT_TRUE(says(refusal(job("a", R"("gpus": [0, -1])")), "must be the number of a GPU"));
+  EXPECT_TRUE(says(refusal(job("a", R"("gpus": [0, -1])")), "must be a GPU index"));
   EXPECT_TRUE(says(refusal(job("a", R"("gpus": [0], "first_gpu": 0)")), "give one of the two"));
 }
 
@@ -104,7 +104,7 @@ TEST_F(LoadSharedCluster, APlanThatCannotRunIsInfeasible) {
 TEST_F(LoadSharedCluster, NamesAreUniqueAndThereIsAJob) {
   EXPECT_TRUE(says(refusal(job("a", R"("first_gpu": 0)") + "," + job("a", R"("first_gpu": 8)")),
                    "has the name of another job"));
-  EXPECT_TRUE(says(refusal(""), "one at least"));
+  EXPECT_TRUE(says(refusal(""), "at least one job"));
 }
 
 }  // namespace

@@ -52,7 +52,7 @@ TEST(StackDomain, SequencesFarLongerThanThoseOfItsRunsAreLessSure) {
   scenario.training.seq_len = 8192;
   EXPECT_EQ(stack_sigma(scenario), kCarriedOverSigma);
   EXPECT_EQ(stack_grade(scenario), Grade::kTransferred);
-  EXPECT_NE(stack_warning(scenario).find("up to 2048 tokens, and this is bf16 on ampere with 8192"),
+  EXPECT_NE(stack_warning(scenario).find("up to 2048 tokens, but this is bf16 on ampere with 8192"),
             std::string::npos);
 }
 

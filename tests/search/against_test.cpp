@@ -40,7 +40,7 @@ TEST(Against, AtEachTurningPointBothTakeAsLong) {
   EXPECT_NEAR(duel.even_at->value() / full.topology.price_per_gpu_hour.value(),
               duel.faster_time / duel.slower_time, 1e-9);
   EXPECT_EQ(found > 0,
-            duel_table(full, selective, duel).find("if one of these") != std::string::npos);
+            duel_table(full, selective, duel).find("Any one of these") != std::string::npos);
 }
 
 // Products of the other GPU are 20 % faster, and nothing else is: so these would have to be here.

@@ -98,7 +98,7 @@ TEST_F(SqliteStore, LosesNoAnswerWhereTheDiskIsFull) {
       for (; kept < 250; ++kept)
         store->keep("question " + std::to_string(kept), std::string(300, 'x'));
     } catch (const Error& error) {
-      if (std::string(error.what()).find("make room on its disk") == std::string::npos) kept = 0;
+      if (std::string(error.what()).find("free disk space") == std::string::npos) kept = 0;
     }
     ::_exit(kept);
   }

@@ -124,8 +124,8 @@ class BrowserTest(unittest.TestCase):
             page.open(server.address)
             first = page.wait_for("document.getElementById('status').textContent.match(/.* a step/)?.[0]")
             self.assertNotIn(server.key, page.value("location.href"))
-            self.assertIn("sequences of a step", page.names("slider"))
-            tab_to(page, "closest('label')?.firstChild.textContent == 'sequences of a step'")
+            self.assertIn("sequences per step", page.names("slider"))
+            tab_to(page, "closest('label')?.firstChild.textContent == 'sequences per step'")
             page.press("ArrowRight", 39)
             page.wait_for("document.getElementById('status').textContent.endsWith(' a step') && "
                           f"document.getElementById('status').textContent !== {json.dumps(first)}")

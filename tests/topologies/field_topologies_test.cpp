@@ -53,7 +53,7 @@ TEST(FieldTopologies, ANicGivesWhatItsSlotLetsThrough) {
   const NodeSketch sketch = read(cpu(gpu(0, 90) + two));
   ASSERT_EQ(sketch.nics.size(), 2u);
   EXPECT_NEAR(sketch.nics[0].bandwidth.value(), 15.754e9, 1e6);
-  EXPECT_NE(notes_of(sketch).find("let through less than their ports, 25 GB/s"), std::string::npos);
+  EXPECT_NE(notes_of(sketch).find("have less bandwidth than their ports, 25 GB/s"), std::string::npos);
 }
 
 TEST(FieldTopologies, VirtualAndMergedNicsAreNotCountedBesideRealOnes) {
@@ -84,7 +84,7 @@ TEST(FieldTopologies, SlotsOfVirtualMachinesAreReadAsNcclDoes) {
   const std::string unknown = "link_speed=\"Unknown\" link_width=\"255\"";  // Gen3 with 16 lanes
   const NodeSketch sketch = read(cpu(gpu(0, 89, unknown)));
   EXPECT_NEAR(sketch.pcie_bandwidth.value(), 15.754e9, 1e6);
-  EXPECT_NE(notes_of(sketch).find("takes Gen3"), std::string::npos);
+  EXPECT_NE(notes_of(sketch).find("assumes Gen3"), std::string::npos);
 }
 
 TEST(FieldTopologies, HostsOfOneNvlinkDomainAreOneNode) {

@@ -88,19 +88,19 @@ TEST(NcclTopology, SaysWhereAndWhatIsWrong) {
       {"version=\"1\"", "version=\"2\"", "x:1: system.version = \"2\" is unknown; known: 1"},
       {" version=\"1\"", "", "system.version: missing"},
       {"dev=\"0\" sm", "dev=\"-1\" sm", "gpu.dev = \"-1\" must be a whole number of 0 to 1023"},
-      {"dev=\"0\" sm", "dev=\"1\" sm", "GPU 0 is missing or one is there twice"},
+      {"dev=\"0\" sm", "dev=\"1\" sm", "GPU 0 is missing or one appears twice"},
       {"dev=\"7\" sm", "dev=\"9\" sm", "GPU 7 is missing"},
-      {"sm=\"70\"", "sm=\"80\"", "must be alike"},
+      {"sm=\"70\"", "sm=\"80\"", "must be identical"},
       {"sm=\"70\"", "sm=\"1e9\"", "gpu.sm = \"1e9\" must be a whole number"},
       {" sm=\"70\"", "", "x:5: system.cpu.pci.pci.gpu.sm: missing"},
       {"count=\"1\"", "count=\"0\"", "nvlink.count = \"0\" must be a whole number of 1 to 1024"},
       {"count=\"1\"", "count=\"99999999999999999999\"", "must be a whole number of 1 to 1024"},
-      {"count=\"1\"", "count=\"2\"", "both ends must say the same"},
+      {"count=\"1\"", "count=\"2\"", "both ends must agree"},
       {"target=\"0000:07:00.0\"", "target=\"0000:06:00.0\"", "must be the busid of another GPU"},
       {"target=\"0000:07:00.0\"", "target=\"ffff:07:00.0\"", "must be the busid of another GPU"},
       {"tclass=\"0x030200\"", "tclass=\"0x068000\"", "different numbers of NVLinks to NVSwitches"},
       {"tclass=\"0x030200\"", "tclass=\"banana\"", "nvlink.tclass = \"banana\" is unknown"},
-      {"busid=\"0000:07:00.0\"", "busid=\"0000:06:00.0\"", "is there twice"},
+      {"busid=\"0000:07:00.0\"", "busid=\"0000:06:00.0\"", "appears twice"},
       {"speed=\"100000\"", "speed=\"nan\"", "net.speed = \"nan\" must be a whole number of -1 to"},
       {"speed=\"100000\"", "speed=\"1e300\"", "net.speed = \"1e300\" must be"},
       {" speed=\"100000\"", "", "net.speed: missing"},
@@ -131,7 +131,7 @@ TEST(NcclTopology, RefusesWhatIsNoTopology) {
   EXPECT_NE(refusal("<html></html>").find("its root is <html>"), std::string::npos);
   EXPECT_NE(refusal("<system version=\"1\"/>").find("names no <gpu>"), std::string::npos);
   EXPECT_NE(refusal("<system version=\"1\"><gpu dev=\"0\" sm=\"80\"/></system>")
-                .find("must stand in a <pci>"),
+                .find("must be inside a <pci>"),
             std::string::npos);
   EXPECT_NE(refusal(std::string(kMaxImportBytes + 1, ' ')).find("at most"), std::string::npos);
 }

@@ -24,7 +24,7 @@ TEST(TopologyText, NamesEveryOptionThatIsMissing) {
 TEST(TopologyText, SaysWhatWasNotGiven) {
   const std::string text = topology_text(h100(), complete_options("H100-SXM-80GB"),
                                          read_shipped_device("H100-SXM-80GB"));
-  EXPECT_NE(text.find("what joins the nodes was not given: one switch that never blocks"),
+  EXPECT_NE(text.find("no inter-node fabric was given, so one non-blocking switch is assumed"),
             std::string::npos);
   EXPECT_NE(text.find("no prices were given"), std::string::npos);
 }
@@ -66,7 +66,7 @@ TEST(TopologyText, CountsSeveralNicsOfAGpuAsOne) {
 TEST(TopologyText, RefusesNicsThatCantBeSharedOut) {
   ImportOptions options = complete_options("H100-SXM-80GB");
   options.nics = {"mlx5_0", "mlx5_1", "mlx5_2"};
-  EXPECT_NE(refusal(ErrorKind::kUnsupported, h100(), options).find("3 NICs can't be shared"),
+  EXPECT_NE(refusal(ErrorKind::kUnsupported, h100(), options).find("3 NICs can't be divided"),
             std::string::npos);
   options.nics = {"mlx5_77"};
   EXPECT_NE(refusal(ErrorKind::kUsage, h100(), options).find("no NIC is called mlx5_77; known: "),

@@ -103,7 +103,7 @@ TEST_F(ImageFolders, NameWhatIsWrong) {
   expect_refusal("b is a class without");
   add("b/1.png", "");
   add("c/1.png", "");
-  expect_refusal("3 classes, and the model knows 2");
+  expect_refusal("3 classes, but the model has 2");
 }
 
 }  // namespace

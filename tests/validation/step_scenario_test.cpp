@@ -161,7 +161,7 @@ TEST(StepScenario, PlansAreSpelledAsTablesPublishThem) {
   row.pp = 1;
   row.dp = 8;
   row.sharding = "zero3";
-  EXPECT_NE(reason(row).find("keep weights whole"), std::string::npos);
+  EXPECT_NE(reason(row).find("with unsharded weights"), std::string::npos);
   row.framework = "pytorch";
   EXPECT_EQ(expressed(row).scenario.plan.zero_stage, 3);
   row = plain_row();
