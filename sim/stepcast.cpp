@@ -12,7 +12,7 @@
 #include "sim/program/step_kinds.h"
 #include "sim/program/verify.h"
 #include "sim/scenario/recompute_to_fit.h"
-#include "sim/scenario/slowest_sharer.h"
+#include "sim/scenario/slowest_cp_rank.h"
 #include "sim/scenario/stack_domain.h"
 #include "sim/scenario/step_limits.h"
 
@@ -224,7 +224,7 @@ Job written(const Scenario& scenario, Reader reader) {
   return naming_file(scenario, [&] {
     require_feasible(scenario);
     LoweringRows rows;
-    if (reader != Reader::kAnybody) rows.context = slowest_sharer(scenario);
+    if (reader != Reader::kAnybody) rows.context = slowest_cp_rank(scenario);
     rows.without_operands = reader == Reader::kClockWithoutProof;
     const Plan plan = with_least_recompute(scenario, scenario.plan);
     Job job = lower(scenario.model, plan, scenario.training, scenario.traits, rows);

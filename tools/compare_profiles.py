@@ -46,7 +46,7 @@ def read_points(path):
             key, time = read_point(point)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise NoProfile(f"{path}: points[{index}] is no measured kernel: {error!r}; see "
-                            "topologies/calibrations/README.md") from error
+                            "tools/manual/device-profiles.md") from error
         times[key] = time
     return times
 

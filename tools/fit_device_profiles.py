@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """fit_device_profiles KERNELS_DIR [--write | --table]: device profiles from published kernel measurements.
 
-KERNELS_DIR holds gemm.csv, attention.csv, conv.csv and memory_ops.csv (columns as in tests/validation/README.md).
+KERNELS_DIR holds gemm.csv, attention.csv, conv.csv and memory_ops.csv (columns as in tools/manual/measurement-tables.md).
 For each shipped GPU the smooth models of sim/cost/device_profile.h are fitted on 60 % of the shapes and
 judged on the other 40 %; then on rows of other campaigns that no fit has seen. With --write the profiles
 in topologies/calibrations/ are rewritten: products with the fit on those 60 %, so that the errors printed are
 those of the shipped file; attention, convolutions and memory-bound kernels refitted on all rows. With --table it prints
-the table of kernels/README.md: errors on rows that the judged fit has not seen, by GPU and class.
+the table of tools/manual/kernel-accuracy.md: errors on rows that the judged fit has not seen, by GPU and class.
 
 Needs Debian's python3-numpy and python3-scipy.
 """
@@ -513,7 +513,7 @@ def profile_of(name, spec, data, report):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split('\n')[0])
     parser.add_argument('kernels', help='folder with gemm.csv, attention.csv, conv.csv, memory_ops.csv')
-    parser.add_argument('--table', action='store_true', help='print the table of kernels/README.md')
+    parser.add_argument('--table', action='store_true', help='print the table of tools/manual/kernel-accuracy.md')
     parser.add_argument('--write', action='store_true', help='rewrite topologies/calibrations/*.json')
     args = parser.parse_args()
     data = {'gemm': rows(args.kernels, 'gemm.csv'), 'attention': rows(args.kernels, 'attention.csv'), 'memory': rows(args.kernels, 'memory_ops.csv'),

@@ -2,7 +2,7 @@
 """import_kineto TRACE.json[.gz] -o points.json: kernel times of a PyTorch profiler trace as measured points.
 
 TRACE is what torch.profiler exports (Kineto, record_shapes=True). The points are those of a device profile
-(topologies/calibrations/README.md): put them under "points", or give them to `stepcast profile --anchors`.
+(tools/manual/device-profiles.md): put them under "points", or give them to `stepcast profile --anchors`.
 
 GPU kernels are added up by the operator that launched them ("External id"; a kernel that no operator launched shows its own
 correlation there, which may be another's id, so then the launch must lie within the operator), operators are named by their shapes,

@@ -15,7 +15,7 @@ DeviceProfile transfer_anchored(const DeviceProfile& profile, const Device& from
                                 const std::vector<MeasuredKernel>& anchors,
                                 Condition anchors_timed_in);
 
-/// As transfer_sigma(), of products refitted to ten anchors (kernels/README.md).
+/// As transfer_sigma(), of products refitted to ten anchors (tools/manual/kernel-accuracy.md).
 inline constexpr double kRefittedSigma = 0.11;
 
 }  // namespace stepcast

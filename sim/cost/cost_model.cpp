@@ -44,7 +44,7 @@ double rate_factor(const GemmModel& model, KernelKind kind) {
       "device profile \"" + profile.name + "\" cannot time " + to_text(kernel) + ": it has no " +
           std::string(lacking) + " model for " + std::string(name_of(kernel.dtype)) +
           "; choose another precision, time the scenario's kernels (stepcast profile --for), or "
-          "give the profile one (topologies/calibrations/README.md)");
+          "give the profile one (tools/manual/device-profiles.md)");
 }
 
 bool is_sparse(KernelKind kind) {
@@ -251,7 +251,7 @@ void require_timeable_by_traffic(const Kernel& kernel, const DeviceProfile& prof
                   ": it did not time " + std::string(row.name) +
                   ", whose time cannot be derived from memory traffic alone; measure it with "
                   "`stepcast profile`, or give memory.kernels." +
-                  std::string(row.name) + " (topologies/calibrations/README.md)");
+                  std::string(row.name) + " (tools/manual/device-profiles.md)");
 }
 
 Cost memory_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,

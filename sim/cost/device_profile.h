@@ -1,5 +1,5 @@
 // A device profile: measured or fitted kernel times of one GPU (topologies/calibrations/*.json;
-// topologies/calibrations/README.md documents the format). Smooth models answer for any shape;
+// tools/manual/device-profiles.md documents the format). Smooth models answer for any shape;
 // where a kernel was measured with the very dimensions that are asked for, its point is better.
 #pragma once
 

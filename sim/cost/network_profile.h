@@ -1,5 +1,5 @@
 // How a collective library behaves on a network: latencies and efficiencies of NCCL's algorithms
-// and protocols (topologies/networks/*.json; topologies/networks/README.md documents fields and
+// and protocols (topologies/networks/*.json; tools/manual/network-profiles.md documents fields and
 // sources). The engine's collective_flows.h turns them into time; `stepcast fit` finds single
 // fields, under the names they have here, from measured steps.
 #pragma once

@@ -34,8 +34,8 @@ struct TransferSigma {
 };
 /// So wide that nine in ten published times of products and attention lie in the 90 % interval,
 /// over all pairs of shipped profiles; of memory-bound kernels as many as with the GPU's own
-/// profile (kernels/README.md). Fused attention is written for a generation: on the next its
-/// fraction of peak halves.
+/// profile (tools/manual/kernel-accuracy.md). Fused attention is written for a generation: on the
+/// next its fraction of peak halves.
 TransferSigma transfer_sigma(KernelFamily family);
 
 }  // namespace stepcast

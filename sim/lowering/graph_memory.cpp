@@ -42,7 +42,7 @@ struct Touch {
 
 class MemoryPlacer {
  public:
-  MemoryPlacer(const OperatorGraph& graph, GraphSteps& steps, AgainTogether group)
+  MemoryPlacer(const OperatorGraph& graph, GraphSteps& steps, RecomputeGroup group)
       : graph_(graph),
         steps_(steps),
         group_(group),
@@ -292,7 +292,7 @@ class MemoryPlacer {
 
   const OperatorGraph& graph_;
   GraphSteps& steps_;
-  AgainTogether group_;
+  RecomputeGroup group_;
   std::vector<Bundle> bundles_;  // over all passes, in their order
   std::uint32_t now_ = 0;
   std::vector<std::vector<std::pair<std::uint32_t, bool>>> touches_;  // by slot: bundle, is a read
@@ -301,7 +301,7 @@ class MemoryPlacer {
 
 }  // namespace
 
-void place_memory(const OperatorGraph& graph, GraphSteps& steps, AgainTogether group) {
+void place_memory(const OperatorGraph& graph, GraphSteps& steps, RecomputeGroup group) {
   MemoryPlacer(graph, steps, group).run();
 }
 

@@ -7,7 +7,7 @@ namespace stepcast {
 
 /// A layer's position in a group of consecutive layers that are recomputed together, before the
 /// backward pass of the last one. Only the first layer's input is saved.
-struct AgainTogether {
+struct RecomputeGroup {
   bool first = true, last = true;
   bool alone() const { return first && last; }
 };
@@ -19,6 +19,6 @@ struct AgainTogether {
 /// step that accesses it to the last. The graph's input exists when the forward pass begins, and
 /// its output gradient when the backward pass begins. Its output and its input gradient are left
 /// for their consumers to free.
-void place_memory(const OperatorGraph& graph, GraphSteps& steps, AgainTogether group = {});
+void place_memory(const OperatorGraph& graph, GraphSteps& steps, RecomputeGroup group = {});
 
 }  // namespace stepcast

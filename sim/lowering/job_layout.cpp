@@ -1,6 +1,6 @@
 #include "sim/lowering/job_layout.h"
 
-#include "sim/lowering/pipeline/message_ways.h"
+#include "sim/lowering/pipeline/pipeline_directions.h"
 #include "sim/lowering/replicas/gossip.h"
 #include "sim/model/tasks.h"
 #include "sim/program/channels.h"

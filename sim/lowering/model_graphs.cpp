@@ -5,7 +5,7 @@
 #include <tuple>
 
 #include "sim/lowering/transforms/frozen_weights.h"
-#include "sim/lowering/transforms/smaller_products.h"
+#include "sim/lowering/transforms/sparsity_and_qat.h"
 #include "sim/lowering/transforms/teacher_graphs.h"
 #include "sim/lowering/transforms/techniques.h"
 #include "sim/model/cut_graph.h"
@@ -48,7 +48,7 @@ void ModelGraphs::build(const Step& step, const ModelParts& parts,
                  "the parts are not as many layers as the model has");
   for (const PartGraph& kind : parts.kinds) {
     OperatorGraph graph = kind(step.shape);
-    make_products_smaller(step, graph);
+    apply_sparsity_and_qat(step, graph);
     add(step, std::move(graph), edits);
   }
   if (step.shape.scales_products() && step.formats.full_precision_layers > 0)
@@ -101,13 +101,13 @@ void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& e
   const auto kinds = static_cast<std::uint32_t>(kinds_.size());
   const std::int64_t layers = step.plan.recompute_detail.layers;
   const bool groups = step.plan.recompute == Recompute::kUniform;
-  constexpr AgainTogether kPlaces[] = {
+  constexpr RecomputeGroup kPlaces[] = {
       {.last = false}, {.first = false, .last = false}, {.first = false}};
-  for (const AgainTogether& place : std::span(kPlaces).first(groups ? 3 : 1))
+  for (const RecomputeGroup& place : std::span(kPlaces).first(groups ? 3 : 1))
     for (std::uint32_t kind = 0; kind < kinds; ++kind) {
       OperatorGraph graph = kinds_[kind].graph;
       graph.recomputes &= groups;
-      add(step, std::move(graph), edits, groups ? place : AgainTogether{});
+      add(step, std::move(graph), edits, groups ? place : RecomputeGroup{});
     }
   // A group ends with its chunk, and at a piece of the model that never runs again.
   const auto can_join = [&](const Chunk& chunk, std::int64_t i) {
@@ -144,7 +144,7 @@ void ModelGraphs::add_full_precision(const Step& step, const ModelParts& parts,
 }
 
 void ModelGraphs::add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
-                      AgainTogether group) {
+                      RecomputeGroup group) {
   GraphSteps steps = plain_steps(graph);
   for (const Technique& technique : technique_table())
     if (technique.applies(step, graph)) technique.edit(graph, steps);

@@ -30,7 +30,7 @@ class ModelGraphs {
     OperatorGraph graph;
     GraphSteps steps;
     std::vector<WeightPlacement> weights;  ///< by parameter group
-    AgainTogether group;
+    RecomputeGroup group;
 
     bool reads_words() const {
       return !weights.empty() && weights.back().group.home == WeightHome::kWordEmbedding;
@@ -66,7 +66,7 @@ class ModelGraphs {
   void add_task(const Task& task, Step step, ModelParts parts, const std::vector<StepEdit>& edits,
                 const std::vector<Chunk>& chunks);
   void add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
-           AgainTogether group = {});
+           RecomputeGroup group = {});
   /// Adds a second version of every kind, for the first and last layers whose GEMMs stay in 16
   /// bits.
   void add_full_precision(const Step& step, const ModelParts& parts,

@@ -164,7 +164,7 @@ Model read_huggingface_model(Fields& fields) {
     for (const Family& row : kFamilies) known += " " + std::string(row.model_type);
     fields.reject_as_unsupported(
         "model_type", "= \"" + type + "\" is not a supported model family; known:" + known +
-                          ". Write its sizes as models/README.md describes");
+                          ". Write its sizes as tools/manual/models.md describes");
     return model;
   }
   model.name = name_of_model(fields, type);

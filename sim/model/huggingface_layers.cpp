@@ -49,7 +49,7 @@ void read_huggingface_experts(Fields& fields, const std::string& type, Model& mo
     return fields.reject_as_unsupported("model_type",
                                         "= \"" + type +
                                             "\" has no experts, but the file gives it some; write "
-                                            "its sizes as models/README.md describes");
+                                            "its sizes as tools/manual/models.md describes");
   experts.count = number;
   experts.per_token = size_named(fields, {"num_experts_per_tok", "experts_per_token"});
   experts.ffn_hidden_size = size_named(fields, {"moe_intermediate_size"}, model.ffn_hidden_size);
@@ -86,10 +86,10 @@ void check_layer_types(Fields& fields, std::int64_t period) {
   for (const JsonValue& type : types->elements())
     if ((type.as_string() == "full_attention") != (++layer % period == 0))
       return fields.reject_as_unsupported(
-          "layer_types",
-          "is supported only with full attention in one layer out of every " +
-              std::to_string(period) +
-              ", the pattern of this model_type; write its layers as models/README.md describes");
+          "layer_types", "is supported only with full attention in one layer out of every " +
+                             std::to_string(period) +
+                             ", the pattern of this model_type; write its layers as "
+                             "tools/manual/models.md describes");
 }
 
 void read_layers_that_see_less(Fields& fields, const std::string& type, Model& model) {

@@ -42,7 +42,8 @@ struct LayerRun {
 };
 
 /// Names are Megatron-LM's and Hugging Face's. Counts are those of the whole model, unpadded; a
-/// default in a comment is what read_model takes for a missing key (models/README.md has the list).
+/// default in a comment is what read_model takes for a missing key (tools/manual/models.md has the
+/// list).
 struct Model {
   std::string name;
   std::int64_t num_layers = 0;

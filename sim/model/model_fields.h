@@ -1,4 +1,4 @@
-// The tables of the fields of a transformer; models/README.md lists them.
+// The tables of the fields of a transformer; tools/manual/models.md lists them.
 #pragma once
 
 #include "sim/base/fields/field_table.h"

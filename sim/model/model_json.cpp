@@ -1,4 +1,4 @@
-// Reads a models/*.json object; models/README.md describes the keys.
+// Reads a models/*.json object; tools/manual/models.md describes the keys.
 
 #include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"

@@ -1,4 +1,5 @@
-// Offers from files: JSON as scenarios/README.md has it, or a table with the same names as columns.
+// Offers from files: JSON as tools/manual/scenario.md has it, or a table with the same names as
+// columns.
 #pragma once
 
 #include <string>

@@ -77,7 +77,7 @@ std::string changed_files(const Quote& quote, const Library& library) {
 
 std::string quotation(const std::string& name_or_path, const Library& library,
                       std::span<const std::string> changes, Seconds step_time) {
-  const WrittenScenario written = write_out(name_or_path, library, changes);
+  const InlinedScenario written = write_out(name_or_path, library, changes);
   JsonWriter json;
   json.begin_object();
   json.member("stepcast", stepcast_version());

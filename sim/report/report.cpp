@@ -316,7 +316,7 @@ void warn_of_waits_for_experts(Report& report) {
 }
 
 /// Kernels that select and pack are priced by their bytes. The one published timing is of code
-/// that took many times as long (tests/validation/README.md).
+/// that took many times as long (tools/manual/accuracy.md).
 void warn_of_slow_packing(const GradientCompression& compression, Report& report) {
   if (compression.method != "top_k" && compression.method != "sign") return;
   add_warning(report,

@@ -1,5 +1,5 @@
-// The report for programs: one document, keys end in their unit. scenarios/README.md lists the
-// keys.
+// The report for programs: one document, keys end in their unit. tools/manual/json-output.md lists
+// the keys.
 #pragma once
 
 #include <functional>

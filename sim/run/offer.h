@@ -1,5 +1,5 @@
 // GPU price offers, and the cost of a training run under an offer. Offers are user data with a date
-// and a source; no prices are built in. scenarios/README.md lists the fields.
+// and a source; no prices are built in. tools/manual/scenario.md lists the fields.
 #pragma once
 
 #include <chrono>

@@ -1,6 +1,6 @@
 // A comparison of training methods. Each method is a set of changes to two scenarios: a small one
-// that is trained, and one on the target cluster that is predicted. scenarios/README.md describes
-// the file.
+// that is trained, and one on the target cluster that is predicted. tools/manual/scenario.md
+// describes the file.
 #pragma once
 
 #include <optional>

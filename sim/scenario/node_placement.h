@@ -1,4 +1,4 @@
-// Which nodes of the cluster a job gets: `placement` of a scenario (scenarios/README.md).
+// Which nodes of the cluster a job gets: `placement` of a scenario (tools/manual/scenario.md).
 #pragma once
 
 #include <string>

@@ -1,5 +1,5 @@
 // Several scenarios on one cluster at the same time: which GPUs each has, when it begins, how many
-// steps it takes. scenarios/README.md describes the file.
+// steps it takes. tools/manual/scenario.md describes the file.
 #pragma once
 
 #include <string>

@@ -1,5 +1,5 @@
 // A stack describes the training software: how it changes the program, and its overheads in
-// addition to kernel times. scenarios/README.md documents the files.
+// addition to kernel times. tools/manual/stacks.md documents the files.
 //
 // A stack can inherit from another one with "like" and override the choices below, traits and
 // costs. Its "on" holds such overrides by GPU generation, so one name can represent current

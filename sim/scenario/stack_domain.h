@@ -7,7 +7,7 @@
 namespace stepcast {
 
 /// What a step is off by, one sigma, where no run of the stack on such a GPU has calibrated it
-/// (README.md: 15 to 30 %).
+/// (tools/manual/accuracy.md: 15 to 30 %).
 inline constexpr double kCarriedOverSigma = 0.2;
 /// The same on GPUs that are older than those of its runs, in a precision that it knows: the same
 /// software ran there, too. 14 published steps of Megatron-LM on V100, told from A100, are 7 % off.

@@ -36,7 +36,7 @@ struct StageMemory {
 };
 
 /// Thresholds on reserved / capacity. From 2,752 runs of a published sweep of which half ran out of
-/// memory: below 0.85 hardly any did, above 1.1 nearly all (tests/validation/README.md).
+/// memory: below 0.85 hardly any did, above 1.1 nearly all (tools/manual/accuracy.md).
 inline constexpr double kTightFrom = 0.85;
 inline constexpr double kDoesNotFitFrom = 1.0;
 

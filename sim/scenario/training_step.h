@@ -8,7 +8,7 @@
 
 namespace stepcast {
 
-/// One JSON document; scenarios/README.md lists its keys ("A step for other frameworks").
+/// One JSON document; tools/manual/json-output.md lists its keys ("export training-step").
 std::string training_step_json(const Scenario& scenario);
 
 }  // namespace stepcast

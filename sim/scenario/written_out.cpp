@@ -220,10 +220,10 @@ bool is_another_run(std::span<const std::string> changes) {
 
 }  // namespace
 
-WrittenScenario write_out(const std::string& name_or_path, const Library& library,
+InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes) {
   const JsonValue root = open_own_or_named(name_or_path, library, &Library::scenario_file).root();
-  WrittenScenario written;
+  InlinedScenario written;
   written.text = Copy(library, written.files).scenario(root, read_changes(changes));
   return written;
 }

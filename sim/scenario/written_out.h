@@ -19,7 +19,7 @@ struct UsedFile {
   bool operator==(const UsedFile&) const = default;
 };
 
-struct WrittenScenario {
+struct InlinedScenario {
   std::string text;  ///< JSON, with a line break at its end
   std::vector<UsedFile> files;
 };
@@ -29,7 +29,7 @@ struct WrittenScenario {
 /// key that a stack does not have refers to its `costs`). Names and values are validated only when
 /// the document is read. The scenario's "quote" is removed. Throws Error(kUsage) for a malformed
 /// change, and the errors of load_scenario() for unreadable files.
-WrittenScenario write_out(const std::string& name_or_path, const Library& library,
+InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes = {});
 
 /// Loads a scenario as load_scenario() does, with `changes` applied.

@@ -21,8 +21,8 @@ namespace {
 
 class Visitor {
  public:
-  Visitor(const Scenario& scenario, const PlanPattern& pattern, const RareTechniques& techniques,
-          const std::function<void(const Plan&)>& visit)
+  Visitor(const Scenario& scenario, const PlanPattern& pattern,
+          const OptionalSearchAxes& techniques, const std::function<void(const Plan&)>& visit)
       : scenario_(scenario),
         pattern_(pattern),
         techniques_(techniques),
@@ -209,7 +209,7 @@ class Visitor {
 
   const Scenario& scenario_;
   const PlanPattern& pattern_;
-  const RareTechniques& techniques_;
+  const OptionalSearchAxes& techniques_;
   const std::function<void(const Plan&)>& visit_;
   Plan plan_;
   std::int64_t gpus_per_node_ = 1;  // of the grid that is visited
@@ -218,7 +218,7 @@ class Visitor {
 
 }  // namespace
 
-void RareTechniques::add(const Plan& plan) {
+void OptionalSearchAxes::add(const Plan& plan) {
   context_parallel |= plan.cp > 1;
   shared_gradients |= plan.zero_stage > 1;
   split_backward |= find_schedule(plan).splits_backward;
@@ -262,7 +262,7 @@ std::vector<std::string_view> fields_not_searched(const Scenario& scenario) {
 }
 
 void for_each_plan(const Scenario& scenario, const PlanPattern& pattern,
-                   const RareTechniques& techniques,
+                   const OptionalSearchAxes& techniques,
                    const std::function<void(const Plan&)>& visit) {
   Visitor(scenario, pattern, techniques, visit).all_grids();
 }

@@ -15,12 +15,12 @@
 namespace stepcast {
 
 /// Techniques that not every training framework has, and that take longest to simulate.
-struct RareTechniques {
+struct OptionalSearchAxes {
   bool context_parallel = true;
   bool shared_gradients = true;  ///< zero_stage 2 and 3, and shard groups of a node
   bool split_backward = true;    ///< zero-bubble schedules
 
-  static RareTechniques none() { return {false, false, false}; }
+  static OptionalSearchAxes none() { return {false, false, false}; }
   /// Enables the techniques that `plan` uses.
   void add(const Plan& plan);
 };
@@ -41,6 +41,7 @@ std::vector<std::string_view> fields_not_searched(const Scenario& scenario);
 /// other, in an order that does not change. Not visited: gpipe and split backward passes without a
 /// pipeline, which do the same work with more memory.
 void for_each_plan(const Scenario& scenario, const PlanPattern& pattern,
-                   const RareTechniques& techniques, const std::function<void(const Plan&)>& visit);
+                   const OptionalSearchAxes& techniques,
+                   const std::function<void(const Plan&)>& visit);
 
 }  // namespace stepcast

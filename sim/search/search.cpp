@@ -408,7 +408,7 @@ SearchResult search(const std::vector<OpenScenario>& questions, const SearchOpti
 }
 
 std::optional<SmallestFit> smallest_fit(const Scenario& question, const PlanPattern& pattern,
-                                        const RareTechniques& techniques) {
+                                        const OptionalSearchAxes& techniques) {
   if (!question.further_devices.empty()) return std::nullopt;
   const std::int64_t node = question.topology.node.gpus, all = question.topology.num_gpus();
   for (std::int64_t gpus = (question.num_gpus / node + 1) * node; gpus <= all; gpus += node) {

@@ -35,7 +35,7 @@ struct SearchOptions {
   double within = 0.05;     ///< all plans within this fraction of the best are found
   std::size_t top = 10;     ///< number of plans that are reported in full
   PlanPattern pattern = {};
-  RareTechniques techniques = {};
+  OptionalSearchAxes techniques = {};
   bool exhaustive = false;                ///< simulate every plan that fits in memory
   std::optional<double> time_limit = {};  ///< seconds
   /// Called while plans are counted (`total` is 0) and simulated.
@@ -77,7 +77,7 @@ struct SearchResult {
   Goal goal{};
   Dollars value_per_day{};  ///< part of every figure
   double within = 0;
-  RareTechniques techniques = {};
+  OptionalSearchAxes techniques = {};
   SearchCounts counts;
   std::vector<FoundPlan> plans;  ///< best first: all that are within `within` of the best
   std::optional<OwnPlan> own;    ///< set if the scenario has a plan
@@ -98,6 +98,6 @@ struct SmallestFit {
   Plan plan;
 };
 std::optional<SmallestFit> smallest_fit(const Scenario& question, const PlanPattern& pattern,
-                                        const RareTechniques& techniques);
+                                        const OptionalSearchAxes& techniques);
 
 }  // namespace stepcast

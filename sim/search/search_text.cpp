@@ -141,7 +141,7 @@ std::string counts_text(const SearchResult& result) {
 }
 
 /// What the certificate does not speak of.
-std::string left_out(const RareTechniques& techniques) {
+std::string left_out(const OptionalSearchAxes& techniques) {
   std::string text;
   const auto add = [&](bool is_in, const char* what) {
     if (!is_in) text += (text.empty() ? "" : ", ") + std::string(what);

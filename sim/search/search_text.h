@@ -17,7 +17,7 @@ std::string certificate_text(const SearchResult& result);
 /// Compares the best plan of `why`, a search restricted to a pattern, with the overall best.
 std::string why_text(const SearchResult& result, const SearchResult& why);
 
-/// scenarios/README.md has the keys.
+/// tools/manual/json-output.md has the keys.
 std::string search_json(const SearchResult& result);
 
 /// Returns a row for every plan that was found, best first.

@@ -30,7 +30,7 @@ struct Study {
 
 /// True for a file that has "vary".
 bool is_study(const std::string& path);
-/// Loads a study; scenarios/README.md has the fields. Throws Error listing every problem.
+/// Loads a study; tools/manual/scenario.md has the fields. Throws Error listing every problem.
 Study load_study(const std::string& path);
 
 /// The configurations whose number modulo `count` is `index`.

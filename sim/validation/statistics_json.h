@@ -1,4 +1,4 @@
-// Summaries -> JSON, under the same keys in every document (tests/validation/README.md).
+// Summaries -> JSON, under the same keys in every document (tools/manual/measurement-tables.md).
 #pragma once
 
 #include "sim/base/json_writer.h"

@@ -112,13 +112,13 @@ LedgerKind recognise(const CsvTable& table) {
     if (table.missing_columns(row.columns).empty()) return row.kind;
     known += (known.empty() ? "" : ", ") + std::string(row.name);
   }
-  throw Error(
-      ErrorKind::kInput,
-      {Problem{.file = table.file,
-               .line = 1,
-               .path = "",
-               .message = "the header matches no known measurement table" + nearest_text(table) +
-                          "; known: " + known + " (columns in tests/validation/README.md)"}});
+  throw Error(ErrorKind::kInput,
+              {Problem{.file = table.file,
+                       .line = 1,
+                       .path = "",
+                       .message = "the header matches no known measurement table" +
+                                  nearest_text(table) + "; known: " + known +
+                                  " (columns in tools/manual/measurement-tables.md)"}});
 }
 
 void require_step_times(const CsvTable& table) {
@@ -130,7 +130,7 @@ void require_step_times(const CsvTable& table) {
                        .path = "",
                        .message = "the header is that of a table of " + std::string(name_of(kind)) +
                                   ", and one of step_times is needed (columns "
-                                  "in tests/validation/README.md)"}});
+                                  "in tools/manual/measurement-tables.md)"}});
 }
 
 Validation validate(const std::string& file, const Library& library,

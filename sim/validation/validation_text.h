@@ -1,4 +1,4 @@
-// Validation -> text. The JSON keys are a promise to scripts (tests/validation/README.md).
+// Validation -> text. The JSON keys are a promise to scripts (tools/manual/measurement-tables.md).
 #pragma once
 
 #include <string>

@@ -125,7 +125,8 @@ TEST(CsvCells, TheUnitThatAColumnIsNamedAfterMayStandInItsCells) {
 
 TEST(Csv, ALetterOfACodePageIsNamedByItsCell) {
   const std::string message = failure_of("id,notes\na,x\nb,caf\xE9\n");
-  EXPECT_NE(message.find("t.csv:3: notes contains a character that is not UTF-8"), std::string::npos)
+  EXPECT_NE(message.find("t.csv:3: notes contains a character that is not UTF-8"),
+            std::string::npos)
       << message;
 }
 
@@ -136,7 +137,8 @@ TEST(CsvCells, WhatMayBeThousandsOrDecimalsIsNotGuessed) {
     CsvCells(table, table.records[0]).number("x");
     FAIL() << "guessed";
   } catch (const Error& error) {
-    EXPECT_NE(std::string(error.what()).find("t.csv:2: x = \"1,024\" is ambiguous"), std::string::npos)
+    EXPECT_NE(std::string(error.what()).find("t.csv:2: x = \"1,024\" is ambiguous"),
+              std::string::npos)
         << error.what();
   }
   // A cell that reads one way only is read, whatever others say.

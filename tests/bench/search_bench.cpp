@@ -32,7 +32,7 @@ OpenScenario llama_on_16384_open() {
 }
 
 void search_for(benchmark::State& state, const OpenScenario& open) {
-  const SearchOptions options{.techniques = RareTechniques::none()};
+  const SearchOptions options{.techniques = OptionalSearchAxes::none()};
   for (auto _ : state) benchmark::DoNotOptimize(search({open}, options));
 }
 void BM_SearchGpt22bOn64(benchmark::State& state) { search_for(state, gpt_22b_on_64()); }
@@ -47,7 +47,7 @@ void BM_SimulatePlansOfGpt22bOn64(benchmark::State& state) {
   Scenario scenario = gpt_22b_on_64().scenario;
   std::vector<Plan> plans;
   std::size_t number = 0;
-  for_each_plan(scenario, {}, RareTechniques::none(), [&](const Plan& plan) {
+  for_each_plan(scenario, {}, OptionalSearchAxes::none(), [&](const Plan& plan) {
     if (number++ % 16 == 0) plans.push_back(plan);
   });
   std::int64_t simulated = 0;

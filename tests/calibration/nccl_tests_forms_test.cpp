@@ -216,8 +216,7 @@ TEST(NcclTestsForms, WhatTimesNothingOfUseIsSaid) {
   for (std::size_t at = cpu_time.find("  time "); at != std::string::npos;
        at = cpu_time.find("  time ", at))
     cpu_time.replace(at, 7, " cputime ");
-  EXPECT_NE(refused(cpu_time).find("-C made nccl-tests print CPU time"),
-            std::string::npos);
+  EXPECT_NE(refused(cpu_time).find("-C made nccl-tests print CPU time"), std::string::npos);
   EXPECT_NE(refused(prolog("alltoallv_perf", 2) + table).find("run.log:2: \"alltoallv_perf\""),
             std::string::npos);
   EXPECT_NE(refused(prolog("all_reduce_perf", 1) + table).find("MPI=1"), std::string::npos);

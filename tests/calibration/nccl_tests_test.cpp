@@ -123,7 +123,8 @@ TEST(NcclTestsText, WhatALogDoesNotSayIsAskedFor) {
       parse(row, "run.log", {.op = BenchOp::kBroadcast, .ranks = 16, .hosts = 2});
   EXPECT_EQ(run.op, BenchOp::kBroadcast);
   EXPECT_EQ(run.ranks, 16);
-  EXPECT_NE(refused("nothing of the kind\n", "all_reduce.log").find("result rows"), std::string::npos);
+  EXPECT_NE(refused("nothing of the kind\n", "all_reduce.log").find("result rows"),
+            std::string::npos);
 }
 
 TEST(NcclTestsText, AnUnknownProgramIsReportedWithItsLine) {

@@ -183,7 +183,8 @@ TEST_F(LedgerCommand, ARowMayNameAModelAndAStackByFile) {
             predicted(run({"validate", table("llama3-8b", "nanotron"), "--rows", "--json"})));
   const ProgramRun unknown = run({"validate", table("llama4-8b", "nanotron")});
   EXPECT_EQ(unknown.exit_code, 6);
-  EXPECT_NE(unknown.err.find("model \"llama4-8b\" is not a file"), std::string::npos) << unknown.err;
+  EXPECT_NE(unknown.err.find("model \"llama4-8b\" is not a file"), std::string::npos)
+      << unknown.err;
 }
 
 TEST_F(LedgerCommand, ColumnsThatDoNotCountAreNamed) {

@@ -326,7 +326,8 @@ TEST(LiveCommand, WhatCannotRunIsRefused) {
   EXPECT_EQ(live({shipped("live-tiny-1"), "--compare", "--steps", "9"}).exit_code, 2);
   const ProgramRun through = live({shipped("live-tiny-1"), "--through-host"});
   EXPECT_EQ(through.exit_code, 2);
-  EXPECT_NE(through.err.find("--through-host applies only to GPUs"), std::string::npos) << through.err;
+  EXPECT_NE(through.err.find("--through-host applies only to GPUs"), std::string::npos)
+      << through.err;
 }
 
 TEST(LiveCommand, NumbersOutOfTheirRangeAreRefusedInAShortLine) {

@@ -48,7 +48,8 @@ TEST(ProfileCommand, WritesAProfileThatIsSoundAndGoesOnWhereItStopped) {
   // One round at the least: two halves are compared, so two samples a kernel.
   const ProgramRun first = run(
       {"--rounds", "2", "--budget", "0.001", "--points-within", "1", "-o", file.path(), "--json"});
-  if (first.exit_code == 6 && first.err.find("other processes are using the CPU cores") != std::string::npos)
+  if (first.exit_code == 6 &&
+      first.err.find("other processes are using the CPU cores") != std::string::npos)
     GTEST_SKIP() << first.err;
   ASSERT_EQ(first.exit_code, 0) << first.err;
   const ProgramRun checked = run_program({STEPCAST_BINARY, "check", file.path()});
@@ -69,7 +70,8 @@ TEST(ProfileCommand, ACompletedProfileKeepsTheModelsThatItHad) {
       file.path(), of_any_machine(STEPCAST_SOURCE_DIR "/topologies/calibrations/cpu-core.json"));
   const ProgramRun ran =
       run({"--for", "live-tiny-1", "--rounds", "2", "--points-within", "1", "-o", file.path()});
-  if (ran.exit_code == 6 && ran.err.find("other processes are using the CPU cores") != std::string::npos)
+  if (ran.exit_code == 6 &&
+      ran.err.find("other processes are using the CPU cores") != std::string::npos)
     GTEST_SKIP() << ran.err;
   ASSERT_EQ(ran.exit_code, 0) << ran.err;
   EXPECT_NE(ran.err.find("kept from the earlier profile"), std::string::npos) << ran.err;
@@ -153,7 +155,8 @@ TEST(ProfileCommand, ATransferNeedsItsSourceItsTargetAndAFile) {
 TEST(ProfileCommand, KernelsOfACoreAreNotCarriedOverToAGpu) {
   const ProgramRun ran = run({"--transfer-from", "cpu-core", "--to", "L40S", "-o", "x.json"});
   EXPECT_EQ(ran.exit_code, 6);
-  EXPECT_NE(ran.err.find("CPU-core is a CPU core, and L40S is a GPU"), std::string::npos) << ran.err;
+  EXPECT_NE(ran.err.find("CPU-core is a CPU core, and L40S is a GPU"), std::string::npos)
+      << ran.err;
   EXPECT_EQ(run({"--transfer-from", "h200", "--to", "CPU-core", "-o", "x.json"}).exit_code, 6);
   EXPECT_FALSE(fs::exists("x.json"));
 }

@@ -86,7 +86,8 @@ std::string refusal_of(const std::string& change) {
 
 TEST(Distillation, SaysWhatTheTeacherLacks) {
   EXPECT_EQ(refusal_of("teacher.temperature=2"), "");
-  EXPECT_NE(refusal_of("teacher.model=llama2-70b").find("has 32000 vocabulary entries, but the student has 128256"),
+  EXPECT_NE(refusal_of("teacher.model=llama2-70b")
+                .find("has 32000 vocabulary entries, but the student has 128256"),
             std::string::npos);
   EXPECT_NE(refusal_of("teacher.model=mixtral-8x7b").find("has experts"), std::string::npos);
   EXPECT_NE(refusal_of("teacher.temperature=0").find("teacher.temperature"), std::string::npos);

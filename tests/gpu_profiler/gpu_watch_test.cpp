@@ -69,7 +69,8 @@ TEST(GpuWatch, HeatAndPowerBrakesSpoilSamplesAndTheirPowerLimitDoesNot) {
   sensors.now.limits = ClockLimits{.power_supply = true};
   EXPECT_FALSE(watch.undisturbed(2));
   ASSERT_EQ(watch.disturbances().size(), 2u);
-  EXPECT_TRUE(has(watch.disturbances()[0], "1 samples ran while the GPU was thermally throttled (up to 91 C)"));
+  EXPECT_TRUE(has(watch.disturbances()[0],
+                  "1 samples ran while the GPU was thermally throttled (up to 91 C)"));
 }
 
 // This process came after `before` was asked; its id may be another one in a container.

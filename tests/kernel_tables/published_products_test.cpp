@@ -19,10 +19,11 @@ namespace {
 
 const Library kShipped{STEPCAST_SOURCE_DIR};
 constexpr std::int64_t kShortestSide = 64;  // below, rates are those of other kernels
-constexpr std::int64_t kJudgedFrom = 512;   // m, n and k, as kernels/README.md judges them
+constexpr std::int64_t kJudgedFrom =
+    512;  // m, n and k, as tools/manual/kernel-accuracy.md judges them
 
-// Medians on the shapes that tools/fit_device_profiles.py holds out (kernels/README.md); both hold
-// out two shapes in five, but not the same ones.
+// Medians on the shapes that tools/fit_device_profiles.py holds out
+// (tools/manual/kernel-accuracy.md); both hold out two shapes in five, but not the same ones.
 const std::map<std::string, double> kShippedError = {{"v100", 0.042}, {"a100-80g", 0.036},
                                                      {"h100", 0.038}, {"h200", 0.041},
                                                      {"b200", 0.054}, {"l40s", 0.054}};

@@ -1,6 +1,6 @@
 // Published timings of products, for tests that hold fits and transfers against them. They are not
 // part of the repository: STEPCAST_KERNEL_TABLES names a folder that has gemm.csv (columns in
-// tests/validation/README.md).
+// tools/manual/measurement-tables.md).
 #pragma once
 
 #include <algorithm>

@@ -136,7 +136,7 @@ inline std::map<BufferId, std::vector<std::pair<std::int64_t, std::int64_t>>> up
 
 /// Of the elements that the rank keeps, of any type.
 inline std::vector<double> gradient_values(const Program& program, const Executor& executor,
-                                           const WeightTensor& weight, const HeldPart& held) {
+                                           const WeightTensor& weight, const LocalShard& held) {
   std::vector<double> values;
   with_element_type(program.buffers[weight.gradients].dtype, [&]<typename T>() {
     const std::vector<std::byte> bytes = executor.read(weight.gradients);
@@ -156,7 +156,7 @@ inline std::vector<KeptElement> gradients_of(const Program& program, const LiveR
     const WeightTensor& weight = program.weights[w];
     const bool lies_apart = weight.dealt_over || weight.split_over != Channel::kTensor;
     if ((repeats && !lies_apart) || weight.gradients == kNone) continue;
-    const HeldPart held = held_gradients(weight, rank);
+    const LocalShard held = held_gradients(weight, rank);
     const std::vector<double> mine = gradient_values(program, executor, weight, held);
     for (std::int64_t i = 0; i < held.count; ++i)
       for (const auto& [first, last] : updated.at(weight.gradients))

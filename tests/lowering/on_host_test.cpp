@@ -1,7 +1,7 @@
 // What lies in the memory of the host, and what passes the link to it.
 #include <gtest/gtest.h>
 
-#include "sim/lowering/transforms/state_on_host.h"
+#include "sim/lowering/transforms/state_offload.h"
 #include "sim/program/verify.h"
 #include "tests/lowering/job_support.h"
 

@@ -130,8 +130,9 @@ TEST(Composition, BeginsWithALayerThatReadsSamples) {
 TEST(Composition, PlanesAreNoTokens) {
   const std::string conv = R"({"kind": "convolution", "channels": 8, "window": 3})";
   const std::string dense = R"(, "d": {"kind": "dense", "from": "i", "widths": [8, 8]})";
-  EXPECT_NE(why_not_layers(conv + ", " + conv, "", dense, "d").find("feature maps of 8 x 8 positions"),
-            std::string::npos);
+  EXPECT_NE(
+      why_not_layers(conv + ", " + conv, "", dense, "d").find("feature maps of 8 x 8 positions"),
+      std::string::npos);
   EXPECT_EQ(why_not_layers(conv + R"(, {"kind": "mean_pooling", "window": 8})", "", dense, "d"),
             "");
   EXPECT_NE(why_not(R"({"a": {"kind": "audio", "sound": [8, 16], "layers": [{"channels": 8}]},

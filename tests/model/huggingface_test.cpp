@@ -176,7 +176,8 @@ TEST(HuggingFaceConfig, WhatIsNotModelledIsSaidByItsKey) {
   const std::string gemma = R"({"model_type": "gemma2", "num_hidden_layers": 2, "hidden_size": 64,
       "num_attention_heads": 4, "intermediate_size": 128, "vocab_size": 256,
       "layer_types": ["full_attention", "full_attention"]})";
-  EXPECT_NE(refusal(gemma, ErrorKind::kUnsupported).find("layer_types is supported only with full attention"),
+  EXPECT_NE(refusal(gemma, ErrorKind::kUnsupported)
+                .find("layer_types is supported only with full attention"),
             std::string::npos);
   EXPECT_NE(refusal(R"({"model_type": "whisper"})", ErrorKind::kUnsupported)
                 .find("model_type = \"whisper\" is not a supported model family; known: llama"),

@@ -90,5 +90,17 @@ TEST(SequenceModels, SayWhatDoesNotFitTogether) {
       std::string::npos);
 }
 
+TEST(SequenceModels, TakeAudioAndVocabSizeAsKeys) {
+  EXPECT_EQ(why_not(R"("in": {"kind": "audio", "audio": [8, 16], "layers": [{"channels": 8}]},
+      "t": {"kind": "transformer", "from": "in", "num_layers": 2, "hidden_size": 8, "num_heads": 2},
+      "out": {"kind": "ctc_head", "from": "t", "classes": 4})"),
+            "");
+  EXPECT_EQ(why_not(R"("in": {"kind": "embedding", "vocab_size": 9, "hidden_size": 8,
+          "clusters": [{"vocab_size": 5}, {"vocab_size": 4, "share": 0.1}]},
+      "t": {"kind": "transformer", "from": "in", "num_layers": 2, "hidden_size": 8, "num_heads": 2},
+      "out": {"kind": "lm_head", "from": "t"})"),
+            "");
+}
+
 }  // namespace
 }  // namespace stepcast

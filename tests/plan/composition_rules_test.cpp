@@ -59,7 +59,8 @@ TEST(CompositionRules, SequenceParallelRanksShareTextsEvenly) {
 TEST(CompositionRules, HaveNoExpertsToLoad) {
   Training training{.global_batch_size = 4, .seq_len = 8};
   training.expert_load = std::make_shared<const ExpertLoad>(ExpertLoad{.skew = 2});
-  EXPECT_NE(reasons(text_model(kHead), {}, training).find("the model has no experts"), std::string::npos);
+  EXPECT_NE(reasons(text_model(kHead), {}, training).find("the model has no experts"),
+            std::string::npos);
 }
 
 }  // namespace

@@ -61,7 +61,8 @@ TEST(ExpertLoad, AnEvenOneIsNone) {
 
 TEST(ExpertLoad, RefusesWhatIsNoLoad) {
   EXPECT_NE(refusal(R"({"skew": -1})").find("skew"), std::string::npos);
-  EXPECT_NE(refusal(R"({"tokens": [1, 2], "seed": 3})").find("remove one of them"), std::string::npos);
+  EXPECT_NE(refusal(R"({"tokens": [1, 2], "seed": 3})").find("remove one of them"),
+            std::string::npos);
   EXPECT_NE(refusal(R"({"tokens": [0, 0]})").find("all 0"), std::string::npos);
   EXPECT_NE(refusal(R"({"tokens": ["many"]})").find("must be a number"), std::string::npos);
 }

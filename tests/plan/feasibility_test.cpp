@@ -189,8 +189,9 @@ TEST(CheckPlan, RanksThatShareOutHeadsNeedWholeOnes) {
   c.plan.cp_exchange = ContextExchange::kRing;
   EXPECT_EQ(c.reasons(), Reasons{});
   c.plan.cp_exchange = ContextExchange::kUlysses;
-  EXPECT_EQ(c.reasons(),
-            Reasons{"plan.cp = 4 ranks shard the heads and must divide the 2 key-value heads per tensor-parallel rank (num_kv_heads = 8, tp = 4); use cp_exchange \"two_level\" or \"ring\""});
+  EXPECT_EQ(c.reasons(), Reasons{"plan.cp = 4 ranks shard the heads and must divide the 2 "
+                                 "key-value heads per tensor-parallel rank (num_kv_heads = 8, tp = "
+                                 "4); use cp_exchange \"two_level\" or \"ring\""});
   c.plan.cp_exchange = ContextExchange::kTwoLevel;
   c.plan.cp_heads = 2;
   EXPECT_EQ(c.reasons(), Reasons{});

@@ -23,10 +23,9 @@ TEST(ReplicaRules, GroupsDivideTheRanksThatTrainTheSameWeights) {
   EXPECT_EQ(reasons(shared_out(1, {.shard_group = 8})), Reasons{});
   EXPECT_EQ(reasons(shared_out(3, {.shard_group = 6})),
             Reasons{"plan.shard_group = 6 must divide dp = 16 (2, 4, 8, 16); or leave it out"});
-  EXPECT_EQ(
-      reasons(shared_out(0, {.shard_group = 8})),
-      Reasons{"plan.shard_group = 8 has nothing to shard with zero_stage = 0; use 1, 2 or "
-              "3, or leave it out"});
+  EXPECT_EQ(reasons(shared_out(0, {.shard_group = 8})),
+            Reasons{"plan.shard_group = 8 has nothing to shard with zero_stage = 0; use 1, 2 or "
+                    "3, or leave it out"});
   Plan plan = shared_out(3, {.shard_group = 2});
   plan.cp = 4;
   EXPECT_EQ(reasons(plan), Reasons{"plan.shard_group = 2 must be a multiple of cp = 4, whose ranks "
@@ -50,8 +49,9 @@ TEST(ReplicaRules, FirstGathersAreOfWeightsThatAreWhole) {
   EXPECT_EQ(reasons(shared_out(1, first)), Reasons{});
   EXPECT_EQ(
       reasons(shared_out(0, first)),
-      Reasons{"plan.overlap_param_gather applies to weights that are all-gathered once per step, which "
-              "zero_stage = 0 does not do; use zero_stage 1 or 2, or leave it out"});
+      Reasons{
+          "plan.overlap_param_gather applies to weights that are all-gathered once per step, which "
+          "zero_stage = 0 does not do; use zero_stage 1 or 2, or leave it out"});
 }
 
 TEST(ReplicaRules, GatheredWeightsStayOnlyWhereBackwardFollowsForward) {
@@ -62,9 +62,10 @@ TEST(ReplicaRules, GatheredWeightsStayOnlyWhereBackwardFollowsForward) {
             Reasons{"plan.reshard_after_forward = false needs each backward pass to follow its "
                     "forward pass, as with pp = 1 and \"one_f_one_b\"; with a pipeline use "
                     "zero_stage 1, which gathers weights once a step"});
-  EXPECT_EQ(reasons(shared_out(1, {.prefetch = 2})),
-            Reasons{"plan.prefetch applies to weights that are all-gathered for every pass, as with "
-                    "zero_stage = 3, not zero_stage = 1; change one of them"});
+  EXPECT_EQ(
+      reasons(shared_out(1, {.prefetch = 2})),
+      Reasons{"plan.prefetch applies to weights that are all-gathered for every pass, as with "
+              "zero_stage = 3, not zero_stage = 1; change one of them"});
 }
 
 TEST(ReplicaRules, WhatDoesNotApplyIsDropped) {

@@ -33,15 +33,16 @@ std::string refusal(const std::string& layout) {
 }
 
 TEST(PipelineLayout, MistakesAreNamed) {
-  for (const auto& [layout, why] : {std::pair{"tt|L", "must begin with the embedding"},
-                                    {"Ett", "must end with the loss"},
-                                    {"EtE|L", "must begin with the embedding (E) and contain it only once"},
-                                    {"E(tt|L", "never closed"},
-                                    {"Et)L", "closes nothing"},
-                                    {"Et*|L", "without a number"},
-                                    {"Etx|L", "has a \"x\""},
-                                    {"Et*999999999999L", "too long"},
-                                    {"Ett|m|L", "multi-token prediction"}})
+  for (const auto& [layout, why] :
+       {std::pair{"tt|L", "must begin with the embedding"},
+        {"Ett", "must end with the loss"},
+        {"EtE|L", "must begin with the embedding (E) and contain it only once"},
+        {"E(tt|L", "never closed"},
+        {"Et)L", "closes nothing"},
+        {"Et*|L", "without a number"},
+        {"Etx|L", "has a \"x\""},
+        {"Et*999999999999L", "too long"},
+        {"Ett|m|L", "multi-token prediction"}})
     EXPECT_NE(refusal(layout).find(why), std::string::npos) << layout << ": " << refusal(layout);
 }
 

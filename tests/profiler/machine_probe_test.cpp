@@ -34,7 +34,8 @@ TEST_F(MachineProbe, SoAreKernelsThatTakeTenTimesAsLong) {
   for (MemoryKernelModel& kernel : profile_.memory_kernels)
     for (Seconds& time : kernel.times) time = time / 10.0;
   EXPECT_GT(off_here(profile_, core_), 3);
-  EXPECT_NE(unlike_this_machine(profile_, core_).find("was measured on a different \"" + machine_name() + "\""),
+  EXPECT_NE(unlike_this_machine(profile_, core_)
+                .find("was measured on a different \"" + machine_name() + "\""),
             std::string::npos);
 }
 

@@ -46,7 +46,7 @@ TEST(Quote, AllShippedScenariosCanBeWrittenOut) {
   int count = 0;
   for (const auto& entry : std::filesystem::directory_iterator(STEPCAST_SOURCE_DIR "/scenarios")) {
     if (entry.path().extension() != ".json") continue;
-    const WrittenScenario written = write_out(entry.path().string(), kShipped);
+    const InlinedScenario written = write_out(entry.path().string(), kShipped);
     EXPECT_NO_THROW(parse_scenario(written.text, empty.files, "written.json")) << entry.path();
     ++count;
   }

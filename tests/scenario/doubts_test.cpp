@@ -63,7 +63,8 @@ TEST(Doubts, AModelWhoseSizeIsNotThatOfItsName) {
   model.gated_mlp = false;
   model.activation = Activation::kGelu;
   model.tied_embeddings = true;
-  EXPECT_TRUE(says(doubts(model), "\"Llama 3 8B\" suggests a different size than the model's 5.626 B"))
+  EXPECT_TRUE(
+      says(doubts(model), "\"Llama 3 8B\" suggests a different size than the model's 5.626 B"))
       << text_of(doubts(model));
   model.name = "8x7B of somebody's";
   EXPECT_TRUE(doubts(model).empty());

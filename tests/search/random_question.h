@@ -37,7 +37,7 @@ inline OpenScenario random_question(std::uint32_t seed) {
 }
 
 /// Each of them in one question of four, since few plans of a question lack all.
-inline RareTechniques random_techniques(std::uint32_t seed) {
+inline OptionalSearchAxes random_techniques(std::uint32_t seed) {
   std::mt19937 random(seed + 1000);
   return {.context_parallel = random() % 4 == 0,
           .shared_gradients = random() % 4 == 0,

@@ -1,6 +1,6 @@
 """Public configurations come out of `stepcast import` with the right parameter count and plan.
 
-tests/frameworks/public/README.md describes the manifest. STEPCAST_BINARY is the program under test.
+tools/manual/contributing.md describes the manifest. STEPCAST_BINARY is the program under test.
 """
 import json
 import os

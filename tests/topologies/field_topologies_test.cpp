@@ -53,7 +53,8 @@ TEST(FieldTopologies, ANicGivesWhatItsSlotLetsThrough) {
   const NodeSketch sketch = read(cpu(gpu(0, 90) + two));
   ASSERT_EQ(sketch.nics.size(), 2u);
   EXPECT_NEAR(sketch.nics[0].bandwidth.value(), 15.754e9, 1e6);
-  EXPECT_NE(notes_of(sketch).find("have less bandwidth than their ports, 25 GB/s"), std::string::npos);
+  EXPECT_NE(notes_of(sketch).find("have less bandwidth than their ports, 25 GB/s"),
+            std::string::npos);
 }
 
 TEST(FieldTopologies, VirtualAndMergedNicsAreNotCountedBesideRealOnes) {

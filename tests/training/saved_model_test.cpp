@@ -32,21 +32,22 @@ std::vector<double> losses(const TinyTraining& tiny, std::int64_t steps, const s
                            const std::string& to, std::optional<double> rate = {}) {
   const Job job = lower(tiny.model, tiny.plan, tiny.training, tiny.traits);
   const Scenario scenario = scenario_of(tiny);
-  TrainingCourse course{.last_step = steps, .layout = layout_of(scenario, job), .save = to};
+  TrainingConfig course{.last_step = steps, .layout = layout_of(scenario, job), .save = to};
   course.rate.rate = rate.value_or(find_optimizer(tiny.training.optimizer).learning_rate);
   if (!from.empty()) {
     Safetensors file(from);
     const SavedProgress progress = check_saved(file, from, course.layout, scenario);
     course.last_step += progress.position.steps;
-    course.resumed = TrainingCourse::Resumed{.file = std::move(file), .progress = progress};
+    course.resumed = TrainingConfig::Resumed{.file = std::move(file), .progress = progress};
   }
   course.metadata["seed"] = "7";
   const CountingTask task(tiny.model.vocab_size, 7);
-  const LiveOutcome outcome = run_live(job, {.platform = &kPlainLoops,
-                                             .batches = &task,
-                                             .steps = steps,
-                                             .companion = companion_of(course),
-                                             .tellings = tellings(course, steps)});
+  const LiveOutcome outcome =
+      run_live(job, {.platform = &kPlainLoops,
+                     .batches = &task,
+                     .steps = steps,
+                     .companion = companion_of(course),
+                     .num_status_records = num_status_records(course, steps)});
   EXPECT_EQ(outcome.failure, "");
   for (const RankRecords& rank : outcome.ranks)
     for (const std::string& why : rank.not_written) ADD_FAILURE() << why;
@@ -115,7 +116,7 @@ TEST(SavedModel, HoldsTheWholeModelWithoutPadding) {
   tiny.training.optimizer = "sgd";
   const Job job = lower(tiny.model, tiny.plan, tiny.training, tiny.traits);
   const Scenario scenario = scenario_of(tiny);
-  TrainingCourse course{
+  TrainingConfig course{
       .last_step = 1, .layout = layout_of(scenario, job), .save = folder.path("model")};
   course.rate.rate = 0;
   const CountingTask task(tiny.model.vocab_size, 7);
@@ -124,7 +125,7 @@ TEST(SavedModel, HoldsTheWholeModelWithoutPadding) {
                  .seed = 5,
                  .steps = 1,
                  .companion = companion_of(course),
-                 .tellings = 2});
+                 .num_status_records = 2});
   const Safetensors file(folder.path("model"));
   EXPECT_EQ(file.tensors().at("word_embedding.weight").shape, (std::vector<std::int64_t>{20, 16}));
   TinyTraining alone = tiny;

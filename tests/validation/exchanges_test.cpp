@@ -1,5 +1,5 @@
-// Ways to exchange gradients against what their authors measured (README.md). The tests print the
-// predictions, and hold the order of each pair.
+// Ways to exchange gradients against what their authors measured (tools/manual/accuracy.md). The
+// tests print the predictions, and hold the order of each pair.
 #include <gtest/gtest.h>
 
 #include <iostream>

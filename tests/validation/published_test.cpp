@@ -1,5 +1,6 @@
-// Predictions against published measurements (README.md). Every group of runs is held to its
-// present error, and every row must get from `validate` what `predict` gives for its scenario.
+// Predictions against published measurements (tools/manual/accuracy.md). Every group of runs is
+// held to its present error, and every row must get from `validate` what `predict` gives for its
+// scenario.
 #include <gtest/gtest.h>
 
 #include <iostream>

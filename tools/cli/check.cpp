@@ -67,7 +67,7 @@ Sound check_device(const std::string& file, const Library& library) {
               {.path = "generation",
                .message = "= \"" + device.generation +
                           "\" is not in any shipped network profile: clusters of this generation "
-                          "need a custom profile (topologies/networks/README.md); known:" +
+                          "need a custom profile (tools/manual/network-profiles.md); known:" +
                           names}}};
 }
 

@@ -56,8 +56,8 @@ std::vector<OpenScenario> questions_of(const SearchArguments& arguments) {
 }
 
 /// Those that the scenario's plan has, and those that the user wants tried.
-RareTechniques techniques_of(const SearchArguments& arguments, const Plan& own) {
-  RareTechniques techniques = RareTechniques::none();
+OptionalSearchAxes techniques_of(const SearchArguments& arguments, const Plan& own) {
+  OptionalSearchAxes techniques = OptionalSearchAxes::none();
   techniques.add(own);
   for (const std::string& field : arguments.freed) {
     const bool all = field == "all";

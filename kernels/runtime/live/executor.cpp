@@ -163,7 +163,7 @@ void Executor::initialise_weights() {
     if (options_.observer) options_.observer->prepares(tensor.name);
     shard.resize(static_cast<std::size_t>(tensor.shape.elements()));
     initialise(tensor, rank_, options_.seed, shard);
-    const HeldPart held = held_parameters(tensor, rank_);
+    const LocalShard held = held_parameters(tensor, rank_);
     if (held.count == 0) continue;
     with_element_type(program_.buffers[tensor.parameters].dtype, [&]<typename T>() {
       stored.resize(static_cast<std::size_t>(held.count) * sizeof(T));
@@ -346,12 +346,12 @@ double Executor::loss() const {
 }
 
 std::vector<float> Executor::weight(const WeightTensor& tensor) const {
-  const HeldPart held = held_parameters(tensor, rank_);
+  const LocalShard held = held_parameters(tensor, rank_);
   return read_floats(tensor.parameters, held.offset, held.count);
 }
 
 std::vector<float> Executor::gradient(const WeightTensor& tensor) const {
-  const HeldPart held = held_gradients(tensor, rank_);
+  const LocalShard held = held_gradients(tensor, rank_);
   return read_floats(tensor.gradients, held.offset, held.count);
 }
 

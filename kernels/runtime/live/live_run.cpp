@@ -163,7 +163,7 @@ class RankRun {
   Executor executor_;
   LostTime lost_;
   std::array<double, kMaxChannels> waited_before_{};  ///< by Channel, before the step
-  std::unique_ptr<StepCompanion> companion_;
+  std::unique_ptr<StepHook> companion_;
 };
 
 /// A neighbour may be a whole batch of messages behind.
@@ -253,7 +253,8 @@ std::size_t room_to_keep(const Job& job, const LiveOptions& options) {
   const auto rounds = static_cast<std::size_t>(options.rounds);
   const std::size_t bytes =
       steps_of(options) * (options.keeps_channels ? 192 + kMaxChannels * sizeof(ChannelUse) : 160) +
-      static_cast<std::size_t>(options.tellings) * (kMostWords + 64) + ops * sizeof(TimedOp) +
+      static_cast<std::size_t>(options.num_status_records) * (kMostWords + 64) +
+      ops * sizeof(TimedOp) +
       rounds * (static_cast<std::size_t>(options.steps_per_round) + 2) * (ops * 16 + 64);
   return (std::size_t{1} << 20) + (bytes + 63) / 64 * 64;
 }

@@ -14,7 +14,7 @@
 #include "kernels/runtime/live/batch_source.h"
 #include "kernels/runtime/live/live_platform.h"
 #include "kernels/runtime/live/live_records.h"
-#include "kernels/runtime/live/step_companion.h"
+#include "kernels/runtime/live/step_hook.h"
 #include "kernels/runtime/ranks/rank_context.h"
 #include "sim/base/error.h"
 #include "sim/program/job.h"
@@ -37,7 +37,7 @@ struct LiveOptions {
   /// What each rank does beside its training steps; null: nothing. It tells of itself at most so
   /// many times (EvaluationRecord and the like).
   MakeCompanion companion = {};
-  std::int64_t tellings = 0;
+  std::int64_t num_status_records = 0;
   bool keeps_channels = false;  ///< RankRecords::channels
   double stand_still_s = 10;    ///< as ProcessGroupOptions
   /// Of ranks that this process starts: called some times per second with the steps that rank 0 has

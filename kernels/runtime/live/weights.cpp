@@ -131,12 +131,12 @@ float initial_value(const WeightTensor& weight, std::int64_t element, std::uint6
   return normal_value(weight, origin_of(weight), element, seed);
 }
 
-HeldPart held_parameters(const WeightTensor& tensor, const LiveRank& rank) {
+LocalShard held_parameters(const WeightTensor& tensor, const LiveRank& rank) {
   if (tensor.shared && tensor.shared->parameters) return held_gradients(tensor, rank);
   return {.first = 0, .count = tensor.shape.elements(), .offset = tensor.offset};
 }
 
-HeldPart held_gradients(const WeightTensor& tensor, const LiveRank& rank) {
+LocalShard held_gradients(const WeightTensor& tensor, const LiveRank& rank) {
   const std::int64_t elements = tensor.shape.elements();
   if (!tensor.shared) return {.first = 0, .count = elements, .offset = tensor.offset};
   const WeightTensor::Shared& run = *tensor.shared;

@@ -39,13 +39,13 @@ float initial_value(const WeightTensor& weight, std::int64_t element, std::uint6
 
 /// The elements of a tensor-parallel shard that a rank stores: all of them, unless they are sharded
 /// further (WeightTensor::shared).
-struct HeldPart {
+struct LocalShard {
   std::int64_t first = 0;   ///< in the shard
   std::int64_t count = 0;   ///< may be 0
   std::int64_t offset = 0;  ///< of the first element, in the buffer
 };
-HeldPart held_parameters(const WeightTensor& tensor, const LiveRank& rank);
-HeldPart held_gradients(const WeightTensor& tensor, const LiveRank& rank);
+LocalShard held_parameters(const WeightTensor& tensor, const LiveRank& rank);
+LocalShard held_gradients(const WeightTensor& tensor, const LiveRank& rank);
 
 /// Initializes this rank's entire tensor-parallel shard, including elements stored on other ranks.
 void initialise(const WeightTensor& weight, const LiveRank& rank, std::uint64_t seed,

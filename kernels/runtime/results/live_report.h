@@ -27,7 +27,7 @@ struct LiveRun {
 std::int64_t first_step(const LiveRun& run);
 
 std::string live_table(const LiveRun& run);
-/// Keys end in their unit; kernels/runtime/live/README.md lists them.
+/// Keys end in their unit; tools/manual/live-training.md lists them.
 std::string live_json(const LiveRun& run);
 
 }  // namespace stepcast

@@ -15,9 +15,9 @@ constexpr const char* kBest = "best_evaluation";
 constexpr const char* kWaited = "evaluations_since";
 constexpr const char* kFactor = "learning_rate_factor";
 
-class Companion final : public StepCompanion {
+class Companion final : public StepHook {
  public:
-  Companion(const TrainingCourse& course, const RankAtWork& work)
+  Companion(const TrainingConfig& course, const RankAtWork& work)
       : course_(course), work_(work), plateau_(course.before) {
     if (course_.resumed)
       load_model(course_.resumed->file, course_.layout, course_.resumed->progress, work_);
@@ -89,7 +89,7 @@ class Companion final : public StepCompanion {
                   std::as_bytes(std::span(wrong).first(std::min(wrong.size(), kMostWords))));
   }
 
-  const TrainingCourse& course_;
+  const TrainingConfig& course_;
   RankAtWork work_;
   Plateau plateau_;
   std::optional<KeptState> kept_;
@@ -105,11 +105,11 @@ double number_in(const Metadata& metadata, const char* key, double otherwise) {
 
 }  // namespace
 
-MakeCompanion companion_of(const TrainingCourse& course) {
+MakeCompanion companion_of(const TrainingConfig& course) {
   return [&course](const RankAtWork& work) { return std::make_unique<Companion>(course, work); };
 }
 
-std::int64_t tellings(const TrainingCourse& course, std::int64_t steps) {
+std::int64_t num_status_records(const TrainingConfig& course, std::int64_t steps) {
   std::int64_t count = 2;
   for (const std::int64_t every : {course.save_every, course.evaluate_every})
     if (every > 0) count += steps / every + 1;

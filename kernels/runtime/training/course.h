@@ -9,14 +9,14 @@
 #include <string>
 
 #include "kernels/runtime/live/batch_source.h"
-#include "kernels/runtime/live/step_companion.h"
+#include "kernels/runtime/live/step_hook.h"
 #include "kernels/runtime/training/learning_rate.h"
 #include "kernels/runtime/training/plateau.h"
 #include "kernels/runtime/training/saved_model.h"
 
 namespace stepcast {
 
-struct TrainingCourse {
+struct TrainingConfig {
   RateSettings rate = {};
   std::int64_t last_step = 0;  ///< counted from the start of training, not of the run
 
@@ -42,11 +42,11 @@ struct TrainingCourse {
   std::int64_t compared_sites = 1;
 };
 
-MakeCompanion companion_of(const TrainingCourse& course);
+MakeCompanion companion_of(const TrainingConfig& course);
 
 /// Returns the number of checkpoints and evaluations in a run of `steps` steps. The caller uses it
 /// to size the buffer for their records.
-std::int64_t tellings(const TrainingCourse& course, std::int64_t steps);
+std::int64_t num_status_records(const TrainingConfig& course, std::int64_t steps);
 
 /// Returns the plateau state stored in a checkpoint's metadata.
 Plateau plateau_in(const Metadata& metadata);

@@ -1,7 +1,7 @@
 // Measures the weight drift between sites that do not all-reduce their gradients in every step.
 #pragma once
 
-#include "kernels/runtime/live/step_companion.h"
+#include "kernels/runtime/live/step_hook.h"
 
 namespace stepcast {
 

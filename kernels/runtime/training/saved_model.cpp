@@ -7,7 +7,7 @@
 
 #include "kernels/launch/element_type.h"
 #include "kernels/runtime/live/weights.h"
-#include "kernels/runtime/training/held_numbers.h"
+#include "kernels/runtime/training/state_slice.h"
 #include "sim/lowering/lower.h"
 
 namespace stepcast {
@@ -36,14 +36,14 @@ const Program& program_of(const RankAtWork& work) {
   return work.job.programs[work.rank.place.program];
 }
 
-bool is_of(const HeldNumbers& held, const ModelLayout::Entry& entry, const Program& program) {
+bool is_of(const StateSlice& held, const ModelLayout::Entry& entry, const Program& program) {
   return held.what == entry.what && program.weights[held.tensor].name == entry.weight;
 }
 
 /// Calls visit(run) for elements that this rank holds and the whole tensor has: padding of a
 /// vocabulary stands behind all others.
 template <typename Visit>
-void for_runs(const HeldNumbers& held, const RankAtWork& work, std::int64_t elements, Visit visit) {
+void for_runs(const StateSlice& held, const RankAtWork& work, std::int64_t elements, Visit visit) {
   const WeightTensor& weight = program_of(work).weights[held.tensor];
   for (ElementRun run :
        element_runs(weight.shape, shard_place(weight, work.rank), held.first, held.count)) {
@@ -52,7 +52,7 @@ void for_runs(const HeldNumbers& held, const RankAtWork& work, std::int64_t elem
   }
 }
 
-std::byte* place_of(const HeldNumbers& held, const RankAtWork& work) {
+std::byte* place_of(const StateSlice& held, const RankAtWork& work) {
   const int size = size_of(program_of(work).buffers[held.buffer].dtype);
   return work.executor.memory(held.buffer).data() + held.at * size;
 }
@@ -63,7 +63,7 @@ struct Contribution {
   std::vector<ElementRun> runs;  ///< `local` counts in `values`
 };
 
-Contribution contribution_of(const HeldNumbers& held, const RankAtWork& work,
+Contribution contribution_of(const StateSlice& held, const RankAtWork& work,
                              std::int64_t elements) {
   Contribution mine;
   mine.values.resize(static_cast<std::size_t>(held.count));
@@ -246,7 +246,7 @@ void load_model(const Safetensors& file, const ModelLayout& layout, const SavedP
                 const RankAtWork& work) {
   const Program& program = program_of(work);
   std::vector<float> values;
-  for (const HeldNumbers& held : held_numbers(program, work.rank)) {
+  for (const StateSlice& held : held_numbers(program, work.rank)) {
     if (held.what == kUpdated) continue;  // it is among the weights
     const std::string& name = program.weights[held.tensor].name;
     work.context.begin_operation("reading " + name);
@@ -280,7 +280,7 @@ void load_model(const Safetensors& file, const ModelLayout& layout, const SavedP
 std::string save_model(const std::string& path, const ModelLayout& layout, const Metadata& metadata,
                        const RankAtWork& work) {
   const Program& program = program_of(work);
-  const std::vector<HeldNumbers> all = held_numbers(program, work.rank);
+  const std::vector<StateSlice> all = held_numbers(program, work.rank);
   const std::vector<std::string> kept = kept_beside_weights(program);
   const bool has_master = std::ranges::find(kept, kMasterCopy) != kept.end();
   std::vector<StoredTensor> tensors;
@@ -290,7 +290,7 @@ std::string save_model(const std::string& path, const ModelLayout& layout, const
   for (ModelLayout::Entry entry : layout.entries) {
     if (entry.what == kWeightItself) entry.what = has_master ? kMasterCopy : kUpdated;
     std::vector<Contribution> mine;
-    for (const HeldNumbers& held : all)
+    for (const StateSlice& held : all)
       if (is_of(held, entry, program))
         mine.push_back(contribution_of(held, work, entry.stored.elements()));
     write_entry(entry, mine, work, output);

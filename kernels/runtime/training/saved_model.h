@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "kernels/runtime/live/executor.h"
-#include "kernels/runtime/live/step_companion.h"
+#include "kernels/runtime/live/step_hook.h"
 #include "kernels/runtime/training/safetensors.h"
 #include "sim/stepcast.h"
 
@@ -23,7 +23,7 @@ namespace stepcast {
 struct ModelLayout {
   struct Entry {
     std::string weight;  ///< name in WeightTensor
-    std::string what;    ///< as in HeldNumbers; kWeightItself also covers the fp32 master copy
+    std::string what;    ///< as in StateSlice; kWeightItself also covers the fp32 master copy
     StoredTensor stored;
     /// The default if the file lacks the tensor: a resumed run may newly enable periodic
     /// synchronization between sites.

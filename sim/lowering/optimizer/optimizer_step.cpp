@@ -16,7 +16,7 @@ bool sums_moments(const Step& step, bool compresses) {
 }
 
 OptimizerStep::OptimizerStep(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-                             const GroupChannels& groups, StateOnHost& host, EventId gathered)
+                             const GroupChannels& groups, StateOffload& host, EventId gathered)
     : writer_(writer),
       step_(step),
       buffers_(buffers),

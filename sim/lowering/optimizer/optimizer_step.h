@@ -9,7 +9,7 @@
 #include "sim/lowering/stage_buffers.h"
 #include "sim/lowering/stage_writer.h"
 #include "sim/lowering/step.h"
-#include "sim/lowering/transforms/state_on_host.h"
+#include "sim/lowering/transforms/state_offload.h"
 
 namespace stepcast {
 
@@ -21,7 +21,7 @@ class OptimizerStep {
  public:
   /// Keeps references to its arguments. The all-gather among replicas signals `gathered`.
   OptimizerStep(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-                const GroupChannels& groups, StateOnHost& host, EventId gathered);
+                const GroupChannels& groups, StateOffload& host, EventId gathered);
 
   /// Emits the step into the open block.
   void write(bool compresses);
@@ -45,7 +45,7 @@ class OptimizerStep {
   const Step& step_;
   const StageBuffers& buffers_;
   const GroupChannels& groups_;
-  StateOnHost& host_;
+  StateOffload& host_;
   EventId gathered_, norm_reduced_;
 };
 

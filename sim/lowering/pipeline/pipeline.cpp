@@ -66,9 +66,9 @@ PipelineStage::PipelineStage(const Step& step, const ModelGraphs& graphs,
       groups_(writer_.program(), groups, step.within_pass()),
       buffers_(writer_, step, graphs, groups_, chunks_of(parts, step.schedule, at)),
       host_(writer_, step, buffers_),
-      kept_on_host_(writer_, step, buffers_, host_),
+      activation_offload_(writer_, step, buffers_, host_),
       data_parallel_(writer_, step, buffers_, groups_, host_),
-      shared_weights_(writer_, step, buffers_, groups_, host_),
+      sharded_weights_(writer_, step, buffers_, groups_, host_),
       scaled_weights_(writer_, step, groups_),
       first_gather_(writer_, step, buffers_),
       parts_(at.chunks),
@@ -82,9 +82,10 @@ PipelineStage::PipelineStage(const Step& step, const ModelGraphs& graphs,
 void PipelineStage::find_parts(const ModelGraphs& graphs, const std::vector<Chunk>& parts) {
   const std::uint32_t count = all_parts_;
   const auto place = [&](std::uint32_t part) { return step_.schedule.place(part, at_.stages); };
-  ways_ = {way_there()};
+  ways_ = {forward_direction()};
   for (std::uint32_t part = 0; part < count; ++part)
-    if (place(part).back && ways_.size() == 1) ways_.push_back(declare_way_back(writer_.program()));
+    if (place(part).back && ways_.size() == 1)
+      ways_.push_back(declare_reverse_direction(writer_.program()));
   for (std::uint32_t part = 0; part < count; ++part) {
     if (place(part).stage != at_.stage) continue;
     PartAt& here = parts_[place(part).chunk];
@@ -200,18 +201,18 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, bool re
   for (const ChunkStep& step : chunk_steps(pass, weights, step_)) {
     const GraphInstance& graph = buffers.graphs[step.graph];
     if (step.kind != ChunkStep::Kind::kGraph) {
-      shared_weights_.write(pass, step, buffers.graphs);
+      sharded_weights_.write(pass, step, buffers.graphs);
       if (reduces && step.kind == ChunkStep::Kind::kAddGradients)
         data_parallel_.shards_ready({&graph, step.count});
       continue;
     }
     if (pass == Pass::kForward) first_gather_.wait_for(graph);
-    if (pass == Pass::kBackward) kept_on_host_.fetch(buffers, step.graph);
+    if (pass == Pass::kBackward) activation_offload_.fetch(buffers, step.graph);
     scaled_weights_.make(graph, pass, first);
     if (pass == Pass::kBackward) run_group_again(buffers, step.graph);
     GraphWriter(writer_, step_, groups_, graph).write(pass);
     scaled_weights_.give_back(graph, pass);
-    if (pass == Pass::kForward) kept_on_host_.store(graph);
+    if (pass == Pass::kForward) activation_offload_.store(graph);
     if (reduces && step_.buckets_overlap())
       data_parallel_.gradients_ready(graph, step_.has_several_buckets(buffers.input == kNone));
   }
@@ -363,7 +364,7 @@ void PipelineStage::write_send(Pass pass, std::uint32_t chunk, BufferId leaves, 
 void PipelineStage::write_host_waits() {
   host_waits_.fill(kNone);
   if (!step_.traits.p2p_host_wait || at_.stages == 1) return;
-  for (const MessageWay& way : ways_)
+  for (const PipelineDirection& way : ways_)
     for (const Stream stream : {way.send_activation.stream, way.receive_activation.stream,
                                 way.send_gradient.stream, way.receive_gradient.stream}) {
       host_waits_[static_cast<std::size_t>(stream)] =

@@ -14,17 +14,17 @@
 
 #include "sim/lowering/graph_writer.h"
 #include "sim/lowering/groups.h"
-#include "sim/lowering/pipeline/message_ways.h"
 #include "sim/lowering/pipeline/pass_turns.h"
+#include "sim/lowering/pipeline/pipeline_directions.h"
 #include "sim/lowering/pipeline/schedules.h"
 #include "sim/lowering/replicas/between_sites.h"
 #include "sim/lowering/replicas/data_parallel.h"
 #include "sim/lowering/replicas/first_gather.h"
-#include "sim/lowering/replicas/shared_weights.h"
+#include "sim/lowering/replicas/sharded_weights.h"
 #include "sim/lowering/stage_buffers.h"
 #include "sim/lowering/stage_writer.h"
 #include "sim/lowering/step.h"
-#include "sim/lowering/transforms/kept_on_host.h"
+#include "sim/lowering/transforms/activation_offload.h"
 #include "sim/lowering/transforms/scaled_weights.h"
 
 namespace stepcast {
@@ -64,7 +64,7 @@ class PipelineStage {
     /// Index among the model's parts. Messages across the boundary after part g have tag g.
     std::uint32_t number = 0;
     /// Null if the input does not come from, or the output does not go to, another stage.
-    const MessageWay *input = nullptr, *output = nullptr;
+    const PipelineDirection *input = nullptr, *output = nullptr;
     /// Whether gradients cross these boundaries; false if no earlier weights are trainable.
     bool gives_gradient = true, gets_gradient = true;
   };
@@ -114,13 +114,13 @@ class PipelineStage {
   StageWriter writer_;
   GroupChannels groups_;
   StageBuffers buffers_;
-  StateOnHost host_;
-  KeptOnHost kept_on_host_;
+  StateOffload host_;
+  ActivationOffload activation_offload_;
   DataParallel data_parallel_;
-  SharedWeights shared_weights_;
+  ShardedWeights sharded_weights_;
   ScaledWeights scaled_weights_;
   FirstGather first_gather_;
-  std::vector<MessageWay> ways_;
+  std::vector<PipelineDirection> ways_;
   std::vector<PartAt> parts_;    ///< by chunk
   std::uint32_t all_parts_ = 0;  ///< number of parts in the model
   const TeacherGraphs* teacher_ = nullptr;

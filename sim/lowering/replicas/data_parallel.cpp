@@ -9,7 +9,7 @@
 namespace stepcast {
 
 DataParallel::DataParallel(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-                           const GroupChannels& groups, StateOnHost& host)
+                           const GroupChannels& groups, StateOffload& host)
     : writer_(writer),
       step_(step),
       buffers_(buffers),

@@ -12,7 +12,7 @@
 #include "sim/lowering/stage_buffers.h"
 #include "sim/lowering/stage_writer.h"
 #include "sim/lowering/step.h"
-#include "sim/lowering/transforms/state_on_host.h"
+#include "sim/lowering/transforms/state_offload.h"
 
 namespace stepcast {
 
@@ -20,7 +20,7 @@ class DataParallel {
  public:
   /// Keeps references to its arguments.
   DataParallel(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-               const GroupChannels& groups, StateOnHost& host);
+               const GroupChannels& groups, StateOffload& host);
 
   /// Marks the gradients of `instance` as complete; call it inside a backward block of the last
   /// microbatch. With `several_buckets`, starts a bucket's reduction once it is full.

@@ -28,7 +28,7 @@ constexpr Technique kTechniques[] = {
        return step.plan.experts.shared_overlap && step.experts.ranks > 1 &&
               std::ranges::count(graph.operators, OperatorRole::kSharedUp, &Operator::role) > 0;
      },
-     run_shared_experts_beside},
+     overlap_shared_experts},
     {"keys and values gathered again",
      [](const Step& step, const OperatorGraph& graph) {
        const bool with_attention = recomputes(step, graph, Recompute::kSelective) ||
@@ -36,29 +36,29 @@ constexpr Technique kTechniques[] = {
                                    recomputes(step, graph, LayerModule::kCoreAttention);
        return step.plan.cp > 1 && !with_attention;
      },
-     run_unkept_again},
+     recompute_unsaved},
     {"selective recomputation",
      [](const Step& step, const OperatorGraph& graph) {
        return recomputes(step, graph, Recompute::kSelective) ||
               recomputes(step, graph, LayerModule::kCoreAttention);
      },
-     run_attention_again},
+     recompute_attention},
     {"recomputation of the MLP",
      [](const Step& step, const OperatorGraph& graph) {
        return recomputes(step, graph, LayerModule::kMlp);
      },
-     run_mlp_again},
+     recompute_mlp},
     {"recomputation of norms",  // behind those that may read them again
      [](const Step& step, const OperatorGraph& graph) {
        return recomputes(step, graph, LayerModule::kNorm);
      },
-     run_norms_again},
+     recompute_norms},
     {"recomputation by operator",
      [](const Step& step, const OperatorGraph& graph) {
        return recomputes(step, graph, Recompute::kByOperator);
      },
-     run_cheap_operators_again},
-    {"full recomputation", recomputes_all, run_all_again},
+     recompute_cheap_operators},
+    {"full recomputation", recomputes_all, recompute_layer},
     {"tensor-parallel collectives beside products",
      [](const Step& step, const OperatorGraph&) { return step.overlaps_tensor(); },
      overlap_exchanges},

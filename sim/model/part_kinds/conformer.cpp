@@ -30,8 +30,7 @@ PartBuild read_conformer(Fields& fields, Problems&) {
                                 " must be odd, so that it is centered on a frame");
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
     const Flow clip = begin_with_sound(graph, inputs, sound);
-    if (!clip.is_data())
-      throw Error(ErrorKind::kInput, "begins with \"sound\"; leave \"from\" out");
+    if (!clip.is_data()) throw Error(ErrorKind::kInput, "reads \"audio\"; remove \"from\"");
     share_out(graph, 1);
     graph.notes().timing_only =
         "relative-position attention and sigmoid gates are only simulated; use parts \"audio\" and "

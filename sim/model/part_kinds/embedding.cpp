@@ -1,7 +1,7 @@
 // From ids of words to tokens.
 #include <memory>
 
-#include "sim/model/layers/adaptive_words.h"
+#include "sim/model/layers/adaptive_softmax.h"
 #include "sim/model/layers/layers.h"
 #include "sim/model/layers/sounds.h"
 #include "sim/model/part_kinds/part_kinds.h"
@@ -21,8 +21,9 @@ std::shared_ptr<const WordClusters> read_clusters(Fields& fields, Problems& prob
   double rare = 0;
   for (const JsonValue& value : list->elements()) {
     Fields cluster(value, problems);
-    of.clusters.push_back({.words = cluster.integer("words", kWords),
-                           .share = cluster.number("share", {.min = 0, .max = 1}, 0)});
+    of.clusters.push_back(
+        {.words = cluster.integer(value.member("vocab_size") ? "vocab_size" : "words", kWords),
+         .share = cluster.number("share", {.min = 0, .max = 1}, 0)});
     if (of.clusters.size() > 1) rare += of.clusters.back().share;
     cluster.finish();
   }
@@ -30,7 +31,7 @@ std::shared_ptr<const WordClusters> read_clusters(Fields& fields, Problems& prob
   if (of.clusters.size() < 2 || rare >= 1)
     fields.reject("clusters",
                   "must list at least two, from frequent words to rare ones, as "
-                  "[{\"words\": 20000}, {\"words\": 5000, \"share\": 0.03}], with "
+                  "[{\"vocab_size\": 20000}, {\"vocab_size\": 5000, \"share\": 0.03}], with "
                   "shares of the tokens that add up to less than 1");
   return std::make_shared<const WordClusters>(std::move(of));
 }

@@ -1,5 +1,5 @@
 // From tokens to words, and what they are off by.
-#include "sim/model/layers/adaptive_words.h"
+#include "sim/model/layers/adaptive_softmax.h"
 #include "sim/model/layers/layers.h"
 #include "sim/model/part_kinds/text.h"
 

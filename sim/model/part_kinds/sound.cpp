@@ -107,7 +107,8 @@ class SoundBlocks {
 }  // namespace
 
 std::optional<Flow> read_sound(Fields& fields) {
-  const auto value = fields.child("sound");
+  const char* const key = fields.value().member("audio") ? "audio" : "sound";
+  const auto value = fields.child(key);
   if (!value) return {};
   constexpr std::int64_t kMost = 10'000'000;
   std::vector<std::int64_t> sides;
@@ -116,8 +117,8 @@ std::optional<Flow> read_sound(Fields& fields) {
       sides.push_back(*number);
   if (sides.size() == 2 && value->elements().size() == 2)
     return Flow{.features = sides[0], .width = sides[1]};
-  fields.reject("sound", "must be [frequencies, frames] of a clip, each a whole number from 1 to " +
-                             std::to_string(kMost) + ": [80, 3000]");
+  fields.reject(key, "must be [frequencies, frames] of a clip, each a whole number from 1 to " +
+                         std::to_string(kMost) + ": [80, 3000]");
   return Flow{.features = 1};
 }
 
@@ -127,7 +128,7 @@ Flow begin_with_sound(GraphBuilder& graph, const std::vector<Flow>& inputs,
   GraphNotes& notes = graph.notes();
   if (!inputs.empty())
     throw Error(ErrorKind::kInput,
-                "has both \"sound\" and \"from\" as its input; remove one of them");
+                "has both \"audio\" and \"from\" as its input; remove one of them");
   if (!notes.samples.empty() || notes.has_seq_len)
     throw Error(ErrorKind::kInput,
                 "only one part may read input samples, and it must precede all text parts; put "

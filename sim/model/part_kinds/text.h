@@ -20,7 +20,7 @@ inline void share_out(GraphBuilder& graph, std::int64_t ranks) {
 /// Every tensor-parallel rank computes all of this part, on all tokens.
 inline void keep_whole(GraphBuilder& graph) { graph.notes().has_whole_parts = true; }
 
-/// Reads "sound": [frequencies, frames] of a part whose input is audio clips.
+/// Reads "audio", or its alias "sound": [frequencies, frames] of a part whose input is audio clips.
 std::optional<Flow> read_sound(Fields& fields);
 /// Returns the only input of a part: the output of another part, or else its audio clips.
 Flow begin_with_sound(GraphBuilder& graph, const std::vector<Flow>& inputs,

@@ -12,7 +12,7 @@
 namespace stepcast {
 namespace {
 
-/// Those of tests/validation/README.md: read by read_step_row(), or about the row itself.
+/// Those of tools/manual/measurement-tables.md: read by read_step_row(), or about the row itself.
 const std::vector<std::string>& known_columns() {
   static const std::vector<std::string> names = [] {
     std::istringstream words(

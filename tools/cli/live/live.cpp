@@ -47,7 +47,7 @@ struct LiveArguments {
 };
 
 /// What ranks are to have in common beside LiveOptions.
-std::string choices_of(const LiveArguments& arguments, const TrainingCourse& course,
+std::string choices_of(const LiveArguments& arguments, const TrainingConfig& course,
                        const BatchSource& batches, const LiveRanks& ranks) {
   std::string text = "device " + arguments.device + course_text(course);
   if (arguments.through_host) text += ", through the host";
@@ -156,11 +156,11 @@ LiveOptions options_of(const LiveArguments& arguments, const Scenario& scenario,
 }
 
 /// `course` outlives the run.
-void follow(TrainingCourse& course, LiveOptions& options) {
+void follow(TrainingConfig& course, LiveOptions& options) {
   course.rate.rate = options.adam.learning_rate;
   course.batches = options.batches;
   options.companion = companion_of(course);
-  options.tellings = tellings(course, options.steps);
+  options.num_status_records = num_status_records(course, options.steps);
 }
 
 /// Of who speaks. Returns what went wrong: the others wait for a word before they end.
@@ -264,7 +264,7 @@ int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
   check_ranks(ranks, run.job);
   check_outputs(arguments, ranks);
   std::uint64_t seed = arguments.seed;
-  TrainingCourse course = course_of(arguments.course, scenario, run.job, arguments.steps, seed,
+  TrainingConfig course = course_of(arguments.course, scenario, run.job, arguments.steps, seed,
                                     arguments.seed_option->given);
   if (!arguments.tensorboard.empty()) course.compared_sites = scenario.plan.sites;
   const bool holds_out = arguments.course.evaluate_every > 0;

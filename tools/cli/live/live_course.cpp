@@ -87,9 +87,9 @@ void add_course_options(Options& options, CourseArguments& arguments, const Opti
   add_evaluations(options, arguments, compare);
 }
 
-TrainingCourse course_of(const CourseArguments& arguments, const Scenario& scenario, const Job& job,
+TrainingConfig course_of(const CourseArguments& arguments, const Scenario& scenario, const Job& job,
                          std::int64_t steps, std::uint64_t& seed, bool given) {
-  TrainingCourse course{
+  TrainingConfig course{
       .rate = arguments.rate,
       .last_step = steps,
       .save = arguments.save,
@@ -105,7 +105,7 @@ TrainingCourse course_of(const CourseArguments& arguments, const Scenario& scena
     course.before = plateau_in(file.metadata());
     course.last_step += progress.position.steps;
     if (!given) seed = progress.seed;
-    course.resumed = TrainingCourse::Resumed{.file = std::move(file), .progress = progress};
+    course.resumed = TrainingConfig::Resumed{.file = std::move(file), .progress = progress};
   }
   if (course.rate.steps == 0) course.rate.steps = course.last_step;
   course.metadata = {{"format", "stepcast.model/1"},
@@ -115,7 +115,7 @@ TrainingCourse course_of(const CourseArguments& arguments, const Scenario& scena
   return course;
 }
 
-std::string course_text(const TrainingCourse& course) {
+std::string course_text(const TrainingConfig& course) {
   const RateSettings& rate = course.rate;
   std::string text;
   if (rate.schedule != RateSettings{}.schedule || rate.warm_up > 0)

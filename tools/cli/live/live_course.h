@@ -22,10 +22,10 @@ void add_course_options(Options& options, CourseArguments& arguments, const Opti
 
 /// Returns the configuration of a run of `steps` steps. `seed` is the data seed: a resumed run sets
 /// it to the checkpoint's unless it was `given`. Throws as Safetensors and check_saved() do.
-TrainingCourse course_of(const CourseArguments& arguments, const Scenario& scenario, const Job& job,
+TrainingConfig course_of(const CourseArguments& arguments, const Scenario& scenario, const Job& job,
                          std::int64_t steps, std::uint64_t& seed, bool given);
 
 /// Returns the settings on which all ranks must agree, as text.
-std::string course_text(const TrainingCourse& course);
+std::string course_text(const TrainingConfig& course);
 
 }  // namespace stepcast::cli

@@ -38,20 +38,21 @@ int tune_live(const LiveTuning& tuning) {
         choose_device({.device = tuning.device}, *ranks, scenario, job, library);
     device = chosen.name;
     const auto batches = live_batches(tuning.text, true, scenario, tuning.seed);
-    TrainingCourse course{.rate = {.rate = trial.rate},
+    TrainingConfig course{.rate = {.rate = trial.rate},
                           .last_step = steps,
                           .save = {},
                           .evaluate_every = steps,
                           .evaluation_steps = held_out_batches,
                           .batches = batches.get()};
     course.rate.steps = course.last_step;
-    const LiveOutcome outcome = ranks->run(job, {.platform = chosen.platform.get(),
-                                                 .batches = batches.get(),
-                                                 .adam = {.learning_rate = trial.rate},
-                                                 .seed = tuning.seed,
-                                                 .steps = course.last_step,
-                                                 .companion = companion_of(course),
-                                                 .tellings = tellings(course, course.last_step)});
+    const LiveOutcome outcome =
+        ranks->run(job, {.platform = chosen.platform.get(),
+                         .batches = batches.get(),
+                         .adam = {.learning_rate = trial.rate},
+                         .seed = tuning.seed,
+                         .steps = course.last_step,
+                         .companion = companion_of(course),
+                         .num_status_records = num_status_records(course, course.last_step)});
     if (outcome.failure.empty()) return outcome.ranks.front().evaluations.back().loss;
     if (diverged(outcome)) return INFINITY;
     throw Error(ErrorKind::kLiveRank,

@@ -38,24 +38,24 @@ std::vector<OperatorRange> ranges_of(const OperatorGraph& graph, bool (*wanted)(
   return ranges;
 }
 
-void run_attention_again(const OperatorGraph& graph, GraphSteps& steps) {
+void recompute_attention(const OperatorGraph& graph, GraphSteps& steps) {
   for (const auto [first, last] :
        ranges_of(graph, [](const Operator& op) { return op.attention_core || op.always_again; }))
     run_again(steps, first, last, last - 1);
 }
 
-void run_unkept_again(const OperatorGraph& graph, GraphSteps& steps) {
+void recompute_unsaved(const OperatorGraph& graph, GraphSteps& steps) {
   for (const auto [first, last] :
        ranges_of(graph, [](const Operator& op) { return op.always_again; }))
     run_again(steps, first, last, last);
 }
 
-void run_mlp_again(const OperatorGraph& graph, GraphSteps& steps) {
+void recompute_mlp(const OperatorGraph& graph, GraphSteps& steps) {
   for (const auto [first, last] : ranges_of(graph, is_in_mlp))
     run_again(steps, first, last, last - 1);
 }
 
-void run_norms_again(const OperatorGraph& graph, GraphSteps& steps) {
+void recompute_norms(const OperatorGraph& graph, GraphSteps& steps) {
   for (std::uint32_t op = 0; op + 1 < graph.operators.size(); ++op) {
     if (graph.operators[op].role != OperatorRole::kNorm) continue;
     // Several operators may read a norm: the router and the shared experts, for instance.
@@ -67,7 +67,7 @@ void run_norms_again(const OperatorGraph& graph, GraphSteps& steps) {
   }
 }
 
-void run_all_again(const OperatorGraph& graph, GraphSteps& steps) {
+void recompute_layer(const OperatorGraph& graph, GraphSteps& steps) {
   const auto count = static_cast<std::uint32_t>(graph.operators.size());
   run_again(steps, 0, count, count - 1);
 }

@@ -53,7 +53,7 @@ void leave_out_unread(const OperatorGraph& graph, std::vector<Kernels>& again) {
 
 }  // namespace
 
-void run_cheap_operators_again(const OperatorGraph& graph, GraphSteps& steps) {
+void recompute_cheap_operators(const OperatorGraph& graph, GraphSteps& steps) {
   std::vector<Kernels> again = all_but_the_dear(graph);
   leave_out_unread(graph, again);
   StepList list;

@@ -44,7 +44,7 @@ class MoeBlock {
 
 // The gate moves with the first GEMM, whose reduce-scatter must be the first to write the gradient
 // of their common input.
-void run_shared_experts_beside(const OperatorGraph& graph, GraphSteps& steps) {
+void overlap_shared_experts(const OperatorGraph& graph, GraphSteps& steps) {
   using enum OperatorRole;
   StepList &forward = steps.of(Pass::kForward), &backward = steps.of(Pass::kBackward);
   for (const OperatorRange range : ranges_of(graph, is_in_mlp)) {

@@ -15,21 +15,21 @@ inline bool is_in_mlp(const Operator& op) { return op.role >= OperatorRole::kMlp
 
 /// Selective recomputation: recomputes the attention core's internal activations when the backward
 /// pass reaches it (Korthikanti et al. 2022, section 5).
-void run_attention_again(const OperatorGraph& graph, GraphSteps& steps);
+void recompute_attention(const OperatorGraph& graph, GraphSteps& steps);
 /// Recomputes the MLP from its input.
-void run_mlp_again(const OperatorGraph& graph, GraphSteps& steps);
+void recompute_mlp(const OperatorGraph& graph, GraphSteps& steps);
 /// Frees the outputs of norms and recomputes them for the operators that read them.
-void run_norms_again(const OperatorGraph& graph, GraphSteps& steps);
+void recompute_norms(const OperatorGraph& graph, GraphSteps& steps);
 /// Recomputes tensors that are never saved (Operator::always_again) for the operators that read
 /// them.
-void run_unkept_again(const OperatorGraph& graph, GraphSteps& steps);
+void recompute_unsaved(const OperatorGraph& graph, GraphSteps& steps);
 /// Recomputes cheap operators and every second GEMM before the layer's backward pass.
-void run_cheap_operators_again(const OperatorGraph& graph, GraphSteps& steps);
+void recompute_cheap_operators(const OperatorGraph& graph, GraphSteps& steps);
 /// Recomputes every layer from its input before its backward pass.
-void run_all_again(const OperatorGraph& graph, GraphSteps& steps);
+void recompute_layer(const OperatorGraph& graph, GraphSteps& steps);
 
 /// Overlaps shared experts with the dispatch and combine of the routed experts' tokens.
-void run_shared_experts_beside(const OperatorGraph& graph, GraphSteps& steps);
+void overlap_shared_experts(const OperatorGraph& graph, GraphSteps& steps);
 
 /// Overlaps the collectives of an operator with weights with its GEMMs: each starts as soon as its
 /// input is ready and is waited for when its result is needed. The input all-gather overlaps with

@@ -20,7 +20,7 @@ inline constexpr std::string_view kUpdated = "updated";
 /// The fp32 master weights from which 16-bit weights are rounded.
 inline constexpr std::string_view kMasterCopy = "master";
 
-struct HeldNumbers {
+struct StateSlice {
   std::string what;          ///< one of these names, or the optimizer's: "moment1"
   std::uint32_t tensor = 0;  ///< index into Program::weights
   BufferId buffer = kNone;
@@ -29,7 +29,7 @@ struct HeldNumbers {
 };
 
 /// Returns all weight and optimizer state slices of one rank.
-std::vector<HeldNumbers> held_numbers(const Program& program, const LiveRank& rank);
+std::vector<StateSlice> held_numbers(const Program& program, const LiveRank& rank);
 
 /// Returns the distinct names of the program's optimizer states, in kernel order.
 std::vector<std::string> kept_beside_weights(const Program& program);
@@ -37,7 +37,7 @@ std::vector<std::string> kept_beside_weights(const Program& program);
 /// Per-weight state that sites keep between exchanges: their common weights at the last exchange,
 /// and the outer velocity.
 struct KeptBySites {
-  std::string name;          ///< in HeldNumbers: "sites.velocity"
+  std::string name;          ///< in StateSlice: "sites.velocity"
   bool begins_as_weights{};  ///< initial value: the weights if true, otherwise zeros
   auto operator<=>(const KeptBySites&) const = default;
 };

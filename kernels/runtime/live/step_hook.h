@@ -21,15 +21,15 @@ struct RankAtWork {
   Executor& executor;
 };
 
-class StepCompanion {
+class StepHook {
  public:
-  virtual ~StepCompanion() = default;
+  virtual ~StepHook() = default;
   /// Executor::steps() gives the number of completed steps.
   virtual void before_step() {}
   virtual void after_step() {}
 };
 
 /// Creates the hook. Every rank calls it before its first step, after the weights are initialized.
-using MakeCompanion = std::function<std::unique_ptr<StepCompanion>(const RankAtWork&)>;
+using MakeCompanion = std::function<std::unique_ptr<StepHook>(const RankAtWork&)>;
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-#include "sim/lowering/transforms/smaller_products.h"
+#include "sim/lowering/transforms/sparsity_and_qat.h"
 
 #include <string>
 #include <utility>
@@ -109,7 +109,7 @@ void make_sparse(OperatorGraph& graph, Operator& op, Dtype dtype) {
 
 }  // namespace
 
-void make_products_smaller(const Step& step, OperatorGraph& graph) {
+void apply_sparsity_and_qat(const Step& step, OperatorGraph& graph) {
   if (!step.smaller_weights || !graph.recomputes) return;
   Rounder rounder(step.smaller_weights->rounding, step.shape.storage(), graph);
   for (Operator& op : graph.operators) {

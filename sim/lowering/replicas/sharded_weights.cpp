@@ -1,4 +1,4 @@
-#include "sim/lowering/replicas/shared_weights.h"
+#include "sim/lowering/replicas/sharded_weights.h"
 
 #include <algorithm>
 #include <array>
@@ -29,8 +29,8 @@ std::vector<bool> gradients_written(const OperatorGraph& graph) {
 
 }  // namespace
 
-SharedWeights::SharedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-                             const GroupChannels& groups, StateOnHost& host)
+ShardedWeights::ShardedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
+                               const GroupChannels& groups, StateOffload& host)
     : writer_(writer),
       step_(step),
       groups_(groups),
@@ -46,7 +46,7 @@ SharedWeights::SharedWeights(StageWriter& writer, const Step& step, const StageB
   if (step.splits_gradients()) reduced_ = program.event("weights.reduced", Scope::kStep);
 }
 
-std::vector<const WeightBuffers*> SharedWeights::weights_of(Graphs graphs) {
+std::vector<const WeightBuffers*> ShardedWeights::weights_of(Graphs graphs) {
   std::vector<const WeightBuffers*> result;
   for (auto graph = graphs.rbegin(); graph != graphs.rend(); ++graph)
     for (const WeightBuffers& weights : graph->weights)
@@ -54,8 +54,8 @@ std::vector<const WeightBuffers*> SharedWeights::weights_of(Graphs graphs) {
   return result;
 }
 
-void SharedWeights::write(Pass pass, const ChunkStep& step,
-                          const std::vector<GraphInstance>& graphs) {
+void ShardedWeights::write(Pass pass, const ChunkStep& step,
+                           const std::vector<GraphInstance>& graphs) {
   const GraphInstance& graph = graphs[step.graph];
   const Graphs several = Graphs(graphs).subspan(step.graph, step.count);
   switch (step.kind) {
@@ -79,7 +79,7 @@ void SharedWeights::write(Pass pass, const ChunkStep& step,
 }
 
 /// Experts come from other ranks, after the dense weights: one event tells of both gathers.
-void SharedWeights::gather(Pass pass, const GraphInstance& graph) {
+void ShardedWeights::gather(Pass pass, const GraphInstance& graph) {
   if (graph.weights.empty()) return;
   const EventId gathered = gathered_[gathers_++ % gathered_.size()];
   std::vector<const WeightBuffers*> dense, experts;
@@ -103,7 +103,7 @@ void SharedWeights::gather(Pass pass, const GraphInstance& graph) {
   }
 }
 
-CollectiveOp SharedWeights::gather_of(Pass pass, const std::vector<const WeightBuffers*>& all) {
+CollectiveOp ShardedWeights::gather_of(Pass pass, const std::vector<const WeightBuffers*>& all) {
   const ParameterGroup& group = all.front()->group();
   const bool from_neighbours = uses_second_copy(pass, *all.front());
   const std::int64_t ranks = from_neighbours ? group.secondary.size : group.data.size;
@@ -140,8 +140,8 @@ CollectiveOp SharedWeights::gather_of(Pass pass, const std::vector<const WeightB
 }
 
 /// One byte an element. The scales of blocks are left out, a sixty-fourth of that.
-SharedWeights::Wire SharedWeights::rounded(const WeightBuffers& weights, BufferId held,
-                                           std::int64_t ranks) {
+ShardedWeights::Wire ShardedWeights::rounded(const WeightBuffers& weights, BufferId held,
+                                             std::int64_t ranks) {
   const std::string name = writer_.program().facts().buffers[weights.gathered].name;
   const auto take = [&](const char* what, std::int64_t elements) {
     return writer_.temporary(name + what, elements, Dtype::kFp8, BufferCategory::kCommunication);
@@ -156,7 +156,7 @@ SharedWeights::Wire SharedWeights::rounded(const WeightBuffers& weights, BufferI
   return wire;
 }
 
-void SharedWeights::wait(Pass pass, const GraphInstance& graph) {
+void ShardedWeights::wait(Pass pass, const GraphInstance& graph) {
   if (graph.weights.empty()) return;
   writer_.join(gathered_[waits_++ % gathered_.size()]);
   for (const WeightBuffers& weights : graph.weights) {
@@ -177,7 +177,7 @@ void SharedWeights::wait(Pass pass, const GraphInstance& graph) {
 }
 
 /// This rank's part of what came, for the backward pass.
-void SharedWeights::keep_second_copy(const GraphInstance& graph) {
+void ShardedWeights::keep_second_copy(const GraphInstance& graph) {
   const std::int64_t ranks = step_.plan.replicas.secondary_group;
   Compute copy{.kernel = {.kind = KernelKind::kCopy, .dtype = step_.weight_dtype()}};
   for (const WeightBuffers& weights : graph.weights)
@@ -194,7 +194,7 @@ void SharedWeights::keep_second_copy(const GraphInstance& graph) {
 }
 
 /// Zeroes what no kernel writes: the padding of the runs, and weights without a gradient.
-void SharedWeights::take_gradients(const GraphInstance& graph) {
+void ShardedWeights::take_gradients(const GraphInstance& graph) {
   const std::vector<bool> written = gradients_written(graph.graph());
   for (const WeightBuffers* weights : weights_of({&graph, 1})) {
     writer_.alloc(weights->made);
@@ -217,7 +217,7 @@ void SharedWeights::take_gradients(const GraphInstance& graph) {
   }
 }
 
-BufferId SharedWeights::wire_of(const WeightBuffers& weights) {
+BufferId ShardedWeights::wire_of(const WeightBuffers& weights) {
   const Dtype dtype = weights.group().reduced;
   if (dtype == weights.group().computed) return weights.made;
   const BufferId wire =
@@ -232,7 +232,7 @@ BufferId SharedWeights::wire_of(const WeightBuffers& weights) {
   return wire;
 }
 
-void SharedWeights::reduce(Graphs graphs) {
+void ShardedWeights::reduce(Graphs graphs) {
   writer_.set_origin(Phase::kGradientSync);
   wires_.clear();
   CollectiveOp dense{.stream = Stream::kData, .size = Bytes(0), .dtype = step_.reduced_dtype()};
@@ -268,7 +268,7 @@ void SharedWeights::reduce(Graphs graphs) {
       summed_ = shard_groups_.add_up(views, elements, step_.reduced_dtype(), reduced_);
 }
 
-void SharedWeights::add(Graphs graphs) {
+void ShardedWeights::add(Graphs graphs) {
   const std::vector<const WeightBuffers*> all = weights_of(graphs);
   if (all.empty()) return;
   writer_.set_origin(Phase::kGradientSync);
@@ -291,8 +291,8 @@ void SharedWeights::add(Graphs graphs) {
   for (const BufferId wire : wires_) writer_.free(wire);
 }
 
-void SharedWeights::add_on_host(const std::vector<const WeightBuffers*>& all) {
-  std::vector<StateOnHost::Reduced> parts;
+void ShardedWeights::add_on_host(const std::vector<const WeightBuffers*>& all) {
+  std::vector<StateOffload::Reduced> parts;
   for (std::size_t i = 0; i < all.size(); ++i)
     for (const WeightRun& run : all[i]->placement->runs) {
       const std::int64_t sharers = all[i]->group().data.size;

@@ -11,15 +11,15 @@
 #include "sim/lowering/replicas/shard_groups.h"
 #include "sim/lowering/stage_buffers.h"
 #include "sim/lowering/stage_writer.h"
-#include "sim/lowering/transforms/state_on_host.h"
+#include "sim/lowering/transforms/state_offload.h"
 
 namespace stepcast {
 
-class SharedWeights {
+class ShardedWeights {
  public:
   /// Keeps references to its arguments.
-  SharedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-                const GroupChannels& groups, StateOnHost& host);
+  ShardedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
+                 const GroupChannels& groups, StateOffload& host);
 
   /// Emits a step of any kind except kGraph, for a chunk with `graphs`.
   void write(Pass pass, const ChunkStep& step, const std::vector<GraphInstance>& graphs);
@@ -54,7 +54,7 @@ class SharedWeights {
   const Step& step_;
   const GroupChannels& groups_;
   ShardGroups shard_groups_;
-  StateOnHost& host_;
+  StateOffload& host_;
   /// Events of the concurrent all-gathers, used in rotation because an event refers to its latest
   /// signal.
   std::vector<EventId> gathered_;

@@ -10,15 +10,15 @@
 #include "sim/lowering/stage_buffers.h"
 #include "sim/lowering/stage_writer.h"
 #include "sim/lowering/step.h"
-#include "sim/lowering/transforms/state_on_host.h"
+#include "sim/lowering/transforms/state_offload.h"
 
 namespace stepcast {
 
-class KeptOnHost {
+class ActivationOffload {
  public:
   /// Keeps the references to `writer` and `host`.
-  KeptOnHost(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-             const StateOnHost& host);
+  ActivationOffload(StageWriter& writer, const Step& step, const StageBuffers& buffers,
+                    const StateOffload& host);
 
   /// Offloads a graph's saved tensors. Call it after the graph's forward pass.
   void store(const GraphInstance& graph);
@@ -35,7 +35,7 @@ class KeptOnHost {
   void begin(const GraphInstance& graph);
 
   StageWriter& writer_;
-  const StateOnHost& host_;
+  const StateOffload& host_;
   std::map<BufferId, BufferId> on_host_;  ///< by device buffer
   EventId stored_ = kNone;
   std::array<EventId, 2> fetched_{};  ///< alternated, because an event refers to its latest signal

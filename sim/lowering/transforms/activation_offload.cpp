@@ -1,4 +1,4 @@
-#include "sim/lowering/transforms/kept_on_host.h"
+#include "sim/lowering/transforms/activation_offload.h"
 
 #include <algorithm>
 
@@ -21,8 +21,8 @@ std::vector<BufferId> alive_between_passes(const GraphInstance& graph) {
 
 }  // namespace
 
-KeptOnHost::KeptOnHost(StageWriter& writer, const Step& step, const StageBuffers& buffers,
-                       const StateOnHost& host)
+ActivationOffload::ActivationOffload(StageWriter& writer, const Step& step,
+                                     const StageBuffers& buffers, const StateOffload& host)
     : writer_(writer), host_(host) {
   if (!step.plan.replicas.offload_activations) return;
   ProgramBuilder& program = writer.program();
@@ -33,7 +33,7 @@ KeptOnHost::KeptOnHost(StageWriter& writer, const Step& step, const StageBuffers
     for (const ChunkBuffers& chunk : buffers.chunks(task)) declare_copies(chunk);
 }
 
-void KeptOnHost::declare_copies(const ChunkBuffers& chunk) {
+void ActivationOffload::declare_copies(const ChunkBuffers& chunk) {
   ProgramBuilder& program = writer_.program();
   const bool has_head = chunk.output == kNone;
   for (std::size_t i = 0; i < chunk.graphs.size(); ++i) {
@@ -49,14 +49,14 @@ void KeptOnHost::declare_copies(const ChunkBuffers& chunk) {
   }
 }
 
-std::vector<BufferId> KeptOnHost::kept_by(const GraphInstance& graph) const {
+std::vector<BufferId> ActivationOffload::kept_by(const GraphInstance& graph) const {
   if (on_host_.empty() || graph.layer < 0) return {};
   std::vector<BufferId> kept = alive_between_passes(graph);
   std::erase_if(kept, [&](BufferId buffer) { return !on_host_.contains(buffer); });
   return kept;
 }
 
-void KeptOnHost::store(const GraphInstance& graph) {
+void ActivationOffload::store(const GraphInstance& graph) {
   for (const BufferId kept : kept_by(graph)) {
     const BufferId there = on_host_.at(kept);
     writer_.alloc(there);
@@ -69,7 +69,7 @@ void KeptOnHost::store(const GraphInstance& graph) {
   }
 }
 
-void KeptOnHost::begin(const GraphInstance& graph) {
+void ActivationOffload::begin(const GraphInstance& graph) {
   is_under_way_ = false;
   for (const BufferId kept : kept_by(graph)) {
     const BufferId there = on_host_.at(kept);
@@ -84,7 +84,7 @@ void KeptOnHost::begin(const GraphInstance& graph) {
   }
 }
 
-void KeptOnHost::fetch(const ChunkBuffers& chunk, std::size_t number) {
+void ActivationOffload::fetch(const ChunkBuffers& chunk, std::size_t number) {
   if (on_host_.empty()) return;
   if (number + 1 == chunk.graphs.size()) begin(chunk.graphs[number]);
   if (is_under_way_) writer_.join(fetched_[fetches_++ % 2]);

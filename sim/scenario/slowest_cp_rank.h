@@ -11,6 +11,6 @@ namespace stepcast {
 
 /// Returns the index of the context-parallel rank whose attention takes longest, or nullopt without
 /// context parallelism. The ranks differ only in the shapes of their kernels.
-std::optional<std::int64_t> slowest_sharer(const Scenario& scenario);
+std::optional<std::int64_t> slowest_cp_rank(const Scenario& scenario);
 
 }  // namespace stepcast

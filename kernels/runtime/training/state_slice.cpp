@@ -1,4 +1,4 @@
-#include "kernels/runtime/training/held_numbers.h"
+#include "kernels/runtime/training/state_slice.h"
 
 #include <algorithm>
 #include <span>
@@ -102,10 +102,10 @@ Stretch own(const View& view, const LiveRank& rank) {
 
 }  // namespace
 
-std::vector<HeldNumbers> held_numbers(const Program& program, const LiveRank& rank) {
-  std::vector<HeldNumbers> held;
+std::vector<StateSlice> held_numbers(const Program& program, const LiveRank& rank) {
+  std::vector<StateSlice> held;
   for (std::uint32_t t = 0; t < program.weights.size(); ++t) {
-    const HeldPart part = held_parameters(program.weights[t], rank);
+    const LocalShard part = held_parameters(program.weights[t], rank);
     if (part.count > 0)
       held.push_back({.what = std::string(kWeightItself),
                       .tensor = t,
@@ -120,7 +120,7 @@ std::vector<HeldNumbers> held_numbers(const Program& program, const LiveRank& ra
     const Stretch numbers = own(view, rank), updated = own(of, rank);
     STEPCAST_CHECK(numbers.count == updated.count, "an optimizer keeps a number for each weight");
     for (std::size_t w = 0; w < known; ++w) {
-      const HeldNumbers weight = held[w];
+      const StateSlice weight = held[w];
       if (weight.buffer != of.buffer) continue;
       const std::int64_t begin = std::max(weight.at, updated.first);
       const std::int64_t end = std::min(weight.at + weight.count, updated.first + updated.count);

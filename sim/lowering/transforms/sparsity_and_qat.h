@@ -6,6 +6,6 @@
 namespace stepcast {
 
 /// Applies Training::smaller_weights to the linear layers of a transformer layer.
-void make_products_smaller(const Step& step, OperatorGraph& graph);
+void apply_sparsity_and_qat(const Step& step, OperatorGraph& graph);
 
 }  // namespace stepcast

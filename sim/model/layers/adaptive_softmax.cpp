@@ -1,4 +1,4 @@
-#include "sim/model/layers/adaptive_words.h"
+#include "sim/model/layers/adaptive_softmax.h"
 
 #include <algorithm>
 #include <cmath>

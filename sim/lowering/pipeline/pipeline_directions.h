@@ -16,16 +16,16 @@ struct MessageSide {
 };
 
 /// The connections between two consecutive model parts on adjacent stages.
-struct MessageWay {
+struct PipelineDirection {
   MessageSide send_activation, receive_activation;
   MessageSide send_gradient, receive_gradient;
 };
 
 /// Returns the connections from the first stage toward the last. Every program has their channels.
-MessageWay way_there();
+PipelineDirection forward_direction();
 /// Declares and returns the connections from the last stage toward the first. They use separate
 /// channels, after all others, so that messages of one kind stay in order.
-MessageWay declare_way_back(ProgramBuilder& program);
+PipelineDirection declare_reverse_direction(ProgramBuilder& program);
 /// Sets a rank's peers for the reverse direction, whose first channel is `first`: activations come
 /// from the next stage and go to the previous one.
 void place_on_way_back(RankPlace& place, std::size_t first, Rank previous, Rank next);

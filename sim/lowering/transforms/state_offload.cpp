@@ -1,10 +1,10 @@
-#include "sim/lowering/transforms/state_on_host.h"
+#include "sim/lowering/transforms/state_offload.h"
 
 #include <utility>
 
 namespace stepcast {
 
-StateOnHost::StateOnHost(StageWriter& writer, const Step& step, const StageBuffers& buffers)
+StateOffload::StateOffload(StageWriter& writer, const Step& step, const StageBuffers& buffers)
     : writer_(writer), step_(step) {
   if (!step.uses_host()) return;
   ProgramBuilder& program = writer.program();
@@ -35,14 +35,14 @@ StateOnHost::StateOnHost(StageWriter& writer, const Step& step, const StageBuffe
                              Dtype::kFp32, BufferCategory::kWorkspace);
 }
 
-void StateOnHost::work(std::int64_t bytes, Compute kernel) {
+void StateOffload::work(std::int64_t bytes, Compute kernel) {
   std::vector<Compute> kernels;
   kernels.push_back(std::move(kernel));
   writer_.host_work(HostTask::kMemory, static_cast<std::uint32_t>((bytes + 1023) / 1024),
                     std::move(kernels));
 }
 
-void StateOnHost::update(std::vector<UpdatedTensor> parts, const Optimize& optimize) {
+void StateOffload::update(std::vector<UpdatedTensor> parts, const Optimize& optimize) {
   const std::vector<UpdatedTensor> on_device = parts;
   const auto copy = [&](const View& from, const View& to, std::int64_t elements, bool down) {
     const Dtype dtype = down ? step_.sum_dtype() : step_.weight_dtype();
@@ -72,7 +72,7 @@ void StateOnHost::update(std::vector<UpdatedTensor> parts, const Optimize& optim
   writer_.join(copied_up_);
 }
 
-void StateOnHost::norm(Compute norm) {
+void StateOffload::norm(Compute norm) {
   writer_.host_wait(down_);
   BufferId& result = norm.operands.front().view.buffer;
   const BufferId on_device = std::exchange(result, norms_.at(result));
@@ -86,8 +86,8 @@ void StateOnHost::norm(Compute norm) {
   writer_.join(copied_up_);
 }
 
-void StateOnHost::add_gradients(const std::vector<Reduced>& parts,
-                                const std::vector<BufferId>& wires, EventId reduced) {
+void StateOffload::add_gradients(const std::vector<Reduced>& parts,
+                                 const std::vector<BufferId>& wires, EventId reduced) {
   std::int64_t count = 0;
   Compute add{.kernel = {.kind = KernelKind::kAddGradient, .dtype = step_.sum_dtype()}};
   for (const Reduced& part : parts) {
@@ -108,7 +108,7 @@ void StateOnHost::add_gradients(const std::vector<Reduced>& parts,
   work(count * 3 * size_of(step_.sum_dtype()), std::move(add));
 }
 
-EventId StateOnHost::fetch(BufferId parameters, BufferId to) {
+EventId StateOffload::fetch(BufferId parameters, BufferId to) {
   writer_.host_copy(up_,
                     {.from = writer_.program().whole(parameters),
                      .to = writer_.program().whole(to),

@@ -1,17 +1,17 @@
-#include "sim/lowering/pipeline/message_ways.h"
+#include "sim/lowering/pipeline/pipeline_directions.h"
 
 #include <array>
 
 namespace stepcast {
 
-MessageWay way_there() {
+PipelineDirection forward_direction() {
   return {.send_activation = {Channel::kSendNext, Stream::kSendNext},
           .receive_activation = {Channel::kRecvPrevious, Stream::kRecvPrevious},
           .send_gradient = {Channel::kSendPrevious, Stream::kSendPrevious},
           .receive_gradient = {Channel::kRecvNext, Stream::kRecvNext}};
 }
 
-MessageWay declare_way_back(ProgramBuilder& program) {
+PipelineDirection declare_reverse_direction(ProgramBuilder& program) {
   const auto side = [&](const char* peer, ChannelKind kind, int meets) {
     const auto own = program.facts().channels.size();
     const bool sends = kind == ChannelKind::kSend;
@@ -27,7 +27,7 @@ MessageWay declare_way_back(ProgramBuilder& program) {
             {.name = (sends ? "send_" : "recv_") + name + "_back",
              .track = (sends ? "send to " : "receive from ") + name + " on the way back"})};
   };
-  MessageWay way;
+  PipelineDirection way;
   way.send_activation = side("previous", ChannelKind::kSend, 1);
   way.receive_activation = side("next", ChannelKind::kReceive, -1);
   way.receive_gradient = side("previous", ChannelKind::kReceive, 1);
@@ -36,7 +36,7 @@ MessageWay declare_way_back(ProgramBuilder& program) {
 }
 
 void place_on_way_back(RankPlace& place, std::size_t first, Rank previous, Rank next) {
-  // In the order in which declare_way_back() declares them.
+  // In the order in which declare_reverse_direction() declares them.
   const std::array<Rank, 4> others = {previous, next, previous, next};
   for (std::size_t i = 0; i < others.size(); ++i) place.channels[first + i] = others[i];
 }

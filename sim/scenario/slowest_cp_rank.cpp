@@ -1,4 +1,4 @@
-#include "sim/scenario/slowest_sharer.h"
+#include "sim/scenario/slowest_cp_rank.h"
 
 #include "sim/cost/cost_model.h"
 #include "sim/lowering/step.h"
@@ -22,7 +22,7 @@ Seconds attention_time(const Scenario& scenario, const CostModel& costs, std::in
 
 }  // namespace
 
-std::optional<std::int64_t> slowest_sharer(const Scenario& scenario) {
+std::optional<std::int64_t> slowest_cp_rank(const Scenario& scenario) {
   const std::int64_t sharers = scenario.plan.cp;
   if (sharers == 1) return {};
   const CostModel costs(scenario.topology.device, scenario.device_profile, scenario.network_profile,

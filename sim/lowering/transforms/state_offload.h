@@ -13,10 +13,10 @@
 
 namespace stepcast {
 
-class StateOnHost {
+class StateOffload {
  public:
   /// Keeps references to its arguments.
-  StateOnHost(StageWriter& writer, const Step& step, const StageBuffers& buffers);
+  StateOffload(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
   /// This rank's shard of one run of a microbatch's gradients, and the accumulator that it is added
   /// to.
