@@ -128,7 +128,7 @@ class TaskReader {
             {{.file = file_,
               .line = run_.line,
               .message = "nThread and nGpus make more than " + std::to_string(kMostUnlistedRanks) +
-                         " ranks that the log does not list; check them, or split the log"}});
+                         " ranks, and the log has no list of its ranks; check nThread and nGpus"}});
       run_.ranks.push_back(run_.ranks.back());
     }
   }

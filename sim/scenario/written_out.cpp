@@ -141,6 +141,7 @@ class Copy {
     std::vector<std::pair<std::string, Text>> members;
     const auto add = [&](const std::string& key, const std::optional<JsonValue>& member,
                          const FieldChanges* change) {
+      if (change && change->value && change->value->is_null()) return;  // null removes a field
       members.emplace_back(quoted(key) + ": ", this->member(key, member, part, change, depth + 1));
     };
     const auto change_of = [&](const std::string& key) -> const FieldChanges* {

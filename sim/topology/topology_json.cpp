@@ -194,7 +194,7 @@ void read_sharing(Fields& fields, Problems& problems, Topology& topology) {
       return fields.reject(
           "ranks_per_gpu",
           "= " + std::to_string(topology.ranks_per_gpu) +
-              " must divide the gpus of every node, which count rank slots, and one has " +
+              " must divide every node's \"gpus\", which then counts ranks; one node has " +
               std::to_string(group.node.gpus));
 }
 

@@ -129,7 +129,7 @@ void require_step_times(const CsvTable& table) {
                        .line = 1,
                        .path = "",
                        .message = "the header is that of a table of " + std::string(name_of(kind)) +
-                                  ", and one of step_times is needed (columns "
+                                  ", but a table of step_times is needed (columns "
                                   "in tools/manual/measurement-tables.md)"}});
 }
 

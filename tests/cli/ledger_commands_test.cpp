@@ -85,7 +85,7 @@ TEST_F(LedgerCommand, AHeaderThatLacksColumnsIsToldWhichTheyAre) {
   const std::string products = folder_.write("gemm.csv", "gpu,dtype,m,n,k,time_us\n");
   EXPECT_NE(
       run({"fit", products, "--stack", "megatron-lm-2022"})
-          .err.find("gemm.csv:1: the header is that of a table of gemm, and one of step_times"),
+          .err.find("gemm.csv:1: the header is that of a table of gemm, but a table of step_times"),
       std::string::npos);
 }
 

@@ -162,7 +162,7 @@ void add_predict(Options& options, std::function<int()>& run) {
   options
       .add("--set", arguments->changes,
            "change a field, such as plan.tp=4, topology.node.nic_bandwidth=\"200 Gb/s\", "
-           "topology=dgx-h200 or stack.gemm_efficiency=0.9")
+           "topology=dgx-h200 or stack.gemm_efficiency=0.9; null removes it")
       .may_repeat();
   options
       .add("--freeze", arguments->quote,

@@ -34,9 +34,10 @@ void check_means(Fields& fields, const BetweenSites& rule) {
   const bool has_outer_step = rule.exchange == BetweenSites::Exchange::kWeightChanges;
   const std::int64_t most = std::min(rule.period, kMostStepsBeside) / rule.fragments;
   if (rule.exchange == BetweenSites::Exchange::kGradients)
-    fields.reject("exchange",
-                  "= \"gradients\" of all sites is data parallelism; leave sites out, or set "
-                  "pattern to \"gossip\"");
+    fields.reject(
+        "exchange",
+        "= \"gradients\" with an all-reduce is ordinary data parallelism; remove sites, or set "
+        "pattern to \"gossip\"");
   if (rule.delay > 0 && !has_outer_step)
     fields.reject_as_unsupported(
         "delay",
