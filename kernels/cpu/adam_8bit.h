@@ -1,4 +1,4 @@
-// The CPU kernels of kernels/shapes/adam_8bit.h.
+// CPU kernel of Adam with 8-bit moments (described in kernels/shapes/adam_8bit.h).
 #pragma once
 
 #include <cstdint>
@@ -9,8 +9,9 @@
 
 namespace stepcast::cpu {
 
-/// Dequantizes the moments, applies adam(), and requantizes them to the nearest value. A positive
-/// second moment is never rounded to 0, since the next step would divide by it.
+/// Applies one Adam update with 8-bit moments: dequantizes them, calls adam(), and requantizes them
+/// to the nearest value. A positive second moment is never rounded to 0, since the next step would
+/// divide by it.
 void adam_8bit(const Adam& settings, const QuantizeShape& shape, const float* gradient,
                float* weights, const ByteMoments& moments);
 

@@ -14,29 +14,33 @@
 
 namespace stepcast {
 
-/// Both models' logits are dense (tokens, columns). The first `words` columns are vocabulary
-/// entries; the rest is padding.
+/// Shape of the student's and the teacher's logits in the distillation loss: each is a dense matrix
+/// (tokens, columns). The first `words` columns are vocabulary entries; the rest is padding.
 struct DivergenceShape {
   std::int64_t tokens = 0, columns = 0, words = 0;
   float temperature = 1;
 };
 
-/// The largest logit of each token over all ranks, for each model.
+/// The largest logit of each token over all vocabulary shards, for the student and the teacher.
 struct DivergenceMaxima {
   const float *student = nullptr, *teacher = nullptr;
 };
 
 namespace cpu {
 
-/// Computes the three sums of step 1 into `sums` (3, tokens).
+/// Computes the per-token sums that the KL divergence needs, over this rank's vocabulary shard:
+/// `sums` (3, tokens) gets sum e^s, sum e^q and sum e^q (q - s), where s and q are the student's
+/// and the teacher's (logit - maximum) / temperature.
 template <typename T>
 void divergence_sums(const DivergenceShape& shape, const T* student, const T* teacher,
                      const DivergenceMaxima& maxima, float* sums);
 
-/// Returns the divergence times the squared temperature, summed over the tokens.
+/// Returns the distillation loss: the KL divergence times the squared temperature, summed over the
+/// tokens. `sums` is the all-reduced output of divergence_sums().
 double divergence_of(const DivergenceShape& shape, const float* sums);
 
-/// Overwrites `gradient` with the gradient times `scale`; padding columns get 0.
+/// Overwrites `gradient` with the gradient of the distillation loss with respect to the student's
+/// logits, times `scale`. Padding columns get 0.
 template <typename T>
 void divergence_gradient(const DivergenceShape& shape, const T* student, const T* teacher,
                          const DivergenceMaxima& maxima, const float* sums, float scale,

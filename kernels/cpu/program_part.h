@@ -1,12 +1,13 @@
-// Locates the modules that the program loads on demand.
+// Locates the shared libraries that the stepcast executable loads on demand.
 #pragma once
 
 #include <filesystem>
 
 namespace stepcast {
 
-/// Returns the path of a module: next to the executable, in its parent folder (for tests), or in
-/// ../lib/stepcast (when installed). If it is not found, returns the first path tried.
+/// Returns the path of the shared library with the file name `library`. Looks next to the
+/// executable, in its parent folder (for tests), and in ../lib/stepcast (when installed). If the
+/// file is not found, returns the first path tried.
 inline std::filesystem::path program_part(const char* library) {
   std::error_code ignored;
   const std::filesystem::path folder =

@@ -1,4 +1,4 @@
-// The CPU kernels of kernels/shapes/routing.h.
+// CPU kernels for MoE routing and token permutation (described in kernels/shapes/routing.h).
 #pragma once
 
 #include <cstdint>
@@ -7,43 +7,51 @@
 
 namespace stepcast::cpu {
 
-/// Returns the size of the routing workspace in floats.
+/// Returns the number of floats of workspace that the MoE router's forward and backward kernels
+/// need.
 std::int64_t route_workspace(const RouteShape& shape);
 
-/// Maps logits (tokens, experts) to weights and slots (tokens, chosen). `bias` (experts), which may
-/// be null, is added to the scores for expert selection but not to the weights. Without bias and
-/// groups, the largest logits are chosen. Ties go to the lower expert index.
+/// Selects each token's top-k MoE experts from the router logits (tokens, experts). Writes
+/// `weights` and `slots`, both (tokens, chosen): the routing weights, and the token's row indices
+/// in the experts' input buffer. `bias` (experts), which may be null, is added to the scores for
+/// expert selection but not to the weights. Without bias and expert groups, the largest logits are
+/// chosen. Ties go to the lower expert index.
 template <typename T>
 void route_forward(const RouteShape& shape, const T* logits, const float* bias, float* weights,
                    std::int32_t* slots, float* workspace);
 
-/// Overwrites dlogits (tokens, experts). Expert selection has no gradient, and neither has the
-/// weight of a dropped slot.
+/// Overwrites dlogits (tokens, experts) with the gradient of the MoE router logits, given that of
+/// the routing weights. No gradient flows through expert selection, or through the weight of a
+/// token that an expert dropped.
 template <typename T>
 void route_backward(const RouteShape& shape, const T* logits, const float* bias,
                     const std::int32_t* slots, const float* dweights, T* dlogits, float* workspace);
 
-/// Copies token t of x (tokens, width) to row slots[t, j] of rows (rows, width); unused rows are
-/// zeroed. `token_of` is a workspace of `rows` integers.
+/// Permutes tokens into the MoE experts' input buffer `rows` (rows, width): copies token t of x
+/// (tokens, width) to row slots[t, j] for each chosen expert j, and zeroes unused rows. `token_of`
+/// is a workspace of shape.rows integers.
 template <typename T>
 void permute_forward(const DispatchShape& shape, const T* x, const std::int32_t* slots, T* rows,
                      std::int32_t* token_of);
 
-/// Writes the sum of each token's rows to dx (tokens, width), or accumulates it if `add` is set.
-/// `sum` is a workspace of `width` floats.
+/// Computes the gradient of the MoE token permutation: sums the rows of `drows` that each token was
+/// copied to. Overwrites dx (tokens, width), or accumulates into it if `add` is set. `sum` is a
+/// workspace of `width` floats.
 template <typename T>
 void permute_backward(const DispatchShape& shape, const T* drows, const std::int32_t* slots, T* dx,
                       bool add, float* sum);
 
-/// Writes the weighted sum of each token's rows to y (tokens, width), or accumulates it if `add` is
-/// set. `sum` is a workspace of `width` floats.
+/// Combines the MoE experts' outputs `rows`: sums each token's outputs, scaled by its routing
+/// weights. Overwrites y (tokens, width), or accumulates into it if `add` is set. `sum` is a
+/// workspace of `width` floats.
 template <typename T>
 void unpermute_forward(const DispatchShape& shape, const T* rows, const std::int32_t* slots,
                        const float* weights, T* y, bool add, float* sum);
 
-/// Computes drows (rows, width) as permute_forward of dy times the weights, and dweights (tokens,
-/// chosen) as the dot product of dy and the row, or 0 for a dropped slot. `slot_of` is a workspace
-/// of `rows` integers.
+/// Computes the gradients of combining the MoE experts' outputs `rows`. drows (rows, width) gets
+/// dy, permuted into expert order and scaled by the routing weights. dweights (tokens, chosen) gets
+/// the dot product of dy and the expert's output, or 0 if the expert dropped the token. `slot_of`
+/// is a workspace of shape.rows integers.
 template <typename T>
 void unpermute_backward(const DispatchShape& shape, const T* dy, const T* rows,
                         const std::int32_t* slots, const float* weights, T* drows, float* dweights,

@@ -5,8 +5,8 @@
 
 namespace stepcast {
 
-/// Returns matrix number `matrix` of `batch`. Among results that share memory (Layout::repeat), all
-/// but the first accumulate.
+/// Returns a view of matrix number `matrix` of the batched operand `batch`. If several output
+/// matrices alias the same memory (Layout::repeat), all but the first are set to accumulate.
 inline LiveOperand matrix_of(const LiveOperand& batch, std::int64_t matrix) {
   const Layout& all = batch.layout;
   LiveOperand one = batch;

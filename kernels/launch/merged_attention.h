@@ -6,8 +6,10 @@
 
 namespace stepcast {
 
-/// Implements add_gradient with KernelArguments::merges_attention: merges (x, log_sum of x) into
-/// (sum, log_sum of sum). Arithmetic is double.
+/// Merges the attention output for one set of keys into a running output, weighting both by their
+/// log-sum-exps, in double precision. The operands are the new output, the running output, and the
+/// log-sum-exp of each; the running ones are updated in place. This is the add_gradient kernel when
+/// KernelArguments::merges_attention is set.
 void merge_attention(const Launch& launch);
 
 }  // namespace stepcast

@@ -1,4 +1,5 @@
-// kernels/cpu/routing.h as plain loops; T is float or double, arithmetic is double.
+// Reference implementations of the MoE routing kernels (kernels/cpu/routing.h) as plain loops. T is
+// float or double; arithmetic is double.
 #pragma once
 
 #include "kernels/cpu/routing.h"

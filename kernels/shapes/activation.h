@@ -1,4 +1,5 @@
-// Activations of the MLP, with the bias of the linear layer before them, and SwiGLU.
+// Shapes of the MLP's activation kernels: GELU or ReLU, fused with the bias of the preceding linear
+// layer, and SwiGLU.
 #pragma once
 
 #include <cstdint>
@@ -11,20 +12,20 @@ enum class ActivationFunction : std::uint8_t {
   kRelu,
 };
 
-/// A matrix of activations. x, y and their gradients have the same shape and are dense unless a row
-/// stride is given.
+/// The function and matrix shape of an elementwise activation kernel. The input x, the output y and
+/// their gradients are all (rows, cols), and dense unless a row stride is given.
 struct ActivationShape {
   ActivationFunction kind{};
   std::int64_t rows = 0;
   std::int64_t cols = 0;
 };
 
-/// Gate and value of a gated MLP are two (rows, cols) matrices, usually the halves of one
-/// (rows, 2 * cols) result: then stride = 2 * cols and up = gate + cols.
+/// Shape of a SwiGLU kernel. Its inputs `gate` and `up` are two (rows, cols) matrices, usually the
+/// halves of one (rows, 2 * cols) GEMM output: then stride = 2 * cols and up = gate + cols.
 struct SwigluShape {
   std::int64_t rows = 0;
   std::int64_t cols = 0;
-  std::int64_t stride = 0;  ///< elements from row to row of gate, up and their gradients
+  std::int64_t stride = 0;  ///< row stride of gate, up and their gradients, in elements
 };
 
 }  // namespace stepcast

@@ -1,5 +1,6 @@
 // Adafactor [Shazeer and Stern 2018, algorithm 4] stores only the row and column sums of a matrix's
-// second moments. Ranks that shard a matrix all-reduce these sums between the two kernels.
+// second moments. Ranks that shard a matrix all-reduce these sums between the kernels factor_sums
+// and factor_direction.
 #pragma once
 
 #include <cstdint>
@@ -8,14 +9,16 @@
 
 namespace stepcast {
 
-/// Added to every square, so that all-zero rows do not cause a division by zero.
+/// Adafactor's epsilon, which is added to every squared gradient so that an all-zero row of the
+/// gradient does not cause a division by zero.
 inline constexpr float kLeastSquare = 1e-30F;
 
-/// Returns the decay of the old sums at `step` (from 1): 1 - step^-0.8.
+/// Returns the decay rate of Adafactor's second moments at `step` (from 1): 1 - step^-0.8.
 float adafactor_decay(std::int64_t step);
 
-/// Returns the scale of the update direction: the RMS of the weights (at least 1e-3), divided by
-/// the RMS of the direction if that exceeds 1. `elements` is the size of the unsharded tensor.
+/// Returns the scale of Adafactor's update direction: the RMS of the weights (at least 1e-3),
+/// divided by the RMS of the direction if that exceeds 1. `elements` is the size of the unsharded
+/// tensor.
 float adafactor_ratio(const LambNorms& norms, std::int64_t elements);
 
 struct FactoredShape {

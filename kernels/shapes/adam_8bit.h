@@ -11,17 +11,20 @@
 
 namespace stepcast {
 
-/// The quantization table: the value of each code, ascending, and the midpoints between neighbors.
+/// The quantization table of 8-bit Adam: the value of each byte code, ascending, and the midpoints
+/// between neighboring values.
 struct ByteScale {
   std::array<float, 256> values;
   std::array<float, 255> middles;
 };
-/// Returns the table of section 2.2: seven decades from 1e-6 up, each split into twice as many
-/// equal intervals as the one below, with the midpoint of each interval; plus 0 and 1. The signed
-/// table has half as many intervals, and their negatives.
+/// Returns the signed or unsigned quantization table of 8-bit Adam [Dettmers et al. 2022, section
+/// 2.2]. It holds 0, 1 and the midpoints of equal intervals in seven decades from 1e-6 up; each
+/// decade has twice as many intervals as the one below. The signed table has half as many
+/// intervals, and their negatives.
 const ByteScale& byte_scale(bool has_sign);
 
-/// State of both moments of n parameters: bytes, and a scale for each block.
+/// Adam's first and second moments in 8 bits: each has one byte code per parameter, and one scale
+/// per quantization block.
 struct ByteMoments {
   std::uint8_t* codes1 = nullptr;
   float* scales1 = nullptr;

@@ -10,25 +10,27 @@
 namespace stepcast {
 
 struct AttentionShape {
-  std::int64_t batch = 0;     ///< sequences
-  std::int64_t heads = 0;     ///< query heads
-  std::int64_t kv_heads = 0;  ///< of keys and values; divides heads: query head h reads key head
+  std::int64_t batch = 0;     ///< number of sequences
+  std::int64_t heads = 0;     ///< number of query heads
+  std::int64_t kv_heads = 0;  ///< key/value heads; must divide `heads`. Query head h uses KV head
                               ///< h / (heads / kv_heads)
   std::int64_t queries = 0;   ///< query tokens per sequence
   std::int64_t keys = 0;      ///< key tokens per sequence
   std::int64_t head_dim = 0;
-  std::int64_t value_dim = 0;  ///< head_dim of v and the result; 0: same as head_dim
+  std::int64_t value_dim = 0;  ///< head size of v and the output; 0: head_dim
   std::int64_t window = 0;     ///< sliding window: a causal query sees its last N keys; 0: all
-  bool causal = false;  ///< query i sees keys 0 .. i + keys - queries: the last query sees them all
-  float scale = 1;      ///< usually 1 / sqrt(head_dim)
+  /// Whether a causal mask applies: query i attends to keys 0 .. i + keys - queries, so the last
+  /// query attends to all keys.
+  bool causal = false;
+  float scale = 1;  ///< multiplies the attention scores; usually 1 / sqrt(head_dim)
 
   std::int64_t values() const { return value_dim > 0 ? value_dim : head_dim; }
 };
 
-/// Strided view of the heads of q, k, v or the result: element (sequence b, token t, head h, i) is
-/// data[b * sequence + t * token + h * head + i]. For a fused QKV projection with one row (q0 ..
-/// qn, k0 .. km, v0 .. vm) of width W per token: token = W, sequence = tokens * W, head = head_dim,
-/// and data points to q0, k0 or v0.
+/// Strided view of attention's q, k, v or output: element i of head h of token t of sequence b is
+/// data[b * sequence + t * token + h * head + i]. A fused QKV projection outputs W elements (q0 ..
+/// qn, k0 .. km, v0 .. vm) per token; then token = W, sequence = tokens * W, head = head_dim, and
+/// data points to q0, k0 or v0.
 template <typename T>
 struct HeadsView {
   T* data = nullptr;

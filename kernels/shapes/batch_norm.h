@@ -6,13 +6,14 @@
 
 namespace stepcast {
 
-/// x, y and their gradients (images, channels, pixels), dense; all vectors (channels).
+/// Shape of a batch norm. The input x, the output y and their gradients are dense
+/// (images, channels, pixels); parameters and statistics have one element per channel.
 struct BatchNormShape {
   std::int64_t images = 0;
   std::int64_t channels = 0;
   std::int64_t pixels = 0;
   float epsilon = 1e-5f;
-  float momentum = 0.1f;  ///< of the running statistics: the weight of the new value
+  float momentum = 0.1f;  ///< weight of the current batch in the running statistics
 };
 
 }  // namespace stepcast

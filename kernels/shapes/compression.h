@@ -6,7 +6,8 @@
 
 namespace stepcast {
 
-/// Blockwise int8 quantization: element i of block b is scales[b] * q[i].
+/// Shape of a blockwise int8 quantization of n elements: code q[i] in quantization block b
+/// represents scales[b] * q[i].
 struct QuantizeShape {
   std::int64_t n = 0;
   std::int64_t block = 256;  ///< elements that share a scale; the last block may be shorter
@@ -14,13 +15,15 @@ struct QuantizeShape {
   constexpr std::int64_t blocks() const { return (n + block - 1) / block; }
 };
 
-/// The vectors of a low-rank factor, stored consecutively [Vogels et al. 2019, PowerSGD].
+/// Shape of a low-rank factor in PowerSGD gradient compression [Vogels et al. 2019]: `count`
+/// vectors of `length` elements, stored consecutively.
 struct Vectors {
   std::int64_t count = 0, length = 0;
 };
 
-/// Returns an element of the row that replaces a linearly dependent row in orthogonalization. The
-/// values are pseudorandom in [-1, 1), since rows of random signs are often dependent too.
+/// Returns element `column` of the vector that replaces vector number `row` of a PowerSGD factor if
+/// orthogonalization finds it linearly dependent. The values are pseudorandom in [-1, 1), since
+/// vectors of random signs are often dependent too.
 constexpr float stand_in(std::int64_t row, std::int64_t column) {
   std::uint32_t mixed = (static_cast<std::uint32_t>(row) + 1) * 2654435761U +
                         (static_cast<std::uint32_t>(column) + 1) * 2246822519U;
@@ -28,8 +31,8 @@ constexpr float stand_in(std::int64_t row, std::int64_t column) {
   mixed = (mixed ^ mixed >> 13) * 3266489917U;
   return static_cast<float>(mixed >> 8) * 0x1p-23F - 1.0F;
 }
-/// A row is linearly dependent if orthogonalization leaves at most this fraction of its squared
-/// norm.
+/// The threshold for linear dependence: a vector of a PowerSGD factor counts as dependent if
+/// orthogonalization leaves at most this fraction of its squared norm.
 inline constexpr double kDependent = 1e-13;
 
 }  // namespace stepcast

@@ -6,8 +6,10 @@
 
 namespace stepcast {
 
-/// x (images, in_channels, height, width), weights (out_channels, in_channels, kernel, kernel) and
-/// y (images, out_channels, out_height, out_width), all dense; square windows.
+/// Shape of a 2D convolution with a square kernel. The input x is
+/// (images, in_channels, height, width), the weights are
+/// (out_channels, in_channels, kernel, kernel), and the output y is
+/// (images, out_channels, out_height, out_width); all are dense.
 struct ConvolutionShape {
   std::int64_t images = 0;
   std::int64_t in_channels = 0;
@@ -22,7 +24,7 @@ struct ConvolutionShape {
   std::int64_t out_width() const { return (width + 2 * padding - kernel) / stride + 1; }
   std::int64_t patch() const { return in_channels * kernel * kernel; }
   std::int64_t positions() const { return out_height() * out_width(); }
-  /// Returns the workspace size in floats: the patches of one image, (patch, positions).
+  /// Returns the workspace size in floats: the im2col matrix of one image, (patch(), positions()).
   std::int64_t workspace() const { return patch() * positions(); }
 };
 

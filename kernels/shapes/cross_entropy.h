@@ -12,9 +12,9 @@
 
 namespace stepcast {
 
-/// This rank holds columns first .. last - 1 of the logits: logits (tokens, last - first), dense.
-/// targets (tokens) index the full vocabulary. A negative target is ignored: its loss and gradient
-/// are 0.
+/// Shape of a vocabulary-parallel cross-entropy. This rank holds the logits of token IDs first ..
+/// last - 1 as a dense matrix (tokens, last - first). The targets (tokens) index the full
+/// vocabulary. A negative target is ignored: its loss and gradient are 0.
 struct CrossEntropyShape {
   std::int64_t tokens = 0;
   std::int32_t first = 0;

@@ -6,8 +6,9 @@
 
 namespace stepcast {
 
-/// This rank holds rows first .. last - 1 of the table. ids (tokens); y and dy (tokens, width);
-/// table and dtable (last - first, width); all dense.
+/// Shape of an embedding lookup in which this rank holds rows first .. last - 1 of the embedding
+/// table. The ids are (tokens), the output y and its gradient are (tokens, width), and the table
+/// shard and its gradient are (last - first, width); all are dense.
 struct EmbeddingShape {
   std::int64_t tokens = 0;
   std::int64_t width = 0;

@@ -14,10 +14,10 @@
 
 namespace stepcast {
 
-/// Strides of a batch: matrix (o, i) starts o * outer + (i / share) * inner elements after the
-/// first. The two levels address the heads (inner) of the sequences (outer) in a token-major
-/// buffer; share > 1 lets a group of query heads read one key head. Every member of the group
-/// accumulates into a result with share > 1, so it needs beta = 1.
+/// Strides of one operand of a batched GEMM: matrix (o, i) starts o * outer + (i / share) * inner
+/// elements after the first. The two levels address the heads (inner) of the sequences (outer) in a
+/// token-major buffer; share > 1 lets a group of query heads read one key head. If the output has
+/// share > 1, all GEMMs of a group accumulate into one matrix, which needs beta = 1.
 struct BatchStride {
   std::int64_t outer = 0;
   std::int64_t inner = 0;
@@ -30,7 +30,7 @@ struct Gemm {
   std::int64_t k = 0;
   bool transpose_a = false;  ///< a is stored as (k, m)
   bool transpose_b = false;  ///< b is stored as (n, k)
-  std::int64_t lda = 0;      ///< row stride as stored, in elements; 0: contiguous rows
+  std::int64_t lda = 0;      ///< row stride of a as stored, in elements; 0: contiguous rows
   std::int64_t ldb = 0;
   std::int64_t ldc = 0;
   float alpha = 1;

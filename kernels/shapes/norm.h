@@ -6,7 +6,8 @@
 
 namespace stepcast {
 
-/// x, y and their gradients (rows, cols), dense; gain, bias and their gradients (cols).
+/// Shape of a layer norm or RMS norm. The input x, the output y and their gradients are dense
+/// (rows, cols); the gain, the bias and their gradients are (cols).
 struct NormShape {
   std::int64_t rows = 0;
   std::int64_t cols = 0;

@@ -6,18 +6,20 @@
 
 namespace stepcast {
 
-/// Loshchilov and Hutter 2019, algorithm 2 (AdamW). `step` counts from 1.
+/// Hyperparameters of one AdamW update [Loshchilov and Hutter 2019, algorithm 2]. `step` counts
+/// from 1.
 struct Adam {
   float learning_rate = 1e-3f;
   float beta1 = 0.9f;
   float beta2 = 0.999f;
   float epsilon = 1e-8f;
   float weight_decay = 0;    ///< decoupled: w -= learning_rate * weight_decay * w
-  float gradient_scale = 1;  ///< the gradient is read as gradient_scale * g: clipping, loss scale
+  float gradient_scale = 1;  ///< multiplies the gradient, for clipping and loss scaling
   std::int64_t step = 1;
 };
 
-/// Momentum as in PyTorch: u = momentum * u + g, w -= learning_rate * u; weight decay adds to g.
+/// Hyperparameters of SGD with momentum, as in PyTorch: u = momentum * u + g, w -= learning_rate *
+/// u. Weight decay is added to the gradient g.
 struct Sgd {
   float learning_rate = 1e-2f;
   float momentum = 0.9f;
@@ -31,7 +33,8 @@ struct LambNorms {
   double direction = 0;
 };
 
-/// Returns the norm of the weights divided by the norm of the direction, or 1 if either is 0.
+/// Returns LAMB's trust ratio: the norm of the weights divided by the norm of the update direction,
+/// or 1 if either is 0.
 float trust_ratio(const LambNorms& norms);
 
 /// Returns the factor that clips a gradient of this norm to max_norm, or 1 if it is within the

@@ -7,30 +7,31 @@
 
 namespace stepcast {
 
-/// Which elements of a head form pair i.
+/// Selects which two elements of an attention head form the i-th pair that RoPE rotates.
 enum class RotaryPairs : std::uint8_t {
   kHalves,       ///< i and i + head_dim / 2: GPT-NeoX, Llama on Hugging Face, Megatron-LM
   kInterleaved,  ///< 2 i and 2 i + 1: RoFormer, GPT-J
 };
 
-/// The input has `sequences` segments of `tokens` tokens, each starting at position first_position.
-/// Element (row, head, i) is x[row * stride + head * head_dim + i].
+/// Shape of a rotary position embedding (RoPE). The input x has `sequences` segments of `tokens`
+/// tokens, each starting at position first_position. With t counting the tokens of all segments,
+/// element i of head h is x[t * stride + h * head_dim + i].
 struct RotaryShape {
   std::int64_t sequences = 0;
   std::int64_t tokens = 0;
   std::int64_t heads = 0;
-  std::int64_t head_dim = 0;  ///< even
+  std::int64_t head_dim = 0;  ///< must be even
   std::int64_t stride = 0;    ///< elements from token to token
   std::int64_t first_position = 0;
   RotaryPairs pairs = RotaryPairs::kHalves;
 };
 
-/// Cosines and sines of position * base^(-2 i / head_dim): two (positions, head_dim / 2) tables.
-/// Made once, when the program is set up.
+/// The RoPE tables: cosines and sines of position * base^(-2 i / head_dim), each (positions,
+/// head_dim / 2). They are computed once, during setup.
 struct RotaryTable {
   RotaryTable(std::int64_t positions, std::int64_t head_dim, double base = 10000);
 
-  std::int64_t pairs;  ///< of a head: head_dim / 2
+  std::int64_t pairs;  ///< rotated pairs per head: head_dim / 2
   std::vector<float> cosines;
   std::vector<float> sines;
 };

@@ -1,4 +1,5 @@
-// The sweep of `stepcast collective`: one collective on one group, over a range of sizes.
+// The message size sweep of `stepcast collective`: predicts the time of one collective on one group
+// of GPUs for a range of sizes.
 #pragma once
 
 #include <string>
@@ -10,12 +11,13 @@ namespace stepcast::cli {
 
 struct SweptSize {
   std::int64_t size = 0;
-  FlowPlan plan;          ///< of the median ECMP seed; without its links
-  Seconds low{}, high{};  ///< 90 % interval of the time on this kind of machine
+  FlowPlan plan;          ///< the simulated collective for the median ECMP seed, `links` cleared
+  Seconds low{}, high{};  ///< 90 % interval of the collective's time on this kind of machine
   double algbw_gb_s = 0, busbw_gb_s = 0;
 };
 
-/// A bottleneck link at the largest size.
+/// The busiest link of one network tier (`place`) at the sweep's largest message size. `busy` is
+/// its utilization, and `alike` the number of equally busy links in the tier.
 struct SweptLink {
   std::string place, name;
   std::int64_t alike = 0;

@@ -22,8 +22,9 @@ struct LocalServerLimits {
   int seconds_to_read = 10;
 };
 
-/// Serves until SIGINT or SIGTERM. Once listening, calls `started` with the URL, which has the key
-/// after "#key=". `port` 0 selects any free port. Throws Error(kIo) if it cannot listen.
+/// Runs an HTTP server for `pages` on the loopback address until SIGINT or SIGTERM. Once listening,
+/// calls `started` with the URL, which has the access key after "#key=". `port` 0 selects any free
+/// port. Throws Error(kIo) if it cannot listen.
 void serve_locally(std::uint16_t port, const LocalPages& pages,
                    const std::function<void(const std::string& address)>& started,
                    const LocalServerLimits& limits = {});

@@ -14,8 +14,8 @@ std::string manual_page(const About& about, const std::deque<Command>& commands)
 /// Returns the completion script for "bash", "zsh" or "fish".
 std::string completion(const std::string& shell, const std::deque<Command>& commands);
 
-/// Adds the commands that print the man page and completion scripts. They keep a reference to
-/// `commands`.
+/// Adds the commands that print the man page and the shell completion scripts to `commands`. The
+/// added commands keep a reference to `commands`.
 void add_manuals(const About& about, std::deque<Command>& commands);
 
 }  // namespace stepcast::cli

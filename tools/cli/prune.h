@@ -1,4 +1,4 @@
-// stepcast prune: a model file with fewer layers, heads or widths.
+// `stepcast prune` derives a model file with fewer layers, fewer heads or smaller widths.
 #pragma once
 
 #include <functional>

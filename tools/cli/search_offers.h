@@ -9,13 +9,16 @@
 namespace stepcast::cli {
 
 struct OfferArguments {
-  std::vector<std::string> files;       ///< price files
-  std::vector<std::string> topologies;  ///< at the prices in their files
-  std::string today;                    ///< empty: the system date
+  std::vector<std::string> files;       ///< files that list cluster rental offers and their prices
+  std::vector<std::string> topologies;  ///< clusters to compare, priced by their topology files
+  /// The date from which the age of prices is counted; empty: the system date.
+  std::string today;
   bool any() const { return !files.empty() || !topologies.empty(); }
 };
 
-/// Prints the comparison. The offers of `question` are filled in from `arguments`.
+/// Searches for the best parallelism plan on each cluster that `arguments` lists, prints a
+/// comparison of their training costs, and returns the exit code. `question` specifies the training
+/// job; its `offers` are filled in from `arguments`.
 int search_offers(OfferQuestion question, const OfferArguments& arguments, bool json);
 
 }  // namespace stepcast::cli

@@ -11,7 +11,8 @@
 
 namespace stepcast::cuda {
 
-/// The dequantization tables of the first and second moments, in device memory.
+/// The tables that map the bytes of 8-bit Adam's first and second moments to floats, in device
+/// memory.
 class DeviceByteScales {
  public:
   explicit DeviceByteScales(DeviceContext& /*context*/)
@@ -31,7 +32,8 @@ void adam_8bit(const Adam& settings, const Clip& clip, const QuantizeShape& shap
 void factor_sums(const FactoredShape& shape, const float* gradient, float* row_sums,
                  float* column_sums, DeviceContext& context);
 
-/// `norms` (2) gets the sums of squares of weights and direction.
+/// Updates Adafactor's row and column moments and overwrites `gradient` with the update direction.
+/// Writes two floats to `norms`: the squared norms of the weights and of the direction.
 void factor_direction(const FactoredShape& shape, std::int64_t step, bool splits_rows,
                       const float* weights, const float* row_sums, const float* column_sums,
                       float* row_moments, float* column_moments, float* gradient, float* norms,
@@ -44,12 +46,13 @@ template <typename G, typename D>
 void momentum(const Sgd& settings, const Clip& clip, std::int64_t n, const G* gradient, float* u,
               D* direction, DeviceContext& context);
 
-/// Computes y = x / |x|, or 0 if x is 0.
+/// Scales the vector x to unit L2 norm: y = x / |x|, or 0 if x is 0.
 template <typename T>
 void normalize(std::int64_t n, const T* x, T* y, DeviceContext& context);
 
-/// Computes w = decay * w - step * ratio * direction. If `norms` is given, the ratio is Adafactor's
-/// for a tensor of `elements` elements; otherwise it is 1.
+/// Applies an optimizer update to n weights: w = decay * w - step * ratio * direction. The ratio is
+/// 1 if `norms` is null. Otherwise it is adafactor_ratio() of `norms`, the squared norms of the
+/// weights and of the direction, for a tensor of `elements` elements.
 template <typename D>
 void apply_direction(float step, float decay, const float* norms, std::int64_t elements,
                      std::int64_t n, const D* direction, float* weights, DeviceContext& context);

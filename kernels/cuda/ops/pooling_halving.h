@@ -1,15 +1,16 @@
-// Internal to pooling (the public header is pooling.h): fast paths for the common windows that
-// halve both dimensions of a plane, 3 x 3 with padding 1 and 2 x 2 without padding. Two adjacent
-// outputs correspond to a 2 x 4 block of x. The windows that overlap a block are known at compile
-// time, and its rows are read 16 bytes at a time.
+// Fast paths for 2D pooling that halves an image's height and width: 3 x 3 windows with padding 1,
+// and 2 x 2 without padding. Two adjacent outputs correspond to a 2 x 4 tile of the input x. The
+// windows that overlap a tile are known at compile time, and its rows are read 16 bytes at a time.
+// This header is internal; the public one is pooling.h.
 #pragma once
 
 #include "kernels/cuda/ops/pooling.h"
 
 namespace stepcast::cuda {
 
-/// Returns whether `shape` is such a pooling with complete blocks. All pointers must be 16-byte
-/// aligned.
+/// Returns whether the stride-2 pooling fast paths support `shape`: a 3 x 3 window with padding 1
+/// or a 2 x 2 window without, an even height, and a width divisible by 4. The fast paths also need
+/// all pointers to be 16-byte aligned.
 bool halves(const PoolingShape& shape);
 
 void max_forward_halving(const PoolingShape& shape, const float* x, float* y,

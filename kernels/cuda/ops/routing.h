@@ -6,7 +6,9 @@
 
 namespace stepcast::cuda {
 
-/// Supports at most 64 expert groups.
+/// Selects each token's top-k MoE experts from the router logits. Writes the routing weights, and
+/// the token's row indices in the experts' input buffer (`slots`). Group-limited routing supports
+/// at most 64 expert groups.
 template <typename T>
 void route_forward(const RouteShape& shape, const T* logits, const float* bias, float* weights,
                    std::int32_t* slots, DeviceContext& context);

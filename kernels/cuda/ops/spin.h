@@ -5,7 +5,8 @@
 
 namespace stepcast::cuda {
 
-/// Keeps the stream busy for `seconds`, at a clock of 2 GHz; for longer at a lower one.
+/// Launches a busy-wait kernel that occupies `stream` for `seconds`. The duration assumes a GPU
+/// clock of 2 GHz, and is longer at a lower clock.
 void spin(double seconds, StreamHandle stream);
 
 }  // namespace stepcast::cuda

@@ -1,6 +1,6 @@
-// Comparisons of jobs whose steps differ, as with DiLoCo or gossip. Each kind of step has a run of
-// its own that repeats it (LiveOptions::repeated_step), so a long period costs no more than a short
-// one.
+// Compares predicted and measured step times for jobs whose steps differ periodically, as with
+// DiLoCo or gossip. Each kind of step is measured in a separate training run that repeats only that
+// step (LiveOptions::repeated_step), so a long period costs no more than a short one.
 #pragma once
 
 #include <span>
@@ -11,13 +11,13 @@
 
 namespace stepcast {
 
-/// Returns the kinds of steps that need a run each. It is empty if all steps after the warm-up run
-/// the same blocks.
+/// Returns the kinds of training steps that must be timed separately, such as DiLoCo's steps with
+/// and without synchronization. The list is empty if all steps after the warm-up are identical.
 std::vector<AlikeSteps> steps_to_repeat(const Job& job);
 
-/// Returns the comparison of the mean step of a period, from a measurable comparison for each of
-/// `kinds`. Times and quantiles are means weighted by how often each kind occurs; the traces are
-/// those of the slowest kind.
+/// Returns the predicted and measured step time, averaged over a periodic sequence of different
+/// steps. comparisons[i] is the result for kinds[i], and must be measurable. Times and quantiles
+/// are means weighted by how often each kind occurs; the traces are those of the slowest kind.
 LiveComparison mean_over_period(std::span<const AlikeSteps> kinds,
                                 std::span<const LiveComparison> comparisons);
 

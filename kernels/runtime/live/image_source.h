@@ -5,16 +5,17 @@
 
 namespace stepcast {
 
-/// A source of dense numeric samples. A sample is a sequence of one token, whose label is the
-/// class.
+/// A source of training samples that are dense tensors, such as images, instead of text. As a
+/// BatchSource, it presents each sample as a one-token sequence whose label is the sample's class.
 class SampleSource : public BatchSource {
  public:
-  /// Returns element `index` of a sample, in the memory order of its planes.
+  /// Returns element `index` of sample number `sample`, flattened as (channels, height, width).
   virtual float number(std::int64_t sample, std::int64_t index) const = 0;
 };
 
-/// Synthetic stripe images. The class determines direction and spacing, the sample number
-/// determines the phase, and a third of the brightness is noise. Learnable for about 30 classes.
+/// A synthetic image classification dataset of stripe patterns. The class determines direction and
+/// spacing, the sample number determines the phase, and a third of the brightness is noise. A model
+/// can learn up to about 30 classes.
 class StripesTask final : public SampleSource {
  public:
   StripesTask(std::int64_t height, std::int64_t width, std::int64_t classes, std::uint64_t seed)

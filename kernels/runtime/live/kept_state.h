@@ -14,21 +14,23 @@ namespace stepcast {
 
 class KeptState {
  public:
-  /// Allocates the copy. All arguments must outlive this object.
+  /// Allocates host memory for a copy of the weights and optimizer state. All arguments must
+  /// outlive this object.
   KeptState(const Program& program, const Executor& executor, LiveDevice& device,
             RankContext& context);
 
-  /// take() saves the state and restore() writes it back. Both take seconds per few billion
-  /// parameters, and send a heartbeat after each chunk.
+  /// take() copies the weights and optimizer state to the host, and restore() copies them back.
+  /// Both take seconds per few billion parameters, and send a heartbeat after every 64 MiB.
   void take();
   void restore();
 
  private:
   struct Copy {
-    std::span<std::byte> memory;         ///< on the device
-    std::unique_ptr<std::byte[]> bytes;  ///< same size; untouched until the first take()
+    std::span<std::byte> memory;         ///< the original buffer, on the device
+    std::unique_ptr<std::byte[]> bytes;  ///< its host copy; untouched until the first take()
   };
-  /// Calls visit(chunk on the device, matching chunk of the copy) for each chunk.
+  /// Calls visit(device bytes, bytes of the host copy) for each segment, of at most 64 MiB, of the
+  /// weights and optimizer state.
   template <typename Visit>
   void for_pieces(const char* what, Visit visit);
 

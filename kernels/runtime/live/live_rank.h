@@ -16,23 +16,28 @@ namespace stepcast {
 
 struct LiveRank {
   RankPlace place;
-  std::array<std::unique_ptr<Communicator>, kMaxChannels> groups;  ///< by Channel; null: no group
-  std::unique_ptr<Communicator> world;                             ///< all ranks of the job
-  /// One communicator of all ranks per message direction, so that messages may overtake those of
-  /// other directions. Indexed by the lower Channel of a direction's two sides.
+  /// The communicator of each process group, indexed by Channel; null if the channel has no group.
+  std::array<std::unique_ptr<Communicator>, kMaxChannels> groups;
+  /// The communicator of all ranks of the job.
+  std::unique_ptr<Communicator> world;
+  /// Communicators for point-to-point messages. Each direction has a separate one, spanning all
+  /// ranks, so that its messages may overtake those of other directions. The index is the lower of
+  /// the sender's and the receiver's Channel.
   std::array<std::unique_ptr<Communicator>, kMaxChannels> ways;
   std::unique_ptr<LiveDevice> device;
-  std::unique_ptr<Exchange> exchange;  ///< between devices
+  std::unique_ptr<Exchange> exchange;  ///< transfers data between the ranks' devices
 
   Communicator* group(Channel channel) const {
     return groups[static_cast<std::size_t>(channel)].get();
   }
-  /// Returns this rank's index in the group. Without a group, the index is 0 and the size is 1.
+  /// Returns this rank's index in the process group of `channel`. If the channel has no group, the
+  /// index is 0 and size() is 1.
   std::int64_t index(Channel channel) const { return group(channel) ? group(channel)->index() : 0; }
   std::int64_t size(Channel channel) const { return group(channel) ? group(channel)->size() : 1; }
 };
 
-/// Creates the device and communicators of the rank of `context`, as the job places it.
+/// Creates the device and the communicators of the calling rank, which `context` identifies, for
+/// the process groups that `job` assigns it to.
 LiveRank connect(const Job& job, RankContext& context, const LivePlatform& platform);
 
 }  // namespace stepcast

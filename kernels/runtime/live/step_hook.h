@@ -13,7 +13,8 @@
 
 namespace stepcast {
 
-/// The state that a hook can access. All references outlive the hook.
+/// The state of a rank that a StepHook can access between training steps. All references outlive
+/// the hook.
 struct RankAtWork {
   const Job& job;
   RankContext& context;
@@ -24,12 +25,14 @@ struct RankAtWork {
 class StepHook {
  public:
   virtual ~StepHook() = default;
-  /// Executor::steps() gives the number of completed steps.
+  /// Callbacks that run before and after each training step. In both, Executor::steps() gives the
+  /// number of completed steps.
   virtual void before_step() {}
   virtual void after_step() {}
 };
 
-/// Creates the hook. Every rank calls it before its first step, after the weights are initialized.
+/// A factory for a rank's StepHook. Every rank calls it before its first training step, after the
+/// weights are initialized.
 using MakeCompanion = std::function<std::unique_ptr<StepHook>(const RankAtWork&)>;
 
 }  // namespace stepcast

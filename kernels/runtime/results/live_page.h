@@ -1,4 +1,4 @@
-// HTML report of a live run: losses, step times and memory, compared with the prediction.
+// HTML report of a real training run: losses, step times and memory, compared with the prediction.
 #pragma once
 
 #include <string>

@@ -16,34 +16,37 @@ namespace stepcast {
 struct TrialSearch {
   std::string scenario;
   std::vector<TunedField> fields;
-  std::int64_t trials = 27;  ///< in the first rung; Hyperband chooses the number itself
-  std::int64_t steps = 81;   ///< of the trials in the last rung
+  std::int64_t trials = 27;  ///< trials in the first round; Hyperband chooses the number itself
+  std::int64_t steps = 81;   ///< training steps of each trial in the last round
   bool hyperband = false;
   std::uint64_t seed = 1;
 };
 
 struct LiveTrial {
   TunedValues values;
-  Scenario scenario;  ///< with those values
+  Scenario scenario;  ///< the scenario with this trial's hyperparameter values applied
   double rate = 0;    ///< the learning rate
   TrialLosses losses;
 };
 
-/// Trains a trial for `steps` steps, and returns its mean loss on `held_out_batches` batches:
-/// infinity if it diverged.
+/// A callback that trains one hyperparameter trial for `steps` steps, and returns its mean loss on
+/// `held_out_batches` validation batches, or infinity if it diverged.
 using TrainTrial = std::function<double(const LiveTrial& trial, std::int64_t steps,
                                         std::int64_t held_out_batches)>;
 
-/// Runs all trials, each on the same number of tokens whatever its batch size. `progress` receives
-/// the number of finished training runs, and of all.
+/// Runs a hyperparameter search and returns its trials with their losses. Trials in one round train
+/// on equally many tokens, whatever their batch size. `progress` receives the finished and the
+/// total number of training runs.
 std::vector<LiveTrial> run_trials(const TrialSearch& search, const Library& library,
                                   const TrainTrial& train,
                                   const std::function<void(std::size_t, std::size_t)>& progress);
 
-/// Returns the trial with the lowest loss among those that trained longest.
+/// Returns the best hyperparameter trial: the one with the lowest loss among those that trained
+/// longest.
 const LiveTrial& best_of(const std::vector<LiveTrial>& trials);
 
-/// `device` names what the trials ran on.
+/// Formats the hyperparameter trials and their losses as a text table. `device` is the name of the
+/// device that they were trained on.
 std::string trials_table(const TrialSearch& search, const std::vector<LiveTrial>& trials,
                          const std::string& device);
 std::string trials_json(const TrialSearch& search, const std::vector<LiveTrial>& trials,

@@ -18,37 +18,38 @@ namespace stepcast {
 
 struct TrainingConfig {
   RateSettings rate = {};
-  std::int64_t last_step = 0;  ///< counted from the start of training, not of the run
+  std::int64_t last_step = 0;  ///< final training step, counting the steps before a resume
 
   struct Resumed {
     Safetensors file;
     SavedProgress progress;
   };
   std::optional<Resumed> resumed = {};
-  ModelLayout layout = {};  ///< set when resuming or saving
+  ModelLayout layout = {};  ///< the checkpoint's tensors; set when resuming or saving
 
-  std::string save;             ///< checkpoint file; empty: do not save
-  std::int64_t save_every = 0;  ///< steps; 0: only after the last step
-  Metadata metadata = {};       ///< saved in addition to the progress
+  std::string save;             ///< path of the checkpoint to write; empty: do not save
+  std::int64_t save_every = 0;  ///< steps between checkpoints; 0: only after the last step
+  Metadata metadata = {};       ///< checkpoint metadata besides the training progress
 
-  std::int64_t evaluate_every = 0;    ///< steps; 0: never
-  std::int64_t evaluation_steps = 1;  ///< batches of held-out data
+  std::int64_t evaluate_every = 0;    ///< steps between evaluations; 0: never evaluate
+  std::int64_t evaluation_steps = 1;  ///< batches of held-out data per evaluation
   const BatchSource* batches = nullptr;
   PlateauSettings plateau = {};
-  Plateau before = {};  ///< state restored from the checkpoint
+  Plateau before = {};  ///< ReduceLROnPlateau state restored from the checkpoint
 
-  /// If above 1, the disagreement between sites is computed after each step. Records have space for
-  /// it if they keep channels.
+  /// The number of sites (replica groups that synchronize only periodically). If above 1, the drift
+  /// between their weights is recorded after each step. The record buffer has space for it if
+  /// LiveOptions::keeps_channels is set.
   std::int64_t compared_sites = 1;
 };
 
 MakeCompanion companion_of(const TrainingConfig& course);
 
-/// Returns the number of checkpoints and evaluations in a run of `steps` steps. The caller uses it
-/// to size the buffer for their records.
+/// Returns an upper bound on the number of checkpoints and evaluations in `steps` training steps.
+/// The caller uses it to size the buffer in which a rank reports their results.
 std::int64_t num_status_records(const TrainingConfig& course, std::int64_t steps);
 
-/// Returns the plateau state stored in a checkpoint's metadata.
+/// Returns the state of the ReduceLROnPlateau scheduler that a checkpoint's metadata stores.
 Plateau plateau_in(const Metadata& metadata);
 
 }  // namespace stepcast

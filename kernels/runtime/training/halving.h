@@ -12,27 +12,31 @@
 
 namespace stepcast {
 
-/// One round in which `trials` trials train for `steps` steps. Each trains from scratch, so its
-/// final loss is that of a training run of this length.
+/// One round of successive halving, in which `trials` hyperparameter trials train for `steps`
+/// steps. Each trains from scratch, so its final loss is that of a training run of this length.
 struct Rung {
   std::int64_t trials = 0, steps = 0;
 
   bool operator==(const Rung&) const = default;
 };
 
-/// The best 1 / kKept of a rung's trials advance.
+/// The reduction factor of successive halving: the best 1 / kKept of the trials advance to the next
+/// round.
 inline constexpr std::int64_t kKept = 3;
 
-/// Returns `halvings` + 1 rungs. Each has a third of the trials and three times the steps of the
-/// previous one, and the last has `steps` steps.
+/// Returns a successive halving schedule of `halvings` + 1 rounds. The first has `trials` trials,
+/// and the last has `steps` steps. Each round has a third of the trials and three times the steps
+/// of the previous one.
 std::vector<Rung> rungs_of(std::int64_t trials, std::int64_t steps, int halvings);
-/// Returns rungs that end with one or two trials of `steps` steps, or fewer rungs if the first
-/// would otherwise have less than one step.
+/// Returns the successive halving schedule that narrows `trials` trials down to one or two, which
+/// train for `steps` steps. It has fewer rounds if the first would otherwise be under one step.
 std::vector<Rung> successive_halving(std::int64_t trials, std::int64_t steps);
-/// Returns the Hyperband brackets, each with separate trials.
+/// Returns the Hyperband brackets for trials of at most `steps` steps. Each bracket is a successive
+/// halving schedule with separate trials.
 std::vector<std::vector<Rung>> hyperband(std::int64_t steps);
 
-/// The result of a trial: its steps and loss in every rung that it reached.
+/// The result of a hyperparameter trial: its training steps and loss in every round of successive
+/// halving that it reached.
 struct TrialLosses {
   struct Behind {
     std::int64_t steps = 0;
@@ -41,14 +45,15 @@ struct TrialLosses {
   std::vector<Behind> rungs;
 };
 
-/// Trains trials 0 to rungs.front().trials - 1. `train` returns a loss. Ties go to the earlier
+/// Runs successive halving with the schedule `rungs` on trials 0 to rungs.front().trials - 1, and
+/// returns their losses. `train` trains one trial and returns its loss. Ties go to the earlier
 /// trial, and a diverged trial does not advance.
 std::vector<TrialLosses> run_rungs(
     std::span<const Rung> rungs,
     const std::function<double(std::size_t trial, std::int64_t steps)>& train);
 
-/// Returns the trial with the lowest loss among those that trained longest, preferring trials that
-/// did not diverge.
+/// Returns the index of the hyperparameter trial with the lowest loss among those that trained
+/// longest, preferring trials that did not diverge.
 std::size_t best_trial(std::span<const TrialLosses> trials);
 
 }  // namespace stepcast

@@ -11,32 +11,35 @@
 
 namespace stepcast {
 
-/// Every image is center-cropped to the model's aspect ratio, resized and kept in memory. The
-/// sample number determines the image, so all plans see the same data.
+/// An image classification dataset read from a folder with one subfolder per class. Every image is
+/// center-cropped to the model's aspect ratio, resized and kept in memory. The sample number
+/// determines the image, so the data does not depend on the parallelism plan.
 class ImageFolder final : public SampleSource {
  public:
   struct Settings {
-    Flow shape;                ///< of a sample, with 1 channel or 3
-    std::int64_t classes = 0;  ///< of the model's classifier; 0: it has none
+    Flow shape;                ///< image shape that the model takes, with 1 or 3 channels
+    std::int64_t classes = 0;  ///< number of classes that the model predicts; 0: no classifier
     std::uint64_t seed = 0;
     bool holds_out = false;  ///< reserve every tenth image for evaluation
     std::function<void(std::size_t done, std::size_t total)> progress = {};
   };
-  /// Throws as read_image_file() does; Error(kInput) for too few images or too many classes, and
-  /// Error(kUnsupported) for other channels or more than 2 GiB of samples.
+  /// Loads all images in the class subfolders of `folder`. Throws Error(kInput) for too few images
+  /// or too many classes, Error(kUnsupported) for a channel count other than 1 or 3 or more than 2
+  /// GiB of samples, and the errors of read_image_file() for a bad file.
   ImageFolder(const std::string& folder, const Settings& settings);
 
-  /// Returns the class: folders are numbered in the order of their names.
+  /// Returns the class label of image sample `sequence`. Classes are numbered in the order of their
+  /// folder names.
   std::int32_t token(std::int64_t sequence, std::int64_t position) const override;
   /// Returns a pixel value from -1 (black) to 1 (white).
   float number(std::int64_t sample, std::int64_t index) const override;
-  /// Returns a fingerprint of the samples.
+  /// Returns a hash that identifies the loaded images.
   std::uint64_t print() const;
 
  private:
   struct Sample {
     std::int32_t label = 0;
-    std::string planes;  ///< (channels, height, width), a byte each
+    std::string planes;  ///< pixels (channels, height, width), one byte each
   };
   const Sample& drawn(std::int64_t sample) const;
 

@@ -1,6 +1,6 @@
-// Results of training one small model with several methods: measured losses per step, and the
-// simulated step time on the target cluster. The two are kept separate: nothing here claims that a
-// method trains the large model better.
+// Results of training one small model with several distributed training methods: measured losses
+// per step, and the simulated step time on the target cluster. The two are kept separate: nothing
+// here claims that a method trains the large model better.
 #pragma once
 
 #include <cstdint>
@@ -13,14 +13,14 @@ namespace stepcast {
 
 struct MethodCurve {
   std::string name;
-  std::vector<double> losses;         ///< measured, by step
+  std::vector<double> losses;         ///< measured training loss of each step
   std::vector<double> sent;           ///< cumulative bytes sent per rank, by step (mean over ranks)
-  Seconds step, step_low, step_high;  ///< predicted on the cluster, and its 90 % interval
+  Seconds step, step_low, step_high;  ///< predicted step time on the cluster, 90 % interval
 };
 
 struct MethodCurves {
   std::string name;
-  std::string measured_on;  ///< "Tiny GPT, 4 ranks on cores, seed 1"
+  std::string measured_on;  ///< label of the measurement: "Tiny GPT, 4 ranks on cores, seed 1"
   std::string predicted_for;
   std::vector<MethodCurve> methods;
 };
@@ -29,15 +29,16 @@ struct MethodCurves {
 /// single-step losses are noisy.
 double smoothed_loss(const MethodCurve& curve, std::int64_t step);
 
-/// Returns the lowest loss that every method reaches, so that their times to reach it are
-/// comparable.
+/// Returns the lowest training loss that all compared methods reach, as the common target for
+/// comparing their time to loss.
 double common_loss(const MethodCurves& curves);
 /// Returns the first step at which the curve reaches `loss`, or 0 if it never does.
 std::int64_t steps_to(const MethodCurve& curve, double loss);
 
 std::string methods_table(const MethodCurves& curves);
 std::string methods_json(const MethodCurves& curves);
-/// "method,step,measured_loss,measured_bytes_sent_per_rank,predicted_s"
+/// Returns the loss curves of the compared training methods as CSV, with the columns
+/// "method,step,measured_loss,measured_bytes_sent_per_rank,predicted_s".
 std::string methods_csv(const MethodCurves& curves);
 std::string methods_svg(const MethodCurves& curves);
 

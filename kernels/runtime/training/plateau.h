@@ -9,10 +9,10 @@ namespace stepcast {
 
 struct PlateauSettings {
   std::int64_t patience = 0;  ///< evaluations without improvement before a decay; 0: never
-  double factor = 0.5;        ///< decay factor
+  double factor = 0.5;        ///< multiplies the learning rate at each decay
 };
 
-/// The state accumulated over the evaluations so far.
+/// The state of the ReduceLROnPlateau learning rate scheduler after the evaluations so far.
 struct Plateau {
   double best = std::numeric_limits<double>::infinity();
   std::int64_t waited = 0;  ///< evaluations since the last improvement or decay

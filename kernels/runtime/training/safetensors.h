@@ -21,19 +21,19 @@ namespace stepcast {
 
 struct StoredTensor {
   std::string name;
-  std::vector<std::int64_t> shape;  ///< of fp32 elements
-  std::uint64_t begin = 0;          ///< of its data, in the file
+  std::vector<std::int64_t> shape;  ///< dimensions of the tensor, whose elements are fp32
+  std::uint64_t begin = 0;          ///< byte offset of the tensor's data in the file
 
   std::int64_t elements() const;
 };
 
 using Metadata = std::map<std::string, std::string>;
 
-/// Returns the bytes that precede the data of `tensors`, which follow in this order. Ignores
-/// `begin`.
+/// Returns the start of a safetensors file (header length and JSON header) for `tensors`, whose
+/// data must follow in the given order. Ignores StoredTensor::begin.
 std::string safetensors_header(const std::vector<StoredTensor>& tensors, const Metadata& metadata);
 
-/// A file of fp32 tensors, open for reading.
+/// A safetensors file of fp32 tensors, open for reading.
 class Safetensors {
  public:
   /// Opens the file. Throws Error(kIo) if it cannot be read, Error(kInput) with the location if it
@@ -42,7 +42,8 @@ class Safetensors {
 
   const Metadata& metadata() const { return metadata_; }
   const std::map<std::string, StoredTensor>& tensors() const { return tensors_; }
-  /// Reads elements of a tensor, starting at `first`.
+  /// Fills `values` with consecutive elements of `tensor` from the file, starting at element
+  /// `first`.
   void read(const StoredTensor& tensor, std::int64_t first, std::span<float> values) const;
 
  private:

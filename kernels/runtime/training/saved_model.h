@@ -1,5 +1,5 @@
-// Plan-independent checkpoints: one file holds every weight tensor unsharded, as on a single rank,
-// and its optimizer state. Any plan can resume from it.
+// Checkpoints that do not depend on the parallelism plan: one file holds every weight tensor
+// unsharded, as on a single rank, and its optimizer state. Any plan can resume from it.
 //
 //   layer3.attention.qkv.weight                       rows (or elements) are the model's own;
 //   optimizer.moment1.layer3.attention.qkv.weight     vocabulary padding is omitted
@@ -22,37 +22,39 @@ namespace stepcast {
 /// The tensors of a checkpoint, in file order.
 struct ModelLayout {
   struct Entry {
-    std::string weight;  ///< name in WeightTensor
-    std::string what;    ///< as in StateSlice; kWeightItself also covers the fp32 master copy
+    std::string weight;  ///< name of the WeightTensor that this entry belongs to
+    /// The kind of state, as in StateSlice::what: an optimizer state such as "moment1", or
+    /// kWeightItself for the weights, which also covers their fp32 master copy.
+    std::string what;
     StoredTensor stored;
-    /// The default if the file lacks the tensor: a resumed run may newly enable periodic
-    /// synchronization between sites.
+    /// What to load if the checkpoint lacks this tensor: nothing (an error), the weights, or zeros.
+    /// The defaults let a resumed run newly enable periodic synchronization between sites.
     enum class Otherwise : std::uint8_t { kMissing, kWeights, kZeros } otherwise{};
   };
   std::vector<Entry> entries;
 };
 
-/// Returns the checkpoint layout. Throws Error(kUnsupported) if ranks keep additional state, since
-/// resuming without it would change the results.
+/// Returns the list of tensors in a checkpoint of `job`. Throws Error(kUnsupported) if ranks keep
+/// state that a checkpoint cannot store, since resuming without it would change the results.
 ModelLayout layout_of(const Scenario& scenario, const Job& job);
 
 struct SavedProgress {
   Executor::Position position;
-  std::uint64_t seed = 1;  ///< of the data
+  std::uint64_t seed = 1;  ///< random seed of the training data
 };
-/// Returns the saved progress. Throws Error(kInput), listing everything that is missing, if the
-/// file does not cover the layout.
+/// Validates a checkpoint and returns the training progress that it records. Throws Error(kInput),
+/// listing everything that is missing, if the file lacks tensors that `layout` requires.
 SavedProgress check_saved(const Safetensors& file, const std::string& path,
                           const ModelLayout& layout, const Scenario& scenario);
 
-/// Loads one rank's weights and optimizer state, and moves to the saved position. Every rank reads
-/// its shards independently.
+/// Loads one rank's weights and optimizer state from a checkpoint, and restores its step count and
+/// position in the data. Every rank reads its shards independently.
 void load_model(const Safetensors& file, const ModelLayout& layout, const SavedProgress& progress,
                 const RankAtWork& work);
 
 /// Saves a checkpoint. All ranks call it together, and rank 0 writes. If replicas differ, as
-/// between periodic exchanges, their mean is saved. On rank 0, returns the write error, or an empty
-/// string on success. If the run is interrupted, the existing file is left unchanged.
+/// between periodic synchronizations, their mean is saved. On rank 0, returns the write error, or
+/// an empty string on success. If training is interrupted, the existing file is left unchanged.
 std::string save_model(const std::string& path, const ModelLayout& layout, const Metadata& metadata,
                        const RankAtWork& work);
 

@@ -13,16 +13,18 @@
 
 namespace stepcast::cli {
 
-/// The variable that receives the value. Its type determines what is accepted; a bool is a flag.
+/// A pointer to the variable that receives a command-line option's value. The variable's type
+/// determines which values are accepted; a bool makes the option a flag.
 using Target = std::variant<bool*, std::string*, int*, std::int64_t*, std::uint64_t*, double*,
                             std::optional<double>*, std::vector<std::string>*>;
 
-/// One argument of a command. Each function adds a rule and returns the option, so that they chain.
+/// One option or positional argument of a command. Each setter adds a rule and returns the option,
+/// so that calls can be chained.
 class Option {
  public:
   Option(std::string names, Target target, std::string help)
       : names(std::move(names)), target(target), help(std::move(help)) {}
-  Option(const Option&) = delete;  // others refer to it
+  Option(const Option&) = delete;  // needs() and excludes() store pointers to options
 
   Option& required() { return is_required = true, *this; }
   Option& one_of(std::vector<std::string> values) { return choices = std::move(values), *this; }
@@ -32,20 +34,23 @@ class Option {
   }
   /// Restricts a floating-point option to a range; "nan" is rejected.
   Option& number_in(double least, double most) { return number_range.emplace(least, most), *this; }
-  /// Splits the value into a list at `separator`.
+  /// Makes the parser split the option's value into a list at `separator`.
   Option& separated_by(char separator) { return delimiter = separator, *this; }
-  /// Accepts a name that `stepcast list CATEGORY` shows, or a file.
+  /// Declares that the option's value is a file, or a built-in name that `stepcast list` shows for
+  /// the category `listed`.
   Option& named_in(std::string listed) { return category = std::move(listed), *this; }
   /// Allows a list option to be repeated; the values accumulate.
   Option& may_repeat() { return repeats = true, *this; }
   /// Allows the option without a value, which then means `value`.
   Option& bare_means(std::string value) { return bare_value = std::move(value), *this; }
-  /// Shows the default in the help. Otherwise the help text states it where useful.
+  /// Shows the option's default value in --help. Without this, the option's description states the
+  /// default where useful.
   Option& with_default_shown() { return shows_default = true, *this; }
-  /// Marks a string as the name of an output file, or "-". Before the command runs, the file is
-  /// checked to be writable, and it must differ from the command's inputs and other outputs.
+  /// Declares that the option's value is the path of an output file, or "-". Before the command
+  /// runs, the file is checked to be writable and to differ from the command's inputs and other
+  /// outputs.
   Option& writes_file() { return output = Output::kFile, *this; }
-  /// Marks a string as the name of an output folder, which need not exist yet.
+  /// Declares that the option's value is the path of an output folder, which need not exist yet.
   Option& writes_folder() { return output = Output::kFolder, *this; }
   Option& needs(const Option& other) { return needed.push_back(&other), *this; }
   Option& excludes(const Option& other) { return excluded.push_back(&other), *this; }
@@ -56,7 +61,8 @@ class Option {
   /// Returns whether this is a positional argument.
   bool has_place() const { return names.find('-') != 0 && names.find('!') != 0; }
 
-  /// Such as "-o,--output"; "!--no-fold" clears its bool; "scenario" is positional.
+  /// The option's comma-separated names, such as "-o,--output". A leading "!", as in "!--no-fold",
+  /// makes the flag clear its bool. A name without a dash, such as "scenario", is positional.
   const std::string names;
   const Target target;
   const std::string help;
@@ -71,10 +77,11 @@ class Option {
   enum class Output : std::uint8_t { kNone, kFile, kFolder };
   Output output = Output::kNone;
 
-  bool given = false;  ///< set by the parser
+  bool given = false;  ///< whether the option was on the command line; set by the parser
 };
 
-/// The arguments of a command in the order of its help. References to them stay valid.
+/// The options and positional arguments of a command, in the order in which --help lists them.
+/// References to them stay valid when more are added.
 class Options {
  public:
   template <typename Value>
@@ -82,7 +89,7 @@ class Options {
     return options_.emplace_back(std::move(names), Target(&value), std::move(help));
   }
 
-  /// Silently ignores arguments that match no option.
+  /// Makes the parser silently ignore arguments that match no option.
   void ignore_others() { ignores_others_ = true; }
   bool ignores_others() const { return ignores_others_; }
 

@@ -1,11 +1,12 @@
-// Redirection of print().
+// Redirects the output that commands write with print() into a string.
 #pragma once
 
 #include <string>
 
 namespace stepcast::cli {
 
-/// Captures everything that commands print during its lifetime. Only one may exist at a time.
+/// Captures in a string everything that commands write with print() while this object exists. Only
+/// one instance may exist at a time.
 class PrintedText {
  public:
   PrintedText();

@@ -12,21 +12,22 @@ namespace stepcast::cli {
 struct Command {
   std::string name, description;
   Options options;
-  std::function<int()> run;  ///< returns the exit code
+  std::function<int()> run;  ///< executes the command and returns its exit code
 };
 
-/// Program-level text for the help and the man page.
+/// The executable's description, version and footer, for --help and the man page.
 struct About {
   const char *description, *version, *footer;
 };
 
 struct Parsed {
-  Command* command = nullptr;  ///< null: only print `text`
+  Command* command = nullptr;  ///< the command to execute; null: only print `text`
   std::string text;            ///< help, version or usage error
   bool wrong = false;
 };
 
-/// Parses the arguments into the variables of the command that they name.
+/// Parses the command line: selects the command that it names from `commands`, and stores the
+/// option values in the variables that the command declared.
 Parsed parse(const About& about, std::deque<Command>& commands, int argc, char** argv);
 
 }  // namespace stepcast::cli

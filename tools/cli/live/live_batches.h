@@ -1,4 +1,4 @@
-// Training data of a live run: a text file, images or a synthetic task.
+// Training data for `stepcast live`: a text file, images or a synthetic task.
 #pragma once
 
 #include <cstddef>
@@ -11,17 +11,19 @@
 
 namespace stepcast::cli {
 
-/// Maximum size of a text file.
+/// Maximum size, in bytes, of a text file of training data.
 inline constexpr std::size_t kMostTextBytes = std::size_t{1} << 30;
 
-/// Returns batches from the file `text`, or from the synthetic task if it is empty. `holds_out`
-/// reserves the last tenth for evaluation. Throws Error(kUnsupported) if the vocabulary has fewer
-/// than 256 entries.
+/// Returns a source of training batches: the text file at path `text`, or synthetic data if the
+/// path is empty. `holds_out` reserves the file's last tenth for evaluation. Throws
+/// Error(kUnsupported) for a text file if the vocabulary has fewer than 256 entries, one per byte
+/// value.
 std::unique_ptr<BatchSource> live_batches(const std::string& text, bool holds_out,
                                           const Scenario& scenario, std::uint64_t seed);
 
-/// Reads a folder with one subfolder of images per class, and reports progress. Throws as
-/// ImageFolder does, and Error(kUnsupported) if the model does not take images.
+/// Returns a source of training batches from a folder with one subfolder of images per class, and
+/// shows progress while loading. Throws Error(kUnsupported) if the model does not take images, and
+/// propagates the errors of ImageFolder's constructor.
 std::unique_ptr<BatchSource> live_images(const std::string& folder, bool holds_out,
                                          const Scenario& scenario, std::uint64_t seed);
 

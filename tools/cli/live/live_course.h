@@ -17,15 +17,18 @@ struct CourseArguments {
   std::int64_t evaluate_every = 0, evaluation_steps = 1, patience = 0;
 };
 
-/// Adds these options. They cannot be combined with `compare`, which is in the same `options`.
+/// Adds the options for checkpoints, the learning rate schedule and evaluation to `options`. They
+/// cannot be combined with the option `compare`, which must already be in `options`.
 void add_course_options(Options& options, CourseArguments& arguments, const Option& compare);
 
-/// Returns the configuration of a run of `steps` steps. `seed` is the data seed: a resumed run sets
-/// it to the checkpoint's unless it was `given`. Throws as Safetensors and check_saved() do.
+/// Builds the configuration for training `steps` steps from the command-line arguments. When
+/// resuming, sets the data seed `seed` to the checkpoint's unless the user specified one (`given`).
+/// Propagates the errors of Safetensors and check_saved() for a bad checkpoint.
 TrainingConfig course_of(const CourseArguments& arguments, const Scenario& scenario, const Job& job,
                          std::int64_t steps, std::uint64_t& seed, bool given);
 
-/// Returns the settings on which all ranks must agree, as text.
+/// Returns, as text, the learning rate, checkpoint and evaluation settings on which all ranks must
+/// agree.
 std::string course_text(const TrainingConfig& course);
 
 }  // namespace stepcast::cli

@@ -1,5 +1,5 @@
-// Writes the losses of a live run as CSV ("step,loss"): incrementally during the run, and in full
-// at the end.
+// Writes the losses of `stepcast live` as CSV ("step,loss"): incrementally during training, and in
+// full at the end.
 #pragma once
 
 #include <cstddef>
@@ -11,16 +11,16 @@
 
 namespace stepcast::cli {
 
-/// Appends losses as they arrive, so that they survive if the run is killed. Write errors are
-/// ignored here and reported at the end of the run.
+/// A CSV file to which training losses are appended as they arrive, so that they survive if the
+/// process is killed. Write errors are ignored here and reported when training ends.
 class LossFile {
  public:
   explicit LossFile(std::string file) : file_(std::move(file)) {}
 
-  /// Sets the number of the run's first step. Call it before update().
+  /// Sets the step number of the first loss in the CSV file. Call it before update().
   void begin_at(std::int64_t step) { first_step_ = step; }
-  /// Writes the new entries of `losses`, which holds all losses so far. A shorter list than before
-  /// means that the run has restarted.
+  /// Appends the new entries of `losses`, which holds all training losses so far, to the CSV file.
+  /// A shorter list than in the previous call means that training has restarted.
   void update(const std::vector<double>& losses);
 
  private:
@@ -30,7 +30,8 @@ class LossFile {
   std::size_t written_ = 0;
 };
 
-/// Writes all losses atomically. The last line marks an incomplete run.
+/// Atomically writes all training losses to `file` as CSV, numbered from `first_step`. Unless
+/// `complete` is set, a final comment line states that training ended early.
 void write_losses(const std::vector<double>& losses, std::int64_t first_step, bool complete,
                   const std::string& file);
 

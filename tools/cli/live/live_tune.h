@@ -12,7 +12,7 @@ struct LiveTuning : TrialSearch {
   bool json = false;
 };
 
-/// Returns the exit code.
+/// Runs a hyperparameter search with real training, prints the results, and returns the exit code.
 int tune_live(const LiveTuning& tuning);
 
 }  // namespace stepcast::cli

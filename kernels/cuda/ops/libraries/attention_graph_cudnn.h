@@ -9,25 +9,26 @@
 
 namespace stepcast::cuda {
 
-/// Operands as in kernels/cuda/ops/attention.h: the heads of q, k, v, out and their gradients have
-/// dtype `type`; log_sums (batch, heads, queries) is fp32. Pointers may be null if the graph is not
-/// executed.
+/// The device tensors of a cuDNN attention graph, laid out as in kernels/cuda/ops/attention.h. q,
+/// k, v, out and their gradients have dtype `type`; log_sums (batch, heads, queries), the softmax's
+/// log-sum-exp, is fp32. Pointers may be null if the graph is not executed.
 struct AttentionTensors {
   cudnnDataType_t type = CUDNN_DATA_BFLOAT16;
   HeadsView<const void> q = {}, k = {}, v = {}, out = {};
   const void* log_sums = nullptr;
-  HeadsView<const void> dout = {}, dq = {}, dk = {}, dv = {};  ///< from here on: backward only
-  const void* dq_sums = nullptr;   ///< fp32, size of q: cuDNN's accumulator for dq
-  const void* row_sums = nullptr;  ///< fp32, size of log_sums: row sums of dout * out
+  HeadsView<const void> dout = {}, dq = {}, dk = {}, dv = {};  ///< gradients; backward only
+  const void* dq_sums = nullptr;   ///< backward only: cuDNN's fp32 accumulator for dq, size of q
+  const void* row_sums = nullptr;  ///< backward only: fp32 dout . out, size of log_sums
 };
 
-/// Builds the graph that computes out and log_sums from q, k and v. Its tensors in memory are q, k,
-/// v, log_sums and out, in this order. A causal mask requires as many keys as queries.
+/// Builds the cuDNN graph of attention's forward pass, which computes out and log_sums (the
+/// log-sum-exp) from q, k and v. Its tensors in memory are q, k, v, log_sums and out, in this
+/// order. A causal mask requires as many keys as queries.
 CudnnGraph attention_forward_graph(const AttentionShape& shape, const AttentionTensors& tensors);
 
-/// Builds the graph that overwrites dq, dk and dv, for a causal mask. On Hopper, dq is accumulated
-/// in nondeterministic order, so its last bits differ between runs. The graph is therefore a
-/// baseline for stepcast's backward pass, not a replacement.
+/// Builds the cuDNN graph of causal attention's backward pass, which overwrites dq, dk and dv. On
+/// Hopper, dq is accumulated in nondeterministic order, so its last bits differ between executions.
+/// The graph is therefore a baseline for stepcast's backward kernel, not a replacement.
 CudnnGraph attention_backward_graph(const AttentionShape& shape, const AttentionTensors& tensors);
 
 }  // namespace stepcast::cuda

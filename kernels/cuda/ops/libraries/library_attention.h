@@ -1,6 +1,6 @@
 // Interface to cuDNN's attention, whose forward pass uses features that stepcast's kernel cannot:
-// four-warp matrix instructions and the copy engine of Hopper and later GPUs. It is unavailable in
-// the emulation (tests/emulation/library_attention_plain.cpp).
+// four-warp matrix instructions and the copy engine of Hopper and later GPUs. It is unavailable
+// when CUDA is emulated on the CPU for tests (tests/emulation/library_attention_plain.cpp).
 #pragma once
 
 #include <memory>
@@ -10,7 +10,8 @@
 
 namespace stepcast::cuda {
 
-/// Caches cuDNN's kernel choice, or the lack of a kernel, per shape and layout.
+/// Runs attention's forward pass with cuDNN. Caches cuDNN's kernel choice, or the lack of a kernel,
+/// per shape and layout.
 class LibraryAttention {
  public:
   explicit LibraryAttention(DeviceContext& context);
@@ -18,9 +19,9 @@ class LibraryAttention {
   LibraryAttention(const LibraryAttention&) = delete;
   LibraryAttention& operator=(const LibraryAttention&) = delete;
 
-  /// Computes the same result as attention_forward(). T is Bf16 or Fp16, and all views are 16-byte
-  /// aligned. Returns false and launches nothing if cuDNN has no kernel for the shape, or none that
-  /// is faster than stepcast's.
+  /// Launches cuDNN's fused attention forward pass, a drop-in for attention_forward(). T is Bf16 or
+  /// Fp16, and all views must be 16-byte aligned. Returns false and launches nothing if cuDNN has
+  /// no kernel for the shape, or none that is faster than stepcast's.
   template <typename T>
   bool forward(const AttentionShape& shape, const AttentionOperands<T>& operands);
 

@@ -13,7 +13,7 @@ namespace stepcast::cuda {
 /// Adam's constants for one step, computed once on the host.
 struct AdamFactors {
   float learning_rate, beta1, beta2, epsilon, decay, weight_decay, gradient_scale;
-  float correction1, correction2;  ///< 1 / (1 - beta^step)
+  float correction1, correction2;  ///< bias corrections: 1 / (1 - beta^step)
 
   explicit AdamFactors(const Adam& s)
       : learning_rate(s.learning_rate),
@@ -31,7 +31,8 @@ struct AdamFactors {
                               (1 - std::pow(static_cast<double>(beta), static_cast<double>(step))));
   }
 
-  /// Updates the moments of an element and returns its bias-corrected m / (sqrt(v) + epsilon).
+  /// Updates Adam's moments m and v of one parameter, and returns its update direction, the
+  /// bias-corrected m / (sqrt(v) + epsilon).
   __device__ float direction(float gradient, float& moment1, float& moment2) const {
     moment1 = beta1 * moment1 + (1 - beta1) * gradient;
     moment2 = beta2 * moment2 + (1 - beta2) * gradient * gradient;

@@ -9,7 +9,7 @@
 
 namespace stepcast::cuda {
 
-/// e^x is exp2_approximate(x * kLog2E).
+/// The constant log2(e), with which e^x is computed as exp2_approximate(x * kLog2E).
 inline constexpr float kLog2E = 1.4426950409f;
 
 #ifdef STEPCAST_EMULATED

@@ -49,7 +49,7 @@ __device__ __forceinline__ float to_float(Fp16 x) {
   asm("cvt.f32.f16 %0, %1;" : "=f"(result) : "h"(x.bits));
   return result;
 }
-/// Rounds to nearest, ties to even.
+/// Converts a float to T (float, Bf16 or Fp16), rounding to nearest with ties to even.
 template <typename T>
 __device__ __forceinline__ T from_float(float x) {
   if constexpr (sizeof(T) == sizeof(float)) {
@@ -63,7 +63,8 @@ __device__ __forceinline__ T from_float(float x) {
     return result;
   }
 }
-/// Rounds two floats to a 16-bit T and packs them; `low` is the element at the lower address.
+/// Rounds two floats to the 16-bit type T and packs them into 32 bits; `low` is the element at the
+/// lower address.
 template <typename T>
 __device__ __forceinline__ std::uint32_t pair_of(float low, float high) {
   std::uint32_t word;
@@ -73,7 +74,8 @@ __device__ __forceinline__ std::uint32_t pair_of(float low, float high) {
     asm("cvt.rn.f16x2.f32 %0, %1, %2;" : "=r"(word) : "f"(high), "f"(low));
   return word;
 }
-/// Unpacks two 16-bit values, with one instruction each. The inverse of pair_of().
+/// Converts the two 16-bit values of type T packed in `word` to floats, with one instruction each.
+/// The inverse of pair_of().
 template <typename T>
 __device__ __forceinline__ void split_pair(std::uint32_t word, float& low, float& high) {
   if constexpr (std::is_same_v<T, Bf16>) {
@@ -121,8 +123,8 @@ __device__ __forceinline__ void write_line(void* to, const std::uint32_t* words)
 }
 #endif
 
-/// A vector of N elements in their memory format: up to 16 bytes move in one transaction, 32 in
-/// two.
+/// N consecutive elements of type T, held in registers in their memory format for vectorized loads
+/// and stores. Up to 16 bytes move in one memory transaction, 32 in two.
 template <typename T, int N>
 struct Pack {
   static constexpr int kWords = N * sizeof(T) / 4, kLine = kWords < 4 ? kWords : 4;
@@ -181,7 +183,8 @@ __device__ __forceinline__ void save(T* to, const float (&values)[N]) {
   pack.write(to);
 }
 
-/// Number of elements of the narrowest of the types that fit in 16 bytes.
+/// The vector width for a kernel with element types T: the number of elements of the narrowest type
+/// that fit in 16 bytes.
 template <typename... T>
 inline constexpr int kWidest = ((sizeof(T) == 2) || ...) ? 8 : 4;
 

@@ -1,5 +1,5 @@
-// Helpers for kernels with one thread block per row: block sizes, and loops over a row's vectors
-// (packs).
+// Helpers for kernels in which each thread block processes one row of a matrix: thread block sizes,
+// and loops over the row in packs (vectors of elements that are loaded together).
 #pragma once
 
 #include "kernels/cuda/ops/primitives/pack.h"
@@ -9,8 +9,8 @@ namespace stepcast::cuda {
 
 inline constexpr int kMostRowThreads = 512;
 
-/// Returns the block size for a row: a multiple of the warp size, with one pack per thread if the
-/// row is short.
+/// Returns the thread block size for a matrix row of `cols` elements that is read in vectors of
+/// `width`: one thread per vector, rounded up to whole warps, and at most kMostRowThreads.
 inline dim3 row_threads(std::int64_t cols, int width) {
   const std::int64_t packs = (cols + width - 1) / width;
   const std::int64_t whole = (packs + kWarp - 1) / kWarp * kWarp;
@@ -19,8 +19,9 @@ inline dim3 row_threads(std::int64_t cols, int width) {
                                                               : kMostRowThreads));
 }
 
-/// Calls visit(col) for this thread's packs of a row. Every pass over a row after the first hits
-/// L1, because the rows of all blocks on an SM fit there.
+/// Calls visit(col) with the first column of each N-element vector that this thread handles in a
+/// matrix row of `cols` elements. Repeated loops over a row hit L1, because the rows of all thread
+/// blocks on an SM fit there.
 template <int N, typename Visit>
 __device__ __forceinline__ void for_packs(std::int64_t cols, Visit visit) {
   for (std::int64_t col = static_cast<std::int64_t>(threadIdx.x) * N; col < cols;
@@ -28,8 +29,8 @@ __device__ __forceinline__ void for_packs(std::int64_t cols, Visit visit) {
     visit(col);
 }
 
-/// Sets the elements from column `end` on to `hidden` in the pack at column `col`. Packs that end
-/// before `end` need no per-element test.
+/// Masks a vector of N elements of a matrix row, which starts at column `col`: sets the elements at
+/// column `end` and beyond to `hidden`. Vectors that end before `end` skip the per-element test.
 template <int N, typename Column>
 __device__ __forceinline__ void hide_from(Column end, Column col, float hidden,
                                           float (&values)[N]) {
@@ -39,16 +40,17 @@ __device__ __forceinline__ void hide_from(Column end, Column col, float hidden,
     if (col + i >= end) values[i] = hidden;
 }
 
-/// Returns the block size at which each thread holds `held` packs of a row, or 0 if the row is too
-/// long.
+/// Returns the thread block size at which a matrix row of `cols` elements fits in registers, with
+/// `held` vectors of `width` elements per thread. Returns 0 if that exceeds kMostRowThreads.
 inline unsigned holding_threads(std::int64_t cols, int width, int held) {
   const std::int64_t packs = (cols + width - 1) / width;
   const std::int64_t threads = ((packs + held - 1) / held + kWarp - 1) / kWarp * kWarp;
   return threads <= kMostRowThreads ? static_cast<unsigned>(threads) : 0;
 }
 
-/// Calls visit(i, col) for this thread's packs of a row, i = 0, 1, ... kHeld is the maximum number
-/// of packs kept in registers; if it is 0, i is always 0.
+/// Calls visit(i, col) for each N-element vector that this thread handles in a matrix row: i = 0,
+/// 1, ... numbers the thread's vectors, and col is the vector's first column. kHeld is the maximum
+/// number of vectors that a thread keeps in registers; if it is 0, i is always 0.
 template <int N, int kHeld, typename Visit>
 __device__ __forceinline__ void for_held(std::int64_t cols, Visit visit) {
   if constexpr (kHeld == 0) {
@@ -63,7 +65,8 @@ __device__ __forceinline__ void for_held(std::int64_t cols, Visit visit) {
   }
 }
 
-/// A thread's packs of a row. All loads are issued at once so that their latencies overlap.
+/// One thread's share of a matrix row: up to kHeld vectors of N elements, kept in registers. All
+/// loads are issued at once so that their latencies overlap. If kHeld is 0, get() reads memory.
 template <int N, int kHeld, typename T>
 class Row {
  public:
@@ -71,7 +74,7 @@ class Row {
     if constexpr (kHeld > 0)
       for_held<N, kHeld>(cols, [&](int i, int col) { packs_[i].read(row + col); });
   }
-  /// Reads pack i, which is at column col.
+  /// Converts this thread's i-th vector, which starts at column `col` of the matrix row, to floats.
   __device__ __forceinline__ void get(int i, std::int64_t col, float (&values)[N]) const {
     if constexpr (kHeld > 0)
       packs_[i].get(values);
