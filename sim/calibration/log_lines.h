@@ -13,13 +13,14 @@
 namespace stepcast {
 
 struct LogLine {
-  int number = 0;    ///< in the file, 1-based
+  int number = 0;    ///< line number in the file, 1-based
   std::string task;  ///< the launcher's task ID; empty if the line has no label
-  std::string text;  ///< without the launcher's label, terminal codes and trailing whitespace
+  /// The line without the launcher's label, terminal codes and trailing whitespace.
+  std::string text;
 };
 
 /// Splits `bytes` (UTF-8 or UTF-16; lines end in LF, CR or both) into lines. Throws Error(kInput)
-/// like utf8_text().
+/// if utf8_text() cannot decode them.
 std::vector<LogLine> log_lines(std::string bytes, const std::string& file);
 
 /// Splits a line at whitespace.

@@ -1,4 +1,5 @@
-// A published row whose programs are built once, so that `fit` can predict it with many profiles.
+// The scenario of a published step-time measurement, with its per-rank programs built once, so that
+// `stepcast fit` can predict it with many candidate profiles.
 #pragma once
 
 #include "sim/stepcast.h"
@@ -6,7 +7,8 @@
 namespace stepcast {
 
 struct PreparedRow {
-  /// Throws what build_timed_programs() throws.
+  /// Builds the per-rank programs of the scenario `row`. Throws the errors of
+  /// build_timed_programs().
   explicit PreparedRow(Scenario row);
 
   /// Returns predict_step_time() of the scenario with these profiles in place of its own.

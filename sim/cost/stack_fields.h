@@ -1,5 +1,5 @@
-// The table of the fields of a stack's "costs". It is apart from stack_profile.h, which is
-// installed.
+// Declares the JSON fields of "costs" in a stack file (a description of training software).
+// Separate from stack_profile.h, because that header is installed.
 #pragma once
 
 #include "sim/base/fields/field_table.h"

@@ -1,6 +1,6 @@
-// A program's ops, prepared for time attribution: ops that take no time and impose no order are
-// dropped, and everything known before the run is precomputed. Built once for all calls and all
-// rank classes with the same program and timing.
+// Prepares the ops of a rank's program for attributing step time to its causes: ops that take no
+// time and impose no order are dropped, and everything known before the simulation is precomputed.
+// The result is shared by all microbatches, and by all ranks with the same program and timing.
 #pragma once
 
 #include <cstdint>
@@ -18,17 +18,17 @@ struct AccountOp {
     kKernel,       ///< any other kernel that depends on this rank alone
     kPacedKernel,  ///< a kernel that transfers may slow down
     kHostCopy,
-    kOwnTransfer,  ///< in a channel with no other rank class
-    kMeeting,      ///< a transfer that synchronizes with other rank classes
+    kOwnTransfer,  ///< a transfer among equivalent ranks, which are simulated as one
+    kMeeting,      ///< a transfer that synchronizes with ranks that are simulated separately
   };
-  double issue = 0;             ///< CPU seconds
-  double duration = 0;          ///< of kernels, copies and own transfers
-  double unmeasured_sigma = 0;  ///< see OpCost
-  std::uint32_t position = 0;   ///< in the block
+  double issue = 0;             ///< CPU seconds to launch the op
+  double duration = 0;          ///< seconds of a kernel, a host copy or a kOwnTransfer
+  double unmeasured_sigma = 0;  ///< relative standard deviation of an unmeasured kernel's time
+  std::uint32_t position = 0;   ///< index of the op in its program block
   std::uint32_t first_wait = 0, num_waits = 0;
-  std::uint32_t signal = kNone;     ///< see BlockIndex
+  std::uint32_t signal = kNone;     ///< index among the block's event signals, or kNone
   std::uint32_t ordinal = 0;        ///< index among the block's kMeeting ops
-  std::uint32_t plain_kernels = 0;  ///< number of consecutive plain kernels from this op on
+  std::uint32_t plain_kernels = 0;  ///< number of consecutive kPlainKernel ops from here on
   Kind kind{};
   Stream stream{};
   Channel channel{};
@@ -36,7 +36,7 @@ struct AccountOp {
   bool host_waits = false;  ///< the CPU waits for `stream` after this op
 };
 
-/// Returns the ops of each block, indexed by block.
+/// Returns the ops of `program` prepared for time attribution, one list per block (op sequence).
 std::vector<std::vector<AccountOp>> account_ops(const Program& program, const ProgramIndex& index,
                                                 const ProgramCosts& costs, const RankTiming& timing,
                                                 const Overlap& overlap);

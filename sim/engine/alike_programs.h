@@ -1,6 +1,6 @@
-// Finds programs whose blocks take the same time, op by op, such as the middle stages of a
-// pipeline, which differ only in the order of their calls. Results that depend only on blocks are
-// then computed once.
+// Finds rank programs whose blocks (op sequences) take the same time, op by op, such as the middle
+// stages of a pipeline, which only run their blocks in a different order. Results that depend only
+// on the blocks are then computed once.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,8 @@
 
 namespace stepcast {
 
-/// Returns, for each program, the first program with equivalent blocks, which may be itself.
+/// Returns, for each program of the job, the index of the first program whose blocks (op sequences)
+/// take the same time op by op. That may be its own index.
 std::vector<std::uint32_t> first_alike(const Job& job);
 
 }  // namespace stepcast

@@ -22,13 +22,14 @@ namespace stepcast {
 
 class AmpleLinks {
  public:
-  /// Starts with the inter-switch links that satisfy the capacity condition.
+  /// Collects the candidates for links that are never the bottleneck: inter-switch links with at
+  /// least the total capacity of the links that feed them, or of those that they feed.
   explicit AmpleLinks(const Fabric& fabric);
   bool any() const { return !sides_.empty(); }
-  /// Disqualifies every link that carries more of a transfer than both its upstream and its
-  /// downstream links do. `loads` must list each link once.
+  /// Checks the link loads of one transfer. A link may be a bottleneck if it carries more of it
+  /// than both its upstream and its downstream links do. `loads` must list each link once.
   void check(std::span<const LinkWeight> loads);
-  /// Returns whether each link is ample, indexed by link.
+  /// Returns, indexed by link, whether the link can never be the bottleneck.
   std::vector<bool> result() const;
 
  private:
@@ -41,10 +42,11 @@ class AmpleLinks {
   };
   double part(const LinkWeight& load) const { return load.weight / parts_[load.link]; }
 
-  std::vector<double> parts_;                       // by link
-  std::vector<Side> sides_;                         // at most two per link, adjacent
-  std::vector<std::vector<std::uint32_t>> beside_;  // by link: the sides that have it in `others`
-  std::vector<std::uint32_t> first_side_;           // by link
+  std::vector<double> parts_;  ///< by link: the load weight that equals one whole transfer
+  std::vector<Side> sides_;    ///< at most two per link, stored next to each other
+  /// By link: indices of the entries of sides_ that list it in `others`.
+  std::vector<std::vector<std::uint32_t>> beside_;
+  std::vector<std::uint32_t> first_side_;  ///< by link: index of its first entry in sides_
 };
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// The bytes that a step moved over each link, and their origin. Computed after the run from the
-// plans of all transfers, because a link's total traffic does not depend on timing.
+// The bytes that a step moved over each link, and their origin. Computed after the simulation from
+// the flow plans of all transfers, because a link's total traffic does not depend on timing.
 #pragma once
 
 #include <vector>

@@ -11,10 +11,12 @@ namespace stepcast {
 
 struct BusyLink {
   LinkId link = 0;
-  std::string_view place;                ///< place_of(LinkKind)
-  std::int64_t alike = 0;                ///< number of equally busy links in this tier
-  double busy = 0;                       ///< fraction of the time at full bandwidth
-  std::vector<std::size_t> loaded_by{};  ///< indices into `plans`, most bytes first
+  std::string_view place;  ///< network tier of the link, such as "gpu"
+  std::int64_t alike = 0;  ///< number of equally busy links in this tier
+  double busy = 0;         ///< fraction of the time at full bandwidth
+  /// The collectives that load the link, most bytes first, as indices into the `plans` argument of
+  /// busiest_links().
+  std::vector<std::size_t> loaded_by{};
 };
 
 /// Returns the busiest link of every network tier, busiest first. `plans` run concurrently and take

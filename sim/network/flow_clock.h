@@ -51,10 +51,10 @@ class FlowClock final : public FlowSolver {
     typename Links::Transfer transfer;
     Callback done;
     std::uint64_t order = 0;
-    double left = 0;   // bytes, at `since`
-    double since = 0;  // when the rate changed
+    double left = 0;   ///< bytes that remained at time `since`
+    double since = 0;  ///< time of the last rate change
     double rate = 0;
-    double end = 0;  // at this rate
+    double end = 0;  ///< finish time at the current rate
   };
   struct Due {
     double date = 0;
@@ -71,12 +71,12 @@ class FlowClock final : public FlowSolver {
   void call_due();
 
   Links links_;
-  std::size_t num_links_ = 0;  // of the present simulation
+  std::size_t num_links_ = 0;  ///< number of links in the current simulation
   std::vector<Flow> flows_;
   bool shares_changed_ = false;  // a transfer has started or ended since share()
-  double next_end_ = 0;          // the earliest of all flows, as of share()
+  double next_end_ = 0;          ///< earliest finish time of any flow, as of share()
   std::vector<typename Links::Transfer> ended_;
-  std::vector<Due> due_;  // heap, earliest first
+  std::vector<Due> due_;  ///< heap of pending callbacks, earliest first
   double now_ = 0;
   std::uint64_t next_order_ = 0;
   std::uint64_t num_flows_ = 0;
@@ -131,8 +131,8 @@ void FlowClock<Links>::enqueue(double date, std::uint64_t order, Callback&& call
   std::push_heap(due_.begin(), due_.end(), std::greater<>());
 }
 
-/// Updates a transfer's progress only when its rate changes, so that rounding errors do not
-/// accumulate over unrelated events.
+/// Recomputes the rate and finish time of every transfer. Updates a transfer's progress only when
+/// its rate changes, so that rounding errors do not accumulate over unrelated events.
 template <typename Links>
 void FlowClock<Links>::share() {
   links_.share();

@@ -32,8 +32,8 @@ class PartLoads {
     return most;
   }
 
-  /// The loads as integer weights of a unit flow, which carries the fraction `unit` of the buffer.
-  /// The busiest link's load is exact; the others are rounded.
+  /// Link loads as integer multiples of the fraction `unit` of the buffer. The busiest link's load
+  /// is exact; the others are rounded.
   struct Unit {
     LinkWeights links = {};
     double unit = 0;
@@ -53,7 +53,8 @@ class PartLoads {
   }
 
  private:
-  /// The unit is the largest load divided by this number, or the smallest load if that is larger.
+  /// Resolution of integer link weights: a weight of 1 is the largest link load divided by this
+  /// number, or the smallest load if that is larger.
   static constexpr double kParts = 48;
 
   const Fabric& fabric_;

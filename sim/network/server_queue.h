@@ -22,13 +22,14 @@ struct ServerQueue {
 };
 
 struct ServerPace {
-  Seconds exchange;          ///< mean duration, including queuing
-  double updates_per_s = 0;  ///< exchanges of all workers
+  Seconds exchange;          ///< mean time of one push and pull, including queuing
+  double updates_per_s = 0;  ///< exchanges per second of all workers together
   /// Mean number of other workers' updates that a worker has not seen when it pushes its own.
   double staleness = 0;
 };
 
-/// Simulates the queue. `profile` must be a result of for_generation().
+/// Simulates asynchronous workers that push to and pull from parameter servers, and returns their
+/// steady-state timing. `profile` must be specialized to the GPUs with for_generation().
 ServerPace find_server_pace(const Fabric& fabric, const NetworkProfile& profile,
                             const ServerQueue& queue);
 

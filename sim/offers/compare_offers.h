@@ -15,12 +15,12 @@
 
 namespace stepcast {
 
-/// The best plan of a cluster.
+/// The result of the search for the best parallelism plan on one cluster.
 struct ClusterAnswer {
-  std::string topology;  ///< as offers name it
+  std::string topology;  ///< the cluster's name or path in the offers
   std::int64_t num_gpus = 0;
-  std::optional<Scenario> scenario{};  ///< without a plan of its own
-  std::optional<FoundPlan> best{};     ///< with its report
+  std::optional<Scenario> scenario{};  ///< the workload on this cluster, without a plan
+  std::optional<FoundPlan> best{};     ///< the fastest plan, with its report
   std::string refused{};               ///< why there is no plan
 };
 
@@ -29,7 +29,7 @@ struct PricedPlan {
   std::size_t answer = 0;  ///< index into OfferComparison::answers
   Bill bill{};
   std::string refused{};  ///< why the offer can't serve this run
-  bool on_front = false;  ///< no other one is both faster and cheaper
+  bool on_front = false;  ///< Pareto-optimal: no other plan is faster and cheaper
   bool tied = false;      ///< statistically tied with the cheapest
   /// Break-even price per GPU hour against the cheapest other offer; nullopt if this offer would
   /// cost more even at a price of zero.
@@ -55,23 +55,25 @@ struct OfferComparison {
 Dollars cost_of(const OfferComparison& comparison, const Bill& bill);
 
 struct OfferQuestion {
-  std::string scenario;  ///< a shipped name or a file
+  std::string scenario;  ///< name of a shipped scenario, or a path
   std::vector<Offer> offers;
-  std::vector<std::int64_t> gpus = {};  ///< empty: the scenario's
-  std::optional<double> tokens = {};    ///< else the scenario's
-  Dollars value_per_day = {};           ///< as OfferComparison's
+  std::vector<std::int64_t> gpus = {};  ///< GPU counts to try; empty: the scenario's
+  std::optional<double> tokens = {};    ///< tokens to train on; default: the scenario's
+  Dollars value_per_day = {};           ///< value of finishing one day earlier
   /// Returns the search options for the scenario's plan. `goal`, `top` and `within` are ignored: on
   /// a given set of GPUs, the fastest plan is the cheapest.
   std::function<SearchOptions(const Plan& own)> options_for = {};
-  /// Called before each search.
+  /// Progress callback, called with the cluster's name before its plan search.
   std::function<void(const std::string& cluster)> now = {};
 };
 
-/// Throws Error(kInput) if the scenario is invalid or the number of tokens is not given. An error
-/// that affects only one cluster or offer is stored in its `refused`.
+/// Finds the best parallelism plan on each offer's cluster and ranks the offers by the cost of
+/// training. Throws Error(kInput) if the scenario is invalid or the number of tokens is not given.
+/// An error that affects only one cluster or offer is stored in its `refused`.
 OfferComparison compare_offers(const OfferQuestion& question, const Library& library);
 
-/// Sorts the plans by cost, and fills in the fields that are derived from their bills.
+/// Sorts `comparison.plans` by cost, and fills in the fields that are derived from their bills,
+/// such as ties and break-even prices.
 void rank_by_money(OfferComparison& comparison);
 
 }  // namespace stepcast

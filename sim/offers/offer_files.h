@@ -10,8 +10,9 @@
 
 namespace stepcast {
 
-/// Returns all offers in a file; .csv and .tsv files are tables. Topology paths are relative to the
-/// file's directory. Throws Error: kInput with every error, kIo if the file can't be read.
+/// Returns all GPU price offers in a file; .csv and .tsv files are tables. Topology paths are
+/// relative to the file's directory. Throws Error: kInput with every error, kIo if the file can't
+/// be read.
 std::vector<Offer> load_offers(const std::string& path);
 
 /// Returns an offer at the price in the topology's file. Throws Error(kInput) if it has no price.

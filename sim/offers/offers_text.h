@@ -8,10 +8,11 @@
 
 namespace stepcast {
 
-/// Prices that are more than 90 days old on `today` are shown with their age.
+/// Formats a comparison of GPU price offers as a text table. Prices that are more than 90 days old
+/// on `today` are shown with their age.
 std::string offers_table(const OfferComparison& comparison, std::chrono::year_month_day today);
 
-/// tools/manual/json-output.md has the keys.
+/// Formats a comparison of GPU price offers as JSON, with the keys in tools/manual/json-output.md.
 std::string offers_json(const OfferComparison& comparison);
 
 }  // namespace stepcast

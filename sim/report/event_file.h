@@ -25,8 +25,9 @@ struct EventScalar {
 /// appendix B.4].
 std::uint32_t crc32c(std::string_view bytes);
 
-/// Return the header record of a file, and a record of scalars. Times are seconds since 1970.
+/// Returns the header record of a TensorBoard event file. `time` is in seconds since 1970.
 std::string first_event_record(double time);
+/// Returns a TensorBoard record with the scalars of one step. `time` is in seconds since 1970.
 std::string scalar_event_record(double time, std::int64_t step,
                                 std::span<const EventScalar> scalars);
 

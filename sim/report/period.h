@@ -1,4 +1,5 @@
-// Reports for plans whose steps differ: means over one period of steps, and traffic between sites.
+// Reports for plans whose steps differ periodically, as when sites (groups of replicas) synchronize
+// only every few steps: means over one period, and the traffic between sites.
 #pragma once
 
 #include <vector>
@@ -16,8 +17,9 @@ struct StepReport {
 /// kind of step, returns its report.
 Report mean_over_period(const std::vector<StepReport>& steps);
 
-/// Returns the traffic between sites, or nullopt for a plan with one site. `job` must contain the
-/// calls of all steps.
+/// Returns the traffic between sites (groups of replicas that synchronize only every few steps), or
+/// nullopt for a plan with one site. `job` must contain the work of every kind of step in the
+/// period.
 std::optional<SitesReport> sites_report(const Scenario& scenario, const Job& job,
                                         const std::vector<StepReport>& steps);
 

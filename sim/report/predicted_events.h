@@ -9,12 +9,15 @@
 
 namespace stepcast {
 
-/// Returns the tag of a channel's wait time, named as in Report::idle: "wait/pipeline transfers".
+/// Returns the TensorBoard tag for the time spent waiting on a communicator, named as in
+/// Report::idle: "wait/pipeline transfers".
 std::string wait_tag(const ChannelRow& channel);
-/// Returns the tag of a channel's traffic: "bytes_sent/data-parallel communication".
+/// Returns the TensorBoard tag for the bytes sent on a communicator: "bytes_sent/data-parallel
+/// communication".
 std::string bytes_tag(const ChannelRow& channel);
 
-/// Returns `step_time_s`, `tokens_per_s`, `wait/...` and `bytes_sent/...`, as means over ranks.
+/// Returns the predicted TensorBoard scalars `step_time_s`, `tokens_per_s`, `wait/...` and
+/// `bytes_sent/...`, as means over ranks.
 std::vector<EventScalar> predicted_scalars(const Job& job, const Report& report);
 
 }  // namespace stepcast

@@ -10,14 +10,14 @@
 
 namespace stepcast {
 
-/// Returns one document with the scenario, after `changes` (scenario/written_out.h), and
-/// `step_time`.
+/// Returns a reproducible JSON snapshot of a prediction: the scenario with its files inlined and
+/// the overrides `changes` applied (scenario/written_out.h), and the predicted `step_time`.
 std::string quotation(const std::string& name_or_path, const Library& library,
                       std::span<const std::string> changes, Seconds step_time);
 
-/// Returns a sentence or two that compare the quoted step time with the newly predicted
-/// `step_time`, or an empty string if the scenario has no quote. `changes` are the overrides of the
-/// new prediction.
+/// Returns a sentence or two that compare the step time stored in a scenario's snapshot (its
+/// "quote") with the newly predicted `step_time`, or an empty string if the scenario has no quote.
+/// `changes` are the overrides of the new prediction.
 std::string quote_remark(const std::string& name_or_path, const Library& library,
                          std::span<const std::string> changes, Seconds step_time);
 

@@ -7,7 +7,8 @@ namespace stepcast {
 
 std::int64_t num_gpus(const Report& report);
 
-/// Returns the step with the prices of `scenario`. `report` must be that scenario's report.
+/// Returns the time, tokens, power and prices of one step, for extrapolation to a whole training
+/// run. `report` must be the report of `scenario`, which supplies the prices.
 RunStep run_step(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

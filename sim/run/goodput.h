@@ -18,18 +18,20 @@ struct FailureModel {
   Seconds blocking;          ///< d, for which a checkpoint stops training
 };
 
-/// Returns the interval with the highest goodput: the root of exp((tau + d) / M) (1 - tau / M) = 1,
-/// about sqrt(2 d M) - d. It is infinite without failures, and zero if saving is free.
+/// Returns the checkpoint interval tau with the highest goodput: the root of exp((tau + d) / M) (1
+/// - tau / M) = 1, about sqrt(2 d M) - d. It is infinite without failures, and zero if saving is
+/// free.
 Seconds best_checkpoint_interval(const FailureModel& model);
 
-/// Fractions of the total time; they add up to 1.
+/// Breakdown of the wall-clock time of a training job with failures, as fractions that add up to 1.
 struct Goodput {
   double progress = 0;
-  double saving = 0;    ///< checkpoints
+  double saving = 0;    ///< blocked by saving checkpoints
   double repeated = 0;  ///< work since the last checkpoint, done again
   double restarts = 0;
 };
-/// Returns the breakdown for `interval`, the work between checkpoints, which must be positive.
+/// Returns how wall-clock time divides into progress, checkpointing, lost work and restarts.
+/// `interval` is the training time between checkpoints, which must be positive.
 Goodput goodput(const FailureModel& model, Seconds interval);
 
 }  // namespace stepcast

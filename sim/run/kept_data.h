@@ -1,4 +1,5 @@
-// A run's storage and data egress: fields of "run" that matter if an offer has a price for them.
+// A training run's storage and data egress: fields of "run" that matter if an offer has a price for
+// them.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +15,8 @@ struct KeptData {
   std::optional<Bytes> egress{};  ///< transferred out at the end; default: one checkpoint
 };
 
-/// Reads its fields of "run", and leaves the others to run_settings.h.
+/// Reads the storage and egress fields of a scenario's "run" object. run_settings.h reads the other
+/// fields.
 KeptData read_kept_data(Fields& run);
 
 }  // namespace stepcast

@@ -20,7 +20,7 @@ enum class Term : std::uint8_t {
   kSpot,      ///< paid by the hour, and preemptible
   kReserved,  ///< at least min_hours are paid, used or not
   kBlock,     ///< whole days, paid ahead
-  kOwned,     ///< bought
+  kOwned,     ///< GPUs are purchased
 };
 constexpr std::string_view name_of(Term term) {
   constexpr std::string_view kNames[] = {"on_demand", "spot", "reserved", "block", "owned"};
@@ -33,9 +33,9 @@ struct DataPrices {
   Dollars egress_gb;  ///< per GB that leaves the data center
 };
 
-/// The billable bytes of one run.
+/// The bytes of a training run that are billed for storage and for egress.
 struct RunData {
-  double stored = 0;  ///< for the whole run
+  double stored = 0;  ///< kept in storage throughout training
   double egress = 0;
 };
 
@@ -55,16 +55,16 @@ struct Offer {
   double max_hours = 0;                   ///< 0: unlimited
   std::int64_t max_gpus = 0;              ///< 0: unlimited
   double interruptions_per_node_day = 0;  ///< per node of 8 GPUs
-  Seconds notice;                         ///< before an interruption
-  Seconds wait;                           ///< after an interruption, until GPUs are available again
-  /// For owned GPUs; overrides the topology's.
+  Seconds notice;                         ///< warning time before a preemption
+  Seconds wait;                           ///< time after a preemption until GPUs are available
+  /// Electricity price for owned GPUs; overrides that of the topology.
   std::optional<DollarsPerJoule> electricity_price{};
   std::optional<double> power_usage_effectiveness{};
   std::chrono::year_month_day valid_on{};
   std::string source;
 };
 
-/// Reads one offer, or {"offers": [...]}.
+/// Reads GPU price offers from JSON: a single offer, or {"offers": [...]}.
 std::vector<Offer> read_offers(const JsonValue& root, Problems& problems);
 Offer read_offer(const JsonValue& value, Problems& problems);
 
@@ -73,7 +73,7 @@ std::optional<std::chrono::year_month_day> parse_date(std::string_view text);
 std::string to_text(std::chrono::year_month_day date);
 
 struct Bill {
-  WholeRun run;  ///< with the interruptions of the offer
+  WholeRun run;  ///< the training run, including the offer's preemptions
   double paid_hours = 0;
   DollarsPerHour price;  ///< per GPU and paid hour
   Dollars upfront;       ///< from offer.upfront_per_gpu
@@ -85,12 +85,13 @@ struct Bill {
   double gpus = 0;  ///< billed GPUs, including spares
 };
 
-/// Returns the cost of a run under `offer`. `step` has no prices. Its power is facility power at a
-/// PUE of `usage_effectiveness`, and a joule costs `electricity`.
+/// Returns the cost of a training run under `offer`. `step` must carry no prices. Its power is
+/// facility power at a PUE of `usage_effectiveness`, and a joule costs `electricity`.
 Bill bill_of(const Offer& offer, const RunSettings& settings, const RunStep& step,
              DollarsPerJoule electricity, double usage_effectiveness, const RunData& data = {});
 
-/// Returns why the offer cannot serve this run ("has 64 GPUs at most"), or "" if it can.
+/// Returns why the offer cannot serve the training run of `bill` ("has 64 GPUs at most"), or "" if
+/// it can.
 std::string refusal(const Offer& offer, const Bill& bill);
 
 }  // namespace stepcast

@@ -20,20 +20,21 @@ struct FailurePreset {
 std::span<const FailurePreset> failure_presets();
 
 struct RunSettings {
-  double tokens = 0;  ///< 0: no whole-run estimate is requested
+  double tokens = 0;  ///< tokens to train on; 0: estimate a single step only
   std::string failures = "llama3";
   double failures_per_node_day = 0;  ///< from the preset or the user
-  double planned_stops_per_day = 0;  ///< each costs a restart
+  double planned_stops_per_day = 0;  ///< scheduled interruptions; each costs a restart
   Seconds restart{900};
   Seconds checkpoint_blocking{10};  ///< time for which a checkpoint blocks training
-  Seconds checkpoint_save{120};     ///< until the checkpoint is safe: no interval is shorter
-  Seconds checkpoint_interval{0};   ///< zero: the optimal interval
-  double evaluation = 0;            ///< on top of the time of training
-  std::int64_t spare_nodes = 0;     ///< rented, and idle until one fails
-  KeptData kept = {};               ///< counts where an offer has a price for it
+  /// Time until a checkpoint is durably stored, which is also the minimum checkpoint interval.
+  Seconds checkpoint_save{120};
+  Seconds checkpoint_interval{0};  ///< zero: the optimal interval
+  double evaluation = 0;           ///< evaluation time, as a fraction of training time
+  std::int64_t spare_nodes = 0;    ///< rented, and idle until one fails
+  KeptData kept = {};              ///< storage and egress; billed if an offer prices them
 };
 
-/// Returns the settings of a scenario that specifies none.
+/// Returns the failure and checkpoint settings of a scenario that has no "run" object.
 RunSettings default_run_settings();
 RunSettings read_run_settings(JsonValue value, Problems& problems);
 

@@ -8,28 +8,29 @@
 
 namespace stepcast {
 
-/// The properties of the step that a run repeats.
+/// Time, tokens, size, power and prices of one training step, from which a whole training run is
+/// extrapolated.
 struct RunStep {
   Seconds time;
   double tokens = 0;
-  double nodes = 1;  ///< a failure of any node stops the job
+  double nodes = 1;  ///< node count; a failure of any node stops the job
   double gpus_per_node = 8;
   DollarsPerHour rent_per_gpu_hour;
-  Watts power;                   ///< of the whole job, at the wall
-  DollarsPerHour network_price;  ///< of the job's part of the network
+  Watts power;                   ///< power draw of the whole job, at the wall
+  DollarsPerHour network_price;  ///< hourly cost of the job's share of the network
 };
 
 struct WholeRun {
   double steps = 0;
-  Seconds time;      ///< total duration: the sum of the next five
-  Seconds training;  ///< with evaluation
+  Seconds time;      ///< total: training, saving, repeated work, restarts and planned stops
+  Seconds training;  ///< time in training steps and evaluation
   Seconds saving, repeated, restarts, planned_stops;
   Seconds between_failures;
   Seconds checkpoint_interval;
-  Dollars rent;  ///< with spare nodes
+  Dollars rent;  ///< GPU rental cost, including spare nodes
   Dollars network;
   Joules energy;     ///< assumes full power even while training is stalled
-  bool ends = true;  ///< false: it fails more often than it can restart; times are infinite
+  bool ends = true;  ///< false if failures outpace restarts; times are then infinite
 
   double goodput() const { return training / time; }
 };
@@ -38,11 +39,11 @@ WholeRun whole_run(const RunSettings& settings, const RunStep& step);
 
 /// The inputs to the cost of an owned GPU, per hour in which it is available.
 struct Ownership {
-  Dollars capital;      ///< per node, including its share of the network
-  double interest = 0;  ///< per year
+  Dollars capital;      ///< purchase price per node, with its share of the network
+  double interest = 0;  ///< annual interest rate
   double years = 0;
-  double resale = 0;     ///< share of the capital at the end
-  double operation = 0;  ///< share of the capital, each year
+  double resale = 0;     ///< resale value after `years`, as a fraction of `capital`
+  double operation = 0;  ///< annual operating cost, as a fraction of `capital`
   double gpus_per_node = 8;
   Watts power_per_gpu;  ///< at the wall, with cooling
   DollarsPerJoule electricity_price;

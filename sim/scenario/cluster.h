@@ -13,7 +13,8 @@ namespace stepcast {
 
 struct Cluster {
   Topology topology;
-  DeviceProfile device_profile;  ///< for topology.device, as is network_profile
+  /// Kernel times of topology.device, to which network_profile also applies.
+  DeviceProfile device_profile;
   NetworkProfile network_profile;
   std::vector<DeviceKind> further_devices;  ///< other device types among the nodes
   /// Device index of each node group: 0 is topology.device, 1 is further_devices[0].
@@ -29,13 +30,13 @@ struct OwnProfiles {
 /// to `references` and `problems`.
 class ClusterReader {
  public:
-  /// If `topology` is missing (an error that was already reported), the profiles in `own` are still
-  /// read.
+  /// Reads the topology. If `topology` is missing (an error that was already reported), the
+  /// profiles in `own` are still read.
   ClusterReader(std::optional<JsonValue> topology, OwnProfiles own, References& references,
                 Problems& problems);
 
   /// Reads the profiles of the devices in use. Call it only if there were no errors so far.
-  /// `in_use` specifies for each node group whether ranks run on it. Each such device needs a
+  /// `in_use` specifies for each node group whether ranks run on it. Each device in use needs a
   /// device profile and, unless `num_ranks` is 1, a network profile that covers it.
   void read_devices(const std::vector<bool>& in_use, std::int64_t num_ranks);
 

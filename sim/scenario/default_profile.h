@@ -5,8 +5,8 @@
 
 namespace stepcast {
 
-/// Returns the shipped profile that serves the device. Without one, it returns the profile of the
-/// most similar shipped GPU, transferred to this one (cost/transfer.h).
+/// Returns the shipped kernel-time profile for the device. Without one, it returns the profile of
+/// the most similar shipped GPU, transferred to this one (cost/transfer.h).
 DeviceProfile default_profile(const Device& device, const Library& library);
 
 }  // namespace stepcast

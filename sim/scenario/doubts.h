@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Return the warnings, each with the path of the value ("node.nic_bandwidth") and without a file.
+/// These overloads return warnings about implausible values in a model, device or topology, each
+/// with the path of the value ("node.nic_bandwidth") and without a file.
 std::vector<Problem> doubts(const Model& model);
 std::vector<Problem> doubts(const Device& device);
 std::vector<Problem> doubts(const Topology& topology);

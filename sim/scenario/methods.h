@@ -13,8 +13,8 @@ namespace stepcast {
 
 struct Method {
   std::string name;                     ///< unique in the comparison
-  Scenario trained;                     ///< small enough for this machine
-  Scenario asked;                       ///< the same method on the target cluster
+  Scenario trained;                     ///< small scenario that is really trained on this machine
+  Scenario asked;                       ///< scenario on the target cluster, which is predicted
   std::optional<double> learning_rate;  ///< overrides the optimizer's default
 };
 
@@ -23,8 +23,8 @@ struct MethodComparison {
   std::vector<Method> methods;
 };
 
-/// Loads a comparison. Throws Error with all problems of the file, or with the name and problems of
-/// the first method whose scenarios are invalid.
+/// Loads a file that compares training methods. Throws Error with all problems of the file, or with
+/// the name and problems of the first method whose scenarios are invalid.
 MethodComparison load_methods(const std::string& path, const Library& library);
 
 }  // namespace stepcast

@@ -28,8 +28,8 @@ struct CrossingGroups {
   std::string field;  ///< "tp" or "ep"
   std::string name;   ///< "tensor-parallel group"
   std::int64_t degree = 1;
-  std::int64_t crossing = 0, all = 0;          ///< numbers of groups
-  std::int64_t first_rank = 0, last_rank = 0;  ///< of the first group that crosses
+  std::int64_t crossing = 0, all = 0;          ///< groups that span nodes, and all groups
+  std::int64_t first_rank = 0, last_rank = 0;  ///< of the first group that spans nodes
   bool fits_a_node = false;                    ///< another placement could avoid the crossing
 };
 

@@ -6,8 +6,9 @@
 namespace stepcast {
 
 /// Returns `plan`, which must be feasible for the scenario, with "to_fit" resolved: it recomputes
-/// the fewest leading layers of every chunk for which all ranks stay within the budget or their
-/// device memory, or all layers if no number fits. Other plans are returned unchanged.
+/// the fewest leading layers of every virtual pipeline stage for which all ranks stay within the
+/// budget or their device memory, or all layers if no number fits. Other plans are returned
+/// unchanged.
 Plan with_least_recompute(const Scenario& scenario, Plan plan);
 
 }  // namespace stepcast

@@ -16,13 +16,13 @@
 
 namespace stepcast {
 
-/// The description of a stack in reports and lists.
+/// Name, version year and provenance of the training software, as shown in reports and lists.
 struct Software {
   std::string name;       ///< "Megatron-LM"; empty: unspecified
   std::int64_t year = 0;  ///< year of the version; 0: unspecified
-  std::string use;        ///< when to use this stack
-  std::string fitted_to;  ///< the runs that its values were fitted to
-  std::string newer;      ///< the shipped stack for later versions; empty: none
+  std::string use;        ///< when to choose this software description
+  std::string fitted_to;  ///< the measured training runs that its costs were fitted to
+  std::string newer;      ///< name of the shipped description of later versions, if any
 };
 
 struct Stack {
@@ -31,25 +31,26 @@ struct Stack {
   Software software;
 };
 
-/// Returns a description such as "Megatron-LM of 2021, attention unfused", or the stack's name if
-/// its software is unspecified.
+/// Returns a description of the training software such as "Megatron-LM of 2021, attention unfused",
+/// or the stack's name if its software is unspecified.
 std::string software_text(const Stack& stack);
 
-/// A framework option that a user chooses. It is shorthand for a set of traits and costs.
+/// A framework option that a user chooses. It is shorthand for a set of the software's traits
+/// (program-changing properties) and costs.
 struct StackChoice {
   std::string_view key;
-  /// Uncertainty of the step time (one sigma) if this option differs from the runs that the stack
-  /// was fitted to.
+  /// Uncertainty of the step time (one sigma) if this option differs from the measured training
+  /// runs that the software's costs were fitted to.
   double sigma;
-  /// Returns the stack's current setting as text: "attention unfused".
+  /// Returns this option's value in `stack` as text: "attention unfused".
   std::string (*text)(const Stack& stack);
-  /// Reads the key, if present.
+  /// Reads this option from `fields` into `stack`, if its key is present.
   void (*read)(Fields& fields, Stack& stack);
 };
 const std::vector<StackChoice>& stack_choices();
 
-/// Sets the option `key` to `value`, as a stack file would. Throws Error(kInput) for an unknown key
-/// or value.
+/// Sets the framework option `key` to `value`, as a stack file would. Throws Error(kInput) for an
+/// unknown key or value.
 void choose(Stack& stack, std::string_view key, std::string_view value);
 
 }  // namespace stepcast

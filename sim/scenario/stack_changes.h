@@ -1,4 +1,5 @@
-// Tracks how a stack differs from its fitted configuration.
+// Tracks how a stack (a description of training software) differs from the configuration that its
+// costs were fitted to.
 #pragma once
 
 #include <string>
@@ -7,8 +8,9 @@
 
 namespace stepcast {
 
-/// Records that the stack differs from its fitted configuration: its grade becomes `transferred` at
-/// best, and `sigma` is added to its uncertainty in quadrature.
+/// Records that the training software differs by `change` from the configuration that its costs
+/// were fitted to. Their confidence grade becomes `transferred` at best, and `sigma` is added to
+/// their uncertainty in quadrature.
 void note_change(Stack& stack, const std::string& change, double sigma);
 
 }  // namespace stepcast

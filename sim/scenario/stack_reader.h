@@ -1,4 +1,5 @@
-// Reads a Stack from scenarios/stacks/*.json or from an inline object.
+// Reads a Stack (a description of training software) from scenarios/stacks/*.json or from an inline
+// object.
 #pragma once
 
 #include <string>
@@ -10,9 +11,9 @@ namespace stepcast {
 
 class StackReader {
  public:
-  /// `generation` is that of the target GPUs; if it is empty, only the settings common to all
-  /// generations apply. Keeps references to `references` and `problems`. Errors go to `problems`,
-  /// which must be the list that `references` uses.
+  /// Creates a reader for target GPUs of the architecture `generation`; if it is empty, only the
+  /// settings common to all generations apply. Keeps references to `references` and `problems`.
+  /// Errors go to `problems`, which must be the list that `references` uses.
   StackReader(References& references, Problems& problems, std::string generation)
       : references_(references), problems_(problems), generation_(std::move(generation)) {}
 
@@ -20,8 +21,8 @@ class StackReader {
 
  private:
   Stack like(const JsonValue& value);
-  /// Applies the choices, traits and costs of an object. With `whole`, traits and costs are
-  /// required.
+  /// Applies the framework options, "traits" and "costs" of a JSON object to `stack`. If `whole` is
+  /// true, "traits" and "costs" are required.
   void apply(Fields& fields, bool whole, Stack& stack);
   void read_generations(const JsonValue& on, Stack& stack);
 
@@ -31,8 +32,9 @@ class StackReader {
   int depth_ = 0;
 };
 
-/// Returns a fingerprint of the traits and costs of a stack file, ignoring their metadata. Fitted
-/// files store it in "fitted_figures", so that a copy with edited values is detected.
+/// Returns a fingerprint of the "traits" and "costs" in a JSON description of training software,
+/// ignoring their metadata. Fitted files store it in "fitted_figures", so that a copy with edited
+/// values is detected.
 std::string figures_print(const JsonValue& stack);
 
 }  // namespace stepcast

@@ -35,8 +35,9 @@ struct StageMemory {
   bool fits_on_host() const { return on_host <= host_capacity; }
 };
 
-/// Thresholds on reserved / capacity. From 2,752 runs of a published sweep of which half ran out of
-/// memory: below 0.85 hardly any did, above 1.1 nearly all (tools/manual/accuracy.md).
+/// Fractions of device memory (reserved / capacity) from which a rank counts as tight, and as out
+/// of memory. From 2,752 training runs of a published sweep of which half ran out of memory: below
+/// 0.85 hardly any did, above 1.1 nearly all (tools/manual/accuracy.md).
 inline constexpr double kTightFrom = 0.85;
 inline constexpr double kDoesNotFitFrom = 1.0;
 

@@ -1,4 +1,5 @@
-// What slows a step down besides its programs: GPUs of unequal speed, and the data loader.
+// What slows a step down besides its kernels and communication: GPUs of unequal speed, and the data
+// loader.
 #pragma once
 
 #include "sim/scenario/scenario.h"

@@ -24,11 +24,11 @@ struct InlinedScenario {
   std::vector<UsedFile> files;
 };
 
-/// Returns the inlined scenario with `changes` applied, such as "plan.tp=4",
-/// "topology.node.nic_bandwidth=200 Gb/s", "topology=dgx-h200" or "stack.gemm_efficiency=0.9" (a
-/// key that a stack does not have refers to its `costs`). Names and values are validated only when
-/// the document is read. The scenario's "quote" is removed. Throws Error(kUsage) for a malformed
-/// change, and the errors of load_scenario() for unreadable files.
+/// Returns the scenario as one JSON document, with its files inlined and the overrides `changes`
+/// applied, such as "plan.tp=4", "topology.node.nic_bandwidth=200 Gb/s", "topology=dgx-h200" or
+/// "stack.gemm_efficiency=0.9" (a key that a stack does not have refers to its `costs`). Names and
+/// values are validated only when the document is read. The scenario's "quote" is removed. Throws
+/// Error(kUsage) for a malformed change, and the errors of load_scenario() for unreadable files.
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes = {});
 

@@ -8,11 +8,11 @@
 
 namespace stepcast {
 
-/// Returns the kinds of files: "scenario", "model", ...
+/// Returns the kinds of input files that have a JSON Schema: "scenario", "model", ...
 std::vector<std::string> schema_kinds();
 
-/// Returns the self-contained schema (draft 7) of one kind. It accepts every file that stepcast
-/// accepts, and knows no rules between fields.
+/// Returns the self-contained JSON Schema (draft 7) of one kind of input file. It accepts every
+/// file that stepcast accepts, and knows no rules between fields.
 ///
 /// Objects with a table of fields get descriptions and defaults, and reject unknown keys. For the
 /// others, the keys, types and ranges are those that their readers ask for while they read the

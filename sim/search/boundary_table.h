@@ -12,15 +12,16 @@ namespace stepcast {
 
 struct BoundaryMessages {
   Bytes activation, gradient;
-  bool awaited = false;  ///< later kernels wait until a tensor has been sent
+  bool awaited = false;  ///< whether later kernels wait for a send to complete
 };
 
 class BoundaryTable {
  public:
-  /// Keeps a reference.
+  /// Creates an empty cache of pipeline message sizes. Keeps a reference to `scenario`.
   explicit BoundaryTable(const Scenario& scenario) : scenario_(scenario) {}
 
-  /// Returns the messages of a pipelined plan. The reference stays valid.
+  /// Returns the sizes of the activation and gradient messages between the plan's pipeline stages.
+  /// The reference stays valid.
   const BoundaryMessages& of(const Plan& plan);
 
  private:

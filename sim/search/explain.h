@@ -1,4 +1,5 @@
-// Sensitivity analysis: how the step time responds to each rate, varied one at a time.
+// Sensitivity analysis: how the step time responds to each rate (a throughput, bandwidth or inverse
+// latency), varied one at a time.
 #pragma once
 
 #include <string>
@@ -11,7 +12,7 @@
 namespace stepcast {
 
 struct InputEffect {
-  std::string_view name;  ///< "matrix products"
+  std::string_view name;  ///< name of the varied throughput: "matrix products"
   /// Elasticity of the step time T in the rate x: (ln T(1.1 x) - ln T(x / 1.1)) / (2 ln 1.1). At
   /// -0.5, the step gains half as much as the rate. The elasticities sum to -1, since doubling
   /// every rate halves the step; any remainder is not attributed to an input.
@@ -22,16 +23,19 @@ struct InputEffect {
 
 struct Explanation {
   Seconds step_time;
-  std::vector<InputEffect> inputs;  ///< widest interval first
-  double other = 0;                 ///< -1 minus the sum of the elasticities
+  std::vector<InputEffect> inputs;  ///< sorted by step-time interval, widest first
+  double other = 0;                 ///< unattributed elasticity: -1 minus those of `inputs`
 };
 
-/// Throws what predict() throws.
+/// Returns the sensitivity of the scenario's step time to each throughput, bandwidth and latency.
+/// Throws the errors of predict().
 Explanation explain(const Scenario& scenario);
 
-/// Returns the change of the step time, in percent, when the rate is 10 % higher.
+/// Returns the change of the step time, in percent, when a throughput or bandwidth with this
+/// elasticity is 10 % higher.
 double gain_of(double elasticity);
-/// Returns "Bound by matrix products: a 10 % speedup there makes the step 6.3 % shorter."
+/// Returns a sentence that names the bottleneck: "Bound by matrix products: a 10 % speedup there
+/// makes the step 6.3 % shorter."
 std::string bound_by_text(const Explanation& explanation);
 
 std::string explanation_table(const Scenario& scenario, const Explanation& explanation);

@@ -10,11 +10,13 @@
 namespace stepcast {
 
 struct IdleCosts {
-  /// Seconds by block and op; 0 for what is no kernel, or not busy.
+  /// GPU seconds and CPU launch seconds of each op, indexed by program block and op. Zero for an op
+  /// that runs no kernel or takes no CPU time, respectively.
   std::vector<std::vector<double>> kernels, issue;
 };
 
-/// Throws Error(kUnsupported) when a kernel can't be timed.
+/// Returns the lowest kernel time and launch time of each op over the cost models. Throws
+/// Error(kUnsupported) if a kernel can't be timed.
 IdleCosts idle_costs(const Program& program, const std::vector<CostModel>& models);
 
 }  // namespace stepcast

@@ -16,17 +16,18 @@ namespace stepcast {
 
 class IdleNetwork {
  public:
-  /// Keeps the references.
+  /// Creates the scenario's network without any traffic. Keeps references to both arguments.
   IdleNetwork(const Scenario& scenario, const std::vector<CostModel>& models);
 
   /// Selects the rank grid for later queries, by tp, cp, pp, dp and shard_group. Returns whether
   /// the grid changed.
   bool set_grid(const Plan& plan);
-  /// Returns whether the channel spans several data-parallel replicas.
+  /// Returns whether the communicator spans several data-parallel replicas.
   bool joins_replicas(Channel channel) const;
-  /// Returns the seconds of one transfer on the fastest group that contains the first rank of any
-  /// stage; for gradients and parameters, on the first stage's group. Returns 0 if there is no
-  /// bound: for groups of one rank, and between nodes with ECMP routing.
+  /// Returns a lower bound on the seconds of one collective: its uncontended time on the fastest
+  /// process group that contains the first rank of any stage; for gradients and parameters, on the
+  /// first stage's group. Returns 0 if there is no bound: for groups of one rank, and between nodes
+  /// with ECMP routing.
   double seconds(const ChannelTransfer& transfer);
   std::vector<double> seconds(const std::vector<ChannelTransfer>& transfers);
   /// Returns the seconds of a message between the first ranks of two stages, or 0 if unknown.

@@ -12,17 +12,20 @@
 
 namespace stepcast {
 
-/// Lower bounds, in seconds.
+/// Lower bounds, in seconds, on the forward and backward passes and the messages of a pipeline.
 struct PipelineTimes {
-  std::vector<std::array<double, kNumPasses>> passes;  ///< by virtual stage, by Pass
+  /// Time of each pass, indexed by virtual stage and Pass.
+  std::vector<std::array<double, kNumPasses>> passes;
   /// Message times from each stage to the next (from the last to the first), and to the previous
   /// one.
   std::vector<double> to_next, to_previous;
-  /// Time until both messages have arrived if sent together, by stage; they may share links.
+  /// By stage, the time until simultaneous messages to the next and the previous stage have both
+  /// arrived; they may share links.
   std::vector<double> to_both;
   /// Whether passes after a message exchange wait until the send has completed.
   bool awaits_sends = false;
-  /// CPU times, indexed like `passes`: until the last kernel of a pass is launched, and after that.
+  /// CPU seconds of each pass, by virtual stage and Pass: `issue` until its last kernel is
+  /// launched, `issue_behind` after that.
   std::vector<std::array<double, kNumPasses>> issue, issue_behind;
   /// Whether the CPU waits for the preceding sends and receives before it launches a pass.
   bool host_waits = false;
@@ -33,8 +36,8 @@ struct StageEnd {
   double passes = 0, cpu = 0;
 };
 
-/// Returns the end times by stage. `at` gives the numbers of stages, chunks and microbatches; its
-/// own stage is ignored.
+/// Returns when each pipeline stage finishes the schedule without contention. `at` gives the
+/// numbers of stages, virtual stages and microbatches; its own stage is ignored.
 std::vector<StageEnd> ends_of_stages(const Schedule& schedule, StagePosition at,
                                      const PipelineTimes& times);
 

@@ -14,7 +14,8 @@
 
 namespace stepcast {
 
-/// A collective on a channel. Its time depends on the placement of the ranks.
+/// A collective and the communicator that it runs on. Its time depends on the placement of the
+/// ranks.
 struct ChannelTransfer {
   Channel channel{};
   TransferKey what;
@@ -24,15 +25,17 @@ struct ChannelTransfer {
 class IdleStretch {
  public:
   IdleStretch() = default;
-  /// Ops `begin` to `end` of a block, the latter excluded. The first one is a kernel. The time runs
-  /// up to the start of op `end`, where there is one, else to the end of the last kernel.
-  /// `kernel_seconds`: by op of the block. Transfers are numbered in `transfers`.
+  /// Builds the dependency graph of the ops [`begin`, `end`) of `block`, the first of which is a
+  /// kernel. The timed interval ends at the start of op `end` if it exists, else at the end of the
+  /// last kernel. `kernel_seconds` is indexed by op. New collectives are appended to `transfers`,
+  /// whose indices identify them.
   IdleStretch(const Block& block, std::size_t begin, std::size_t end,
               std::span<const double> kernel_seconds, std::vector<ChannelTransfer>& transfers);
 
-  /// Returns the seconds on the compute stream, given the time of each transfer by index.
+  /// Returns the seconds until the compute stream finishes these ops without contention, given the
+  /// time of each transfer by index.
   double compute_time(std::span<const double> transfer_seconds) const;
-  /// Returns the seconds until all streams are done.
+  /// Returns the seconds until all streams finish these ops without contention.
   double time_of_all(std::span<const double> transfer_seconds) const;
   /// Returns the seconds for which `stream` is busy.
   double busy(Stream stream, std::span<const double> transfer_seconds) const;
@@ -42,7 +45,7 @@ class IdleStretch {
     std::uint8_t stream = 0;
     double kernel = 0;
     std::uint32_t transfer = kNone;
-    std::uint32_t signal = kNone;  ///< place in a list of the stretch's events
+    std::uint32_t signal = kNone;  ///< index in events_ of the event that the op records
     std::uint32_t first_wait = 0, end_wait = 0;
   };
   struct Ends {

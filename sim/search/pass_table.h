@@ -18,14 +18,16 @@
 
 namespace stepcast {
 
-/// One pass of a module: when another module follows it in the same chunk, and when it is the last.
+/// The ops of one forward or backward pass of a module, in two variants: `followed` by another
+/// module of its virtual stage, and as the `last` module.
 struct PassStretches {
   IdleStretch followed, last;
 };
 
-/// The embedding, a layer of some kind, or the head.
+/// Time and memory of the forward and backward passes of one module: the embedding, one kind of
+/// layer, or the head.
 struct PartPasses {
-  std::array<PassStretches, kNumPasses> passes;  ///< by Pass
+  std::array<PassStretches, kNumPasses> passes;  ///< the module's ops, indexed by Pass
   /// CPU seconds until the last kernel of a pass is launched, and after that. Indexed by Pass.
   std::array<double, kNumPasses> issue{}, issue_behind{};
   std::int64_t kept = 0;  ///< bytes saved for the backward pass
@@ -35,14 +37,18 @@ struct PartPasses {
 };
 
 struct ModelPasses {
-  std::vector<PartPasses> kinds;  ///< as ModelParts::kinds
+  /// One entry per kind of module: the embedding, each kind of layer, then the head.
+  std::vector<PartPasses> kinds;
   std::vector<ChannelTransfer> transfers;
 };
 
-/// Cost of one microbatch for a whole model on one stage. A composed model has no small version.
+/// Kernel times and memory of one microbatch with the entire model on one stage. Used for composed
+/// models, which cannot be reduced to two layers.
 struct WholeModel {
-  std::vector<std::array<double, kNumPasses>> kernels;  ///< seconds, by piece and Pass
-  /// Bytes of parameters and gradients, of optimizer state, and of activations between the passes.
+  /// Kernel seconds, indexed by module (the embedding, each layer, the head) and by Pass.
+  std::vector<std::array<double, kNumPasses>> kernels;
+  /// Bytes of parameters and gradients, of optimizer state, and of activations saved for the
+  /// backward pass.
   std::int64_t weights = 0, optimizer = 0, kept = 0;
 };
 
@@ -51,13 +57,15 @@ Model small_model(const Model& model, const LayerKind& kind);
 
 class PassTable {
  public:
-  /// Keeps the references.
+  /// Creates an empty cache of per-module pass costs. Keeps references to both arguments.
   PassTable(const Scenario& scenario, const std::vector<CostModel>& models)
       : scenario_(scenario), models_(models) {}
 
-  /// Returns the passes of a plan; the reference stays valid. Throws what lowering and costs throw.
+  /// Returns the time and memory of each module's forward and backward passes under `plan`. The
+  /// reference stays valid. Throws the errors of lowering and of the cost model.
   const ModelPasses& of(const Plan& plan);
-  /// Without zero_stage 2 or 3, the optimizer's state is not sharded in it.
+  /// Returns the kernel times and memory of the entire model on one stage under `plan`. The
+  /// optimizer state is counted unsharded unless zero_stage is 2 or 3.
   const WholeModel& whole_model(const Plan& plan);
 
  private:
@@ -66,7 +74,8 @@ class PassTable {
                          std::int64_t, std::int64_t, std::int64_t, std::int64_t, std::int64_t>;
 
   Key key_of(const Plan& plan) const;
-  /// Lowers one stage with as few replicas and microbatches as make a difference.
+  /// Builds the single-stage program of `model` under `small`, a reduced copy of `plan` with the
+  /// fewest replicas and microbatches that give the same per-pass costs.
   Program small_program(const Model& model, const Plan& small, const Plan& plan) const;
 
   const Scenario& scenario_;

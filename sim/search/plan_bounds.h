@@ -20,10 +20,10 @@
 
 namespace stepcast {
 
-/// The resource that determines a bound.
+/// The bottleneck resource that determines the lower bound on a plan's step time.
 enum class BoundLine : std::uint8_t {
   kPipeline,  ///< kernels, and collectives that they wait for, along the pipeline
-  kData,      ///< transfers between replicas, one after the other
+  kData,      ///< data-parallel collectives, run back to back
   kHost,      ///< the CPU that issues all ops
 };
 constexpr std::string_view name_of(BoundLine line) {
@@ -35,51 +35,57 @@ struct PlanBound {
   Seconds step_time;
   BoundLine line{};
   Seconds compute{};        ///< mean kernel time over the ranks; a lower bound too
-  double memory_share = 0;  ///< fraction of a rank's memory; maximum of the stages examined
+  double memory_share = 0;  ///< used fraction of GPU memory on the fuller end stage
   bool may_fit() const { return memory_share <= kDoesNotFitFrom; }
 };
 
 class PlanBounds {
  public:
-  /// Keeps a reference to `scenario`, whose own plan is ignored.
+  /// Prepares lower bounds for the plans of `scenario`, whose own plan is ignored. Keeps a
+  /// reference to it.
   explicit PlanBounds(const Scenario& scenario);
   PlanBounds(const PlanBounds&) = delete;
 
-  /// Returns the bound of a canonical plan that check_plan() allows. It is fastest when plans of
-  /// one grid follow one another.
+  /// Returns lower bounds on the step time and memory of `plan`, which must be canonical() and pass
+  /// check_plan(). It is fastest when consecutive calls have the same parallel degrees.
   PlanBound of(const Plan& plan);
 
-  /// Returns a tighter bound of the same plan, or `bound`, by evaluating its passes and the
-  /// messages between stages one by one. This costs about as much as a hundred calls of of().
+  /// Tightens `bound`, the lower bound on the step time of `plan`, by evaluating the pipeline's
+  /// passes and messages one by one. Returns `bound` if that gains nothing. This costs about as
+  /// much as a hundred calls of of().
   PlanBound sharpened(const Plan& plan, const PlanBound& bound);
 
  private:
-  /// A virtual stage: its layers by kind.
+  /// A virtual pipeline stage, with the number of layers of each kind that it holds.
   struct Part {
     std::uint32_t stage = 0, chunk = 0;
     bool embedding = false, head = false;
-    std::size_t first_layer = 0, last_layer = 0;  ///< their kinds
-    std::vector<double> layers;                   ///< by kind of part
+    std::size_t first_layer = 0, last_layer = 0;  ///< kinds of its first and last layer
+    std::vector<double> layers;                   ///< number of layers, by module kind
   };
+  /// The partition of the model into virtual pipeline stages.
   struct Cut {
     std::vector<Part> parts;
-    std::vector<std::uint32_t> first_part;  ///< of each stage
+    std::vector<std::uint32_t> first_part;  ///< by stage: index of its first entry in `parts`
   };
-  /// Chunks whose activations a stage holds at its peak, and the chunk whose backward runs next.
+  /// A pipeline stage at its memory peak: the microbatches in flight in each virtual stage, and the
+  /// virtual stage whose backward pass runs next.
   struct InFlight {
     std::vector<double> of_chunk;
     std::uint32_t next = 0;
   };
-  /// Times of one kind of module.
+  /// Lower bounds, in seconds, for one kind of module: the embedding, a kind of layer, or the head.
   struct Times {
-    std::array<double, kNumPasses> followed{}, last{};  ///< as PassStretches
-    double data = 0, busy = 0;                          ///< transfers between replicas; kernels
+    /// Time of each Pass if another module follows in the virtual stage, and if none does.
+    std::array<double, kNumPasses> followed{}, last{};
+    /// Seconds per microbatch of data-parallel collectives, and of the busy compute stream.
+    double data = 0, busy = 0;
   };
   struct OfPasses {
     std::vector<Times> kinds;
   };
 
-  /// Times of a virtual stage, by Pass.
+  /// Seconds of the forward, backward and weight-gradient pass of a virtual stage.
   using PartTimes = std::array<double, kNumPasses>;
 
   void enter_grid(const Plan& plan);
@@ -89,7 +95,7 @@ class PlanBounds {
   const InFlight& in_flight(const Plan& plan, std::uint32_t stage, std::int64_t microbatches);
   const OfPasses& times_of(const ModelPasses& passes);
   static PartTimes times_of(const Part& part, const OfPasses& kinds);
-  /// Time after the last backward pass.
+  /// GPU and CPU seconds of the optimizer step, from the last backward pass to the end of the step.
   struct UpdateTime {
     double kernels = 0, issue = 0;
   };
@@ -102,18 +108,18 @@ class PlanBounds {
 
   const Scenario& scenario_;
   const std::vector<CostModel> models_;
-  const std::vector<std::uint32_t> order_;  ///< kinds of the model's parts
-  const bool saves_more_;                   ///< the stack may need less transient memory
+  const std::vector<std::uint32_t> order_;  ///< kind of each module, in forward order
+  const bool saves_more_;  ///< The training software may need less transient memory than is modeled
   PassTable passes_;
   UpdateTable updates_;
   BoundaryTable boundaries_;
   IdleNetwork network_;
-  const double per_microbatch_;  ///< CPU time
+  const double per_microbatch_;  ///< CPU seconds of overhead per microbatch
   std::map<std::tuple<std::int64_t, std::int64_t, bool>, Cut> cuts_;
   std::map<std::tuple<std::string, std::int64_t, std::int64_t, std::uint32_t, std::int64_t>,
            InFlight>
       in_flight_;
-  // Caches for the current grid:
+  // Caches that are cleared when the parallel degrees change:
   std::map<const ModelPasses*, OfPasses> times_;
   std::map<std::tuple<std::int64_t, bool, bool, bool, double>, UpdateTime> update_times_;
 };

@@ -11,21 +11,24 @@
 
 namespace stepcast {
 
-/// Returns whether the plans agree in all fields that a pattern may name.
+/// Returns whether the plans agree in all fields that a partial plan (PlanPattern) can set.
 bool same_plan(const Plan& a, const Plan& b);
 
-/// Some fields with their values.
+/// A partial plan, such as "tp 4, pp 2": values for some plan fields. The others match any value.
 struct PlanPattern {
   Plan values;
   std::vector<const FieldRow<Plan>*> fields;  ///< the fields of `values` that are set
 
-  void pin(std::string_view field);  ///< Throws Error(kUsage) when plans have no such field.
+  /// Marks `field` as set, to its value in `values`. Throws Error(kUsage) if plans have no such
+  /// field.
+  void pin(std::string_view field);
   /// Returns `plan` with the values of the pattern.
   Plan applied_to(Plan plan) const;
 };
 
-/// Reads "tp 4, pp=2, interleaved, sequence_parallel": pairs, names of schedules, and fields that
-/// are true. Throws Error(kUsage) naming the part that it can't read.
+/// Parses a partial plan such as "tp 4, pp=2, interleaved, sequence_parallel": field-value pairs,
+/// names of schedules, and fields that are true. Throws Error(kUsage) naming the part that it can't
+/// read.
 PlanPattern read_plan_pattern(std::string_view text);
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Simulates many plans of one scenario. Plan-independent state is built once, and grid-dependent
-// state once per grid.
+// Simulates many plans of one scenario. Plan-independent state is built once, and state that
+// depends on the parallel degrees once per combination of them.
 #pragma once
 
 #include <memory>
@@ -21,16 +21,18 @@ class PlanTimer {
  public:
   explicit PlanTimer(const Scenario& question);
 
-  /// Returns the step time of `scenario`, the search scenario with a plan, whose programs are
-  /// `job`. It equals that of predict() up to rounding (network/flow_solver.h).
+  /// Simulates `job` and returns its step time. `scenario` is the constructor's scenario with a
+  /// candidate plan, and `job` holds its programs. It equals that of predict() up to rounding
+  /// (network/flow_solver.h).
   Seconds step_time(const Scenario& scenario, const Job& job);
 
-  /// Returns the same report as predict().
+  /// Simulates `job`, the programs of `scenario`, and returns the report that predict() would.
   Report report(const Scenario& scenario, Job job);
 
  private:
   std::vector<CostModel> models_;
-  std::optional<Fabric> fabric_;  ///< unset if one simulation does not determine the step time
+  /// The cached network; unset if one simulation does not determine the step time.
+  std::optional<Fabric> fabric_;
   std::vector<ScheduledWay> ways_;
   KnownChannels channels_;
   std::unique_ptr<FlowSolver> solver_ = make_quick_solver();

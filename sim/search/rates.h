@@ -11,10 +11,12 @@
 
 namespace stepcast {
 
-/// The component that two scenarios must share for a rate to apply to both.
+/// The component that a throughput, bandwidth or latency belongs to. It applies to both of two
+/// compared scenarios only if they share that component.
 enum class RateOf : std::uint8_t { kKernels, kNetwork, kHost };
 
-/// A scalable rate. With several device types, it is scaled on all of them.
+/// A throughput, bandwidth or inverse latency that sensitivity analysis can scale. With several
+/// device types, it is scaled on all of them.
 struct Rate {
   std::string_view name;  ///< "matrix products"
   RateOf of;
@@ -23,7 +25,8 @@ struct Rate {
 };
 std::span<const Rate> rates();
 
-/// Returns the step time with the rate multiplied by `factor`. Throws what predict() throws.
+/// Returns the step time with the throughput or bandwidth `rate` multiplied by `factor`. Throws
+/// what predict() throws.
 Seconds step_with(Scenario scenario, const Job& job, const Rate& rate, double factor);
 
 }  // namespace stepcast

@@ -44,19 +44,21 @@ struct SearchOptions {
 
 /// A plan that was simulated.
 struct FoundPlan {
-  std::size_t question = 0;  ///< index into SearchResult::questions
+  std::size_t question = 0;  ///< its scenario, as an index into SearchResult::questions
   Plan plan;
   double figure = 0;  ///< seconds, dollars or joules per step, depending on the goal
   Seconds step_time;
   PlanBound bound;
-  std::size_t order = 0;  ///< rank of its bound among all plans; breaks ties
-  /// Set only for plans that are reported in full:
+  std::size_t order = 0;  ///< position among all plans by lower bound; breaks ties
+  /// The full prediction. `report`, `chance` and `tied` are set only for the plans that are
+  /// reported in full.
   std::optional<Report> report = {};
-  double chance = 0;  ///< probability that it beats the first plan
-  bool tied = false;  ///< statistically tied with the first plan
+  double chance = 0;  ///< probability that it beats the top-ranked plan
+  bool tied = false;  ///< statistically tied with the top-ranked plan
 };
 
-/// The result for the scenario's own plan.
+/// The result for the plan that the scenario file specifies, for comparison with the plans that the
+/// search found.
 struct OwnPlan {
   std::vector<Problem> refused = {};       ///< why it can't run
   std::optional<StageMemory> too_large{};  ///< the stage that does not fit
@@ -64,18 +66,18 @@ struct OwnPlan {
 };
 
 struct SearchCounts {
-  std::int64_t plans = 0;      ///< feasible, ignoring memory; the sum of the counts below
-  std::int64_t too_large = 0;  ///< do not fit in memory
-  std::int64_t bounded = 0;    ///< can't be within `within` of the best
+  std::int64_t plans = 0;      ///< feasible plans, ignoring memory; sum of the other counts
+  std::int64_t too_large = 0;  ///< plans that do not fit in memory
+  std::int64_t bounded = 0;    ///< plans pruned by their lower bound
   std::int64_t simulated = 0;
-  std::int64_t failed = 0;  ///< can't be timed
-  std::int64_t left = 0;    ///< not simulated within the time limit
+  std::int64_t failed = 0;  ///< plans whose timing failed with an error
+  std::int64_t left = 0;    ///< plans not simulated within the time limit
 };
 
 struct SearchResult {
-  std::vector<Scenario> questions;
+  std::vector<Scenario> questions;  ///< the searched scenarios, one per number of GPUs
   Goal goal{};
-  Dollars value_per_day{};  ///< part of every figure
+  Dollars value_per_day{};  ///< value of finishing one day earlier; counts in every plan's cost
   double within = 0;
   OptionalSearchAxes techniques = {};
   SearchCounts counts;
@@ -86,17 +88,19 @@ struct SearchResult {
   std::string failure = {};      ///< error of the first plan that failed
 };
 
-/// Searches `questions`, one scenario per number of GPUs. Throws Error(kInfeasible), with the
-/// reasons, if no plan is feasible even ignoring memory; Error(kInput) if the goal is rent and
-/// there are no prices. If no plan fits in memory, `plans` is empty.
+/// Finds the best parallelism plans for `questions`, which holds one scenario per number of GPUs.
+/// Throws Error(kInfeasible), with the reasons, if no plan is feasible even ignoring memory;
+/// Error(kInput) if the goal is rent and there are no prices. If no plan fits in memory, `plans` is
+/// empty.
 SearchResult search(const std::vector<OpenScenario>& questions, const SearchOptions& options);
 
-/// The smallest number of GPUs, above the scenario's, on which a plan fits in memory, and that
-/// plan. smallest_fit() returns nullopt if the cluster is too small.
+/// A number of GPUs on which a workload fits in memory, and a plan with which it does.
 struct SmallestFit {
   std::int64_t num_gpus = 0;
   Plan plan;
 };
+/// Returns the smallest number of GPUs, above that of the scenario `question`, on which a plan fits
+/// in memory, and that plan. Returns nullopt if the cluster is too small.
 std::optional<SmallestFit> smallest_fit(const Scenario& question, const PlanPattern& pattern,
                                         const OptionalSearchAxes& techniques);
 

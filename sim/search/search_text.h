@@ -7,8 +7,8 @@
 
 namespace stepcast {
 
-/// Returns the best plans, the scenario's own plan, what was excluded and why, and the best plan as
-/// scenario JSON.
+/// Formats a search result as text: the best plans, the scenario's own plan, what was excluded and
+/// why, and the best plan as scenario JSON.
 std::string search_table(const SearchResult& result);
 
 /// Returns the plan counts and the optimality guarantee, as lines indented by two spaces.
@@ -17,10 +17,10 @@ std::string certificate_text(const SearchResult& result);
 /// Compares the best plan of `why`, a search restricted to a pattern, with the overall best.
 std::string why_text(const SearchResult& result, const SearchResult& why);
 
-/// tools/manual/json-output.md has the keys.
+/// Formats a search result as JSON, with the keys in tools/manual/json-output.md.
 std::string search_json(const SearchResult& result);
 
-/// Returns a row for every plan that was found, best first.
+/// Returns CSV with a row for every plan that was found, best first.
 std::string search_csv(const SearchResult& result);
 
 }  // namespace stepcast

@@ -15,28 +15,29 @@ namespace stepcast {
 
 /// The optimizer step of a stage with a given number of layers.
 struct StageUpdate {
-  IdleStretch update;  ///< from the last backward pass to the end of the step
+  IdleStretch update;  ///< the ops after the last backward pass of the step
   std::vector<ChannelTransfer> transfers;
-  double issue = 0;           ///< CPU seconds
-  std::int64_t resident = 0;  ///< bytes
+  double issue = 0;           ///< CPU seconds to launch the optimizer step
+  std::int64_t resident = 0;  ///< bytes that stay in GPU memory throughout the step
 };
 
 class UpdateTable {
  public:
-  /// Keeps the references.
+  /// Creates an empty cache of optimizer-step costs. Keeps references to both arguments.
   UpdateTable(const Scenario& scenario, const std::vector<CostModel>& models)
       : scenario_(scenario), models_(models) {}
 
-  /// Returns the updates of the first or the last pipeline stage, one per kind of layer; the
-  /// minimum is the bound. The reference stays valid.
+  /// Returns the optimizer step of the first or the last pipeline stage with `layers` layers, once
+  /// per kind of layer; their minimum is a lower bound. The reference stays valid.
   const std::vector<StageUpdate>& of(const Plan& plan, bool last_stage, std::int64_t layers);
 
  private:
   using Key = std::tuple<std::int64_t, std::int64_t, std::int64_t, std::int64_t, bool, bool, bool,
                          bool, std::int64_t, std::int64_t, std::int64_t>;
-  /// The update of a small stage, and what is resident there.
+  /// The optimizer step and resident bytes of a stage with one layer and with two, for
+  /// extrapolation.
   struct Small {
-    Program one, two;  ///< with one layer, and with two; only their last blocks
+    Program one, two;  ///< optimizer step only, with one layer and with two
     std::int64_t resident_one = 0, resident_two = 0;
   };
 

@@ -25,11 +25,13 @@ struct Jitter {
 /// Parses "kernels=1%, links=5%, hosts=2 ms"; one item is enough. Throws Error(kInput).
 Jitter read_jitter(const std::string& text);
 
-/// Receives the index of the current sample, from 0, and the fraction of it that is simulated.
+/// Receives the index of the random step that is being simulated, from 0, and the fraction of it
+/// that is done.
 using DrawProgress = std::function<void(int draw, double share)>;
 
-/// Returns the step times of all samples, ascending. Every rank is simulated separately, so a
-/// sample takes as long as a prediction with Folding::kOff.
+/// Simulates `jitter.draws` steps with random delays, and returns their times in ascending order.
+/// Every rank is simulated separately, so a sample takes as long as a prediction with
+/// Folding::kOff.
 std::vector<Seconds> jittered_steps(const Scenario& scenario, const Job& job, const Jitter& jitter,
                                     const DrawProgress& progress = {});
 

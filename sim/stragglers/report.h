@@ -18,17 +18,19 @@ struct Unevenness {
 
 struct UnevenSteps {
   Seconds with{}, without{};   ///< step time with and without stragglers; zero if there are none
-  std::vector<Seconds> drawn;  ///< ascending; empty without jitter
+  std::vector<Seconds> drawn;  ///< sampled step times, ascending; empty without jitter
 };
 
-/// `even` is the scenario without stragglers, and `prediction` is the prediction with them. Jitter
-/// is sampled without stragglers.
+/// Returns the step times with the stragglers and jitter in `asked`. `even` is the scenario without
+/// stragglers, and `prediction` is the prediction with them. Jitter is sampled without stragglers.
 UnevenSteps uneven_steps(const Scenario& even, const Prediction& prediction,
                          const Unevenness& asked, const DrawProgress& progress = {});
 
-/// Returns the lines that follow the report table; empty if nothing was requested.
+/// Returns the lines on stragglers and jitter that follow the report table; empty if nothing was
+/// requested.
 std::string uneven_steps_text(const Unevenness& asked, const UnevenSteps& steps);
-/// Writes the keys "slow_parts" and "jitter", each only if it was requested.
+/// Writes the step times with stragglers and with jitter under the JSON keys "slow_parts" and
+/// "jitter", each only if it was requested.
 void write_uneven_steps(JsonWriter& json, const Unevenness& asked, const UnevenSteps& steps);
 
 }  // namespace stepcast

@@ -19,8 +19,8 @@ namespace stepcast {
 struct Study {
   std::string name;
   std::string scenario;  ///< a shipped name, or a path relative to the working directory
-  /// Fields with their values, as load_changed_scenario() takes them: every combination is a
-  /// question, the last field changing fastest.
+  /// The swept scenario fields with their values, as load_changed_scenario() takes them. Every
+  /// combination is one configuration, the last field changing fastest.
   std::vector<std::pair<std::string, std::vector<std::string>>> vary;
 
   std::size_t num_questions() const;
@@ -28,22 +28,25 @@ struct Study {
   std::vector<std::string> changes(std::size_t number) const;
 };
 
-/// True for a file that has "vary".
+/// Returns whether the file describes a parameter sweep, that is, has the key "vary".
 bool is_study(const std::string& path);
-/// Loads a study; tools/manual/scenario.md has the fields. Throws Error listing every problem.
+/// Loads a parameter sweep; tools/manual/scenario.md has the fields. Throws Error listing every
+/// problem.
 Study load_study(const std::string& path);
 
-/// The configurations whose number modulo `count` is `index`.
+/// One machine's share of a parameter sweep: the configurations whose number modulo `count` is
+/// `index`.
 struct Shard {
   std::size_t index = 0, count = 1;
 };
-/// Parses "3/64". Throws Error(kUsage).
+/// Parses a shard of a parameter sweep, written as "3/64". Throws Error(kUsage).
 Shard parse_shard(const std::string& text);
-/// Returns the shard of this process in a Slurm array, under srun or mpirun, or both; otherwise all
-/// questions. Throws Error(kUsage) if the process is one of several whose number is unknown.
+/// Returns the shard of a parameter sweep that this process computes in a Slurm array, under srun
+/// or mpirun, or both; otherwise all configurations. Throws Error(kUsage) if the process is one of
+/// several whose number is unknown.
 Shard shard_of_environment();
 
-/// Persistent storage for results. Keys and results are lines of text.
+/// Persistent storage for the results of a parameter sweep. Keys and results are lines of text.
 class AnswerStore {
  public:
   virtual ~AnswerStore() = default;
@@ -54,33 +57,38 @@ class AnswerStore {
 
 struct StudyOptions {
   Shard shard = {};
-  int workers = 0;  ///< 0: one per core
+  int workers = 0;  ///< number of worker processes; 0: one per CPU core
   /// Returns the search options for the scenario's plan.
   std::function<SearchOptions(const Plan& own)> options_for = {};
-  std::string options_text = {};  ///< the options as text; other options' results are ignored
+  /// The search options as text. Results that were stored under other options are ignored.
+  std::string options_text = {};
   std::function<void(std::size_t done, std::size_t total)> progress = {};
 };
 
 struct StudyAnswer {
   std::size_t number = 0;
-  /// One line of JSON: `plan` with its figures, or `refused`. nullopt if not computed yet.
+  /// The result of one configuration as a line of JSON: `plan` with its figures, or `refused`.
+  /// nullopt if not computed yet.
   std::optional<std::string> answer{};
   std::string failure{};  ///< set if a worker crashed twice; not stored
 };
 
-/// Computes the results that `store` (may be null) lacks, and returns the shard's results in order.
-/// A stored result is valid while its input files, the options and the version are unchanged.
+/// Runs a parameter sweep: computes the results that `store` (may be null) lacks, and returns the
+/// shard's results in order. A stored result is valid while its input files, the options and the
+/// version are unchanged.
 std::vector<StudyAnswer> run_study(const Study& study, const Library& library,
                                    const StudyOptions& options, AnswerStore* store);
 
-/// Returns the stored results like run_study(), without computing any.
+/// Returns the results of a parameter sweep that `store` already has, in order, without computing
+/// any.
 std::vector<StudyAnswer> known_answers(const Study& study, const Library& library,
                                        const StudyOptions& options, AnswerStore& store);
 
 std::string study_table(const Study& study, const std::vector<StudyAnswer>& answers);
 std::string study_json(const Study& study, const std::vector<StudyAnswer>& answers);
 
-/// Returns a row for each answer, with a column for each field that varies.
+/// Returns CSV with a row for each configuration's result, and with a column for each field that
+/// varies.
 std::string study_csv(const Study& study, const std::vector<StudyAnswer>& answers);
 
 }  // namespace stepcast

@@ -9,7 +9,7 @@
 namespace stepcast {
 
 struct TunedField {
-  std::string name;                 ///< as load_changed_scenario() takes it, or "learning_rate"
+  std::string name;                 ///< a scenario field such as "plan.tp", or "learning_rate"
   std::vector<std::string> values;  ///< in order of preference; empty: the range `from` to `to`
   double from = 0, to = 0;
 
@@ -20,10 +20,11 @@ struct TunedField {
 /// "learning_rate=1e-4..1e-1". Throws Error(kUsage).
 TunedField read_tuned_field(const std::string& text);
 
-/// A value for each field, in their order.
+/// One combination to try: a value for each tuned field, in the order of the fields.
 using TunedValues = std::vector<std::string>;
 
-/// Returns all combinations, the last field changing fastest. No field may be a range.
+/// Returns all combinations of the fields' values, the last field changing fastest. No field may be
+/// a range.
 std::vector<TunedValues> all_combinations(const std::vector<TunedField>& fields);
 
 /// Returns at most `count` combinations by Latin hypercube sampling (McKay et al. 1979). Each value

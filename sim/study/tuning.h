@@ -38,12 +38,15 @@ struct Tuning {
   std::vector<TunedField> fields;
   TuningOptions options;
   std::vector<TunedPrediction> predictions;  ///< in the order of all_combinations()
-  double best = 0;                           ///< the lowest figure
-  std::optional<std::size_t> chosen = {};    ///< nullopt if all were rejected
+  double best = 0;                           ///< the lowest time, cost or energy of all
+  /// Index of the first prediction within the tolerance of the best; nullopt if all were rejected.
+  std::optional<std::size_t> chosen = {};
 };
 
-/// Throws Error(kUsage) for a range and for a field that affects no prediction. Throws what
-/// load_scenario() throws if every combination is rejected for the same reason.
+/// Predicts the scenario with every combination of the fields' values, and chooses the first one
+/// within `options.within` of the best. Throws Error(kUsage) for a range and for a field that
+/// affects no prediction. Throws what load_scenario() throws if every combination is rejected for
+/// the same reason.
 Tuning tune(const std::string& scenario, const std::vector<TunedField>& fields,
             const TuningOptions& options, const Library& library);
 

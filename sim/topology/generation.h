@@ -12,14 +12,16 @@
 
 namespace stepcast {
 
-/// A limit of zero is unknown, and is not checked.
+/// The hardware features and peak rates of a GPU generation. A rate or count of zero is unknown,
+/// and is not checked.
 struct Capabilities {
   bool block_scaling = false;     ///< Tensor cores multiply MXFP8 and NVFP4.
   bool transposed_copies = true;  ///< FP8 GEMMs read one layout only.
   bool sparse_gemms = false;      ///< 2:4 sparse GEMMs are faster.
   std::int64_t nvlinks = 0;
-  BytesPerSec nvlink_bandwidth{}, pcie_bandwidth{};  ///< of one link and a slot, per direction
-  double flops_per_clock = 0;                        ///< of one SM, in dense 16-bit GEMMs
+  /// Bandwidth per direction of one NVLink, and of the PCIe slot.
+  BytesPerSec nvlink_bandwidth{}, pcie_bandwidth{};
+  double flops_per_clock = 0;  ///< FLOPs per clock of one SM, in dense 16-bit GEMMs
 
   BytesPerSec all_nvlinks() const { return nvlink_bandwidth * static_cast<double>(nvlinks); }
   bool operator==(const Capabilities&) const = default;
@@ -27,20 +29,22 @@ struct Capabilities {
 
 struct GpuGeneration {
   std::string name;
-  std::int64_t lowest_capability = 0, highest_capability = 0;  ///< CUDA's: 90 is sm_90
+  /// Range of CUDA compute capabilities: 90 is sm_90.
+  std::int64_t lowest_capability = 0, highest_capability = 0;
   Capabilities capabilities = {};
-  /// NCCL's search takes this share of an NVLink's rate, and tries rings of these GB/s. The lists
-  /// are empty where NCCL does not run.
+  /// Fraction of an NVLink's datasheet bandwidth that NCCL's topology search assumes.
   double nvlink_share = 0;
+  /// Ring bandwidths in GB/s that NCCL's topology search tries within a node and between nodes.
+  /// Empty where NCCL does not run.
   std::vector<double> node_speeds = {}, net_speeds = {};
 };
 
-/// Returns NVIDIA's generations from the oldest on, then the others.
+/// Returns all known GPU generations: NVIDIA's, oldest first, then those of other vendors.
 std::span<const GpuGeneration> gpu_generations();
-/// Returns a generation without capabilities for an unknown name.
+/// Returns the GPU generation called `name`, or one without capabilities if the name is unknown.
 const GpuGeneration& find_generation(std::string_view name);
 
-/// Returns `defaults` with the fields that are given.
+/// Reads a GPU's capabilities from JSON. Omitted fields keep their values in `defaults`.
 Capabilities read_capabilities(Fields& fields, Capabilities defaults);
 
 }  // namespace stepcast

@@ -16,7 +16,8 @@ struct Switchgear {
   Watts power;  ///< at the switches, without facility overhead
 };
 
-/// Counts the fabric of the first `num_gpus` GPUs, in whole nodes. WAN links are not counted.
+/// Counts the switches, cables and optics that connect the first `num_gpus` GPUs, in whole nodes.
+/// WAN links are not counted.
 Switchgear count_switchgear(const Topology& topology, std::int64_t num_gpus);
 
 /// Returns the number of physical switches that connect `ports` ports without blocking: a single

@@ -13,11 +13,12 @@ namespace stepcast {
 
 struct PublishedRun {
   RowAnswer answer;                    ///< holds the id and labels, or the reason to skip the run
-  std::optional<Scenario> scenario{};  ///< its `published` has the measurements; none if skipped
+  std::optional<Scenario> scenario{};  ///< its `published` has the measurements; unset if skipped
 };
 
-/// Predicts the runs in worker processes, and returns their answers in order. A run that went out
-/// of memory gets a memory prediction only. A run whose prediction fails is skipped with the error.
+/// Predicts published training runs in worker processes, and returns their results in order. A run
+/// that went out of memory gets a memory prediction only. A run whose prediction fails is skipped
+/// with the error.
 std::vector<RowAnswer> predict_runs(std::vector<PublishedRun> runs, const WorkerPoolOptions& pool);
 
 }  // namespace stepcast

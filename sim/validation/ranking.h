@@ -11,14 +11,14 @@
 
 namespace stepcast {
 
-/// A measured run and its prediction, both as time per token.
+/// A measured training run and its prediction, both as time per token.
 struct RankedRun {
   double measured = 0;
   Contender predicted;
 };
 
-/// Statistics over the groups that offer a choice: rows that share model, cluster and number of
-/// GPUs. `groups` is 0 if nothing could be ranked.
+/// How well predictions rank parallelism plans, over groups of several published training runs that
+/// share model, cluster and number of GPUs. `groups` is 0 if nothing could be ranked.
 struct RankingSummary {
   std::int64_t groups = 0;
   double kendall_tau = 0;  ///< tau-b, median
@@ -32,10 +32,11 @@ struct RankingSummary {
   double ties = 0;
 };
 
-/// Returns two lines, or an empty string if nothing could be ranked.
+/// Formats the ranking statistics as two lines, or an empty string if nothing could be ranked.
 std::string to_text(const RankingSummary& ranking);
 
-/// Ranks the runs, which are grouped by model, cluster and number of GPUs.
+/// Compares the predicted with the measured order of training runs within each group. A group
+/// shares model, cluster and number of GPUs.
 RankingSummary rank(const std::map<std::string, std::vector<RankedRun>>& groups);
 
 }  // namespace stepcast

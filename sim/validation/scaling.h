@@ -10,16 +10,17 @@
 
 namespace stepcast {
 
-/// A run among others that differ in their number of GPUs alone.
+/// One point of a scaling curve: the throughput of a training run on one number of GPUs.
 struct ScaledRun {
   std::int64_t num_gpus = 0;
-  double measured = 0;  ///< samples per second, as is the next
+  double measured = 0;  ///< samples per second, like `predicted`
   double predicted = 0;
 };
 
-/// Summarizes the error (predicted / measured - 1) of each run's speedup over its group's run on
-/// the fewest GPUs. Groups with a single GPU count are ignored. If several runs have the fewest
-/// GPUs, the first is the baseline and the others are ignored.
+/// Summarizes the error (predicted / measured - 1) of scaling speedups. Each group is one scaling
+/// curve, whose baseline is the training run on the fewest GPUs. Groups with a single GPU count are
+/// ignored. If several runs have the fewest GPUs, the first is the baseline and the others are
+/// ignored.
 ErrorSummary scaling_error(const std::map<std::string, std::vector<ScaledRun>>& groups);
 
 }  // namespace stepcast

@@ -22,8 +22,9 @@ struct ScenarioFile {
   std::string text;
 };
 
-/// Returns the scenarios of the rows that have one. A file is named after the row's id, with "_"
-/// for characters that are unsafe in a file name, and a number added where names would collide.
+/// Returns a scenario file for each row of a measurement table that has a scenario. A file is named
+/// after the row's id, with "_" for characters that are unsafe in a file name, and a number added
+/// where names would collide.
 std::vector<ScenarioFile> scenario_files(const std::vector<RowAnswer>& answers);
 
 }  // namespace stepcast

@@ -11,8 +11,8 @@
 
 namespace stepcast {
 
-/// Returns one result per record, in order. The measured value is the step time at the published
-/// throughput.
+/// Predicts a table of published throughputs, and returns one result per record, in order. The
+/// measured value is the step time at the published throughput.
 std::vector<RowAnswer> answer_throughputs(const CsvTable& table, const Library& library,
                                           const WorkerPoolOptions& pool,
                                           const std::string& stack = "");

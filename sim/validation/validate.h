@@ -24,29 +24,32 @@ enum class LedgerKind : std::uint8_t {
 };
 std::string_view name_of(LedgerKind kind);
 
-/// Returns the kind of a table. Throws Error(kInput) if no kind has this header, listing the
-/// columns that the nearest kind needs and the known kinds.
+/// Returns which kind of measurements a CSV table holds, judging by its header. Throws
+/// Error(kInput) if no kind has this header, listing the columns that the nearest kind needs and
+/// the known kinds.
 LedgerKind recognise(const CsvTable& table);
 /// Throws Error(kInput) unless the table is a table of step times.
 void require_step_times(const CsvTable& table);
 
 struct ValidateOptions {
-  /// Labels to group by (rows of other tables carry other labels, and are not grouped by these):
-  /// columns of a step table, and "grade" of its predictions; "gpu", "dtype", "pass", "op", "impl"
-  /// of a kernel table and "kernels", what the profile has a model of each (a GPU's implementation
-  /// of attention; convolutions of a GPU, type and pass); "system", "collective", "size",
-  /// "quality", "network" of a table of collectives; "family", "folder", "source", "stack",
-  /// "cluster", "model", "precision", "n_gpus", "grade" of a folder of scenarios.
+  /// Labels by which prediction errors are grouped (rows of other tables carry other labels, and
+  /// are not grouped by these): columns of a step table, and "grade" of its predictions; "gpu",
+  /// "dtype", "pass", "op", "impl" of a kernel table and "kernels", what the profile has a model of
+  /// each (a GPU's implementation of attention; convolutions of a GPU, type and pass); "system",
+  /// "collective", "size", "quality", "network" of a table of collectives; "family", "folder",
+  /// "source", "stack", "cluster", "model", "precision", "n_gpus", "grade" of a folder of
+  /// scenarios.
   std::vector<std::string> by = {"framework",  "family", "kind",   "gpu",     "kernels", "dtype",
                                  "collective", "size",   "system", "quality", "grade"};
-  /// Predicts rows of step times with this stack (a name, or a file) instead of the one that their
-  /// framework names; empty: with that.
+  /// Training software (a stack's name or file) with which all rows of a table of step times are
+  /// predicted. If empty, each row's framework selects it.
   std::string stack{};
   WorkerPoolOptions pool;
 };
 
-/// Throws Error for a file that can't be read and for invalid shipped files. Rows that can't be
-/// predicted are skipped with their reason.
+/// Predicts the measurements in `file`, a CSV table or a folder of scenarios, and compares them
+/// with the predictions. Throws Error for a file that can't be read and for invalid shipped files.
+/// Rows that can't be predicted are skipped with their reason.
 Validation validate(const std::string& file, const Library& library,
                     const ValidateOptions& options = {});
 

@@ -15,10 +15,10 @@ struct Curve {
 
 struct ChartPanel {
   std::string x_label, y_label;
-  std::vector<Curve> curves;  ///< the same names in every panel
+  std::vector<Curve> curves;  ///< every panel must have the same curve names
 };
 
-/// Returns the SVG document. Axes begin and end at round numbers.
+/// Returns an SVG line chart with the panels side by side. Axes begin and end at round numbers.
 std::string chart_svg(const std::string& title, const std::vector<ChartPanel>& panels);
 
 /// Returns up to about `count` round tick values from `low` to `high`, including those just

@@ -7,7 +7,7 @@
 
 namespace stepcast {
 
-/// Returns the page. `a` and `b` are the display names of the traces.
+/// Returns an HTML page that compares two traces. `a` and `b` are the display names of the traces.
 std::string compare_page(const std::string& a, const std::string& b,
                          const TraceComparison& comparison);
 

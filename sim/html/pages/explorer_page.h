@@ -6,8 +6,9 @@
 
 namespace stepcast {
 
-/// Returns the page. It contains no scenario data, so it may be served to clients without the key.
-/// `nonce` is the nonce of its script.
+/// Returns the interactive HTML page of `stepcast serve`. It contains no scenario data, so it may
+/// be served to clients without the access key. `nonce` authorizes its script under the content
+/// security policy.
 std::string explorer_page(const std::string& nonce);
 
 }  // namespace stepcast

@@ -8,7 +8,7 @@
 
 namespace stepcast {
 
-/// A headline figure.
+/// A key number that an HTML page shows in a box, with a label and a note.
 struct Card {
   std::string label, value, note;
 };
@@ -48,8 +48,8 @@ class Page {
             double limit = 0);
   /// Adds a color legend for the adjacent charts.
   void legend(const std::vector<std::pair<std::string, std::size_t>>& colours);
-  /// Adds a drawing. `svg` has the caller's shapes, with page.css's classes; `title` describes
-  /// them.
+  /// Adds an inline SVG drawing. `svg` has its shapes, styled with the CSS classes of page.css;
+  /// `title` describes them.
   void drawing(int width, int height, const std::string& title, const std::string& svg);
 
   /// Embeds an SVG document, whose styles stay isolated. `says` is its alt text.

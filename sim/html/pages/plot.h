@@ -16,7 +16,8 @@ class Plot {
   struct Range {
     double low = 0, high = 0;
   };
-  /// Both axes end at round numbers; `label` formats a y value.
+  /// Creates an empty plot with the x range `seconds` and the y range `figures`. Both axes end at
+  /// round numbers; `label` formats a y value.
   Plot(Range seconds, Range figures, const std::function<std::string(double)>& label);
 
   /// Draws a dot with a horizontal error bar that spans `doubt`.

@@ -7,7 +7,8 @@
 
 namespace stepcast {
 
-/// The prediction must hold spans (SimulateOptions::spans).
+/// Returns the HTML report of a prediction, which must have been simulated with timeline spans
+/// (SimulateOptions::spans).
 std::string report_page(const Scenario& scenario, const Prediction& prediction);
 
 }  // namespace stepcast

@@ -10,7 +10,7 @@
 
 namespace stepcast {
 
-/// Number of rows shown at once, also without scripts.
+/// Number of rows that a long HTML table shows at once, even if JavaScript is disabled.
 inline constexpr std::size_t kShownRows = 50;
 
 /// Returns the HTML of the filter field and the hidden rows, which must directly precede the table.

@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// Adds the timeline and its legend. Long steps are truncated after a few thousand passes, with a
-/// note.
+/// Adds the pipeline timeline and its legend to the page. Long steps are truncated after a few
+/// thousand forward and backward passes, with a note.
 void add_timeline(Page& page, const Job& job, const Simulation& simulation);
 
 }  // namespace stepcast

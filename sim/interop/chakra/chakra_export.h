@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// Writes PREFIX.RANK.et for every rank, and PREFIX.groups.json. Throws as build_programs() does,
-/// Error(kIo), and Error(kUnsupported) for what a trace can't hold.
+/// Writes the Chakra trace PREFIX.RANK.et for every rank, and PREFIX.groups.json. Throws as
+/// build_programs() does, Error(kIo), and Error(kUnsupported) for what a trace can't hold.
 void export_chakra(const Scenario& scenario, const std::string& prefix,
                    const std::function<void(std::size_t done, std::size_t ranks)>& progress = {});
 

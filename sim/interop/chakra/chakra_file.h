@@ -10,11 +10,11 @@
 
 namespace stepcast {
 
-/// Maximum number of nodes over all ranks.
+/// Maximum number of graph nodes (operations) in the Chakra traces of all ranks together.
 inline constexpr std::int64_t kMostChakraNodes = 10'000'000;
 
 struct ChakraNode {
-  /// The values are defined by the format; a file may contain others.
+  /// Node types, numbered as in Chakra's et_def.proto; a file may contain others.
   enum class Type : std::int64_t {
     kMetadata = 1,
     kCompute = 4,
@@ -28,7 +28,7 @@ struct ChakraNode {
   Type type{};
   std::vector<std::uint64_t> after = {};  ///< IDs of the nodes that must finish first (data_deps)
   std::uint64_t start_us = 0;
-  // The others are attributes, spelled as in the file.
+  // The remaining fields are Chakra node attributes, named as in the file.
   std::int64_t duration_ns = 0, is_cpu_op = 0, num_ops = 0, tensor_size = 0;
   std::int64_t comm_type = 0, comm_size = 0, comm_src = 0, comm_dst = 0, comm_tag = 0;
   std::int64_t comm_way = 0;  ///< messages between two ranks with the same value stay in order
@@ -39,7 +39,8 @@ struct ChakraCollective {
   std::int64_t comm_type;
   CollectiveKind kind;
 };
-/// The last entry is a barrier, modeled as an empty all-reduce.
+/// Maps Chakra's comm_type values to collectives. The last entry is a barrier, modeled as an empty
+/// all-reduce.
 inline constexpr ChakraCollective kChakraCollectives[] = {
     {0, CollectiveKind::kAllReduce},     {1, CollectiveKind::kReduce},
     {2, CollectiveKind::kAllGather},     {5, CollectiveKind::kBroadcast},
@@ -50,11 +51,12 @@ inline std::string chakra_file_name(const std::string& prefix, std::size_t rank)
   return prefix + "." + std::to_string(rank) + ".et";
 }
 
-/// Serializes nodes. This and read_chakra_file() throw Error(kUnsupported) in a build without
-/// protozero.
+/// Returns the contents of a Chakra trace file with these nodes. Throws Error(kUnsupported) in a
+/// build without protozero.
 std::string chakra_bytes(const std::vector<ChakraNode>& nodes);
-/// Reads a plain or gzipped trace. Throws Error: kIo, kInput if the file is not a Chakra trace, and
-/// kUnsupported for more than `most` nodes, which is detected before any node is stored.
+/// Reads a plain or gzipped Chakra trace. Throws Error: kIo, kInput if the file is not a Chakra
+/// trace, and kUnsupported in a build without protozero or for more than `most` nodes, which is
+/// detected before any node is stored.
 std::vector<ChakraNode> read_chakra_file(const std::string& file,
                                          std::int64_t most = kMostChakraNodes);
 

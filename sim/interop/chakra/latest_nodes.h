@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Maps a stream to the number of a node; later nodes have higher numbers.
+/// A dependency set: maps each stream to the number of its latest Chakra node that is waited for;
+/// later nodes have higher numbers.
 using LatestNodes = std::map<std::uint32_t, std::uint32_t>;
 
 inline void add_latest(const LatestNodes& more, LatestNodes& latest) {

@@ -7,9 +7,9 @@
 
 namespace stepcast {
 
-/// Simulates the job with rank r on GPU r and no CPU time. With ECMP routing it uses the first
-/// sample. Throws like simulate(), Error(kInfeasible) for more ranks than GPUs, and
-/// Error(kUnsupported) for a cluster with several device types.
+/// Simulates a job imported from Chakra traces, with rank r on GPU r and no CPU time. With ECMP
+/// routing it uses the first random choice of routes. Throws like simulate(), Error(kInfeasible)
+/// for more ranks than GPUs, and Error(kUnsupported) for a cluster with several device types.
 Simulation replay(const TracedJob& traced, const Cluster& cluster);
 
 }  // namespace stepcast

@@ -1,4 +1,5 @@
-// The flags of one run: from its launch script, a bare list, or the arguments that it printed.
+// The command-line flags of a training job: from its launch script, a bare list, or the arguments
+// that it logged.
 #pragma once
 
 #include <map>
@@ -12,7 +13,7 @@
 
 namespace stepcast {
 
-/// Names the entry whose value is the Python file that a command starts.
+/// Name of the pseudo-flag whose value is the Python file that the training command starts.
 inline constexpr const char* kProgramFlag = "program";
 
 struct Flag {
@@ -22,22 +23,25 @@ struct Flag {
   std::string written_as = {};  ///< the name in the file, if it differs
 };
 
-/// The flags of a run. Records which ones were queried, so that the unused ones can be reported.
+/// The command-line flags or config settings of a training job. Records which ones were queried, so
+/// that the unused ones can be reported.
 class FlagList {
  public:
   FlagList(std::string file, std::vector<Flag> flags);
 
-  /// Returns the last flag with this name, which takes precedence.
+  /// Returns the last flag with this name, which overrides earlier ones, or null.
   const Flag* find(std::string_view name);
   bool has(std::string_view name) { return find(name) != nullptr; }
   /// Returns the first value of the flag, or `otherwise`.
   std::string word(std::string_view name, std::string_view otherwise = "");
-  /// Returns the value as an integer. Records a problem if it is not one.
+  /// Returns the flag's value as an integer, or `otherwise` if the flag is absent. Records an error
+  /// unless the value is an integer from 0 to 10^9.
   std::int64_t whole(std::string_view name, std::int64_t otherwise);
   /// Returns the integer value of a flag that is required and must be positive.
   std::int64_t size(std::string_view name);
 
-  /// Records a problem at the flag's line, if any. `message` follows the name: ": missing".
+  /// Records an error about flag `name`, with its line if the flag is present. `message` follows
+  /// the name: ": missing".
   void refuse(std::string_view name, std::string message, bool unsupported = true);
 
   const std::vector<Flag>& all() const { return flags_; }
@@ -45,9 +49,11 @@ class FlagList {
   std::vector<std::string> never_asked() const;
   void raise_problems() const { problems_.raise_if_any(); }
 
-  bool from_log = false;       ///< a log lists all arguments, most with their defaults
+  bool from_log = false;       ///< read from a log, which lists all arguments, even defaults
   bool from_settings = false;  ///< the flags come from another framework's config file
-  std::vector<int> branches;   ///< lines of conditions whose every branch was read
+  /// Line numbers of the script's undecidable `if` and `case` statements, whose branches were all
+  /// read.
+  std::vector<int> branches;
 
  private:
   std::string file_;
@@ -57,13 +63,14 @@ class FlagList {
   Problems problems_;
 };
 
-/// Returns whether `text` has a table of arguments, as in a log, that includes `flag`. Throws
-/// Error(kInput) for a table of more than 200,000 arguments.
+/// Returns whether `text` has a table of arguments, as Megatron-LM logs it, that includes `flag`.
+/// Throws Error(kInput) for a table of more than 200,000 arguments.
 bool logs_flag(std::string_view text, const std::string& file, std::string_view flag);
 
-/// Reads the flags of a run. `marker` is a flag that every run has, and identifies the training
-/// command in a script. Throws Error(kInput) unless exactly one command has it. A name with a dash
-/// in `variables` ("vocab-size") sets that flag instead of a shell variable.
+/// Reads the flags of a training job from a launch script, a list or a log. `marker` is a flag that
+/// every job has, and identifies the training command in a script. Throws Error(kInput) unless
+/// exactly one command has it. A name with a dash in `variables` ("vocab-size") sets that flag
+/// instead of a shell variable.
 FlagList read_flags(const std::string& text, const std::string& file, std::string_view marker,
                     const std::map<std::string, std::string>& variables);
 

@@ -15,20 +15,21 @@ struct FrameworkRun {
   std::string shipped_model;  ///< name of a shipped model, used instead of `model`
   Plan plan;
   Training training;
-  std::string stack;          ///< the shipped stack that matches the framework
-  std::string launch;         ///< kernel launch mode, as in stack files; empty: the stack's
+  std::string stack;  ///< name of stepcast's description of that framework
+  /// Kernel launch mode, as in stack files; empty for the default of `stack`.
+  std::string launch;
   std::int64_t num_gpus = 0;  ///< 0 if the files do not specify it
   /// Microbatches per replica. If training.global_batch_size is 0, it is derived from this and the
   /// number of GPUs.
   std::int64_t microbatches = 1;
-  std::int64_t shard_groups = 1;  ///< number of shard groups that the replicas form
+  std::int64_t shard_groups = 1;  ///< number of FSDP shard groups; above 1 means HSDP
   /// Assumptions about what the files do not specify, one sentence each.
   std::vector<std::string> assumed;
   /// Settings in the files that the prediction ignores, one sentence each.
   std::vector<std::string> left_out;
 };
 
-/// What the user adds to the files of a run.
+/// Import options: what the user specifies in addition to a framework's config files.
 struct FrameworkOptions {
   std::string name = {};      ///< name of the scenario
   std::string topology = {};  ///< a shipped name or a path
@@ -37,9 +38,9 @@ struct FrameworkOptions {
   std::int64_t seq_len = 0;   ///< 0: taken from the files
 };
 
-/// Returns the scenario JSON of the run, with dp derived from the number of GPUs. Throws
-/// Error(kUsage) if neither argument gives that number, Error(kInfeasible) if the parallel degrees
-/// don't divide it.
+/// Returns the scenario JSON of an imported training job, with dp derived from the number of GPUs.
+/// Throws Error(kUsage) if neither argument gives that number, Error(kInfeasible) if the parallel
+/// degrees don't divide it.
 std::string scenario_text(FrameworkRun run, const FrameworkOptions& options);
 
 }  // namespace stepcast

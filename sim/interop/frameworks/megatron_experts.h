@@ -9,11 +9,12 @@
 
 namespace stepcast {
 
-/// The rest of the model must have been read.
+/// Reads Megatron-LM's MoE flags into `run`, whose other model fields must already be set.
 void read_megatron_experts(FlagList& flags, FrameworkRun& run);
+/// Reads Megatron-LM's MLA flags into `model`, whose other fields must already be set.
 void read_megatron_latent_attention(FlagList& flags, Model& model);
 
-/// Returns the command-line arguments for these features, in order.
+/// Returns Megatron-LM's command-line arguments for MoE and MLA, in order.
 std::vector<std::string> megatron_expert_flags(const Model& model, const Plan& plan);
 
 }  // namespace stepcast

@@ -22,19 +22,21 @@ inline constexpr std::pair<std::string_view, ScaleRecipe> kScaleRecipes[] = {
     {"mxfp8", ScaleRecipe::kMxfp8},
 };
 
-/// Reads a run from its launch script, a list of flags, or the argument table in its log
-/// ("tensor_model_parallel_size ..... 8"). `variables` are the environment variables that a script
-/// uses. Throws Error: kInput with every value that can't be parsed, kUnsupported for unsupported
-/// settings that affect the step.
+/// Imports a Megatron-LM training job from its launch script, a list of flags, or the argument
+/// table in its log ("tensor_model_parallel_size ..... 8"). `variables` are the environment
+/// variables that a script uses. Throws Error: kInput with every value that can't be parsed,
+/// kUnsupported for unsupported settings that affect the step.
 FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
                                const std::map<std::string, std::string>& variables = {});
 
-/// Reads the table of arguments at the head of a log of any size. Throws as read_megatron_run()
-/// does, Error(kIo) if the file cannot be read, and Error(kInput) if its head has no such table.
+/// Imports a Megatron-LM training job from the table of arguments at the head of a log of any size.
+/// Throws as read_megatron_run() does, Error(kIo) if the file cannot be read, and Error(kInput) if
+/// its head has no such table.
 FrameworkRun read_long_megatron_log(const std::string& file,
                                     const std::map<std::string, std::string>& variables);
 
-/// Reads a run from flags that are already parsed. Throws like read_megatron_run().
+/// Imports a Megatron-LM training job from flags that are already parsed. Throws like
+/// read_megatron_run().
 FrameworkRun read_megatron_flags(FlagList& flags);
 
 }  // namespace stepcast

@@ -5,9 +5,9 @@
 
 namespace stepcast {
 
-/// Translates the settings into Megatron-LM flags for read_megatron_flags(). Both frameworks build
-/// on Megatron-Core and share most of its names. Throws Error(kUnsupported) for a value that has no
-/// flag.
+/// Translates NeMo or Megatron Bridge settings into Megatron-LM flags for read_megatron_flags().
+/// Both frameworks build on Megatron-Core and share most of its names. Throws Error(kUnsupported)
+/// for a value that has no flag.
 FlagList as_megatron_flags(FlagList& settings);
 
 }  // namespace stepcast

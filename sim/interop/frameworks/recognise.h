@@ -6,7 +6,8 @@
 
 namespace stepcast {
 
-/// Returns a format of `stepcast import`, or an empty string. TOML is detected by the name `file`.
+/// Returns the `stepcast import` format of a file with the content `text`, or an empty string if it
+/// is unknown. TOML is detected by the file name.
 std::string_view format_of(const std::string& text, const std::string& file);
 
 }  // namespace stepcast

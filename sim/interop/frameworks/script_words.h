@@ -19,21 +19,22 @@ struct ScriptCommand {
 
 struct ScriptCommands {
   std::vector<ScriptCommand> commands;
-  /// Lines of "if" and "case", of which every branch is in `commands`. Only a single comparison of
-  /// known words, such as [ "$SIZE" = 7B ], rules a branch out.
+  /// Line numbers of the `if` and `case` statements whose branches are all in `commands`. A branch
+  /// is ruled out only by a single comparison of known values, such as [ "$SIZE" = 7B ].
   std::vector<int> branches;
-  /// Holds the variables as they are at the end of the script.
+  /// The shell variables as they are at the end of the script.
   std::map<std::string, std::string> variables;
-  /// Measures, in bytes, all variables and words that were expanded and stored.
+  /// Total bytes of all shell variables and words that were expanded and stored; limits the cost of
+  /// parsing.
   std::size_t work = 0;
 };
 
-/// Reads sh and bash as launch scripts use them: quotes, comments, continued lines, NAME=value,
-/// NAME=(...), ${NAME:-default}, "${NAME[@]}" and $((arithmetic)). What the script does not say
-/// (output of commands, variables of the machine) stays as it is written, unless `variables` has
-/// it. Throws Error(kInput) for a quote or bracket that is never closed, and for a script whose
-/// words come to more than 1 MiB or whose work exceeds 128 MiB. A script inside another one passes
-/// the work so far as `work`.
+/// Splits a launch script into commands without running it. Supports this subset of sh and bash:
+/// quotes, comments, continued lines, NAME=value, NAME=(...), ${NAME:-default}, "${NAME[@]}" and
+/// $((arithmetic)). Command substitutions and environment variables stay as written, unless
+/// `variables` defines them. Throws Error(kInput) for a quote or bracket that is never closed, and
+/// for a script whose words come to more than 1 MiB or whose expansions total more than 128 MiB.
+/// For a nested script, `work` is the bytes expanded so far.
 ScriptCommands read_script(const std::string& text, const std::string& file,
                            std::map<std::string, std::string> variables = {}, std::size_t work = 0);
 

@@ -12,13 +12,14 @@ class SettingList {
  public:
   explicit SettingList(std::string file) : file_(std::move(file)) {}
 
-  /// Counts a map, list or value at `depth` towards the limits; readers call it for every node.
-  /// YAML aliases let a few lines stand for any number of nodes, and for cycles. Throws
-  /// Error(kInput) past a limit.
+  /// Counts a map, list or value of a config file towards the limits on size and nesting. Parsers
+  /// call it for each one, because YAML aliases let a few lines stand for any number of nodes, and
+  /// for cycles. Throws Error(kInput) past a limit.
   void count_node(const std::string& name, int depth, int line);
   /// Throws Error(kInput) if `depth` exceeds the limit on nesting.
   void check_depth(int depth, int line) const;
-  /// Throws Error(kInput) if `nodes` exceeds the limit on nodes.
+  /// Throws Error(kInput) if `nodes` exceeds the limit on the maps, lists and values of a config
+  /// file.
   void check_nodes(std::size_t nodes, int line) const;
   void add(const std::string& name, std::string value, int line);
   /// Appends an element to a list of scalar values.
@@ -40,9 +41,11 @@ inline std::string name_below(const std::string& object, const std::string& key)
   return object.empty() ? key : object + "." + key;
 }
 
-/// Both readers throw Error(kInput) with the line of an error, and Error(kUnsupported) in a build
-/// without the parser library.
+/// Parses YAML into `settings`. Throws Error(kInput) with the line of an error, and
+/// Error(kUnsupported) in a build without the parser library.
 void read_yaml(const std::string& text, SettingList& settings);
+/// Parses TOML into `settings`. Throws Error(kInput) with the line of an error, and
+/// Error(kUnsupported) in a build without the parser library.
 void read_toml(const std::string& text, SettingList& settings);
 
 }  // namespace stepcast

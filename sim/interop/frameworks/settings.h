@@ -8,9 +8,10 @@
 
 namespace stepcast {
 
-/// Returns the settings under dotted names such as "parallelism.tensor_parallel_degree"; elements
-/// of a list of objects have their index: "stages.0.name". Null values are omitted. `replaced`
-/// overrides or adds values by name. Throws Error(kInput).
+/// Parses a YAML, TOML or JSON config and returns its settings under dotted names such as
+/// "parallelism.tensor_parallel_degree"; elements of a list of objects have their index:
+/// "stages.0.name". Null values are omitted. `replaced` overrides or adds values by name. Throws
+/// Error(kInput).
 FlagList read_settings(const std::string& text, const std::string& file,
                        const std::map<std::string, std::string>& replaced);
 

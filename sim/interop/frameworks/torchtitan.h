@@ -29,8 +29,9 @@ inline constexpr TitanSchedule kTitanSchedules[] = {{"1F1B", "one_f_one_b"},
                                                     {"ZBVZeroBubble", "zb_v"},
                                                     {"DualPipeV", "dualpipe_v"}};
 
-/// Throws Error: kInput with every value that can't be parsed, kUnsupported for unsupported
-/// settings that affect the step. The readers of the other frameworks do the same.
+/// Imports a torchtitan training job from its config. Throws Error: kInput with every value that
+/// can't be parsed, kUnsupported for unsupported settings that affect the step. The importers of
+/// the other frameworks throw these errors too.
 FrameworkRun read_torchtitan_run(FlagList& settings, const FrameworkOptions& options);
 
 }  // namespace stepcast

@@ -9,12 +9,12 @@
 
 namespace stepcast {
 
-/// A distinct <net> element.
+/// A NIC: one distinct <net> element of NCCL's topology XML.
 struct NcclNet {
   std::string name;
-  BytesPerSec port;    ///< zero: not known
-  std::string card;    ///< host and bus, without the function; empty: no PCI device
-  pugi::xml_node pci;  ///< none: no PCI device
+  BytesPerSec port;    ///< port bandwidth; zero if unknown
+  std::string card;    ///< host and PCI bus ID without the function; empty if not on PCI
+  pugi::xml_node pci;  ///< the NIC's <pci> element; null if there is none
 };
 
 /// Returns the usable NICs. Drops, with a note, virtual functions of a listed physical NIC, and

@@ -8,7 +8,7 @@
 namespace stepcast {
 
 struct PcieSlot {
-  double giga_transfers = 0;  ///< per second and lane; 0: not known
+  double giga_transfers = 0;  ///< GT/s per lane; 0 if unknown
   std::int64_t lanes = 16;
 
   /// Returns the bandwidth per direction. Assumes Gen3 if the speed is unknown, like NCCL
@@ -16,8 +16,9 @@ struct PcieSlot {
   BytesPerSec bandwidth() const;
 };
 
-/// Reads the slot of a <pci> element. Virtual machines report the speed "Unknown" and a width of 0
-/// or 255, which counts as 16 lanes. Records a problem for a non-numeric width.
+/// Reads the PCIe speed and width of a <pci> element of NCCL's topology XML. Virtual machines
+/// report the speed "Unknown" and a width of 0 or 255, which counts as 16 lanes. Records a problem
+/// for a non-numeric width.
 PcieSlot read_slot(const BoundedXml& xml, pugi::xml_node pci, Problems& problems);
 
 /// Returns the inter-socket bandwidth per direction that NCCL assumes for this CPU type (topo.h).

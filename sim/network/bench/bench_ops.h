@@ -7,7 +7,7 @@
 
 namespace stepcast {
 
-/// The programs of nccl-tests that are predicted.
+/// The nccl-tests benchmarks that stepcast can predict.
 enum class BenchOp : std::uint8_t {
   kAllReduce,
   kAllGather,

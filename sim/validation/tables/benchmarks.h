@@ -13,14 +13,14 @@
 namespace stepcast {
 
 struct Benchmark {
-  std::string_view framework = {};  ///< as tables call it; empty: any
-  std::string_view published = {};  ///< the model's name there
-  std::string_view model = {};      ///< a shipped file
-  std::string_view stack = {};      ///< a shipped one
+  std::string_view framework = {};  ///< the framework's name in throughput tables; empty: any
+  std::string_view published = {};  ///< the model's name in throughput tables
+  std::string_view model = {};      ///< name of the shipped model file
+  std::string_view stack = {};      ///< name of the shipped description of the software
   std::string_view optimizer = "sgd";
   std::int64_t seq_len = 1;  ///< tokens per sequence; 1 if samples are images or audio
-  /// For a later phase with longer sequences: their maximum and mean length, padded to a multiple
-  /// of 64. 0 if there is no such phase.
+  /// Maximum and mean sequence length, padded to a multiple of 64, in a later training phase with
+  /// longer sequences; 0 if the benchmark has none.
   std::int64_t longest = 0, mean_of_longest = 0;
   /// Fraction of the tokens for which logits are computed. BERT masks 15 % [Devlin et al. 2018],
   /// and these scripts compute no logits for the others; question answering computes none.
@@ -36,10 +36,10 @@ struct Benchmark {
 };
 
 std::span<const Benchmark> benchmarks();
-/// Returns the row's benchmark, or null if it is unknown.
+/// Returns the benchmark settings for a row of a throughput table, or null if it is unknown.
 const Benchmark* find_benchmark(const ThroughputRow& row);
-/// Returns the unsupported layers that an unknown benchmark needs, such as "recurrent layers", or
-/// an empty string if these are unknown too.
+/// Returns why a row of a throughput table has no known benchmark: the unsupported layers that its
+/// model needs, such as "recurrent layers", or an empty string if these are unknown too.
 std::string_view missing_for(const ThroughputRow& row);
 
 }  // namespace stepcast

@@ -1,5 +1,6 @@
-// A row of a table of measurements as a scenario. The rules of a table only write JSON, as a user
-// would; the scenario parser reads it, so `predict` gives the same result for the written file.
+// Converts a row of a table of measurements into a scenario. The converters only write JSON, as a
+// user would; the scenario parser reads it, so `predict` gives the same result for the written
+// file.
 #pragma once
 
 #include <string>
@@ -19,26 +20,30 @@ struct RowScenario {
   std::vector<std::string> assumptions;  ///< "micro_batch_size 1 (not published)"
 };
 
-/// Why a row cannot be predicted, on one line.
+/// Why a row of a measurement table cannot be predicted, on one line.
 struct SkipReason {
   std::string text;
 };
 
 using RowOutcome = std::variant<RowScenario, SkipReason>;
 
-/// Parses the scenario of a row. The first error of the parser becomes the reason to skip the row.
+/// Parses the scenario JSON generated for a row of a measurement table. The first error of the
+/// parser becomes the reason to skip the row.
 RowOutcome parse_row(std::string json, std::vector<std::string> assumptions,
                      const RowLibrary& library);
 
-/// Writes the member `published`. The row's id stands in for a source that the table omits.
+/// Writes a scenario's JSON member `published`, which holds the measurements. `id` is used as the
+/// source if the measurement table gives none.
 void write_published(JsonWriter& json, const Published& published, const std::string& id);
 
-/// Returns the reason to skip a row whose cluster has no topology file.
+/// Returns the reason to skip a measurement whose cluster has no topology file.
 SkipReason unknown_cluster(const std::string& cluster);
 
-/// Combines the id and labels of a row with its outcome.
+/// Builds the PublishedRun for a row of a measurement table from its id and labels (`answer`) and
+/// its scenario or skip reason (`outcome`).
 PublishedRun run_of(RowAnswer answer, RowOutcome outcome);
-/// Returns the skipped run of a record that has a cell that cannot be read.
+/// Returns a PublishedRun that is skipped because of `error`, for a CSV record with an unreadable
+/// cell.
 PublishedRun unreadable_run(const CsvTable& table, const CsvRecord& record, const Error& error);
 
 }  // namespace stepcast

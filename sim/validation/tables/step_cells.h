@@ -14,22 +14,24 @@ namespace stepcast {
 
 const Precision* precision_of(const std::string& name);
 std::optional<std::int64_t> zero_stage_of(const std::string& sharding);
-/// Reads what plans spell, and the table's own names for torchtitan's two kinds of selective
-/// recomputation, which are by operator and of every second layer.
+/// Parses an activation checkpointing mode from a table of step times. Accepts the values of
+/// plan.recompute, and the table's names for torchtitan's two kinds of selective recomputation,
+/// which are by operator and of every second layer.
 std::optional<RecomputeChoice> recompute_of(const std::string& text);
 
 bool is_interleaved(const std::string& schedule);
-/// A schedule's name in tables, and its name in plans.
+/// A pipeline schedule's name in tables of published step times, and its name in a scenario's plan.
 struct PublishedSchedule {
   std::string_view name, plan;
-  /// Published for runs whose optimizer does not wait for the norm of all gradients.
+  /// Whether published runs of this schedule use optimizer post-validation: the optimizer does not
+  /// wait for the global gradient norm.
   bool post_validation = false;
 };
 const PublishedSchedule* find_published(const std::string& name);
 
-/// Returns everything in a row that is unsupported, or required but not published; empty if there
-/// is nothing. `has_model`: the row names a model file. `has_like`: a shipped MoE model supplies
-/// what the columns omit.
+/// Returns why a row of a table of step times cannot be predicted: everything that is unsupported,
+/// or required but not published; empty if there is nothing. `has_model`: the row names a model
+/// file. `has_like`: a shipped MoE model supplies what the columns omit.
 std::string objections_to(const StepRow& row, bool has_model, bool has_like);
 
 }  // namespace stepcast

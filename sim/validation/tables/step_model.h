@@ -14,8 +14,9 @@
 
 namespace stepcast {
 
-/// Returns the model of a row that has passed objections_to(), and appends to `assumptions` what
-/// the row does not give. `like` is the shipped MoE model of the same width, or null.
+/// Returns the model that a row of a table of step times describes. The row must have passed
+/// objections_to(). Appends to `assumptions` what the row does not give. `like` is the shipped MoE
+/// model of the same width, or null.
 Model model_of(const StepRow& row, const Model* like, std::vector<std::string>& assumptions);
 
 }  // namespace stepcast

@@ -6,9 +6,9 @@
 
 namespace stepcast {
 
-/// Fills in the cells that phrases such as "FlashAttention 2" stand for, and lists them in
-/// StepRow::from_notes. A cell that the table gives takes precedence, except for `dense_layers` and
-/// `micro_batch_size`, whose phrases correct the column.
+/// Fills in the settings of a row of a table of step times from phrases in its notes, such as
+/// "FlashAttention 2", and lists them in StepRow::from_notes. A cell that the table gives takes
+/// precedence, except for `dense_layers` and `micro_batch_size`, whose phrases correct the column.
 void fill_cells_from_notes(StepRow& row);
 
 }  // namespace stepcast

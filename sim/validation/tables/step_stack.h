@@ -1,5 +1,6 @@
-// The stack that predicts a row of a table of step times: that of the row's framework and release,
-// or of the nearest year that has one, with the switches that the row's columns set.
+// Selects the stack (description of training software) that predicts a row of a table of step
+// times: that of the row's framework and release, or of the nearest year that has one, with the
+// switches that the row's columns set.
 #pragma once
 
 #include <string>
@@ -12,15 +13,16 @@ namespace stepcast {
 
 struct RowStack {
   std::string json;  ///< the value of the scenario's `stack`
-  Stack stack;       ///< the same software, for the rules that depend on it
+  Stack stack;       ///< `json` as a Stack, for defaults that depend on the software
 };
 
 /// Returns whether the software is one of NVIDIA's tuned recipes, which reduce gradients in 16 bits
 /// and overlap all communication.
 bool is_tuned_recipe(const Traits& traits);
 
-/// A non-empty `stack_name` replaces the row's framework. `generation` is that of the row's GPUs.
-/// The row must have passed objections_to().
+/// Returns the description of the training software for a row of a table of step times, or the
+/// reason to skip the row. A non-empty `stack_name` replaces the row's framework. `generation` is
+/// that of the row's GPUs. The row must have passed objections_to().
 std::variant<RowStack, SkipReason> stack_of(const StepRow& row, const std::string& stack_name,
                                             const std::string& generation, RowLibrary& library,
                                             std::vector<std::string>& assumptions);

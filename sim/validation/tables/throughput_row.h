@@ -15,7 +15,7 @@ namespace stepcast {
 struct ThroughputRow {
   std::string id, kind, quality, framework, cluster, source, notes;
   std::int64_t num_gpus = 0;
-  std::string model;  ///< as the source calls it
+  std::string model;  ///< the model's name in the publication
   std::optional<std::int64_t> seq_len;
   /// Batch per GPU, and per step over all GPUs; in samples, or in tokens if those are counted.
   std::optional<std::int64_t> micro_batch_size, global_batch_size;
@@ -29,10 +29,11 @@ struct ThroughputRow {
 inline constexpr std::string_view kThroughputColumns[] = {"id",     "framework", "cluster",
                                                           "n_gpus", "model",     "samples_per_s"};
 
-/// Throws Error(kInput) with line and column on a cell that can't be read.
+/// Parses one record of a table of published throughputs. Throws Error(kInput) with line and column
+/// on a cell that can't be read.
 ThroughputRow read_throughput_row(const CsvTable& table, const CsvRecord& record);
 
-/// Returns a key shared by the runs that differ only in their number of GPUs.
+/// Returns a key shared by the published training runs that differ only in their number of GPUs.
 std::string scaling_group_of(const ThroughputRow& row);
 
 }  // namespace stepcast

@@ -9,8 +9,9 @@
 
 namespace stepcast {
 
-/// A non-empty `stack_name` replaces the benchmark's stack. The published step time of the scenario
-/// is that of its global batch at the row's throughput.
+/// Converts a published throughput into a data-parallel scenario, or the reason to skip it. A
+/// non-empty `stack_name` replaces the benchmark's training software. The published step time of
+/// the scenario is that of its global batch at the row's throughput.
 RowOutcome to_scenario(const ThroughputRow& row, RowLibrary& library,
                        const std::string& stack_name = "");
 
