@@ -1,5 +1,6 @@
-// Reports what the JSON readers ask of Fields (json_fields.h). The randomized test learns the
-// fields of a scenario and their values in this way, so it needs no list of them.
+// Reports which keys, types and ranges the JSON parsers request from Fields (json_fields.h). The
+// randomized test discovers the fields of a scenario and their valid values in this way, so it
+// needs no list of them.
 #pragma once
 
 #include <functional>
@@ -9,10 +10,11 @@
 
 namespace stepcast {
 
-/// One request of a reader. The views are valid only while the request is being reported.
+/// A parser's request for one key of a JSON object, with the expected type and valid values. The
+/// views are valid only during the listener's call.
 struct FieldRequest {
   enum class Type : std::uint8_t {
-    kUntyped,  ///< Fields::has() or child(): the reader interprets the value by itself.
+    kUntyped,  ///< from Fields::has() or child(); the parser interprets the value
     kInteger,
     kNumber,
     kBoolean,
@@ -22,13 +24,13 @@ struct FieldRequest {
   };
   std::string_view key = {};
   Type type = Type::kUntyped;
-  IntegerRange integers = {};                      ///< kInteger
-  NumberRange numbers = {};                        ///< kNumber
-  std::span<const std::string_view> choices = {};  ///< kChoice
+  IntegerRange integers = {};                      ///< valid range, for kInteger
+  NumberRange numbers = {};                        ///< valid range, for kNumber
+  std::span<const std::string_view> choices = {};  ///< valid names, for kChoice
 };
 
-/// While it lives, receives every request that readers on its thread make, with the JSON object of
-/// which they make it.
+/// A scoped observer of JSON parsing. While it exists, its listener is called for every key that a
+/// parser on this thread requests, with the JSON object that is being read.
 class FieldWatch {
  public:
   using Listener = std::function<void(const JsonValue& object, const FieldRequest& request)>;

@@ -38,8 +38,9 @@ class Descriptor {
   int number_;
 };
 
-/// Writes to a temporary file in the directory of `path`. Symbolic links are followed; devices and
-/// pipes (/dev/stdout) are written in place. Errors throw Error(kIo) with the system's reason.
+/// Replaces a file atomically: writes to a temporary file in the directory of `path`, which
+/// commit() renames. Symbolic links are followed; devices and pipes (/dev/stdout) are written in
+/// place. Errors throw Error(kIo) with the system's reason.
 class ReplacingFile {
  public:
   explicit ReplacingFile(const std::string& path);
@@ -54,7 +55,7 @@ class ReplacingFile {
 
  private:
   std::string path_;       ///< as the caller gave it, for messages
-  std::string target_;     ///< empty: written in place
+  std::string target_;     ///< the file that commit() replaces; empty if it is written in place
   std::string temporary_;  ///< empty if there is no temporary file
   Descriptor file_;
   std::uint64_t unsynced_ = 0;  ///< bytes that were written since the last sync

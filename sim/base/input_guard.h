@@ -12,14 +12,16 @@
 
 namespace stepcast {
 
-/// Reports that an output is also an input. It is not an Error, because readers that collect the
-/// errors of referenced files would report it as an error in a file, or continue.
+/// The exception thrown when a command would overwrite one of its input files. It does not derive
+/// from Error, because parsers that collect the errors of referenced files would report it as an
+/// error in a file, or continue.
 class OutputIsInput : public std::runtime_error {
  public:
   OutputIsInput(const std::string& output, const std::string& input);
 };
 
-/// Tracks the inputs and outputs of one command. An inner guard suspends the outer one.
+/// Tracks the files that one command reads and writes, so that it cannot overwrite an input. An
+/// inner guard suspends the outer one.
 class InputGuard {
  public:
   InputGuard();
@@ -34,17 +36,20 @@ class InputGuard {
   Files* outer_;
 };
 
-/// Records that the command reads `path`. Throws OutputIsInput if it is an announced output.
+/// Records that the running command reads the file `path`. Throws OutputIsInput if
+/// announce_output() has declared that file as an output.
 void note_input(const std::string& path);
 
-/// Throws OutputIsInput if the command has read `path`.
+/// Checks that writing `path` would not overwrite a file that the running command has read. Throws
+/// OutputIsInput if it would.
 void require_not_an_input(const std::string& path);
 
 /// Records that the command will write `path`. Throws OutputIsInput if the command has read it;
 /// a later attempt to read it throws as well.
 void announce_output(const std::string& path);
 
-/// Exempts a file that the command reads in order to update it, such as a checkpoint.
+/// Allows the running command to overwrite the input file `path`, which it reads in order to update
+/// it (a checkpoint, for example).
 void allow_update(const std::string& path);
 
 /// Returns whether both paths lead to the same file, or would once it is created.

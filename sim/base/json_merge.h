@@ -10,8 +10,8 @@
 
 namespace stepcast {
 
-/// Applies `changes` to `base` in order and returns the result as one line of JSON. If `keys` is
-/// not empty, only those members of the changes are applied.
+/// Applies the JSON merge patches `changes` to `base` in order and returns the result as one line
+/// of JSON. If `keys` is not empty, only those members of the patches are applied.
 std::string merged_json(const JsonValue& base, std::span<const JsonValue> changes,
                         std::span<const std::string_view> keys = {});
 

@@ -5,6 +5,7 @@
 
 namespace stepcast {
 
-std::string_view stepcast_version();  ///< "0.1.0"
+/// Returns the version number, such as "0.1.0".
+std::string_view stepcast_version();
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// Reads single words: a name from a list, or a number without a unit.
+// Parses single strings: a name from a list, or a number without a unit.
 #pragma once
 
 #include <algorithm>
@@ -13,7 +13,8 @@ inline bool is_one_of(std::string_view word, std::initializer_list<std::string_v
   return std::ranges::find(names, word) != names.end();
 }
 
-/// Returns nothing unless all of `word` is one number that fits into the type.
+/// Parses `word` as a number. Returns nothing unless the entire string is one number that fits into
+/// the type.
 template <typename Number>
 std::optional<Number> number_of(std::string_view word) {
   Number value{};

@@ -9,16 +9,18 @@
 namespace stepcast {
 
 struct ServerShares {
-  /// The fraction of the bytes that each dedicated server handles. The last GPUs of the fabric
-  /// represent these servers, one node each.
+  /// The fraction of the reduced bytes that each dedicated parameter server handles. The last GPUs
+  /// of the simulated network represent these servers, one node each.
   std::vector<double> apart;
-  /// The group's nodes are servers too. The bytes are then split so that all NICs are busy equally
-  /// long.
+  /// Whether the workers' nodes act as parameter servers too. The bytes are then split so that all
+  /// NICs are busy equally long.
   bool on_nodes = false;
-  /// Synchronous: every member receives the sum over all members. Otherwise each member pushes its
-  /// update and pulls the current values without waiting for the others.
+  /// Whether the exchange is synchronous, so that every worker receives the sum over all workers.
+  /// Otherwise each worker pushes its update and pulls the current values without waiting for the
+  /// others.
   bool waits = true;
-  /// Duration of an asynchronous exchange while others are in flight (network/server_queue.h).
+  /// The duration of one asynchronous push and pull, under contention with the other workers'
+  /// (network/server_queue.h).
   Seconds taken{};
 
   bool are_used() const { return !apart.empty() || on_nodes; }

@@ -1,5 +1,5 @@
-// Emits the steps of a graph for one of its instances: maps tensors and weights to buffer views,
-// and assigns channels and streams to collectives.
+// Emits the ops of an operator graph for one instance of it, such as one layer: maps tensors and
+// weights to buffer views, and assigns channels and streams to collectives.
 #pragma once
 
 #include <span>
@@ -15,12 +15,12 @@ namespace stepcast {
 
 class GraphWriter {
  public:
-  /// Keeps references to its arguments.
+  /// Creates a writer for the ops of `instance`. Keeps references to its arguments.
   GraphWriter(StageWriter& writer, const Step& step, const GroupChannels& groups,
               const GraphInstance& instance);
 
-  /// Emits one pass. If the layer is recomputed as part of a group, write_again() emits the
-  /// recomputation.
+  /// Emits the ops of the graph's forward, backward or weight-gradient pass. If several layers are
+  /// recomputed together, write_again() emits this layer's recomputation.
   void write(Pass pass);
   void write_again();
 
@@ -42,7 +42,7 @@ class GraphWriter {
   /// Accumulates weight gradients that kernels wrote to temporaries.
   void add_weight_gradients(const Operator& op, std::uint32_t index);
 
-  // Defined in operands.cpp: resolve a kernel's operands for this instance.
+  // These three functions (operands.cpp) resolve a kernel's operands to this layer's buffers.
   Operand operand(const Operator& op, std::uint32_t index, const OperandRef& ref,
                   const OperandSlot& slot);
   Operand gradient_operand(const OperandRef& ref, Access access);
@@ -59,9 +59,9 @@ class GraphWriter {
   const GraphInstance& instance_;
   Pass pass_{};
   bool again_ = false;
-  /// Gradient regions written so far; later contributions to them accumulate.
+  /// The regions of activation gradients written so far; later writes to them accumulate.
   std::vector<std::pair<TensorId, Layout>> gradients_written_;
-  /// Weights whose gradients are written.
+  /// The regions of weight gradients written so far; later writes to them accumulate.
   std::vector<std::pair<WeightId, Layout>> weights_written_;
 };
 

@@ -1,5 +1,5 @@
-// The table of process group kinds: their members, and their names in reports. To add a kind, add a
-// row in groups.cpp or pass one to lower().
+// The kinds of process groups (tensor-parallel, data-parallel, ...): their members, and their names
+// in reports. To add a kind, add a GroupRow to the table in groups.cpp or pass one to lower().
 #pragma once
 
 #include <span>
@@ -14,40 +14,45 @@
 
 namespace stepcast {
 
-/// A row of the table.
+/// A kind of process group, such as the tensor-parallel groups: its members and its names.
 struct GroupRow {
-  std::string name;              ///< matches SlotExchange::over: "tensor"
-  std::vector<Axis> differs_in;  ///< members have all other coordinates in common
-  std::string report_key{};      ///< as in ChannelRow, like report_line
+  std::string name;  ///< matches SlotExchange::over: "tensor"
+  /// Grid axes along which a group's ranks differ; they share all other coordinates.
+  std::vector<Axis> differs_in;
+  /// JSON key under which reports total the waits for this group; `report_line` is its text label.
+  std::string report_key{};
   std::string report_line{};
   std::string track{};  ///< name of the group's stream in traces
-  /// Returns whether the plan has such groups. Groups of one rank are omitted automatically.
+  /// Returns whether the plan uses this kind of process group. Groups of one rank are omitted
+  /// automatically.
   bool (*exists)(const Model&, const Plan&) = [](const Model&, const Plan&) { return true; };
-  /// Returns whether the rank belongs to such a group.
+  /// Returns whether the rank belongs to a process group of this kind.
   bool (*has)(const Plan&, const RankCoordinates&) = [](const Plan&, const RankCoordinates&) {
     return true;
   };
-  /// Splits the ranks further: members of a group also share this index. It counts from 0 in the
-  /// order in which ranks are visited.
+  /// Returns the rank's subgroup index, like the color of MPI_Comm_split: only ranks with equal
+  /// indices form a group. Indices count from 0 in the order in which ranks are visited.
   std::int64_t (*part)(const Plan&, const RankCoordinates&) =
       [](const Plan&, const RankCoordinates&) { return std::int64_t{0}; };
 };
 
-/// Returns the rows that a plan needs: those that every program has, in Channel order, then further
-/// rows of the table, then `more`.
+/// Returns the kinds of process groups that a plan needs: the four that every program has, in
+/// Channel order, then the other built-in kinds, then those of `more`.
 std::vector<GroupRow> groups_of(const Model& model, const Plan& plan,
                                 std::span<const GroupRow> more);
 inline constexpr std::size_t kNumFirstGroups = 4;
 
-/// Fills Job::groups and each rank's membership. The first kNumFirstGroups rows use the channel
-/// with their index; later rows use channels after all those that every program has.
+/// Creates the process groups of the kinds in `rows`: fills Job::groups and each rank's membership.
+/// The first kNumFirstGroups kinds use the channel with their index; later kinds use channels after
+/// all those that every program has.
 void place_groups(Job& job, const Model& model, const Plan& plan, std::span<const GroupRow> rows);
 Channel channel_of_group(std::size_t row);
-/// Returns the members of the row's group that contains the rank at `at`, in communicator order.
+/// Returns the ranks, in communicator order, of the process group of kind `row` that contains the
+/// rank at `at`.
 std::vector<Rank> members_of(const GroupRow& row, const Plan& plan, const RankCoordinates& at);
 
-/// The channel, stream and events with which a stage runs a group's collectives between its
-/// kernels.
+/// The communicator, stream and events with which a pipeline stage runs the collectives of one
+/// process group between its kernels.
 struct GroupChannel {
   std::string name;
   Channel channel{};
@@ -62,14 +67,16 @@ struct GroupChannel {
 /// Returns whether the group carries MoE token dispatch or combine.
 bool leads_to_experts(std::string_view group);
 
-/// Declares the channels, streams and events of the tensor and data groups and of all groups after
-/// the first rows. Users of the data group supply their own events. `within_pass` lets interleaved
-/// passes each wait for their own tokens.
+/// Declares the channels, streams and events of a stage's process groups: tensor-parallel,
+/// data-parallel, and all kinds after the first kNumFirstGroups. Callers supply their own events
+/// for data-parallel collectives. `within_pass` is the scope of the MoE dispatch and combine
+/// events, so that interleaved passes can each wait for their own tokens.
 class GroupChannels {
  public:
   GroupChannels(ProgramBuilder& program, std::span<const GroupRow> rows,
                 Scope within_pass = Scope::kStep);
-  /// Returns the group called `name`. Throws InternalError if there is none.
+  /// Returns the channel, stream and events of the process group called `name`. Throws
+  /// InternalError if there is none.
   const GroupChannel& find(std::string_view name) const;
 
  private:

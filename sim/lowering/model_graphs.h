@@ -16,20 +16,23 @@ namespace stepcast {
 struct Task;
 struct TeacherGraphs;
 
-/// A transformation of a graph's steps, supplied by the caller of lower().
+/// A transformation of the order of an operator graph's kernels and collectives, supplied by the
+/// caller of lower().
 using StepEdit = std::function<void(const OperatorGraph&, GraphSteps&)>;
 
-/// The graphs of a model's parts with the steps of their passes, shared by all stages.
+/// The operator graphs of a model's embedding, layers and head, each with the ordered steps of its
+/// passes. All pipeline stages share them.
 class ModelGraphs {
  public:
-  /// `edits` are applied after the techniques of the table. `chunks` is the split of the layers,
-  /// needed if only some layers of each chunk are recomputed.
+  /// Builds the graphs and their steps. `edits` are applied after the built-in techniques
+  /// (techniques.h). `chunks` is the split of the layers into virtual stages, needed if only some
+  /// layers of each are recomputed.
   ModelGraphs(const Step& step, const ModelParts& parts, const std::vector<StepEdit>& edits,
               const std::vector<Chunk>& chunks);
   struct Entry {
     OperatorGraph graph;
     GraphSteps steps;
-    std::vector<WeightPlacement> weights;  ///< by parameter group
+    std::vector<WeightPlacement> weights;  ///< the weights' buffer layout, per parameter group
     RecomputeGroup group;
 
     bool reads_words() const {
@@ -43,20 +46,23 @@ class ModelGraphs {
   const std::vector<Entry>& kinds() const { return kinds_; }
   /// Returns the number of trained tasks; a model without explicit tasks has one.
   std::uint32_t tasks() const { return static_cast<std::uint32_t>(orders_.size()); }
-  /// Returns the kind of every part, in the order in which a task's microbatches pass through them.
+  /// Returns the index into kinds() of each graph (embedding, layers, head), in the order in which
+  /// the microbatches of `task` pass through them.
   const std::vector<std::uint32_t>& order(std::uint32_t task = 0) const { return orders_[task]; }
-  /// Return indices into kinds().
+  /// These three functions return the index into kinds() of the graph of the embedding, a layer and
+  /// the head.
   std::size_t embedding(std::uint32_t task = 0) const { return order(task).front(); }
   std::size_t layer(std::int64_t number, std::uint32_t task = 0) const {
     return order(task)[static_cast<std::size_t>(number) + 1];
   }
   std::size_t head(std::uint32_t task = 0) const { return order(task).back(); }
-  /// Returns the first part that reads the word embedding, or the number of parts.
+  /// Returns the position, in forward order, of the first graph that reads the word embedding, or
+  /// the number of graphs if none does.
   std::size_t first_with_words() const;
   /// Returns the graphs of the distillation teacher, or null.
   const TeacherGraphs* teacher() const { return teacher_.get(); }
-  /// Returns whether any part before `part` has trainable weights, so that gradients cross the
-  /// boundary before it. The embedding is part 0, and layer 0 is part 1.
+  /// Returns whether any graph before position `part` has trainable weights, so that gradients must
+  /// flow back across that boundary. The embedding is position 0, and layer 0 is position 1.
   bool trains_before(std::int64_t part) const { return first_trained_ < part; }
 
  private:
@@ -67,8 +73,8 @@ class ModelGraphs {
                 const std::vector<Chunk>& chunks);
   void add(const Step& step, OperatorGraph graph, const std::vector<StepEdit>& edits,
            RecomputeGroup group = {});
-  /// Adds a second version of every kind, for the first and last layers whose GEMMs stay in 16
-  /// bits.
+  /// Adds an unquantized version of every graph, for the first and last layers whose GEMMs stay in
+  /// 16 bits.
   void add_full_precision(const Step& step, const ModelParts& parts,
                           const std::vector<StepEdit>& edits);
   void leave_out_frozen(const Step& step, const std::vector<StepEdit>& edits);
@@ -76,9 +82,10 @@ class ModelGraphs {
                      const std::vector<Chunk>& chunks);
 
   std::vector<Entry> kinds_;
-  std::vector<std::vector<std::uint32_t>> orders_;  ///< by task
+  /// Per task: indices into `kinds_`, in forward order.
+  std::vector<std::vector<std::uint32_t>> orders_;
   std::shared_ptr<const TeacherGraphs> teacher_;
-  std::int64_t first_trained_ = 0;  ///< index of the first part with trainable weights
+  std::int64_t first_trained_ = 0;  ///< position of the first graph with trainable weights
 };
 
 }  // namespace stepcast

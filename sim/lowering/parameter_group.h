@@ -10,39 +10,49 @@
 
 namespace stepcast {
 
-/// A set of communicating ranks: a row of groups.cpp, which exists if there is more than one rank.
+/// A process group, by its name in groups.cpp and its size. The group exists only if it has more
+/// than one rank.
 struct RankSet {
   std::string_view name;
   std::int64_t size = 1;
 };
 
 struct ParameterGroup {
-  /// Returns the group that a weight has in this step.
+  /// Returns the parameter group (optimizer, dtypes and sharding) of `weight` under the plan of
+  /// `step`.
   static ParameterGroup of(const Weight& weight, const Step& step);
 
   WeightHome home = WeightHome::kGraph;
-  const Optimizer* optimizer = nullptr;  ///< Frozen weights have none.
+  const Optimizer* optimizer = nullptr;  ///< null for frozen weights
 
   Dtype storage{};
   bool has_master = false;  ///< The optimizer updates an fp32 copy.
-  /// Gradients are computed, reduced, and summed over microbatches in these types.
+  /// The dtypes in which gradients are computed, reduced across ranks, and accumulated over
+  /// microbatches.
   Dtype computed{}, reduced{}, summed{};
 
-  /// These ranks shard one copy of the weights, or all-reduce their gradients without ZeRO.
+  /// The data-parallel ranks that shard one copy of the weights or, without ZeRO, all-reduce their
+  /// gradients.
   RankSet data;
-  std::int64_t copies = 1;  ///< Ranks of a site that train the weights; HSDP has several `data`.
-  RankSet secondary;        ///< These neighbors shard a second copy for the backward pass.
-  RankSet tensor;           ///< These ranks split each matrix.
-  RankSet experts;          ///< These ranks hold different matrices of a stack.
+  /// The number of ranks in a site that train these weights; with HSDP, a multiple of `data.size`.
+  std::int64_t copies = 1;
+  /// Neighboring ranks that shard a second copy of the weights for the backward pass (ZeRO++).
+  RankSet secondary;
+  RankSet tensor;   ///< tensor-parallel ranks, which split each matrix
+  RankSet experts;  ///< expert-parallel ranks, which hold different experts
 
   bool shards_optimizer = false;
-  /// These two also hold if `data` is one rank, whose shard is then the whole.
+  /// Whether gradients and parameters are sharded (ZeRO-2, ZeRO-3). They may be true with a single
+  /// data-parallel rank, whose shard is then the entire tensor.
   bool shards_gradients = false, shards_parameters = false;
-  bool pads = false;  ///< Runs are padded to a multiple of `data.size`.
+  /// Whether each contiguous range of the flat weight buffer is padded to a multiple of
+  /// `data.size`.
+  bool pads = false;
   CollectiveKind reduction = CollectiveKind::kAllReduce;
 
   bool trained() const { return optimizer != nullptr; }
-  /// A tied word embedding is one tensor, whichever graph reads it.
+  /// Returns whether `weight` belongs to this parameter group. A tied word embedding is one tensor,
+  /// whichever graph reads it.
   bool holds(const Weight& weight) const {
     return weight.home == home &&
            (home == WeightHome::kWordEmbedding || weight.frozen != trained());
@@ -53,7 +63,8 @@ struct ParameterGroup {
   std::int64_t updated(std::int64_t count) const {
     return shards_optimizer ? shard_of(count) : count;
   }
-  /// Returns whether the optimizer needs a separate run for each tensor.
+  /// Returns whether the optimizer updates each tensor separately (LAMB, Muon, Adafactor), so that
+  /// each needs a separate range of the flat weight buffer.
   bool updates_by_tensor() const;
 };
 

@@ -21,70 +21,80 @@ namespace stepcast {
 class Fields;
 class GraphBuilder;
 
-/// Appends a part after its inputs and returns its outputs, which are empty if it ends in a loss.
-/// Throws Error(kInput) if the inputs are incompatible.
+/// A function that appends the operators of a model component (such as a vision encoder) to the
+/// graph. It takes the component's inputs and returns its outputs, which are empty if it ends in a
+/// loss. Throws Error(kInput) if the inputs are incompatible.
 using PartBuild = std::function<std::vector<Flow>(GraphBuilder&, const std::vector<Flow>&)>;
 
 struct Part {
   std::string name;
-  std::vector<std::size_t> from = {};  ///< indices of the earlier parts that it reads
+  std::vector<std::size_t> from = {};  ///< indices of the components whose outputs it reads
   bool frozen = false;
   std::int64_t repeat = 1;  ///< number of consecutive copies, each with separate weights
   PartBuild build = {};
-  std::int64_t last_piece = 0;  ///< the model's piece in which this part ends
-  bool splits_context = true;  ///< Context-parallel ranks shard its tokens; else each computes all.
+  std::int64_t last_piece = 0;  ///< index of the model's subgraph in which this component ends
+  /// Whether context-parallel ranks shard this component's tokens; otherwise each computes all.
+  bool splits_context = true;
 };
 
-/// A task that a share of the microbatches trains. Tasks share all parts up to the last tensor that
-/// all of them read.
+/// One task of multi-task training, which a fraction of the microbatches trains. Tasks share all
+/// model components up to the last tensor that all of them read.
 struct Task {
   std::string name;
   double share = 1;                     ///< fraction of the microbatches; all shares add up to 1
-  std::vector<std::string> parts = {};  ///< the parts that the task uses
-  /// Set if its sequences are shorter than the training's.
+  std::vector<std::string> parts = {};  ///< names of the model components that the task uses
+  /// The task's sequence length, set only if it is shorter than Training::seq_len.
   std::optional<std::int64_t> seq_len = {};
 };
 
 struct Composition {
   std::vector<Part> parts;
-  std::vector<Task> tasks = {};                ///< empty: every sample has all losses
+  std::vector<Task> tasks = {};                ///< the tasks; if empty, every sample has all losses
   std::optional<std::int64_t> task_seed = {};  ///< seeds the random order of microbatches
-  std::optional<JsonValue> written = {}, written_tasks = {};  ///< as in the model file
+  /// The JSON of "parts" and "tasks", as in the model file.
+  std::optional<JsonValue> written = {}, written_tasks = {};
 
-  /// The unit of a batch, in the plural: "images". Empty for token sequences, whose length the
-  /// training sets.
+  /// The plural name of a batch's samples, such as "images". Empty for token sequences, whose
+  /// length is Training::seq_len.
   std::string samples = {};
   Flow sample = {};          ///< the shape of one sample
   std::int64_t classes = 0;  ///< number of classes, if samples have a class label
-  /// The rows of the smallest position table that texts of the training's seq_len index.
+  /// The upper limit of Training::seq_len: the number of rows of the smallest position embedding
+  /// that its sequences index.
   std::optional<std::int64_t> max_seq_len = {};
   /// The tensor-parallel size must divide this number.
   std::int64_t tensor_ranks = 1;
-  bool has_whole_parts = false;    ///< some part is replicated on all tensor-parallel ranks
+  /// Whether some component is replicated on all tensor-parallel ranks.
+  bool has_whole_parts = false;
   std::int64_t most_elements = 0;  ///< size of the largest tensor, for one sample
-  std::string timing_only = {};    ///< why a part cannot run live; see Program::timing_only
+  /// Why a component can be simulated but not executed; see Program::timing_only.
+  std::string timing_only = {};
   bool compares_replicas = false;  ///< a loss reads the samples of all replicas
   std::vector<LayerType> layers = {};
   std::optional<LanguageHead> head = {};
 
-  /// The pieces of the graph in forward order, and the index of the first piece of each kind.
+  /// The model's subgraphs in forward order, with consecutive identical ones counted together, and
+  /// the index of the first subgraph of each distinct kind.
   std::vector<ModelParts::Run> runs = {};
   std::vector<std::size_t> first_of_kind = {};
 };
 
-/// Reads "parts", and the tasks in the model's `fields`, into the composition and the summary
-/// fields of `model`. Errors are added to `problems`.
+/// Parses a model file's "parts" (its components), and the tasks in `fields`, into the composition
+/// and the summary fields of `model`. Errors are added to `problems`.
 void read_composition(const JsonValue& parts, Fields& fields, Model& model, Problems& problems);
 
-/// Returns the parts of any model. Those of a transformer have names only.
+/// Returns the components of any model. For a plain transformer they are placeholders named
+/// "embedding", "layers" and "head".
 const Composition& composition_of(const Model& model);
 
-/// Returns the name of the part that an operator belongs to.
+/// Returns the name of the model component that an operator belongs to.
 inline std::string part_of(const Operator& op) { return op.name.substr(0, op.name.find('.')); }
 
-/// Returns every piece of the model.
+/// Returns the operator graph of a composed model, split into the subgraphs that pipeline stages
+/// are assigned, in forward order.
 std::vector<OperatorGraph> pieces_of(const Model& model, const LocalShape& shape);
-/// Implements parts_of() for a model with a composition.
+/// Returns the subgraphs of a composed model in the form that lowering takes; parts_of() calls it
+/// for such models.
 ModelParts parts_of_composition(const Model& model);
 
 /// Returns whether a batch is counted in samples instead of tokens.

@@ -11,17 +11,18 @@
 
 namespace stepcast {
 
-/// A run of consecutive operators before which the graph may be split.
+/// A range of consecutive operators whose start is a candidate point for splitting the graph.
 struct Stretch {
   std::string name;
   std::uint32_t first_operator = 0;
-  bool recomputes = false, frozen = false;  ///< as in OperatorGraph
+  bool recomputes = false, frozen = false;  ///< copied to the OperatorGraph fields of these names
 };
 
-/// Returns the subgraphs in forward order. The first stretch begins with the first operator.
-/// Stretches are merged if more than one tensor crosses between them, if the crossing tensor is a
-/// skip connection, or if its producer reads it in the backward pass. A merged subgraph has the
-/// name of its last stretch. Throws Error(kInput) if frozen and trained stretches would be merged.
+/// Splits `whole` at the starts of the operator ranges `stretches`, and returns the subgraphs in
+/// forward order. The first range begins with the first operator. Adjacent ranges are merged if
+/// more than one tensor crosses between them, if the crossing tensor is a skip connection, or if
+/// its producer reads it in the backward pass. A merged subgraph has the name of its last range.
+/// Throws Error(kInput) if frozen and trained ranges would be merged.
 std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
                                      const std::vector<Stretch>& stretches);
 

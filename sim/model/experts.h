@@ -8,15 +8,18 @@ namespace stepcast {
 struct Experts {
   enum class Score : std::uint8_t { kSoftmax, kSigmoid };
 
-  std::int64_t count = 0;                   ///< 0: a dense model
+  std::int64_t count = 0;                   ///< routed experts per layer; 0: a dense model
   std::int64_t per_token = 0;               ///< the k of top-k
-  std::int64_t ffn_hidden_size = 0;         ///< of one expert
+  std::int64_t ffn_hidden_size = 0;         ///< FFN width of one routed expert
   std::int64_t shared_ffn_hidden_size = 0;  ///< total width of the shared experts
   bool shared_gate = false;  ///< a per-token gate scales the shared experts' output (Qwen2-MoE)
   std::int64_t dense_layers = 0;  ///< number of dense layers at the start
-  std::int64_t every = 1;         ///< after those, one layer in this many is an MoE layer
+  /// After the initial dense layers, one layer in this many is an MoE layer.
+  std::int64_t every = 1;
   Score score = Score::kSoftmax;
-  bool balance_bias = false;  ///< per-expert bias that affects the selection, not the weights
+  /// Whether routing adds a per-expert bias that affects the top-k selection, but not the gate
+  /// weights.
+  bool balance_bias = false;
   /// Group-limited routing: the number of expert groups, and the most that one token may use.
   std::int64_t groups = 1, groups_per_token = 1;
 

@@ -8,8 +8,9 @@
 
 namespace stepcast {
 
-/// The samples of a batch are stored consecutively. Per sample, tokens are (positions, features),
-/// and feature maps ("planes") are (features, height, width), as in PyTorch's NCHW layout.
+/// An activation tensor and its per-sample shape. The samples of a batch are stored consecutively.
+/// Per sample, tokens are (positions, features), and feature maps ("planes") are (features, height,
+/// width), as in PyTorch's NCHW layout.
 struct Flow {
   enum class Form : std::uint8_t { kTokens, kPlanes };
 
@@ -19,12 +20,12 @@ struct Flow {
   std::int64_t height = 1, width = 1;
 
   std::int64_t positions() const { return height * width; }
-  std::int64_t elements() const { return features * positions(); }  ///< of one sample
+  std::int64_t elements() const { return features * positions(); }  ///< per sample
   bool is_data() const { return tensor == kNoTensor; }
 };
 
-/// OperandRef::id of Source::kTokens for raw sample values (pixels, audio), in the data type of
-/// activations. Id 0 selects the token IDs.
+/// The OperandRef::id with which a Source::kTokens operand selects the raw input values (pixels,
+/// audio), in the data type of activations. Id 0 selects the token IDs instead.
 inline constexpr std::uint32_t kSampleNumbers = 1;
 
 }  // namespace stepcast

@@ -1,6 +1,6 @@
 // Reads a Hugging Face config.json as a model. The file gives the sizes; the rest (norms, biases,
 // gates, positions) follows from its model_type, by the table in huggingface.cpp. To support
-// another family, add a row there and its parameter count to the test.
+// another family, add it to that table and its parameter count to the test.
 #pragma once
 
 #include "sim/model/model.h"
@@ -13,8 +13,9 @@ bool is_huggingface_config(const JsonValue& value);
 /// Returns the nested text model of a multimodal config (llama4, gemma3), or else `value` itself.
 JsonValue text_part(const JsonValue& value);
 
-/// Reads the sizes and fills in the family's architecture. Keys that do not affect a training step
-/// are ignored. Reports a family that is not in the table as unsupported.
+/// Returns the model that a Hugging Face config.json describes: reads the sizes, and derives the
+/// architecture from model_type. Keys that do not affect a training step are ignored. Reports an
+/// unknown model_type as unsupported.
 Model read_huggingface_model(Fields& fields);
 
 }  // namespace stepcast

@@ -7,10 +7,12 @@
 namespace stepcast {
 
 struct LatentAttention {
-  std::int64_t query_rank = 0;       ///< 0: queries are projected directly from the hidden state
-  std::int64_t key_value_rank = 0;   ///< 0: the model has ordinary attention
-  std::int64_t head_dim = 0;         ///< query and key elements per head without RoPE
-  std::int64_t rotary_head_dim = 0;  ///< elements with RoPE; all heads share those of the key
+  /// Width of the query latent; 0: queries are projected directly from the hidden state.
+  std::int64_t query_rank = 0;
+  std::int64_t key_value_rank = 0;  ///< width of the KV latent; 0: ordinary attention
+  std::int64_t head_dim = 0;        ///< query and key elements per head without RoPE
+  /// Query and key elements per head with RoPE; all heads share the key's.
+  std::int64_t rotary_head_dim = 0;
   std::int64_t value_head_dim = 0;
 
   bool is_used() const { return key_value_rank > 0; }

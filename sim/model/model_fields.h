@@ -1,4 +1,4 @@
-// The tables of the fields of a transformer; tools/manual/models.md lists them.
+// Declares the JSON fields of a transformer model; tools/manual/models.md lists them.
 #pragma once
 
 #include "sim/base/fields/field_table.h"
@@ -6,15 +6,16 @@
 
 namespace stepcast {
 
-/// Topics of model fields. The others have none.
+/// The topics that group a model's attention and MoE fields into tables of the manual. Other fields
+/// have no topic.
 inline constexpr std::string_view kAttentionFields = "attention", kMoeFields = "experts";
 
 FieldTable<Model> model_fields();
-/// Returns the fields of an element of "layers".
+/// Returns the JSON fields of one element of a model's "layers" array.
 FieldTable<LayerRun> layer_run_fields();
 
-/// Reads the fields of `table`, which is model_fields() or some of its rows, and checks those of
-/// latent attention and MoE.
+/// Reads the JSON fields that `table` declares into `model`, and validates the latent attention and
+/// MoE settings. `table` is model_fields() or a subset of it.
 void read_model_fields(FieldTable<Model> table, Fields& fields, Problems& problems, Model& model);
 
 /// Checks the fields of a layer against each other, once all of them have been read.

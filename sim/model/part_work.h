@@ -1,4 +1,4 @@
-// The forward pass of a model, part by part.
+// The forward FLOPs of a model's embedding, of each layer and of its head.
 #pragma once
 
 #include <cstdint>
@@ -10,12 +10,13 @@
 namespace stepcast {
 
 struct PartWork {
-  Flops forward{};      ///< per sequence, as in forward_flops_per_sequence()
+  Flops forward{};      ///< FLOPs per sequence, as in forward_flops_per_sequence()
   bool frozen = false;  ///< frozen by the model (OperatorGraph::frozen)
   bool has_weights = false;
 };
 
-/// Returns the work in forward order: embedding, layers and head, or the pieces of a composition.
+/// Returns the forward FLOPs of the embedding, each layer and the head, or of each subgraph of a
+/// composed model, in forward order.
 std::vector<PartWork> work_of_parts(const Model& model, std::int64_t seq_len);
 
 }  // namespace stepcast

@@ -1,5 +1,6 @@
-// A model as a list of parts. Lowering assigns them to pipeline stages, and parameters and FLOPs
-// are counted from them. A new kind of layer needs a graph (layers/) and a row in parts_of().
+// A model as a list of parts: the embedding, each layer, and the head. Lowering assigns them to
+// pipeline stages, and parameters and FLOPs are counted from them. A new kind of layer needs a
+// graph (layers/) and an entry in parts_of().
 #pragma once
 
 #include <cstdint>
@@ -11,61 +12,67 @@
 
 namespace stepcast {
 
-/// Builds the graph that one rank computes for a part.
+/// A function that builds one rank's operator graph for the embedding, a layer or the head.
 using PartGraph = std::function<OperatorGraph(const LocalShape&)>;
 
 struct ModelParts {
-  /// Consecutive layers of one kind, or the part before or after all layers.
+  /// A sequence of `count` identical layers, or the embedding or the head. `kind` indexes `kinds`.
   struct Run {
     std::uint32_t kind = 0;
     std::int64_t count = 1;
   };
 
   std::vector<PartGraph> kinds;
-  /// In forward order. The first run reads token IDs and the last ends in the loss. Those in
-  /// between are the layers, with input and output (local_tokens, H).
+  /// The model in forward order. The first entry reads token IDs and the last ends in the loss.
+  /// Those in between are the layers, with input and output (local_tokens, H).
   std::vector<Run> runs;
 
-  /// Returns the kind of every part, in forward order.
+  /// Returns the index into `kinds` of the embedding, of every layer and of the head, in forward
+  /// order.
   std::vector<std::uint32_t> in_order() const;
 };
 
-/// Returns whether the last part also reads the word embedding.
+/// Returns whether the output head also reads the word embedding, as with tied embeddings or
+/// multi-token prediction.
 inline bool ends_share_words(const Model& model) {
   return model.tied_embeddings || model.more_predictions > 0;
 }
 
-/// Returns the embedding, the layers of each kind and the head. Keeps a reference to `model`.
+/// Returns the graph builders of the model's embedding, each kind of layer and head, with their
+/// order. Keeps a reference to `model`.
 ModelParts parts_of(const Model& model);
 
 /// Returns the number of parameters that are active per token: all except the experts that the
 /// token is not routed to.
 std::int64_t active_parameters(const Model& model);
 
-/// Returns the model with the settings of that kind of layer.
+/// Returns a copy of `model` with the per-layer overrides of `kind`, such as its numbers of heads,
+/// applied.
 Model as_layer(const Model& model, const LayerKind& kind);
 /// Returns the model's kinds of layers; a single one if all layers are identical.
 std::vector<LayerKind> layer_kinds(const Model& model);
 /// A set of identical transformer layers, in a transformer or in any part of a composed model.
 struct LayerType {
-  Model model;  ///< as_layer()
+  Model model;  ///< the model with this layer's overrides, from as_layer()
   LayerKind kind;
-  /// A sample has this many tokens, times the training's seq_len.
+  /// The number of tokens per sample in these layers, as a multiple of Training::seq_len.
   std::int64_t tokens = 1;
-  bool scales_products = true;  ///< Its GEMMs can run in 8 or 4 bits.
-  bool splits_context = true;   ///< Context-parallel ranks shard its tokens.
+  bool scales_products = true;  ///< whether the layers' GEMMs can run in FP8 or FP4
+  bool splits_context = true;   ///< whether context parallelism shards their tokens
 };
-/// Returns what the rules about heads, widths and attention apply to.
+/// Returns the distinct configurations of transformer layers in a model. Plans are validated
+/// against the heads, widths and attention of each.
 std::vector<LayerType> layer_types(const Model& model);
 
-/// The head of a model that ends in the logits of its own vocabulary, and in no other loss.
+/// The input shape of a language-model head, for a model whose only loss is on the logits of its
+/// own vocabulary.
 struct LanguageHead {
-  std::int64_t tokens = 1;  ///< as LayerType::tokens
+  std::int64_t tokens = 1;  ///< tokens per sample, as a multiple of Training::seq_len
   std::int64_t width = 0;
 };
 std::optional<LanguageHead> head_of(const Model& model);
 
-/// Returns the model with `count` layers, all of that kind.
+/// Returns a copy of `model` that has `count` layers, all configured as `kind`.
 Model with_layers(const Model& model, const LayerKind& kind, std::int64_t count);
 
 }  // namespace stepcast

@@ -8,7 +8,7 @@
 
 namespace stepcast {
 
-/// The sizes after pruning; 0 keeps the model's size.
+/// A model's sizes after structured pruning; 0 keeps the original size.
 struct Remaining {
   std::int64_t layers = 0, heads = 0, kv_heads = 0, hidden_size = 0, ffn_hidden_size = 0;
 };

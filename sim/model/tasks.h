@@ -10,22 +10,24 @@
 
 namespace stepcast {
 
-/// Returns nothing for a model without tasks.
+/// Returns the tasks of a multi-task model, or an empty span for any other model.
 std::span<const Task> tasks_of(const Model& model);
 
-/// Returns the last piece of the model without the operators of other tasks. Its weights are those
-/// of all tasks.
+/// Returns `head`, the last subgraph of a multi-task model, with only the operators that `task`
+/// needs. It keeps the weights of all tasks.
 OperatorGraph head_of_task(const Task& task, const OperatorGraph& head);
 
-/// Assigns `count` microbatches or sites to tasks by their shares, and returns the task of
-/// `number`. Each task gets a contiguous range, the first task the last one, so that a sample's
-/// task does not depend on the number of replicas.
+/// Returns the index of the task that microbatch (or site) `number` of `count` trains. Each task
+/// gets a contiguous range in proportion to Task::share, the first task the last range, so that a
+/// sample's task does not depend on the number of replicas.
 std::uint32_t task_of(const Model& model, std::int64_t number, std::int64_t count);
 
-/// Returns the numbers of the microbatches in the order in which they run. The last one stays last.
+/// Returns the microbatch indices in a random execution order, determined by `seed`. The last
+/// microbatch stays last.
 std::vector<std::uint32_t> drawn_order(std::uint64_t seed, std::uint32_t microbatches);
 
-/// Returns the average sequence length over the tasks; `seq_len` is the training's.
+/// Returns the sequence length averaged over the model's tasks, weighted by their shares. Tasks
+/// that set no length have `seq_len`.
 double mean_seq_len(const Model& model, std::int64_t seq_len);
 
 }  // namespace stepcast

@@ -7,11 +7,12 @@
 namespace stepcast {
 
 struct GradientCompression {
-  std::string method;          ///< a row of compressors.cpp; empty: none
-  std::int64_t rank = 4;       ///< for power_sgd
+  std::string method;          ///< name of a method in compressors.cpp; empty: none
+  std::int64_t rank = 4;       ///< for power_sgd: the rank of the low-rank factors
   double density = 0.001;      ///< for top_k: the fraction of elements that is sent
-  bool error_feedback = true;  ///< what was not sent is added to the next step's gradient
-  std::int64_t from_step = 0;  ///< earlier steps reduce uncompressed gradients; 0: there are none
+  bool error_feedback = true;  ///< the compression error is added to the next gradient
+  /// First training step with compression; earlier steps, if any, reduce uncompressed gradients.
+  std::int64_t from_step = 0;
 
   bool is_used() const { return !method.empty(); }
 };

@@ -9,20 +9,22 @@
 
 namespace stepcast {
 
-/// A row of the table.
+/// A gradient compression method, such as PowerSGD or top-k.
 struct Compressor {
   std::string_view name;  ///< the value of gradient_compression.method
-  /// The method all-gathers, so its traffic grows with the number of ranks. Otherwise it reduces.
+  /// Whether the method all-gathers the compressed gradients, so that its traffic grows with the
+  /// number of ranks. Otherwise it reduces them.
   bool gathers = false;
   std::string_view description;
 };
 
 std::span<const Compressor> compressor_table();
-/// Throws Error(kInput) listing the names that exist.
+/// Returns the gradient compression method called `name`. Throws Error(kInput), listing the valid
+/// names, if there is none.
 const Compressor& find_compressor(std::string_view name);
 
-/// Returns the bytes that a rank receives, relative to an fp32 ring all-reduce over `ranks` ranks.
-/// Above 1 the method cannot pay off. Returns 1 without compression.
+/// Returns the bytes that a rank receives with gradient compression, relative to an fp32 ring
+/// all-reduce over `ranks` ranks. Above 1 the method cannot pay off. Returns 1 without compression.
 double traffic_beside_a_ring(const GradientCompression& compression, std::int64_t ranks);
 
 }  // namespace stepcast

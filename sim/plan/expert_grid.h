@@ -8,15 +8,17 @@
 namespace stepcast {
 
 struct ExpertGrid {
-  /// The plan must have passed check_experts().
+  /// Computes the expert-parallel group sizes of `plan`, which must have passed check_experts().
   explicit ExpertGrid(const Plan& plan);
 
   std::int64_t tensor_ranks = 1;  ///< etp: ranks that shard each expert
   std::int64_t ranks = 1;         ///< ep: ranks that partition the experts
   std::int64_t copies = 1;        ///< edp: replicas of each expert
-  std::int64_t sharers = 1;       ///< the number of `copies` in one shard group
-  std::int64_t near = 1;          ///< the number of `ranks` on one node (ExpertPlan::node_gpus)
-  /// If false, experts are placed like all other weights.
+  std::int64_t sharers = 1;       ///< replicas of each expert within one shard group
+  /// Expert-parallel ranks on one node (ExpertPlan::node_gpus).
+  std::int64_t near = 1;
+  /// Whether experts use this separate process grid; if false, they are placed like all other
+  /// weights.
   bool is_own = false;
 
   struct Place {

@@ -12,15 +12,15 @@
 namespace stepcast {
 
 struct ExpertLoad {
-  /// (max load - mean load) / mean load over the experts (MaxVio of Wang et al. 2024,
-  /// Auxiliary-Loss-Free Load Balancing Strategy for Mixture-of-Experts). The shares are sampled
-  /// from `seed`.
+  /// The imbalance of MoE routing: (max load - mean load) / mean load over the experts (MaxVio of
+  /// Wang et al. 2024, Auxiliary-Loss-Free Load Balancing Strategy for Mixture-of-Experts). The
+  /// experts' loads are sampled from `seed`.
   double skew = 0;
   std::int64_t seed = 0;
   std::vector<double> tokens = {};  ///< measured count per expert; replaces the sampled load
 };
 
-/// Reads {"skew": 0.7, "seed": 1} or {"tokens": [...]}.
+/// Parses the distribution of tokens over experts: {"skew": 0.7, "seed": 1} or {"tokens": [...]}.
 ExpertLoad read_expert_load(const JsonValue& value, Problems& problems);
 
 /// Returns the load of each expert relative to a balanced load, so the average is 1. Sampled shares
@@ -31,7 +31,8 @@ std::vector<double> expert_shares(const ExpertLoad& load, std::int64_t experts);
 /// ranges of experts. Returns 1 if `load` is null.
 double fullest_rank(const ExpertLoad* load, std::int64_t experts, std::int64_t ranks);
 
-/// Returns the conflicts of the load with the model or the plan; none if `load` is null.
+/// Returns the reasons why the given distribution of tokens over experts does not fit the model or
+/// the plan; none if `load` is null.
 std::vector<Problem> check_expert_load(const ExpertLoad* load, const Experts& experts,
                                        const ExpertPlan& plan);
 

@@ -10,8 +10,8 @@ namespace stepcast {
 
 struct ExpertPlan {
   enum class Dispatcher : std::uint8_t {
-    kAllToAll,   ///< every row to the rank of its expert
-    kAllGather,  ///< all tokens to all ranks, which select theirs
+    kAllToAll,   ///< each token is sent to the ranks of its experts
+    kAllGather,  ///< all tokens go to all ranks, which select their experts' tokens
     kByNode,     ///< one copy of a token per node, forwarded within the node (DeepEP)
   };
 
@@ -19,8 +19,8 @@ struct ExpertPlan {
   std::int64_t tensor_ranks = 0;  ///< "etp": ranks that shard each expert; 0: the plan's tp
   Dispatcher dispatcher = Dispatcher::kAllToAll;
   std::int64_t node_gpus = 0;  ///< with kByNode: ranks on a node of the cluster
-  /// An expert takes this multiple of its even share of a rank's tokens and drops the rest. Padding
-  /// rows are computed too. 0 means dropless.
+  /// The MoE capacity factor: an expert accepts this multiple of its even share of a rank's tokens
+  /// and drops the rest. Padding up to the capacity is computed too. 0 means dropless.
   double capacity_factor = 0;
   bool overlap = false;         ///< dispatch and combine overlap with another microbatch's compute
   bool shared_overlap = false;  ///< dispatch and combine overlap with the shared experts

@@ -14,40 +14,43 @@
 
 namespace stepcast {
 
-/// The offset that a site sends to. It receives from the opposite offset.
+/// A gossip neighbor, given as an offset on a ring or torus of sites. A site sends to this offset
+/// and receives from the opposite one.
 struct GossipPeer {
-  std::int64_t down = 0;   ///< rows of a torus; 0 on a ring
-  std::int64_t right = 0;  ///< columns; a row wraps around
+  std::int64_t down = 0;   ///< offset in rows of the torus; 0 on a ring
+  std::int64_t right = 0;  ///< offset in columns, wrapping around
   bool operator==(const GossipPeer&) const = default;
 };
 
-/// A row of the table.
+/// A gossip topology, such as a ring: the neighbors with which each site averages its weights.
 struct GossipGraph {
   std::string_view name;
-  /// Returns the peers of successive exchanges, which repeat cyclically. A static graph has one
-  /// turn.
+  /// Returns a site's peers in each successive gossip exchange; the list repeats cyclically. A
+  /// static graph has one entry.
   std::function<std::vector<std::vector<GossipPeer>>(std::int64_t sites)> turns;
-  bool torus = false;  ///< the number of sites is a square
+  bool torus = false;  ///< the sites form a torus, so their number must be a square
   std::string_view description;
 };
 
 std::span<const GossipGraph> gossip_graph_table();
-/// Throws Error(kInput) listing the names that exist.
+/// Returns the gossip topology called `name`. Throws Error(kInput), listing the valid names, if
+/// there is none.
 const GossipGraph& find_gossip_graph(std::string_view name);
-/// Returns the row that the rule names, or the graph of its distances.
+/// Returns the gossip topology of `rule`: one built from the peer offsets `rule.distances` if there
+/// are any, or else the one that `rule.graph` names.
 GossipGraph gossip_graph_of(const BetweenSites& rule);
 
-/// Returns the distinct peers of a site over all turns.
+/// Returns the distinct gossip peers of a site over a full cycle of exchanges.
 std::vector<GossipPeer> all_peers(const GossipGraph& graph, std::int64_t sites);
 /// Returns the site that `site` sends to or, with `back`, receives from.
 std::int64_t site_at(const GossipGraph& graph, std::int64_t sites, std::int64_t site,
                      const GossipPeer& peer, bool back = false);
 
-/// How fast sites converge when they average with their neighbors.
+/// How fast the weights of sites converge under gossip averaging.
 struct GossipSpeed {
-  /// The worst-case fraction of a disagreement that remains after an exchange: the second largest
-  /// eigenvalue of the mixing matrix, or the geometric mean over the turns of a time-varying graph.
-  /// The spectral gap is 1 minus this value.
+  /// The worst-case fraction of the difference between sites' weights that remains after one
+  /// exchange: the second largest eigenvalue of the mixing matrix, or the geometric mean over the
+  /// cycle of a time-varying graph. The spectral gap is 1 minus this value.
   double left = 0;
   /// Number of exchanges until information from every site has reached every other site.
   std::int64_t exchanges_to_all = 0;

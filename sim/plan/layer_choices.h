@@ -30,14 +30,14 @@ enum class TensorOverlap : std::uint8_t {
 
 enum class Recompute : std::uint8_t {
   kNone,
-  kSelective,   ///< the attention core only (Korthikanti et al. 2022)
-  kFull,        ///< every layer from its input
-  kModules,     ///< some modules of every layer
-  kBlock,       ///< the first layers of every chunk from their inputs, the others not at all
-  kToFit,       ///< kBlock with the fewest layers that fit in memory; the scenario resolves it
-  kByOperator,  ///< the cheap operators and every second GEMM of each layer (torchtitan)
-  kEvery,       ///< every Nth layer from its input, the others not at all
-  kUniform,     ///< groups of N layers, each from the input of its first layer (Megatron-LM)
+  kSelective,   ///< recomputes the attention core only (Korthikanti et al. 2022)
+  kFull,        ///< recomputes every layer from its input
+  kModules,     ///< recomputes some modules of every layer
+  kBlock,       ///< recomputes only each virtual stage's first N layers from their inputs
+  kToFit,       ///< kBlock with the smallest N that fits in memory; the scenario resolves N
+  kByOperator,  ///< recomputes cheap operators and every second GEMM of a layer (torchtitan)
+  kEvery,       ///< recomputes every Nth layer from its input, the others not at all
+  kUniform,     ///< recomputes groups of N layers from each group's input (Megatron-LM)
 };
 
 /// Modules of a layer, named as in Megatron-LM's --recompute-modules.
@@ -46,15 +46,16 @@ inline constexpr int kNumLayerModules = 3;
 
 /// The parameters of a Recompute mode.
 struct RecomputeDetail {
-  EnumSet<LayerModule> modules = {};  ///< kModules
-  std::int64_t layers = 1;            ///< kBlock, kEvery, kUniform: N, counted within a chunk
-  Bytes budget{0};                    ///< kToFit: GPU memory that a rank may use; 0: all of it
+  EnumSet<LayerModule> modules = {};  ///< for kModules: the modules to recompute
+  /// The layer count N of kBlock, kEvery and kUniform, counted within a virtual stage.
+  std::int64_t layers = 1;
+  Bytes budget{0};  ///< kToFit: GPU memory that a rank may use; 0: all of it
 
   bool operator==(const RecomputeDetail&) const = default;
 };
 
-/// Returns the name that plans use. For modes with a number or a size, it is the first word of
-/// recompute_text().
+/// Returns the name of a recomputation mode in a plan's JSON, without the layer count or memory
+/// size that some modes take.
 constexpr std::string_view name_of(Recompute recompute) {
   constexpr std::string_view kNames[] = {"none",   "selective",   "full",  "modules", "first",
                                          "to_fit", "by_operator", "every", "uniform"};
@@ -73,7 +74,8 @@ constexpr std::string_view name_of(LayerModule module) {
   return kNames[static_cast<std::size_t>(module)];
 }
 
-/// Returns whether the mode recomputes whole layers but does not treat all layers the same.
+/// Returns whether the recomputation mode checkpoints whole layers but treats a layer according to
+/// its position.
 constexpr bool differs_by_layer(Recompute recompute) {
   return recompute == Recompute::kBlock || recompute == Recompute::kEvery ||
          recompute == Recompute::kUniform;
@@ -83,11 +85,13 @@ struct RecomputeChoice {
   Recompute recompute = Recompute::kNone;
   RecomputeDetail detail = {};
 };
-/// "none", "selective", "full", "mlp+layernorm", "first 2", "every 2", "to_fit", "to_fit 70 GiB".
+/// Returns a recomputation setting as a plan's JSON spells it: "none", "selective", "full",
+/// "mlp+layernorm", "first 2", "every 2", "to_fit" or "to_fit 70 GiB".
 std::string recompute_text(Recompute recompute, const RecomputeDetail& detail);
-/// Parses the output of recompute_text(). Returns nothing for any other text.
+/// Parses a recomputation setting, such as "full" or "every 2", as recompute_text() writes it.
+/// Returns nothing for any other text.
 std::optional<RecomputeChoice> read_recompute(std::string_view text);
-/// Returns the accepted forms, for error messages.
+/// Returns the accepted spellings of a recomputation setting, for error messages.
 std::string recompute_forms();
 
 }  // namespace stepcast

@@ -14,10 +14,10 @@
 namespace stepcast {
 
 struct ListedPass {
-  char what = 'F';  ///< F, I, W or B
+  char what = 'F';  ///< F: forward, I: input gradients, W: weight gradients, B: I and W
   std::uint32_t part = 0;
   std::uint32_t microbatch = 0;
-  std::uint32_t column = 0;  ///< in the file, 1-based
+  std::uint32_t column = 0;  ///< the pass's column in the CSV file, 1-based
   /// Set on the first of two passes that run overlapped: "(0F3;7B1)OVERLAP_F_B".
   bool one_with_next = false;
 };
@@ -28,8 +28,9 @@ struct ListedSchedule {
   std::vector<std::uint32_t> rows;  ///< each stage's row in the file, 1-based
   std::uint32_t num_parts = 0;
   std::uint32_t num_microbatches = 0;
-  bool splits_backward = false;  ///< the file has I and W passes
-  bool turns_back = false;       ///< parts are placed in a V shape; otherwise round-robin
+  bool splits_backward = false;  ///< the file has separate input- and weight-gradient passes
+  /// Whether virtual stages are placed in a V shape; otherwise they are placed round-robin.
+  bool turns_back = false;
 
   std::uint32_t stage_of(std::uint32_t part) const;
   std::uint32_t chunks() const { return num_parts / static_cast<std::uint32_t>(stages.size()); }
@@ -38,11 +39,12 @@ struct ListedSchedule {
 /// Returns whether a schedule name refers to a file.
 bool is_schedule_file(const std::string& schedule);
 
-/// Reads a schedule file and verifies that it completes: every pass appears once, on the stage of
-/// its part and after its dependencies, and stages do not deadlock. Throws Error(kInput) with the
-/// row and column of each error, or Error(kIo).
+/// Reads a pipeline schedule from a CSV file and verifies that it completes: every pass appears
+/// once, on the rank of its virtual stage and after its dependencies, and stages do not deadlock.
+/// Throws Error(kInput) with the row and column of each error, or Error(kIo).
 ListedSchedule read_schedule_file(const std::string& file);
-/// Parses and verifies `text` as read_schedule_file() does. `file` names it in messages.
+/// Parses a pipeline schedule from the CSV `text` and verifies that it completes, with the checks
+/// of read_schedule_file(). `file` names the text in error messages.
 ListedSchedule read_schedule(const std::string& file, const std::string& text);
 
 /// Returns the reasons why the plan cannot run with its schedule file, if any.

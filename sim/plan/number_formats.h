@@ -11,7 +11,7 @@
 namespace stepcast {
 
 struct NumberFormats {
-  ScaleRecipe recipe = ScaleRecipe::kDelayed;  ///< for Training::precision fp8 and fp4
+  ScaleRecipe recipe = ScaleRecipe::kDelayed;  ///< scaling recipe for FP8 and FP4 training
   /// Weights are stored and all-gathered in low precision, without a 16-bit copy.
   bool low_precision_gather = false;
   std::int64_t full_precision_layers = 0;  ///< layers at each end of the model that stay in 16 bits
@@ -22,14 +22,15 @@ struct NumberFormats {
   bool operator==(const NumberFormats&) const = default;
 };
 
-/// An accepted value of a training's "precision".
+/// A valid value of the "precision" setting: its name, GEMM dtype and scaling recipe.
 struct Precision {
-  std::string_view name;  ///< "mxfp8"
+  std::string_view name;  ///< such as "mxfp8"
   Dtype dtype{};
-  ScaleRecipe recipe = ScaleRecipe::kDelayed;  ///< used if the dtype has scales
+  ScaleRecipe recipe = ScaleRecipe::kDelayed;  ///< used only for FP8 and FP4
 };
 std::span<const Precision> precisions();
-/// Returns the name of a precision. The per-tensor and 128-block recipes are all "fp8".
+/// Returns the value of the "precision" setting for a dtype and scaling recipe. The per-tensor and
+/// 128-element block recipes are all "fp8".
 std::string_view precision_name(Dtype dtype, ScaleRecipe recipe);
 
 }  // namespace stepcast

@@ -16,10 +16,12 @@ enum class GradReduction : std::uint8_t {
 
 enum class GradBuckets : std::uint8_t {
   kEveryChunk,
-  kFirstChunk,  ///< only the first stage's first chunk; every other chunk is one bucket
+  /// Only the first stage's first virtual stage is split into buckets; each other one is one
+  /// bucket.
+  kFirstChunk,
 };
 
-/// What is stored in host memory. Each level includes the previous ones.
+/// Which training state is offloaded to host memory. Each level includes the previous ones.
 enum class Offload : std::uint8_t {
   kNone,
   kOptimizer,  ///< the optimizer's state; the CPU updates the weights
@@ -37,18 +39,21 @@ struct ReplicaPlan {
   /// Updated weights are all-gathered bucket by bucket during the first forward pass, instead of
   /// right after the optimizer step.
   bool overlap_param_gather = false;
-  // For sharded weights (FSDP):
+  // The next six settings apply to sharded weights (FSDP).
   bool reshard_after_forward = true;  ///< if false, weights stay gathered until their backward pass
   bool reshard_root = true;           ///< reshard_after_forward for the embedding and the head
-  std::int64_t prefetch = 1;          ///< parts of the model that are gathered ahead
-  bool limit_all_gathers = true;      ///< if false, all parts of a pass are gathered ahead
-  /// Number of neighboring ranks that shard a secondary copy, from which backward passes gather
-  /// (ZeRO++); 0 disables it.
+  std::int64_t prefetch = 1;          ///< layers whose weights are all-gathered ahead
+  /// If false, the weights of all layers of a pass are all-gathered ahead.
+  bool limit_all_gathers = true;
+  /// Number of neighboring ranks that shard a secondary copy of the weights, from which backward
+  /// passes all-gather (ZeRO++); 0 disables it.
   std::int64_t secondary_group = 0;
   bool quantized_weights = false;  ///< weights are all-gathered as 8-bit integers (ZeRO++)
   Offload offload = Offload::kNone;
-  bool offload_activations = false;         ///< saved activations are offloaded to the host
-  bool all_reduce_last_microbatch = false;  ///< Shard groups all-reduce once a step.
+  bool offload_activations = false;  ///< saved activations are offloaded to the host
+  /// Whether HSDP all-reduces gradients across shard groups only once a step, after the last
+  /// microbatch.
+  bool all_reduce_last_microbatch = false;
 
   bool operator==(const ReplicaPlan&) const = default;
 };

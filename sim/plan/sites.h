@@ -12,26 +12,28 @@ namespace stepcast {
 
 struct BetweenSites {
   enum class Pattern : std::uint8_t {
-    kAllReduce,  ///< the mean over all sites
-    kGossip,     ///< with the neighbors in `graph`
-    kServers,    ///< asynchronously, through parameter servers (plan/servers.h)
+    kAllReduce,  ///< an all-reduce averages over all sites
+    kGossip,     ///< each site averages with its neighbors in `graph`
+    kServers,    ///< sites exchange asynchronously via parameter servers (plan/servers.h)
   };
   enum class Exchange : std::uint8_t {
     kWeights,        ///< sites average their weights
     kWeightChanges,  ///< an outer optimizer steps along the average weight change
     kGradients,      ///< sites average their gradients before the optimizer step
   };
-  /// The data type on the wire. Accumulation is in fp32.
+  /// The data type in which values are sent between sites. Accumulation is in fp32.
   enum class Wire : std::uint8_t { kFp32, kBf16, kFp16, kInt8 };
   enum class Optimizer : std::uint8_t { kNesterov, kSgd };
 
   Pattern pattern = Pattern::kAllReduce;
-  std::string graph = "one_peer_exponential";  ///< a row of gossip_graphs.cpp
-  /// Replaces `graph`: the offsets of a site's peers for each successive exchange.
+  std::string graph = "one_peer_exponential";  ///< gossip topology (gossip_graphs.cpp)
+  /// A custom gossip topology that replaces `graph`: the offsets of a site's peers for each
+  /// successive exchange.
   std::vector<std::vector<std::int64_t>> distances = {};
   std::int64_t period = 1;  ///< steps from one exchange to the next
   std::int64_t delay = 0;   ///< steps that a message may be in flight before it is applied
-  /// For all_reduce: the number of fragments, whose exchanges are evenly spaced within a period.
+  /// With kAllReduce: the number of fragments into which the weights are split (Streaming DiLoCo).
+  /// Their exchanges are evenly spaced within a period.
   std::int64_t fragments = 1;
   Exchange exchange = Exchange::kWeights;
   Wire wire = Wire::kFp32;
@@ -39,9 +41,11 @@ struct BetweenSites {
   /// 2023, section 3).
   Optimizer optimizer = Optimizer::kNesterov;
   double learning_rate = 0.7, momentum = 0.9;
-  /// Earlier steps all-reduce their gradients over all sites (post-local SGD).
+  /// The first training step in which sites train independently. Earlier steps all-reduce their
+  /// gradients over all sites (post-local SGD).
   std::int64_t from_step = 0;
-  /// Each site trains one task of the model. Trunks are averaged, and heads stay local.
+  /// Whether each site trains one task of a multi-task model. The shared layers are averaged, and
+  /// the task heads stay local.
   bool own_tasks = false;
 
   bool touches_gradients() const { return exchange == Exchange::kGradients || from_step > 1; }
@@ -49,7 +53,7 @@ struct BetweenSites {
 
 /// Returns a summary such as "all_reduce every 500 steps" or "gossip (ring)".
 std::string to_text(const BetweenSites& rule);
-/// Returns the name that plans use.
+/// Returns the name of a communication data type in a plan's JSON, such as "bf16".
 std::string_view name_of(BetweenSites::Wire wire);
 
 }  // namespace stepcast

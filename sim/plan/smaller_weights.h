@@ -15,28 +15,33 @@ namespace stepcast {
 /// Quantization-aware training (QAT): linear layers read weights and inputs that were quantized and
 /// dequantized, so that the model adapts to its inference precision. It gives no speedup.
 struct FakeQuantization {
-  std::int64_t weight_bits = 0;      ///< 0: not quantized
-  std::int64_t group = 32;           ///< consecutive weights that share a scale
-  std::int64_t activation_bits = 0;  ///< one scale per token and rank; 0: not quantized
+  std::int64_t weight_bits = 0;  ///< bits per quantized weight; 0: not quantized
+  std::int64_t group = 32;       ///< consecutive weights that share a scale
+  /// Bits per quantized activation, with one scale per token and rank; 0: not quantized.
+  std::int64_t activation_bits = 0;
 
   bool is_used() const { return weight_bits > 0 || activation_bits > 0; }
 };
 
 struct SmallerWeights {
-  bool frozen_embedding = false;   ///< word and position embeddings, and a tied output matrix
+  /// Freezes the word and position embeddings, and a tied output matrix.
+  bool frozen_embedding = false;
   std::int64_t frozen_layers = 0;  ///< number of frozen layers, from the first
   FakeQuantization rounding = {};
   /// 2:4 sparsity: two of every four weights of a layer's GEMMs are pruned in each forward pass.
   bool sparse = false;
 };
 
-/// Returns whether any part is frozen. Unlike frozen_parts(), it builds no graph.
+/// Returns whether the model or the training freezes any weights. Unlike frozen_parts(), it builds
+/// no graph.
 bool has_frozen_weights(const Model& model, const Training& training);
 
-/// Returns, for each part in forward order, whether the model or the training freezes its weights.
+/// Returns, for the embedding, each layer and the head in forward order, whether the model or the
+/// training freezes its weights.
 std::vector<bool> frozen_parts(const Model& model, const Training& training);
 
-/// Returns every reason why these options cannot be used with the model and the plan.
+/// Returns every reason why the training's freezing, fake quantization or 2:4 sparsity cannot be
+/// used with the model and the plan.
 std::vector<Problem> check_smaller_weights(const Model& model, const Plan& plan,
                                            const Training& training);
 

@@ -21,7 +21,8 @@ struct PartLayers {
   bool operator==(const PartLayers&) const = default;
 };
 
-/// A part of a model file that, together with the parts before it, has dedicated stages.
+/// A named component of a composed model, such as a vision encoder, that runs on `stages` dedicated
+/// pipeline stages together with the components before it.
 struct Tower {
   std::string part;
   std::int64_t stages = 1;
@@ -30,19 +31,21 @@ struct Tower {
 struct ListedSchedule;
 
 struct StagePlan {
-  /// Megatron-LM's pipeline_model_parallel_layout, as written and parsed. If it is empty, the
-  /// fields below or the stack's stage_balance apply.
+  /// The layers of each virtual stage in Megatron-LM's pipeline_model_parallel_layout syntax;
+  /// `parts` is its parsed form. If it is empty, the fields below or the training framework's
+  /// stage_balance apply.
   std::string layout;
   std::vector<PartLayers> parts;
   std::vector<Tower> towers;
   std::optional<std::int64_t> first_stage_layers, last_stage_layers;
   bool embedding_as_layer = false, loss_as_layer = false;
 
-  std::int64_t microbatch_group_size = 0;  ///< for schedule interleaved; 0: pp
+  /// Microbatches per group in the interleaved schedule; 0 means pp.
+  std::int64_t microbatch_group_size = 0;
   /// The optimizer steps before the global gradient norm is known, and rolls back if necessary (Qi
   /// et al. 2023, section 4), so each stage begins the next step as soon as it finishes this one.
   bool post_validation = false;
-  /// Set if Plan::schedule is a path (listed_schedule.h).
+  /// The pipeline schedule read from a file, if Plan::schedule is a path (listed_schedule.h).
   std::shared_ptr<const ListedSchedule> schedule;
 
   bool places_layers() const {
@@ -51,16 +54,17 @@ struct StagePlan {
   }
 };
 
-/// Returns the settings that do not depend on the number of stages, or null if there are none.
+/// Returns only those pipeline settings of `stages` that do not depend on the number of stages, or
+/// null if there are none.
 std::shared_ptr<const StagePlan> for_any_stages(const std::shared_ptr<const StagePlan>& stages);
 
-/// Parses "Et*3|(tt|)*29L": E is the embedding, t a layer and L the loss; | begins the next stage,
-/// (..)*n and t*n repeat, and commas are ignored. Throws Error(kInput), or Error(kUnsupported) for
-/// layer types that are not supported.
+/// Parses a Megatron-LM pipeline layout such as "Et*3|(tt|)*29L": E is the embedding, t a layer and
+/// L the loss; | begins the next stage, (..)*n and t*n repeat, and commas are ignored. Throws
+/// Error(kInput), or Error(kUnsupported) for layer types that are not supported.
 std::vector<PartLayers> read_layout(const std::string& text);
 
-/// Returns the virtual stages that the plan lays out, in order, or nothing if it leaves that to
-/// stage_balance. Sets `why` if the layout is invalid.
+/// Returns the contents of each virtual stage, in order, if the plan assigns layers explicitly;
+/// otherwise nothing, and stage_balance assigns them. Sets `why` if the layout is invalid.
 std::vector<PartLayers> planned_parts(const Model& model, const Plan& plan, Problem& why);
 
 }  // namespace stepcast

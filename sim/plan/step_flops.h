@@ -7,15 +7,16 @@
 
 namespace stepcast {
 
-/// Returns the model FLOPs of a step: each part's forward pass, the same amount again for its input
-/// gradients and for its weight gradients where they are needed, and the teacher's forward pass.
-/// Without frozen parts and a teacher, this equals training_flops().
+/// Returns the model FLOPs of a training step: each layer's forward FLOPs, that amount again for
+/// its input gradients and for its weight gradients where they are needed, and the distillation
+/// teacher's forward FLOPs. Without frozen weights and a teacher, this equals training_flops().
 Flops step_flops(const Model& model, const Training& training);
 
-/// Returns the tokens of a global batch, or its samples where it has no tokens.
+/// Returns the number of tokens in a global batch, or of samples for a model without tokens.
 double step_tokens(const Model& model, const Training& training);
 
-/// Returns the teacher's share of the FLOPs.
+/// Returns the fraction of a training step's FLOPs that the distillation teacher's forward pass
+/// takes.
 double teacher_share(const Model& model, const Training& training);
 
 }  // namespace stepcast

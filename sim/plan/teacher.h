@@ -12,29 +12,33 @@
 namespace stepcast {
 
 struct Teacher {
-  /// Runs only the forward pass, with the student's parallel degrees. Its weights are in 16 bits
-  /// (32 in fp32 training) and are not sharded over replicas. It has no gradients or optimizer
-  /// state.
+  /// The teacher model. It runs only the forward pass, with the student's parallel sizes. Its
+  /// weights are in 16 bits (32 in fp32 training) and are not sharded over replicas. It has no
+  /// gradients or optimizer state.
   Model model;
-  double temperature = 1;  ///< logits of both models are divided by it
-  /// The teacher's layers are on the stages that have no student layers, instead of sharing stages.
-  /// Its last hidden state is sent to the student's loss, where its logits are computed.
+  double temperature = 1;  ///< softmax temperature, which divides both models' logits
+  /// Whether the teacher runs on dedicated pipeline stages, those without student layers. Its last
+  /// hidden state is sent to the student's loss, where its logits are computed.
   bool own_ranks = false;
-  /// Weight in the loss of the squared error between the last hidden states; 0 disables it.
+  /// The loss weight of the squared error between the teacher's and the student's last hidden
+  /// states; 0 disables that term.
   double hidden_weight = 0;
   /// Offline distillation: the number of top logits per token that are stored on disk. With 0, the
   /// teacher runs in every step.
   std::int64_t top_k = 0;
 
   bool runs() const { return top_k == 0; }
-  /// An entry on disk is a 32-bit token ID and a 16-bit log-probability.
+  /// Returns the disk space per token for offline distillation. Each of the `top_k` entries is a
+  /// 32-bit token ID and a 16-bit log-probability.
   Bytes stored_per_token() const { return Bytes(6 * top_k); }
 };
 
-/// Reads {"model": ..., "temperature": 2}. `model` is the model that the object refers to.
+/// Parses a scenario's distillation settings, such as {"model": ..., "temperature": 2}. `model` is
+/// the teacher model that the "model" key refers to, already loaded.
 Teacher read_teacher(const JsonValue& value, Model model, Problems& problems);
 
-/// Returns every reason why the teacher cannot be used with this model and plan, if there is one.
+/// Returns every reason why the distillation teacher cannot be used with this model and plan; none
+/// if there is no teacher.
 std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const Training& training);
 
 }  // namespace stepcast

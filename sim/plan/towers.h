@@ -1,4 +1,5 @@
-// Towers on dedicated ranks: pipeline stages that are assigned to a model's parts by name.
+// Assigns dedicated pipeline stages to named components ("towers") of a composed model, such as its
+// vision and text encoders.
 #pragma once
 
 #include <vector>
@@ -8,12 +9,14 @@
 
 namespace stepcast {
 
-/// Read and write "towers" of a plan: {"vision": 3, "text": 1}.
+/// These two functions read and write a plan's "towers", the number of pipeline stages of each
+/// model component: {"vision": 3, "text": 1}.
 void read_towers(const JsonValue& value, Problems& problems, Plan& plan);
 std::string towers_json(const Plan& plan);
 
-/// Returns the contents of each stage. A tower's pieces are distributed as evenly as possible. Sets
-/// `why` and returns nothing if the model cannot be split that way.
+/// Returns the contents of each pipeline stage when model components (towers) have dedicated
+/// stages. A tower's subgraphs are distributed over its stages as evenly as possible. Sets `why`
+/// and returns nothing if the model cannot be split that way.
 std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Problem& why);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// The initial rows of every program's stream and channel tables, and iteration over the ops of one
+// The streams and communication channels that every program has, and iteration over the ops of one
 // channel.
 #pragma once
 
@@ -10,7 +10,8 @@
 
 namespace stepcast {
 
-/// Return the rows in the order of Stream and Channel.
+/// These two functions return the streams and the channels that every program has, in the order of
+/// the enums Stream and Channel.
 std::vector<StreamRow> first_streams();
 std::vector<ChannelRow> first_channels();
 
@@ -24,16 +25,17 @@ inline bool is_group(const Program& program, Channel channel) {
   return row_of(program, channel).kind == ChannelKind::kGroup;
 }
 
-/// Returns, for each Channel, whether a called block of the program uses it.
+/// Returns, for each communication channel, whether any op that the program executes uses it.
 std::vector<bool> channels_used(const Program& program);
 
-/// Walks the ops of one channel in the order of issue, without expanding anything else.
+/// Iterates over the ops of one communication channel in issue order, skipping all other ops.
 class ChannelCursor {
  public:
   ChannelCursor(const Program& program, Channel channel);
   bool at_end() const { return call_ == program_.calls.size(); }
   const Op& op() const;
-  /// "forward.chunk0 op 3 (send to next), microbatch 2"
+  /// Returns the current op's location for error messages, such as "forward.chunk0 op 3 (send to
+  /// next), microbatch 2".
   std::string place() const;
   void advance();
 

@@ -1,7 +1,7 @@
-// The happens-before order of a program's ops, call by call. Each block is analyzed once, however
-// often it is called: BlockOrder records, for each op, which ops of the same call have finished and
-// which clocks from before the call also apply. IssueOrder maintains those clocks as the calls are
-// issued in sequence.
+// The happens-before order of a program's ops, tracked with vector clocks that count the finished
+// ops of each stream. Each block (op sequence) is analyzed once, however often it is called:
+// BlockOrder records, for each op, which ops of its call have finished and which clocks from before
+// the call also apply. IssueOrder maintains those clocks as the calls are issued in sequence.
 #pragma once
 
 #include <algorithm>
@@ -18,13 +18,15 @@
 
 namespace stepcast {
 
-/// The ops that are guaranteed to have finished at one point of a call.
+/// The ops that are guaranteed to have finished at one point of a call (one execution of an op
+/// sequence).
 template <int kStreams>
 struct Past {
-  StreamClock<kStreams> ended;  ///< ops of this call, by stream
+  StreamClock<kStreams> ended;  ///< number of this call's finished ops, per stream
   /// Bit mask of streams whose ops from before the call have all finished.
   std::uint32_t whole = 0;
-  std::uint32_t known = 0;  ///< index into BlockOrder::known: the clocks from before the call
+  /// Index into BlockOrder::known: the vector clocks from before the call that also apply.
+  std::uint32_t known = 0;
 
   /// Returns whether op `number` of this call on `stream` has finished.
   bool has(Stream stream, std::uint32_t number) const {
@@ -36,35 +38,36 @@ struct Past {
 template <int kStreams>
 struct BlockOrder {
   struct OpPlace {
-    std::uint32_t past = 0;    ///< index into `pasts`: when the op starts
-    std::uint32_t number = 0;  ///< among the block's ops of its stream, from 1 on
+    std::uint32_t past = 0;    ///< index into `pasts`: what has finished when the op starts
+    std::uint32_t number = 0;  ///< 1-based position among the block's ops on its stream
   };
   struct Signal {
     EventId event = 0;
     Past<kStreams> reached;
   };
 
-  std::vector<OpPlace> ops;  ///< by position
+  std::vector<OpPlace> ops;  ///< one entry per op of the block, in order
   std::vector<Past<kStreams>> pasts;
-  /// Sets of clocks from before the call. Clocks are numbered by stream, then kHost, then the
-  /// events in `awaited`.
+  /// The distinct sets of vector clocks from before the call that the block's ops depend on. Clocks
+  /// are numbered by stream, then kHost, then the events in `awaited`.
   std::vector<std::vector<std::uint32_t>> known;
   std::vector<EventId> awaited;  ///< events that the block waits for before it signals them itself
   std::vector<Signal> signals;   ///< the last signal of each event that a later call waits for
-  /// Clocks after the block: by stream, then that of the CPU.
+  /// The ops known to have finished at the end of the block: for each stream, then for the CPU.
   std::array<Past<kStreams>, kStreams + 1> left;
-  std::vector<std::uint32_t> held_back;  ///< the clocks in `left` that the block advances
-  /// The sets of `known` that those clocks and `signals` depend on.
+  std::vector<std::uint32_t> held_back;  ///< indices of the `left` clocks that the block advances
+  /// Indices into `known` of the clock sets that the `held_back` clocks and `signals` depend on.
   std::vector<std::uint32_t> left_from;
   StreamClock<kStreams> issued;
 
-  /// What the CPU has waited for has ended whenever anything is issued after it.
+  /// The index of the CPU's vector clock, after those of the streams. An op that the CPU has waited
+  /// for has finished before any later op is issued.
   static constexpr std::uint32_t kHost = kStreams;
 
   const Past<kStreams>& before(std::uint32_t op) const { return pasts[ops[op].past]; }
 };
 
-/// Computes a BlockOrder, op by op.
+/// Computes the happens-before order (BlockOrder) of the ops in one block, op by op.
 template <int kStreams>
 class BlockOrderFinder {
  public:
@@ -108,13 +111,13 @@ class BlockOrderFinder {
     if (op.signals != kNone) signal(op.signals, drained(op.stream));
   }
 
-  /// Returns what has finished when the next op of the stream starts.
+  /// Returns the ops that are known to have finished when the next op of `stream` starts.
   Clock now(Stream stream) {
     Clock clock = order_.left[static_cast<std::size_t>(stream)];
     join(clock, order_.left[kHost]);
     return clock;
   }
-  /// Returns what has finished once all ops issued so far on the stream have.
+  /// Returns the ops that are known to have finished once all ops issued so far on `stream` have.
   Clock drained(Stream stream) {
     Clock clock = now(stream);
     clock.whole |= 1u << static_cast<unsigned>(stream);
@@ -161,11 +164,14 @@ class BlockOrderFinder {
   }
 
   BlockOrder<kStreams> order_;
-  std::array<std::uint32_t, kStreams> past_of_{};  // by stream; kNone: its clock has moved since
-  std::vector<std::uint32_t> signal_of_;           // by event: index into the block's signals
+  /// Per stream: the index of its clock in `order_.pasts`, or kNone if the clock has advanced
+  /// since.
+  std::array<std::uint32_t, kStreams> past_of_{};
+  std::vector<std::uint32_t> signal_of_;  // by event: index into the block's signals
 };
 
-/// The BlockOrder of each block that a program calls. Those of other blocks are empty.
+/// The happens-before order (BlockOrder) of each block of ops that a program calls. The entries of
+/// blocks that are never called are empty.
 template <int kStreams>
 struct ProgramOrder {
   explicit ProgramOrder(const Program& program) : blocks(program.blocks.size()) {
@@ -198,18 +204,20 @@ struct ProgramOrder {
     Scope scope{};
   };
   std::vector<BlockOrder<kStreams>> blocks;
-  std::vector<Awaited> awaited;         ///< the events that a call may wait for from before it
+  /// Events that one call may wait for and an earlier call signals.
+  std::vector<Awaited> awaited;
   std::vector<std::uint32_t> event_of;  ///< by event: index into `awaited`
 };
 
-/// Steps through the calls of a program in issue order: enter(), queries, leave(). Positions are
-/// 1-based and count the ops of a stream over the whole step.
+/// Tracks which ops have finished while stepping through a program's calls in issue order: for each
+/// call, use enter(), then the queries, then leave(). Positions are 1-based and count the ops of a
+/// stream over the whole training step.
 template <int kStreams>
 class IssueOrder {
  public:
   using Clock = StreamClock<kStreams>;
 
-  /// Keeps a reference to `order`.
+  /// Starts before the program's first call. Keeps a reference to `order`.
   IssueOrder(const Program& program, const ProgramOrder<kStreams>& order)
       : order_(order),
         event_index_(order.awaited, called_microbatches(program)),
@@ -219,7 +227,7 @@ class IssueOrder {
     block_ = &order_.blocks[call.block];
     microbatch_ = call.microbatch;
   }
-  /// Returns false if the call waits for an event that nothing before it signals.
+  /// Returns whether every event that the current call needs from earlier calls has been signaled.
   bool finds_signals() {
     return std::ranges::all_of(block_->awaited, [&](EventId id) { return event(id).signalled; });
   }
@@ -233,14 +241,15 @@ class IssueOrder {
     return ended;
   }
   Clock ended(const Past<kStreams>& past) const { return ended(past, known(past.known)); }
-  /// Returns the position of op `number` of this call on `stream`.
+  /// Returns the position on `stream`, counted over the whole training step, of the current call's
+  /// op `number` on that stream.
   std::uint32_t position(Stream stream, std::uint32_t number) const {
     return issued_[stream] + number;
   }
   const BlockOrder<kStreams>& block() const { return *block_; }
 
   void leave() {
-    // All of them follow from the clocks before the call.
+    // Evaluate the clock sets first: all new clocks derive from those before the call.
     if (known_.size() < block_->known.size()) known_.resize(block_->known.size());
     for (const std::uint32_t set : block_->left_from) known_[set] = known(set);
     for (const auto& signal : block_->signals) {
@@ -258,7 +267,8 @@ class IssueOrder {
     bool signalled = false;
     Clock clock;
   };
-  /// Returns the combined clock of a set of clocks from before the call.
+  /// Returns the elementwise maximum of the vector clocks, from before the current call, in set
+  /// number `set`.
   Clock known(std::uint32_t set) const {
     const std::vector<std::uint32_t>& sources = block_->known[set];
     Clock clock = clock_of(sources.front());
@@ -283,11 +293,13 @@ class IssueOrder {
   const ProgramOrder<kStreams>& order_;
   InstanceIndex event_index_;
   std::vector<EventState> events_;
-  std::array<Clock, kStreams + 1> clocks_{};  // by stream, then the CPU's: what had ended before
+  /// The vector clocks before the current call: one per stream, then the CPU's.
+  std::array<Clock, kStreams + 1> clocks_{};
   Clock issued_;
   const BlockOrder<kStreams>* block_ = nullptr;
   std::uint32_t microbatch_ = 0;
-  std::vector<Clock> known_;  // by set of the block, where leave() needs it
+  /// Scratch space of leave(): the joined vector clock of each set in BlockOrder::known.
+  std::vector<Clock> known_;
 };
 
 }  // namespace stepcast

@@ -9,13 +9,15 @@
 
 namespace stepcast {
 
-/// Returns the average bytes per member that one op sends, or 0 if the op does not communicate.
+/// Returns the average bytes that each of a group's `members` ranks sends for one op, or 0 if the
+/// op does not communicate.
 double bytes_sent(const What& what, std::size_t members);
 
 /// Returns the size of the rank's group on the op's channel, or 1 if the op does not communicate.
 std::size_t members_of(const Job& job, const RankPlace& place, const What& what);
 
-/// Returns the bytes per step for each Channel, averaged over the period if steps differ.
+/// Returns the bytes that `rank` sends per training step on each Channel, averaged over the period
+/// if steps differ.
 std::vector<double> bytes_sent(const Job& job, Rank rank);
 
 }  // namespace stepcast

@@ -8,8 +8,9 @@
 
 namespace stepcast {
 
-/// Returns true only if the op-by-op check (verify_ops.h) would find nothing. Ids must be in range.
-/// Only that check can tell that ops access different rows of one buffer.
+/// Quickly checks a program's buffer accesses and events. Returns true only if the op-by-op check
+/// (verify_ops.h) would find no error. False may be a false alarm, because only that check can tell
+/// that ops access different rows of one buffer. All ids in the program must be in range.
 bool calls_are_sound(const Program& program);
 
 }  // namespace stepcast

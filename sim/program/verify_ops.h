@@ -7,8 +7,9 @@
 
 namespace stepcast {
 
-/// Checks every expanded op in issue order, with a state for each buffer and event instance. Ids
-/// must be in range.
+/// Checks the buffer accesses and events of every op of every call in issue order, with a state for
+/// each buffer and event instance, and adds errors to `findings`. All ids in the program must be in
+/// range.
 void check_ops(const Program& program, Findings& findings);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// Tables for spreadsheets (RFC 4180).
+// Writes lines of CSV files (RFC 4180) that are safe to open in a spreadsheet.
 #pragma once
 
 #include <cmath>
@@ -20,7 +20,8 @@ inline std::string without_formula(const std::string& cell) {
   return is_formula ? "'" + cell : cell;
 }
 
-/// Returns the cells as a line, in quotes where they need them, and none of them as a formula.
+/// Returns `cells` as one CSV line with its newline. Cells are quoted where necessary, and escaped
+/// so that a spreadsheet does not evaluate them as formulas.
 inline std::string csv_line(const std::vector<std::string>& cells) {
   std::string line;
   for (const std::string& cell : cells) {

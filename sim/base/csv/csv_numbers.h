@@ -11,11 +11,12 @@ namespace stepcast {
 enum class DecimalMark : std::uint8_t {
   kPoint,
   kComma,
-  kUnknown,  ///< no cell decides it: "1,024" may be either
+  kUnknown,  ///< no cell determines the mark: "1,024" may use either
   kBoth,     ///< some cells use a point, others a comma
 };
 
-/// Returns the mark that one cell implies, or kUnknown if the cell parses with either mark.
+/// Returns the decimal mark (point or comma) that a CSV cell implies, or kUnknown if the cell
+/// parses with either mark.
 DecimalMark decimal_mark_of(std::string_view cell);
 
 /// Why a cell could not be parsed: it is not a number, or it has several readings.
@@ -26,7 +27,8 @@ struct ParsedNumber {
   BadNumber bad = BadNumber::kNone;
 };
 
-/// Parses `cell`, which must be non-empty and have no surrounding whitespace.
+/// Parses a CSV cell as a number with the decimal mark `mark`. `cell` must be non-empty and have no
+/// surrounding whitespace.
 ParsedNumber parse_table_number(std::string_view cell, DecimalMark mark);
 
 }  // namespace stepcast

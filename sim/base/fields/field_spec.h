@@ -1,5 +1,5 @@
-// What a field of a JSON object is, apart from the struct that stores it: key, type, range and
-// description. field_table.h binds such a declaration to a member.
+// Declares a field of a JSON object independently of the struct that stores it: key, type, range
+// and description. field_table.h binds the declaration to a struct member.
 #pragma once
 
 #include <cstdint>
@@ -28,8 +28,8 @@ enum class FieldType : std::uint8_t {
   kBytes,
   kSeconds,
   kBandwidth,
-  kObject,  ///< It has members.
-  kCustom,  ///< Its row reads and writes the JSON value.
+  kObject,  ///< a nested JSON object
+  kCustom,  ///< parsed and written by the callbacks FieldRow::read and FieldRow::write
 };
 
 using Names = std::span<const std::string_view>;
@@ -38,19 +38,21 @@ struct FieldSpec {
   std::string_view key;
   std::string_view description;  ///< Markdown, on one line
   FieldType type = FieldType::kCustom;
-  /// Of numbers. Quantities are positive unless `min` is 0, and at most `max`.
+  /// The valid range of a numeric field. Sizes, times and bandwidths must be positive unless `min`
+  /// is 0, and at most `max`.
   NumberRange range = {.min = 1};
   Names (*choices)() = nullptr;
-  /// Describes a default that is not a constant, or that stands for something else.
+  /// The documentation's text for a default that is computed or has a special meaning.
   std::string_view default_text = {};
-  /// Completes "requires ...", for a field that has a meaning only under a condition.
+  /// The condition under which the field is valid, as text that completes the error message
+  /// "requires ...". Empty if the field is always valid.
   std::string_view condition = {};
-  std::string_view topic = {};        ///< groups the fields of one table
-  std::string_view json_schema = {};  ///< of kCustom
+  std::string_view topic = {};        ///< selects the field's table in the manual
+  std::string_view json_schema = {};  ///< JSON Schema of a kCustom field
   bool required = false;
-  bool always_written = false;  ///< even if it has its default
-  bool searched = false;        ///< `stepcast search` varies it
-  bool pinnable = false;        ///< a plan pattern may name it
+  bool always_written = false;  ///< the field is written even if it has its default value
+  bool searched = false;        ///< `stepcast search` varies the field
+  bool pinnable = false;        ///< a plan pattern may fix the field's value
 };
 
 /// A field with its default and its members, for the reference tables and the JSON Schema.
@@ -60,21 +62,24 @@ struct FieldDescription {
   std::vector<FieldDescription> members = {};
 };
 
-/// Returns a list of numbers or texts as JSON, or "" if it is empty: what a custom field writes.
+/// Returns `elements` as a JSON array, of strings if `quoted`, or "" if there are none. The writers
+/// of custom fields use it.
 std::string json_list(const std::vector<std::string>& elements, bool quoted = false);
 
-/// Reads a scalar field. Returns `current` if the key is absent, and a value in range after an
-/// error, which goes to the problems of `fields`. A choice is returned in the form of `current`.
+/// Reads and returns the scalar field `spec` from a JSON object, or `current` if the key is absent.
+/// An error is added to the problems of `fields`, and a value in range is returned. A choice is
+/// returned with the type of `current`.
 FieldValue read_value(Fields& fields, const FieldSpec& spec, const FieldValue& current,
                       bool required);
 
-/// Writes a scalar value as read_value() reads it.
+/// Writes the value of a scalar field as JSON, in the form that read_value() parses.
 void write_value(JsonWriter& json, const FieldSpec& spec, const FieldValue& value);
 
 /// Returns a scalar value for messages, without quotes: "8", "ring", "true".
 std::string value_text(const FieldSpec& spec, const FieldValue& value);
 
-/// Returns the Markdown table of the fields that have one of `topics`, or of all.
+/// Returns the manual's Markdown table of the fields whose topic is in `topics`, or of all fields
+/// if `topics` is empty.
 std::string reference_table(const std::vector<FieldDescription>& fields,
                             const std::vector<std::string_view>& topics = {});
 

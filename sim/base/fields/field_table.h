@@ -19,7 +19,8 @@
 
 namespace stepcast {
 
-/// One row of a table. The methods return a copy with one more property.
+/// Declares one JSON key and binds it to a member of the struct `Owner`. The builder methods return
+/// a copy with one more property set.
 template <typename Owner>
 struct FieldRow {
   using Check = void (*)(Fields&, Owner&);
@@ -30,9 +31,11 @@ struct FieldRow {
   FieldValue (*derived_default)(const Owner&) = nullptr;
   bool (*applies)(const Owner&) = [](const Owner&) { return true; };
   std::string (*summary)(const Owner&) = nullptr;
-  std::span<const FieldRow> members = {};  ///< of kObject
-  Check check = nullptr;                   ///< of kObject: called once its members are read
-  /// Of kCustom. `read` is called if the key is present; `write` returns JSON, or "" if not set.
+  std::span<const FieldRow> members = {};  ///< the nested fields of a kObject field
+  /// Validates a kObject field after its nested fields have been read.
+  Check check = nullptr;
+  /// The parser and the writer of a kCustom field. `read` is called if the key is present; `write`
+  /// returns JSON, or "" if the field is not set.
   void (*read)(const JsonValue&, Problems&, Owner&) = nullptr;
   std::string (*write)(const Owner&) = nullptr;
 
@@ -50,20 +53,22 @@ struct FieldRow {
   constexpr FieldRow pinnable() const { return with(&FieldSpec::pinnable, true); }
   constexpr FieldRow searched() const { return with(&FieldSpec::searched, true).pinnable(); }
   constexpr FieldRow in(std::string_view topic) const { return with(&FieldSpec::topic, topic); }
-  /// `value` computes the default from the rows above this one.
+  /// Sets a non-constant default. `text` describes it in the manual, and `value` computes it from
+  /// the fields that are declared earlier in the table.
   constexpr FieldRow by_default(std::string_view text,
                                 FieldValue (*value)(const Owner&) = nullptr) const {
     FieldRow row = with(&FieldSpec::default_text, text);
     row.derived_default = value;
     return row;
   }
-  /// Where `holds` is false, the field is rejected, not required and not written.
+  /// Makes the field conditional: if `holds` returns false, the field is rejected, not required and
+  /// not written. `condition` describes the requirement in error messages.
   constexpr FieldRow only_with(std::string_view condition, bool (*holds)(const Owner&)) const {
     FieldRow row = with(&FieldSpec::condition, condition);
     row.applies = holds;
     return row;
   }
-  /// `text` replaces what summary_of() would print for this field.
+  /// Sets the function that formats this field in the one-line summary of summary_of().
   constexpr FieldRow summarized(std::string (*text)(const Owner&)) const {
     FieldRow row = *this;
     row.summary = text;
@@ -82,7 +87,8 @@ struct FieldRow {
 template <typename Owner>
 using FieldTable = std::span<const FieldRow<Owner>>;
 
-/// Choices for one_of(): an array of names, or the names of the rows of a table.
+/// Returns the valid names of a choice field, for one_of(). choices_in() takes them from an array,
+/// and names_in() from the `name` of each entry of a table.
 template <const auto& kNames>
 Names choices_in() {
   return kNames;
@@ -143,7 +149,8 @@ T from_value(const FieldValue& value) {
     return std::get<T>(value);
 }
 
-/// Rarely used settings are behind a shared pointer, which is null while all have their defaults.
+/// Returns a nested settings struct for reading. Rarely used settings are held by a shared pointer
+/// that is null while all have their defaults; the overload for it then returns the defaults.
 template <typename T>
 const T& to_read(const T& part) {
   return part;
@@ -184,7 +191,8 @@ Owner owner_of(Member Owner::*);
 
 }  // namespace field_access
 
-/// Declares the field that is stored at a path of members.
+/// Declares a JSON field that is stored in a struct member. Several member pointers form a path to
+/// a nested member.
 template <auto kFirst, auto... kRest>
 constexpr auto field(std::string_view key, std::string_view description) {
   using namespace field_access;
@@ -201,7 +209,8 @@ constexpr auto field(std::string_view key, std::string_view description) {
           }};
 }
 
-/// Declares a field whose value is text that is stored in another form, or not at all.
+/// Declares a JSON string field with custom accessors, for a value that is stored as another type
+/// or is not stored.
 template <typename Owner>
 constexpr FieldRow<Owner> text_field(std::string_view key, std::string_view description,
                                      FieldValue (*get)(const Owner&) = FieldRow<Owner>{}.get,
@@ -212,7 +221,8 @@ constexpr FieldRow<Owner> text_field(std::string_view key, std::string_view desc
           .set = set};
 }
 
-/// Declares an object whose members are stored in the same owner.
+/// Declares a nested JSON object whose fields, `members`, are stored in the same `Owner` struct as
+/// the enclosing object's.
 template <typename Owner>
 constexpr FieldRow<Owner> object_field(std::string_view key, std::string_view description,
                                        FieldTable<Owner> members,
@@ -222,7 +232,8 @@ constexpr FieldRow<Owner> object_field(std::string_view key, std::string_view de
           .check = check};
 }
 
-/// Declares a list, a map or a value of several types, which `json_schema` describes.
+/// Declares a JSON field with a custom parser and writer: a list, a map or a value of several
+/// types. `json_schema` describes its valid values.
 template <typename Owner>
 constexpr FieldRow<Owner> custom_field(std::string_view key, std::string_view description,
                                        std::string_view json_schema,
@@ -233,7 +244,7 @@ constexpr FieldRow<Owner> custom_field(std::string_view key, std::string_view de
           .write = write};
 }
 
-/// Returns the row with that key, or null.
+/// Returns the declaration of the JSON field `key` in `table`, or null.
 template <typename Owner>
 const FieldRow<Owner>* find_field(FieldTable<Owner> table, std::string_view key) {
   for (const FieldRow<Owner>& row : table)
@@ -244,8 +255,8 @@ const FieldRow<Owner>* find_field(FieldTable<Owner> table, std::string_view key)
 template <typename Owner>
 void read_fields(FieldTable<Owner> table, Fields& fields, Problems& problems, Owner& owner);
 
-/// Reads one field. If its key is absent, `owner` keeps its value or gets the derived default. A
-/// scalar is only checked unless `stores`.
+/// Reads one JSON field into `owner`. If its key is absent, `owner` keeps its value or gets the
+/// derived default. If `stores` is false, a scalar is validated but not stored.
 template <typename Owner>
 void read_field(const FieldRow<Owner>& row, Fields& fields, Problems& problems, Owner& owner,
                 bool stores = true) {
@@ -265,12 +276,13 @@ void read_field(const FieldRow<Owner>& row, Fields& fields, Problems& problems, 
   }
 }
 
-/// Reads all fields of a table into `owner`. The caller finishes `fields`.
+/// Reads all JSON fields that `table` declares into `owner`. The caller must call `fields.finish()`
+/// afterwards.
 template <typename Owner>
 void read_fields(FieldTable<Owner> table, Fields& fields, Problems& problems, Owner& owner) {
   for (const FieldRow<Owner>& row : table)
     read_field(row, fields, problems, owner, row.applies(owner));
-  // A condition may also depend on a later row.
+  // Conditions are checked last, because they may depend on a field that is declared later.
   for (const FieldRow<Owner>& row : table) {
     const FieldSpec& spec = row.spec;
     if (spec.condition.empty()) continue;
@@ -297,7 +309,8 @@ bool has_default(const FieldRow<Owner>& row, const Owner& owner) {
   return same_value(row, owner, defaults);
 }
 
-/// Returns the key of the first field in which two owners differ, or "".
+/// Returns the JSON key of the first field of `table` whose value differs between `a` and `b`, or
+/// "".
 template <typename Owner>
 std::string first_difference(FieldTable<Owner> table, const Owner& a, const Owner& b) {
   for (const FieldRow<Owner>& row : table)
@@ -306,8 +319,8 @@ std::string first_difference(FieldTable<Owner> table, const Owner& a, const Owne
   return "";
 }
 
-/// Writes the fields that differ from their defaults, and those that are always written, as members
-/// of the open object.
+/// Writes the fields of `owner` into the JSON object that `json` has open. Fields that have their
+/// default value are omitted, unless they are declared always_written().
 template <typename Owner>
 void write_fields(FieldTable<Owner> table, JsonWriter& json, const Owner& owner) {
   for (const FieldRow<Owner>& row : table) {

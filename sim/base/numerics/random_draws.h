@@ -5,7 +5,7 @@
 
 namespace stepcast {
 
-/// SplitMix64 (Steele, Lea and Flood 2014).
+/// A seeded pseudorandom number generator: SplitMix64 (Steele, Lea and Flood 2014).
 class RandomDraws {
  public:
   explicit RandomDraws(std::uint64_t seed) : state_(seed) {}

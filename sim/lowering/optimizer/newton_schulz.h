@@ -10,20 +10,24 @@ namespace stepcast {
 
 inline constexpr int kNewtonSchulzSteps = 5;
 
-/// Returns 5 (4 m^2 n + 2 m^3) for a matrix with sides m <= n.
+/// Returns the FLOPs of orthogonalizing one matrix with five Newton-Schulz iterations: 5 (4 m^2 n +
+/// 2 m^3) for sides m <= n.
 Flops newton_schulz_flops(std::int64_t rows, std::int64_t columns);
 
-/// Emits the iteration, with a workspace that all matrices of a stage reuse.
+/// Emits the kernels of Muon's Newton-Schulz orthogonalization, with a workspace that all matrices
+/// of a stage reuse.
 class NewtonSchulz {
  public:
-  /// Allocates for matrices with at most `elements` elements and a shorter side of at most `side`.
+  /// Allocates the workspace for matrices with at most `elements` elements and a shorter side of at
+  /// most `side`.
   NewtonSchulz(StageWriter& writer, Dtype products, Dtype stored, std::int64_t elements,
                std::int64_t side);
 
-  /// Returns a view of the dense (rows, columns) matrix x, to be filled before run() and read after
-  /// it.
+  /// Returns a view of the dense (rows, columns) matrix to orthogonalize. Fill it before run(), and
+  /// read the result from it afterwards.
   View matrix(std::int64_t rows, std::int64_t columns) const;
-  /// Normalizes x, then applies x = 3.4445 x - 4.7750 x x' x + 2.0315 (x x')^2 x five times.
+  /// Emits the orthogonalization of the workspace matrix x: normalizes x, then applies x = 3.4445 x
+  /// - 4.7750 x x' x + 2.0315 (x x')^2 x five times.
   void run(std::int64_t rows, std::int64_t columns);
   void free();
 

@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// Emits the ops that replace the gradient reduction and the optimizer step. Gradients must be
-/// fp32.
+/// Emits a 1-bit Adam step, which replaces both the gradient reduction and the ordinary optimizer
+/// step. Gradients must be fp32.
 void write_one_bit_adam(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
 }  // namespace stepcast

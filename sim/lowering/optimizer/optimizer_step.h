@@ -13,17 +13,19 @@
 
 namespace stepcast {
 
-/// Returns whether 1-bit Adam exchanges its first moment instead of gradients, in a step that
-/// `compresses`.
+/// Returns whether replicas reduce Adam's first moment instead of gradients (1-bit Adam).
+/// `compresses` is whether gradient compression is active in this training step.
 bool sums_moments(const Step& step, bool compresses);
 
 class OptimizerStep {
  public:
-  /// Keeps references to its arguments. The all-gather among replicas signals `gathered`.
+  /// Creates the writer of a stage's optimizer step. The all-gather of the updated weights signals
+  /// `gathered`. Keeps references to its arguments.
   OptimizerStep(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                 const GroupChannels& groups, StateOffload& host, EventId gathered);
 
-  /// Emits the step into the open block.
+  /// Emits the optimizer step into the program block that is being written. `compresses` is whether
+  /// gradient compression is active.
   void write(bool compresses);
 
  private:
@@ -34,7 +36,8 @@ class OptimizerStep {
   void reduce_norm(BufferId norm, Stream stream, Channel channel, EventId done);
   std::vector<UpdatedTensor> updated_tensors() const;
   void update();
-  /// Returns the fp32 buffer that now holds the tensors' gradients, or kNone.
+  /// Casts 16-bit gradients to a temporary fp32 buffer for LAMB and Adafactor, and points `tensors`
+  /// at it. Returns that buffer, or kNone if no cast is needed.
   BufferId widen_gradients(std::vector<UpdatedTensor>& tensors);
   View norm_of_all() const;
   Compute update_of(const std::vector<UpdatedTensor>& tensors) const;

@@ -14,13 +14,13 @@ struct OwnUpdate {
   StageWriter& writer;
   const Step& step;
   const GroupChannels& groups;
-  const OptimizerBuffers& state;  ///< has no moments; may have the fp32 master copy
+  const OptimizerBuffers& state;  ///< no moments; may have fp32 master weights
   View norm = {};                 ///< global gradient norm, if gradients are clipped
   std::vector<UpdatedTensor> tensors;
   std::int64_t total = 0;  ///< elements in all tensors
 };
 
-/// Emits the update that Optimizer::update selects.
+/// Emits the optimizer step of 8-bit Adam, Adafactor or Muon, as Optimizer::update selects.
 void write_own_update(const OwnUpdate& update);
 
 /// Emits 8-bit Adam: one byte per moment, with an fp32 scale per 256 elements.

@@ -1,5 +1,6 @@
-// Finds pipeline stages whose blocks differ only in the names and indices of their layers, such as
-// the middle stages of a deep pipeline. For timing-only programs, these blocks are emitted once.
+// Finds pipeline stages whose op sequences (blocks) differ only in the names and indices of their
+// layers, such as the middle stages of a deep pipeline. For timing-only programs, these blocks are
+// emitted once.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +10,7 @@
 
 namespace stepcast {
 
-/// Returns a key that is equal for stages whose blocks take the same time and memory.
+/// Returns a key that is equal for pipeline stages whose passes take equal time and memory.
 std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& graphs,
                                           const std::vector<Chunk>& parts, std::uint32_t stage);
 

@@ -1,5 +1,5 @@
-// The schedule of a model chunk within a pass: the order of its graphs and, with sharded weights,
-// when weights are all-gathered and released and when gradients are reduced.
+// The schedule of a virtual stage (chunk) within a pass: the order of its layers' graphs and, with
+// sharded weights, when weights are all-gathered and released and when gradients are reduced.
 #pragma once
 
 #include <cstdint>
@@ -11,29 +11,32 @@ namespace stepcast {
 
 struct ChunkStep {
   enum class Kind : std::uint8_t {
-    kGraph,            ///< all steps of the graph
+    kGraph,            ///< runs the graph's kernels and collectives
     kGatherWeights,    ///< allocates the weights and starts their all-gather
     kWaitForWeights,   ///< waits for the all-gather
     kReleaseWeights,   ///< frees the gathered weights
     kTakeGradients,    ///< allocates the gradients of all of the graph's weights
-    kReduceGradients,  ///< starts the reduction
-    kAddGradients,     ///< waits, accumulates this rank's shard, and frees the gradients
+    kReduceGradients,  ///< starts the gradient reduction
+    /// Waits for the reduction, accumulates this rank's shard, and frees the gradients.
+    kAddGradients,
   };
   Kind kind{};
-  std::size_t graph = 0;  ///< index in the chunk
+  std::size_t graph = 0;  ///< index of the graph within its virtual stage
   std::size_t count = 1;  ///< number of graphs, from `graph` on, that are reduced together
 };
 
 struct GraphWeights {
   std::int64_t trained = 0;
-  /// Frozen layers before all trained ones have no backward pass, and an embedding launches no
-  /// kernel there if its weight gradient has a pass of its own.
+  /// Whether the backward pass reads the graph's weights. It does not for frozen layers before all
+  /// trained ones, which have no backward pass, nor for an embedding whose weight gradient is
+  /// computed in a separate pass.
   bool read_backward = true;
 };
 
-/// Returns the steps of a pass over graphs with `weights`. Sharded weights are all-gathered for one
-/// graph at a time and released after it. ReplicaPlan::prefetch further graphs are gathered while
-/// it computes (as in FSDP2, an all-gather waits for the previous one's copy-out, not for its
+/// Returns the order of compute, all-gathers and reductions in one pass over a virtual stage;
+/// `weights` has one entry per graph (layer, embedding or head). Sharded weights are all-gathered
+/// for one graph at a time and released after it. ReplicaPlan::prefetch further graphs are gathered
+/// while it computes (as in FSDP2, an all-gather waits for the previous one's copy-out, not for its
 /// layer). Gradients are reduced after every graph, or every bucket of graphs, overlapped with the
 /// next graph. One reduction is in flight at a time.
 std::vector<ChunkStep> chunk_steps(Pass pass, const std::vector<GraphWeights>& weights,

@@ -1,4 +1,4 @@
-// Whether the CPU of a pipeline stage can run ahead of its messages.
+// Determines whether the CPU of a pipeline stage can run ahead of its point-to-point transfers.
 #pragma once
 
 #include "sim/model/model.h"
@@ -6,8 +6,9 @@
 
 namespace stepcast {
 
-/// Returns whether the CPU posts no receive before earlier sends have left. It waits for each
-/// message, or for the counts of dropless routing, whose kernels wait for the sends.
+/// Returns whether a pipeline stage's CPU blocks until earlier sends finish before it posts a
+/// receive. It does if it waits for each message, or for the token counts of dropless MoE routing,
+/// whose kernels wait for the sends.
 inline bool host_keeps_in_step(const Model& model, const Plan& plan, const Traits& traits) {
   return traits.p2p_host_wait || (model.experts.are_used() && plan.experts.capacity_factor == 0);
 }

@@ -1,7 +1,7 @@
 // Interleaves passes to overlap expert-parallel communication: while one microbatch's tokens are
 // dispatched or combined, another's kernels run (DeepSeek-V3, section 3.2.1; Megatron-LM's
-// --overlap-moe-expert-parallel-comm). A pass is split at these stops into blocks, and the stage
-// alternates between the blocks of two passes.
+// --overlap-moe-expert-parallel-comm). A pass is split into segments wherever it waits for a
+// dispatch or combine (a "stop"), and the stage alternates between the segments of two passes.
 #pragma once
 
 #include <algorithm>
@@ -14,19 +14,20 @@
 
 namespace stepcast {
 
-/// Returns the number of stops before each step of the pass, followed by the total. The
-/// weight-gradient pass has the same stops as the input-gradient pass, so segments with equal
-/// indices correspond.
+/// Returns the segment index of each step of the pass, followed by the number of splits. A pass is
+/// split wherever it waits for an MoE dispatch or combine. The weight-gradient pass is split like
+/// the input-gradient pass, so segments with equal indices correspond.
 std::vector<std::uint32_t> stops_before(const GraphSteps& steps, Pass pass);
 
-/// The blocks of a pass.
+/// The range of program blocks (op sequences) that make up one pass: one block per segment if
+/// passes are interleaved.
 struct PassParts {
   BlockId first = kNone;
   std::uint32_t count = 1;
 };
 
-/// Calls `call(pass, part)` for all segments of interleaved passes. Backward passes go first,
-/// because they are the first to communicate tokens.
+/// Interleaves the passes of `round` segment by segment: calls `call(index in round, segment)` for
+/// each. Backward passes go first, because they are the first to communicate MoE tokens.
 template <typename Call>
 void in_turn(std::span<const Action> round, std::span<const PassParts> parts, Call call) {
   std::uint32_t most = 0;

@@ -31,19 +31,22 @@ namespace stepcast {
 
 class PipelineStage {
  public:
-  /// `parts` are all parts of the model. Keeps references to `step` and `graphs`.
+  /// Prepares the lowering of the pipeline stage at `at`. `parts` are the virtual stages of the
+  /// entire model. Keeps references to `step` and `graphs`.
   PipelineStage(const Step& step, const ModelGraphs& graphs, const std::vector<Chunk>& parts,
                 std::span<const GroupRow> groups, const StagePosition& at);
 
   Program lower(const std::vector<Action>& actions) &&;
 
-  /// Perform lower() in two steps, for several equivalent stages (alike_stages.h): emit the blocks
-  /// once, then build each stage's program. The call with `is_last` consumes this object's state.
+  /// These two functions split lower() for pipeline stages with identical ops (alike_stages.h):
+  /// write_blocks() emits the ops once, and program() builds each stage's program from them. The
+  /// call with `is_last` consumes this object's state.
   void write_blocks();
   Program program(const StagePosition& at, const std::vector<Action>& actions, bool is_last);
 
  private:
-  /// The messages of one chunk in one direction. A block is kNone if there is no such message.
+  /// The point-to-point transfers of one virtual stage in one direction. A BlockId is kNone if the
+  /// stage does not make that transfer.
   struct Messages {
     BlockId receive = kNone, send = kNone, release = kNone;
     EventId received = kNone, sent = kNone;
@@ -53,19 +56,24 @@ class PipelineStage {
   };
   struct Passes {
     PassParts usual;
-    PassParts last;                       ///< of the last microbatch, where gradient buckets start
+    /// The last microbatch's version of the pass, which starts the gradient bucket reductions.
+    PassParts last;
     const Action* last_action = nullptr;  ///< the last microbatch's action
-    PassParts first;                      ///< of the first microbatch, if it does extra work
+    /// The first microbatch's version of the pass, if it does extra work.
+    PassParts first;
     const Action* first_action = nullptr;
     Messages messages;
   };
-  /// The position of one of this stage's chunks in the model.
+  /// The position in the model of one of this rank's virtual stages.
   struct PartAt {
-    /// Index among the model's parts. Messages across the boundary after part g have tag g.
+    /// The index among all virtual stages. Messages across the boundary after virtual stage g have
+    /// tag g.
     std::uint32_t number = 0;
-    /// Null if the input does not come from, or the output does not go to, another stage.
+    /// The connections over which the input arrives and the output leaves. Each is null if that
+    /// tensor is not exchanged with another pipeline stage.
     const PipelineDirection *input = nullptr, *output = nullptr;
-    /// Whether gradients cross these boundaries; false if no earlier weights are trainable.
+    /// Whether the virtual stage sends a gradient for its input, and receives one for its output.
+    /// Each is false if no weights before that boundary are trainable.
     bool gives_gradient = true, gets_gradient = true;
   };
 
@@ -95,16 +103,17 @@ class PipelineStage {
   Bytes message_size(BufferId whole);
   std::optional<Channel> part_sent() const;
 
-  /// Returns the blocks emitted since `first`.
+  /// Returns the range of program blocks from `first` to the last one emitted, as one pass.
   PassParts parts_since(BlockId first);
   const PassParts& parts_of(const Action& action);
   void call_pass(const Action& action);
   void call_round(std::span<const Action> round);
-  /// Sends the outputs of `before` and receives the inputs of `after`; either may be empty. The
-  /// passes in `meanwhile` need no message and overlap with the transfers.
+  /// Sends the outputs of the passes `before` and receives the inputs of the passes `after`; either
+  /// may be empty. The passes in `meanwhile` need no message and overlap with the transfers.
   void call_exchange(std::span<const Action> before, std::span<const Action> meanwhile,
                      std::span<const Action> after);
-  /// Returns the leading passes of `rest` that run without an exchange between them.
+  /// Returns the leading passes of `rest` that run back to back, with no send or receive between
+  /// them.
   std::span<const Action> round_at(std::span<const Action> rest) const;
   static std::span<const Action> weight_passes_at(std::span<const Action> rest);
   void call_host_wait(Stream stream, std::uint32_t microbatch);
@@ -121,13 +130,15 @@ class PipelineStage {
   ScaledWeights scaled_weights_;
   FirstGather first_gather_;
   std::vector<PipelineDirection> ways_;
-  std::vector<PartAt> parts_;    ///< by chunk
-  std::uint32_t all_parts_ = 0;  ///< number of parts in the model
+  std::vector<PartAt> parts_;    ///< one per local virtual stage
+  std::uint32_t all_parts_ = 0;  ///< number of virtual stages in the model
   const TeacherGraphs* teacher_ = nullptr;
-  std::array<std::vector<Passes>, kNumPasses> passes_;  ///< by Pass, by task and chunk
-  std::array<BlockId, kMaxStreams> host_waits_{};       ///< by Stream, with p2p_host_wait
-  std::vector<EventId> loss_done_;                      ///< what the head's backward pass waits for
-  std::uint32_t task_ = 0;                              ///< the task whose passes are being emitted
+  /// The emitted passes, indexed by Pass, then by task and local virtual stage.
+  std::array<std::vector<Passes>, kNumPasses> passes_;
+  /// Per Stream: the block in which the CPU waits for that stream, with p2p_host_wait.
+  std::array<BlockId, kMaxStreams> host_waits_{};
+  std::vector<EventId> loss_done_;  ///< events that the head's backward pass waits for
+  std::uint32_t task_ = 0;          ///< the task whose passes are being emitted
   BlockId gather_ = kNone;
   DataParallel::UpdateBlocks update_;
   BlocksBetweenSites sites_;

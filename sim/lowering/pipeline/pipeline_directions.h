@@ -1,5 +1,5 @@
-// The channels and streams for point-to-point transfers between stages. Activations follow the
-// order of the model's parts: in a V schedule, from the first stage to the last and then back.
+// The channels and streams for point-to-point transfers between pipeline stages. Activations follow
+// the order of the virtual stages: in a V schedule, from the first stage to the last and then back.
 #pragma once
 
 #include <vector>
@@ -9,25 +9,28 @@
 
 namespace stepcast {
 
-/// The sending or receiving end of a connection.
+/// The channel and stream of the sending or receiving end of a point-to-point connection.
 struct MessageSide {
   Channel channel{};
   Stream stream{};
 };
 
-/// The connections between two consecutive model parts on adjacent stages.
+/// The point-to-point connections between two consecutive virtual stages on adjacent pipeline
+/// ranks.
 struct PipelineDirection {
   MessageSide send_activation, receive_activation;
   MessageSide send_gradient, receive_gradient;
 };
 
-/// Returns the connections from the first stage toward the last. Every program has their channels.
+/// Returns the point-to-point connections for activations that flow from the first pipeline stage
+/// toward the last. Every program has their channels.
 PipelineDirection forward_direction();
-/// Declares and returns the connections from the last stage toward the first. They use separate
-/// channels, after all others, so that messages of one kind stay in order.
+/// Declares and returns the point-to-point connections for activations that flow from the last
+/// pipeline stage toward the first. They use separate channels, after all others, so that messages
+/// of one kind stay in order.
 PipelineDirection declare_reverse_direction(ProgramBuilder& program);
-/// Sets a rank's peers for the reverse direction, whose first channel is `first`: activations come
-/// from the next stage and go to the previous one.
+/// Sets a rank's peers for the reverse pipeline direction, whose first channel is `first`:
+/// activations come from the next stage and go to the previous one.
 void place_on_way_back(RankPlace& place, std::size_t first, Rank previous, Rank next);
 
 }  // namespace stepcast

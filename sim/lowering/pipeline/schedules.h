@@ -1,6 +1,7 @@
-// Pipeline schedules: the placement of model parts on stages, and the order in which a stage runs
-// the passes of its chunks. The messages between stages follow from both (pipeline.h). To add a
-// schedule, add a file in schedules/ and a row in schedules.cpp.
+// Pipeline schedules: the placement of virtual stages ("parts") on pipeline stages, and the order
+// in which a stage runs the passes of its virtual stages ("chunks"). The messages between stages
+// follow from both (pipeline.h). To add a schedule, add a file in schedules/ and an entry in
+// schedules.cpp.
 #pragma once
 
 #include <cstdint>
@@ -14,8 +15,8 @@ namespace stepcast {
 
 struct ListedSchedule;
 
-/// kBackward computes input and weight gradients. If a schedule splits the backward pass, kWeights
-/// computes the weight gradients.
+/// The kind of a pipeline pass. kBackward computes input and weight gradients, unless the schedule
+/// splits the backward pass (zero bubble); then kWeights computes the weight gradients.
 enum class Pass : std::uint8_t { kForward, kBackward, kWeights };
 inline constexpr std::size_t kNumPasses = 3;
 
@@ -24,8 +25,8 @@ struct Action {
   Pass pass{};
   std::uint32_t chunk = 0;
   std::uint32_t microbatch = 0;
-  /// If true, blocking messages are batched with those of the next pass instead of being exchanged
-  /// between the two.
+  /// If true, this pass's blocking sends and receives are batched with those of the next pass
+  /// instead of running between the two passes.
   bool exchanges_with_next = false;
   /// If true, this pass is paired with the next: the inputs of both are received before them, and
   /// the outputs of both are sent after them.
@@ -39,34 +40,38 @@ struct StagePosition {
   std::uint32_t stages = 1;
   std::uint32_t chunks = 1;  ///< model chunks per stage
   std::uint32_t microbatches = 1;
-  /// For `interleaved`: the number of microbatches that pass through a chunk before the next chunk
-  /// runs. 0 means the number of stages; a single group then runs all its forward passes first.
+  /// For the interleaved schedule: the number of microbatches that pass through a virtual stage
+  /// before the next one runs. 0 means the number of stages; a single group of microbatches then
+  /// runs all its forward passes first.
   std::uint32_t group = 0;
   const ListedSchedule* listed = nullptr;  ///< the order of passes from a schedule file
-  /// 1F1B pairs one microbatch's forward pass with another's backward pass, so one more microbatch
-  /// is in flight.
+  /// Whether 1F1B pairs one microbatch's forward pass with another's backward pass, which keeps one
+  /// more microbatch in flight.
   bool in_pairs = false;
 };
 
-/// The placement of a model part.
+/// The placement of a virtual stage on a pipeline stage.
 struct PartPlace {
   std::uint32_t stage = 0;
-  std::uint32_t chunk = 0;  ///< index within the stage
+  std::uint32_t chunk = 0;  ///< index among that stage's virtual stages
   bool back = false;        ///< its input comes from the next stage, not from the previous one
   bool operator==(const PartPlace&) const = default;
 };
 
-/// Places parts round-robin: chunk c of stage s is part c * stages + s.
+/// Returns the round-robin placement of virtual stage `part`: chunk c of pipeline stage s is
+/// virtual stage c * stages + s.
 PartPlace in_rounds(std::uint32_t part, std::uint32_t stages);
-/// Places parts in a V: from the first stage to the last, and back. Consecutive parts on one stage
-/// pass their tensors locally.
+/// Returns the placement of virtual stage `part` in a V: from the first pipeline stage to the last,
+/// and back. Consecutive virtual stages on one rank pass their tensors locally.
 PartPlace there_and_back(std::uint32_t part, std::uint32_t stages);
-/// Places two copies of the model, one from the first stage to the last and one in reverse. Chunk 0
-/// is the part nearer to the model's input, so mirrored stages hold the same parts.
+/// Returns the placement of virtual stage `part` with two copies of the model (DualPipe), one from
+/// the first pipeline stage to the last and one in reverse. Chunk 0 is the one nearer to the
+/// model's input, so mirrored stages hold identical layers.
 PartPlace both_ways(std::uint32_t part, std::uint32_t stages);
 
-/// A row of the schedule table. `actions` returns every pass of the step exactly once.
-/// plan/rules/feasibility.cpp checks the number of chunks that a schedule accepts.
+/// A pipeline schedule, such as 1F1B. `actions` returns every pass of a stage's training step
+/// exactly once, in order. plan/rules/feasibility.cpp checks the number of virtual stages that a
+/// schedule accepts.
 struct Schedule {
   std::string_view name;
   std::vector<Action> (*actions)(const StagePosition&) = nullptr;
@@ -75,21 +80,23 @@ struct Schedule {
   PartPlace (*place)(std::uint32_t part, std::uint32_t stages) = in_rounds;
   /// Number of model copies in the pipeline. With 2, half of the microbatches flow in reverse.
   std::uint32_t copies = 1;
-  /// The schedule's runtime waits only for receives, even if the stack's CPU normally waits for
-  /// every message. Otherwise, neighbors that send to each other would deadlock.
+  /// Whether the CPU waits only for receives under this schedule, even if the training framework
+  /// normally waits for every message. Otherwise, neighbors that send to each other would deadlock.
   bool sends_ahead = false;
 };
 
 std::span<const Schedule> schedule_table();
-/// Throws Error(kInput) listing the names that exist.
+/// Returns the pipeline schedule called `name`. Throws Error(kInput), listing the valid names, if
+/// there is none.
 const Schedule& find_schedule(std::string_view name);
 /// Returns the plan's schedule, which may come from a file.
 const Schedule& find_schedule(const Plan& plan);
 
-/// Returns the position of `stage` under the plan's schedule.
+/// Returns the inputs of the schedule generator for pipeline stage `stage`: its index, and the
+/// numbers of stages, virtual stages and microbatches.
 StagePosition position_of(const Plan& plan, const Traits& traits, const Schedule& schedule,
                           std::uint32_t stage, std::uint32_t microbatches);
-/// Returns the total number of chunks on all stages, counting each copy of the model.
+/// Returns the total number of virtual stages in the pipeline, counting each copy of the model.
 inline std::uint32_t num_places(const Plan& plan, const Schedule& schedule) {
   return static_cast<std::uint32_t>(plan.pp * plan.virtual_stages) * schedule.copies;
 }

@@ -1,4 +1,4 @@
-// Which part of the model each pipeline stage holds.
+// Assigns the model's layers to pipeline stages.
 #pragma once
 
 #include <cstdint>
@@ -9,16 +9,19 @@
 
 namespace stepcast {
 
-/// A contiguous part of the model.
+/// A virtual pipeline stage: consecutive layers, possibly with the embedding or the head.
 struct Chunk {
   std::int64_t first_layer = 0;
   std::int64_t num_layers = 0;
   bool embedding = false;  ///< starts with the embedding
   bool head = false;       ///< ends with the head
-  /// Directly follows the previous chunk on the same stage, so their tensors are passed locally.
+  /// Whether the preceding virtual stage is on this rank too, so that their tensors are passed
+  /// locally.
   bool follows = false;
-  bool copy = false;  ///< another stage holds the same part, and counts it in the gradient norm
-  std::int64_t first_taught = 0, num_taught = 0;  ///< teacher layers placed with this chunk
+  /// Whether these layers duplicate those of another stage, which counts them in the gradient norm.
+  bool copy = false;
+  /// The range of the distillation teacher's layers that run with this virtual stage.
+  std::int64_t first_taught = 0, num_taught = 0;
 };
 
 /// Splits the model into pp * virtual_stages chunks, in order. Layers are assigned by the plan's
@@ -26,8 +29,8 @@ struct Chunk {
 /// divided that way.
 std::vector<Chunk> cut_model(const Model& model, const Plan& plan, StageBalance balance);
 
-/// Returns the chunks of all stages, indexed as in Schedule::place, once for each copy of the
-/// model.
+/// Returns all virtual stages of the pipeline, repeated for each of `copies` copies of the model.
+/// The index is the `part` argument of Schedule::place.
 std::vector<Chunk> placed_parts(const Model& model, const Plan& plan, StageBalance balance,
                                 std::uint32_t copies);
 

@@ -1,6 +1,7 @@
-// Weight synchronization between sites (plan/sites.h): extra blocks around an ordinary step, each
-// of which specifies the steps in which it runs. To add a pattern, add a file with such a function
-// and a case in between_sites.cpp.
+// Weight synchronization between sites, the groups of replicas that train independently between
+// exchanges (plan/sites.h). It adds op sequences (blocks) around an ordinary training step, each of
+// which specifies the steps in which it runs. To add a pattern, add a file with a function like
+// write_gossip() and a case in between_sites.cpp.
 #pragma once
 
 #include <vector>
@@ -11,14 +12,15 @@
 namespace stepcast {
 
 struct BlocksBetweenSites {
-  std::vector<BlockId> before = {};  ///< run before the first forward pass
-  /// Run between the site's gradient reduction and the optimizer step.
+  std::vector<BlockId> before = {};  ///< blocks that run before the first forward pass
+  /// Blocks that run between the site's gradient reduction and the optimizer step.
   std::vector<BlockId> amid = {};
-  std::vector<BlockId> after = {};  ///< run after the optimizer step
+  std::vector<BlockId> after = {};  ///< blocks that run after the optimizer step
 };
 
-/// Emits the blocks; there are none for a plan with one site. `summed` is signaled when the site's
-/// gradients are reduced.
+/// Emits the ops that synchronize sites (groups of replicas, as in local SGD or DiLoCo) and returns
+/// their blocks; a plan with one site has none. `summed` is signaled when the site's gradients are
+/// reduced.
 BlocksBetweenSites write_between_sites(StageWriter& writer, const Step& step,
                                        const StageBuffers& buffers, const GroupChannels& groups,
                                        const std::vector<EventId>& summed);
@@ -28,16 +30,18 @@ BlocksBetweenSites write_between_sites(StageWriter& writer, const Step& step,
 BlocksBetweenSites write_site_means(StageWriter& writer, const Step& step, SiteShare& share,
                                     const GroupChannels& groups, std::int64_t fragment = 0);
 
-/// Emits the average of all sites' gradients, for the steps before `from_step`.
+/// Emits the all-reduce that averages gradients over all sites in the training steps before
+/// `from_step` (post-local SGD).
 BlockId write_mean_of_gradients(StageWriter& writer, const Step& step, SiteShare& gradients,
                                 const GroupChannels& groups, const std::vector<EventId>& summed);
 
-/// Emits an average with a few neighbors every `period` steps (gossip.cpp).
+/// Emits gossip averaging: every `period` training steps, a site averages with a few neighboring
+/// sites (gossip.cpp).
 BlocksBetweenSites write_gossip(StageWriter& writer, const Step& step, SiteShare& share,
                                 const std::vector<EventId>& summed);
 
-/// Returns the dtype in which elements are sent. Int8 has no Dtype and is only timed, so any
-/// one-byte type represents it.
+/// Returns the dtype in which values are sent between sites. Int8 has no Dtype and is only timed,
+/// so any one-byte type represents it.
 Dtype dtype_of(BetweenSites::Wire wire);
 
 }  // namespace stepcast

@@ -7,8 +7,9 @@
 
 namespace stepcast {
 
-/// Emits the reduction. Call it inside the update block, before any op reads the reduced gradients,
-/// when the backward pass is complete and every replica has its local gradients.
+/// Emits the compressed reduction of the gradients of `weights` across data-parallel replicas. Call
+/// it inside the optimizer's block, after the backward pass has completed every replica's local
+/// gradients and before any op reads the reduced ones.
 void write_compressed_sum(StageWriter& writer, const Step& step,
                           const std::vector<WeightBuffers>& weights);
 

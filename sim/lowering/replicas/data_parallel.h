@@ -18,24 +18,28 @@ namespace stepcast {
 
 class DataParallel {
  public:
-  /// Keeps references to its arguments.
+  /// Creates the writer of a stage's gradient reduction. Keeps references to its arguments.
   DataParallel(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                const GroupChannels& groups, StateOffload& host);
 
-  /// Marks the gradients of `instance` as complete; call it inside a backward block of the last
-  /// microbatch. With `several_buckets`, starts a bucket's reduction once it is full.
+  /// Adds the completed gradients of `instance` (one layer, the embedding or the head) to the
+  /// current gradient bucket. With `several_buckets`, starts the bucket's reduction once it is
+  /// full. Call it while emitting the last microbatch's backward pass.
   void gradients_ready(const GraphInstance& instance, bool several_buckets);
-  /// Starts the reduction of the chunk's remaining gradients.
+  /// Starts the reduction of the gradients that remain in the buckets at the end of a virtual
+  /// stage's backward pass.
   void end_of_chunk();
-  /// All-reduces the accumulated shards of these graphs between shard groups, once the last
-  /// microbatch has added to them (Step::defers_all_reduce).
+  /// All-reduces the accumulated gradient shards of `graphs` across HSDP shard groups, once the
+  /// last microbatch has added to them (Step::defers_all_reduce).
   void shards_ready(std::span<const GraphInstance> graphs);
 
   struct UpdateBlocks {
-    /// The gradient reduction is a separate block if sites exchange its result before the update.
+    /// The block of ops that reduces the gradients. It is separate from the optimizer step only if
+    /// sites exchange the reduced gradients first.
     BlockId sum = kNone;
-    std::vector<EventId> summed = {};  ///< signaled when that block's collectives end
-    /// Two blocks if gradient compression starts at a later step; each step runs one of them.
+    std::vector<EventId> summed = {};  ///< events that signal the end of the gradient reduction
+    /// The blocks of ops for the optimizer step: one, or two (uncompressed and compressed) if
+    /// gradient compression starts at a later step. Each training step runs one of them.
     std::vector<BlockId> updates = {};
   };
   /// Emits everything after the last backward pass: gradient reduction, tied-embedding reduction,
@@ -43,7 +47,8 @@ class DataParallel {
   UpdateBlocks write_update_blocks();
 
  private:
-  /// A bucket in flight whose communication buffer must be cast back.
+  /// A gradient bucket that is being reduced in a temporary buffer of another dtype, from which the
+  /// result must be cast back.
   struct Cast {
     BufferId wire = kNone;
     std::vector<WeightBuffers> gradients;
@@ -51,7 +56,8 @@ class DataParallel {
   };
 
   BlockId write_update_block(bool compresses);
-  /// Returns the events that a block must wait for if its first op reads gradients.
+  /// Returns the events that signal that the local gradients are computed. A block of ops must wait
+  /// for them if its first op reads gradients.
   std::vector<EventId> gradients_made() const;
   void sum_gradients(bool compresses);
   std::vector<CollectivePart> gradient_parts(const std::vector<WeightBuffers>& weights) const;
@@ -59,7 +65,7 @@ class DataParallel {
                                          const std::vector<WeightBuffers>& weights) const;
   void reduce_bucket(std::vector<WeightBuffers>& bucket);
   void reduce(const std::vector<WeightBuffers>& weights);
-  /// Makes the update wait for the event.
+  /// Makes the optimizer step wait for `summed`, the event that ends a gradient reduction.
   void await(EventId summed);
   BufferId cast_to_wire(const std::vector<WeightBuffers>& weights, std::int64_t elements);
   void cast_back(const Cast& cast);
@@ -78,7 +84,8 @@ class DataParallel {
   OptimizerStep optimizer_;
   EventId partial_reduced_;
   ShardGroups shard_groups_;
-  std::vector<EventId> summed_;  ///< signaled by the most recently started reductions
+  /// Events that the most recently started reductions signal.
+  std::vector<EventId> summed_;
   std::vector<WeightBuffers> bucket_, expert_bucket_;
   std::vector<Cast> casts_;
 };

@@ -14,17 +14,18 @@ namespace stepcast {
 
 class FirstGather {
  public:
-  /// Uses the same buckets as the gradients. Keeps references to its arguments.
+  /// Groups the stage's weights into all-gather buckets that match the gradient buckets. Keeps
+  /// references to its arguments.
   FirstGather(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
-  /// Emits the first block of the step. Returns kNone if the weights are already complete when the
-  /// step begins.
+  /// Emits the weight all-gathers that begin a training step, and returns their block of ops.
+  /// Returns kNone if the weights are already complete when the step begins.
   BlockId write_block();
-  /// Makes subsequent compute wait for the graph's weights.
+  /// Makes subsequent kernels wait for the all-gather of the weights of `graph`.
   void wait_for(const GraphInstance& graph);
 
  private:
-  /// A bucket of weights that are sharded across the same ranks.
+  /// A bucket of weights that share one process group and are all-gathered together.
   struct Bucket {
     std::vector<WeightBuffers> weights;
     std::int64_t elements = 0;

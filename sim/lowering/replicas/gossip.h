@@ -1,5 +1,5 @@
-// The channels for gossip between sites: one pair for each neighbor distance, so that a rank's
-// peers are numbered.
+// The point-to-point channels for gossip averaging between sites: one send and one receive channel
+// for each neighbor offset, so that a rank's peers are numbered.
 #pragma once
 
 #include "sim/plan/rank_grid.h"
@@ -7,8 +7,8 @@
 
 namespace stepcast {
 
-/// Sets the peers of the rank at `at`, starting at channel `first`. Does nothing for plans without
-/// gossip.
+/// Records in `place` the ranks with which the rank at `at` gossips, for the channels from `first`
+/// on. Does nothing for plans without gossip.
 void place_among_neighbours(RankPlace& place, std::size_t first, const Plan& plan,
                             const RankGrid& grid, const RankCoordinates& at);
 

@@ -12,12 +12,14 @@ namespace stepcast {
 
 class ShardGroups {
  public:
-  /// Keeps references to its arguments.
+  /// Creates the writer of HSDP's all-reduce across shard groups. Keeps references to its
+  /// arguments.
   ShardGroups(StageWriter& writer, const Step& step, const GroupChannels& groups)
       : writer_(writer), step_(step), groups_(groups) {}
 
-  /// All-reduces this rank's gradient shards, which are complete within the group once `reduced` is
-  /// signaled. Returns the event that signals the result, or `reduced` if there is only one group.
+  /// All-reduces this rank's gradient shards across HSDP shard groups, after `reduced` signals the
+  /// end of the reduction within its group. Returns the event that signals the result, or `reduced`
+  /// if there is only one group.
   EventId add_up(const std::vector<View>& parts, std::int64_t elements, Dtype dtype,
                  EventId reduced);
 

@@ -1,5 +1,5 @@
-// Emits the ops for the steps of chunk_steps.h: sharded weights are all-gathered while their graph
-// runs, and their gradients are reduced after it.
+// Emits the FSDP ops that chunk_steps.h schedules: sharded weights are all-gathered while their
+// layer runs, and their gradients are reduced after it.
 #pragma once
 
 #include <map>
@@ -17,11 +17,13 @@ namespace stepcast {
 
 class ShardedWeights {
  public:
-  /// Keeps references to its arguments.
+  /// Creates the writer of a stage's FSDP ops. Keeps references to its arguments.
   ShardedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                  const GroupChannels& groups, StateOffload& host);
 
-  /// Emits a step of any kind except kGraph, for a chunk with `graphs`.
+  /// Emits one FSDP action (all-gather, wait, release, gradient allocation, reduction or
+  /// accumulation) for the virtual stage that consists of `graphs`. `step` must not be of kind
+  /// kGraph.
   void write(Pass pass, const ChunkStep& step, const std::vector<GraphInstance>& graphs);
 
  private:
@@ -31,12 +33,12 @@ class ShardedWeights {
   static std::vector<const WeightBuffers*> weights_of(Graphs graphs);
 
   void gather(Pass pass, const GraphInstance& graph);
-  /// Allocates the buffers of an all-gather and returns the op. The weights must have the same
-  /// shard group.
+  /// Allocates the buffers for all-gathering the weights `all`, and returns the collective. All of
+  /// these weights must be sharded over one process group.
   CollectiveOp gather_of(Pass pass, const std::vector<const WeightBuffers*>& all);
   void wait(Pass pass, const GraphInstance& graph);
-  /// Communication buffers for a rank's shard and for all shards. Without quantization, they are
-  /// the weight buffers themselves.
+  /// The input (this rank's shard) and output (all shards) buffers of a weight all-gather. Without
+  /// quantization, they are the weight buffers themselves.
   struct Wire {
     BufferId part = kNone, all = kNone;
   };
@@ -55,14 +57,16 @@ class ShardedWeights {
   const GroupChannels& groups_;
   ShardGroups shard_groups_;
   StateOffload& host_;
-  /// Events of the concurrent all-gathers, used in rotation because an event refers to its latest
-  /// signal.
+  /// Completion events of the concurrent weight all-gathers, used in rotation because an event
+  /// refers to its latest signal.
   std::vector<EventId> gathered_;
   EventId reduced_ = kNone;
   EventId summed_ = kNone;  ///< signaled after the reduction across all shard groups
   std::size_t gathers_ = 0, waits_ = 0;
-  std::vector<BufferId> wires_;       ///< buffers of the reduction in flight, in weights_of() order
-  std::map<BufferId, Wire> rounded_;  ///< all-gathers in flight, by destination buffer
+  /// Communication buffers of the gradient reduction in flight, in weights_of() order.
+  std::vector<BufferId> wires_;
+  /// Buffers of the quantized all-gathers in flight, by destination buffer.
+  std::map<BufferId, Wire> rounded_;
 };
 
 }  // namespace stepcast

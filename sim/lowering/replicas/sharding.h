@@ -13,14 +13,16 @@ enum class Held : std::uint8_t {
   kSplit,    ///< sharded: each rank holds only its shard
 };
 
-/// A row of the table (Rajbhandari et al. 2020, figure 1).
+/// A ZeRO stage: whether it shards parameters, gradients and optimizer state (Rajbhandari et al.
+/// 2020, figure 1).
 struct Sharding {
   std::int64_t zero_stage = 0;  ///< matches Plan::zero_stage
   Held parameters{}, gradients{}, optimizer{};
   std::string_view description;
 };
 
-/// Returns the row of a ZeRO stage. Throws Error(kUnsupported) listing the valid stages.
+/// Returns which training state the given ZeRO stage shards. Throws Error(kUnsupported), listing
+/// the valid stages, for any other number.
 const Sharding& find_sharding(std::int64_t zero_stage);
 
 }  // namespace stepcast

@@ -10,14 +10,15 @@ namespace stepcast {
 /// Returns `elements` padded so that each of `ranks` shards has a whole number of bytes of signs.
 std::int64_t padded_for_signs(std::int64_t elements, std::int64_t ranks);
 
-/// Both buffers hold padded_for_signs() fp32 elements.
+/// The arguments of a sign-compressed (1-bit) all-reduce. `from` and `sum` each hold
+/// padded_for_signs() fp32 elements.
 struct SignedSum {
   BufferId from = kNone;  ///< this rank's input; the compression error remains in it
   BufferId sum = kNone;
-  std::int64_t elements = 0;  ///< in each buffer
-  std::int64_t ranks = 1;     ///< size of Channel::kData
-  /// If true, the second round's compression error is added in the next step; otherwise it is
-  /// dropped.
+  std::int64_t elements = 0;  ///< number of elements in `from` and in `sum`
+  std::int64_t ranks = 1;     ///< size of the data-parallel group (Channel::kData)
+  /// Whether the error from compressing the reduced shard (the second round) is added in the next
+  /// training step; otherwise it is dropped.
   bool keeps_rest = true;
 };
 void write_signed_sum(StageWriter& writer, const SignedSum& what, EventId exchanged);

@@ -15,16 +15,18 @@ namespace stepcast {
 
 class SiteShare {
  public:
-  /// As a buffer argument, denotes the weights themselves (or the gradients, in a share of
-  /// gradients). Any other buffer holds the share contiguously.
+  /// A sentinel BufferId that selects this rank's slice of the weights in place (or of the
+  /// gradients, after of_gradients()). Any other buffer holds a contiguous copy of the slice.
   static constexpr BufferId kWeights = kNone;
 
-  /// Keeps references to its arguments. Covers only fragment number `fragment` of `fragments`,
-  /// which is every `fragments`-th part of the model (the strided pattern of [Douillard et al.
-  /// 2025]).
+  /// Selects the slice of the weights that this rank exchanges with other sites. It covers only
+  /// fragment number `fragment` of `fragments`, which is every `fragments`-th of the stage's weight
+  /// buffers, one per layer and parameter group (the strided pattern of [Douillard et al. 2025]).
+  /// Keeps references to its arguments.
   SiteShare(StageWriter& writer, const Step& step, const StageBuffers& buffers,
             std::int64_t fragment = 0, std::int64_t fragments = 1, bool of_gradients = false);
-  /// Returns the corresponding share of the gradients, after their reduction within the site.
+  /// Returns the slice of the gradients that this rank exchanges with other sites, after their
+  /// reduction within its site.
   static SiteShare of_gradients(StageWriter& writer, const Step& step,
                                 const StageBuffers& buffers) {
     return {writer, step, buffers, 0, 1, true};
@@ -35,22 +37,26 @@ class SiteShare {
 
   /// Copies `from` to `to`, casting if their dtypes differ.
   void copy(BufferId from, BufferId to);
-  /// z = a x + b y, all fp32; z may be x or y.
+  /// Emits the elementwise kernel z = a x + b y on fp32 buffers; z may alias x or y.
   void blend(double a, BufferId x, double b, BufferId y, BufferId z);
-  /// All-gathers the updated slices among the ranks of the site.
+  /// All-gathers the updated weight slices among the ranks of the site.
   void spread();
-  /// The CPU waits for the optimizer's all-gathers of the weights, which run on other streams.
+  /// Makes the CPU wait for the optimizer's all-gathers of the weights, which run on other streams.
   void wait_for_weights();
 
  private:
   struct Piece {
-    View weights;                       ///< this rank's slice of a run, fp32
-    View all;                           ///< the whole run, if this rank holds it
-    View rounded, all_rounded;          ///< the corresponding views of the 16-bit weights
-    std::int64_t first = 0, count = 0;  ///< range in a buffer that holds the share
+    /// This rank's slice of one contiguous range of the flat fp32 weight buffer.
+    View weights;
+    /// The unsliced range of fp32 weights, if this rank holds it.
+    View all;
+    /// The 16-bit copies of `weights` and `all`.
+    View rounded, all_rounded;
+    /// The slice's element range in a contiguous buffer of all this rank's slices.
+    std::int64_t first = 0, count = 0;
   };
 
-  /// The pieces of weights that the same ranks shard.
+  /// This rank's slices of all weights that are sharded over one process group.
   struct Set {
     const WeightBuffers* like = nullptr;
     std::vector<Piece> pieces = {};
@@ -64,7 +70,7 @@ class SiteShare {
 
   StageWriter& writer_;
   const Step& step_;
-  std::array<Set, 2> sets_;  ///< dense weights, experts
+  std::array<Set, 2> sets_;  ///< the dense weights, then the expert weights
   std::int64_t elements_ = 0;
   EventId gathered_;
   bool has_gradients_ = false;

@@ -1,5 +1,6 @@
-// A stage's weights as a list of runs, each with the shard that this rank updates. The gradient
-// reduction and the optimizer step both iterate over them.
+// Lists a stage's weights as contiguous ranges of their flat buffers (WeightRun), each with the
+// shard that this rank updates. The gradient reduction and the optimizer step both iterate over
+// them.
 #pragma once
 
 #include <vector>
@@ -8,7 +9,7 @@
 
 namespace stepcast {
 
-/// One run of a set of weights. It does not own what it points to.
+/// A non-owning reference to one contiguous range of a flat weight buffer and of its gradients.
 struct WeightPiece {
   const WeightBuffers* weights;
   const WeightRun* run;
@@ -16,15 +17,17 @@ struct WeightPiece {
 std::vector<WeightPiece> weight_pieces(const std::vector<WeightBuffers>& weights);
 std::int64_t count_of(const std::vector<WeightBuffers>& weights);
 
-/// Return the parameters of a run that this rank updates, and their reduced gradients.
+/// These two functions return the parameters that this rank's optimizer updates within one range of
+/// a flat weight buffer, and their reduced gradients.
 View own_parameters(const WeightPiece& piece);
 View own_gradients(const WeightPiece& piece);
 
-/// Returns the weights grouped by the ranks that shard them, dense weights first.
+/// Partitions `weights` by the data-parallel process group that shards them: dense weights first,
+/// then expert weights. Empty partitions are omitted.
 std::vector<std::vector<WeightBuffers>> by_data_group(const std::vector<WeightBuffers>& weights);
 
-/// Returns the event that a collective over the weights' data group signals: `dense` for dense
-/// weights, whose channel has no events.
+/// Returns the event that signals the end of a data-parallel collective of `kind` on `weights`. For
+/// non-expert weights, whose channel has no events, it returns the caller's event `dense`.
 EventId event_of(const WeightBuffers& weights, CollectiveKind kind, EventId dense);
 
 }  // namespace stepcast

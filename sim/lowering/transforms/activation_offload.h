@@ -16,18 +16,20 @@ namespace stepcast {
 
 class ActivationOffload {
  public:
-  /// Keeps the references to `writer` and `host`.
+  /// Creates the writer of a stage's activation offloading. Keeps references to `writer` and
+  /// `host`.
   ActivationOffload(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                     const StateOffload& host);
 
-  /// Offloads a graph's saved tensors. Call it after the graph's forward pass.
+  /// Copies the activations that `graph` saves for its backward pass to host memory. Call it after
+  /// the graph's forward pass.
   void store(const GraphInstance& graph);
-  /// Waits for the saved tensors of the chunk's graph `number` and starts prefetching those needed
-  /// next. Call it before that graph's backward pass.
+  /// Waits until the offloaded activations of graph `number` of the virtual stage are back on the
+  /// GPU, and starts prefetching those needed next. Call it before that graph's backward pass.
   void fetch(const ChunkBuffers& chunk, std::size_t number);
 
  private:
-  /// Smaller tensors are not worth a copy, as in Megatron-LM.
+  /// The minimum size of an offloaded tensor. As in Megatron-LM, smaller ones are not worth a copy.
   static constexpr Bytes kLeast{1 << 20};
 
   std::vector<BufferId> kept_by(const GraphInstance& graph) const;
@@ -36,9 +38,10 @@ class ActivationOffload {
 
   StageWriter& writer_;
   const StateOffload& host_;
-  std::map<BufferId, BufferId> on_host_;  ///< by device buffer
+  std::map<BufferId, BufferId> on_host_;  ///< the host copy of each device buffer
   EventId stored_ = kNone;
-  std::array<EventId, 2> fetched_{};  ///< alternated, because an event refers to its latest signal
+  /// Prefetch completion events, used alternately because an event refers to its latest signal.
+  std::array<EventId, 2> fetched_{};
   std::size_t fetches_ = 0;
   bool is_under_way_ = false;  ///< the next backward pass's tensors are being fetched
 };

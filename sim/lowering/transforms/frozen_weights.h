@@ -9,7 +9,7 @@ namespace stepcast {
 /// Removes from the backward pass everything that no trainable weight needs: gradients of frozen
 /// weights, and gradients that no kernel reads. Kernels with several outputs keep their other
 /// outputs. Activations that only removed kernels read are no longer saved. `behind_trained` means
-/// that an earlier part reads the input gradient.
+/// that an earlier layer is trainable, so the input gradient is needed.
 void leave_out_gradients(OperatorGraph& graph, bool behind_trained);
 
 /// Returns whether any kernel remains in the graph's backward pass.

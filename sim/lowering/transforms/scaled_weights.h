@@ -12,14 +12,17 @@ namespace stepcast {
 
 class ScaledWeights {
  public:
-  /// Keeps references to its arguments.
+  /// Creates the writer of a stage's weight quantization. Keeps references to its arguments.
   ScaledWeights(StageWriter& writer, const Step& step, const GroupChannels& groups);
 
-  /// Returns whether the copies are created only in the first forward pass of a step.
+  /// Returns whether the FP8 or FP4 copies of the weights are created only in the first forward
+  /// pass of a training step, and then cached.
   bool are_made_once() const { return step_.shape.scales_products() && !step_.splits_parameters(); }
-  /// Emits the casts. Call it before the graph's kernels.
+  /// Emits the kernels that quantize the weights of `graph` to FP8 or FP4. Call it before the
+  /// graph's kernels.
   void make(const GraphInstance& graph, Pass pass, bool first_of_step);
-  /// Frees the graph's copies if this pass reads them. Call it after the graph's kernels.
+  /// Frees the FP8 or FP4 copies of the weights of `graph` if `pass` reads them. Call it after the
+  /// graph's kernels.
   void give_back(const GraphInstance& graph, Pass pass);
   /// Reduces the amax values of delayed scaling across tensor-parallel ranks. Call it at the start
   /// of a pass.

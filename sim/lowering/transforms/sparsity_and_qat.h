@@ -5,7 +5,8 @@
 
 namespace stepcast {
 
-/// Applies Training::smaller_weights to the linear layers of a transformer layer.
+/// Applies fake quantization and 2:4 sparsity (Training::smaller_weights) to the linear layers of a
+/// transformer layer.
 void apply_sparsity_and_qat(const Step& step, OperatorGraph& graph);
 
 }  // namespace stepcast

@@ -15,31 +15,32 @@ namespace stepcast {
 
 class StateOffload {
  public:
-  /// Keeps references to its arguments.
+  /// Creates the writer of a stage's CPU offloading. Keeps references to its arguments.
   StateOffload(StageWriter& writer, const Step& step, const StageBuffers& buffers);
 
-  /// This rank's shard of one run of a microbatch's gradients, and the accumulator that it is added
-  /// to.
+  /// This rank's shard of one contiguous range of a microbatch's reduced gradients, and the
+  /// accumulator that it is added to.
   struct Reduced {
     View gradients, sum;
     std::int64_t count = 0;
   };
-  /// Returns the optimizer kernel for `parts`.
+  /// A callback that returns the optimizer kernel that updates the tensor slices `parts`.
   using Optimize = std::function<Compute(const std::vector<UpdatedTensor>& parts)>;
   /// Emits the optimizer step on the CPU. Copies gradients to the host and updated weights to the
   /// device, unless they reside on the host.
   void update(std::vector<UpdatedTensor> parts, const Optimize& optimize);
-  /// Emits the CPU's part of the global norm, for gradients on the host. `norm` is the kernel that
-  /// writes the device's norm.
+  /// Computes the norm of offloaded gradients on the CPU, and copies it to the device for the
+  /// global norm. `norm` is the kernel that would write the device's norm.
   void norm(Compute norm);
 
   /// Copies this rank's reduced gradients of a microbatch to the host once `reduced` is signaled,
-  /// and accumulates them there. Frees `wires` after the copies.
+  /// and accumulates them there. Frees the communication buffers `wires` after the copies.
   void add_gradients(const std::vector<Reduced>& parts, const std::vector<BufferId>& wires,
                      EventId reduced);
-  /// Copies a rank's weight shard to `to`. Returns the event that signals completion.
+  /// Copies this rank's weight shard from the host buffer `parameters` to the device buffer `to`.
+  /// Returns the event that signals completion.
   EventId fetch(BufferId parameters, BufferId to);
-  /// Return the streams for device-to-host and host-to-device copies.
+  /// These two functions return the streams for device-to-host and host-to-device copies.
   Stream down() const { return down_; }
   Stream up() const { return up_; }
 
@@ -51,9 +52,10 @@ class StateOffload {
   const Step& step_;
   Stream down_{}, up_{};
   EventId copied_down_ = kNone, copied_up_ = kNone;
-  /// Staging buffers for the copies, sized for everything that this rank updates.
+  /// Staging buffers for the copies between host and device, sized for all parameters that this
+  /// rank updates.
   BufferId gradients_ = kNone, weights_ = kNone;
-  std::map<BufferId, BufferId> norms_;  ///< by the norm on the device
+  std::map<BufferId, BufferId> norms_;  ///< the host buffer for each device norm buffer
 };
 
 }  // namespace stepcast

@@ -20,11 +20,13 @@ struct TeacherGraphs {
   ModelGraphs graphs;
 };
 
-/// Distributes the teacher's layers as evenly as possible over the student's chunks, or over those
-/// without layers. `parts` holds `copies` consecutive copies of the model.
+/// Distributes the distillation teacher's layers as evenly as possible over the student's virtual
+/// stages `parts` or, with Teacher::own_ranks, over those without student layers. `parts` holds
+/// `copies` consecutive copies of the model.
 void place_teacher(const Teacher& teacher, std::uint32_t copies, std::vector<Chunk>& parts);
 
-/// Returns the teacher's chunks that are placed with the student's `parts`.
+/// Returns the distillation teacher's virtual stages: one for each of the student's `parts`, with
+/// the teacher layers that are placed there.
 std::vector<Chunk> taught_beside(const std::vector<Chunk>& parts);
 
 }  // namespace stepcast

@@ -1,5 +1,6 @@
-// Techniques that change what a pass does or in which order, each by editing a graph's step lists.
-// To add one, add a file in techniques/ and a row in techniques.cpp.
+// Techniques that change what a pass does or in which order, such as recomputation and overlap.
+// Each edits a graph's step lists. To add one, add a file in techniques/ and an entry in
+// techniques.cpp.
 #pragma once
 
 #include <span>
@@ -10,7 +11,8 @@
 
 namespace stepcast {
 
-/// A row of the technique table. Rows are applied in table order.
+/// An optimization, such as activation recomputation, that edits the order of a graph's kernels and
+/// collectives. Techniques are applied in the order of technique_table().
 struct Technique {
   std::string_view name;
   bool (*applies)(const Step&, const OperatorGraph&);

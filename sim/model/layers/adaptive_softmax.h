@@ -15,7 +15,7 @@ struct WordClusters {
     std::int64_t words = 0;
     double share = 1;  ///< fraction of the tokens in this cluster; unused for the first
   };
-  std::vector<Cluster> clusters;  ///< from the most frequent to the rarest
+  std::vector<Cluster> clusters;  ///< vocabulary clusters, from most frequent to rarest
   /// Each cluster's embeddings are narrower than the previous cluster's by this factor. Above 1,
   /// every cluster has a projection to the hidden size.
   std::int64_t narrower = 1;
@@ -23,9 +23,10 @@ struct WordClusters {
   std::int64_t words() const;
 };
 
-/// Appends the embedding and returns (local_tokens, H); dropout follows.
+/// Appends the adaptive input embedding, whose vocabulary is clustered by frequency, and returns
+/// its (local_tokens, H) output. Dropout follows it.
 TensorId add_clustered_words(GraphBuilder& graph, const WordClusters& of);
-/// Appends the loss for an input of shape (local_tokens, H).
+/// Appends the adaptive softmax loss for an input of shape (local_tokens, H).
 void add_clustered_loss(GraphBuilder& graph, TensorId input, const WordClusters& of);
 
 }  // namespace stepcast

@@ -14,15 +14,15 @@ namespace stepcast {
 struct AttentionCore {
   struct Part {
     TensorId tensor = kNoTensor;
-    Layout layout = {};  ///< (tokens, side) for each sequence and query head
+    Layout layout = {};  ///< a (tokens, head size) matrix per sequence and query head
   };
 
   std::string name = "attention";
   Part queries = {}, keys = {}, values = {};
   std::int64_t batch = 0, heads = 0, kv_heads = 0;  ///< sequences, and this rank's heads
-  std::int64_t query_tokens = 0, key_tokens = 0;    ///< of a sequence
+  std::int64_t query_tokens = 0, key_tokens = 0;    ///< lengths of one sequence
   std::int64_t dim = 0, value_dim = 0;
-  std::int64_t window = 0;  ///< see LayerRun
+  std::int64_t window = 0;  ///< sliding window in tokens; 0: no window
   bool causal = false;
   std::vector<WeightId> sinks = {};
   /// A position-dependent bias with the shape of the scores, which is added to them.
@@ -33,18 +33,19 @@ struct AttentionCore {
   float scale() const { return 1 / std::sqrt(static_cast<float>(dim)); }
 };
 
-/// Appends one fused kernel (Dao 2023, FlashAttention-2). It saves queries, keys, values, the
-/// result and one log-sum-exp per query and head. The result is (batch * query_tokens, heads *
-/// value_dim), sequence by sequence.
+/// Appends attention as one fused kernel (Dao 2023, FlashAttention-2). It saves queries, keys,
+/// values, the result and one log-sum-exp per query and head. The result is (batch * query_tokens,
+/// heads * value_dim), sequence by sequence.
 TensorId add_fused_attention(GraphBuilder& graph, const AttentionCore& core);
 /// Appends unfused attention: scores, softmax and context are each written to memory.
 TensorId add_unfused_attention(GraphBuilder& graph, const AttentionCore& core);
-/// Appends fused or unfused attention, whichever the stack uses.
+/// Appends fused or unfused attention, whichever the simulated training framework uses.
 TensorId add_attention_core(GraphBuilder& graph, const AttentionCore& core);
 
 /// Returns the layout of a transposed GEMM operand.
 Layout transposed(Layout layout);
-/// result (m, n) = a (m, k) b (k, n) for every sequence and head.
+/// Returns a batched GEMM that computes result (m, n) = a (m, k) b (k, n) for every sequence and
+/// head.
 KernelCall batched_product(const GraphBuilder& graph, KernelKind kind, const OperandRef& a,
                            const OperandRef& b, const OperandRef& result);
 

@@ -7,12 +7,13 @@
 
 namespace stepcast {
 
-/// Appends a half-step MLP, relative-position attention, a convolution over `window` frames,
-/// another half-step MLP and a norm (figure 1). Input and result are tokens.
+/// Appends a Conformer layer: a half-step MLP, relative-position attention, a convolution over
+/// `window` frames, another half-step MLP and a norm (Gulati et al. 2020, figure 1). Input and
+/// result have one row per token.
 TensorId add_conformer_layer(GraphBuilder& graph, TensorId stream, std::int64_t window);
 
-/// Appends `times` 3 x 3 convolutions with stride 2 over time and frequency, and a linear layer to
-/// the graph's hidden size. `sound` is (1, frames, frequencies).
+/// Appends the subsampling of audio frames: `times` 3 x 3 convolutions with stride 2 over time and
+/// frequency, and a linear layer to the graph's hidden size. `sound` is (1, frames, frequencies).
 Flow add_fewer_frames(GraphBuilder& graph, const Flow& sound, std::int64_t channels,
                       std::int64_t times);
 

@@ -27,16 +27,19 @@ struct Heads {
     tokens = chunk;
   }
   std::int64_t query, key;
-  std::int64_t dim, value_dim;  ///< of queries and keys, and of values and results
-  std::int64_t batch, tokens;   ///< tokens of whole sequences
-  std::int64_t window;          ///< see LayerRun
+  std::int64_t dim, value_dim;  ///< head size of queries and keys, and of values and outputs
+  std::int64_t batch, tokens;   ///< number of sequences, and their unsharded length
+  std::int64_t window;          ///< sliding window in tokens; 0: no window
 
-  std::int64_t keys_width() const { return key * (dim + value_dim); }  ///< values included
+  /// Returns the width of the keys and values of one token on this rank.
+  std::int64_t keys_width() const { return key * (dim + value_dim); }
   std::int64_t projection() const { return query * dim + keys_width(); }
   std::int64_t results_width() const { return query * value_dim; }
   float scale() const { return 1 / std::sqrt(static_cast<float>(dim)); }
 
-  /// (tokens, side) for each sequence and query head, `width` features from one token to the next.
+  /// Returns the layout of one (tokens, side) matrix per sequence and query head within a packed
+  /// tensor. The `heads` stored heads start at column `first`, and consecutive tokens are `width`
+  /// elements apart.
   Layout per_head(std::int64_t first, std::int64_t width, std::int64_t side,
                   std::int64_t heads) const {
     return {.offset = first,

@@ -50,7 +50,7 @@ struct Pooling {
   std::int64_t window = 2, stride = 2, padding = 0;
 };
 Flow add_pooling(GraphBuilder& graph, const Flow& input, const Pooling& layer);
-/// Appends global average pooling, which gives one row of features per sample.
+/// Appends global average pooling, which gives one feature vector per sample.
 Flow add_mean_of_planes(GraphBuilder& graph, const std::string& name, const Flow& input);
 
 /// Appends the sum of two tensors. Throws Error(kInput) if their shapes differ.

@@ -9,22 +9,25 @@
 
 namespace stepcast {
 
-/// The output of an encoder. This rank holds as many of its sequences as of the decoder's.
+/// The output of an encoder, which cross-attention reads. This rank holds equal numbers of encoder
+/// and decoder sequences.
 struct OtherSequence {
   TensorId tensor = kNoTensor;
-  std::int64_t tokens = 0;  ///< per sequence
+  std::int64_t tokens = 0;  ///< tokens per sequence
   std::int64_t width = 0;
 };
 
 /// Settings of relative-position attention.
 struct RelativePositions {
-  std::int64_t memory = 0;       ///< tokens of the previous segment that a sequence also attends to
+  /// Tokens of the previous text segment that a sequence also attends to (Transformer-XL).
+  std::int64_t memory = 0;
   bool both_directions = false;  ///< tokens also attend to later ones, so distances are signed
 };
 
-/// Properties of a layer that its Model does not describe.
+/// The attention variants of a transformer layer that struct Model has no fields for.
 struct LayerForm {
-  OtherSequence asks = {};  ///< if it has a tensor, cross-attention to it follows self-attention
+  /// The encoder output, if cross-attention to it follows self-attention.
+  OtherSequence asks = {};
   /// Queries, keys and values have separate GEMMs, and keys have no bias (Whisper).
   bool unbiased_keys = false;
   std::optional<RelativePositions> relative = {};
@@ -32,10 +35,11 @@ struct LayerForm {
   bool has_packed_projection() const { return !unbiased_keys && !relative; }
 };
 
-/// Appends self-attention with separate projections. Input and result are (local_tokens, H).
-TensorId add_attention_apart(GraphBuilder& graph, TensorId input);
-/// Appends unmasked cross-attention from `input` to the other sequence. Input and result are
+/// Appends self-attention with separate query, key and value projections. Input and result are
 /// (local_tokens, H).
+TensorId add_attention_apart(GraphBuilder& graph, TensorId input);
+/// Appends unmasked cross-attention from `input` to the encoder output `form.asks`. Input and
+/// result are (local_tokens, H).
 TensorId add_cross_attention(GraphBuilder& graph, TensorId input, const LayerForm& form);
 
 /// Appends relative-position attention, for simulation only: the data has no previous segment, and

@@ -10,8 +10,8 @@ namespace stepcast {
 
 Flow add_dropout(GraphBuilder& graph, const std::string& name, const Flow& input);
 
-/// Convert feature maps to tokens (one row of all channels per position), and tokens to feature
-/// maps of height 1.
+/// These two functions convert feature maps to tokens (one vector of all channels per position),
+/// and tokens to feature maps of height 1.
 Flow add_frames_of_planes(GraphBuilder& graph, const std::string& name, const Flow& planes);
 Flow add_planes_of_frames(GraphBuilder& graph, const std::string& name, const Flow& frames);
 

@@ -1,5 +1,5 @@
-// The kinds of model parts, one per file. To add a kind, write its file, declare it here, and add a
-// row in part_kinds.cpp.
+// The kinds of components ("parts") of a composed model, one per file. To add a kind, write its
+// file, declare it here, and add an entry in part_kinds.cpp.
 #pragma once
 
 #include <span>
@@ -13,20 +13,23 @@ namespace stepcast {
 
 struct PartKind {
   std::string_view name;
-  /// Reads the fields specific to this kind, and returns the function that appends the part.
+  /// Reads the JSON fields specific to this kind of model component, and returns the function that
+  /// appends the component's operators to a graph.
   PartBuild (*read)(Fields& fields, Problems& problems);
   std::string_view description;
 };
 std::span<const PartKind> part_kinds();
 
-/// Reads "image": [channels, height, width] of an input part. Returns nothing if it is absent.
+/// Reads the input shape "image": [channels, height, width] of a model component. Returns nothing
+/// if the key is absent.
 std::optional<Flow> read_image(Fields& fields);
-/// Returns the only input of a part: the output of another part, or else its images. Throws
-/// Error(kInput) if it has neither or both.
+/// Returns the single input of a model component: the output of another component, or else the raw
+/// images of shape `image`. Throws Error(kInput) if it has neither or both.
 Flow only_input(GraphBuilder& graph, const std::vector<Flow>& inputs,
                 const std::optional<Flow>& image = {});
 
-/// Returns one row per sample: its first token, or the means of its feature maps.
+/// Appends pooling to one feature vector per sample: its first token, or the means of its feature
+/// maps.
 Flow add_summary(GraphBuilder& graph, const Flow& flow);
 /// Appends the classification loss for `count` predictions per sample.
 void add_loss_of_classes(GraphBuilder& graph, TensorId logits, std::int64_t count,

@@ -1,4 +1,4 @@
-// Helpers shared by the text and audio parts.
+// Helpers shared by the text and audio components of composed models.
 #pragma once
 
 #include <numeric>
@@ -17,12 +17,15 @@ inline void share_out(GraphBuilder& graph, std::int64_t ranks) {
   graph.notes().tensor_ranks = std::gcd(graph.notes().tensor_ranks, ranks);
 }
 
-/// Every tensor-parallel rank computes all of this part, on all tokens.
+/// Marks the model component that is being built as replicated: every tensor-parallel rank computes
+/// all of it, on all tokens.
 inline void keep_whole(GraphBuilder& graph) { graph.notes().has_whole_parts = true; }
 
-/// Reads "audio", or its alias "sound": [frequencies, frames] of a part whose input is audio clips.
+/// Reads the input shape "audio" (alias "sound"): [frequencies, frames] of a model component that
+/// takes audio clips.
 std::optional<Flow> read_sound(Fields& fields);
-/// Returns the only input of a part: the output of another part, or else its audio clips.
+/// Returns the single input of a model component: the output of another component, or else the raw
+/// audio clips of shape `sound`.
 Flow begin_with_sound(GraphBuilder& graph, const std::vector<Flow>& inputs,
                       const std::optional<Flow>& sound);
 

@@ -11,15 +11,15 @@
 namespace stepcast {
 
 /// Returns a problem for each pair of features in use that exclude each other. Problem::unsupported
-/// distinguishes a limit of stepcast from a pair that no software can run. The degrees of the plan
-/// must be positive.
+/// distinguishes a limit of stepcast from a pair that no software can run. The plan's parallel
+/// sizes must be positive.
 std::vector<Problem> check_compatibility(const Model& model, const Plan& plan,
                                          const Training& training, const Traits& traits);
 
-/// Returns the Markdown matrix of the main features.
+/// Returns a Markdown matrix that shows which of the main features can be combined.
 std::string support_matrix();
 
-/// Returns the Markdown table of all exclusions, with their reasons.
+/// Returns a Markdown table of all pairs of features that cannot be combined, with the reasons.
 std::string exclusion_table();
 
 }  // namespace stepcast

@@ -11,11 +11,13 @@ namespace stepcast {
 
 struct Model;
 
-/// Returns every reason why the plan cannot run. `model` must have a composition.
+/// Returns every reason why the plan cannot train `model`, which must be a composed model (one that
+/// lists "parts").
 std::vector<Problem> check_composition(const Model& model, const Plan& plan,
                                        const Training& training);
 
-/// Returns "2048 x 4096 tokens", or "256 images" for a model whose samples have no tokens.
+/// Returns the global batch size for messages: "2048 x 4096 tokens", or "256 images" for a model
+/// whose samples have no tokens.
 std::string batch_text(const Model& model, const Training& training);
 
 }  // namespace stepcast

@@ -8,12 +8,12 @@
 
 namespace stepcast {
 
-/// Returns every reason why the experts cannot be placed as planned. check_plan() calls it after
-/// its checks of positive degrees and of sites have passed.
+/// Returns every reason why the plan's expert parallelism is invalid or not supported. check_plan()
+/// calls it after it has checked the sites and that all parallel sizes are positive.
 std::vector<Problem> check_experts(const Model& model, const Plan& plan, const Training& training);
 
-/// Keeps the plan's expert-parallel size, or lowers it to the next value that the plan's other
-/// degrees and the model allow.
+/// Lowers the plan's expert-parallel size, if necessary, to the largest value that the model and
+/// the other parallel sizes allow.
 void fit_experts(const Model& model, Plan& plan);
 
 }  // namespace stepcast

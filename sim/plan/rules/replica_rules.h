@@ -8,12 +8,13 @@
 
 namespace stepcast {
 
-/// Returns every reason why the ReplicaPlan cannot run. check_plan() calls it after its checks of
-/// positive degrees have passed.
+/// Returns every reason why the plan's data-parallel settings (ReplicaPlan) cannot run.
+/// check_plan() calls it after it has checked that all parallel sizes are positive.
 std::vector<Problem> check_replicas(const Plan& plan, const Topology& topology,
                                     std::int64_t num_gpus);
 
-/// Resets the choices that the plan's degrees, schedule and zero_stage, or the stack, do not allow.
+/// Resets the data-parallel settings (ReplicaPlan) that the plan's parallel sizes, schedule or
+/// zero_stage, or the training framework's `traits`, do not allow.
 void drop_what_does_not_apply(Plan& plan, const Traits& traits);
 
 }  // namespace stepcast

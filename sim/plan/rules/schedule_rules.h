@@ -18,16 +18,17 @@ bool holds_two_copies(std::string_view schedule);
 /// Returns whether the schedule pairs a forward with a backward pass, as ep_overlap requires.
 bool pairs_passes(std::string_view schedule);
 
-/// Returns the number of microbatches per step and stage. It is exact if batch_divides().
+/// Returns the number of microbatches that a pipeline stage runs per training step, rounded down if
+/// dp * micro_batch_size does not divide the global batch size.
 inline std::int64_t microbatches(const Plan& plan, const Training& training) {
   return training.global_batch_size / (plan.dp * plan.micro_batch_size);
 }
 bool batch_divides(const Plan& plan, const Training& training);
-/// Returns the calculation for messages: "512 / (8 * 1) = 64".
+/// Returns the calculation of the number of microbatches, for messages: "512 / (8 * 1) = 64".
 std::string microbatches_text(const Plan& plan, const Training& training);
 
-/// Returns every reason why the layer assignment or the schedule cannot run. check_plan() calls it
-/// after its checks of positive degrees have passed.
+/// Returns every reason why the layer assignment or the pipeline schedule cannot run. check_plan()
+/// calls it after it has checked that all parallel sizes are positive.
 std::vector<Problem> check_schedule(const Model& model, const Plan& plan, const Training& training,
                                     const Traits& traits);
 

@@ -9,12 +9,12 @@
 
 namespace stepcast {
 
-/// Returns every reason why the plan's servers cannot run. Called by check_plan().
+/// Returns every reason why the plan's parameter servers cannot run. Called by check_plan().
 std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
                                    std::int64_t num_gpus);
 
-/// Returns a topology with only the nodes of `num_gpus` ranks, followed by one single-slot node for
-/// each dedicated server.
+/// Returns the cluster with parameter servers added: only the nodes that `num_gpus` ranks occupy,
+/// followed by one single-device node for each dedicated server.
 Topology with_servers(const Topology& topology, const ParameterServers& servers,
                       std::int64_t num_gpus);
 

@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Returns every reason why the plan's sites can't run; nothing for a single site.
+/// Returns every reason why the plan's multi-site training (local SGD, DiLoCo, gossip) cannot run;
+/// none for a single site.
 std::vector<Problem> check_sites(const Plan& plan);
 
 }  // namespace stepcast

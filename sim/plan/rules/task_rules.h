@@ -8,7 +8,7 @@
 
 namespace stepcast {
 
-/// Returns every reason why the tasks cannot be trained with this plan.
+/// Returns every reason why the tasks of a multi-task model cannot be trained with this plan.
 std::vector<Problem> check_tasks(const Model& model, const Plan& plan, const Training& training);
 
 }  // namespace stepcast

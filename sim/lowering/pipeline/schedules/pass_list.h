@@ -1,5 +1,5 @@
-// Builds a list of passes in which each kind of pass of a chunk processes the microbatches in
-// order.
+// Builds a pipeline stage's list of passes, numbering the microbatches consecutively for each
+// virtual stage and kind of pass.
 #pragma once
 
 #include <array>
@@ -12,11 +12,13 @@ namespace stepcast {
 
 class PassList {
  public:
-  /// Chunk c has `microbatches` microbatches, starting at first[c]. Passes beyond them are dropped.
+  /// Creates an empty list in which virtual stage c has `microbatches` microbatches, numbered from
+  /// first[c]. add() ignores passes beyond that count.
   explicit PassList(std::uint32_t microbatches, std::array<std::uint32_t, 2> first = {0, 0})
       : microbatches_(microbatches), first_(first) {}
 
-  /// Appends the chunk's next pass of this kind. See Action::one_with_next.
+  /// Appends a `pass` of virtual stage `chunk` for its next microbatch. `one_with_next` pairs it
+  /// with the pass that follows (Action::one_with_next).
   void add(Pass pass, std::uint32_t chunk, bool one_with_next = false) {
     const std::uint32_t microbatch = next_[static_cast<std::size_t>(pass)][chunk]++;
     if (microbatch < microbatches_)

@@ -1,22 +1,24 @@
-// The edits listed in techniques.cpp, one per file.
+// The recomputation, overlap and split-backward transformations that techniques.cpp lists, one per
+// file.
 #pragma once
 
 #include "sim/lowering/graph_steps.h"
 
 namespace stepcast {
 
-/// The operators in [first, last).
+/// A range [first, last) of operator indices in a graph.
 struct OperatorRange {
   std::uint32_t first = 0, last = 0;
 };
-/// Returns each run of consecutive operators that are `wanted`; a graph may hold several layers.
+/// Returns each maximal range of consecutive operators for which `wanted` is true; a graph may hold
+/// several layers.
 std::vector<OperatorRange> ranges_of(const OperatorGraph& graph, bool (*wanted)(const Operator&));
 inline bool is_in_mlp(const Operator& op) { return op.role >= OperatorRole::kMlp; }
 
 /// Selective recomputation: recomputes the attention core's internal activations when the backward
 /// pass reaches it (Korthikanti et al. 2022, section 5).
 void recompute_attention(const OperatorGraph& graph, GraphSteps& steps);
-/// Recomputes the MLP from its input.
+/// Recomputes the MLP's activations from its input in the backward pass, instead of saving them.
 void recompute_mlp(const OperatorGraph& graph, GraphSteps& steps);
 /// Frees the outputs of norms and recomputes them for the operators that read them.
 void recompute_norms(const OperatorGraph& graph, GraphSteps& steps);
@@ -31,9 +33,9 @@ void recompute_layer(const OperatorGraph& graph, GraphSteps& steps);
 /// Overlaps shared experts with the dispatch and combine of the routed experts' tokens.
 void overlap_shared_experts(const OperatorGraph& graph, GraphSteps& steps);
 
-/// Overlaps the collectives of an operator with weights with its GEMMs: each starts as soon as its
-/// input is ready and is waited for when its result is needed. The input all-gather overlaps with
-/// the input-gradient GEMM, and the reduction of that gradient with the weight-gradient GEMM.
+/// Overlaps a linear layer's collectives with its GEMMs: each starts as soon as its input is ready
+/// and is waited for when its result is needed. The input all-gather overlaps with the
+/// input-gradient GEMM, and the reduction of that gradient with the weight-gradient GEMM.
 void overlap_exchanges(const OperatorGraph& graph, GraphSteps& steps);
 
 /// Moves weight-gradient GEMMs, and the collectives that only they need, to a separate pass (Qi et
