@@ -461,7 +461,7 @@ Features filled(Features list) { return {list.begin(), std::ranges::find(list, n
 template <typename Owner>
 std::string value_in(FieldTable<Owner> table, const Owner& owner, std::string_view path) {
   const FieldRow<Owner>* const row = find_field(table, path.substr(path.rfind('.') + 1));
-  const std::string value = row ? value_text(row->spec, row->get(owner)) : "";
+  std::string value = row ? value_text(row->spec, row->get(owner)) : "";
   if (value.empty()) return value;
   return std::holds_alternative<std::string>(row->get(owner)) || row->spec.choices
              ? "= \"" + value + "\""
