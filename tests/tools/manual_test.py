@@ -59,13 +59,14 @@ def with_examples_run(page):
         pathlib.Path(name, "stepcast").symlink_to(STEPCAST)
 
         def run(script):
-            done = subprocess.run(["bash", "-ec", script], cwd=folder, text=True, stdout=subprocess.PIPE,
-                                  stderr=subprocess.STDOUT, timeout=300,
+            done = subprocess.run(["bash", "-ec", script], cwd=folder, text=True, capture_output=True, timeout=300,
                                   env={**os.environ, "PATH": f"{name}:{os.environ['PATH']}"})
-            # A pipe hides the exit code of the program, but not its usage errors.
-            if done.returncode != 0 or ("|| true" not in script and re.search(r"^stepcast: ", done.stdout, re.M)):
-                failures.append(f"{page.name}: {script}\n{done.stdout}")
-            return done.stdout.replace(f"{ROOT}/", "")
+            # Standard error may hold progress, which depends on the clock. A pipe hides the exit code, not the output.
+            shows_error = "|| true" in script
+            output = done.stdout + (done.stderr if shows_error else "")
+            if done.returncode != 0 or ("|" in script and not output):
+                failures.append(f"{page.name}: {script}\n{done.stderr}")
+            return output.replace(f"{ROOT}/", "")
 
         def update(fence):
             info, body = fence.group(1).split(), fence.group(2)

@@ -1,5 +1,5 @@
 // Which features exclude each other, as one table. check_plan() and the search read it, and the
-// support matrix of scenarios/compatibility.md is generated from it.
+// support matrix of tools/manual/compatibility.md is generated from it.
 #pragma once
 
 #include <string>
