@@ -117,7 +117,8 @@ class Manual(unittest.TestCase):
         for page in PAGES:
             scripts = [body for info, body in FENCE.findall(page.read_text()) if info == "sh norun"]
             scripts += re.findall(r"`(stepcast [^`]*)`", without_fences(page))
-            for command, rest in re.findall(r"\bstepcast ([a-z][a-z-]*)\b([^|#;&\n]*)", "\n".join(scripts).replace("\\\n", "")):
+            lines = "\n".join(scripts).replace("\\\n", "")
+            for command, rest in re.findall(r"\bstepcast ([a-z][a-z-]*)\b([^|#;&\n]*)", lines):
                 known = re.findall(r"--[\w-]+", stepcast(command, "--help")) if command in commands() else None
                 flags = re.findall(r"(?<!\S)--[\w-]+", re.sub(r'"[^"]*"', "", rest))
                 if known is None or set(flags) - set(known):
