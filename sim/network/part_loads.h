@@ -1,4 +1,5 @@
-// Link loads of transfers that carry arbitrary fractions of a buffer.
+// Adds up the share of a collective's buffer that crosses each link, for transfers of unequal
+// sizes.
 #pragma once
 
 #include <algorithm>

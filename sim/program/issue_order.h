@@ -293,7 +293,8 @@ class IssueOrder {
   const ProgramOrder<kStreams>& order_;
   InstanceIndex event_index_;
   std::vector<EventState> events_;
-  /// The vector clocks before the current call: one per stream, then the CPU's.
+  /// The vector clocks, which count finished ops, before the block that is being verified: one per
+  /// stream, then the CPU's.
   std::array<Clock, kStreams + 1> clocks_{};
   Clock issued_;
   const BlockOrder<kStreams>* block_ = nullptr;

@@ -35,8 +35,8 @@ struct Stack {
 /// or the stack's name if its software is unspecified.
 std::string software_text(const Stack& stack);
 
-/// A framework option that a user chooses. It is shorthand for a set of the software's traits
-/// (program-changing properties) and costs.
+/// A framework option, such as the attention kernel or the gradient type. Choosing a value sets
+/// several low-level fields of the stack.
 struct StackChoice {
   std::string_view key;
   /// Uncertainty of the step time (one sigma) if this option differs from the measured training

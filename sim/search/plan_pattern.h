@@ -22,7 +22,7 @@ struct PlanPattern {
   /// Marks `field` as set, to its value in `values`. Throws Error(kUsage) if plans have no such
   /// field.
   void pin(std::string_view field);
-  /// Returns `plan` with the values of the pattern.
+  /// Returns `plan` with every field that this partial plan specifies overwritten.
   Plan applied_to(Plan plan) const;
 };
 

@@ -1,5 +1,6 @@
-// Converts Chakra traces into a job for the engine. A kernel's first dimension is its time in
-// nanoseconds, and `kernels` has a measured point for each.
+// Converts Chakra traces into a job for the engine. A traced kernel has a duration but no shape, so
+// its duration in nanoseconds is stored as its first dimension, and `kernels` maps it back to that
+// time.
 #pragma once
 
 #include <functional>

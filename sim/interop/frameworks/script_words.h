@@ -19,8 +19,9 @@ struct ScriptCommand {
 
 struct ScriptCommands {
   std::vector<ScriptCommand> commands;
-  /// Line numbers of the `if` and `case` statements whose branches are all in `commands`. A branch
-  /// is ruled out only by a single comparison of known values, such as [ "$SIZE" = 7B ].
+  /// Line numbers of the `if` and `case` statements that could not be decided, so that `commands`
+  /// has all their branches. A branch is ruled out only by a single comparison of known values,
+  /// such as [ "$SIZE" = 7B ].
   std::vector<int> branches;
   /// The shell variables as they are at the end of the script.
   std::map<std::string, std::string> variables;

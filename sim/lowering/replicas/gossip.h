@@ -7,8 +7,9 @@
 
 namespace stepcast {
 
-/// Records in `place` the ranks with which the rank at `at` gossips, for the channels from `first`
-/// on. Does nothing for plans without gossip.
+/// Writes the gossip peers of the rank with coordinates `at` into `place`, one peer per
+/// point-to-point channel, starting with channel number `first`. Does nothing for plans without
+/// gossip.
 void place_among_neighbours(RankPlace& place, std::size_t first, const Plan& plan,
                             const RankGrid& grid, const RankCoordinates& at);
 
