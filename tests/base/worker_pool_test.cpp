@@ -38,7 +38,7 @@ TEST(WorkerPool, ACrashMarksItsPieceAndTheRestGoesOn) {
   };
   const std::vector<WorkResult> results = map_in_workers(6, work, {.workers = 1, .progress = {}});
   EXPECT_NE(results[2].failure.find("signal 9"), std::string::npos);
-  EXPECT_NE(results[4].failure.find("exit code 9"), std::string::npos);
+  EXPECT_NE(results[4].failure.find("exited with code 9"), std::string::npos);
   for (const std::size_t i : {0u, 1u, 3u, 5u}) EXPECT_EQ(results[i].bytes, square(i));
 }
 

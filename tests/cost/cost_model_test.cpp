@@ -324,8 +324,7 @@ TEST(CostModel, ADtypeWithoutModelIsUnsupportedAndSaysWhatToDo) {
   } catch (const Error& error) {
     EXPECT_EQ(error.kind(), ErrorKind::kUnsupported);
     const std::string message = error.what();
-    for (const char* part :
-         {"toy-profile", "gemm_forward(m=1024", "fp8", "topologies/calibrations"})
+    for (const char* part : {"toy-profile", "gemm_forward(m=1024", "fp8", "device-profiles.md"})
       EXPECT_NE(message.find(part), std::string::npos) << part << " in: " << message;
   }
   // A model without a datasheet peak can't be used either: fractions of nothing.

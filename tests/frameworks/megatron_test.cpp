@@ -111,8 +111,8 @@ TEST(Megatron, WhatIsWrongIsNamedByLineAndFlag) {
     return "";
   };
   EXPECT_EQ(of(""), "");
-  EXPECT_EQ(of("--num-experts 8 --moe-layer-freq '([1]*3+[0]*2)'").substr(0, 47),
-            "flags:1: --moe-layer-freq = ([1]*3+[0]*2) can't");
+  EXPECT_EQ(of("--num-experts 8 --moe-layer-freq '([1]*3+[0]*2)'").substr(0, 58),
+            "flags:1: --moe-layer-freq = ([1]*3+[0]*2) is not supported");
   EXPECT_EQ(
       of("--tensor-model-parallel-size $TP"),
       "flags:1: --tensor-model-parallel-size = \"$TP\" must be a whole number; the file leaves "

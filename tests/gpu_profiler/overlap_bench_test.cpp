@@ -96,7 +96,7 @@ TEST_F(OverlapBench, WhatNoStackCanHaveBecomesTheMostThatItCan) {
   EXPECT_EQ(stack.collective_memory_share, 0.9);
   EXPECT_NEAR(stack.p2p_sms, 2.64, 1e-9);
   ASSERT_EQ(notes.size(), 2u);
-  EXPECT_NE(notes[0].find("collective_sms comes out as 66.0"), std::string::npos) << notes[0];
+  EXPECT_NE(notes[0].find("collective_sms was measured as 66.0"), std::string::npos) << notes[0];
 }
 
 TEST_F(OverlapBench, CtrlCLeavesRatesThatAreNotKnownAtZero) {

@@ -100,7 +100,7 @@ TEST(Sites, RefuseRulesThatCannotKeepThemTogether) {
       {R"("method": "gossip_grad", "delay": 1)", "too late"},
       {R"("method": "streaming_diloco", "delay": 26)", "use 25 or less"},
       {R"("method": "diloco", "from_step": 9)", "with an outer optimizer"},
-      {R"("method": "local_sgd", "exchange": "gradients")", "is data parallelism"},
+      {R"("method": "local_sgd", "exchange": "gradients")", "is ordinary data parallelism"},
   };
   for (const auto& [rule, words] : cases)
     EXPECT_NE(of_16_sites(rule).problems.find(words), std::string::npos) << rule;

@@ -103,8 +103,7 @@ TEST(ReadTopology, EveryGpuIsSharedByAsManyRanks) {
               problems);
   ASSERT_EQ(problems.all().size(), 1u);
   EXPECT_EQ(problems.all()[0].path, "ranks_per_gpu");
-  EXPECT_NE(problems.all()[0].message.find("= 3 must divide the gpus of every node"),
-            std::string::npos)
+  EXPECT_NE(problems.all()[0].message.find("= 3 must divide every node"), std::string::npos)
       << problems.all()[0].message;
 }
 
