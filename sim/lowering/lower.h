@@ -32,7 +32,7 @@ struct LoweringRows {
 };
 
 /// The plan must have passed check_plan (plan/rules/feasibility.h). Throws Error(kUnsupported) for
-/// what can't be expressed yet.
+/// a plan that is not supported.
 // NOLINTNEXTLINE(readability-redundant-declaration): stepcast.h has it too, without this header.
 Job lower(const Model& model, const Plan& plan, const Training& training, const Traits& traits);
 Job lower(const Model& model, const Plan& plan, const Training& training, const Traits& traits,

@@ -83,7 +83,7 @@ struct Composition {
 /// and the summary fields of `model`. Errors are added to `problems`.
 void read_composition(const JsonValue& parts, Fields& fields, Model& model, Problems& problems);
 
-/// Returns the components of any model. For a plain transformer they are placeholders named
+/// Returns the components of any model. A plain transformer has three that carry only a name:
 /// "embedding", "layers" and "head".
 const Composition& composition_of(const Model& model);
 

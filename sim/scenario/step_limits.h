@@ -1,5 +1,5 @@
-// What slows a step down besides its kernels and communication: GPUs of unequal speed, and the data
-// loader.
+// Models two causes of a slower step other than kernels and communication: GPUs of unequal speed,
+// and the data loader.
 #pragma once
 
 #include "sim/scenario/scenario.h"

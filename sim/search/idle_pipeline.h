@@ -19,8 +19,8 @@ struct PipelineTimes {
   /// Message times from each stage to the next (from the last to the first), and to the previous
   /// one.
   std::vector<double> to_next, to_previous;
-  /// By stage, the time until simultaneous messages to the next and the previous stage have both
-  /// arrived; they may share links.
+  /// For each stage, this is the time to send one message to the next stage and one to the previous
+  /// stage at once. They may share links.
   std::vector<double> to_both;
   /// Whether passes after a message exchange wait until the send has completed.
   bool awaits_sends = false;

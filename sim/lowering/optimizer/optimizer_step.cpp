@@ -163,7 +163,7 @@ void OptimizerStep::update() {
 }
 
 /// LAMB and Adafactor overwrite the gradients with fp32 directions. 16-bit gradients are copied
-/// first, as DeepSpeed's FP16_UnfusedOptimizer does.
+/// to fp32 first.
 BufferId OptimizerStep::widen_gradients(std::vector<UpdatedTensor>& tensors) {
   const ParameterGroup& group = *tensors.front().group;
   const KernelKind update = group.optimizer->update;
