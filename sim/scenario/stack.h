@@ -46,6 +46,14 @@ inline constexpr std::string_view kMemoryOptionNames[] = {"fused_loss",
                                                           "activation_offload",
                                                           "optimizer_offload"};
 
+/// The framework that launches a stack. It limits the plans (framework_rules.h).
+enum class Framework : std::uint8_t { kAny, kMegatron, kTorchtitan, kAccelerate };
+inline constexpr std::string_view kFrameworkNames[] = {"any", "megatron-lm", "torchtitan",
+                                                       "accelerate"};
+constexpr std::string_view name_of(Framework framework) {
+  return kFrameworkNames[static_cast<std::size_t>(framework)];
+}
+
 /// Name, version year and provenance of the training software, as shown in reports and lists.
 struct Software {
   std::string name;       ///< "Megatron-LM"; empty: unspecified
@@ -57,6 +65,7 @@ struct Software {
   /// Keys of the switches that its users set in different ways, and that the scenario leaves unset.
   std::vector<std::string> open_switches = {};
   bool hidden = false;  ///< `stepcast list` shows it only with --all.
+  Framework framework = Framework::kAny;
 };
 
 struct Stack {

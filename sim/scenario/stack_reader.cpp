@@ -73,6 +73,8 @@ void read_software(const JsonValue& value, Problems& problems, Software& softwar
   if (const auto switches = fields.child("open_switches"))
     software.open_switches = read_open_switches(*switches, problems);
   software.hidden = fields.boolean("hidden", false);
+  software.framework = static_cast<Framework>(
+      fields.choice("framework", kFrameworkNames, static_cast<std::size_t>(software.framework)));
   fields.finish();
 }
 
