@@ -11,6 +11,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/plan/compressors.h"
+#include "sim/scenario/framework_rules.h"
 #include "sim/scenario/rank_placement.h"
 
 namespace stepcast {
@@ -176,6 +177,14 @@ void look_at_head_size(const Model& model, std::vector<Problem>& doubts) {
                   std::to_string(model.head_dim / kAlignment * kAlignment)});
 }
 
+/// Adds the plan fields that the stack's framework cannot run. The prediction still holds for
+/// software that can.
+void look_at_framework(const Scenario& scenario, std::vector<Problem>& doubts) {
+  for (Problem& problem : check_framework(scenario.software.framework, scenario, scenario.plan))
+    if (problem.path.starts_with("plan"))
+      doubts.push_back({.path = std::move(problem.path), .message = std::move(problem.message)});
+}
+
 void append(std::vector<Problem>& doubts, std::vector<Problem> more, const std::string& path) {
   for (Problem& doubt : more) {
     doubt.path = path + "." + doubt.path;
@@ -225,6 +234,7 @@ std::vector<Problem> doubts(const Scenario& scenario) {
   append(all, doubts(scenario.topology), "topology");
   look_at_straddling_groups(scenario, all);
   look_at_compression(scenario, all);
+  look_at_framework(scenario, all);
   if (scenario.traits.flash_attention) look_at_head_size(scenario.model, all);
   return all;
 }

@@ -1,0 +1,156 @@
+#include "sim/scenario/frameworks/accelerate_rules.h"
+
+#include "sim/scenario/frameworks/framework_check.h"
+
+namespace stepcast {
+namespace {
+
+class AccelerateCheck : public FrameworkCheck {
+ public:
+  AccelerateCheck(const Scenario& scenario, const Plan& plan)
+      : FrameworkCheck("Hugging Face's Trainer", scenario, plan),
+        scenario_(scenario),
+        model_(scenario.model),
+        training_(scenario.training),
+        plan_(plan),
+        replicas_(plan.replicas),
+        uses_deepspeed_(!scenario.traits.fsdp2) {}
+
+  void run() {
+    if (!check_common_features()) return;
+    model_.gated_mlp ? check_gated_model() : check_gpt2();
+    check_training();
+    check_parallelism();
+    uses_deepspeed_ ? check_deepspeed() : check_ddp_and_fsdp();
+  }
+
+ private:
+  static constexpr std::string_view kFamiliesOnly =
+      "is exported for the layers of Llama, Qwen2, Qwen3, Mixtral and GPT-2 only";
+
+  void check_gated_model() {
+    check_llama_like_layers();
+    const Experts& experts = model_.experts;
+    const Experts plain{.count = experts.count,
+                        .per_token = experts.per_token,
+                        .ffn_hidden_size = experts.ffn_hidden_size};
+    reject_if(model_.latent_attention.is_used(), "model.kv_lora_rank", kFamiliesOnly);
+    reject_if(experts != plain, "model.num_experts", kFamiliesOnly);
+    reject_if(model_.qkv_bias && (experts.are_used() || model_.qk_norm != QkNorm::kNone),
+              "model.qkv_bias", kFamiliesOnly);
+    reject_if(
+        transformers_model_type(model_) == "llama" && model_.hidden_size % model_.num_heads != 0,
+        "model.num_heads", "needs a hidden_size that num_heads divides");
+  }
+
+  void check_gpt2() {
+    reject_if(model_.norm != Norm::kLayerNorm || !model_.linear_bias ||
+                  model_.position_embedding != PositionEmbedding::kLearned ||
+                  model_.num_kv_heads != model_.num_heads ||
+                  model_.head_dim * model_.num_heads != model_.hidden_size ||
+                  model_.qk_norm != QkNorm::kNone || model_.attention_sinks ||
+                  !model_.layer_runs.empty() || model_.experts.are_used() ||
+                  model_.latent_attention.is_used() || model_.more_predictions > 0,
+              "model", kFamiliesOnly);
+    reject_if(training_.loss.value_or(Loss::kPlain) != Loss::kPlain, "training.loss",
+              "has no Liger kernels for GPT-2; remove it");
+  }
+
+  void check_training() {
+    const NumberFormats& formats = training_.formats;
+    const std::string& optimizer = training_.optimizer;
+    reject_if(size_of(training_.precision) == 1, "training.precision",
+              "is not exported for FP8 or FP4; use \"bf16\"");
+    reject_if(optimizer != "adam" && optimizer != "adamw" &&
+                  (uses_deepspeed_ || (optimizer != "adam_8bit" && optimizer != "adafactor")),
+              "training.optimizer",
+              "is exported for Adam, and without DeepSpeed for adam_8bit and adafactor");
+    reject_if(!formats.master_weights && (uses_deepspeed_ || training_.precision != Dtype::kBf16),
+              "training.master_weights",
+              "trains without master weights only in bf16 and without DeepSpeed; remove it");
+    const StateDtype state = formats.master_weights ? StateDtype::kFp32 : StateDtype::kBf16;
+    reject_if(formats.moments.value_or(state) != state, "training.moment_dtype",
+              "keeps the moments in the dtype of the master weights; remove it");
+    reject_if(!uses_deepspeed_ && formats.gradients.value_or(state) != state,
+              "training.gradient_dtype", "keeps gradients in the dtype of the weights; remove it");
+    reject_if(scenario_.stack.captured || scenario_.traits.layer_graphs, "stack.launch",
+              "is not exported with CUDA graphs; use \"eager\"");
+  }
+
+  void check_parallelism() {
+    constexpr std::string_view kDataParallelOnly = "is exported with data parallelism only; use 1";
+    reject_if(plan_.tp > 1, "plan.tp", kDataParallelOnly);
+    reject_if(plan_.pp > 1, "plan.pp", kDataParallelOnly);
+    reject_if(plan_.cp > 1, "plan.cp", kDataParallelOnly);
+    reject_if(plan_.experts.ranks > 1, "plan.ep", kDataParallelOnly);
+    reject_if(plan_.experts.tensor_ranks > 1, "plan.etp", kDataParallelOnly);
+    reject_if(plan_.experts.capacity_factor > 0, "plan.capacity_factor",
+              "drops no tokens; remove it");
+    reject_if(plan_.pp == 1 && plan_.schedule != "one_f_one_b", "plan.schedule",
+              "has no pipeline schedules; remove it");
+    reject_if(plan_.recompute != Recompute::kNone && plan_.recompute != Recompute::kFull,
+              "plan.recompute", "checkpoints all layers or none; use \"full\" or \"none\"");
+    reject_if(replicas_.overlap_param_gather, "plan.overlap_param_gather",
+              "all-gathers weights right after the optimizer step; remove it");
+    reject_if(replicas_.offload_activations, "plan.offload_activations",
+              "does not offload activations; remove it");
+  }
+
+  void check_ddp_and_fsdp() {
+    reject_if(plan_.zero_stage == 1 || plan_.zero_stage == 2, "plan.zero_stage",
+              "has ZeRO-1 and ZeRO-2 only through DeepSpeed; use 3 (FSDP), or set the stack's "
+              "sharding to \"deepspeed\"");
+    reject_if(replicas_.offload != Offload::kNone && replicas_.offload != Offload::kWeights,
+              "plan.offload",
+              "offloads all of FSDP's state; use \"weights\", or set the stack's sharding to "
+              "\"deepspeed\"");
+    if (plan_.zero_stage != 3) return;
+    reject_if(replicas_.reshard_after_forward && !replicas_.reshard_root, "plan.reshard_root",
+              "reshards the embedding and the head like the layers; remove it");
+    reject_if(replicas_.bucket_elements > 0, "plan.bucket_elements",
+              "reduces FSDP's gradients layer by layer; remove it");
+    reject_if(training_.optimizer == "adam_8bit", "plan.zero_stage",
+              "cannot shard the state of 8-bit Adam; use 0");
+  }
+
+  void check_deepspeed() {
+    const std::int64_t stage = plan_.zero_stage;
+    reject_if(stage == 0 && plan_.overlap_grad_reduce, "plan.overlap_grad_reduce",
+              "does not overlap DeepSpeed's stage 0; remove it, or use zero_stage 1");
+    reject_if(replicas_.shard_group > 0 && replicas_.shard_group < plan_.dp, "plan.shard_group",
+              "has HSDP only with FSDP; set the stack's sharding to \"fsdp2\"");
+    reject_if(replicas_.offload == Offload::kOptimizer && stage != 1, "plan.offload",
+              "offloads the optimizer state alone with zero_stage 1, and \"gradients\" with 2 and "
+              "3; change one of them");
+    constexpr std::string_view kAlwaysReshards = "always reshards under ZeRO-3; remove it";
+    reject_if(!replicas_.reshard_after_forward, "plan.reshard_after_forward", kAlwaysReshards);
+    reject_if(!replicas_.reshard_root, "plan.reshard_root", kAlwaysReshards);
+    reject_if(replicas_.defer_grad_sync == true, "plan.defer_grad_sync",
+              "reduces DeepSpeed's sharded gradients in every microbatch; remove it");
+  }
+
+  const Scenario& scenario_;
+  const Model& model_;
+  const Training& training_;
+  const Plan& plan_;
+  const ReplicaPlan& replicas_;
+  bool uses_deepspeed_;
+};
+
+}  // namespace
+
+std::string_view transformers_model_type(const Model& model) {
+  if (!model.gated_mlp) return "gpt2";
+  const bool has_qk_norm = model.qk_norm == QkNorm::kPerHead;
+  if (model.experts.are_used()) return has_qk_norm ? "qwen3_moe" : "mixtral";
+  if (has_qk_norm) return "qwen3";
+  return model.qkv_bias ? "qwen2" : "llama";
+}
+
+std::vector<Problem> check_accelerate(const Scenario& scenario, const Plan& plan) {
+  AccelerateCheck check(scenario, plan);
+  check.run();
+  return std::move(check).take();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,21 @@
+// The models and plans that Hugging Face's Trainer runs through Accelerate: data parallelism with
+// DDP or FSDP2 if the stack's sharding is "fsdp2", and with DeepSpeed otherwise.
+#pragma once
+
+#include <string_view>
+#include <vector>
+
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+
+inline constexpr std::string_view kAccelerateVersion = "Transformers 5.17 with Accelerate 1.13";
+
+/// Returns the `model_type` of Transformers whose configuration can describe `model`, if that
+/// passes check_accelerate().
+std::string_view transformers_model_type(const Model& model);
+
+/// Returns every reason why the Trainer cannot run the scenario with `plan`.
+std::vector<Problem> check_accelerate(const Scenario& scenario, const Plan& plan);
+
+}  // namespace stepcast
