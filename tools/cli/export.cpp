@@ -5,6 +5,8 @@
 
 #include "sim/base/file_io.h"
 #include "sim/interop/chakra/chakra_export.h"
+#include "sim/interop/frameworks/accelerate_script.h"
+#include "sim/interop/frameworks/launch.h"
 #include "sim/interop/frameworks/megatron_command.h"
 #include "sim/interop/frameworks/torchtitan_config.h"
 #include "sim/interop/topologies/platform_xml.h"
@@ -22,6 +24,7 @@ struct ExportArguments {
   std::string name;
   std::string output;
   std::int64_t gpus = 0;  // 0: all
+  bool slurm = false;
 };
 
 void platform(const ExportArguments& arguments) {
@@ -41,6 +44,23 @@ void scenario_for(const ExportArguments& arguments) {
   write_output(arguments.output, text(exported_scenario(arguments)));
 }
 
+template <std::string (*script)(const Scenario&, Launcher)>
+void script_for(const ExportArguments& arguments) {
+  const Launcher launcher = arguments.slurm ? Launcher::kSlurm : Launcher::kEveryNode;
+  write_output(arguments.output, script(exported_scenario(arguments), launcher));
+}
+
+/// Returns the TOML file alone, or for Slurm a script that contains it.
+std::string torchtitan_release(const Scenario& scenario, Launcher launcher) {
+  return launcher == Launcher::kSlurm
+             ? torchtitan_script(scenario, TitanVersion::kRelease, launcher)
+             : torchtitan_config(scenario);
+}
+
+std::string torchtitan_main(const Scenario& scenario, Launcher launcher) {
+  return torchtitan_script(scenario, TitanVersion::kMain, launcher);
+}
+
 void chakra_traces(const ExportArguments& arguments) {
   if (arguments.output == "-")
     throw Error(ErrorKind::kUsage,
@@ -54,12 +74,16 @@ void chakra_traces(const ExportArguments& arguments) {
 struct ExportFormat {
   std::string_view name;
   void (*write)(const ExportArguments& arguments);
+  bool is_job = false;  ///< --slurm applies
 };
 constexpr std::array kExportFormats = {
     ExportFormat{"simgrid-platform", platform},
     ExportFormat{"training-step", scenario_for<training_step_json>},
-    ExportFormat{"megatron-lm", scenario_for<megatron_command>},
-    ExportFormat{"torchtitan", scenario_for<torchtitan_config>},
+    ExportFormat{"megatron-lm", script_for<megatron_command>, true},
+    ExportFormat{"torchtitan", script_for<torchtitan_release>, true},
+    ExportFormat{"torchtitan-main", script_for<torchtitan_main>, true},
+    ExportFormat{"accelerate", script_for<accelerate_script>, true},
+    ExportFormat{"launch", script_for<launch_script>, true},
     ExportFormat{"chakra", chakra_traces},
 };
 
@@ -73,6 +97,9 @@ int export_command(const ExportArguments& arguments) {
     throw Error(ErrorKind::kUsage,
                 "export " + arguments.format + ": unknown format; known: " + known);
   }
+  if (arguments.slurm && !format->is_job)
+    throw Error(ErrorKind::kUsage, "--slurm applies only to training jobs, not to " +
+                                       arguments.format + "; remove it");
   // The output of chakra is a prefix of file names, which export_chakra() checks.
   if (format->write != chakra_traces && arguments.output != "-") check_can_write(arguments.output);
   format->write(arguments);
@@ -86,8 +113,10 @@ void add_export(Options& options, std::function<int()>& run) {
   options
       .add("format", arguments->format,
            "simgrid-platform (a topology as XML, version 4.1), training-step (a scenario as JSON "
-           "with every default filled in), megatron-lm or torchtitan (the command or configuration "
-           "that runs a scenario), chakra (one trace per rank: OUTPUT.0.et, ...)")
+           "with every default filled in), megatron-lm, torchtitan (TOML for 0.2.2), "
+           "torchtitan-main or "
+           "accelerate (the script or configuration that runs a scenario), launch (the script for "
+           "the framework of the scenario's stack), chakra (one trace per rank: OUTPUT.0.et, ...)")
       .required();
   options.add("name", arguments->name, "the topology or the scenario: a shipped name or a file")
       .required();
@@ -97,6 +126,7 @@ void add_export(Options& options, std::function<int()>& run) {
       .add("--gpus", arguments->gpus,
            "simgrid-platform: export only the first N GPUs (default: all)")
       .between(1, 1 << 24);
+  options.add("--slurm", arguments->slurm, "write a training job as a script for sbatch");
   run = [arguments] { return export_command(*arguments); };
 }
 

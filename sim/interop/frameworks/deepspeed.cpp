@@ -94,8 +94,10 @@ void DeepspeedReader::read_sharding() {
                         ? 1
                         : settings_.whole("zero_optimization.stage", 0);
   if (plan.zero_stage < 3) {
-    plan.overlap_grad_reduce = is_on(settings_, "zero_optimization.overlap_comm");
-    if (plan.overlap_grad_reduce)
+    const bool overlaps = is_on(settings_, "zero_optimization.overlap_comm");
+    // Stage 2 always reduces during the backward pass.
+    plan.overlap_grad_reduce = overlaps && plan.zero_stage < 2;
+    if (overlaps)
       plan.replicas.bucket_elements =
           settings_.whole("zero_optimization.reduce_bucket_size", 500'000'000);
   }

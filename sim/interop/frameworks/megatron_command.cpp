@@ -4,17 +4,19 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/base/plain_text.h"
+#include "sim/interop/frameworks/layout_text.h"
 #include "sim/interop/frameworks/megatron_experts.h"
 #include "sim/interop/frameworks/megatron_flags.h"
 #include "sim/interop/frameworks/megatron_memory.h"
+#include "sim/interop/frameworks/megatron_stack.h"
 #include "sim/interop/frameworks/read_back.h"
 #include "sim/plan/stage_plan.h"
+#include "sim/scenario/frameworks/megatron_rules.h"
 
 namespace stepcast {
 namespace {
 
-/// Flags in the order in which they are said.
+/// The flags of the command, one line each.
 class Flags {
  public:
   void add(const std::string& flag) { lines_.push_back(flag); }
@@ -23,11 +25,10 @@ class Flags {
     if (condition) add(flag);
   }
 
-  std::string text() const {
-    std::string text;
-    for (const std::string& line : lines_) text += " \\\n  " + line;
-    return text;
+  void add_all(const std::vector<std::string>& flags) {
+    lines_.insert(lines_.end(), flags.begin(), flags.end());
   }
+  std::vector<std::string> take() && { return std::move(lines_); }
 
  private:
   std::vector<std::string> lines_;
@@ -48,25 +49,51 @@ void add_model(Flags& flags, const Model& model, std::int64_t seq_len) {
   flags.add_if(model.position_embedding == PositionEmbedding::kNone,
                "--position-embedding-type none");
   flags.add("--max-position-embeddings", model.max_positions != 0 ? model.max_positions : seq_len);
+  flags.add_if(model.attention_sinks, "--softmax-type learnable");
+  if (!model.layer_runs.empty())
+    flags.add("--window-size " + std::to_string(model.layer_runs.front().window - 1) + ",0");
+  if (model.layer_runs.size() > 1)
+    flags.add("--window-attn-skip-freq", model.layer_runs.front().count + 1);
   flags.add_if(model.qk_norm == QkNorm::kPerHead, "--qk-layernorm");
   flags.add_if(!model.tied_embeddings, "--untie-embeddings-and-output-weights");
   flags.add_if(!model.linear_bias, "--disable-bias-linear");
   flags.add_if(!model.linear_bias && model.qkv_bias, "--add-qkv-bias");
-  // This tokenizer adds a token that ends documents.
-  flags.add("--tokenizer-type NullTokenizer --vocab-size", model.vocab_size - 1);
+  flags.add("--tokenizer-type NullTokenizer --vocab-size", model.vocab_size);
+  flags.add("--null-tokenizer-eod-id", model.vocab_size - 1);
 }
 
-void add_stages(Flags& flags, const StagePlan& stages) {
-  flags.add_if(!stages.layout.empty(),
-               "--pipeline-model-parallel-layout \"" + stages.layout + "\"");
-  if (stages.first_stage_layers)
-    flags.add("--decoder-first-pipeline-num-layers", *stages.first_stage_layers);
-  if (stages.last_stage_layers)
-    flags.add("--decoder-last-pipeline-num-layers", *stages.last_stage_layers);
-  flags.add_if(stages.embedding_as_layer, "--account-for-embedding-in-pipeline-split");
-  flags.add_if(stages.loss_as_layer, "--account-for-loss-in-pipeline-split");
-  if (stages.microbatch_group_size > 0)
-    flags.add("--microbatch-group-size-per-virtual-pipeline-stage", stages.microbatch_group_size);
+/// Returns whether only a layout can give the stages their layers. Megatron-LM's other flags leave
+/// no pipeline rank without layers, and have no equivalent of two of the stage balances.
+bool needs_layout(const Scenario& scenario, const std::vector<PartLayers>& stages) {
+  const Plan& plan = scenario.plan;
+  if (std::ranges::any_of(stages, [](const PartLayers& s) { return s.layers == 0; })) return true;
+  if (plan.stages && plan.stages->places_layers()) return !plan.stages->parts.empty();
+  if (plan.stage_balance.value_or(scenario.traits.stage_balance) == StageBalance::kEndsMinusOne)
+    return false;
+  return std::ranges::any_of(stages, [&](auto& s) { return s.layers != stages.front().layers; });
+}
+
+void add_stages(Flags& flags, const Scenario& scenario) {
+  const Plan& plan = scenario.plan;
+  const StagePlan own = plan.stages ? *plan.stages : StagePlan();
+  if (own.microbatch_group_size > 0)
+    flags.add("--microbatch-group-size-per-virtual-pipeline-stage", own.microbatch_group_size);
+  // A layout implies the number of virtual stages, and excludes the flag for it.
+  if (const std::vector<PartLayers> stages = virtual_stages_of(scenario);
+      needs_layout(scenario, stages))
+    return flags.add("--pipeline-model-parallel-layout \"" +
+                     layout_text(stages, scenario.model.more_predictions) + "\"");
+  if (plan.virtual_stages > 1)
+    flags.add("--num-virtual-stages-per-pipeline-rank", plan.virtual_stages);
+  if (own.first_stage_layers)
+    flags.add("--decoder-first-pipeline-num-layers", *own.first_stage_layers);
+  if (own.last_stage_layers)
+    flags.add("--decoder-last-pipeline-num-layers", *own.last_stage_layers);
+  const bool both_ends =
+      !own.places_layers() &&
+      plan.stage_balance.value_or(scenario.traits.stage_balance) == StageBalance::kEndsMinusOne;
+  flags.add_if(both_ends || own.embedding_as_layer, "--account-for-embedding-in-pipeline-split");
+  flags.add_if(both_ends || own.loss_as_layer, "--account-for-loss-in-pipeline-split");
 }
 
 void add_context(Flags& flags, const Plan& plan) {
@@ -78,8 +105,12 @@ void add_context(Flags& flags, const Plan& plan) {
               plan.cp / plan.cp_heads);
 }
 
-void add_recompute(Flags& flags, const Plan& plan) {
-  std::string modules = recompute_text(plan.recompute, plan.recompute_detail);
+void add_recompute(Flags& flags, const Model& model, const Plan& plan) {
+  RecomputeDetail detail = plan.recompute_detail;
+  // Megatron-LM's `mlp` leaves out MoE blocks, which a plan's includes.
+  if (model.experts.are_used() && detail.modules.contains(LayerModule::kMlp))
+    detail.modules.insert(LayerModule::kMoe);
+  std::string modules = recompute_text(plan.recompute, detail);
   std::ranges::replace(modules, '+', ' ');
   flags.add_if(plan.recompute == Recompute::kSelective, "--recompute-granularity selective");
   flags.add_if(plan.recompute == Recompute::kModules,
@@ -94,24 +125,34 @@ void add_recompute(Flags& flags, const Plan& plan) {
                 plan.recompute_detail.layers);
 }
 
-void add_plan(Flags& flags, const Plan& plan) {
+void add_sharding(Flags& flags, const Scenario& scenario) {
+  const Plan& plan = scenario.plan;
+  flags.add_if(plan.zero_stage > 0, "--use-distributed-optimizer");
+  if (plan.zero_stage > 1) {
+    flags.add("--use-megatron-fsdp --ckpt-format fsdp_dtensor --init-model-with-meta-device");
+    flags.add("--data-parallel-sharding-strategy " +
+              std::string(kShardingStrategies[plan.zero_stage]));
+  }
+  if (plan.sharers() < plan.dp * plan.cp)
+    flags.add("--num-distributed-optimizer-instances", plan.dp * plan.cp / plan.sharers());
+  flags.add_if(plan.overlap_grad_reduce || plan.zero_stage > 1, "--overlap-grad-reduce");
+  flags.add_if(plan.replicas.overlap_param_gather || plan.zero_stage == 3,
+               "--overlap-param-gather");
+  // The default grows with dp, whereas the plan's does not.
+  if (plan.overlap_grad_reduce) flags.add("--ddp-bucket-size", gradient_bucket_elements(scenario));
+}
+
+void add_plan(Flags& flags, const Scenario& scenario) {
+  const Plan& plan = scenario.plan;
   flags.add("--tensor-model-parallel-size", plan.tp);
   flags.add("--pipeline-model-parallel-size", plan.pp);
   if (plan.cp > 1) add_context(flags, plan);
-  if (plan.virtual_stages > 1)
-    flags.add("--num-virtual-stages-per-pipeline-rank", plan.virtual_stages);
-  flags.add_if(plan.sequence_parallel, "--sequence-parallel");
-  flags.add_if(plan.zero_stage == 1, "--use-distributed-optimizer");
-  flags.add_if(plan.overlap_grad_reduce, "--overlap-grad-reduce");
-  flags.add_if(plan.replicas.overlap_param_gather, "--overlap-param-gather");
-  flags.add_if(plan.stage_balance == StageBalance::kEndsMinusOne,
-               "--account-for-embedding-in-pipeline-split --account-for-loss-in-pipeline-split");
-  if (plan.stages) add_stages(flags, *plan.stages);
-  flags.add_if(plan.rank_order == "tp-cp-pp-dp", "--use-tp-pp-dp-mapping");
+  if (plan.pp > 1) add_stages(flags, scenario);
+  flags.add_if(plan.sequence_parallel && plan.tp > 1, "--sequence-parallel");
   flags.add_if(plan.tp_overlap == TensorOverlap::kRing, "--tp-comm-overlap");
-  if (plan.replicas.bucket_elements > 0)
-    flags.add("--ddp-bucket-size", plan.replicas.bucket_elements);
-  add_recompute(flags, plan);
+  flags.add_if(plan.rank_order == "tp-cp-pp-dp", "--use-tp-pp-dp-mapping");
+  add_sharding(flags, scenario);
+  add_recompute(flags, scenario.model, plan);
 }
 
 void add_formats(Flags& flags, const Training& training) {
@@ -122,6 +163,8 @@ void add_formats(Flags& flags, const Training& training) {
     flags.add_if(recipe == formats.recipe && recipe != ScaleRecipe::kDelayed,
                  "--fp8-recipe " + std::string(name));
   flags.add_if(formats.low_precision_gather, fp4 ? "--fp4-param-gather" : "--fp8-param-gather");
+  flags.add_if(formats.low_precision_gather && formats.recipe == ScaleRecipe::kMxfp8,
+               "--reuse-grad-buf-for-mxfp8-param-ag");
   if (formats.full_precision_layers == 0) return;
   flags.add("--first-last-layers-bf16");
   flags.add("--num-layers-at-start-in-bf16", formats.full_precision_layers);
@@ -136,38 +179,45 @@ void add_training(Flags& flags, const Training& training, std::int64_t micro_bat
   flags.add_if(training.precision == Dtype::kBf16 || is_scaled, "--bf16");
   flags.add_if(training.precision == Dtype::kFp16, "--fp16");
   if (is_scaled) add_formats(flags, training);
-  flags.add("--optimizer " + training.optimizer);
+  // Megatron-LM's Adam has decoupled weight decay.
+  flags.add("--optimizer " + (training.optimizer == "adamw" ? "adam" : training.optimizer));
+}
+
+/// Adds the flags that the user replaces for a real training run.
+void add_mock_run(Flags& flags, const Scenario& scenario) {
+  // An untrained router is far less even than the prediction's.
+  flags.add_if(scenario.model.experts.are_used() && !scenario.training.expert_load,
+               "--moe-router-force-load-balancing");
+  flags.add("--mock-data --no-create-attention-mask-in-dataloader");
+  flags.add("--lr 1e-4 --log-interval 1 --eval-iters 0 --eval-interval 1000 --train-iters",
+            kExportedSteps);
 }
 
 }  // namespace
 
-std::string megatron_command(const Scenario& scenario) {
-  check_can_be_said(scenario, "flag of Megatron-LM");
+std::string megatron_command(const Scenario& scenario, Launcher launcher) {
+  raise_if_not_exportable(scenario, check_megatron(scenario, scenario.plan));
   Flags flags;
+  flags.add("pretrain_gpt.py");
   add_model(flags, scenario.model, scenario.training.seq_len);
-  add_plan(flags, scenario.plan);
-  for (const std::string& flag :
-       megatron_expert_flags(scenario.model, scenario.plan, scenario.stack))
-    flags.add(flag);
+  add_plan(flags, scenario);
+  flags.add_all(megatron_expert_flags(scenario));
   add_training(flags, scenario.training, scenario.plan.micro_batch_size);
-  for (const std::string& flag : megatron_memory_flags(scenario.plan, scenario.training))
-    flags.add(flag);
-  flags.add("--mock-data --train-iters 20 --lr 1e-4 --log-interval 1 --eval-iters 0");
-  const std::vector<NodeGroup> groups = scenario.topology.groups_for(scenario.num_gpus);
-  const std::int64_t per_node = std::min(scenario.num_gpus, groups.front().node.gpus);
-  const std::int64_t nodes = (scenario.num_gpus + per_node - 1) / per_node;
-  std::string command = "torchrun --nproc-per-node " + std::to_string(per_node) + " --nnodes " +
-                        std::to_string(nodes) +
-                        " --node-rank ${NODE_RANK:-0} --master-addr ${MASTER_ADDR:-localhost} \\\n"
-                        "  pretrain_gpt.py" +
-                        flags.text() + "\n";
-  check_read_back(scenario, read_megatron_run(command, "the command"), "flag of Megatron-LM");
-  return "#!/bin/bash\n"
-         "# Twenty steps on mock data, for Megatron-LM of 2025 (core 0.12) and later. Start it in "
-         "Megatron-LM's\n"
-         "# folder on " +
-         counted(nodes, "node") + ", each with its NODE_RANK and the MASTER_ADDR of the first.\n" +
-         command;
+  flags.add_all(megatron_memory_flags(scenario));
+  flags.add_all(megatron_stack_flags(scenario));
+  add_mock_run(flags, scenario);
+  const TrainingJob job{.framework = Framework::kMegatron,
+                        .comments = {"Trains on mock data under " + std::string(kMegatronVersion) +
+                                     ", from the root of its checkout."},
+                        .environment = megatron_environment(scenario),
+                        .arguments = std::move(flags).take()};
+  std::string command;
+  for (const std::string& line : job.arguments) command += line + " ";
+  FrameworkRun imported = read_megatron_run(command, "the command");
+  // Megatron-FSDP has no setting for the embedding and the head.
+  imported.plan.replicas.reshard_root = scenario.plan.replicas.reshard_root;
+  check_read_back(scenario, std::move(imported), kMegatronVersion);
+  return job_script(scenario, job, launcher);
 }
 
 }  // namespace stepcast

@@ -3,14 +3,14 @@
 
 #include <string>
 
+#include "sim/interop/frameworks/job_script.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
-/// Returns a bash script, identical on every node, that trains twenty steps on mock data for
-/// comparison with a prediction. The script is parsed back (megatron_flags.h) before it is
-/// returned. Throws Error(kUnsupported) naming the model or plan field that Megatron-LM has no flag
-/// for.
-std::string megatron_command(const Scenario& scenario);
+/// Returns a bash script that trains twenty steps on mock data under Megatron-LM. Its flags are
+/// imported again (megatron_flags.h) before it is returned. Throws Error(kUnsupported) with every
+/// field that Megatron-LM cannot run.
+std::string megatron_command(const Scenario& scenario, Launcher launcher = Launcher::kEveryNode);
 
 }  // namespace stepcast

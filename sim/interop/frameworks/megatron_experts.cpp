@@ -38,7 +38,7 @@ std::vector<bool> listed_layers(std::string_view text) {
     std::int64_t times = 1;
     if (text.starts_with('*')) {
       const auto [end, error] = std::from_chars(text.data() + 1, text.data() + text.size(), times);
-      if (error != std::errc{} || times < 1 || times > 10'000) return {};
+      if (error != std::errc{} || times < 0 || times > 10'000) return {};
       text.remove_prefix(static_cast<std::size_t>(end - text.data()));
     }
     if (std::ssize(layers) + times * std::ssize(part) > kMostListedLayers) return {};
@@ -153,8 +153,9 @@ void read_megatron_latent_attention(FlagList& flags, Model& model) {
   model.head_dim = model.latent_attention.head_dim + model.latent_attention.rotary_head_dim;
 }
 
-std::vector<std::string> megatron_expert_flags(const Model& model, const Plan& plan,
-                                               const StackProfile& stack) {
+std::vector<std::string> megatron_expert_flags(const Scenario& scenario) {
+  const Model& model = scenario.model;
+  const Plan& plan = scenario.plan;
   std::vector<std::string> flags;
   const auto add = [&](const char* flag, std::int64_t value) {
     flags.push_back(flag + (" " + std::to_string(value)));
@@ -179,12 +180,16 @@ std::vector<std::string> megatron_expert_flags(const Model& model, const Plan& p
   if (experts.dense_layers > 0 || experts.every > 1) {
     std::string period;
     for (std::int64_t layer = 1; layer < experts.every; ++layer) period += "0,";
-    flags.push_back(
-        "--moe-layer-freq \"([0]*" + std::to_string(experts.dense_layers) + "+[" + period + "1]*" +
-        std::to_string((model.num_layers - experts.dense_layers) / experts.every) + ")\"");
+    const std::int64_t rest = model.num_layers - experts.dense_layers;
+    const std::int64_t trailing = rest % experts.every;
+    flags.push_back("--moe-layer-freq \"([0]*" + std::to_string(experts.dense_layers) + "+[" +
+                    period + "1]*" + std::to_string(rest / experts.every) +
+                    (trailing > 0 ? "+[0]*" + std::to_string(trailing) : "") + ")\"");
   }
   if (experts.score == Experts::Score::kSigmoid)
     flags.emplace_back("--moe-router-score-function sigmoid");
+  else if (experts.per_token == 1)
+    flags.emplace_back("--moe-router-pre-softmax");
   if (experts.balance_bias) flags.emplace_back("--moe-router-enable-expert-bias");
   if (experts.groups > 1) {
     add("--moe-router-num-groups", experts.groups);
@@ -195,13 +200,19 @@ std::vector<std::string> megatron_expert_flags(const Model& model, const Plan& p
     add("--expert-tensor-parallel-size", plan.experts.tensor_ranks);
   flags.push_back("--moe-token-dispatcher-type " +
                   std::string(kDispatchers.at(static_cast<std::size_t>(plan.experts.dispatcher))));
+  if (plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode) {
+    // DeepEP takes only fp32 probabilities, and NVLink domains of at most 8 GPUs.
+    flags.emplace_back("--moe-router-dtype fp32");
+    if (scenario.topology.node.gpus > 8)
+      flags.emplace_back("--moe-flex-dispatcher-backend hybridep");
+  }
   if (plan.experts.capacity_factor > 0)
     flags.push_back(printed("--moe-expert-capacity-factor %.17g", plan.experts.capacity_factor));
   if (plan.experts.has_static_shapes()) flags.emplace_back("--moe-pad-expert-input-to-capacity");
   if (plan.experts.overlap) flags.emplace_back("--overlap-moe-expert-parallel-comm");
   if (plan.experts.shared_overlap) flags.emplace_back("--moe-shared-expert-overlap");
   for (const MoeSwitch& row : kMoeSwitches)
-    if (stack.*row.is_on) flags.emplace_back(row.flag);
+    if (scenario.stack.*row.is_on) flags.emplace_back(row.flag);
   return flags;
 }
 

@@ -4,9 +4,9 @@
 #include <string>
 #include <vector>
 
-#include "sim/cost/stack_profile.h"
 #include "sim/interop/frameworks/flag_list.h"
 #include "sim/interop/frameworks/framework_run.h"
+#include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
@@ -16,7 +16,6 @@ void read_megatron_experts(FlagList& flags, FrameworkRun& run);
 void read_megatron_latent_attention(FlagList& flags, Model& model);
 
 /// Returns Megatron-LM's command-line arguments for MoE and MLA, in order.
-std::vector<std::string> megatron_expert_flags(const Model& model, const Plan& plan,
-                                               const StackProfile& stack);
+std::vector<std::string> megatron_expert_flags(const Scenario& scenario);
 
 }  // namespace stepcast

@@ -43,8 +43,9 @@ void read_vocabulary(const Reading& in) {
   Model& model = in.run.model;
   const std::string tokenizer = tokenizer_of(in.flags);
   const std::int64_t said = in.flags.whole("--vocab-size", 0);
-  // This tokenizer adds a token that ends documents.
-  const std::int64_t more = tokenizer == "NullTokenizer" && said != 0 ? 1 : 0;
+  // This tokenizer adds a token that ends documents, except in releases that can name that token.
+  const bool names_eod = in.flags.has("--null-tokenizer-eod-id");
+  const std::int64_t more = tokenizer == "NullTokenizer" && said != 0 && !names_eod ? 1 : 0;
   model.vocab_size =
       in.flags.whole("--padded-vocab-size", in.flags.whole("--pad-vocab-size-to", said + more));
   if (model.vocab_size != 0) return;
@@ -252,7 +253,12 @@ void read_stages(const Reading& in) {
     stages.embedding_as_layer = stages.loss_as_layer = false;
   }
   constexpr const char* kLayout = "--pipeline-model-parallel-layout";
-  if (const std::string layout = in.flags.word(kLayout); !layout.empty() && layout != "None") {
+  if (std::string layout = in.flags.word(kLayout); !layout.empty() && layout != "None") {
+    // A plan has the multi-token prediction layers on the last stage without naming them.
+    if (const std::size_t mtp = layout.find('m');
+        mtp != std::string::npos && in.flags.has("--mtp-num-layers") && layout.ends_with('L') &&
+        layout.find_first_not_of("m*,0123456789", mtp) == layout.size() - 1)
+      layout = layout.substr(0, mtp) + "L";
     try {
       stages.parts = read_layout(layout);
       stages.layout = layout;
@@ -350,6 +356,23 @@ void read_torch_fsdp(const Reading& in) {
     in.flags.refuse("--fsdp-sharding-strategy", "= " + strategy + "; known: full, grad");
 }
 
+/// Reads Megatron's own FSDP, and the number of groups that each shard one copy of the state.
+void read_megatron_fsdp(const Reading& in) {
+  Plan& plan = in.run.plan;
+  constexpr const char* kStrategy = "--data-parallel-sharding-strategy";
+  const std::string strategy = in.flags.word(kStrategy, kShardingStrategies[3]);
+  const bool current = in.flags.has("--use-megatron-fsdp"), old = in.flags.has("--use-custom-fsdp");
+  if (current || old) {
+    const auto* const known = std::ranges::find(kShardingStrategies, strategy);
+    if (known == std::end(kShardingStrategies))
+      return in.flags.refuse(
+          kStrategy, "= " + strategy + "; known: no_shard, optim, optim_grads, optim_grads_params");
+    plan.zero_stage = known - std::begin(kShardingStrategies);
+  }
+  const std::int64_t groups = in.flags.whole("--num-distributed-optimizer-instances", 1);
+  if (plan.zero_stage > 0) in.run.shard_groups = groups;
+}
+
 void read_plan(const Reading& in) {
   Plan& plan = in.run.plan;
   const auto degree = [&](const char* flag) {
@@ -363,9 +386,11 @@ void read_plan(const Reading& in) {
   plan.zero_stage = in.flags.has("--use-distributed-optimizer") ? 1 : 0;
   read_deepspeed_flags(in);
   read_torch_fsdp(in);
-  plan.overlap_grad_reduce = in.flags.has("--overlap-grad-reduce");
+  read_megatron_fsdp(in);
+  // Sharded gradients are always reduced during the backward pass.
+  plan.overlap_grad_reduce = in.flags.has("--overlap-grad-reduce") && plan.zero_stage < 2;
   plan.replicas.overlap_param_gather =
-      in.flags.has("--overlap-param-gather") && plan.zero_stage == 1;
+      in.flags.has("--overlap-param-gather") && (plan.zero_stage == 1 || plan.zero_stage == 2);
   if (const std::int64_t elements = in.flags.whole("--ddp-bucket-size", 0);
       plan.overlap_grad_reduce)
     plan.replicas.bucket_elements = elements;
@@ -504,10 +529,6 @@ constexpr std::string_view kWithoutEffect[] = {"--adam-",
 void name_what_is_left_out(const Reading& in) {
   for (const auto& [flag, what] : kLeftOut)
     if (in.flags.has(flag)) in.run.left_out.push_back(std::string(flag) + ": " + std::string(what));
-  if (in.flags.word("--num-distributed-optimizer-instances", "1") != "1")
-    in.run.left_out.emplace_back(
-        "--num-distributed-optimizer-instances: the optimizer state is sharded across all "
-        "replicas");
   if (in.flags.from_log) return;
   std::string unknown;
   for (const std::string& flag : in.flags.never_asked())
@@ -572,8 +593,6 @@ FrameworkRun read_megatron_flags(FlagList& flags) {
   read_megatron_experts(flags, run);
   read_megatron_memory(flags, run);
   read_gpus(in);
-  for (const char* fsdp : {"--use-megatron-fsdp", "--use-custom-fsdp"})
-    if (flags.has(fsdp)) flags.refuse(fsdp, ": write \"zero_stage\": 3 into the plan for it");
   flags.raise_problems();
   if (flags.from_settings) refuse_open_references(flags);
   name_what_is_left_out(in);

@@ -14,6 +14,10 @@ namespace stepcast {
 /// Values of --cp-comm-type, by ContextExchange.
 inline constexpr std::string_view kContextTypes[] = {"all_gather", "p2p", "a2a", "a2a+p2p"};
 
+/// Values of --data-parallel-sharding-strategy, by ZeRO stage.
+inline constexpr std::string_view kShardingStrategies[] = {"no_shard", "optim", "optim_grads",
+                                                           "optim_grads_params"};
+
 /// FP8 scaling recipes, by their --fp8-recipe names.
 inline constexpr std::pair<std::string_view, ScaleRecipe> kScaleRecipes[] = {
     {"delayed", ScaleRecipe::kDelayed},

@@ -16,10 +16,10 @@ void read_state_dtypes(FlagList& flags, FrameworkRun& run) {
   const bool second = is_16_bits(flags, "--exp-avg-sq-dtype");
   const bool main_gradients = is_16_bits(flags, "--main-grads-dtype");
   const bool reduces_in_bf16 = flags.has("--grad-reduce-in-bf16");
-  if (!flags.has("--bf16")) return;
+  const bool bf16 = flags.has("--bf16");
   NumberFormats& formats = run.training.formats;
-  if (reduces_in_bf16 || (aware && main_gradients)) formats.gradients = StateDtype::kBf16;
-  if (!aware) return;
+  if (bf16 && (reduces_in_bf16 || (aware && main_gradients))) formats.gradients = StateDtype::kBf16;
+  if (!bf16 || !aware) return;
   if (first && second) formats.moments = StateDtype::kBf16;
   run.left_out.emplace_back(std::string("--use-precision-aware-optimizer: master weights ") +
                             (first && second ? "" : "and moments ") + "are counted in fp32");
@@ -34,6 +34,13 @@ void read_offload(FlagList& flags, FrameworkRun& run) {
     else
       run.left_out.push_back("--optimizer-offload-fraction " + fraction +
                              ": the optimizer state is assumed to stay on the GPU");
+  }
+  if (const std::int64_t layers = flags.whole("--cpu-offloading-num-layers", 0); layers > 0) {
+    if (layers == run.model.num_layers - 1)
+      plan.offload_activations = true;
+    else
+      run.left_out.push_back("--cpu-offloading-num-layers " + std::to_string(layers) +
+                             ": activations are assumed to stay on the GPU");
   }
   const Flag* const modules = flags.find("--offload-modules");
   if (!flags.has("--fine-grained-activation-offloading") || !modules) return;
@@ -54,17 +61,28 @@ void read_megatron_memory(FlagList& flags, FrameworkRun& run) {
   if (flags.has("--cross-entropy-loss-fusion")) run.training.loss = Loss::kFused;
 }
 
-std::vector<std::string> megatron_memory_flags(const Plan& plan, const Training& training) {
+std::vector<std::string> megatron_memory_flags(const Scenario& scenario) {
+  const Plan& plan = scenario.plan;
+  const Training& training = scenario.training;
+  const Traits traits = traits_for(training, scenario.traits);
   std::vector<std::string> flags;
-  if (training.formats.gradients == StateDtype::kBf16) flags.emplace_back("--grad-reduce-in-bf16");
-  if (training.formats.moments == StateDtype::kBf16)
-    flags.emplace_back(
-        "--use-precision-aware-optimizer --exp-avg-dtype bf16 --exp-avg-sq-dtype bf16");
-  if (training.loss == Loss::kFused) flags.emplace_back("--cross-entropy-loss-fusion");
+  // By default the gradients of bf16 weights are in fp32, and those of fp16 weights in fp16.
+  if (training.precision == Dtype::kFp16) {
+    if (traits.fp32_gradients) flags.emplace_back("--accumulate-allreduce-grads-in-fp32");
+  } else if (size_of(training.precision) < 4 && !traits.fp32_gradients) {
+    flags.emplace_back("--grad-reduce-in-bf16");
+  }
+  const bool half_moments = training.formats.has_half_moments();
+  const bool offloads = plan.replicas.offload == Offload::kOptimizer;
+  if (half_moments || offloads) flags.emplace_back("--use-precision-aware-optimizer");
+  if (half_moments) flags.emplace_back("--exp-avg-dtype bf16 --exp-avg-sq-dtype bf16");
+  if (offloads) flags.emplace_back("--optimizer-cpu-offload --optimizer-offload-fraction 1.0");
+  if (traits.fused_loss) flags.emplace_back("--cross-entropy-loss-fusion");
+  if (plan.replicas.offload_activations && plan.replicas.offload_modules.empty())
+    flags.push_back("--cpu-offloading-num-layers " + std::to_string(scenario.model.num_layers - 1));
   std::string modules;
   for (const OffloadModule& row : offload_module_table())
-    if (plan.replicas.offload_modules.contains(row.submodule) &&
-        row.submodule != Submodule::kMlpActivation)
+    if (plan.replicas.offload_modules.contains(row.submodule))
       modules += " " + std::string(row.name);
   if (!modules.empty())
     flags.push_back("--fine-grained-activation-offloading --offload-modules" + modules);

@@ -6,13 +6,15 @@
 
 #include "sim/interop/frameworks/flag_list.h"
 #include "sim/interop/frameworks/framework_run.h"
+#include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
-/// Reads these flags into the plan and the training of `run`, whose precision must be known.
+/// Reads these flags into the plan and the training of `run`, whose model and precision must be
+/// known.
 void read_megatron_memory(FlagList& flags, FrameworkRun& run);
 
-/// Returns the flags that read_megatron_memory() reads as `plan` and `training`.
-std::vector<std::string> megatron_memory_flags(const Plan& plan, const Training& training);
+/// Returns the flags that read_megatron_memory() reads as the scenario's plan and training.
+std::vector<std::string> megatron_memory_flags(const Scenario& scenario);
 
 }  // namespace stepcast

@@ -3,12 +3,14 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/interop/frameworks/layout_text.h"
 #include "sim/interop/frameworks/settings.h"
+#include "sim/plan/rules/schedule_rules.h"
 
 namespace stepcast {
 namespace {
 
-/// These flavors have the sizes of a shipped model. They are read, and never written.
+/// These flavors have the sizes of a shipped model.
 constexpr TitanFlavor kSimilarFlavors[] = {{"llama4", "17bx16e", "llama4-scout"},
                                            {"llama4", "17bx128e", "llama4-maverick"},
                                            {"qwen3", "235B-A22B", "qwen3-235b-a22b"}};
@@ -39,6 +41,8 @@ class TorchtitanReader {
   void read_batches();
   void read_replicas();
   void read_schedule();
+  /// Reads the list of modules of each virtual stage. Returns false if there is none.
+  bool read_modules_of_stages();
   void read_recompute();
   void read_precision();
 
@@ -66,10 +70,14 @@ void TorchtitanReader::read_degrees() {
   plan.cp = settings_.whole("parallelism.context_parallel_degree", 1);
   plan.experts.ranks = settings_.whole("parallelism.expert_parallel_degree", 1);
   if (plan.experts.ranks > 1)
-    plan.experts.tensor_ranks = settings_.whole("parallelism.expert_tensor_parallel_degree", 0);
+    plan.experts.tensor_ranks = settings_.whole("parallelism.expert_tensor_parallel_degree", 1);
+  if (plan.experts.ranks > 1 &&
+      settings_.word("parallelism.expert_parallel_comm_backend") == "deepep")
+    plan.experts.dispatcher = ExpertPlan::Dispatcher::kByNode;
   plan.sequence_parallel =
       plan.tp > 1 && is_on(settings_, "parallelism.enable_sequence_parallel", true);
-  if (plan.sequence_parallel && is_on(settings_, "parallelism.enable_async_tensor_parallel"))
+  if (plan.sequence_parallel && (is_on(settings_, "parallelism.enable_async_tensor_parallel") ||
+                                 is_on(settings_, "compile.enable_async_tensor_parallel")))
     plan.tp_overlap = TensorOverlap::kRing;
 }
 
@@ -103,16 +111,16 @@ void TorchtitanReader::read_batches() {
   constexpr const char* kTokens = "training.num_tokens_per_microbatch_per_dp_rank";
   const bool in_tokens = settings_.has(kTokens);
   training.seq_len = settings_.size(in_tokens ? "training.max_context_length" : "training.seq_len");
-  const std::int64_t local = in_tokens ? settings_.size(kTokens) / training.seq_len
-                                       : settings_.size(settings_.has("training.batch_size")
-                                                            ? "training.batch_size"
-                                                            : "training.local_batch_size");
+  std::int64_t local = in_tokens ? settings_.size(kTokens) / training.seq_len
+                                 : settings_.size(settings_.has("training.batch_size")
+                                                      ? "training.batch_size"
+                                                      : "training.local_batch_size");
   plan.micro_batch_size = std::max<std::int64_t>(local, 1);
-  if (plan.pp > 1)
-    plan.micro_batch_size =
-        in_tokens ? local / std::max<std::int64_t>(
-                                settings_.whole("parallelism.num_pp_microbatches", 1), 1)
-                  : settings_.whole("parallelism.pipeline_parallel_microbatch_size", 1);
+  // Tokens are counted for one microbatch of the pipeline, and sequences for all of them.
+  if (plan.pp > 1 && in_tokens)
+    local *= std::max<std::int64_t>(settings_.whole("parallelism.num_pp_microbatches", 1), 1);
+  else if (plan.pp > 1)
+    plan.micro_batch_size = settings_.whole("parallelism.pipeline_parallel_microbatch_size", 1);
   if (plan.micro_batch_size < 1 || local % plan.micro_batch_size != 0)
     return settings_.refuse(
         in_tokens ? kTokens : "training.local_batch_size",
@@ -135,15 +143,19 @@ void TorchtitanReader::read_replicas() {
   if (shards != "-1")
     run_.num_gpus = groups * settings_.whole("parallelism.data_parallel_shard_degree", 1) *
                     plan.tp * plan.cp * plan.pp;
-  // Where every replica holds all weights, their gradients are reduced in buckets.
-  plan.overlap_grad_reduce = shards == "1";
-  if (shards == "1") return;
+  // DDP reduces gradients in buckets. Context-parallel ranks always shard the weights.
+  plan.overlap_grad_reduce = shards == "1" && plan.cp == 1;
+  if (plan.overlap_grad_reduce) return;
   plan.zero_stage = 3;
   if (is_on(settings_, "training.enable_cpu_offload")) plan.replicas.offload = Offload::kWeights;
   run_.shard_groups = groups;
   const std::string reshard = settings_.word("parallelism.fsdp_reshard_after_forward", "default");
-  plan.replicas.reshard_after_forward =
-      reshard == "always" || (reshard == "default" && plan.pp == 1);
+  // In a pipeline the stack keeps the weights gathered, as torchtitan does by default.
+  if (plan.pp > 1 && reshard == "always")
+    run_.left_out.emplace_back(
+        "parallelism.fsdp_reshard_after_forward: weights stay gathered in a pipeline");
+  if (plan.pp > 1) return;
+  plan.replicas.reshard_after_forward = reshard != "never";
   // The head is needed again at once.
   plan.replicas.reshard_root = reshard == "always";
 }
@@ -160,12 +172,32 @@ void TorchtitanReader::read_schedule() {
         "= \"" + name +
             "\" is not supported; known: 1F1B, GPipe, Interleaved1F1B, ZBVZeroBubble, DualPipeV");
   plan.schedule = known->ours;
-  if (plan.schedule == "interleaved") plan.virtual_stages = 2;
+  if (takes_chunks(plan.schedule)) plan.virtual_stages = 2;
+  plan.experts.overlap = plan.schedule == "dualpipe_v" && plan.experts.ranks > 1 &&
+                         is_on(settings_, "parallelism.pipeline_parallel_expert_parallel_overlap",
+                               !settings_.has("parallelism.num_pp_microbatches"));
+  if (read_modules_of_stages()) return;
   if (settings_.has("parallelism.pipeline_parallel_layers_per_stage"))
     run_.left_out.push_back(
         "parallelism.pipeline_parallel_layers_per_stage: each rank has two stages when "
         "interleaved");
   plan.stage_balance = StageBalance::kEndsMinusOne;
+}
+
+bool TorchtitanReader::read_modules_of_stages() {
+  const std::string list = "parallelism.module_fqns_per_model_part.";
+  StagePlan stages;
+  while (const Flag* const modules = settings_.find(list + std::to_string(stages.parts.size()))) {
+    const std::int64_t layers = std::ranges::count_if(
+        modules->values, [](const std::string& name) { return name.starts_with("layers."); });
+    stages.parts.push_back({.layers = layers});
+  }
+  if (stages.parts.empty()) return false;
+  stages.parts.front().embedding = stages.parts.back().head = true;
+  stages.layout = layout_text(stages.parts);
+  run_.plan.virtual_stages = std::max<std::int64_t>(std::ssize(stages.parts) / run_.plan.pp, 1);
+  run_.plan.stages = std::make_shared<const StagePlan>(std::move(stages));
+  return true;
 }
 
 void TorchtitanReader::read_recompute() {
@@ -192,7 +224,8 @@ void TorchtitanReader::read_precision() {
   for (const char* list : {"model.converters", "quantize.converters"})
     if (const Flag* const converters = settings_.find(list))
       for (const std::string& name : converters->values) {
-        if (name.find("float8") != std::string::npos)
+        if (name.ends_with(".mx")) run_.training.formats.recipe = ScaleRecipe::kMxfp8;
+        if (name.find("float8") != std::string::npos || name.ends_with(".mx"))
           run_.training.precision = Dtype::kFp8;
         else
           run_.left_out.push_back(std::string(list) + ": " + name +
@@ -200,6 +233,9 @@ void TorchtitanReader::read_precision() {
       }
   for (const char* name : {"float8.enable_float8_linear", "training.enable_float8_linear"})
     if (is_on(settings_, name)) run_.training.precision = Dtype::kFp8;
+  run_.training.formats.low_precision_gather =
+      run_.training.precision == Dtype::kFp8 &&
+      is_on(settings_, "quantize.linear.float8.enable_fsdp_float8_all_gather");
   if (settings_.word("training.dtype", "float32") == "bfloat16" &&
       size_of(run_.training.precision) < 4)
     run_.training.formats.master_weights = false;

@@ -1,134 +1,107 @@
 #include "sim/interop/frameworks/torchtitan_config.h"
 
-#include <algorithm>
-#include <concepts>
-
-#include "sim/base/plain_text.h"
+#include "sim/base/words.h"
 #include "sim/interop/frameworks/read_back.h"
-#include "sim/interop/frameworks/settings.h"
-#include "sim/interop/frameworks/torchtitan.h"
-#include "sim/plan/layer_choices.h"
+#include "sim/interop/frameworks/torchtitan_settings.h"
 
 namespace stepcast {
 namespace {
 
-/// A table of TOML, line by line.
-class Table {
- public:
-  explicit Table(const std::string& name) : text_("\n[" + name + "]\n") {}
-  void add(const std::string& key, std::int64_t value) {
-    text_ += key + " = " + std::to_string(value) + "\n";
+/// Returns the part of the job that does not depend on the configuration style. The tokenizer of
+/// torchtitan's tests serves every model, because the flavor sets the size of the vocabulary.
+TrainingJob titan_job(const Scenario& scenario, TitanVersion version) {
+  raise_if_not_exportable(scenario, check_torchtitan(scenario, scenario.plan, version));
+  return {.framework = Framework::kTorchtitan,
+          .comments = {"Trains on the test data of " + std::string(name_of(version)) +
+                       ", from the root of its checkout."},
+          .environment = {"PYTORCH_ALLOC_CONF=expandable_segments:True"}};
+}
+
+/// Returns the arguments of model_registry() in Python.
+std::string model_registry_arguments(const Scenario& scenario) {
+  std::string text = "\"" + std::string(find_titan_model(scenario.model)->flavor) + "\"";
+  if (scenario.plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode)
+    text += ", moe_comm_backend=\"deepep\"";
+  if (scenario.training.precision != Dtype::kFp8) return text;
+  const std::string compiled =
+      std::string("model_compile_enabled=") + (scenario.traits.fused_norm ? "True" : "False");
+  text += ", converters=[\n        quantization.MXFP8LinearConverter.Config(" + compiled +
+          ", fqns=[\"attention\", \"feed_forward\", \"shared_experts\"]),\n";
+  if (scenario.model.experts.are_used())
+    text += "        quantization.MXFP8GroupedExpertsConverter.Config(" + compiled + "),\n";
+  return text + "    ]";
+}
+
+/// Returns Python statements that assign the settings which are plain attributes on the main
+/// branch.
+std::string python_assignments(const std::vector<TitanSetting>& settings) {
+  std::string text;
+  for (const TitanSetting& setting : settings) {
+    if (is_one_of(setting.table, {"model", "activation_checkpoint"}) ||
+        setting.table.starts_with("quantize") || setting.key == "expert_parallel_comm_backend")
+      continue;
+    text += "    config." + setting.table + "." + setting.key + " = ";
+    if (setting.value == "true" || setting.value == "false")
+      text += setting.value == "true" ? "True" : "False";
+    else
+      for (const char letter : setting.value)
+        text += letter == '\n' ? "\n    " : std::string(1, letter);
+    text += "\n";
   }
-  /// Nothing else becomes a truth: words would.
-  void add(const std::string& key, std::same_as<bool> auto value) {
-    text_ += key + (value ? " = true" : " = false") + "\n";
-  }
-  void add(const std::string& key, std::string_view value) {
-    text_ += key + " = \"" + std::string(value) + "\"\n";
-  }
-  void add_line(const std::string& line) { text_ += line + "\n"; }
-  const std::string& text() const { return text_; }
-
- private:
-  std::string text_;
-};
-
-[[noreturn]] void refuse_for_torchtitan(const Scenario& scenario, const std::string& path,
-                                        const std::string& message) {
-  throw Error(ErrorKind::kUnsupported,
-              {{.file = scenario.file, .path = path, .message = message, .unsupported = true}});
+  return text;
 }
 
-std::string model_text(const Scenario& scenario, const TitanFlavor& flavor) {
-  Table table("model");
-  table.add("name", flavor.name);
-  table.add("flavor", flavor.flavor);
-  if (scenario.training.precision == Dtype::kFp8) table.add_line("converters = [\"float8\"]");
-  return table.text();
-}
-
-std::string training_text(const Scenario& scenario) {
-  const Plan& plan = scenario.plan;
-  const std::int64_t of_replica = scenario.training.global_batch_size / plan.dp;
-  Table table("training");
-  // A pipeline takes all that a replica has of a step; without one, gradients are accumulated.
-  table.add("local_batch_size", plan.pp > 1 ? of_replica : plan.micro_batch_size);
-  table.add("global_batch_size", scenario.training.global_batch_size);
-  table.add("seq_len", scenario.training.seq_len);
-  if (!scenario.training.formats.master_weights) table.add("dtype", "bfloat16");
-  table.add("steps", std::int64_t{20});
-  table.add("dataset", "c4_test");
-  return table.text();
-}
-
-std::string parallelism_text(const Plan& plan) {
-  Table table("parallelism");
-  const bool shares = plan.zero_stage == 3;
-  const std::int64_t group =
-      plan.replicas.shard_group > 0 ? plan.replicas.shard_group / plan.cp : plan.dp;
-  table.add("data_parallel_replicate_degree",
-            shares ? plan.dp / std::max<std::int64_t>(group, 1) : plan.dp);
-  table.add("data_parallel_shard_degree", shares ? group : 1);
-  table.add("tensor_parallel_degree", plan.tp);
-  table.add("pipeline_parallel_degree", plan.pp);
-  table.add("context_parallel_degree", plan.cp);
-  table.add("expert_parallel_degree", plan.experts.ranks);
-  if (plan.tp > 1 && plan.tp_overlap == TensorOverlap::kRing)
-    table.add("enable_async_tensor_parallel", true);
-  if (shares && plan.replicas.reshard_after_forward && (plan.replicas.reshard_root || plan.pp > 1))
-    table.add("fsdp_reshard_after_forward", "always");
-  if (shares && !plan.replicas.reshard_after_forward && plan.pp == 1)
-    table.add("fsdp_reshard_after_forward", "never");
-  if (plan.pp == 1) return table.text();
-  const auto* const schedule =
-      std::ranges::find(kTitanSchedules, plan.schedule, &TitanSchedule::ours);
-  if (schedule != std::end(kTitanSchedules))
-    table.add("pipeline_parallel_schedule", schedule->theirs);
-  table.add("pipeline_parallel_microbatch_size", plan.micro_batch_size);
-  return table.text();
-}
-
-std::string recompute_text_of(const Plan& plan) {
-  Table table("activation_checkpoint");
-  const std::string said = recompute_text(plan.recompute, plan.recompute_detail);
-  const bool every = said.starts_with("every ");
-  table.add("mode", every || said == "by_operator" ? "selective" : said);
-  if (every) table.add("selective_ac_option", said.substr(6));
-  if (said == "by_operator") table.add("selective_ac_option", std::string("op"));
-  return table.text();
+std::string titan_python_module(const Scenario& scenario) {
+  const Recompute recompute = scenario.plan.recompute;
+  std::string checkpointing = "None";
+  if (recompute == Recompute::kFull) checkpointing = "activation_checkpoint.FullAC.Config()";
+  if (recompute == Recompute::kByOperator)
+    checkpointing = "activation_checkpoint.SelectiveAC.Config()";
+  std::string loss = "loss.CrossEntropyLoss.Config(global_vocab_size=" +
+                     std::to_string(scenario.model.vocab_size) + ")";
+  if (scenario.training.loss == Loss::kChunked)
+    loss = "loss.ChunkedLossWrapper.Config(loss_fn=" + loss + ")";
+  const bool quantized = scenario.training.precision == Dtype::kFp8;
+  return std::string("from torchtitan.components import data, loss, optimizer") +
+         (quantized ? ", quantization" : "") +
+         "\nfrom torchtitan.distributed import activation_checkpoint\n"
+         "from torchtitan.hf_datasets.text_datasets import DATASETS\n"
+         "from torchtitan.models." +
+         std::string(find_titan_model(scenario.model)->name) +
+         " import model_registry\n"
+         "from torchtitan.trainer import Trainer\n\n\n"
+         "def job() -> Trainer.Config:\n"
+         "    config = Trainer.Config()\n"
+         "    config.model_spec = model_registry(" +
+         model_registry_arguments(scenario) + ")\n    config.loss = " + loss +
+         "\n    config.activation_checkpoint = " + checkpointing +
+         "\n    config.dataloader = data.GrainDataLoader.Config(\n"
+         "        dataset=data.ConcatThenSplitPackingConfig(dataset=DATASETS[\"c4_test\"]))\n"
+         "    config.optimizer = optimizer.default_adamw(lr=1e-4)\n" +
+         python_assignments(torchtitan_settings(scenario, TitanVersion::kMain)) +
+         "    return config\n";
 }
 
 }  // namespace
 
 std::string torchtitan_config(const Scenario& scenario) {
-  check_can_be_said(scenario, "setting of torchtitan");
-  const Library library = find_library();
-  const auto* const flavor = std::ranges::find_if(kTitanFlavors, [&](const TitanFlavor& row) {
-    return same_model(scenario.model, load_model(std::string(row.shipped), library));
-  });
-  if (flavor == std::end(kTitanFlavors))
-    refuse_for_torchtitan(
-        scenario, "model",
-        ": torchtitan selects models by name, and this one matches no known flavor");
-  const std::string settings =
-      model_text(scenario, *flavor) + training_text(scenario) + parallelism_text(scenario.plan) +
-      recompute_text_of(scenario.plan) +
-      "\n[compile]\nenable = " + (scenario.traits.fused_norm ? "true\n" : "false\n");
-  FlagList read = read_settings(settings, "config.toml", {});
-  FrameworkRun said = read_torchtitan_run(read, {});
-  said.model = scenario.model;
-  if (said.shard_groups > 1)
-    said.plan.replicas.shard_group = scenario.plan.dp * scenario.plan.cp / said.shard_groups;
-  check_read_back(scenario, said, "setting of torchtitan");
-  const std::int64_t per_node = std::min(
-      scenario.num_gpus, scenario.topology.groups_for(scenario.num_gpus).front().node.gpus);
-  const std::int64_t nodes = (scenario.num_gpus + per_node - 1) / per_node;
-  return "# Twenty steps under torchtitan 0.2, started in its folder on " + counted(nodes, "node") +
-         ", with the tokenizer's folder in $TOKENIZER:\n# torchrun --nproc-per-node " +
-         std::to_string(per_node) + " --nnodes " + std::to_string(nodes) +
-         " --node-rank ${NODE_RANK:-0} --master-addr ${MASTER_ADDR:-localhost} \\\n"
-         "#   -m torchtitan.train --job.config_file FILE --model.hf_assets_path \"$TOKENIZER\"\n" +
-         settings;
+  TrainingJob job = titan_job(scenario, TitanVersion::kRelease);
+  job.arguments = {"-m torchtitan.train --job.config_file THIS_FILE"};
+  return job_as_comment(scenario, job) +
+         torchtitan_toml(torchtitan_settings(scenario, TitanVersion::kRelease));
+}
+
+std::string torchtitan_script(const Scenario& scenario, TitanVersion version, Launcher launcher) {
+  TrainingJob job = titan_job(scenario, version);
+  if (version == TitanVersion::kRelease) {
+    job.files = {{"job.toml", torchtitan_toml(torchtitan_settings(scenario, version)).substr(1)}};
+    job.arguments = {"-m torchtitan.train --job.config_file \"$RUN_DIR/job.toml\""};
+  } else {
+    job.environment.emplace_back("PYTHONPATH=\"$RUN_DIR${PYTHONPATH:+:$PYTHONPATH}\"");
+    job.files = {{"stepcast_job.py", titan_python_module(scenario)}};
+    job.arguments = {"-m torchtitan.train --module stepcast_job --config job"};
+  }
+  return job_script(scenario, job, launcher);
 }
 
 }  // namespace stepcast

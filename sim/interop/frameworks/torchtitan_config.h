@@ -1,15 +1,21 @@
-// The configuration that runs a scenario under torchtitan.
+// The configurations and scripts that run a scenario under torchtitan.
 #pragma once
 
 #include <string>
 
+#include "sim/interop/frameworks/job_script.h"
+#include "sim/scenario/frameworks/torchtitan_rules.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
-/// Returns a TOML config for torchtitan 0.2, the last version that accepts TOML: twenty steps on
-/// its bundled dataset. The config is parsed back (torchtitan.h) before it is returned. Throws
-/// Error(kUnsupported) naming the field that torchtitan has no setting for.
+/// Returns a TOML config for torchtitan 0.2.2, the last version that accepts TOML: twenty steps on
+/// its bundled dataset. The settings are imported again (torchtitan.h) before they are returned.
+/// Throws Error(kUnsupported) with every field that this version cannot run.
 std::string torchtitan_config(const Scenario& scenario);
+
+/// Returns a bash script that writes the configuration for `version`, a TOML file or a Python
+/// module, and launches it. Throws like torchtitan_config().
+std::string torchtitan_script(const Scenario& scenario, TitanVersion version, Launcher launcher);
 
 }  // namespace stepcast

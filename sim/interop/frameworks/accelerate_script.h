@@ -1,0 +1,16 @@
+// The script that runs a scenario under Hugging Face's Trainer, with DDP, FSDP2 or DeepSpeed.
+#pragma once
+
+#include <string>
+
+#include "sim/interop/frameworks/job_script.h"
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+
+/// Returns a bash script that writes the model's config.json, the TrainingArguments, DeepSpeed's
+/// configuration if the stack uses it, and a program that trains twenty steps on random tokens.
+/// Throws Error(kUnsupported) with every field that the Trainer cannot run.
+std::string accelerate_script(const Scenario& scenario, Launcher launcher = Launcher::kEveryNode);
+
+}  // namespace stepcast

@@ -1,0 +1,42 @@
+// Writes the bash script of an exported training job: its environment, its files and the torchrun
+// command, to be run on every node or submitted to Slurm.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+
+/// An exported job trains this many steps, which is enough to check a prediction.
+inline constexpr std::int64_t kExportedSteps = 20;
+
+enum class Launcher : std::uint8_t {
+  kEveryNode,  ///< The user runs the script on every node, with NODE_RANK and MASTER_ADDR.
+  kSlurm,      ///< The user submits the script with sbatch.
+};
+
+struct JobFile {
+  std::string name;  ///< below $RUN_DIR
+  std::string text;  ///< ends with a newline
+};
+
+/// What a framework's exporter contributes to the script.
+struct TrainingJob {
+  Framework framework = Framework::kAny;
+  std::vector<std::string> comments = {};     ///< lines of the heading
+  std::vector<std::string> environment = {};  ///< "NAME=value", which may refer to $RUN_DIR
+  std::vector<JobFile> files = {};
+  std::vector<std::string> arguments = {};  ///< lines of shell words after torchrun's own options
+};
+
+/// Returns the bash script that runs `job` on the scenario's GPUs.
+std::string job_script(const Scenario& scenario, const TrainingJob& job, Launcher launcher);
+
+/// Returns the heading, environment and command of job_script() as comment lines, for a
+/// configuration file that is exported alone.
+std::string job_as_comment(const Scenario& scenario, const TrainingJob& job);
+
+}  // namespace stepcast

@@ -1,0 +1,16 @@
+// The script that launches a scenario under the framework of its stack.
+#pragma once
+
+#include <string>
+
+#include "sim/interop/frameworks/job_script.h"
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+
+/// Returns a self-contained bash script that trains twenty steps of the scenario under
+/// `scenario.software.framework`. Throws Error(kUnsupported) if the stack names no framework, or
+/// with every field that the framework cannot run.
+std::string launch_script(const Scenario& scenario, Launcher launcher = Launcher::kEveryNode);
+
+}  // namespace stepcast

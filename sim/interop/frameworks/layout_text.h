@@ -1,0 +1,16 @@
+// Writes the layers of pipeline stages in the syntax of Megatron-LM's layouts.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast {
+
+/// Returns a layout such as "Et*3|(t*2|)*29L", with `mtp_layers` multi-token prediction layers
+/// before the loss. Parentheses are never nested, which Megatron-LM could not parse.
+std::string layout_text(const std::vector<PartLayers>& stages, std::int64_t mtp_layers = 0);
+
+}  // namespace stepcast
