@@ -43,7 +43,7 @@ void search_cluster(const OfferQuestion& question, OpenScenario open, ClusterAns
     return;
   }
   SearchOptions options =
-      question.options_for ? question.options_for(open.scenario.plan) : SearchOptions{};
+      question.options_for ? question.options_for(open.scenario) : SearchOptions{};
   options.goal = Goal::kTime;
   options.top = 1;
   options.within = 0;

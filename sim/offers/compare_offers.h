@@ -62,7 +62,7 @@ struct OfferQuestion {
   Dollars value_per_day = {};           ///< value of finishing one day earlier
   /// Returns the search options for the scenario's plan. `goal`, `top` and `within` are ignored: on
   /// a given set of GPUs, the fastest plan is the cheapest.
-  std::function<SearchOptions(const Plan& own)> options_for = {};
+  std::function<SearchOptions(const Scenario& question)> options_for = {};
   /// Progress callback, called with the cluster's name before its plan search.
   std::function<void(const std::string& cluster)> now = {};
 };

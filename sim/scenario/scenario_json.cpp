@@ -210,7 +210,11 @@ class ScenarioReader {
   }
 
   void read_step() {
-    const auto plan = open_gpus_ ? fields_.child("plan") : fields_.required_child("plan");
+    const auto plan = fields_.child("plan");
+    if (!plan && !open_gpus_)
+      problems_.add(
+          fields_.value().problem("plan: missing; add one, or let `stepcast search FILE -o OUTPUT` "
+                                  "find and save the best"));
     if (plan) {
       scenario_.plan = read_plan(*plan, problems_);
       check_schedule(*plan);
@@ -227,6 +231,14 @@ class ScenarioReader {
                              ? fields_.integer("num_gpus", kGpus, scenario_.plan.world_size())
                              : fields_.integer("num_gpus", kGpus);
     if (open_gpus_.value_or(0) > 0) scenario_.num_gpus = *open_gpus_;
+    if (plan && !plan->member("dp")) derive_dp();
+  }
+
+  /// The replicas take the GPUs that the other degrees leave.
+  void derive_dp() {
+    Plan& plan = scenario_.plan;
+    const std::int64_t replica = plan.tp * plan.cp * plan.pp;
+    if (scenario_.num_gpus % replica == 0) plan.dp = scenario_.num_gpus / replica;
   }
 
   void read_teacher_from(const JsonValue& value) {

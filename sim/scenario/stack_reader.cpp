@@ -4,6 +4,7 @@
 #include <array>
 #include <cmath>
 
+#include "sim/base/fields/name_list.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -20,44 +21,31 @@ constexpr double kChangedCopySigma = 0.1;
 constexpr int kLongestChain = 8;
 
 EnumSet<MemoryOption> read_memory_options(const JsonValue& list, Problems& problems) {
-  std::string known;
-  for (const std::string_view name : kMemoryOptionNames)
-    known += (known.empty() ? "" : ", ") + std::string(name);
-  if (!list.is_array()) problems.add(list.problem("must be a list of some of " + known));
   EnumSet<MemoryOption> options;
-  for (const JsonValue& element : list.elements()) {
-    const auto* const name =
-        std::ranges::find(kMemoryOptionNames, element.as_string().value_or(""));
-    if (name == std::end(kMemoryOptionNames))
-      problems.add(element.problem("= " + element.excerpt() + " must be one of " + known));
-    else
-      options.insert(static_cast<MemoryOption>(name - std::begin(kMemoryOptionNames)));
-  }
+  for (const std::size_t index : read_name_list(list, kMemoryOptionNames, problems))
+    options.insert(static_cast<MemoryOption>(index));
   return options;
 }
 
 std::vector<std::string> read_open_switches(const JsonValue& list, Problems& problems) {
-  std::vector<std::string> known, keys;
-  std::string names;
+  std::vector<std::string_view> known;
   for (const StackChoice& choice : stack_choices())
-    if (choice.part != StepPart::kNone)
-      names += (names.empty() ? "" : ", ") + known.emplace_back(choice.key);
-  if (!list.is_array()) problems.add(list.problem("must be a list of some of " + names));
-  for (const JsonValue& element : list.elements())
-    if (const auto key = std::ranges::find(known, element.as_string().value_or(""));
-        key == known.end())
-      problems.add(element.problem("= " + element.excerpt() + " must be one of " + names));
-    else
-      keys.push_back(*key);
+    if (choice.part != StepPart::kNone) known.push_back(choice.key);
+  std::vector<std::string> keys;
+  for (const std::size_t index : read_name_list(list, known, problems))
+    keys.emplace_back(known[index]);
   return keys;
 }
+
+/// Returns the open switch that setting `key` decides: both keys choose fused operators.
+std::string_view switch_of(std::string_view key) { return key == "operators" ? "compile" : key; }
 
 /// Removes the switches that `fields` sets from the open ones of `software`, and returns them.
 std::vector<std::string> close_switches(Fields& fields, Software& software) {
   std::vector<std::string> closed;
-  for (const std::string& key : software.open_switches)
-    if (fields.has(key) || (key == "compile" && fields.has("operators"))) closed.push_back(key);
-  for (const std::string& key : closed) std::erase(software.open_switches, key);
+  for (const StackChoice& choice : stack_choices())
+    if (fields.has(choice.key) && std::erase(software.open_switches, switch_of(choice.key)) > 0)
+      closed.emplace_back(switch_of(choice.key));
   return closed;
 }
 
@@ -162,8 +150,7 @@ void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
   if (whole || (costs && costs->member("grade"))) return;
   const std::size_t known = stack.profile.changes.size();
   for (const StackChoice& choice : stack_choices()) {
-    const std::string_view key = choice.key == "operators" ? "compile" : choice.key;
-    if (std::ranges::find(closed, key) != closed.end()) continue;
+    if (std::ranges::find(closed, switch_of(choice.key)) != closed.end()) continue;
     if (const std::string now = choice.text(stack), then = choice.text(before); now != then)
       note_change(stack, now + " instead of " + then, choice.sigma);
   }

@@ -18,8 +18,9 @@ void write(JsonWriter& json, const Plan& plan, const Traits& traits) {
   json.member("sequence_parallel", plan.sequence_parallel);
   json.member("zero_stage", plan.zero_stage);
   json.member("recompute", recompute_text(plan.recompute, plan.recompute_detail));
-  json.member("defer_grad_sync", plan.zero_stage > 1 && plan.replicas.defer_grad_sync.value_or(
-                                                            traits.defer_grad_sync));
+  json.member("defer_grad_sync",
+              plan.zero_stage > 1 && plan.replicas.defer_grad_sync.value_or(
+                                         traits.defer_grad_sync || pipelines_fsdp2(plan, traits)));
   json.end_object();
 }
 

@@ -11,6 +11,8 @@
 #include "sim/base/json_writer.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/scenario/references.h"
+#include "sim/scenario/resolve.h"
+#include "sim/scenario/scenario_reader.h"
 #include "sim/scenario/stack.h"
 
 namespace stepcast {
@@ -71,7 +73,10 @@ FieldChanges read_changes(std::span<const std::string> changes) {
                                          "\" must be a field and its value, such as "
                                          "plan.tp=4");
     FieldChanges* at = &root;
+    // The index in "wan[0].latency" is a key like any other.
     std::string rest = change.substr(0, equals);
+    std::erase(rest, ']');
+    std::ranges::replace(rest, '[', '.');
     while (!rest.empty()) {
       const std::string key = rest.substr(0, rest.find('.'));
       rest.erase(0, key.size() + 1);
@@ -87,8 +92,9 @@ FieldChanges read_changes(std::span<const std::string> changes) {
 /// Writes values with what they name in their place.
 class Copy {
  public:
-  Copy(const Library& library, std::vector<UsedFile>& files)
-      : references_(library, problems_), files_(files) {}
+  /// With `keeps_names`, shipped files are inlined only where they are changed.
+  Copy(const Library& library, std::vector<UsedFile>& files, bool keeps_names = false)
+      : references_(library, problems_), files_(files), keeps_names_(keeps_names) {}
 
   std::string scenario(const JsonValue& root, const FieldChanges& changes) {
     std::string text = object(root, Part::kScenario, &changes, 0).text;
@@ -125,15 +131,31 @@ class Copy {
   }
 
   Text value(const JsonValue& value, Part part, const FieldChanges* changes, int depth) {
+    if (value.is_array()) return list(value, part, changes, depth);
     if (value.is_object() || (changes && !changes->below.empty()))
       return object(value, part, changes, depth);
-    if (value.is_array()) {
-      std::vector<std::pair<std::string, Text>> elements;
-      for (const JsonValue& element : value.elements())
-        elements.emplace_back("", this->value(element, part, nullptr, depth + 1));
-      return joined('[', elements, ']', depth);
-    }
     return {.text = value.is_string() ? quoted(*value.as_string()) : value.excerpt()};
+  }
+
+  Text list(const JsonValue& value, Part part, const FieldChanges* changes, int depth) {
+    FieldChanges by_index = changes ? *changes : FieldChanges{};
+    const std::vector<JsonValue> given = value.elements();
+    std::vector<std::pair<std::string, Text>> elements;
+    for (std::size_t i = 0; i < given.size(); ++i) {
+      const auto change = std::ranges::find(by_index.below, std::to_string(i), &FieldChanges::key);
+      if (change == by_index.below.end()) {
+        elements.emplace_back("", this->value(given[i], part, nullptr, depth + 1));
+        continue;
+      }
+      if (!change->value || !change->value->is_null())
+        elements.emplace_back("", member("", given[i], part, &*change, depth + 1));
+      by_index.below.erase(change);
+    }
+    for (const FieldChanges& change : by_index.below)
+      problems_.add(value.problem(" is a list of " + std::to_string(given.size()) +
+                                  " and has no element " + change.key +
+                                  "; count from [0], or set the whole list"));
+    return joined('[', elements, ']', depth);
   }
 
   Text object(const std::optional<JsonValue>& value, Part part, const FieldChanges* changes,
@@ -168,7 +190,9 @@ class Copy {
                       : in != Part::kScenario ? in
                       : key == "teacher"      ? Part::kTeacher
                                               : Part::kPlain;
-    if (reference && value) value = follow(*value, *reference);
+    const bool keeps_name = keeps_names_ && value && value->is_string() &&
+                            !is_path(*value->as_string()) && (!changes || changes->below.empty());
+    if (reference && value && !keeps_name) value = follow(*value, *reference);
     // Costs of a stack may be those of a generation of GPU: what is changed counts for all.
     if (part == Part::kStack && reference && value && changes && !changes->below.empty()) {
       std::vector<std::pair<std::string, Text>> members;
@@ -206,6 +230,7 @@ class Copy {
   Problems problems_;
   References references_;
   std::vector<UsedFile>& files_;
+  bool keeps_names_;
 };
 
 /// What was published holds for a run; only what is assumed of its software and cluster may change.
@@ -219,6 +244,23 @@ bool is_another_run(std::span<const std::string> changes) {
   return std::ranges::any_of(kOfTheRun, touch) && !touch("published");
 }
 
+/// Returns what `read` makes of the changed scenario.
+template <typename Read>
+auto read_changed(const std::string& name_or_path, const Library& library,
+                  std::span<const std::string> changes, Read read) {
+  std::string text = write_out(name_or_path, library, changes).text;
+  try {
+    return read(
+        parse_json(std::move(text), name_or_path.starts_with('{') ? "scenario" : name_or_path)
+            .root());
+  } catch (const Error& error) {
+    // Nobody sees the lines of the changed text.
+    std::vector<Problem> problems = error.problems();
+    for (Problem& problem : problems) problem.line = problem.column = 0;
+    throw Error(error.kind(), std::move(problems));
+  }
+}
+
 }  // namespace
 
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
@@ -229,20 +271,44 @@ InlinedScenario write_out(const std::string& name_or_path, const Library& librar
   return written;
 }
 
+std::string changed_scenario_text(const std::string& name_or_path, const Library& library,
+                                  std::span<const std::string> changes) {
+  const JsonValue root = open_own_or_named(name_or_path, library, &Library::scenario_file).root();
+  std::vector<UsedFile> files;
+  return Copy(library, files, true).scenario(root, read_changes(changes));
+}
+
 Scenario load_changed_scenario(const std::string& name_or_path, const Library& library,
                                std::span<const std::string> changes) {
   if (changes.empty()) return load_scenario(name_or_path, library);
-  const std::string text = write_out(name_or_path, library, changes).text;
-  try {
-    Scenario scenario = parse_scenario(text, library, name_or_path);
-    if (is_another_run(changes)) scenario.published = {};
-    return scenario;
-  } catch (const Error& error) {
-    // Nobody sees the lines of the changed text.
-    std::vector<Problem> problems = error.problems();
-    for (Problem& problem : problems) problem.line = problem.column = 0;
-    throw Error(error.kind(), std::move(problems));
-  }
+  Scenario scenario = read_changed(name_or_path, library, changes, [&](const JsonValue& root) {
+    return read_scenario(root, library);
+  });
+  if (is_another_run(changes)) scenario.published = {};
+  return scenario;
+}
+
+OpenScenario load_changed_open_scenario(const std::string& name_or_path, const Library& library,
+                                        std::span<const std::string> changes,
+                                        std::int64_t num_gpus) {
+  if (changes.empty()) return load_open_scenario(name_or_path, library, num_gpus);
+  return read_changed(name_or_path, library, changes, [&](const JsonValue& root) {
+    return read_open_scenario(root, library, num_gpus);
+  });
+}
+
+Topology load_changed_topology(const std::string& name_or_path, const Library& library,
+                               std::span<const std::string> changes) {
+  if (changes.empty()) return load_topology(name_or_path, library);
+  std::vector<std::string> all = {"topology=" + name_or_path};
+  for (const std::string& change : changes)
+    all.push_back(change.starts_with("topology.") ? change : "topology." + change);
+  return read_changed("{}", library, all, [&](const JsonValue& root) {
+    Problems problems;
+    Topology topology = References(library, problems).topology(*root.member("topology"));
+    problems.raise_if_any();
+    return topology;
+  });
 }
 
 }  // namespace stepcast

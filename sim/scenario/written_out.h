@@ -25,15 +25,28 @@ struct InlinedScenario {
 };
 
 /// Returns the scenario as one JSON document, with its files inlined and the overrides `changes`
-/// applied, such as "plan.tp=4", "topology.node.nic_bandwidth=200 Gb/s", "topology=dgx-h200" or
-/// "stack.gemm_efficiency=0.9" (a key that a stack does not have refers to its `costs`). Names and
-/// values are validated only when the document is read. The scenario's "quote" is removed. Throws
-/// Error(kUsage) for a malformed change, and the errors of load_scenario() for unreadable files.
+/// applied, such as "plan.tp=4", "topology.node.nic_bandwidth=200 Gb/s", "topology.wan[0].latency=5
+/// ms", "topology=dgx-h200" or "stack.gemm_efficiency=0.9" (a key that a stack does not have refers
+/// to its `costs`). Names and values are validated only when the document is read. The scenario's
+/// "quote" is removed. Throws Error(kUsage) for a malformed change, and the errors of
+/// load_scenario() for unreadable files.
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes = {});
 
+/// Returns the text of write_out(), except that shipped files without changes keep their names.
+std::string changed_scenario_text(const std::string& name_or_path, const Library& library,
+                                  std::span<const std::string> changes);
+
 /// Loads a scenario as load_scenario() does, with `changes` applied.
 Scenario load_changed_scenario(const std::string& name_or_path, const Library& library,
+                               std::span<const std::string> changes);
+/// Loads a scenario as load_open_scenario() does, with `changes` applied.
+OpenScenario load_changed_open_scenario(const std::string& name_or_path, const Library& library,
+                                        std::span<const std::string> changes,
+                                        std::int64_t num_gpus = 0);
+/// Loads a topology as load_topology() does, with `changes` applied. Their paths may omit the
+/// leading "topology.".
+Topology load_changed_topology(const std::string& name_or_path, const Library& library,
                                std::span<const std::string> changes);
 
 }  // namespace stepcast

@@ -31,6 +31,8 @@ const BoundaryMessages& BoundaryTable::of(const Plan& plan) {
   small.dp = small.virtual_stages = 1;
   small.schedule = "one_f_one_b";
   small.stages = nullptr;
+  small.recompute = Recompute::kNone;
+  small.tp_overlap.reset();
   small.zero_stage = 0;
   small.overlap_grad_reduce = false;
   small.replicas = {};

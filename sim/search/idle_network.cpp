@@ -18,7 +18,7 @@ bool IdleNetwork::set_grid(const Plan& plan) {
   if (!rows_.empty() && plan.tp == plan_.tp && plan.cp == plan_.cp && plan.pp == plan_.pp &&
       plan.dp == plan_.dp && plan.sharers() == plan_.sharers() &&
       plan.cp_exchange == plan_.cp_exchange && plan.cp_heads == plan_.cp_heads &&
-      plan.experts == plan_.experts)
+      plan.experts == plan_.experts && plan.tp_overlap == plan_.tp_overlap)
     return false;
   plan_ = plan;
   rows_ = groups_of(scenario_.model, plan, {});
@@ -29,7 +29,7 @@ bool IdleNetwork::set_grid(const Plan& plan) {
 bool IdleNetwork::joins_replicas(Channel channel) const {
   for (std::size_t row = 0; row < rows_.size(); ++row)
     if (channel_of_group(row) == channel)  // rows of tokens are waited for wherever they come from
-      return (rows_[row].name != "experts" || plan_.experts.overlap) &&
+      return (!leads_to_experts(rows_[row].name) || plan_.experts.overlap) &&
              rows_[row].name != "experts.tensor" &&
              std::ranges::find(rows_[row].differs_in, Axis::kData) != rows_[row].differs_in.end();
   return false;
@@ -42,8 +42,10 @@ IdleNetwork::Group& IdleNetwork::group_of(std::vector<std::uint32_t> ranks) {
   if (scenario_.topology.node_groups.empty() && first / gpus == last / gpus)
     for (std::uint32_t& rank : ranks) rank %= gpus;
   // Keys of attention may go round a ring, and heads from rank to rank: a group that does so is
-  // another one. Sharded Muon collects whole matrices by all-to-all.
+  // another one. So is one whose GEMM inputs go round a ring. Sharded Muon collects whole matrices
+  // by all-to-all.
   const bool exchanges = plan_.experts.ranks > 1 || scenario_.training.optimizer == "muon" ||
+                         plan_.tp_overlap == TensorOverlap::kRing ||
                          (plan_.cp > 1 && plan_.cp_exchange != ContextExchange::kAllGather);
   std::vector<std::uint32_t> key = ranks;
   if (exchanges) key.push_back(kNone);

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <limits>
+#include <numeric>
 #include <optional>
 
 #include "sim/lowering/lower.h"
 #include "sim/model/parts.h"
 #include "sim/model/tasks.h"
+#include "sim/plan/expert_grid.h"
 #include "sim/plan/rules/schedule_rules.h"
 #include "sim/search/idle_costs.h"
 
@@ -117,8 +119,21 @@ class Reader {
   std::vector<ChannelTransfer>& transfers_;
 };
 
+/// Returns the fewest replicas with which a layer has the operators that it has under `plan`. Parts
+/// of sharded weights are smallest with the most replicas.
+std::int64_t small_dp(const Scenario& scenario, const Plan& plan) {
+  if (scenario.traits.fsdp2 && plan.zero_stage == 3)
+    return plan.dp;  // Its padding grows with them.
+  if (plan.zero_stage > 1) return std::max(scenario.num_gpus / plan.tp / plan.cp, plan.dp);
+  // One copy of the experts takes `copy` replicas.
+  const ExpertGrid grid(plan);
+  const std::int64_t ranks = grid.ranks * grid.tensor_ranks;
+  const std::int64_t copy = ranks / std::gcd(ranks, plan.tp * plan.cp);
+  return std::min(plan.dp, 2 * copy);
+}
+
 /// The plan for the small model: one stage, and no more replicas and microbatches than make a
-/// difference. Parts of shared-out weights are smallest with most replicas.
+/// difference.
 Plan small_plan(const Scenario& scenario, const Plan& plan, bool splits_backward) {
   Plan small = plan;
   small.pp = small.virtual_stages = 1;
@@ -135,12 +150,7 @@ Plan small_plan(const Scenario& scenario, const Plan& plan, bool splits_backward
   }
   small.replicas.overlap_param_gather = false;  // no pass of its own
   small.experts.overlap = false;  // IdleNetwork::joins_replicas() leaves out what it may hide
-  // Experts may need all ranks of a stage.
-  const std::int64_t enough = plan.experts == ExpertPlan{} ? 2 : plan.dp;
-  small.dp = plan.zero_stage < 2 ? std::min<std::int64_t>(plan.dp, enough)
-                                 : std::max(scenario.num_gpus / plan.tp / plan.cp, plan.dp);
-  if (scenario.traits.fsdp2 && plan.zero_stage == 3)
-    small.dp = plan.dp;  // Its padding grows with the replicas.
+  small.dp = small_dp(scenario, plan);
   return small;
 }
 
@@ -217,28 +227,40 @@ Model small_model(const Model& model, const LayerKind& kind) {
 
 PassTable::Key PassTable::key_of(const Plan& plan) const {
   const Traits& traits = scenario_.traits;
-  return {plan.tp,
-          plan.cp,
-          plan.sequence_parallel,
-          plan.micro_batch_size,
-          plan.recompute,
-          find_schedule(plan).splits_backward,
-          plan.zero_stage < 2 ? 0 : plan.zero_stage,
-          plan.dp > 1,
-          microbatches(plan, scenario_.training) > 1,
-          plan.zero_stage < 2 ? 0 : plan.replicas.shard_group,
-          plan.replicas.reshard_after_forward,
-          plan.replicas.reshard_root,
-          plan.cp_exchange,
-          plan.cp_heads,
-          plan.experts.ranks,
-          plan.experts.tensor_ranks,
-          plan.experts == ExpertPlan{} && !(traits.fsdp2 && plan.zero_stage == 3) ? 0 : plan.dp,
-          plan.replicas.secondary_group,
-          traits.fp32_weights && ignores_autocast(plan)};
+  const auto number = [](auto value) { return static_cast<std::int64_t>(value); };
+  const bool shards = plan.zero_stage > 1;
+  return {{plan.tp,
+           plan.cp,
+           plan.sequence_parallel,
+           plan.micro_batch_size,
+           number(plan.recompute),
+           find_schedule(plan).splits_backward,
+           shards ? plan.zero_stage : 0,
+           microbatches(plan, scenario_.training) > 1,
+           shards ? plan.replicas.shard_group : 0,
+           plan.replicas.reshard_after_forward + 2 * plan.replicas.reshard_root,
+           number(plan.cp_exchange),
+           plan.cp_heads,
+           plan.experts.ranks,
+           plan.experts.tensor_ranks,
+           number(plan.experts.dispatcher),
+           plan.experts.node_gpus,
+           plan.experts.shared_overlap,
+           plan.tp_overlap ? number(*plan.tp_overlap) : -1,
+           plan.dp > 1 ? small_dp(scenario_, plan) : 0,
+           plan.replicas.secondary_group,
+           pipelines_fsdp2(plan, traits),
+           traits.fp32_weights && ignores_autocast(plan)},
+          plan.recompute_detail.modules};
 }
 
-Program PassTable::small_program(const Model& model, const Plan& small, const Plan& plan) const {
+std::int64_t count_block_ops(const Program& program) {
+  std::int64_t ops = 0;
+  for (const Block& block : program.blocks) ops += std::ssize(block.ops);
+  return ops;
+}
+
+Program PassTable::small_program(const Model& model, const Plan& small, const Plan& plan) {
   Training training = scenario_.training;
   training.global_batch_size =
       small.dp * small.micro_batch_size * std::min<std::int64_t>(microbatches(plan, training), 2);
@@ -246,7 +268,9 @@ Program PassTable::small_program(const Model& model, const Plan& small, const Pl
   traits.stage_balance = StageBalance::kBalanced;
   traits.fp32_weights &= !ignores_autocast(plan);
   traits.set_grads_to_none = false;  // UpdateTable counts the gradients that are resident.
-  return lower_stage(model, small, training, traits, 0);
+  Program program = lower_stage(model, small, training, traits, 0);
+  lowered_ops_ += count_block_ops(program);
+  return program;
 }
 
 const WholeModel& PassTable::whole_model(const Plan& plan) {

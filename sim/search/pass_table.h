@@ -55,6 +55,9 @@ struct WholeModel {
 /// Returns a model with two layers of the given kind.
 Model small_model(const Model& model, const LayerKind& kind);
 
+/// Returns the number of ops in the blocks of `program`.
+std::int64_t count_block_ops(const Program& program);
+
 class PassTable {
  public:
   /// Creates an empty cache of per-module pass costs. Keeps references to both arguments.
@@ -67,22 +70,22 @@ class PassTable {
   /// Returns the kernel times and memory of the entire model on one stage under `plan`. The
   /// optimizer state is counted unsharded unless zero_stage is 2 or 3.
   const WholeModel& whole_model(const Plan& plan);
+  /// Returns the number of ops of all programs that were lowered.
+  std::int64_t lowered_ops() const { return lowered_ops_; }
 
  private:
-  using Key =
-      std::tuple<std::int64_t, std::int64_t, bool, std::int64_t, Recompute, bool, std::int64_t,
-                 bool, bool, std::int64_t, bool, bool, ContextExchange, std::int64_t, std::int64_t,
-                 std::int64_t, std::int64_t, std::int64_t, bool>;
+  using Key = std::tuple<std::array<std::int64_t, 22>, EnumSet<LayerModule>>;
 
   Key key_of(const Plan& plan) const;
   /// Builds the single-stage program of `model` under `small`, a reduced copy of `plan` with the
   /// fewest replicas and microbatches that give the same per-pass costs.
-  Program small_program(const Model& model, const Plan& small, const Plan& plan) const;
+  Program small_program(const Model& model, const Plan& small, const Plan& plan);
 
   const Scenario& scenario_;
   const std::vector<CostModel>& models_;
   std::map<Key, ModelPasses> entries_;
   std::map<Key, WholeModel> whole_models_;
+  std::int64_t lowered_ops_ = 0;
 };
 
 }  // namespace stepcast

@@ -1,7 +1,10 @@
 #include "sim/search/plan_bounds.h"
 
 #include <algorithm>
+#include <cmath>
 #include <limits>
+#include <numeric>
+#include <set>
 
 #include "sim/lowering/pipeline/host_in_step.h"
 #include "sim/lowering/pipeline/schedules.h"
@@ -15,6 +18,9 @@
 
 namespace stepcast {
 namespace {
+
+/// Tracing this many passes takes as long as lowering one op.
+constexpr std::int64_t kPassesPerOp = 8;
 
 bool may_save_more(Scenario scenario) {
   scenario.plan.says_recompute = true;
@@ -34,6 +40,7 @@ PlanBounds::PlanBounds(const Scenario& scenario)
       models_(cost_models(scenario)),
       order_(parts_of(scenario.model).in_order()),
       saves_more_(may_save_more(scenario)),
+      floor_(scenario),
       passes_(scenario, models_),
       updates_(scenario, models_),
       boundaries_(scenario),
@@ -46,34 +53,56 @@ void PlanBounds::enter_grid(const Plan& plan) {
   update_times_.clear();
 }
 
-PlanBound PlanBounds::of(const Plan& plan) {
-  enter_grid(plan);
+PlanBound PlanBounds::of(const Plan& plan) { return bound_of(plan, false); }
+
+PlanBound PlanBounds::bound_of(const Plan& plan, bool has_update) {
   if (scenario_.model.composition) return of_composed_model(plan);
-  if (differs_by_layer(plan.recompute)) return of_partly_recomputed(plan);
-  const ModelPasses& passes = passes_.of(plan);
   const Cut& cut = cut_for(plan);
-  const std::int64_t count = microbatches(plan, scenario_.training);
   PlanBound bound;
-  const double memory = memory_share(plan, passes, cut, count);
-  if (memory <= kDoesNotFitFrom) bound = time_bound(plan, passes, cut, static_cast<double>(count));
+  const auto middle = static_cast<std::uint32_t>(plan.pp / 2);
+  bound.memory_share = share_of(floor_of_stage(plan, cut, middle), 0);
+  if (!bound.may_fit()) return bound;
+  if (differs_by_layer(plan.recompute)) return of_partly_recomputed(plan, has_update);
+  enter_grid(plan);
+  const ModelPasses& passes = passes_.of(plan);
+  const double memory = std::max(bound.memory_share, memory_share(plan, passes, cut, has_update));
+  bound = time_bound(plan, passes, cut, has_update);
   bound.memory_share = memory;
   return bound;
 }
 
-/// As fast as without any, and as small as where all is made again. A group of layers keeps the
-/// input of one of them alone.
-PlanBound PlanBounds::of_partly_recomputed(Plan plan) {
-  const std::int64_t inputs =
-      plan.recompute == Recompute::kUniform ? plan.recompute_detail.layers : 1;
+/// The bounds are the time without recomputation and the memory with full recomputation. A group of
+/// layers saves the input of only one of them.
+PlanBound PlanBounds::of_partly_recomputed(Plan plan, bool has_update) {
+  const Recompute mode = plan.recompute;
+  const auto layers = static_cast<double>(plan.recompute_detail.layers);
+  plan.recompute_detail = {};
   plan.recompute = Recompute::kFull;
-  const double memory = of(plan).memory_share / static_cast<double>(inputs);
+  const PlanBound full = bound_of(plan, has_update);
   plan.recompute = Recompute::kNone;
-  const ModelPasses& passes = passes_.of(plan);
-  const auto count = static_cast<double>(microbatches(plan, scenario_.training));
-  PlanBound bound;
-  if (memory <= kDoesNotFitFrom) bound = time_bound(plan, passes, cut_for(plan), count);
-  bound.memory_share = memory;
+  PlanBound bound = bound_of(plan, has_update);
+  const double share = mode == Recompute::kBlock   ? std::min(layers / cut_for(plan).longest, 1.0)
+                       : mode == Recompute::kEvery ? 1 / layers
+                                                   : 1;
+  bound.likely_delay = std::max(full.step_time - bound.step_time, Seconds(0)) * share;
+  bound.likely_growth = std::max(bound.memory_share - full.memory_share, 0.0) * (1 - share);
+  bound.memory_share = full.memory_share / (mode == Recompute::kUniform ? layers : 1);
   return bound;
+}
+
+std::optional<Plan> PlanBounds::with_layers_recomputed(Plan plan, double memory_share) {
+  plan.recompute_detail = {};
+  plan.recompute = Recompute::kFull;
+  const double least = of(plan).memory_share;
+  if (least >= memory_share) return std::nullopt;
+  plan.recompute = Recompute::kNone;
+  const double most = of(plan).memory_share, longest = cut_for(plan).longest;
+  if (most <= memory_share) return std::nullopt;
+  const double layers = std::ceil(longest * (most - memory_share) / (most - least));
+  if (layers >= longest) return std::nullopt;
+  plan.recompute = Recompute::kBlock;
+  plan.recompute_detail.layers = static_cast<std::int64_t>(layers);
+  return plan;
 }
 
 /// The time is that of the kernels of the slowest stage, and of the way to it and back. The memory
@@ -118,7 +147,8 @@ const PlanBounds::Cut& PlanBounds::cut_for(const Plan& plan) {
   const auto stages = static_cast<std::uint32_t>(plan.pp);
   const std::uint32_t count = num_places(plan, schedule);
   const auto [at, is_new] =
-      cuts_.try_emplace({plan.pp, plan.virtual_stages, schedule.place(count - 1, stages).back});
+      cuts_.try_emplace({plan.pp, plan.virtual_stages, schedule.place(count - 1, stages).back,
+                         plan.stages ? plan.stages->layout : ""});
   Cut& cut = at->second;
   if (!is_new) return cut;
   cut.first_part.assign(stages, count);
@@ -138,6 +168,7 @@ const PlanBounds::Cut& PlanBounds::cut_for(const Plan& plan) {
       part.last_layer = kind;
       ++part.layers[kind];
     }
+    cut.longest = std::max(cut.longest, static_cast<double>(chunk.num_layers));
     // Of two copies of the model, one begins at each end.
     std::uint32_t& first = cut.first_part[place.stage];
     const std::uint32_t of_copy = count / schedule.copies;
@@ -186,6 +217,7 @@ const PlanBounds::OfPasses& PlanBounds::times_of(const ModelPasses& passes) {
   OfPasses& result = at->second;
   if (!is_new) return result;
   const std::vector<double> transfers = network_.seconds(passes.transfers);
+  const int streams = scenario_.model.experts.are_used() ? kMaxStreams / 2 : 0;
   std::vector<double> awaited = transfers;
   for (std::size_t i = 0; i < awaited.size(); ++i)
     if (network_.joins_replicas(passes.transfers[i].channel)) awaited[i] = 0;
@@ -199,6 +231,14 @@ const PlanBounds::OfPasses& PlanBounds::times_of(const ModelPasses& passes) {
                              kind.passes[pass].last.busy(Stream::kCompute, awaited));
       times.data += kind.passes[pass].followed.busy(Stream::kData, transfers);
     }
+    // Streams after the fixed ones belong to expert- and context-parallel groups.
+    for (int stream = static_cast<int>(Stream::kRecvNext) + 1; stream < streams; ++stream) {
+      double busy = 0;
+      for (const PassStretches& pass : kind.passes)
+        busy += std::min(pass.followed.busy(static_cast<Stream>(stream), transfers),
+                         pass.last.busy(static_cast<Stream>(stream), transfers));
+      times.dispatch = std::max(times.dispatch, busy);
+    }
   }
   return result;
 }
@@ -206,10 +246,10 @@ const PlanBounds::OfPasses& PlanBounds::times_of(const ModelPasses& passes) {
 PlanBounds::UpdateTime PlanBounds::time_of_update(const Plan& plan, bool last_stage,
                                                   double layers) {
   constexpr double kNever = std::numeric_limits<double>::infinity();
-  const auto [at, is_new] =
-      update_times_.try_emplace({plan.zero_stage, plan.overlap_grad_reduce, last_stage,
-                                 microbatches(plan, scenario_.training) > 1, layers},
-                                UpdateTime{});
+  const auto [at, is_new] = update_times_.try_emplace(
+      {plan.zero_stage, plan.overlap_grad_reduce, plan.replicas.overlap_param_gather, last_stage,
+       microbatches(plan, scenario_.training) > 1, plan.replicas.offload, layers},
+      UpdateTime{});
   if (!is_new) return at->second;
   UpdateTime least{.kernels = kNever, .issue = kNever};
   for (const StageUpdate& stage :
@@ -245,11 +285,12 @@ PlanBounds::PartTimes PlanBounds::times_of(const Part& part, const OfPasses& of)
 }
 
 PlanBound PlanBounds::time_bound(const Plan& plan, const ModelPasses& passes, const Cut& cut,
-                                 double count) {
+                                 bool has_update) {
+  auto count = static_cast<double>(microbatches(plan, scenario_.training));
   const OfPasses& times = times_of(passes);
   const auto stages = static_cast<std::size_t>(plan.pp);
   struct Stage {
-    double forward = 0, backward = 0, weights = 0, data = 0, issue = 0, layers = 0;
+    double forward = 0, backward = 0, weights = 0, data = 0, dispatch = 0, issue = 0, layers = 0;
   };
   double busy = 0;
   std::vector<Stage> work(stages);
@@ -262,6 +303,7 @@ PlanBound PlanBounds::time_bound(const Plan& plan, const ModelPasses& passes, co
     Stage& stage = work[part.stage];
     const auto add = [&](std::size_t kind, double layers) {
       stage.data += layers * times.kinds[kind].data;
+      stage.dispatch += layers * times.kinds[kind].dispatch;
       busy += layers * times.kinds[kind].busy;
       for (std::size_t pass = 0; pass < kNumPasses; ++pass)
         stage.issue +=
@@ -283,8 +325,9 @@ PlanBound PlanBounds::time_bound(const Plan& plan, const ModelPasses& passes, co
   }
   count /= find_schedule(plan).copies;  // each has its share of the microbatches
   const bool steps_overlap = plan.stages && plan.stages->post_validation;
-  const UpdateTime update = time_of_update(plan, false, work.front().layers);
-  double pipeline = 0, host = 0;
+  const UpdateTime update =
+      has_update ? time_of_update(plan, false, work.front().layers) : UpdateTime{};
+  double pipeline = 0, host = 0, data = count * work.front().data;
   for (std::size_t s = 0; s < stages; ++s) {
     const std::uint32_t first = cut.first_part[s];
     const double backward_until = count * (work[s].forward + work[s].backward);
@@ -295,12 +338,12 @@ PlanBound PlanBounds::time_bound(const Plan& plan, const ModelPasses& passes, co
     else
       pipeline = std::max({pipeline, until_last_backward + backward_behind[first] + update.kernels,
                            until_last_backward + count * work[s].weights});
+    data = std::max(data, (steps_overlap ? 0 : forward_before[first]) + count * work[s].dispatch);
     // The CPU of a later stage may begin before the stage does, where steps overlap.
     if (s == 0 || !steps_overlap)
       host =
           std::max(host, count * (work[s].issue + per_microbatch_) + (s == 0 ? update.issue : 0));
   }
-  const double data = count * work.front().data;
   PlanBound bound{Seconds(pipeline), BoundLine::kPipeline};
   if (data > bound.step_time.value()) bound = {Seconds(data), BoundLine::kData};
   if (host > bound.step_time.value()) bound = {Seconds(host), BoundLine::kHost};
@@ -329,18 +372,30 @@ void PlanBounds::add_issue(const Part& part, const ModelPasses& of, PipelineTime
   times.issue_behind.push_back(behind);
 }
 
-PlanBound PlanBounds::sharpened(const Plan& plan, const PlanBound& bound) {
+PlanBound PlanBounds::sharpened(const Plan& plan, PlanBound bound) {
   if (scenario_.model.composition) return bound;
+  bound = bound_of(plan, true);
+  const Seconds traced = bound.may_fit() ? traced_step(plan) : Seconds(0);
+  if (traced <= bound.step_time) return bound;
+  bound.step_time = traced;
+  bound.line = BoundLine::kPipeline;
+  return bound;
+}
+
+/// Returns 0 if the passes give no bound.
+Seconds PlanBounds::traced_step(const Plan& plan) {
   // Where steps overlap, when a stage begins and ends says nothing of the step.
-  if (plan.pp == 1 || (plan.stages && plan.stages->post_validation)) return bound;
+  if (plan.pp == 1 || (plan.stages && plan.stages->post_validation)) return Seconds(0);
   const Schedule& schedule = find_schedule(plan);
   // In a V, split backward passes may end before their places in the schedule say so.
-  if (schedule.splits_backward && cut_for(plan).parts.back().stage == 0) return bound;
-  enter_grid(plan);
+  if (schedule.splits_backward && cut_for(plan).parts.back().stage == 0) return Seconds(0);
   // Where backward passes are split, what is computed again may come before its tensor does: it is
   // left out.
   Plan followed = plan;
-  if (schedule.splits_backward) followed.recompute = Recompute::kNone;
+  if (schedule.splits_backward || differs_by_layer(plan.recompute)) {
+    followed.recompute = Recompute::kNone;
+    followed.recompute_detail = {};
+  }
   const ModelPasses& model_passes = passes_.of(followed);
   const OfPasses& kinds = times_of(model_passes);
   const Cut& cut = cut_for(plan);
@@ -377,21 +432,31 @@ PlanBound PlanBounds::sharpened(const Plan& plan, const PlanBound& bound) {
   // The last stage of a V has no head.
   if (cut.parts.back().stage + 1 == plan.pp)
     add_update(ends.back(), time_of_update(plan, true, last_layers));
-  if (step <= bound.step_time.value()) return bound;
-  PlanBound sharper = bound;
-  sharper.step_time = Seconds(step);
-  sharper.line = BoundLine::kPipeline;
-  return sharper;
+  walked_ += count * std::ssize(cut.parts) / kPassesPerOp;
+  return Seconds(step);
+}
+
+double PlanBounds::floor_of_stage(const Plan& plan, const Cut& cut, std::uint32_t stage) const {
+  double bytes = 0;
+  for (const Part& part : cut.parts)
+    if (part.stage == stage) bytes += floor_.bytes(plan, part.layers);
+  return bytes;
 }
 
 double PlanBounds::memory_share(const Plan& plan, const ModelPasses& passes, const Cut& cut,
-                                std::int64_t count) {
+                                bool has_update) {
+  const std::int64_t count = microbatches(plan, scenario_.training);
   double fullest = 0;
   const std::size_t head = passes.kinds.size() - 1;
-  for (const bool last : {false, true}) {
-    const std::uint32_t stage = last ? static_cast<std::uint32_t>(plan.pp - 1) : 0;
+  const auto final_stage = static_cast<std::uint32_t>(plan.pp - 1);
+  // With uneven stages, the fullest one is often the first that has no shorter chunk.
+  const std::uint32_t longer =
+      std::ranges::max_element(cut.parts, {}, [](const Part& part) {
+        return std::accumulate(part.layers.begin(), part.layers.end(), 0.0);
+      })->stage;
+  for (const std::uint32_t stage : std::set<std::uint32_t>{0, longer, final_stage}) {
     // The last stage of a V has no head.
-    if (last && (stage == 0 || cut.parts.back().stage != stage)) break;
+    const bool last = stage > 0 && stage == final_stage && cut.parts.back().stage == stage;
     const InFlight& most = in_flight(plan, stage, count);
     double layers = 0, moving = 0;
     for (const Part& part : cut.parts) {
@@ -408,9 +473,14 @@ double PlanBounds::memory_share(const Plan& plan, const ModelPasses& passes, con
       if (part.chunk == most.next)
         moving += static_cast<double>(passes.kinds[part.head ? head : part.last_layer].extra);
     }
-    double resident = std::numeric_limits<double>::infinity();
-    for (const StageUpdate& update : updates_.of(plan, last, static_cast<std::int64_t>(layers)))
-      resident = std::min(resident, static_cast<double>(update.resident));
+    double resident = floor_of_stage(plan, cut, stage);
+    if (has_update && (stage == 0 || last))
+      resident = std::max(
+          resident,
+          static_cast<double>(
+              std::ranges::min_element(updates_.of(plan, last, static_cast<std::int64_t>(layers)),
+                                       {}, &StageUpdate::resident)
+                  ->resident));
     fullest = std::max(fullest, share_of(resident, moving));
   }
   return fullest;

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
+#include <string>
 #include <string_view>
 #include <tuple>
 #include <vector>
@@ -16,6 +18,7 @@
 #include "sim/search/idle_network.h"
 #include "sim/search/idle_pipeline.h"
 #include "sim/search/pass_table.h"
+#include "sim/search/resident_floor.h"
 #include "sim/search/update_table.h"
 
 namespace stepcast {
@@ -23,7 +26,7 @@ namespace stepcast {
 /// The bottleneck resource that determines the lower bound on a plan's step time.
 enum class BoundLine : std::uint8_t {
   kPipeline,  ///< kernels, and collectives that they wait for, along the pipeline
-  kData,      ///< data-parallel collectives, run back to back
+  kData,      ///< data-parallel collectives or token dispatches, run back to back
   kHost,      ///< the CPU that issues all ops
 };
 constexpr std::string_view name_of(BoundLine line) {
@@ -36,6 +39,12 @@ struct PlanBound {
   BoundLine line{};
   Seconds compute{};        ///< mean kernel time over the ranks; a lower bound too
   double memory_share = 0;  ///< used fraction of GPU memory on the fuller end stage
+  /// What the recomputation of some layers is expected to add to `step_time` and `memory_share`,
+  /// which hold for any choice of layers.
+  Seconds likely_delay{};
+  double likely_growth = 0;
+
+  double likely_memory_share() const { return memory_share + likely_growth; }
   bool may_fit() const { return memory_share <= kDoesNotFitFrom; }
 };
 
@@ -47,13 +56,21 @@ class PlanBounds {
   PlanBounds(const PlanBounds&) = delete;
 
   /// Returns lower bounds on the step time and memory of `plan`, which must be canonical() and pass
-  /// check_plan(). It is fastest when consecutive calls have the same parallel degrees.
+  /// check_plan(). The time is 0 if the weights alone do not fit. It is fastest when consecutive
+  /// calls have the same parallel degrees.
   PlanBound of(const Plan& plan);
 
-  /// Tightens `bound`, the lower bound on the step time of `plan`, by evaluating the pipeline's
-  /// passes and messages one by one. Returns `bound` if that gains nothing. This costs about as
-  /// much as a hundred calls of of().
-  PlanBound sharpened(const Plan& plan, const PlanBound& bound);
+  /// Tightens `bound`, the result of of(), by adding the optimizer step and by evaluating the
+  /// pipeline's passes and messages one by one. This costs about as much as a hundred calls of
+  /// of().
+  PlanBound sharpened(const Plan& plan, PlanBound bound);
+
+  /// Returns `plan` with the fewest first layers of each virtual stage recomputed with which it is
+  /// expected to stay within `memory_share`. Returns nothing if that is none of them, or all.
+  std::optional<Plan> with_layers_recomputed(Plan plan, double memory_share);
+
+  /// Returns the number of ops that were lowered or walked so far, a measure of the time spent.
+  std::int64_t work() const { return passes_.lowered_ops() + updates_.lowered_ops() + walked_; }
 
  private:
   /// A virtual pipeline stage, with the number of layers of each kind that it holds.
@@ -67,6 +84,7 @@ class PlanBounds {
   struct Cut {
     std::vector<Part> parts;
     std::vector<std::uint32_t> first_part;  ///< by stage: index of its first entry in `parts`
+    double longest = 0;                     ///< the most layers in a virtual stage
   };
   /// A pipeline stage at its memory peak: the microbatches in flight in each virtual stage, and the
   /// virtual stage whose backward pass runs next.
@@ -80,6 +98,7 @@ class PlanBounds {
     std::array<double, kNumPasses> followed{}, last{};
     /// Seconds per microbatch of data-parallel collectives, and of the busy compute stream.
     double data = 0, busy = 0;
+    double dispatch = 0;  ///< seconds per microbatch of the busiest stream that dispatches tokens
   };
   struct OfPasses {
     std::vector<Times> kinds;
@@ -89,7 +108,10 @@ class PlanBounds {
   using PartTimes = std::array<double, kNumPasses>;
 
   void enter_grid(const Plan& plan);
-  PlanBound of_partly_recomputed(Plan plan);
+  /// With `has_update`, the optimizer step and the resident buffers are lowered and counted.
+  PlanBound bound_of(const Plan& plan, bool has_update);
+  PlanBound of_partly_recomputed(Plan plan, bool has_update);
+  Seconds traced_step(const Plan& plan);
   PlanBound of_composed_model(Plan plan);
   const Cut& cut_for(const Plan& plan);
   const InFlight& in_flight(const Plan& plan, std::uint32_t stage, std::int64_t microbatches);
@@ -101,27 +123,31 @@ class PlanBounds {
   };
   UpdateTime time_of_update(const Plan& plan, bool last_stage, double layers);
   void add_issue(const Part& part, const ModelPasses& passes, PipelineTimes& times) const;
-  PlanBound time_bound(const Plan& plan, const ModelPasses& passes, const Cut& cut, double count);
-  double memory_share(const Plan& plan, const ModelPasses& passes, const Cut& cut,
-                      std::int64_t count);
+  PlanBound time_bound(const Plan& plan, const ModelPasses& passes, const Cut& cut,
+                       bool has_update);
+  double memory_share(const Plan& plan, const ModelPasses& passes, const Cut& cut, bool has_update);
+  double floor_of_stage(const Plan& plan, const Cut& cut, std::uint32_t stage) const;
   double share_of(double resident, double moving) const;
 
   const Scenario& scenario_;
   const std::vector<CostModel> models_;
   const std::vector<std::uint32_t> order_;  ///< kind of each module, in forward order
   const bool saves_more_;  ///< The training software may need less transient memory than is modeled
+  const ResidentFloor floor_;
   PassTable passes_;
   UpdateTable updates_;
   BoundaryTable boundaries_;
   IdleNetwork network_;
   const double per_microbatch_;  ///< CPU seconds of overhead per microbatch
-  std::map<std::tuple<std::int64_t, std::int64_t, bool>, Cut> cuts_;
+  std::map<std::tuple<std::int64_t, std::int64_t, bool, std::string>, Cut> cuts_;
+  std::int64_t walked_ = 0;
   std::map<std::tuple<std::string, std::int64_t, std::int64_t, std::uint32_t, std::int64_t>,
            InFlight>
       in_flight_;
   // Caches that are cleared when the parallel degrees change:
   std::map<const ModelPasses*, OfPasses> times_;
-  std::map<std::tuple<std::int64_t, bool, bool, bool, double>, UpdateTime> update_times_;
+  std::map<std::tuple<std::int64_t, bool, bool, bool, bool, Offload, double>, UpdateTime>
+      update_times_;
 };
 
 }  // namespace stepcast

@@ -12,7 +12,6 @@ namespace stepcast {
 PlanTimer::PlanTimer(const Scenario& question) : models_(cost_models(question)) {
   if (models_.size() > 1 || question.topology.ranks_per_gpu > 1) return;
   fabric_.emplace(question.topology, question.num_gpus);
-  if (fabric_->num_route_draws() > 1) fabric_.reset();
   ways_ = scheduled_ways(models_.front().network().choices);
 }
 
@@ -28,12 +27,14 @@ Seconds PlanTimer::step_time(const Scenario& scenario, const Job& job) {
                   data_loading_time(scenario));
 }
 
-Report PlanTimer::report(const Scenario& scenario, Job job) {
-  if (!fabric_) return predict(scenario, std::move(job), SimulateOptions{}).report;
+Report PlanTimer::report(const Scenario& scenario, const Job& job) {
+  if (!fabric_) return predict(scenario, job, SimulateOptions{}).report;
   SimulateOptions options;
   options.ways = ways_;
   const PreparedJob prepared(job, *fabric_, std::move(options), true, &channels_);
-  return make_report(scenario, job, run_job_in_lanes(prepared, models_.front(), {}));
+  EngineChoices choices;
+  choices.solver = solver_.get();
+  return make_report(scenario, job, run_job_in_lanes(prepared, models_.front(), choices));
 }
 
 }  // namespace stepcast

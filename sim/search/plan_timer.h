@@ -27,11 +27,15 @@ class PlanTimer {
   Seconds step_time(const Scenario& scenario, const Job& job);
 
   /// Simulates `job`, the programs of `scenario`, and returns the report that predict() would.
-  Report report(const Scenario& scenario, Job job);
+  Report report(const Scenario& scenario, const Job& job);
+
+  /// Returns whether routes are hashed. Plans are then timed with one sample of the routes, whereas
+  /// predict() takes the median of several.
+  bool uses_one_route_draw() const { return fabric_ && fabric_->num_route_draws() > 1; }
 
  private:
   std::vector<CostModel> models_;
-  /// The cached network; unset if one simulation does not determine the step time.
+  /// The cached network; unset with several kinds of devices, or ranks that share a GPU.
   std::optional<Fabric> fabric_;
   std::vector<ScheduledWay> ways_;
   KnownChannels channels_;

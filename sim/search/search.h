@@ -1,6 +1,6 @@
-// Branch-and-bound search for the best plan. Lower bounds prune plans; the rest are simulated, best
-// bound first, until no remaining plan can come near the best. The result equals that of an
-// exhaustive search. README.md describes the method and its limits.
+// Searches for the best plan. Lower bounds prune plans, and the rest are simulated, the most
+// promising first. Within a fixed amount of work the result equals that of an exhaustive search;
+// beyond it, estimates choose the plans. README.md describes the method and its limits.
 //
 //   const OpenScenario open = load_open_scenario("llama3-70b-256xh100", find_library());
 //   const SearchResult result = search({open}, {});
@@ -29,6 +29,10 @@ constexpr std::string_view name_of(Goal goal) {
   return kNames[static_cast<std::size_t>(goal)];
 }
 
+/// The gain that a plan which an inexact search missed is stated to stay below. README.md has the
+/// measurement.
+inline constexpr double kSearchMargin = 0.05;
+
 struct SearchOptions {
   Goal goal = Goal::kTime;
   Dollars value_per_day{};  ///< for Goal::kRent: value of finishing one day earlier
@@ -36,7 +40,13 @@ struct SearchOptions {
   std::size_t top = 10;     ///< number of plans that are reported in full
   PlanPattern pattern = {};
   OptionalSearchAxes techniques = {};
-  bool exhaustive = false;                ///< simulate every plan that fits in memory
+  /// The fraction of GPU memory that a plan leaves free, unless no plan can.
+  double headroom = 0.05;
+  /// Scales the work after which estimates replace bounds. The work is counted in ops, so the
+  /// result does not depend on the machine.
+  double effort = 1;
+  bool keeps_variants = false;  ///< also lists the plans that are slower variants of another
+  bool exhaustive = false;      ///< simulate every plan that fits in memory
   std::optional<double> time_limit = {};  ///< seconds
   /// Called while plans are counted (`total` is 0) and simulated.
   std::function<void(std::size_t done, std::size_t total)> progress = {};
@@ -48,6 +58,7 @@ struct FoundPlan {
   Plan plan;
   double figure = 0;  ///< seconds, dollars or joules per step, depending on the goal
   Seconds step_time;
+  double memory_share = 0;  ///< reserved fraction of GPU memory on the fullest stage
   PlanBound bound;
   std::size_t order = 0;  ///< position among all plans by lower bound; breaks ties
   /// The full prediction. `report`, `chance` and `tied` are set only for the plans that are
@@ -67,8 +78,9 @@ struct OwnPlan {
 
 struct SearchCounts {
   std::int64_t plans = 0;      ///< feasible plans, ignoring memory; sum of the other counts
-  std::int64_t too_large = 0;  ///< plans that do not fit in memory
+  std::int64_t too_large = 0;  ///< plans that do not fit in memory with the headroom
   std::int64_t bounded = 0;    ///< plans pruned by their lower bound
+  std::int64_t estimated = 0;  ///< plans left out by their estimate
   std::int64_t simulated = 0;
   std::int64_t failed = 0;  ///< plans whose timing failed with an error
   std::int64_t left = 0;    ///< plans not simulated within the time limit
@@ -82,10 +94,17 @@ struct SearchResult {
   OptionalSearchAxes techniques = {};
   SearchCounts counts;
   std::vector<FoundPlan> plans;  ///< best first: all that are within `within` of the best
-  std::optional<OwnPlan> own;    ///< set if the scenario has a plan
-  bool complete = true;          ///< false if the time limit was reached
-  double least_left = 0;         ///< if incomplete: lower bound of the remaining plans
-  std::string failure = {};      ///< error of the first plan that failed
+  /// By question: its best plan, if one fits.
+  std::vector<std::optional<FoundPlan>> best_of_question;
+  std::int64_t variants = 0;  ///< plans within `within` that `plans` omits as slower variants
+  double headroom = 0;        ///< the least that any question was answered with
+  bool is_exact = true;       ///< whether every plan was bounded or simulated
+  bool uses_one_route_draw = false;  ///< ECMP routes were sampled once, not as in predict()
+  std::optional<OwnPlan> own;        ///< set if the scenario has a plan
+  bool complete = true;              ///< false if the time limit was reached
+  double least_left = 0;             ///< if incomplete: lower bound of the remaining plans
+  double seconds = 0;                ///< wall time of the search
+  std::string failure = {};          ///< error of the first plan that failed
 };
 
 /// Finds the best parallelism plans for `questions`, which holds one scenario per number of GPUs.
@@ -99,9 +118,9 @@ struct SmallestFit {
   std::int64_t num_gpus = 0;
   Plan plan;
 };
-/// Returns the smallest number of GPUs, above that of the scenario `question`, on which a plan fits
-/// in memory, and that plan. Returns nullopt if the cluster is too small.
-std::optional<SmallestFit> smallest_fit(const Scenario& question, const PlanPattern& pattern,
-                                        const OptionalSearchAxes& techniques);
+/// Returns the first number of GPUs above that of `question` on which a search finds a plan that
+/// fits: it adds up to four nodes, then doubles. Returns nullopt if the cluster is too small, or
+/// when options.time_limit has passed.
+std::optional<SmallestFit> smallest_fit(const Scenario& question, SearchOptions options);
 
 }  // namespace stepcast

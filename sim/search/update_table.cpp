@@ -7,6 +7,7 @@
 #include "sim/model/parts.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/search/idle_costs.h"
+#include "sim/search/pass_table.h"
 
 namespace stepcast {
 namespace {
@@ -83,6 +84,8 @@ const std::vector<UpdateTable::Small>& UpdateTable::small(const Key& key, const 
   small.stages = for_any_stages(plan.stages);
   small.sequence_parallel = false;
   small.recompute = Recompute::kNone;
+  small.tp_overlap.reset();
+  small.experts.overlap = small.experts.shared_overlap = false;
   Training training = scenario_.training;
   const bool repeats = training.global_batch_size > plan.dp * plan.micro_batch_size;
   training.global_batch_size = small.dp * (repeats ? 2 : 1);
@@ -94,6 +97,7 @@ const std::vector<UpdateTable::Small>& UpdateTable::small(const Key& key, const 
       return lower_stage(model, small, training, traits, last_stage ? small.pp - 1 : 0);
     };
     const Program one = lowered(1), two = lowered(2);
+    lowered_ops_ += count_block_ops(one) + count_block_ops(two);
     at->second.push_back({.one = update_of(one),
                           .two = update_of(two),
                           .resident_one = resident_bytes(one),
@@ -110,6 +114,7 @@ const std::vector<StageUpdate>& UpdateTable::of(const Plan& plan, bool last_stag
                 plan.dp,
                 plan.zero_stage,
                 plan.overlap_grad_reduce,
+                plan.replicas.overlap_param_gather,
                 plan.pp > 1,
                 repeats,
                 last_stage,

@@ -30,10 +30,12 @@ class UpdateTable {
   /// Returns the optimizer step of the first or the last pipeline stage with `layers` layers, once
   /// per kind of layer; their minimum is a lower bound. The reference stays valid.
   const std::vector<StageUpdate>& of(const Plan& plan, bool last_stage, std::int64_t layers);
+  /// Returns the number of ops of all programs that were lowered.
+  std::int64_t lowered_ops() const { return lowered_ops_; }
 
  private:
   using Key = std::tuple<std::int64_t, std::int64_t, std::int64_t, std::int64_t, bool, bool, bool,
-                         bool, std::int64_t, std::int64_t, std::int64_t>;
+                         bool, bool, std::int64_t, std::int64_t, std::int64_t>;
   /// The optimizer step and resident bytes of a stage with one layer and with two, for
   /// extrapolation.
   struct Small {
@@ -47,6 +49,7 @@ class UpdateTable {
   const std::vector<CostModel>& models_;
   std::map<Key, std::vector<Small>> small_;
   std::map<std::pair<Key, std::int64_t>, std::vector<StageUpdate>> updates_;
+  std::int64_t lowered_ops_ = 0;
 };
 
 }  // namespace stepcast

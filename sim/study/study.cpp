@@ -75,7 +75,7 @@ std::string answer_to(const Question& question, const Library& library,
     if (scenario.scenario.num_gpus > scenario.scenario.topology.num_gpus())
       return refused("the cluster has fewer GPUs");
     SearchOptions search_options =
-        options.options_for ? options.options_for(scenario.scenario.plan) : SearchOptions{};
+        options.options_for ? options.options_for(scenario.scenario) : SearchOptions{};
     search_options.within = 0;
     search_options.top = 1;
     return answer_of(search({scenario}, search_options));

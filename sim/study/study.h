@@ -59,7 +59,7 @@ struct StudyOptions {
   Shard shard = {};
   int workers = 0;  ///< number of worker processes; 0: one per CPU core
   /// Returns the search options for the scenario's plan.
-  std::function<SearchOptions(const Plan& own)> options_for = {};
+  std::function<SearchOptions(const Scenario& question)> options_for = {};
   /// The search options as text. Results that were stored under other options are ignored.
   std::string options_text = {};
   std::function<void(std::size_t done, std::size_t total)> progress = {};

@@ -42,6 +42,33 @@ BENCHMARK(BM_SearchGpt3On1024)->Unit(benchmark::kMillisecond);
 void BM_SearchLlamaOn16384(benchmark::State& state) { search_for(state, llama_on_16384_open()); }
 BENCHMARK(BM_SearchLlamaOn16384)->Unit(benchmark::kMillisecond)->Iterations(1);
 
+/// Searches the whole space of Megatron-LM, as the command does, and counts the plans.
+void BM_SearchMegatron(benchmark::State& state, const char* model, std::int64_t gpus,
+                       std::int64_t batch, std::int64_t seq_len) {
+  OpenScenario open = question("gpt-22b", "dgx-h100", "megatron-core", gpus,
+                               {.global_batch_size = gpus, .seq_len = 2048});
+  open.scenario.model = load_model(model, find_library());
+  open.scenario.training.global_batch_size = batch;
+  open.scenario.training.seq_len = seq_len;
+  SearchCounts counts;
+  for (auto _ : state)
+    counts = search({open}, {.techniques = OptionalSearchAxes::of(open.scenario)}).counts;
+  state.counters["plans"] = static_cast<double>(counts.plans);
+  state.counters["simulated"] = static_cast<double>(counts.simulated);
+}
+BENCHMARK_CAPTURE(BM_SearchMegatron, llama_70b, "llama3-70b", 256, 512, 8192)
+    ->Unit(benchmark::kMillisecond)
+    ->Iterations(1);
+BENCHMARK_CAPTURE(BM_SearchMegatron, qwen3_235b, "qwen3-235b-a22b", 256, 1024, 4096)
+    ->Unit(benchmark::kMillisecond)
+    ->Iterations(1);
+BENCHMARK_CAPTURE(BM_SearchMegatron, deepseek_v3, "deepseek-v3", 2048, 15360, 4096)
+    ->Unit(benchmark::kMillisecond)
+    ->Iterations(1);
+BENCHMARK_CAPTURE(BM_SearchMegatron, long_context, "llama3-70b", 1024, 64, 131072)
+    ->Unit(benchmark::kMillisecond)
+    ->Iterations(1);
+
 /// Every 16th plan, as `--exhaustive` goes through all of them.
 void BM_SimulatePlansOfGpt22bOn64(benchmark::State& state) {
   Scenario scenario = gpt_22b_on_64().scenario;

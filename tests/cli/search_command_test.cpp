@@ -50,8 +50,7 @@ TEST(SearchCommand, FindsAPlanThatPredictTakesAndTimesAlike) {
 TEST(SearchCommand, SaysOnHowManyGpusAPlanFits) {
   const ProgramRun run = search(question(R"("hidden_size": 65536)"));
   EXPECT_EQ(run.exit_code, 4);
-  EXPECT_NE(run.err.find("no plan fits in memory on 8 GPUs; the smallest number that does is"),
-            std::string::npos)
+  EXPECT_NE(run.err.find("no plan fits in memory on 8 GPUs; one fits on "), std::string::npos)
       << run.err;
 }
 

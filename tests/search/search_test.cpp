@@ -12,8 +12,10 @@
 namespace stepcast {
 namespace {
 
+constexpr double kAnyEffort = 1e6;
+
 SearchResult searched(const OpenScenario& question, bool exhaustive, Goal goal = Goal::kTime) {
-  SearchOptions options{.goal = goal, .top = 2, .exhaustive = exhaustive};
+  SearchOptions options{.goal = goal, .top = 2, .effort = kAnyEffort, .exhaustive = exhaustive};
   options.pattern.values.cp = 1;
   options.pattern.pin("cp");
   return search({question}, options);
@@ -46,7 +48,8 @@ SearchOptions few_plans_of(const OpenScenario& question, std::uint32_t seed) {
       .goal = one_of(random, {Goal::kTime, Goal::kTime, Goal::kRent, Goal::kEnergy}),
       .within = one_of(random, {0.0, 0.05, 0.2}),
       .top = 2,
-      .techniques = random_techniques(seed)};
+      .techniques = random_techniques(seed),
+      .effort = kAnyEffort};
   Plan& plan = options.pattern.values;
   plan.micro_batch_size = one_of(random, {1, 2});
   plan.recompute = one_of(random, {Recompute::kNone, Recompute::kFull});
@@ -112,7 +115,8 @@ TEST(Search, DaysCountBesideTheRentAsMuchAsTheUserSays) {
 TEST(Search, CountsEveryPlanOnce) {
   const SearchResult result = searched(random_question(41), false);
   const SearchCounts& counts = result.counts;
-  EXPECT_EQ(counts.plans, counts.too_large + counts.bounded + counts.simulated + counts.failed);
+  EXPECT_EQ(counts.plans, counts.too_large + counts.bounded + counts.estimated + counts.simulated +
+                              counts.failed);
 }
 
 TEST(Search, TakesTheOwnPlanForTheGpusThatItIsFor) {

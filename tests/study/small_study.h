@@ -12,7 +12,7 @@ namespace stepcast {
 /// Few plans are asked about.
 inline StudyOptions quick_options() {
   StudyOptions options{.workers = 2};
-  options.options_for = [](const Plan&) {
+  options.options_for = [](const Scenario&) {
     return SearchOptions{.pattern = read_plan_pattern("pp 1, recompute none, micro_batch_size 1")};
   };
   return options;

@@ -8,6 +8,7 @@
 #include "sim/offers/offer_files.h"
 #include "sim/scenario/cluster.h"
 #include "sim/scenario/doubts.h"
+#include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
@@ -73,6 +74,13 @@ Sound check_device(const std::string& file, const Library& library) {
 
 /// All that `predict` does before its clocks start.
 Sound check_scenario(const std::string& file, const Library& library) {
+  if (!open_own_or_named(file, library, &Library::scenario_file).root().member("plan")) {
+    const Scenario question = load_open_scenario(file, library).scenario;
+    return {.parameters = count_parameters(question.model).total,
+            .doubts = {{.path = "plan",
+                        .message = ": missing, so only `stepcast search` takes this scenario; its "
+                                   "-o saves it with the best plan"}}};
+  }
   const Scenario scenario = load_scenario(file, library);
   Activity activity("building the programs");
   stepcast::check(scenario, fitting_job(scenario, activity));

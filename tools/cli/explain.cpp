@@ -7,12 +7,14 @@
 #include "sim/search/against.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
 namespace {
 
 struct ExplainArguments {
-  std::string scenario, against, page;
+  ScenarioArguments scenario;
+  std::string against, page;
   bool json = false;
 };
 
@@ -28,7 +30,7 @@ int compare_with(const Scenario& scenario, const ExplainArguments& arguments) {
 }
 
 int explain_command(const ExplainArguments& arguments) {
-  const Scenario scenario = load_scenario(arguments.scenario, find_library());
+  const Scenario scenario = arguments.scenario.load(find_library());
   if (!arguments.against.empty() && !arguments.page.empty())
     throw Error(ErrorKind::kUsage, "--report supports only a single scenario; remove --against");
   if (!arguments.against.empty()) return compare_with(scenario, arguments);
@@ -47,9 +49,8 @@ int explain_command(const ExplainArguments& arguments) {
 
 void add_explain(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<ExplainArguments>();
-  options.add("scenario", arguments->scenario, "a shipped name or a file")
-      .named_in("scenarios")
-      .required();
+  arguments->scenario.declare(options);
+  arguments->scenario.declare_plan(options);
   options.add("--against", arguments->against,
               "compare with another scenario, or a plan such as \"tp 4, pp 2\": how much each rate "
               "alone would have to change for it to win");

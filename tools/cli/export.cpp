@@ -12,14 +12,17 @@
 #include "sim/interop/topologies/platform_xml.h"
 #include "sim/scenario/scenario.h"
 #include "sim/scenario/training_step.h"
+#include "sim/scenario/written_out.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/gpus_option.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
 namespace {
 
 struct ExportArguments {
+  std::vector<std::string> changes;
   std::string format;
   std::string name;
   std::string output;
@@ -28,7 +31,8 @@ struct ExportArguments {
 };
 
 void platform(const ExportArguments& arguments) {
-  const Topology topology = load_topology(arguments.name, find_library());
+  const Topology topology =
+      load_changed_topology(arguments.name, find_library(), arguments.changes);
   write_output(arguments.output, platform_xml(topology, gpus_of_option(arguments.gpus, topology)));
 }
 
@@ -36,7 +40,8 @@ Scenario exported_scenario(const ExportArguments& arguments) {
   if (arguments.gpus != 0)
     throw Error(ErrorKind::kUsage,
                 "--gpus applies only to simgrid-platform; a scenario sets its own number of GPUs");
-  return load_scenario(arguments.name, find_library());
+  const Library library = find_library();
+  return changed_source(arguments.name, library, arguments.changes).load(library);
 }
 
 template <std::string (*text)(const Scenario&)>
@@ -127,6 +132,7 @@ void add_export(Options& options, std::function<int()>& run) {
            "simgrid-platform: export only the first N GPUs (default: all)")
       .between(1, 1 << 24);
   options.add("--slurm", arguments->slurm, "write a training job as a script for sbatch");
+  declare_set(options, arguments->changes);
   run = [arguments] { return export_command(*arguments); };
 }
 

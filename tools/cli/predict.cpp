@@ -10,12 +10,12 @@
 #include "sim/report/quote.h"
 #include "sim/report/report_json.h"
 #include "sim/report/report_text.h"
-#include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "sim/stragglers/report.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/common/simulation_arguments.h"
 #include "tools/cli/common/trace_file.h"
 
@@ -23,13 +23,12 @@ namespace stepcast::cli {
 namespace {
 
 struct PredictArguments {
-  std::string scenario;
+  ScenarioArguments scenario;
   std::string trace, tensorboard;
   bool json = false;
   bool memory = false;
   bool ignore_memory = false;
   std::optional<double> tokens;
-  std::vector<std::string> changes;
   std::string quote;
   std::string page;
   std::vector<std::string> slow;
@@ -77,10 +76,11 @@ void keep_freed_memory() {
   mallopt(M_TRIM_THRESHOLD, 1 << 30);
 }
 
-void freeze(const PredictArguments& arguments, const Library& library, Seconds step_time) {
-  std::vector<std::string> changes = arguments.changes;
+void freeze(const PredictArguments& arguments, const ScenarioSource& source, const Library& library,
+            Seconds step_time) {
+  std::vector<std::string> changes = source.changes;
   if (arguments.tokens) changes.push_back("run.tokens=" + number_text(*arguments.tokens, 17));
-  write_output(arguments.quote, quotation(arguments.scenario, library, changes, step_time));
+  write_output(arguments.quote, quotation(source.scenario, library, changes, step_time));
 }
 
 void write_files(const PredictArguments& arguments, const Scenario& scenario,
@@ -104,7 +104,8 @@ Unevenness unevenness_of(const PredictArguments& arguments) {
 int predict_command(const PredictArguments& arguments) {
   keep_freed_memory();
   const Library library = find_library();
-  Scenario scenario = load_changed_scenario(arguments.scenario, library, arguments.changes);
+  const ScenarioSource source = arguments.scenario.source(library);
+  Scenario scenario = source.load(library);
   scenario.run.tokens = arguments.tokens.value_or(scenario.run.tokens);
   SimulateOptions options = arguments.simulation.options();
   options.spans = !arguments.trace.empty() || !arguments.page.empty();
@@ -119,8 +120,8 @@ int predict_command(const PredictArguments& arguments) {
   const UnevenSteps uneven = uneven_steps_aloud(even, prediction, asked);
   write_files(arguments, scenario, prediction);
   const Seconds step = prediction.report.step_time;
-  if (!arguments.quote.empty()) freeze(arguments, library, step);
-  const std::string remark = quote_remark(arguments.scenario, library, arguments.changes, step);
+  if (!arguments.quote.empty()) freeze(arguments, source, library, step);
+  const std::string remark = quote_remark(source.scenario, library, source.changes, step);
   if (arguments.json) {
     if (!remark.empty()) std::fprintf(stderr, "%s\n", remark.c_str());
     print(report_json(scenario, prediction.job, prediction.simulation, prediction.report,
@@ -138,9 +139,8 @@ int predict_command(const PredictArguments& arguments) {
 
 void add_predict(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<PredictArguments>();
-  options.add("scenario", arguments->scenario, "a shipped name or a file")
-      .named_in("scenarios")
-      .required();
+  arguments->scenario.declare(options);
+  arguments->scenario.declare_plan(options);
   options.add("--json", arguments->json, "print JSON instead of the table");
   options.add("--trace", arguments->trace, "write a Chrome trace (.json or .json.gz) for Perfetto")
       .writes_file();
@@ -159,11 +159,6 @@ void add_predict(Options& options, std::function<int()>& run) {
            "also predict days, cost and energy to train on this many tokens (such as 15e12), "
            "including failures and restarts")
       .number_in(1, 1e18);
-  options
-      .add("--set", arguments->changes,
-           "change a field, such as plan.tp=4, topology.node.nic_bandwidth=\"200 Gb/s\", "
-           "topology=dgx-h200 or stack.gemm_efficiency=0.9; null removes it")
-      .may_repeat();
   options
       .add("--freeze", arguments->quote,
            "write a snapshot of the scenario, all files it references and its prediction; "

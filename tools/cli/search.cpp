@@ -1,13 +1,20 @@
 #include "sim/search/search.h"
 
+#include <algorithm>
+#include <cstdio>
 #include <memory>
 #include <utility>
 
+#include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
 #include "sim/html/pages/search_page.h"
+#include "sim/interop/frameworks/launch.h"
+#include "sim/scenario/written_out.h"
 #include "sim/search/search_text.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/search_offers.h"
 #include "tools/cli/search_study.h"
 
@@ -15,16 +22,16 @@ namespace stepcast::cli {
 namespace {
 
 struct SearchArguments {
-  std::string scenario;
+  ScenarioArguments scenario;
   std::vector<std::string> gpus, fixed, freed;
   std::string goal = "time";
   std::string why;
-  double within = 5;
+  double within = 5, headroom = 100 * SearchOptions().headroom, effort = 1;
   std::int64_t top = 10;
   std::optional<double> time_limit, tokens, value_per_day;
-  bool exhaustive = false;
-  bool json = false;
-  std::string page, csv;
+  bool exhaustive = false, variants = false;
+  bool json = false, launch = false;
+  std::string page, csv, output;
   OfferArguments offers;
   StudyArguments study;
 };
@@ -35,12 +42,21 @@ std::int64_t gpus_of(const std::string& text) {
   throw Error(ErrorKind::kUsage, "--gpus " + text + ": expected GPU counts such as 64,128");
 }
 
-std::vector<OpenScenario> questions_of(const SearchArguments& arguments) {
-  const Library library = find_library();
+/// Returns the largest of --gpus, or 0.
+std::int64_t most_gpus(const SearchArguments& arguments) {
+  std::int64_t most = 0;
+  for (const std::string& gpus : arguments.gpus) most = std::max(most, gpus_of(gpus));
+  return most;
+}
+
+std::vector<OpenScenario> questions_of(const SearchArguments& arguments,
+                                       const ScenarioSource& source, const Library& library) {
   std::vector<OpenScenario> questions;
-  for (const std::string& gpus : arguments.gpus)
-    questions.push_back(load_open_scenario(arguments.scenario, library, gpus_of(gpus)));
-  if (questions.empty()) questions.push_back(load_open_scenario(arguments.scenario, library));
+  const auto add = [&](std::int64_t gpus) {
+    questions.push_back(load_changed_open_scenario(source.scenario, library, source.changes, gpus));
+  };
+  for (const std::string& gpus : arguments.gpus) add(gpus_of(gpus));
+  if (questions.empty()) add(0);
   for (OpenScenario& open : questions) {
     open.scenario.run.tokens = arguments.tokens.value_or(open.scenario.run.tokens);
     const Topology& topology = open.scenario.topology;
@@ -55,10 +71,10 @@ std::vector<OpenScenario> questions_of(const SearchArguments& arguments) {
   return questions;
 }
 
-/// Those that the scenario's plan has, and those that the user wants tried.
-OptionalSearchAxes techniques_of(const SearchArguments& arguments, const Plan& own) {
-  OptionalSearchAxes techniques = OptionalSearchAxes::none();
-  techniques.add(own);
+/// Returns the techniques of the scenario's software and plan, and those that the user wants tried.
+OptionalSearchAxes techniques_of(const SearchArguments& arguments, const Scenario& question) {
+  OptionalSearchAxes techniques = OptionalSearchAxes::of(question);
+  if (std::ranges::count(arguments.freed, "framework") > 0) techniques.framework = Framework::kAny;
   for (const std::string& field : arguments.freed) {
     const bool all = field == "all";
     techniques.context_parallel |= all || field == "cp";
@@ -68,7 +84,7 @@ OptionalSearchAxes techniques_of(const SearchArguments& arguments, const Plan& o
   return techniques;
 }
 
-SearchOptions search_options(const SearchArguments& arguments, const Plan& own) {
+SearchOptions search_options(const SearchArguments& arguments, const Scenario& question) {
   SearchOptions options;
   for (const Goal goal : {Goal::kTime, Goal::kRent, Goal::kEnergy})
     if (arguments.goal == name_of(goal)) options.goal = goal;
@@ -77,41 +93,51 @@ SearchOptions search_options(const SearchArguments& arguments, const Plan& own) 
   options.top = static_cast<std::size_t>(arguments.top);
   options.exhaustive = arguments.exhaustive;
   options.time_limit = arguments.time_limit;
-  options.pattern.values = own;
+  options.headroom = arguments.headroom / 100;
+  options.effort = arguments.effort;
+  options.keeps_variants = arguments.variants;
+  options.pattern.values = question.plan;
   for (const std::string& field : arguments.fixed) options.pattern.pin(field);
-  options.techniques = techniques_of(arguments, own);
+  options.techniques = techniques_of(arguments, question);
   return options;
 }
 
 SearchResult search_aloud(const std::vector<OpenScenario>& questions, SearchOptions options) {
-  Progress progress("plans");
+  Activity activity("bounding plans", Activity::Start::kEarly);
   options.progress = [&](std::size_t done, std::size_t total) {
-    if (total > 0) progress.update(done, total);
+    activity.now(total == 0 ? "bounding plans: " + std::to_string(done)
+                            : "simulating plans: " + std::to_string(done + 1) + " of at most " +
+                                  std::to_string(total));
   };
   return search(questions, options);
 }
 
 /// Says on how many GPUs a plan fits, if the cluster has them.
-[[noreturn]] void refuse_all(const SearchResult& result, const SearchOptions& options) {
+[[noreturn]] void refuse_all(const SearchResult& result, SearchOptions options) {
+  if (options.time_limit) *options.time_limit -= result.seconds;
   const Scenario& scenario = result.questions.back();
   if (result.counts.failed > 0) throw Error(ErrorKind::kUnsupported, result.failure);
   std::string text = ": no plan fits in memory on " + counted(scenario.num_gpus, "GPU");
-  if (const auto fit = smallest_fit(scenario, options.pattern, options.techniques))
-    text += "; the smallest number that does is " + std::to_string(fit->num_gpus) + ", with " +
-            to_text(fit->plan);
+  const Activity activity("looking for a number of GPUs that fits", Activity::Start::kEarly);
+  if (!result.complete)
+    text += " among those tried within --time-limit; raise it";
+  else if (const auto fit = smallest_fit(scenario, options))
+    text += "; one fits on " + std::to_string(fit->num_gpus) + ": " + to_text(fit->plan);
+  else if (options.time_limit)
+    text += "; without --time-limit, search also looks for a number of GPUs that fits";
   else
     text += ", nor on any larger part of " + scenario.topology.name +
-            "; use GPUs with more memory, or a cluster with more nodes";
+            " that was tried; use GPUs with more memory, or a cluster with more nodes";
   throw Error(ErrorKind::kInfeasible, {{.file = scenario.file, .path = "plan", .message = text}});
 }
 
 /// The best plans of several clusters, and what they cost.
-int compare_clusters(const SearchArguments& arguments) {
-  OfferQuestion question{.scenario = arguments.scenario, .offers = {}};
+int compare_clusters(const SearchArguments& arguments, const std::string& scenario) {
+  OfferQuestion question{.scenario = scenario, .offers = {}};
   for (const std::string& gpus : arguments.gpus) question.gpus.push_back(gpus_of(gpus));
   question.tokens = arguments.tokens;
   question.value_per_day = Dollars(arguments.value_per_day.value_or(0));
-  question.options_for = [&](const Plan& own) { return search_options(arguments, own); };
+  question.options_for = [&](const Scenario& asked) { return search_options(arguments, asked); };
   return search_offers(std::move(question), arguments.offers, arguments.json);
 }
 
@@ -120,6 +146,9 @@ std::string options_text(const SearchArguments& arguments) {
   std::string text = "goal " + arguments.goal;
   for (const std::string& field : arguments.fixed) text += ", fixed " + field;
   for (const std::string& field : arguments.freed) text += ", free " + field;
+  if (arguments.headroom != SearchArguments().headroom)
+    text += ", headroom " + number_text(arguments.headroom);
+  if (arguments.effort != 1) text += ", effort " + number_text(arguments.effort);
   return text + (arguments.exhaustive ? ", exhaustive" : "");
 }
 
@@ -130,35 +159,69 @@ int answer_study(const SearchArguments& arguments) {
                 "a study takes no --gpus, --tokens, --value-per-day, --time-limit, --why, --offers "
                 "or --topologies; "
                 "its \"vary\" may have num_gpus and topology");
+  if (arguments.scenario.has_changes() || arguments.launch || !arguments.output.empty())
+    throw Error(
+        ErrorKind::kUsage,
+        "a study takes no --set, -o, --launch or flags for fields; change its scenario instead");
   if (!arguments.page.empty())
     throw Error(ErrorKind::kUsage,
                 "--report is not supported for a study; --csv writes its results");
   StudyOptions options;
-  options.options_for = [&](const Plan& own) { return search_options(arguments, own); };
+  options.options_for = [&](const Scenario& asked) { return search_options(arguments, asked); };
   options.options_text = options_text(arguments);
-  return search_study(arguments.scenario, options, arguments.study, arguments.json, arguments.csv);
+  return search_study(arguments.scenario.name(), options, arguments.study, arguments.json,
+                      arguments.csv);
+}
+
+/// Returns the changes that turn the searched scenario into the recommended one.
+std::vector<std::string> changes_for_best(const SearchArguments& arguments,
+                                          std::vector<std::string> changes, const Plan& best) {
+  std::erase_if(changes, [](const std::string& change) { return change.starts_with("plan"); });
+  JsonWriter plan(JsonWriter::Layout::kOneLine);
+  write_plan(plan, best);
+  changes.insert(changes.end(), {"num_gpus=" + std::to_string(best.world_size()),
+                                 "plan=" + plan.text(), "published=null"});
+  if (arguments.tokens) changes.push_back("run.tokens=" + number_text(*arguments.tokens, 17));
+  return changes;
+}
+
+/// Standard output holds one document: the launch script or the scenario if they go there.
+void write_results(const SearchArguments& arguments, const ScenarioSource& source,
+                   const Library& library, const SearchResult& result) {
+  const std::string text = arguments.json ? search_json(result) : search_table(result);
+  if (arguments.launch || arguments.output == "-")
+    std::fputs(text.c_str(), stderr);
+  else
+    print(text);
+  if (!arguments.page.empty()) write_output(arguments.page, search_page(result));
+  if (!arguments.csv.empty()) write_output(arguments.csv, search_csv(result));
+  const ScenarioSource best{source.scenario,
+                            changes_for_best(arguments, source.changes, result.plans.front().plan)};
+  if (!arguments.output.empty()) write_output(arguments.output, best.as_argument(library));
+  if (arguments.launch) print(launch_script(best.load(library)));
 }
 
 int search_command(const SearchArguments& arguments) {
-  if (is_study(arguments.scenario)) return answer_study(arguments);
+  if (is_study(arguments.scenario.name())) return answer_study(arguments);
   if (arguments.study.any())
     throw Error(ErrorKind::kUsage,
                 "--store, --shard, --merge and --workers are for a study, a file with \"vary\"");
-  if (arguments.offers.any()) return compare_clusters(arguments);
+  const Library library = find_library();
+  const ScenarioSource source = arguments.scenario.source(library, most_gpus(arguments));
+  if (arguments.offers.any()) return compare_clusters(arguments, source.as_argument(library));
   if (arguments.value_per_day && arguments.goal != "rent")
     throw Error(ErrorKind::kUsage,
                 "--value-per-day trades training time against cost: use it with --goal rent, "
                 "--offers or --topologies");
-  const std::vector<OpenScenario> questions = questions_of(arguments);
-  SearchOptions options = search_options(arguments, questions.front().scenario.plan);
+  const std::vector<OpenScenario> questions = questions_of(arguments, source, library);
+  SearchOptions options = search_options(arguments, questions.front().scenario);
   const SearchResult result = search_aloud(questions, options);
   if (result.plans.empty()) refuse_all(result, options);
-  print(arguments.json ? search_json(result) : search_table(result));
-  if (!arguments.page.empty()) write_output(arguments.page, search_page(result));
-  if (!arguments.csv.empty()) write_output(arguments.csv, search_csv(result));
+  write_results(arguments, source, library, result);
   if (arguments.why.empty()) return 0;
   options.pattern = read_plan_pattern(arguments.why);
   options.techniques.add(options.pattern.values);
+  options.techniques.framework = Framework::kAny;
   options.top = 1;
   options.within = 0;
   print("\n  " + arguments.why + ": " + why_text(result, search_aloud(questions, options)));
@@ -169,12 +232,10 @@ int search_command(const SearchArguments& arguments) {
 
 void add_search(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<SearchArguments>();
-  options
-      .add("scenario", arguments->scenario,
-           "a shipped name or a file, whose plan may be missing or infeasible; or a study: a file "
-           "that varies fields of a scenario to find the best plan for each combination")
-      .named_in("scenarios")
-      .required();
+  arguments->scenario.declare(
+      options,
+      "a shipped name or a file, whose plan may be missing or infeasible; or a study: a file "
+      "that varies fields of a scenario to find the best plan for each combination");
   options
       .add("--gpus", arguments->gpus,
            "GPU counts to search instead of the scenario's, such as 64,128")
@@ -188,13 +249,25 @@ void add_search(Options& options, std::function<int()>& run) {
       .separated_by(',');
   options
       .add("--free", arguments->freed,
-           "also search options that not every framework supports: cp (context parallelism), "
-           "zero_stage (2 and 3), schedule (zero-bubble schedules), or all")
+           "for a stack without a framework, also search cp (context parallelism), "
+           "zero_stage (2 and 3), schedule (zero-bubble schedules), or all; framework also "
+           "searches plans that the stack's framework cannot run")
       .separated_by(',')
-      .one_of({"cp", "zero_stage", "schedule", "all"});
+      .one_of({"cp", "zero_stage", "schedule", "all", "framework"});
   Option& within = options.add("--within", arguments->within,
                                "find all plans within this percentage of the best");
   within.number_in(0, 1000).with_default_shown();
+  options
+      .add("--headroom", arguments->headroom,
+           "percentage of GPU memory that a plan leaves free, unless none can")
+      .number_in(0, 90)
+      .with_default_shown();
+  options
+      .add("--effort", arguments->effort,
+           "multiplies the work after which estimates choose the plans to examine")
+      .number_in(0.01, 1e6)
+      .with_default_shown();
+  options.add("--variants", arguments->variants, "also show the slower variants of each plan");
   Option& top = options.add("--top", arguments->top, "number of plans to show");
   top.between(1, 1000).with_default_shown();
   Option& why = options.add(
@@ -223,6 +296,14 @@ void add_search(Options& options, std::function<int()>& run) {
           .writes_file();
   options.add("--exhaustive", arguments->exhaustive, "simulate every plan that fits in memory");
   options.add("--json", arguments->json, "print JSON instead of the table").excludes(why);
+  Option& output =
+      options.add("-o,--output", arguments->output, "save the scenario with the best plan")
+          .writes_file();
+  Option& launch =
+      options
+          .add("--launch", arguments->launch,
+               "print a script that starts the best plan; the table goes to standard error")
+          .excludes(why);
   Option& offers = options
                        .add("--offers", arguments->offers.files,
                             "price files (JSON or CSV): find the best plan, training days and cost "
@@ -233,6 +314,7 @@ void add_search(Options& options, std::function<int()>& run) {
           .add("--topologies", arguments->offers.topologies,
                "like --offers, for these clusters at the prices in their topology files")
           .separated_by(',');
+  for (Option* const compared : {&offers, &topologies}) compared->excludes(output).excludes(launch);
   for (Option* const compared : {&offers, &topologies})
     compared->excludes(goal).excludes(within).excludes(top).excludes(why).excludes(csv).excludes(
         page);

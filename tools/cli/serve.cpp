@@ -15,6 +15,7 @@
 #include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/local_server.h"
 
 namespace stepcast::cli {
@@ -108,11 +109,14 @@ class Explorer {
 
 struct ServeArguments {
   std::string scenario;
+  std::vector<std::string> changes;
   std::int64_t port = 0;
 };
 
 int serve_command(const ServeArguments& arguments) {
-  const Explorer explorer(arguments.scenario);
+  const Library library = find_library();
+  const Explorer explorer(
+      changed_source(arguments.scenario, library, arguments.changes).as_argument(library));
   const LocalPages pages{.page = explorer_page, .answer = [&](const std::string& question) {
                            return explorer.answer(question);
                          }};
@@ -130,6 +134,7 @@ void add_serve(Options& options, std::function<int()>& run) {
   options.add("scenario", arguments->scenario, "a shipped name or a file")
       .named_in("scenarios")
       .required();
+  declare_set(options, arguments->changes);
   options.add("--port", arguments->port, "local port to listen on; 0: any free port")
       .between(0, 65535)
       .with_default_shown();

@@ -15,16 +15,19 @@
 #include "sim/html/drawing/topology_svg.h"
 #include "sim/html/pages/topology_page.h"
 #include "sim/scenario/scenario.h"
+#include "sim/scenario/written_out.h"
 #include "sim/topology/inspect.h"
 #include "sim/topology/switchgear.h"
 #include "sim/topology/upkeep.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/gpus_option.h"
+#include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
 namespace {
 
 struct TopologyArguments {
+  std::vector<std::string> changes;
   std::string topology;
   std::int64_t gpus = 0;  // 0: all
   std::string route;
@@ -89,7 +92,7 @@ Route find_route(const Fabric& fabric, const std::string& ends) {
 
 View look_at(const TopologyArguments& arguments) {
   View view;
-  view.topology = load_topology(arguments.topology, find_library());
+  view.topology = load_changed_topology(arguments.topology, find_library(), arguments.changes);
   const std::int64_t gpus = gpus_of_option(arguments.gpus, view.topology);
   view.route = find_route(Fabric(view.topology, gpus), arguments.route);
   view.fabric = inspect(view.topology, gpus);
@@ -344,6 +347,7 @@ void add_topology(Options& options, std::function<int()>& run) {
   options.add("--report", arguments->page, "write a self-contained HTML report with charts")
       .writes_file();
   options.add("--json", arguments->json, "print JSON instead of the table");
+  declare_set(options, arguments->changes);
   run = [arguments] {
     const View view = look_at(*arguments);
     if (!arguments->page.empty())

@@ -4,12 +4,14 @@
 #include "sim/study/tuning.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/live/live_tune.h"
 
 namespace stepcast::cli {
 namespace {
 
 struct TuneArguments {
+  std::vector<std::string> changes;
   LiveTuning live;
   std::vector<std::string> vary;
   std::string goal = "time";
@@ -26,19 +28,21 @@ Goal goal_of(const std::string& name) {
 int tune_command(const TuneArguments& arguments) {
   std::vector<TunedField> fields;
   for (const std::string& text : arguments.vary) fields.push_back(read_tuned_field(text));
+  const Library library = find_library();
+  LiveTuning live = arguments.live;
+  live.scenario = changed_source(live.scenario, library, arguments.changes).as_argument(library);
   if (arguments.trains) {
-    LiveTuning live = arguments.live;
     live.fields = std::move(fields);
     return tune_live(live);
   }
   const Tuning tuning = [&] {
     Progress progress("predictions");
     return tune(
-        arguments.live.scenario, fields,
+        live.scenario, fields,
         {.goal = goal_of(arguments.goal),
          .within = arguments.within_percent / 100,
          .progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); }},
-        find_library());
+        library);
   }();
   print(arguments.live.json ? tuning_json(tuning) : tuning_table(tuning));
   return 0;
@@ -58,6 +62,7 @@ void add_tune(Options& options, std::function<int()>& run) {
            "with --live also learning_rate=1e-4..1e-1")
       .may_repeat()
       .required();
+  declare_set(options, arguments->changes);
   options.add("--json", live.json, "print JSON instead of the table");
   Option& trains = options.add("--live", arguments->trains,
                                "train the trials on this machine with successive halving: each "

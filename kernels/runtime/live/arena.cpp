@@ -52,6 +52,7 @@ Arena::Arena(const Program& program, const StepPlan& plan, LiveDevice& device)
   for (BufferId id = 0; id < program.buffers.size(); ++id) {
     const Buffer& buffer = program.buffers[id];
     offsets_.emplace_back(instances(program, buffer), -1);
+    freed_gradients_.push_back(-1);
     std::ranges::copy(plan.residents[id], offsets_.back().begin());
     for (std::size_t i = 0; i < plan.residents[id].size(); ++i) count(buffer, 1);
   }
@@ -74,7 +75,9 @@ void Arena::alloc(BufferId buffer, std::uint32_t microbatch) {
 
 void Arena::free(BufferId buffer, std::uint32_t microbatch) {
   const Buffer& freed = program_.buffers[buffer];
-  if (freed.category != BufferCategory::kGradients) offset(buffer, microbatch) = -1;
+  if (freed.category == BufferCategory::kGradients)
+    freed_gradients_[buffer] = offset(buffer, microbatch);
+  offset(buffer, microbatch) = -1;
   count(freed, -1);
 }
 
@@ -83,6 +86,11 @@ std::byte* Arena::at(BufferId buffer, std::uint32_t microbatch) const {
       offsets_[buffer][program_.buffers[buffer].scope == Scope::kStep ? 0 : microbatch];
   STEPCAST_CHECK(at_offset >= 0, program_.buffers[buffer].name + " is not alive");
   return memory_.get() + at_offset;
+}
+
+const std::byte* Arena::after_step(BufferId buffer) const {
+  const bool is_freed = offsets_[buffer].front() < 0 && freed_gradients_[buffer] >= 0;
+  return is_freed ? memory_.get() + freed_gradients_[buffer] : at(buffer, 0);
 }
 
 }  // namespace stepcast

@@ -49,9 +49,11 @@ class Arena {
   void leave_out_alloc() { ++next_; }
   void alloc(BufferId buffer, std::uint32_t microbatch);
   void free(BufferId buffer, std::uint32_t microbatch);
-  /// Returns the memory of a buffer that is alive. Gradients that the update has freed stay
-  /// readable until the next step.
+  /// Returns the memory of a buffer that is alive.
   std::byte* at(BufferId buffer, std::uint32_t microbatch) const;
+  /// Returns the memory of a buffer between two steps, when the gradients that the update has freed
+  /// are still intact.
+  const std::byte* after_step(BufferId buffer) const;
 
   Bytes peak() const { return Bytes(peak_); }  ///< most bytes alive at a time, so far
 
@@ -65,6 +67,7 @@ class Arena {
   std::size_t next_ = 0;  ///< alloc of the step
   std::int64_t live_ = 0, peak_ = 0;
   std::vector<std::vector<std::int64_t>> offsets_;  ///< by buffer, by instance; -1: not alive
+  std::vector<std::int64_t> freed_gradients_;       ///< the last offset, by buffer; -1: none
 };
 
 }  // namespace stepcast

@@ -371,7 +371,7 @@ std::vector<float> Executor::read_floats(BufferId buffer, std::int64_t offset,
                                          std::int64_t count) const {
   check_fp32(buffer);
   std::vector<float> values(static_cast<std::size_t>(count));
-  device_.read(arena_.at(buffer, 0) + offset * static_cast<std::int64_t>(sizeof(float)),
+  device_.read(arena_.after_step(buffer) + offset * static_cast<std::int64_t>(sizeof(float)),
                std::as_writable_bytes(std::span(values)));
   return values;
 }
@@ -382,8 +382,8 @@ void Executor::check_fp32(BufferId buffer) const {
 }
 
 std::vector<std::byte> Executor::read(BufferId buffer) const {
-  std::vector<std::byte> bytes(memory(buffer).size());
-  device_.read(memory(buffer).data(), bytes);
+  std::vector<std::byte> bytes(static_cast<std::size_t>(program_.buffers[buffer].size.value()));
+  device_.read(arena_.after_step(buffer), bytes);
   return bytes;
 }
 

@@ -2,6 +2,7 @@
 // they fit the model and each other.
 #include <algorithm>
 
+#include "sim/base/fields/name_list.h"
 #include "sim/base/nearest_name.h"
 #include "sim/plan/fields/plan_objects.h"
 #include "sim/plan/rank_grid.h"
@@ -59,19 +60,12 @@ void set_recompute(Plan& plan, const FieldValue& text) {
 }
 
 void read_offload_modules(const JsonValue& value, Problems& problems, Plan& plan) {
-  std::string known;
-  for (const OffloadModule& row : offload_module_table())
-    known += (known.empty() ? "" : ", ") + std::string(row.name);
-  if (!value.is_array() || value.elements().empty())
-    return problems.add(value.problem("must be a list of some of " + known));
-  for (const JsonValue& element : value.elements()) {
-    const auto row = std::ranges::find(offload_module_table(), element.as_string().value_or(""),
-                                       &OffloadModule::name);
-    if (row == offload_module_table().end())
-      problems.add(element.problem("= " + element.excerpt() + " must be one of " + known));
-    else
-      plan.replicas.offload_modules.insert(row->submodule);
-  }
+  std::vector<std::string_view> names;
+  for (const OffloadModule& row : offload_module_table()) names.push_back(row.name);
+  if (value.is_array() && value.elements().empty())
+    problems.add(value.problem("must be a list of some modules; name one, or remove it"));
+  for (const std::size_t index : read_name_list(value, names, problems))
+    plan.replicas.offload_modules.insert(offload_module_table()[index].submodule);
 }
 std::string offload_modules_json(const Plan& plan) {
   std::vector<std::string> names;
@@ -89,6 +83,7 @@ constexpr FieldRow<Plan> kPlanFields[] = {
         .always_written()
         .searched(),
     degree<&Plan::dp>("dp", "Data-parallel size: the number of replicas")
+        .by_default("`num_gpus / (tp * cp * pp)`")
         .always_written()
         .searched(),
     degree<&Plan::sites>(
@@ -130,7 +125,8 @@ constexpr FieldRow<Plan> kPlanFields[] = {
                                  "MoE token dispatcher: `all_to_all` sends a token once for each "
                                  "of its experts, `all_gather` sends all tokens to all ranks, and "
                                  "`by_node` one copy for each node and rank, as DeepEP does")
-        .one_of(choices_in<kDispatchers>),
+        .one_of(choices_in<kDispatchers>)
+        .pinnable(),
     moe<&ExpertPlan::capacity_factor>(
         "capacity_factor",
         "An expert takes this multiple of its even share of a rank's tokens, and drops the rest")
@@ -141,7 +137,8 @@ constexpr FieldRow<Plan> kPlanFields[] = {
         .only_with("a capacity_factor",
                    [](const Plan& plan) { return plan.experts.capacity_factor > 0; }),
     moe<&ExpertPlan::overlap>(
-        "ep_overlap", "Dispatch and combine of one microbatch overlap with the compute of another"),
+        "ep_overlap", "Dispatch and combine of one microbatch overlap with the compute of another")
+        .pinnable(),
     moe<&ExpertPlan::shared_overlap>("shared_expert_overlap",
                                      "Shared experts overlap with dispatch and combine"),
     field<&Plan::virtual_stages>("virtual_stages",

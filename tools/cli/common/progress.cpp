@@ -46,8 +46,9 @@ void Progress::update(std::size_t done, std::size_t total) {
   drawn_ = true;
 }
 
-Activity::Activity(std::string what)
-    : what_(std::move(what)), teller_([this](const std::stop_token& stop) { tell(stop); }) {}
+Activity::Activity(std::string what, Start start)
+    : what_(std::move(what)),
+      teller_([this, start](const std::stop_token& stop) { tell(stop, start); }) {}
 
 Activity::~Activity() {
   teller_.request_stop();
@@ -73,10 +74,10 @@ std::optional<double> Activity::seconds_left() const {
   return spent.count() * (1 - latest_.done) / (latest_.done - first_->done);
 }
 
-void Activity::tell(const std::stop_token& stop) {
+void Activity::tell(const std::stop_token& stop, Start first) {
   const bool terminal = ::isatty(STDERR_FILENO) == 1;
   const Clock::time_point start = Clock::now();
-  Clock::time_point last = start;
+  Clock::time_point last = first == Start::kEarly ? start - kBetweenLines : start;
   bool drawn = false, has_estimated = false;
   std::unique_lock lock(mutex_);
   for (Clock::duration pause = kPatience;

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <condition_variable>
 #include <cstddef>
+#include <cstdint>
 #include <mutex>
 #include <optional>
 #include <stop_token>
@@ -38,8 +39,10 @@ class Progress {
 /// in the same way, until it goes out of scope.
 class Activity {
  public:
+  /// Whether a log gets its first line after ten seconds, or after one as a terminal does.
+  enum class Start : std::uint8_t { kLate, kEarly };
   /// "simulating"; shown as "simulating, 12 s", or "simulating, 12 s, about 90 s left".
-  explicit Activity(std::string what);
+  explicit Activity(std::string what, Start start = Start::kLate);
   ~Activity();
   Activity(const Activity&) = delete;
   Activity& operator=(const Activity&) = delete;
@@ -57,7 +60,7 @@ class Activity {
     Clock::time_point at = {};
   };
 
-  void tell(const std::stop_token& stop);
+  void tell(const std::stop_token& stop, Start first);
   /// Returns nothing until a second of progress has been observed.
   std::optional<double> seconds_left() const;
 

@@ -1,0 +1,458 @@
+#include "sim/plan/rules/exclusions.h"
+
+#include "sim/model/composition.h"
+#include "sim/model/parts.h"
+#include "sim/model/tasks.h"
+#include "sim/plan/expert_grid.h"
+#include "sim/plan/rules/schedule_rules.h"
+#include "sim/plan/smaller_weights.h"
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast::exclusions {
+namespace {
+
+/// Returns whether it holds for some type of layer, whose sequences have so many tokens.
+template <typename Holds>
+bool any_layer(const Usage& u, Holds holds) {
+  return std::ranges::any_of(layer_types(u.model), [&](const LayerType& layer) {
+    return holds(layer, layer.tokens * u.training.seq_len);
+  });
+}
+
+/// Sharded gradients accumulate in the type in which they were reduced.
+bool has_half_gradients(const Usage& u) {
+  const Traits& traits = u.traits;
+  const bool shards = u.plan.zero_stage > 1 && u.plan.sharers() > 1;
+  const bool widened = shards ? traits.fp32_grad_reduce : traits.fp32_accumulation_copy;
+  return size_of(u.training.precision) < 4 && !traits.fp32_gradients && !widened;
+}
+
+constexpr Feature kTp{"tensor parallelism", "plan.tp",
+                      [](const Usage& u) { return u.plan.tp > 1; }};
+constexpr Feature kSp{"sequence parallelism", "plan.sequence_parallel",
+                      [](const Usage& u) { return u.plan.sequence_parallel && u.plan.tp > 1; }};
+constexpr Feature kTpOverlap{"pipelined TP overlap", "plan.tp_overlap", [](const Usage& u) {
+                               return u.plan.tp_overlap >= TensorOverlap::kPipelined;
+                             }};
+constexpr Feature kRingTpOverlap{"ring TP overlap", "plan.tp_overlap", [](const Usage& u) {
+                                   return u.plan.tp_overlap == TensorOverlap::kRing;
+                                 }};
+constexpr Feature kCp{"context parallelism", "plan.cp",
+                      [](const Usage& u) { return u.plan.cp > 1; }};
+constexpr Feature kCpExchange{"ring or Ulysses attention", "plan.cp_exchange", [](const Usage& u) {
+                                return u.plan.cp > 1 &&
+                                       u.plan.cp_exchange != ContextExchange::kAllGather;
+                              }};
+constexpr Feature kPp{"pipeline parallelism", "plan.pp",
+                      [](const Usage& u) { return u.plan.pp > 1; }};
+constexpr Feature kDualPipe{"DualPipe", "plan.schedule",
+                            [](const Usage& u) { return holds_two_copies(u.plan.schedule); }};
+constexpr Feature kScheduleFile{"a schedule file", "plan.schedule", [](const Usage& u) {
+                                  return u.plan.stages && u.plan.stages->schedule;
+                                }};
+constexpr Feature kZero1{"ZeRO-1", "plan.zero_stage",
+                         [](const Usage& u) { return u.plan.zero_stage == 1; }};
+constexpr Feature kZero2{"ZeRO-2", "plan.zero_stage",
+                         [](const Usage& u) { return u.plan.zero_stage == 2; }};
+constexpr Feature kFsdp{"FSDP", "plan.zero_stage",
+                        [](const Usage& u) { return u.plan.zero_stage == 3; }};
+constexpr Feature kHsdp{"HSDP", "plan.shard_group",
+                        [](const Usage& u) { return u.plan.replicas.shard_group > 0; }, &kFsdp};
+constexpr Feature kDeferredAllReduce{
+    "a deferred all-reduce", "plan.all_reduce_last_microbatch",
+    [](const Usage& u) { return u.plan.replicas.all_reduce_last_microbatch; }};
+constexpr Feature kSecondaryGroup{
+    "a secondary weight partition", "plan.secondary_group",
+    [](const Usage& u) { return u.plan.replicas.secondary_group > 0; }};
+constexpr Feature kOverlapGradReduce{"overlapped gradient reduction", "plan.overlap_grad_reduce",
+                                     [](const Usage& u) { return u.plan.overlap_grad_reduce; }};
+constexpr Feature kOverlapParamGather{
+    "overlapped parameter all-gather", "plan.overlap_param_gather",
+    [](const Usage& u) { return u.plan.replicas.overlap_param_gather; }};
+constexpr Feature kOffload{"optimizer offload", "plan.offload", [](const Usage& u) {
+                             return u.plan.replicas.offload != Offload::kNone;
+                           }};
+constexpr Feature kGradientOffload{"gradient offload", "plan.offload", [](const Usage& u) {
+                                     return u.plan.replicas.offload >= Offload::kGradients;
+                                   }};
+constexpr Feature kActivationOffload{
+    "activation offload", "plan.offload_activations",
+    [](const Usage& u) { return u.plan.replicas.offload_activations; }};
+constexpr Feature kRecompute{"activation checkpointing", "plan.recompute",
+                             [](const Usage& u) { return u.plan.recompute != Recompute::kNone; }};
+constexpr Feature kUniformRecompute{
+    "checkpointing of layer groups", "plan.recompute",
+    [](const Usage& u) { return u.plan.recompute == Recompute::kUniform; }};
+constexpr Feature kOperatorRecompute{
+    "per-operator checkpointing", "plan.recompute",
+    [](const Usage& u) { return u.plan.recompute == Recompute::kByOperator; }};
+constexpr Feature kMoe{"MoE", "model.num_experts",
+                       [](const Usage& u) { return u.model.experts.are_used(); }};
+constexpr Feature kEp{"expert parallelism", "plan.ep", [](const Usage& u) {
+                        return u.model.experts.are_used() && ExpertGrid(u.plan).is_own;
+                      }};
+constexpr Feature kEpOverlap{"EP overlap", "plan.ep_overlap",
+                             [](const Usage& u) { return u.plan.experts.overlap; }};
+constexpr Feature kAllGatherDispatcher{
+    "the all-gather dispatcher", "plan.dispatcher",
+    [](const Usage& u) { return u.plan.experts.dispatcher == ExpertPlan::Dispatcher::kAllGather; }};
+constexpr Feature kSites{"multi-site training", "plan.sites",
+                         [](const Usage& u) { return u.plan.sites > 1; }};
+constexpr Feature kSiteGradients{
+    "a gradient exchange between sites", "plan.between_sites",
+    [](const Usage& u) { return u.plan.sites > 1 && u.plan.between_sites.touches_gradients(); }};
+constexpr Feature kCompression{
+    "gradient compression", "plan.gradient_compression",
+    [](const Usage& u) { return u.plan.gradient_compression.is_used(); }};
+constexpr Feature kLateCompression{
+    "compression from a later step", "plan.gradient_compression",
+    [](const Usage& u) { return u.plan.gradient_compression.from_step > 1; }};
+constexpr Feature kOneBitAdam{"1-bit Adam", "plan.gradient_compression", [](const Usage& u) {
+                                return u.plan.gradient_compression.method == "one_bit_adam";
+                              }};
+constexpr Feature kServers{"a parameter server", "plan.servers",
+                           [](const Usage& u) { return u.plan.servers.are_used(); }};
+constexpr Feature kWaitingServers{
+    "a synchronous parameter server", "plan.servers",
+    [](const Usage& u) { return u.plan.servers.are_used() && u.plan.servers.waits; }, &kServers};
+constexpr Feature kLowPrecision{"FP8 or FP4", "training.precision",
+                                [](const Usage& u) { return size_of(u.training.precision) == 1; }};
+constexpr Feature kFrozen{"freezing", "training.frozen",
+                          [](const Usage& u) { return has_frozen_weights(u.model, u.training); }};
+constexpr Feature kSparsity{"2:4 sparsity", "training.sparsity", [](const Usage& u) {
+                              return u.training.smaller_weights &&
+                                     u.training.smaller_weights->sparse;
+                            }};
+constexpr Feature kQat{"fake quantization", "training.fake_quantization", [](const Usage& u) {
+                         return u.training.smaller_weights &&
+                                u.training.smaller_weights->rounding.is_used();
+                       }};
+constexpr Feature kMuon{"Muon", "training.optimizer",
+                        [](const Usage& u) { return u.optimizer.name == "muon"; }};
+constexpr Feature kAdafactor{"Adafactor", "training.optimizer",
+                             [](const Usage& u) { return u.optimizer.name == "adafactor"; }};
+constexpr Feature kAdam8Bit{"8-bit Adam", "training.optimizer",
+                            [](const Usage& u) { return u.optimizer.name == "adam_8bit"; }};
+constexpr Feature kNotAdam{"an optimizer other than Adam", "training.optimizer",
+                           [](const Usage& u) { return u.optimizer.update != KernelKind::kAdam; }};
+constexpr Feature kLamb{"LAMB", "training.optimizer",
+                        [](const Usage& u) { return u.optimizer.name == "lamb"; }};
+constexpr Feature kNoMaster{"training without master weights", "training.master_weights",
+                            [](const Usage& u) { return !u.training.formats.master_weights; }};
+constexpr Feature kHalfMoments{
+    "a 16-bit optimizer state", "training.moment_dtype",
+    [](const Usage& u) { return u.training.formats.moments == StateDtype::kBf16; }};
+constexpr Feature kChosenLoss{"a choice of loss", "training.loss",
+                              [](const Usage& u) { return u.training.loss.has_value(); }};
+constexpr Feature kChunkedLoss{"a chunked loss", "training.loss",
+                               [](const Usage& u) { return u.training.loss == Loss::kChunked; }};
+constexpr Feature kMlmHead{"BERT's masked-token head", "model.mlm_head",
+                           [](const Usage& u) { return u.model.mlm_head; }};
+constexpr Feature kDistillation{"distillation", "teacher",
+                                [](const Usage& u) { return u.training.teacher != nullptr; }};
+constexpr Feature kParts{"a model made of parts", "model.parts",
+                         [](const Usage& u) { return u.model.composition != nullptr; }};
+constexpr Feature kTasks{"a multi-task model", "model.tasks",
+                         [](const Usage& u) { return !tasks_of(u.model).empty(); }};
+constexpr Feature kMaskedTokens{"a masked-token loss", "model.masked_token_fraction",
+                                [](const Usage& u) { return u.model.masked_token_fraction < 1; }};
+constexpr Feature kMtp{"multi-token prediction", "model.mtp_num_layers",
+                       [](const Usage& u) { return u.model.more_predictions > 0; }};
+constexpr Feature kPooler{"BERT's pooler", "model.pooler",
+                          [](const Usage& u) { return u.model.pooler; }};
+constexpr Feature kMla{"latent attention", "model.kv_lora_rank", [](const Usage& u) {
+                         return any_layer(u, [](const LayerType& layer, std::int64_t) {
+                           return layer.splits_context && layer.model.latent_attention.is_used();
+                         });
+                       }};
+constexpr Feature kWindow{"sliding-window attention", "model.layers", [](const Usage& u) {
+                            return any_layer(u, [](const LayerType& layer, std::int64_t tokens) {
+                              return layer.splits_context && layer.kind.window > 0 &&
+                                     layer.kind.window < tokens;
+                            });
+                          }};
+constexpr Feature kChunks{"chunked attention", "model.layers", [](const Usage& u) {
+                            return any_layer(u, [](const LayerType& layer, std::int64_t tokens) {
+                              return layer.splits_context && layer.kind.chunk > 0 &&
+                                     layer.kind.chunk < tokens;
+                            });
+                          }};
+constexpr Feature kQkNormOfAllHeads{"a QK norm across heads", "model.qk_norm", [](const Usage& u) {
+                                      return any_layer(u, [](const LayerType& layer, std::int64_t) {
+                                        return layer.model.qk_norm == QkNorm::kAllHeads;
+                                      });
+                                    }};
+constexpr Feature kNoScaledLayers{
+    "a model without a packed QKV projection", "model.parts", [](const Usage& u) {
+      return !any_layer(u,
+                        [](const LayerType& layer, std::int64_t) { return layer.scales_products; });
+    }};
+constexpr Feature kNoDecoder{
+    "a model that does not end in a decoder", "model.parts",
+    [](const Usage& u) { return !composition_of(u.model).parts.back().splits_context; }};
+constexpr Feature kNoLanguageHead{"a model without a single lm_head", "model.parts",
+                                  [](const Usage& u) { return !head_of(u.model); }};
+constexpr Feature kUnfusedAttention{"unfused attention", "stack.traits.flash_attention",
+                                    [](const Usage& u) { return !u.traits.flash_attention; }};
+constexpr Feature kZeroByTensor{"ZeRO by tensor", "stack.traits.zero_by_tensor",
+                                [](const Usage& u) { return u.traits.zero_by_tensor; }};
+constexpr Feature kHalfGradients{"16-bit gradient accumulation", "stack.traits.fp32_gradients",
+                                 [](const Usage& u) { return has_half_gradients(u); }};
+constexpr Feature kAccumulationCopy{"an fp32 copy of 16-bit gradients",
+                                    "stack.traits.fp32_accumulation_copy",
+                                    [](const Usage& u) { return u.traits.fp32_accumulation_copy; }};
+
+constexpr const Feature* kMainFeatures[] = {&kTp,
+                                            &kSp,
+                                            &kTpOverlap,
+                                            &kCp,
+                                            &kPp,
+                                            &kDualPipe,
+                                            &kZero1,
+                                            &kZero2,
+                                            &kFsdp,
+                                            &kHsdp,
+                                            &kOffload,
+                                            &kActivationOffload,
+                                            &kRecompute,
+                                            &kMoe,
+                                            &kEp,
+                                            &kEpOverlap,
+                                            &kSites,
+                                            &kCompression,
+                                            &kWaitingServers,
+                                            &kLowPrecision,
+                                            &kFrozen,
+                                            &kMuon,
+                                            &kDistillation,
+                                            &kParts};
+
+using enum Verdict;
+
+constexpr Exclusion kExclusions[] = {
+    {{&kZero1, &kZero2, &kFsdp},
+     {&kCompression},
+     kInvalid,
+     "compressed gradients are reduced in full on every rank, whereas ZeRO reduce-scatters them",
+     "use zero_stage 0"},
+    {{&kZero1, &kZero2, &kFsdp},
+     {&kServers},
+     kInvalid,
+     "servers return whole gradients, whereas ZeRO reduce-scatters them",
+     "use zero_stage 0"},
+    {{&kOverlapGradReduce},
+     {&kZero2, &kFsdp},
+     kInvalid,
+     "each layer's gradients are already reduced during the backward pass",
+     "remove overlap_grad_reduce"},
+    {{&kOverlapParamGather},
+     {&kZeroByTensor},
+     kInvalid,
+     "the stack has no buckets of weights to overlap",
+     "remove overlap_param_gather, or use another stack"},
+    {{&kZero2, &kFsdp},
+     {&kTasks},
+     kUnsupported,
+     "a microbatch has no gradients to reduce for the other tasks",
+     "use zero_stage 0 or 1"},
+    {{&kDualPipe, &kScheduleFile},
+     {&kTasks},
+     kUnsupported,
+     "such schedules do not assign tasks to microbatches",
+     "use schedule \"one_f_one_b\""},
+    {{&kGradientOffload},
+     {&kSp},
+     kUnsupported,
+     "tensor-parallel ranks all-reduce the gradients of norms on the GPU",
+     "use offload \"optimizer\""},
+    {{&kGradientOffload},
+     {&kDeferredAllReduce},
+     kUnsupported,
+     "shard groups all-reduce the accumulated gradients on the GPU",
+     "use offload \"optimizer\""},
+    {{&kGradientOffload},
+     {&kPp},
+     kUnsupported,
+     "stages all-reduce shared gradients on the GPU",
+     "use offload \"optimizer\""},
+    {{&kOffload},
+     {&kMuon, &kAdafactor, &kAdam8Bit},
+     kUnsupported,
+     "the CPU updates fp32 moments only",
+     "remove offload, or use \"adam\""},
+    {{&kOffload},
+     {&kOneBitAdam},
+     kUnsupported,
+     "it exchanges the optimizer's moments from GPU memory"},
+    {{&kOffload}, {&kSites}, kUnsupported, "sites exchange the master weights from GPU memory"},
+    {{&kOverlapParamGather},
+     {&kSites},
+     kUnsupported,
+     "sites read all weights when a step begins",
+     "remove overlap_param_gather"},
+    {{&kCompression}, {&kSiteGradients}, kUnsupported, "sites exchange uncompressed gradients"},
+    {{&kCompression}, {&kServers}, kUnsupported, "servers reduce uncompressed gradients"},
+    {{&kWaitingServers},
+     {&kSites},
+     kInvalid,
+     "servers reduce the gradients of all replicas, and sites do not",
+     "remove one of them, or set servers.wait to false"},
+    {{&kOverlapGradReduce},
+     {&kCompression},
+     kUnsupported,
+     "gradients are compressed after the backward pass",
+     "remove overlap_grad_reduce"},
+    {{&kNotAdam}, {&kOneBitAdam}, kInvalid, "it compresses Adam's first moment", "use \"adam\""},
+    {{&kMuon, &kAdafactor, &kAdam8Bit},
+     {&kLateCompression},
+     kUnsupported,
+     "the steps before and after from_step cannot share their optimizer state",
+     "use \"adam\", or remove from_step"},
+    {{&kCompression, &kSiteGradients},
+     {&kHalfGradients},
+     kUnsupported,
+     "it works on fp32 gradients",
+     "set \"gradients\": \"fp32\" in the stack"},
+    {{&kCompression},
+     {&kAccumulationCopy},
+     kUnsupported,
+     "it works on gradients that exist in fp32 only",
+     "set \"gradients\": \"fp32\" in the stack"},
+    {{&kAdafactor},
+     {&kZero1, &kZero2, &kFsdp},
+     kUnsupported,
+     "it sums the rows and columns of whole matrices, and has little state to shard",
+     "use zero_stage 0"},
+    {{&kUniformRecompute},
+     {&kFsdp},
+     kUnsupported,
+     "a group is recomputed at once, and FSDP all-gathers one layer at a time",
+     "use recompute \"full\""},
+    {{&kUniformRecompute},
+     {&kActivationOffload},
+     kUnsupported,
+     "activations are prefetched one layer at a time",
+     "use recompute \"full\""},
+    {{&kUniformRecompute},
+     {&kEpOverlap},
+     kUnsupported,
+     "a group is recomputed without interruption",
+     "use recompute \"full\""},
+    {{&kUniformRecompute},
+     {&kFrozen},
+     kUnsupported,
+     "a group would recompute frozen and trained layers together",
+     "use recompute \"full\""},
+    {{&kOperatorRecompute},
+     {&kRingTpOverlap},
+     kUnsupported,
+     "it counts whole GEMMs, and the ring splits them",
+     "use tp_overlap \"pipelined\", or recompute \"selective\""},
+    {{&kEpOverlap},
+     {&kAllGatherDispatcher},
+     kUnsupported,
+     "only all-to-all dispatchers are overlapped",
+     "use dispatcher \"all_to_all\" or \"by_node\""},
+    {{&kEpOverlap},
+     {&kSecondaryGroup},
+     kUnsupported,
+     "a forward pass would rewrite the partition that a backward pass gathers"},
+    {{&kOneBitAdam},
+     {&kEp},
+     kUnsupported,
+     "the moments of experts and of dense weights are on different ranks",
+     "use another method, or ep 1"},
+    {{&kCp},
+     {&kUnfusedAttention},
+     kUnsupported,
+     "its kernels are those of fused attention",
+     "use cp 1, or another stack"},
+    {{&kCp},
+     {&kPooler},
+     kUnsupported,
+     "the pooler reads the first token, which only one rank has",
+     "use cp 1"},
+    {{&kCp}, {&kChunks}, kUnsupported, "chunks would span ranks", "use cp 1"},
+    {{&kCpExchange},
+     {&kWindow, &kMla},
+     kUnsupported,
+     "its kernels are those of full attention with equal head sizes",
+     "use cp_exchange \"all_gather\""},
+    {{&kTp},
+     {&kQkNormOfAllHeads},
+     kUnsupported,
+     "the norm would need an all-reduce over the ranks' heads",
+     "use tp 1"},
+    {{&kSparsity},
+     {&kMoe, &kParts},
+     kUnsupported,
+     "only the GEMMs of dense transformers are pruned",
+     "remove sparsity"},
+    {{&kSparsity}, {&kLowPrecision, &kQat}, kUnsupported, "sparse GEMMs read 16-bit weights"},
+    {{&kTpOverlap},
+     {&kSparsity},
+     kUnsupported,
+     "sparse GEMMs are not split",
+     "use tp_overlap \"bulk\""},
+    {{&kQat},
+     {&kLowPrecision},
+     kInvalid,
+     "these GEMMs read quantized operands already",
+     "use precision \"bf16\""},
+    {{&kQat},
+     {&kSp},
+     kUnsupported,
+     "inputs are not quantized after their all-gather",
+     "turn sequence_parallel off"},
+    {{&kQat},
+     {&kParts},
+     kUnsupported,
+     "only the GEMMs of plain transformers are quantized",
+     "remove fake_quantization"},
+    {{&kCp},
+     {&kNoDecoder},
+     kUnsupported,
+     "ranks shard only self-attention layers between an embedding or a join and the only lm_head",
+     "use cp 1"},
+    {{&kLowPrecision},
+     {&kNoScaledLayers},
+     kUnsupported,
+     "only the GEMMs of such transformer layers are quantized",
+     "use precision \"bf16\""},
+    {{&kDistillation},
+     {&kNoLanguageHead},
+     kUnsupported,
+     "the loss compares logits over a vocabulary",
+     "remove teacher"},
+    {{&kNoMaster, &kHalfMoments},
+     {&kMuon, &kAdafactor, &kLamb},
+     kUnsupported,
+     "these optimizers keep their weights and state in fp32",
+     "remove it, or use \"adamw\""},
+    {{&kHalfMoments}, {&kAdam8Bit}, kInvalid, "its moments have 8 bits", "remove moment_dtype"},
+    {{&kNoMaster, &kHalfMoments},
+     {&kOneBitAdam, &kSites},
+     kUnsupported,
+     "it exchanges fp32 weights or moments"},
+    {{&kChosenLoss},
+     {&kNoLanguageHead, &kDistillation},
+     kUnsupported,
+     "it selects the cross entropy over a vocabulary",
+     "remove loss"},
+    {{&kChunkedLoss},
+     {&kMlmHead, &kParts},
+     kUnsupported,
+     "only the output projection of a plain decoder is chunked",
+     "use loss \"fused\""},
+    {{&kMaskedTokens, &kMtp},
+     {&kDistillation},
+     kUnsupported,
+     "the loss compares the next-token logits of all tokens"},
+};
+
+}  // namespace
+
+std::span<const Exclusion> all() { return kExclusions; }
+Features main_features() { return kMainFeatures; }
+
+}  // namespace stepcast::exclusions

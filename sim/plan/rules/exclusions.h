@@ -1,0 +1,54 @@
+// Declares the features of a scenario, and the pairs of them that exclude each other.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <span>
+#include <string_view>
+
+#include "sim/model/model.h"
+#include "sim/model/optimizers.h"
+#include "sim/plan/plan.h"
+
+namespace stepcast::exclusions {
+
+/// What a scenario uses.
+struct Usage {
+  const Model& model;
+  const Plan& plan;
+  const Training& training;
+  const Traits& traits;
+  const Optimizer& optimizer;
+};
+
+struct Feature {
+  std::string_view name;
+  std::string_view path;  ///< of the field that turns it on
+  bool (*is_used)(const Usage&);
+  const Feature* implies = nullptr;  ///< The matrix shows its exclusions, too.
+};
+
+enum class Verdict : std::uint8_t {
+  kInvalid,      ///< No software can run the pair.
+  kUnsupported,  ///< stepcast cannot model it.
+};
+
+/// Each of `features` excludes each of `others`. The error is reported at the former.
+struct Exclusion {
+  std::array<const Feature*, 4> features;
+  std::array<const Feature*, 3> others;
+  Verdict verdict;
+  std::string_view reason;
+  std::string_view fix = "remove one of them";
+};
+
+using Features = std::span<const Feature* const>;
+
+/// Returns the features of a list whose unused places are null.
+inline Features filled(Features list) { return {list.begin(), std::ranges::find(list, nullptr)}; }
+
+std::span<const Exclusion> all();
+/// Returns the rows and columns of the support matrix.
+Features main_features();
+
+}  // namespace stepcast::exclusions

@@ -1,0 +1,67 @@
+#include "sim/search/family_walk.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace stepcast {
+namespace {
+
+/// A change that was bad once is retried elsewhere, so its ratio counts only up to this.
+constexpr double kWorstRatio = 1.15;
+
+}  // namespace
+
+FamilyWalk::FamilyWalk(const PlanSpace& space) : space_(space) {
+  for (const PlanFamily& family : space.starting_points()) moves_.insert({.to = family});
+}
+
+double FamilyWalk::expected_score(const Move& move) const {
+  const auto known = ratios_.find(move.change);
+  return move.from_score * (known == ratios_.end() ? 1 : known->second);
+}
+
+std::optional<PlanFamily> FamilyWalk::next_promising(double slack) {
+  while (!moves_.empty()) {
+    Move move = *moves_.begin();
+    if (best_ && move.expected > *best_ * slack) break;
+    moves_.erase(moves_.begin());
+    if (visited_.contains(move.to)) continue;
+    if (const double now = expected_score(move); now > move.expected) {
+      move.expected = now;
+      moves_.insert(move);
+      continue;
+    }
+    last_ = move;
+    return move.to;
+  }
+  return std::nullopt;
+}
+
+std::optional<PlanFamily> FamilyWalk::next_of_rest() {
+  while (rest_ && visited_.contains(*rest_))
+    if (!space_.next(*rest_)) rest_.reset();
+  return rest_;
+}
+
+void FamilyWalk::record(const PlanFamily& family, std::optional<double> score) {
+  visited_.insert(family);
+  const std::optional<Move> move = std::exchange(last_, std::nullopt);
+  if (move && move->from_score > 0) {
+    const double ratio =
+        score ? std::clamp(*score / move->from_score, 0.7, kWorstRatio) : kWorstRatio;
+    double& known = ratios_.try_emplace(move->change, ratio).first->second;
+    known = std::min(known, ratio);
+  }
+  if (!score) return;
+  best_ = std::min(best_.value_or(*score), *score);
+  for (std::size_t axis = 0; axis < kNumLayerAxes; ++axis)
+    for (const std::size_t value : space_.values_near(axis, family[axis])) {
+      Move next{.to = space_.moved(family, axis, value),
+                .from_score = *score,
+                .change = {axis, family[axis], value}};
+      next.expected = expected_score(next);
+      if (!visited_.contains(next.to)) moves_.insert(next);
+    }
+}
+
+}  // namespace stepcast

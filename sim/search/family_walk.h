@@ -1,0 +1,53 @@
+// Chooses the families of plans that a search bounds. Bounding a family lowers a small model, which
+// is too slow for all families of a large space.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <tuple>
+#include <vector>
+
+#include "sim/search/plan_space.h"
+
+namespace stepcast {
+
+/// A best-first walk. It begins at PlanSpace::starting_points(), and moves along one axis at a time
+/// from the families with the best scores.
+class FamilyWalk {
+ public:
+  /// Keeps a reference to `space`.
+  explicit FamilyWalk(const PlanSpace& space);
+
+  /// Returns the unvisited family with the best expected score, or nothing if that is more than
+  /// `slack` times the best score so far.
+  std::optional<PlanFamily> next_promising(double slack);
+  /// Returns any unvisited family, or nothing if all were visited.
+  std::optional<PlanFamily> next_of_rest();
+  /// Records the score of the family that was returned last: lower is better, and nothing means
+  /// that it has no plans.
+  void record(const PlanFamily& family, std::optional<double> score);
+
+ private:
+  using Change = std::tuple<std::size_t, std::size_t, std::size_t>;  ///< axis, old and new value
+  struct Move {
+    double expected = 0;
+    PlanFamily to{};
+    double from_score = 0;  ///< 0 for a starting point
+    Change change{};
+    auto operator<=>(const Move&) const = default;
+  };
+
+  double expected_score(const Move& move) const;
+
+  const PlanSpace& space_;
+  std::set<Move> moves_;
+  std::set<PlanFamily> visited_;
+  std::optional<Move> last_;
+  std::map<Change, double> ratios_;  ///< the best ratio of scores that each change has given
+  std::optional<double> best_;
+  std::optional<PlanFamily> rest_ = PlanFamily{};
+};
+
+}  // namespace stepcast

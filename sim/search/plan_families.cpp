@@ -1,0 +1,243 @@
+// The axes of a PlanSpace, and the moves between its families.
+#include <algorithm>
+#include <numeric>
+#include <optional>
+
+#include "sim/plan/rules/divisors.h"
+#include "sim/plan/stage_plan.h"
+#include "sim/scenario/stage_memory.h"
+#include "sim/search/balanced_layout.h"
+#include "sim/search/plan_space.h"
+
+namespace stepcast {
+namespace {
+
+using AxisValues = std::vector<std::int64_t>;
+
+/// The value of kTpOverlapAxis that leaves the overlap to the stack.
+constexpr std::int64_t kOverlapOfStack = -1;
+/// The first families that are explored have at most this many expert-parallel ranks.
+constexpr std::int64_t kUsualEp = 64;
+
+template <typename Value>
+void add_value(AxisValues& values, Value value) {
+  if (std::ranges::count(values, static_cast<std::int64_t>(value)) == 0)
+    values.push_back(static_cast<std::int64_t>(value));
+}
+
+/// Returns the divisors of `number` up to `most`, and `own` if that is a larger one.
+AxisValues sizes_up_to(std::int64_t number, std::int64_t most, std::int64_t own) {
+  AxisValues sizes = divisors(number);
+  std::erase_if(sizes, [&](std::int64_t size) { return size > 1 && size > most && size != own; });
+  constexpr std::size_t kMostValues = 255;  // PlanFamily holds bytes.
+  sizes.resize(std::min(sizes.size(), kMostValues));
+  return sizes;
+}
+
+std::int64_t overlap_value(const Plan& plan) {
+  return plan.tp_overlap ? static_cast<std::int64_t>(*plan.tp_overlap) : kOverlapOfStack;
+}
+
+}  // namespace
+
+PlanSpace::PlanSpace(const Scenario& scenario, const PlanPattern& pattern,
+                     const OptionalSearchAxes& axes)
+    : scenario_(scenario), pattern_(pattern), axes_(axes) {
+  if (axes.refinements && !scenario.model.composition)
+    head_in_layers_ = head_in_layers(scenario.model);
+  choose_degrees();
+  choose_techniques();
+}
+
+bool PlanSpace::pins(std::string_view field) const {
+  return std::ranges::any_of(pattern_.fields,
+                             [&](const FieldRow<Plan>* row) { return row->spec.key == field; });
+}
+
+void PlanSpace::choose_degrees() {
+  const Plan &own = scenario_.plan, &pinned = pattern_.values;
+  const Training& training = scenario_.training;
+  const Experts& experts = scenario_.model.experts;
+  const std::int64_t gpus = scenario_.num_gpus, node = scenario_.topology.node.installed_gpus();
+  const auto limited = [&](std::int64_t most) {
+    return axes_.every_switch ? std::max(gpus, training.global_batch_size) : most;
+  };
+  values_[kTpAxis] = sizes_up_to(std::gcd(gpus, scenario_.model.num_heads), limited(node), own.tp);
+  values_[kCpAxis] = sizes_up_to(axes_.context_parallel ? gpus : 1,
+                                 limited(training.seq_len / kLeastTokensPerCpRank), own.cp);
+  values_[kEpAxis] = sizes_up_to(experts.are_used() ? std::gcd(gpus, experts.count) : 1, gpus, 1);
+  values_[kMicrobatchAxis] =
+      sizes_up_to(training.global_batch_size, limited(kMostTokensPerMicrobatch / training.seq_len),
+                  own.micro_batch_size);
+  if (pins("tp")) values_[kTpAxis] = {pinned.tp};
+  if (pins("cp")) values_[kCpAxis] = {pinned.cp};
+  if (pins("ep")) values_[kEpAxis] = {pinned.experts.ranks};
+  if (pins("micro_batch_size")) values_[kMicrobatchAxis] = {pinned.micro_batch_size};
+  // A shard group is given in GPUs, tensor-parallel ones included; -1 is that of the scenario.
+  values_[kShardGroupAxis] = {0};
+  for (std::int64_t size = node; axes_.shared_gradients && size < gpus; size *= 4) {
+    values_[kShardGroupAxis].push_back(size);
+    if (axes_.every_switch) break;
+  }
+  if (own.replicas.shard_group > 0 || pins("shard_group")) values_[kShardGroupAxis].push_back(-1);
+}
+
+/// The first value of each axis is the one that is explored first.
+void PlanSpace::choose_techniques() {
+  using enum ContextExchange;
+  using Dispatcher = ExpertPlan::Dispatcher;
+  const Plan& own = scenario_.plan;
+  for (const ContextExchange exchange : {kAllGather, kRing, kUlysses, own.cp_exchange})
+    add_value(values_[kExchangeAxis], exchange);
+  values_[kEtpAxis] = {1, 0};
+  values_[kShardingAxis] = axes_.shared_gradients ? AxisValues{1, 2, 3} : AxisValues{1};
+  recomputes_ = {{Recompute::kNone}, {Recompute::kSelective}, {Recompute::kFull}};
+  if (axes_.refinements) {
+    for (const Dispatcher dispatcher :
+         {Dispatcher::kAllToAll, Dispatcher::kByNode, Dispatcher::kAllGather})
+      add_value(values_[kDispatcherAxis], dispatcher);
+    add_value(values_[kTpOverlapAxis], kOverlapOfStack);
+    add_value(values_[kTpOverlapAxis], TensorOverlap::kRing);
+    // Fused attention saves nothing that selective recomputation would free.
+    if (scenario_.traits.flash_attention) recomputes_.erase(recomputes_.begin() + 1);
+    // Frameworks restrict which modules combine with FP8 or with EP overlap, so several sets are
+    // tried.
+    using enum LayerModule;
+    const EnumSet<LayerModule> cheap =
+        with_cheap_recompute(scenario_, own).recompute_detail.modules;
+    std::vector<EnumSet<LayerModule>> sets = {cheap, {kMlp}};
+    if (cheap.contains(kMlaUpProjection))
+      sets.insert(sets.end(), {{kMlaUpProjection}, {kMlaUpProjection, kMlp}});
+    for (const EnumSet<LayerModule>& modules : sets)
+      recomputes_.push_back({Recompute::kModules, {.modules = modules}});
+    recomputes_.push_back({Recompute::kByOperator});
+    recomputes_.push_back({Recompute::kEvery, {.layers = 2}});
+    if (!scenario_.model.composition) recomputes_.push_back({Recompute::kToFit});
+  }
+  add_value(values_[kDispatcherAxis], own.experts.dispatcher);
+  add_value(values_[kTpOverlapAxis], overlap_value(own));
+  if (pins("tp_overlap")) values_[kTpOverlapAxis] = {overlap_value(pattern_.values)};
+  if (pins("dispatcher"))
+    values_[kDispatcherAxis] = {static_cast<std::int64_t>(pattern_.values.experts.dispatcher)};
+  const bool is_listed = std::ranges::any_of(recomputes_, [&](const RecomputeChoice& choice) {
+    return choice.recompute == own.recompute && choice.detail == own.recompute_detail;
+  });
+  if (!is_listed && own.recompute != Recompute::kToFit)
+    recomputes_.push_back({own.recompute, own.recompute_detail});
+  if (pins("recompute"))
+    recomputes_ = {{pattern_.values.recompute, pattern_.values.recompute_detail}};
+  values_[kRecomputeAxis].resize(recomputes_.size());
+  std::iota(values_[kRecomputeAxis].begin(), values_[kRecomputeAxis].end(), 0);
+}
+
+PlanFamily PlanSpace::normalized(PlanFamily family) const {
+  const auto value = [&](LayerAxis axis) { return values_[axis][family[axis]]; };
+  if (value(kCpAxis) == 1) family[kExchangeAxis] = 0;
+  if (value(kTpAxis) == 1) family[kTpOverlapAxis] = 0;
+  if (value(kTpAxis) == 1 || !scenario_.model.experts.are_used()) family[kEtpAxis] = 0;
+  if (value(kEpAxis) == 1) family[kDispatcherAxis] = 0;
+  return family;
+}
+
+Plan PlanSpace::layer_plan(const PlanFamily& family) const {
+  const auto value = [&](LayerAxis axis) { return values_[axis][family[axis]]; };
+  Plan plan = scenario_.plan;
+  plan.says_recompute = true;
+  plan.stages = for_any_stages(plan.stages);
+  plan.tp = value(kTpAxis);
+  plan.tp_overlap.reset();
+  if (plan.tp > 1 && value(kTpOverlapAxis) != kOverlapOfStack)
+    plan.tp_overlap = static_cast<TensorOverlap>(value(kTpOverlapAxis));
+  plan.cp = value(kCpAxis);
+  plan.cp_exchange = static_cast<ContextExchange>(value(kExchangeAxis));
+  if (plan.cp_exchange != ContextExchange::kTwoLevel) plan.cp_heads = 1;
+  plan.micro_batch_size = value(kMicrobatchAxis);
+  const RecomputeChoice& choice = recomputes_[family[kRecomputeAxis]];
+  plan.recompute = choice.recompute;
+  plan.recompute_detail = choice.detail;
+  plan.zero_stage = value(kShardingAxis);
+  const std::int64_t group = value(kShardGroupAxis);
+  if (group >= 0) plan.replicas.shard_group = group / plan.tp;
+  if (group < 0 && pins("shard_group"))
+    plan.replicas.shard_group = pattern_.values.replicas.shard_group;
+  // A group that is too small, or that another value of the axis gives too, has no plans.
+  const bool repeats = group < 0 && std::ranges::count(values_[kShardGroupAxis],
+                                                       plan.replicas.shard_group * plan.tp);
+  if (repeats || (group > 0 && plan.replicas.shard_group < 2))
+    plan.replicas.shard_group = scenario_.num_gpus;
+  if (axes_.offload)
+    plan.replicas.offload =
+        plan.zero_stage == 3 && scenario_.traits.fsdp2 ? Offload::kWeights : Offload::kOptimizer;
+  ExpertPlan& experts = plan.experts;
+  if (!scenario_.model.experts.are_used()) {
+    experts = {};
+    return plan;
+  }
+  experts.ranks = value(kEpAxis);
+  experts.tensor_ranks = plan.tp == 1 ? 0 : value(kEtpAxis);
+  experts.dispatcher = experts.ranks == 1
+                           ? ExpertPlan().dispatcher
+                           : static_cast<ExpertPlan::Dispatcher>(value(kDispatcherAxis));
+  experts.node_gpus = 0;
+  experts.shared_overlap &= experts.ranks > 1 && !axes_.refinements;
+  experts.overlap &= experts.ranks > 1;
+  return plan;
+}
+
+bool PlanSpace::next(PlanFamily& family) const {
+  do {
+    std::size_t axis = kNumLayerAxes;
+    while (axis > 0 && ++family[axis - 1] == values_[axis - 1].size()) family[--axis] = 0;
+    if (axis == 0) return false;
+  } while (normalized(family) != family);
+  return true;
+}
+
+PlanFamily PlanSpace::moved(PlanFamily family, std::size_t axis, std::size_t value) const {
+  family[axis] = static_cast<std::uint8_t>(value);
+  return normalized(family);
+}
+
+std::vector<std::size_t> PlanSpace::values_near(std::size_t axis, std::size_t value) const {
+  const AxisValues& values = values_[axis];
+  std::vector<std::size_t> near;
+  for (std::size_t other = 0; other < values.size(); ++other) {
+    const auto [low, high] = std::minmax(value, other);
+    if (low != high &&
+        (axis > kMicrobatchAxis || high == low + 1 || values[high] <= 2 * values[low]))
+      near.push_back(other);
+  }
+  return near;
+}
+
+bool PlanSpace::has_plans(const PlanFamily& family) const {
+  bool found = false;
+  for_each_plan(family, [&](const Plan&) { found = true; });
+  return found;
+}
+
+std::vector<PlanFamily> PlanSpace::starting_points() const {
+  const AxisValues& eps = values_[kEpAxis];
+  const auto usual_ep = static_cast<std::size_t>(
+      std::max(std::ranges::upper_bound(eps, kUsualEp) - eps.begin() - 1, std::ptrdiff_t{0}));
+  // A framework may lack the first value of an axis, so the others are tried as well.
+  const auto runnable = [&](const PlanFamily& family) -> std::optional<PlanFamily> {
+    if (has_plans(family)) return family;
+    for (const LayerAxis axis : {kExchangeAxis, kEtpAxis, kEpAxis})
+      for (const std::size_t value : values_near(axis, family[axis]))
+        if (const PlanFamily other = moved(family, axis, value);
+            other != family && has_plans(other))
+          return other;
+    return std::nullopt;
+  };
+  std::vector<PlanFamily> families;
+  PlanFamily family = moved({}, kEpAxis, usual_ep);
+  for (family[kTpAxis] = 0; family[kTpAxis] < values_[kTpAxis].size(); ++family[kTpAxis])
+    for (family[kCpAxis] = 0; family[kCpAxis] < values_[kCpAxis].size(); ++family[kCpAxis])
+      for (std::size_t sharding = 0; sharding < values_[kShardingAxis].size(); sharding += 2)
+        if (const auto found = runnable(moved(family, kShardingAxis, sharding)))
+          families.push_back(*found);
+  return families;
+}
+
+}  // namespace stepcast

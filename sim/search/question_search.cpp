@@ -1,0 +1,326 @@
+#include "sim/search/question_search.h"
+
+#include <algorithm>
+#include <exception>
+#include <limits>
+#include <utility>
+
+#include "sim/plan/rules/feasibility.h"
+#include "sim/scenario/rank_placement.h"
+#include "sim/search/family_walk.h"
+#include "sim/stepcast.h"
+
+namespace stepcast {
+namespace {
+
+constexpr double kInfinity = std::numeric_limits<double>::infinity();
+/// Bounds sum their times in another order than the engine.
+constexpr double kRounding = 1 + 1e-9;
+
+// Work is counted in lowered ops. Each phase is thorough within its first budget, and follows its
+// estimates up to the second.
+constexpr std::int64_t kThoroughBounding = 150'000, kMostBounding = 700'000;
+constexpr std::int64_t kThoroughSimulation = 300'000, kMostSimulation = 1'500'000;
+constexpr std::int64_t kMostForSwitches = 400'000;
+constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 10, kExecutedOpsPerWork = 8;
+
+/// Families whose expected score is within this factor of the best one are bounded.
+constexpr double kFamilySlack = 1.1;
+/// After the thorough budget, a plan is simulated if its estimate is within this factor of the
+/// best.
+constexpr double kEstimateSlack = 1.01;
+/// Memory bounds are about this much of the capacity too low.
+constexpr double kMemoryBoundGap = 0.02;
+/// After the time limit or the last budget, so many plans are tried to find one that fits.
+constexpr int kLastTries = 5;
+
+/// GPUs by device, each busy for so long in a step.
+std::vector<DeviceUse> devices_busy_for(const Scenario& scenario, Seconds compute) {
+  std::vector<DeviceUse> devices(scenario.further_devices.size() + 1);
+  for (DeviceUse& device : devices) device.compute = compute;
+  const std::int64_t shared = scenario.topology.ranks_per_gpu;
+  if (devices.size() == 1)
+    devices.front().gpus = (scenario.num_gpus + shared - 1) / shared;
+  else
+    for (const std::uint32_t device : scenario.device_of_rank) ++devices[device].gpus;
+  return devices;
+}
+
+double figure_of(const Scenario& scenario, const SearchOptions& options, Seconds step_time,
+                 Seconds compute) {
+  switch (options.goal) {
+    case Goal::kTime:
+      return step_time.value();
+    case Goal::kRent:
+      return (scenario.topology.price_per_gpu_hour * step_time *
+                  static_cast<double>(scenario.num_gpus + idle_gpus(scenario)) +
+              options.value_per_day * (step_time.value() / 86400))
+          .value();
+    case Goal::kEnergy:
+      return energy_of_step(scenario, step_time, devices_busy_for(scenario, compute)).value();
+  }
+  STEPCAST_CHECK(false, "goal out of range");
+}
+
+std::int64_t work_of_simulating(const Job& job) {
+  std::int64_t executed = 0;
+  for (const Program& program : job.programs)
+    for (const Call& call : program.calls) executed += std::ssize(program.blocks[call.block].ops);
+  return executed / kExecutedOpsPerWork;
+}
+
+}  // namespace
+
+QuestionSearch::QuestionSearch(const Scenario& question, std::size_t index, SearchOptions options,
+                               const Deadline& deadline)
+    : question_(question),
+      index_(index),
+      options_(std::move(options)),
+      deadline_(deadline),
+      memory_limit_(kDoesNotFitFrom - options_.headroom),
+      space_(question, options_.pattern, options_.techniques),
+      queue_(memory_limit_),
+      least_memory_(kInfinity) {
+  result_.uses_one_route_draw = placed(question.plan).timer.uses_one_route_draw();
+}
+
+/// Most questions have one placement for all plans.
+QuestionSearch::Placed& QuestionSearch::placed(const Plan& plan) {
+  std::unique_ptr<Placed>& known = placed_[gpus_per_node(question_, plan)];
+  if (!known) {
+    Scenario scenario = question_;
+    scenario.plan = plan;
+    place_ranks(scenario);
+    scenario.plan = question_.plan;
+    known = std::make_unique<Placed>(std::move(scenario));
+  }
+  return *known;
+}
+
+std::int64_t QuestionSearch::work() const {
+  std::int64_t work = work_;
+  for (const auto& [gpus, on] : placed_) work += on->bounds.work();
+  return work;
+}
+
+bool QuestionSearch::has_spent(std::int64_t budget, std::int64_t since) const {
+  return !options_.exhaustive &&
+         static_cast<double>(work() - since) > static_cast<double>(budget) * options_.effort;
+}
+
+double QuestionSearch::limit() const {
+  if (options_.exhaustive || !best_) return kInfinity;
+  return result_.plans[*best_].figure * (1 + options_.within) * kRounding;
+}
+
+Candidate QuestionSearch::candidate_of(const Plan& plan, const PlanBound& bound,
+                                       std::size_t order) {
+  const Scenario& scenario = placed(plan).scenario;
+  return {
+      .plan = plan,
+      .bound = bound,
+      .least = figure_of(scenario, options_, bound.step_time, bound.compute),
+      .likely = figure_of(scenario, options_, bound.step_time + bound.likely_delay, bound.compute),
+      .order = order};
+}
+
+/// Queues the plans of a family, and returns the score of the best. A plan that does not fit is
+/// scored with a penalty, which leads the walk towards those that do.
+std::optional<double> QuestionSearch::bound_family(const PlanFamily& family) {
+  std::optional<double> score;
+  work_ += kWorkOfFamily;
+  space_.for_each_plan(family, [&](const Plan& member) {
+    work_ += kWorkOfPlan;
+    PlanBounds& bounds = placed(member).bounds;
+    const std::optional<Plan> plan =
+        member.recompute == Recompute::kToFit
+            ? bounds.with_layers_recomputed(member, memory_limit_ - kMemoryBoundGap)
+            : member;
+    if (!plan) return;
+    const auto order = static_cast<std::size_t>(result_.counts.plans++);
+    Candidate candidate = candidate_of(*plan, bounds.of(*plan), order);
+    const double memory = candidate.bound.likely_memory_share() + kMemoryBoundGap;
+    constexpr double kWithoutTime = 1e30;
+    const double own = candidate.bound.step_time == Seconds(0) && !candidate.bound.may_fit()
+                           ? kWithoutTime * memory
+                           : candidate.likely * (1 + 2 * std::max(memory - memory_limit_, 0.0));
+    score = std::min(score.value_or(own), own);
+    if (candidate.bound.memory_share <= memory_limit_) return queue_.push(std::move(candidate));
+    ++result_.counts.too_large;
+    least_memory_ = std::min(least_memory_, candidate.bound.memory_share);
+  });
+  return score;
+}
+
+void QuestionSearch::bound_families() {
+  FamilyWalk walk(space_);
+  while (!has_spent(kMostBounding)) {
+    // Without any plan there would be no answer at all.
+    if (deadline_.has_passed() && result_.counts.plans > 0) {
+      result_.complete = false;
+      break;
+    }
+    std::optional<PlanFamily> family = walk.next_promising(kFamilySlack);
+    const bool is_thorough = !has_spent(kThoroughBounding) || queue_.size() == 0;
+    if (!family && is_thorough && !options_.techniques.every_switch)
+      family = walk.next_promising(kInfinity);
+    if (!family && (is_thorough || options_.techniques.every_switch)) family = walk.next_of_rest();
+    if (!family) break;
+    walk.record(*family, bound_family(*family));
+    if (options_.progress) options_.progress(static_cast<std::size_t>(result_.counts.plans), 0);
+  }
+  result_.is_exact = !walk.next_of_rest();
+}
+
+QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_limit) {
+  Placed& on = placed(plan);
+  Scenario& scenario = on.scenario;
+  scenario.plan = plan;
+  const Job job = write_programs(scenario);
+  for (const Program& program : job.programs) work_ += count_block_ops(program);
+  const Report memory = predict_memory(scenario, job);
+  Trial trial{.fullest = memory.memory[memory.fullest_stage], .found = {}};
+  const bool is_over = trial.fullest.share() > memory_limit && memory_limit < kDoesNotFitFrom;
+  if (memory.fit == Fit::kDoesNotFit || is_over) return trial;
+  work_ += work_of_simulating(job);
+  FoundPlan& found = trial.found.emplace();
+  found.question = index_;
+  found.plan = plan;
+  found.memory_share = trial.fullest.share();
+  // Few plans are simulated without `exhaustive`, and most of them are reported.
+  if (!options_.exhaustive || options_.goal == Goal::kEnergy)
+    found.report = on.timer.report(scenario, job);
+  found.step_time = found.report ? found.report->step_time : on.timer.step_time(scenario, job);
+  found.figure = options_.goal == Goal::kEnergy
+                     ? found.report->energy_per_step.value()
+                     : figure_of(scenario, options_, found.step_time, Seconds(0));
+  return trial;
+}
+
+void QuestionSearch::simulate(const Candidate& candidate) {
+  tried_.insert(to_text(candidate.plan));
+  try {
+    Trial trial = run_trial(candidate.plan, memory_limit_);
+    least_memory_ = std::min(least_memory_, trial.fullest.share());
+    if (!options_.exhaustive)
+      queue_.learn(candidate, trial.found ? std::optional(trial.found->figure) : std::nullopt,
+                   trial.fullest.share());
+    if (!trial.found) {
+      ++result_.counts.too_large;
+      return retry_with_more_recomputed(candidate);
+    }
+    ++result_.counts.simulated;
+    trial.found->bound = candidate.bound;
+    if (!best_ || trial.found->figure < result_.plans[*best_].figure) best_ = result_.plans.size();
+    trial.found->order = candidate.order;
+    result_.plans.push_back(std::move(*trial.found));
+  } catch (const std::exception& error) {
+    // The search goes on without this plan, and its result counts such plans.
+    if (result_.counts.failed++ == 0)
+      result_.failure = to_text(candidate.plan) + ": " + error.what();
+  }
+}
+
+/// The number of recomputed layers of a candidate was estimated, and may be too low.
+void QuestionSearch::retry_with_more_recomputed(const Candidate& candidate) {
+  Plan plan = candidate.plan;
+  if (plan.recompute != Recompute::kBlock || !options_.techniques.refinements) return;
+  const std::int64_t layers = ++plan.recompute_detail.layers;
+  if (layers * plan.pp * plan.virtual_stages >= question_.model.num_layers ||
+      !matches(options_.pattern, plan, question_))
+    return;
+  queue_.push(candidate_of(plan, placed(plan).bounds.of(plan),
+                           static_cast<std::size_t>(result_.counts.plans++)));
+}
+
+void QuestionSearch::simulate_candidates() {
+  const std::int64_t begin = work();
+  int last_tries = 0;
+  for (std::size_t done = 0;
+       const std::optional<double> estimate = queue_.best_estimate(limit());) {
+    const bool is_late = deadline_.has_passed();
+    const bool is_over = is_late || has_spent(kMostSimulation, begin);
+    const bool is_unlikely = best_ && has_spent(kThoroughSimulation, begin) &&
+                             *estimate > result_.plans[*best_].figure * kEstimateSlack;
+    result_.complete &= !is_late;
+    if (is_unlikely || (is_over && (best_ || last_tries == kLastTries))) break;
+    Candidate candidate = queue_.pop();
+    if (!candidate.is_sharp) {
+      const PlanBound bound =
+          placed(candidate.plan).bounds.sharpened(candidate.plan, candidate.bound);
+      candidate = candidate_of(candidate.plan, bound, candidate.order);
+      candidate.is_sharp = true;
+      if (bound.memory_share > memory_limit_) {
+        ++result_.counts.too_large;
+        least_memory_ = std::min(least_memory_, bound.memory_share);
+        continue;
+      }
+      if (!is_over && !options_.exhaustive) {
+        queue_.push(std::move(candidate));
+        continue;
+      }
+    }
+    if (options_.progress) options_.progress(done, done + 1 + queue_.size());
+    ++done;
+    last_tries += is_over ? 1 : 0;
+    simulate(candidate);
+    if (!options_.exhaustive) queue_.prune(limit());
+  }
+}
+
+/// Turns over the switches of the best plan one at a time, and starts again from a better plan.
+void QuestionSearch::try_switches() {
+  const std::int64_t begin = work();
+  for (std::optional<std::size_t> from; best_ != from;) {
+    from = best_;
+    for (const Plan& plan : space_.with_one_switch_changed(result_.plans[*from].plan)) {
+      if (tried_.contains(to_text(plan))) continue;
+      result_.complete &= !deadline_.has_passed();
+      if (!result_.complete || has_spent(kMostForSwitches, begin)) return;
+      const auto order = static_cast<std::size_t>(result_.counts.plans++);
+      const Candidate candidate = candidate_of(plan, placed(plan).bounds.of(plan), order);
+      if (candidate.bound.memory_share > memory_limit_)
+        ++result_.counts.too_large;
+      else
+        simulate(candidate);
+      if (best_ != from) break;
+    }
+  }
+}
+
+SearchResult QuestionSearch::run() {
+  bound_families();
+  simulate_candidates();
+  try_switches();
+  const std::optional<double> least_left = queue_.prune(limit());
+  result_.counts.bounded = queue_.num_discarded();
+  (result_.complete ? result_.counts.estimated : result_.counts.left) =
+      static_cast<std::int64_t>(queue_.size());
+  // A family that was not visited has no bound.
+  if (!result_.complete && result_.is_exact) result_.least_left = least_left.value_or(limit());
+  result_.is_exact &= !least_left;
+  return std::move(result_);
+}
+
+OwnPlan QuestionSearch::try_own_plan() {
+  const Scenario& scenario = placed(question_.plan).scenario;
+  OwnPlan own{.refused = check_plan(scenario.model, question_.plan, scenario.training,
+                                    scenario.topology, scenario.num_gpus, scenario.traits)};
+  if (!own.refused.empty()) return own;
+  Trial trial = run_trial(question_.plan, kDoesNotFitFrom);
+  own.found = std::move(trial.found);
+  if (own.found)
+    add_report(*own.found);
+  else
+    own.too_large = std::move(trial.fullest);
+  return own;
+}
+
+void QuestionSearch::add_report(FoundPlan& found) {
+  if (found.report) return;
+  Placed& on = placed(found.plan);
+  on.scenario.plan = found.plan;
+  found.report = on.timer.report(on.scenario, write_programs(on.scenario));
+}
+
+}  // namespace stepcast

@@ -1,0 +1,91 @@
+#include "sim/search/ranking.h"
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <tuple>
+
+#include "sim/report/doubt.h"
+#include "sim/scenario/stack_domain.h"
+
+namespace stepcast {
+namespace {
+
+using FoundPlans = std::vector<FoundPlan>;
+
+bool has_room(const FoundPlan& plan) { return plan.memory_share <= kTightFrom; }
+
+/// Returns the plan to recommend for the question of `fastest`, the first of its plans in `plans`.
+FoundPlans::iterator recommended(FoundPlans& plans, FoundPlans::iterator fastest, double within) {
+  const double most = fastest->figure * (1 + std::min(kPriceOfSafety, within));
+  const auto safe = std::find_if(fastest, plans.end(), [&](const FoundPlan& plan) {
+    return plan.question == fastest->question && has_room(plan);
+  });
+  return safe != plans.end() && safe->figure <= most ? safe : fastest;
+}
+
+/// A plan is a slower variant of an earlier one with the same degrees, schedule and microbatch,
+/// unless it relieves tight memory.
+std::int64_t remove_variants(FoundPlans& plans) {
+  constexpr double kRelief = 0.03;  // of the GPU's memory
+  std::map<std::tuple<std::array<std::int64_t, 7>, std::string>, double> least_memory;
+  return static_cast<std::int64_t>(std::erase_if(plans, [&](const FoundPlan& found) {
+    const Plan& plan = found.plan;
+    const auto [at, is_first] =
+        least_memory.try_emplace({{plan.tp, plan.pp, plan.dp, plan.cp, plan.experts.ranks,
+                                   plan.virtual_stages, plan.micro_batch_size},
+                                  plan.schedule},
+                                 found.memory_share);
+    if (is_first) return false;
+    const bool relieves =
+        at->second > kTightFrom && (has_room(found) || found.memory_share < at->second - kRelief);
+    if (relieves) at->second = found.memory_share;
+    return !relieves;
+  }));
+}
+
+void compare_with_best(const SearchResult& result, FoundPlan& plan) {
+  const FoundPlan& best = result.plans.front();
+  if (!plan.report || !best.report) return;
+  const Scenario& scenario = result.questions[best.question];
+  const auto contender = [&](const FoundPlan& found) {
+    return Contender{.figure = found.figure,
+                     .communication_share = found.report->communication_share,
+                     .stack_sigma = stack_sigma(scenario),
+                     .network_sigma = scenario.network_profile.relative_sigma};
+  };
+  plan.chance = chance_of_better(contender(best), contender(plan));
+  plan.tied = plan.chance >= kTiedFrom;
+}
+
+}  // namespace
+
+void rank_plans(SearchResult& result, const SearchOptions& options,
+                const std::function<void(FoundPlan&)>& add_report) {
+  FoundPlans& plans = result.plans;
+  result.best_of_question.resize(result.questions.size());
+  if (plans.empty()) return;
+  std::ranges::sort(plans, {}, [](const FoundPlan& plan) {
+    return std::tuple(plan.figure, plan.memory_share, plan.question, plan.order);
+  });
+  for (std::size_t question = 0; question < result.questions.size(); ++question) {
+    const auto fastest = std::ranges::find(plans, question, &FoundPlan::question);
+    if (fastest == plans.end()) continue;
+    FoundPlan& best = *recommended(plans, fastest, options.within);
+    add_report(best);
+    result.best_of_question[question] = best;
+  }
+  const double most = plans.front().figure * (1 + options.within);
+  std::erase_if(plans, [&](const FoundPlan& plan) { return plan.figure > most; });
+  if (!options.keeps_variants) result.variants = remove_variants(plans);
+  const auto first = recommended(plans, plans.begin(), options.within);
+  std::rotate(plans.begin(), first, first + 1);
+  for (std::size_t i = 0; i < plans.size(); ++i)
+    i < options.top ? add_report(plans[i]) : plans[i].report.reset();
+  for (FoundPlan& plan : plans) compare_with_best(result, plan);
+  for (std::optional<FoundPlan>& plan : result.best_of_question)
+    if (plan) compare_with_best(result, *plan);
+  if (result.own && result.own->found) compare_with_best(result, *result.own->found);
+}
+
+}  // namespace stepcast

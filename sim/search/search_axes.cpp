@@ -1,0 +1,48 @@
+#include "sim/search/search_axes.h"
+
+#include <algorithm>
+
+#include "sim/lowering/pipeline/schedules.h"
+#include "sim/plan/fields/fields.h"
+
+namespace stepcast {
+namespace {
+
+/// The fields that only OptionalSearchAxes::refinements varies, and those that a layout replaces.
+constexpr std::string_view kRefinedFields[] = {
+    "dispatcher",         "ep_overlap",        "shared_expert_overlap", "pipeline_layout",
+    "first_stage_layers", "last_stage_layers", "embedding_as_layer",    "loss_as_layer",
+    "stage_balance",      "tp_overlap",        "overlap_param_gather",  "reshard_after_forward",
+    "reshard_root"};
+
+}  // namespace
+
+OptionalSearchAxes OptionalSearchAxes::of(const Scenario& scenario) {
+  const Software& software = scenario.software;
+  OptionalSearchAxes axes = none();
+  if (software.framework != Framework::kAny)
+    axes = {.refinements = true, .every_switch = false, .framework = software.framework};
+  axes.shared_gradients |= software.memory_options.contains(MemoryOption::kFsdp);
+  axes.add(scenario.plan);
+  return axes;
+}
+
+void OptionalSearchAxes::add(const Plan& plan) {
+  context_parallel |= plan.cp > 1;
+  shared_gradients |= plan.zero_stage > 1;
+  split_backward |= find_schedule(plan).splits_backward;
+}
+
+std::vector<std::string_view> fields_not_searched(const Scenario& scenario,
+                                                  const OptionalSearchAxes& axes) {
+  std::vector<std::string_view> fields;
+  for (const FieldRow<Plan>& row : plan_fields()) {
+    const bool is_varied =
+        row.spec.searched || (axes.refinements && std::ranges::count(kRefinedFields, row.spec.key));
+    if (!is_varied && (row.spec.topic != kExpertFields || scenario.model.experts.are_used()))
+      fields.push_back(row.spec.key);
+  }
+  return fields;
+}
+
+}  // namespace stepcast

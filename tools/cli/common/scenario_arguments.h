@@ -1,0 +1,57 @@
+// The arguments that give a command its scenario: a file, flags instead of a file, and --set.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "sim/scenario/scenario.h"
+#include "tools/cli/common/options.h"
+
+namespace stepcast::cli {
+
+/// A scenario's name, path or JSON text, and the changes to apply to it (written_out.h).
+struct ScenarioSource {
+  std::string scenario;
+  std::vector<std::string> changes;
+
+  Scenario load(const Library& library) const;
+  /// Returns one argument that stands for the changed scenario.
+  std::string as_argument(const Library& library) const;
+};
+
+class ScenarioArguments {
+ public:
+  /// Declares the positional argument, described by `help`, the flags for the model, cluster and
+  /// batch, and --set. The command declares --gpus or calls declare_plan().
+  void declare(Options& options, const std::string& help = "a shipped name or a file");
+  /// Declares --gpus and the flags for a plan.
+  void declare_plan(Options& options);
+
+  /// Returns the scenario with the flags as changes. Without a file, values that no flag gives get
+  /// defaults, which are reported on standard error; `num_gpus`, unless 0, stands in for --gpus.
+  /// Throws Error(kUsage) if there is neither a file nor a model and a topology.
+  ScenarioSource source(const Library& library, std::int64_t num_gpus = 0) const;
+  Scenario load(const Library& library) const { return source(library).load(library); }
+
+  const std::string& name() const { return scenario_; }
+  /// Returns whether any flag or --set was given.
+  bool has_changes() const { return !changes().empty(); }
+
+ private:
+  std::vector<std::string> changes() const;
+
+  std::string scenario_;
+  std::map<std::string, std::string> flags_;  ///< values by the path of their field
+  std::vector<std::string> sets_;
+  bool has_plan_ = false;
+};
+
+/// Declares --set for a command that takes no other ScenarioArguments.
+void declare_set(Options& options, std::vector<std::string>& changes);
+
+/// Returns `changes`, and one that has dp derived again if they change the GPUs or another degree.
+ScenarioSource changed_source(const std::string& scenario, const Library& library,
+                              std::vector<std::string> changes);
+
+}  // namespace stepcast::cli
