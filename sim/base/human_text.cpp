@@ -1,0 +1,43 @@
+#include "sim/base/human_text.h"
+
+#include <cmath>
+#include <cstdint>
+#include <string_view>
+
+#include "sim/base/quantity_text.h"
+
+namespace stepcast {
+namespace {
+
+/// Returns three significant digits without trailing zeros, and never an exponent above 1.
+std::string short_number(double value) {
+  return std::abs(value) < 999.5 ? number_text(value, 3) : with_thousands(value);
+}
+
+/// Returns "1 h 40 min" for 100 of the small unit, and "2 h" for 120.
+std::string in_sixties(std::int64_t count, const std::string& large, const std::string& small) {
+  const std::string text = std::to_string(count / 60) + " " + large;
+  return count % 60 == 0 ? text : text + " " + std::to_string(count % 60) + " " + small;
+}
+
+}  // namespace
+
+std::string duration_text(Seconds time) {
+  const double seconds = time.value();
+  if (seconds < 59.95) return to_text(time);
+  if (seconds < 3599.5) return in_sixties(std::llround(seconds), "min", "s");
+  if (seconds < 2 * 86400 - 30) return in_sixties(std::llround(seconds / 60), "h", "min");
+  return short_number(seconds / 86400) + " days";
+}
+
+std::string count_text(double count) {
+  std::string_view suffix;
+  for (const std::string_view next : {" k", " M", " B", " T"}) {
+    if (std::abs(count) < 999.5) break;
+    count /= 1000;
+    suffix = next;
+  }
+  return short_number(count) + std::string(suffix);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,17 @@
+// Formats the length of a training run and large counts as people say them.
+#pragma once
+
+#include <string>
+
+#include "sim/base/quantity.h"
+
+namespace stepcast {
+
+/// Returns "42.5 s", "12 min 30 s", "1 h 40 min" or, from two days on, "66.9 days".
+std::string duration_text(Seconds time);
+
+/// Returns a count with at most three significant digits and a suffix for thousands, millions,
+/// billions or trillions: "512", "4.1 k", "102 M", "2 T".
+std::string count_text(double count);
+
+}  // namespace stepcast
