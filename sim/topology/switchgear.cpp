@@ -113,7 +113,9 @@ std::int64_t boxes_for(std::int64_t ports, std::int64_t radix, std::int64_t leas
   if (planes <= least_links) return planes;
   const std::int64_t edge = divided_up(ports, radix / 2);
   inner_cables += ports;
-  if (edge <= radix) return edge + planes;
+  // Each of a neighbor's links may lead into a separate Clos network, which needs a third level
+  // only if its own edge switches outnumber the ports of a switch.
+  if (divided_up(edge, least_links) <= radix) return edge + planes;
   inner_cables += ports;
   return 2 * edge + planes;
 }

@@ -87,5 +87,20 @@ TEST(Switchgear, RoutersOfADragonflyHaveTheLinksOfTheirGroup) {
   }
 }
 
+// The counts are those of NVIDIA's DGX SuperPOD reference architecture: leaf, spine and core
+// switches, and one cable per GPU on each level.
+TEST(Switchgear, RailOptimizedClustersHaveTheCountsOfASuperPod) {
+  const Topology topology = rail_cluster(2048, 32, 1, 8, 8);
+  struct Row {
+    std::int64_t gpus, switches, levels;
+  };
+  for (const Row& row : {Row{2048, 64 + 32, 2}, Row{4096, 128 + 128 + 64, 3},
+                         Row{8192, 256 + 256 + 128, 3}, Row{16384, 512 + 512 + 256, 3}}) {
+    const Switchgear gear = count_switchgear(topology, row.gpus);
+    EXPECT_EQ(gear.switches, row.switches) << row.gpus;
+    EXPECT_EQ(gear.cables, row.levels * row.gpus) << row.gpus;
+  }
+}
+
 }  // namespace
 }  // namespace stepcast
