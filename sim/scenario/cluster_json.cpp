@@ -15,6 +15,17 @@ std::string mismatch(const DeviceProfile& profile, const std::string& device) {
          "similar GPU";
 }
 
+/// Returns whether a device of the user's took the place of a shipped topology's device, whose
+/// profile the topology still names.
+bool has_own_device_with_shipped_profile(const Cluster& cluster, const Library& library) {
+  const std::string& device = cluster.topology.device.name;
+  const Library shipped{.root = library.further.empty() ? library.root : library.further.back()};
+  return !serves(cluster.device_profile, device) &&
+         !shipped_files(shipped, &Library::device_file).contains(device) &&
+         shipped_files(shipped, &Library::device_profile_file)
+             .contains(cluster.device_profile.name);
+}
+
 /// Of a rank that has nobody to talk to.
 NetworkProfile silent_network(const NetworkProfile& named) {
   NetworkProfile network = ideal_network_profile();
@@ -54,7 +65,8 @@ void ClusterReader::read_devices(const std::vector<bool>& in_use, std::int64_t n
   cluster.device_of_group.assign(groups.size(), 0);
   for (std::size_t g = 0; g < groups.size(); ++g)
     if (in_use[g]) cluster.device_of_group[g] = device_number(groups[g], g);
-  if (!named("device_profile", own_.device))
+  if (!named("device_profile", own_.device) ||
+      (!own_.device && has_own_device_with_shipped_profile(cluster, references_.shipped())))
     cluster.device_profile = default_profile(cluster.topology.device, references_.shipped());
   const std::string problem = mismatch(cluster.device_profile, cluster.topology.device.name);
   if (!problem.empty()) problems_.add(named("device_profile", own_.device)->problem(problem));

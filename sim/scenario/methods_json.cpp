@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "sim/base/json_merge.h"
+#include "sim/base/nearest_name.h"
 #include "sim/scenario/methods.h"
 #include "sim/scenario/references.h"
 
@@ -103,8 +104,29 @@ class MethodsReader {
 
 }  // namespace
 
+namespace {
+
+/// Returns `name` if it is a path or a file, else the library's comparison with that name.
+std::string methods_file(const std::string& name, const Library& library) {
+  std::error_code failed;
+  if (is_path(name) || std::filesystem::exists(name, failed)) return name;
+  std::vector<std::string> folders = {library.root}, names;
+  folders.insert(folders.end(), library.further.begin(), library.further.end());
+  for (const std::string& folder : folders)
+    for (const auto& entry :
+         std::filesystem::directory_iterator(folder + "/scenarios/methods", failed)) {
+      if (entry.path().extension() != ".json") continue;
+      if (entry.path().stem() == name) return entry.path().string();
+      names.push_back(entry.path().stem().string());
+    }
+  std::ranges::sort(names);
+  throw Error(ErrorKind::kIo, "no such file, and " + unknown_name("comparison", name, names));
+}
+
+}  // namespace
+
 MethodComparison load_methods(const std::string& path, const Library& library) {
-  return MethodsReader(read_json_file(path), library).read();
+  return MethodsReader(read_json_file(methods_file(path, library)), library).read();
 }
 
 }  // namespace stepcast

@@ -1,7 +1,9 @@
 #include "sim/scenario/resolve.h"
 
 #include <algorithm>
+#include <cctype>
 #include <filesystem>
+#include <functional>
 
 #include "sim/base/nearest_name.h"
 #include "sim/base/plain_text.h"
@@ -46,6 +48,44 @@ JsonDocument read_referenced(const std::string& file, const std::string& hint) {
   }
 }
 
+/// Returns the length of the longest text that both names contain, ignoring case.
+std::size_t longest_shared_text(std::string_view a, std::string_view b) {
+  const auto same = [](unsigned char x, unsigned char y) {
+    return std::tolower(x) == std::tolower(y);
+  };
+  std::size_t longest = 0;
+  for (std::size_t i = 0; i < a.size(); ++i)
+    for (std::size_t j = 0; j < b.size(); ++j) {
+      const std::string_view rest = b.substr(j);
+      const auto end = std::ranges::mismatch(a.substr(i), rest, same).in2;
+      longest = std::max(longest, static_cast<std::size_t>(end - rest.begin()));
+    }
+  return longest;
+}
+
+/// Returns " Shipped: a b" for a few names, and otherwise the few that are most similar to `name`.
+std::string similar_names(const std::string& name, std::vector<std::string> names) {
+  constexpr std::size_t kMostNames = 6, kLeastShared = 3, kLongestName = 64;
+  const bool lists_all = names.size() <= kMostNames;
+  if (!lists_all) {
+    const auto shared = [&](const std::string& known) {
+      return longest_shared_text(std::string_view(name).substr(0, kLongestName), known);
+    };
+    std::erase_if(names, [&](const std::string& known) { return shared(known) < kLeastShared; });
+    std::ranges::stable_sort(names, std::ranges::greater(), shared);
+    names.resize(std::min(names.size(), kMostNames));
+  }
+  std::string text = names.empty() ? "" : lists_all ? " Shipped:" : " Similar:";
+  for (const std::string& known : names) text += " " + known;
+  return lists_all ? text : text + (names.empty() ? "" : ";") + " `stepcast list` shows all";
+}
+
+/// Returns the shipped stack that people mean by the name of a library, or `name` itself.
+std::string stack_meant_by(const std::string& name) {
+  if (name == "huggingface" || name == "accelerate") return "transformers";
+  return name == "fsdp" ? "pytorch" : name;
+}
+
 /// What a name that the library lacks may have meant, and the way to say that.
 std::string ways_out(const std::string& name, const std::string& folder, const Library& library,
                      ShippedFile shipped) {
@@ -55,9 +95,8 @@ std::string ways_out(const std::string& name, const std::string& folder, const L
   std::vector<std::string> names;
   for (const auto& [known, file] : shipped_files(library, shipped)) names.push_back(known);
   const auto near = nearest_name(name, names);
-  std::string text = near ? ", did you mean \"" + *near + "\"? Shipped:" : ". Shipped:";
-  for (const std::string& known : names) text += " " + known;
-  return text + "; or give a path such as \"./my-file.json\"";
+  return (near ? ", did you mean \"" + *near + "\"?" : ".") + similar_names(name, names) +
+         "; or give a path such as \"./my-file.json\"";
 }
 
 /// Names are printed and handed to the system as they are: no line breaks, no zero bytes.
@@ -106,6 +145,9 @@ JsonDocument resolve(const std::string& name_or_path, const std::string& folder,
                            shipped_hint(name_or_path, library, shipped));
   const std::string file = (library.*shipped)(name_or_path);
   if (is_file(file)) return read_json_file(file);
+  if (shipped == &Library::stack_file)
+    if (const std::string meant = library.stack_file(stack_meant_by(name_or_path)); is_file(meant))
+      return read_json_file(meant);
   refuse("not shipped" + ways_out(name_or_path, folder, library, shipped));
 }
 

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "sim/scenario/scenario.h"
+#include "sim/scenario/written_out.h"
 
 namespace stepcast {
 namespace {
@@ -35,6 +36,15 @@ TEST(NewDevice, GetsTheTransferredProfileOfTheMostSimilarGpu) {
   EXPECT_TRUE(scenario.training.formats.transposed_copies);
 }
 
+TEST(NewDevice, InAShippedTopologyGetsATransferredProfile) {
+  const auto with_device = [](const std::string& device) {
+    return load_changed_scenario("live-gpu-125m", Library{STEPCAST_SOURCE_DIR},
+                                 std::vector<std::string>{"topology.device=" + device});
+  };
+  EXPECT_TRUE(with_device(new_gpu("")).device_profile.name.ends_with(" transferred to X1"));
+  EXPECT_THROW(with_device("L40S"), Error) << "a shipped device has a profile to be named";
+}
+
 TEST(NewDevice, HasOnlyTheFormatsThatItsFileOrItsGenerationNames) {
   EXPECT_THROW(scenario_on(new_gpu("")), Error);
   EXPECT_FALSE(scenario_on(R"("B200-SXM-180GB")").training.formats.transposed_copies);
@@ -42,6 +52,17 @@ TEST(NewDevice, HasOnlyTheFormatsThatItsFileOrItsGenerationNames) {
 
 TEST(NewDevice, AShippedOneGetsItsShippedProfile) {
   EXPECT_EQ(scenario_on(R"("V100-PCIe-32GB")", "fp16").device_profile.name, "v100-pcie");
+}
+
+TEST(ConsumerGpus, AreJoinedByPcieWhenANodeGetsMoreOfThem) {
+  for (const char* name : {"rtx3090-1", "rtx4090-1", "rtx5090-1"}) {
+    const std::vector<std::string> changes = {std::string("topology=") + name,
+                                              "topology.node.gpus=8"};
+    EXPECT_EQ(load_changed_scenario("live-gpu-125m", Library{STEPCAST_SOURCE_DIR}, changes)
+                  .topology.node.intra,
+              IntraNode::kPcie)
+        << name;
+  }
 }
 
 }  // namespace

@@ -101,6 +101,27 @@ TEST_F(Resolve, AnUnknownNameListsWhatIsShipped) {
   EXPECT_NE(message.find("./my-file.json"), std::string::npos) << message;
 }
 
+TEST(ShippedNames, AWrongOneListsOnlyTheMostSimilar) {
+  try {
+    load_model("llama3", Library{STEPCAST_SOURCE_DIR});
+    ADD_FAILURE() << "the name was accepted";
+  } catch (const Error& error) {
+    const std::string message = error.what();
+    EXPECT_NE(message.find(" llama3-70b "), std::string::npos) << message;
+    EXPECT_EQ(message.find("bert"), std::string::npos) << message;
+    EXPECT_LT(message.size(), 240U) << message;
+  }
+}
+
+TEST(ShippedNames, LibrariesFindTheirStack) {
+  const auto software = [](const char* name) {
+    return load_stack(name, Library{STEPCAST_SOURCE_DIR}).software.name;
+  };
+  EXPECT_EQ(software("huggingface"), "Transformers");
+  EXPECT_EQ(software("accelerate"), "Transformers");
+  EXPECT_EQ(software("fsdp"), "PyTorch");
+}
+
 TEST_F(Resolve, NamesHoldNothingThatCannotBePrinted) {
   for (const std::string& name :
        {std::string(""), std::string("al\npha"), std::string("alpha\0.json", 11)})
