@@ -7,8 +7,10 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/human_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text_wrap.h"
 #include "sim/base/version.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"
@@ -27,29 +29,16 @@ constexpr std::size_t kPageWidth = 80;
 constexpr std::size_t kLinkColumn = 20;    // where the names of links begin
 constexpr std::size_t kFigureColumn = 18;  // where the figures of the upper half begin
 
-/// `text`, which begins at `column`, broken after `separator` where a line would grow beyond the
-/// page; what follows begins at `column`, too. Ends in a line break.
 std::string wrapped(const std::string& text, std::size_t column, std::string_view separator) {
-  const std::string next_line = "\n" + std::string(column, ' ');
-  std::string page;
-  std::size_t used = column;
-  for (std::size_t at = 0; at < text.size();) {
-    const std::size_t found = text.find(separator, at);
-    const std::size_t end =
-        found == std::string::npos ? text.size() : found + separator.find_last_not_of(' ') + 1;
-    const bool first = at == 0;
-    if (!first && used + 1 + end - at > kPageWidth) {
-      page += next_line;
-      used = column;
-    } else if (!first) {
-      page += ' ';
-      ++used;
-    }
-    page += text.substr(at, end - at);
-    used += end - at;
-    at = found == std::string::npos ? text.size() : found + separator.size();
-  }
-  return page + "\n";
+  return wrap_text(text, column, separator, kPageWidth);
+}
+
+/// Returns `label` indented and padded to the column of the figures. A longer label gets a line to
+/// itself.
+std::string figure_label(const std::string& label) {
+  const std::string text = "  " + label;
+  return text.size() < kFigureColumn ? text + std::string(kFigureColumn - text.size(), ' ')
+                                     : text + "\n" + std::string(kFigureColumn, ' ');
 }
 
 /// A line about the measured time, if there is one.
@@ -60,7 +49,7 @@ std::string published_line(Seconds predicted, Seconds published) {
 }
 
 std::string published_memory(Bytes peak) {
-  return peak > Bytes(0) ? "   published " + to_text(peak) : "";
+  return peak > Bytes(0) ? "; published " + to_text(peak) : "";
 }
 
 std::string shares_text(const std::vector<Share>& shares, Seconds step) {
@@ -201,9 +190,11 @@ std::string headline(const Scenario& scenario, const Report& report) {
       batch_text(scenario.model, scenario.training) + ", " +
       std::string(precision_name(scenario.training.precision, scenario.training.formats.recipe)) +
       load_text(scenario);
-  return scenario.name + "\n  " + scenario.model.name + " on " + devices_text(report) + " (" +
-         scenario.topology.name + "), " + scenario.stack.name + "\n  " + wrapped(plan, 2, ", ") +
-         software_lines(scenario) + profile_line(scenario) + "\n";
+  return wrap_text(scenario.name, 0) + "  " +
+         wrap_text(scenario.model.name + " on " + devices_text(report) + " (" +
+                       scenario.topology.name + "), " + scenario.stack.name,
+                   2) +
+         "  " + wrapped(plan, 2, ", ") + software_lines(scenario) + profile_line(scenario) + "\n";
 }
 
 /// "the fullest has 1.4 times the bytes of the mean"
@@ -310,28 +301,26 @@ std::string source_of_prices(const Scenario& scenario) {
 }
 
 std::string money_text(const Scenario& scenario, const Report& report) {
-  const bool tokens_count = !counts_samples(scenario.model);
-  const double steps = report.steps_per_trillion_tokens * (tokens_count ? 1 : 1e-3);
-  const std::string step = bill(report.rent_per_step, report.network_per_step,
-                                report.energy_per_step, report.electricity_per_step);
-  const std::string tokens =
-      printed("%.3g days, ", (report.step_time * steps).value() / 86400) +
-      bill(report.rent_per_step * steps, report.network_per_step * steps,
-           report.energy_per_step * steps, report.electricity_per_step * steps);
-  const std::string many = (tokens_count ? "per 1e12 " : "per 1e9 ") + counted_in(scenario.model);
-  return "  per step        " + wrapped(step, kFigureColumn, ", ") +
-         printed("  %-16s", many.c_str()) + wrapped(tokens, kFigureColumn, ", ") +
-         std::string(kFigureColumn, ' ') + "(" + source_of_prices(scenario) + ")\n";
+  std::string text =
+      figure_label("per step") + wrapped(bill(report.rent_per_step, report.network_per_step,
+                                              report.energy_per_step, report.electricity_per_step),
+                                         kFigureColumn, ", ");
+  if (report.run) return text;
+  const double count = counts_samples(scenario.model) ? 1e9 : 1e12;
+  const double steps = report.steps_per_trillion_tokens * (count / 1e12);
+  return text + figure_label("per " + count_text(count) + " " + counted_in(scenario.model)) +
+         wrapped(duration_text(report.step_time * steps) + ", " +
+                     bill(report.rent_per_step * steps, report.network_per_step * steps,
+                          report.energy_per_step * steps, report.electricity_per_step * steps),
+                 kFigureColumn, ", ");
 }
-
-std::string days(Seconds time) { return printed("%.3g days", time.value() / 86400); }
 
 /// "66.9 days of training, 5 days of restarts, ...": the losses, largest first.
 std::string run_text(const Scenario& scenario, const Report& report) {
   if (!report.run) return "";
   const WholeRun& run = *report.run;
-  const std::string title = printed(
-      "  %-16s", (number_text(scenario.run.tokens, 4) + " " + counted_in(scenario.model)).c_str());
+  const std::string title =
+      figure_label(count_text(scenario.run.tokens) + " " + counted_in(scenario.model));
   if (!run.ends)
     return title + wrapped("never finishes: failures are too frequent to reach the next checkpoint",
                            18, " ");
@@ -340,18 +329,18 @@ std::string run_text(const Scenario& scenario, const Report& report) {
                                                          {run.saving, "of saving checkpoints"},
                                                          {run.planned_stops, "of planned stops"}};
   std::ranges::stable_sort(losses, std::ranges::greater(), &std::pair<Seconds, std::string>::first);
-  std::string parts = days(run.time) + ": " + days(run.training) + " of training";
+  std::string parts = duration_text(run.time) + ": " + duration_text(run.training) + " of training";
   for (const auto& [time, what] : losses)
-    if (time / run.time >= 0.0005) parts += ", " + days(time) + " " + what;
+    if (time / run.time >= 0.0005) parts += ", " + duration_text(time) + " " + what;
   const std::string bill_text =
       bill(run.rent, run.network, run.energy, scenario.topology.electricity_price * run.energy);
   const std::string margin(kFigureColumn, ' ');
   std::string text = title + wrapped(parts, kFigureColumn, ", ") + margin +
                      wrapped(bill_text, kFigureColumn, ", ");
   if (run.between_failures < run.time)
-    text += margin + wrapped("fails every " + number_text(run.between_failures.value() / 3600, 3) +
-                                 " h (" + scenario.run.failures + "); save every " +
-                                 number_text(run.checkpoint_interval.value() / 60, 3) + " min",
+    text += margin + wrapped("fails every " + duration_text(run.between_failures) + " (" +
+                                 scenario.run.failures + "); save every " +
+                                 duration_text(run.checkpoint_interval),
                              kFigureColumn, " ");
   return text;
 }
@@ -371,20 +360,23 @@ std::string hot_links_text(const std::vector<HotLink>& links) {
 
 std::string report_table(const Scenario& scenario, const Report& report) {
   std::string text = headline(scenario, report) + speed_text(scenario, report) +
-                     money_text(scenario, report) + run_text(scenario, report);
+                     money_text(scenario, report) + run_text(scenario, report) +
+                     std::string(kFigureColumn, ' ') + "(" + source_of_prices(scenario) + ")\n";
   text += "\n  time breakdown (mean over ranks)\n" + shares_text(report.compute, report.step_time);
   text += "  idle\n" + shares_text(report.idle, report.step_time);
   text += pace_text(report);
   text += hot_links_text(report.hot_links);
-  text += printed("\n  memory per rank: %s of %s, %s%s\n", reserved_text(report).c_str(),
-                  to_text(report.memory_capacity).c_str(), std::string(name_of(report.fit)).c_str(),
-                  published_memory(scenario.published.peak_memory).c_str());
+  text += "\n  " +
+          wrap_text("memory per rank: " + reserved_text(report) + " of " +
+                        to_text(report.memory_capacity) + ", " + std::string(name_of(report.fit)) +
+                        published_memory(scenario.published.peak_memory),
+                    2);
   return text + savings_text(report) + stages_table(report);
 }
 
 std::string peak_table(const Report& report) {
   const StageMemory& fullest = report.memory[report.fullest_stage];
-  std::string text = "  peak of " + fullest.name + ": " + fullest.peak.cause + "\n";
+  std::string text = "  " + wrap_text("peak of " + fullest.name + ": " + fullest.peak.cause, 2);
   for (const auto& [name, size] : fullest.peak.largest)
     text += printed("    %-40s %10s\n", name.c_str(), to_text(size).c_str());
   return text;

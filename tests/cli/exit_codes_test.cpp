@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <filesystem>
+#include <sstream>
 
 #include "sim/base/file_io.h"
 #include "sim/base/json_document.h"
@@ -245,6 +246,30 @@ TEST(ExitCode, SixForWhatCannotBeTimed) {
   EXPECT_EQ(run.exit_code, 6) << run.err;
   EXPECT_EQ(run.out, "");
   EXPECT_TRUE(run.err.starts_with(file + ": device profile \"empty\" cannot time")) << run.err;
+}
+
+TEST(Output, TextStaysWithin100Columns) {
+  for (const std::vector<std::string>& arguments :
+       {std::vector<std::string>{"predict", "llama2-13b-32xa100-32xh100", "--tokens", "1e8",
+                                 "--memory"},
+        {"memory", "deepseek-v3-2048xh800"},
+        {"explain", "gpt-22b-8xa100-selective"},
+        {"list"},
+        {"list", "--all"}}) {
+    const ProgramRun run = stepcast_run(arguments);
+    ASSERT_EQ(run.exit_code, 0) << run.err;
+    std::istringstream lines(run.out);
+    for (std::string line; std::getline(lines, line);)
+      EXPECT_TRUE(line.size() <= 100 || line.find("  (/") != std::string::npos)
+          << line;  // a folder
+  }
+}
+
+TEST(Output, AnOldStackThatRunsOutOfMemoryNamesItsSuccessor) {
+  const ProgramRun run = stepcast_run(
+      {"predict", "llama3-70b-256xh100", "--set", "stack=megatron-lm", "--set", "published=null"});
+  EXPECT_EQ(run.exit_code, 4);
+  EXPECT_LT(run.err.find("today's is stack \"megatron-core\""), run.err.find(" needs ")) << run.err;
 }
 
 TEST(Output, JsonIsOneDocument) {

@@ -114,5 +114,14 @@ TEST(MemoryJson, HoldsTheMemoryKeysOfTheResult) {
   EXPECT_EQ(root.member("stages")->elements().size(), 1u);
 }
 
+TEST(ReportText, ARunIsGivenAsPeopleSayIt) {
+  SmallReport small = small_report();
+  expect_parts(report_table(small.scenario, small.report()), {"per 1 T tokens  1,157 days"});
+  // 6e7 tokens at 10,000 per second take 6,000 s.
+  small.scenario.run.tokens = 6e7;
+  expect_parts(report_table(small.scenario, small.report()),
+               {"  60 M tokens     1 h 4", "1 h 40 min of training"});
+}
+
 }  // namespace
 }  // namespace stepcast

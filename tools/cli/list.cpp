@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "sim/base/json_writer.h"
+#include "sim/base/text_wrap.h"
 #include "sim/collective/algorithms.h"
 #include "sim/compute/kernels.h"
 #include "sim/lowering/pipeline/schedules.h"
@@ -171,9 +172,34 @@ std::string folder_of(const Entry& entry) {
   return std::filesystem::path(entry.file).parent_path().string();
 }
 
-/// Behind the category stands the folder of most of its files, behind a file its own if it is
-/// another.
-std::string to_text(const Category& category, const Library& library, bool all) {
+/// Returns a line for each entry. A file outside the folder `usual` is followed by its folder.
+std::string described(const std::vector<Entry>& entries, const std::string& usual) {
+  constexpr std::size_t kDescriptionColumn = 30;
+  std::string text;
+  for (const Entry& entry : entries) {
+    const std::string description =
+        folder_of(entry) == usual ? entry.description : "(" + folder_of(entry) + ")";
+    std::string line = "  " + entry.name;
+    if (!description.empty()) line.resize(std::max(line.size() + 1, kDescriptionColumn), ' ');
+    text += line + wrap_text(description, line.size());
+  }
+  return text;
+}
+
+/// Returns the names as a paragraph. Files outside the folder `usual` get a line each.
+std::string condensed(const std::vector<Entry>& entries, const std::string& usual) {
+  std::string names;
+  std::vector<Entry> elsewhere;
+  for (const Entry& entry : entries)
+    if (folder_of(entry) == usual)
+      names += (names.empty() ? "" : " ") + entry.name;
+    else
+      elsewhere.push_back(entry);
+  return "  " + wrap_text(names, 2) + described(elsewhere, usual);
+}
+
+/// The heading names the folder that holds most of the category's files.
+std::string to_text(const Category& category, const Library& library, bool all, bool names_only) {
   std::vector<Entry> entries = category.entries(library);
   const std::size_t hidden =
       all ? 0 : std::erase_if(entries, [](const Entry& e) { return e.hidden; });
@@ -183,22 +209,18 @@ std::string to_text(const Category& category, const Library& library, bool all) 
   std::string text = category.name;
   if (usual != folders.end() && !usual->first.empty()) text += "  (" + usual->first + ")";
   text += "\n";
-  for (const Entry& entry : entries) {
-    const std::string behind =
-        folder_of(entry) == usual->first ? entry.description : "(" + folder_of(entry) + ")";
-    text += "  " + entry.name;
-    if (!behind.empty())
-      text += std::string(entry.name.size() < 28 ? 28 - entry.name.size() : 1, ' ') + behind;
-    text += "\n";
-  }
+  if (!entries.empty()) text += (names_only ? condensed : described)(entries, usual->first);
   if (hidden > 0) text += "  (--all shows " + std::to_string(hidden) + " more)\n";
   return text;
 }
 
 void print_text(const std::string& only, const Library& library, bool all) {
+  const bool is_overview = only.empty() && !all;
   std::string text;
   for (const Category& category : kCategories)
-    if (only.empty() || only == category.name) text += to_text(category, library, all);
+    if (only.empty() || only == category.name) text += to_text(category, library, all, is_overview);
+  if (is_overview)
+    text += "\n`stepcast list CATEGORY` prints one name per line, with descriptions.\n";
   print(text);
 }
 

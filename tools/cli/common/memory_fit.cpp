@@ -18,6 +18,12 @@ std::string remedies_text(const Scenario& scenario, Activity* activity) {
   return "It fits with any one of these, fastest first:" + to_text(remedies);
 }
 
+/// Names the current version of an old stack, which often needs far less memory.
+std::string old_software_text(const Scenario& scenario) {
+  if (scenario.newer_stack.empty()) return "";
+  return " with " + software_of(scenario) + " (today's is stack \"" + scenario.newer_stack + "\")";
+}
+
 }  // namespace
 
 Job fitting_job(const Scenario& scenario, Activity& activity, bool ignore_memory) {
@@ -45,9 +51,9 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
       ErrorKind::kInfeasible,
       {{.file = scenario.file,
         .path = "plan",
-        .message = "does not fit in memory: " + fullest.name + " needs " +
-                   to_text(fullest.reserved) + " of " + to_text(report.memory_capacity) +
-                   " (peak at " + fullest.peak.cause +
+        .message = "does not fit in memory" + old_software_text(scenario) + ": " + fullest.name +
+                   " needs " + to_text(fullest.reserved) + " of " +
+                   to_text(report.memory_capacity) + " (peak at " + fullest.peak.cause +
                    "); `stepcast memory` shows the breakdown, --ignore-memory predicts anyway. " +
                    remedies_text(scenario, activity)}});
 }

@@ -1,0 +1,29 @@
+#include "sim/base/text_wrap.h"
+
+namespace stepcast {
+
+std::string wrap_text(const std::string& text, std::size_t column, std::string_view separator,
+                      std::size_t width) {
+  const std::string next_line = "\n" + std::string(column, ' ');
+  std::string page;
+  std::size_t used = column;
+  for (std::size_t at = 0; at < text.size();) {
+    const std::size_t found = text.find(separator, at);
+    const std::size_t end =
+        found == std::string::npos ? text.size() : found + separator.find_last_not_of(' ') + 1;
+    const bool first = at == 0;
+    if (!first && used + 1 + end - at > width) {
+      page += next_line;
+      used = column;
+    } else if (!first) {
+      page += ' ';
+      ++used;
+    }
+    page += text.substr(at, end - at);
+    used += end - at;
+    at = found == std::string::npos ? text.size() : found + separator.size();
+  }
+  return page + "\n";
+}
+
+}  // namespace stepcast
