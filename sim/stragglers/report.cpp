@@ -1,6 +1,8 @@
 #include "sim/stragglers/report.h"
 
 #include <algorithm>
+#include <functional>
+#include <utility>
 
 #include "sim/base/json_writer.h"
 
@@ -16,8 +18,24 @@ std::string slowdown_text(const UnevenSteps& steps) {
       (is_shorter ? " % shorter than " : " % longer than ") + to_text(steps.without) + "\n";
   if (!is_shorter) return text;
   return text +
-         "                  A delay can shorten the step: it staggers transfers that would "
-         "otherwise compete for shared links.\n";
+         "                  A delay can shorten the step: it staggers transfers that would\n"
+         "                  otherwise compete for shared links.\n";
+}
+
+/// Attributes to the stragglers the time by which each idle share exceeds that of the step without
+/// them.
+void separate_straggler_wait(std::vector<Share> idle, const std::vector<Share>& without,
+                             UnevenSteps& steps) {
+  for (Share& share : idle) {
+    const auto same = std::ranges::find(without, share.name, &Share::name);
+    const Seconds usual = std::min(share.time, same == without.end() ? Seconds(0) : same->time);
+    steps.straggler_wait += share.time - usual;
+    share.time = usual;
+  }
+  idle.push_back({"waiting for the straggler", steps.straggler_wait});
+  std::erase_if(idle, [](const Share& share) { return share.time <= Seconds(0); });
+  std::ranges::stable_sort(idle, std::ranges::greater(), &Share::time);
+  steps.idle = std::move(idle);
 }
 
 }  // namespace
@@ -26,12 +44,14 @@ UnevenSteps uneven_steps(const Scenario& even, const Prediction& prediction,
                          const Unevenness& asked, const DrawProgress& progress) {
   UnevenSteps steps;
   if (asked.slow.empty() && !asked.jitter) return steps;
-  const Job job = write_programs(even);
   if (!asked.slow.empty()) {
     steps.with = prediction.report.step_time;
-    steps.without = predict_step_time(even, job);
+    const Report without = predict(even).report;
+    steps.without = without.step_time;
+    separate_straggler_wait(prediction.report.idle, without.idle, steps);
   }
-  if (asked.jitter) steps.drawn = jittered_steps(even, job, *asked.jitter, progress);
+  if (asked.jitter)
+    steps.drawn = jittered_steps(even, write_programs(even), *asked.jitter, progress);
   return steps;
 }
 
@@ -55,6 +75,7 @@ void write_uneven_steps(JsonWriter& json, const Unevenness& asked, const UnevenS
     for (const SlowPart& part : asked.slow) json.value(to_text(part));
     json.end_array();
     json.member("step_time_without_s", steps.without.value());
+    json.member("straggler_wait_s", steps.straggler_wait.value());
     json.end_object();
   }
   if (steps.drawn.empty()) return;

@@ -19,6 +19,11 @@ struct Unevenness {
 struct UnevenSteps {
   Seconds with{}, without{};   ///< step time with and without stragglers; zero if there are none
   std::vector<Seconds> drawn;  ///< sampled step times, ascending; empty without jitter
+  /// The mean idle time that the stragglers add to a rank's step.
+  Seconds straggler_wait{};
+  /// The report's idle times, with `straggler_wait` taken out of the collectives and bubbles in
+  /// which ranks wait, and listed separately.
+  std::vector<Share> idle = {};
 };
 
 /// Returns the step times with the stragglers and jitter in `asked`. `even` is the scenario without

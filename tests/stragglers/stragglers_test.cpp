@@ -2,6 +2,7 @@
 // of them wait for the slowest.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <numeric>
 
 #include "sim/scenario/written_out.h"
@@ -58,6 +59,29 @@ TEST(SlowParts, NicsOfOneNodeHoldUpAllThatCrossIt) {
   EXPECT_LT(slow, 8 * even);
   EXPECT_NEAR(with(scenario, {read_slow_part("nic 1 = 8")}).report.step_time.value(), slow,
               0.01 * slow);
+}
+
+// One of two nodes computes 1.5 times as long, so half of the ranks wait for that difference.
+TEST(SlowParts, TheWaitForThemIsListedApartFromCommunication) {
+  const Scenario scenario = two_nodes();
+  const Unevenness asked{.slow = {read_slow_part("node 1 = 1.5")}, .jitter = {}};
+  const Prediction even = predict(scenario), slow = with(scenario, asked.slow);
+  const UnevenSteps steps = uneven_steps(scenario, slow, asked);
+  const auto time_of = [](const std::vector<Share>& shares, const char* name) {
+    const auto share = std::ranges::find(shares, name, &Share::name);
+    return share == shares.end() ? Seconds(0) : share->time;
+  };
+  EXPECT_EQ(time_of(steps.idle, "waiting for the straggler"), steps.straggler_wait);
+  EXPECT_EQ(time_of(steps.idle, "data-parallel communication"),
+            time_of(even.report.idle, "data-parallel communication"));
+  const double kernels = even.simulation.ranks.front().time.compute.value();
+  EXPECT_NEAR(steps.straggler_wait.value(), 0.25 * kernels, 0.08 * kernels);
+  const auto total = [](const std::vector<Share>& shares) {
+    double sum = 0;
+    for (const Share& share : shares) sum += share.time.value();
+    return sum;
+  };
+  EXPECT_NEAR(total(steps.idle), total(slow.report.idle), 1e-9);
 }
 
 TEST(SlowParts, AreReadStrictly) {

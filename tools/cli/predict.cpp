@@ -115,15 +115,17 @@ int predict_command(const PredictArguments& arguments) {
     scenario = std::move(slow.scenario);
     options = std::move(slow.options);
   }
-  const Prediction prediction = predict_aloud(scenario, arguments.ignore_memory, options);
+  Prediction prediction = predict_aloud(scenario, arguments.ignore_memory, options);
   const UnevenSteps uneven = uneven_steps_aloud(even, prediction, asked);
+  const Report as_simulated = prediction.report;  // JSON lists idle time by where ranks wait.
+  if (!asked.slow.empty()) prediction.report.idle = uneven.idle;
   write_files(arguments, scenario, prediction);
   const Seconds step = prediction.report.step_time;
   if (!arguments.quote.empty()) freeze(arguments, library, step);
   const std::string remark = quote_remark(arguments.scenario, library, arguments.changes, step);
   if (arguments.json) {
     if (!remark.empty()) std::fprintf(stderr, "%s\n", remark.c_str());
-    print(report_json(scenario, prediction.job, prediction.simulation, prediction.report,
+    print(report_json(scenario, prediction.job, prediction.simulation, as_simulated,
                       [&](JsonWriter& json) { write_uneven_steps(json, asked, uneven); }));
     return 0;
   }
