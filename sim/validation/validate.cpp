@@ -118,7 +118,8 @@ LedgerKind recognise(const CsvTable& table) {
                        .path = "",
                        .message = "the header matches no known measurement table" +
                                   nearest_text(table) + "; known: " + known +
-                                  " (columns in tools/manual/measurement-tables.md)"}});
+                                  " (columns in tools/manual/measurement-tables.md; `stepcast fit "
+                                  "--template FILE` writes a table of step times)"}});
 }
 
 void require_step_times(const CsvTable& table) {

@@ -71,6 +71,16 @@ TEST_F(LedgerCommand, ValidateRefusesWhatIsNoLedger) {
   EXPECT_EQ(run({"validate", folder_.write("y.csv", "a,b\n1\n")}).exit_code, 3);
 }
 
+TEST_F(LedgerCommand, TheTemplateNeedsOnlyAMeasuredTime) {
+  std::string table = run({"fit", "--template", "-"}).out;
+  ASSERT_TRUE(table.ends_with(",\n")) << table;
+  table.insert(table.size() - 1, "19.9");
+  const ProgramRun ran = run({"validate", folder_.write("mine.csv", table), "--json"});
+  EXPECT_EQ(ran.exit_code, 0) << ran.err;
+  EXPECT_NE(ran.out.find("19.9"), std::string::npos) << ran.out;
+  EXPECT_EQ(run({"fit"}).exit_code, 2);
+}
+
 TEST_F(LedgerCommand, AHeaderThatLacksColumnsIsToldWhichTheyAre) {
   const std::string mine = folder_.write(
       "mine.csv", "id,framework,cluster,n_gpus,tp,pp,global_batch_size,step_time_s\n");

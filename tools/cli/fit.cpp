@@ -16,7 +16,7 @@ namespace {
 
 struct FitArguments {
   std::string ledger;
-  std::string output;
+  std::string output, template_file;
   std::vector<std::string> where;
   bool json = false;
   FitOptions options;
@@ -68,7 +68,22 @@ void write_fit(const FitArguments& arguments, const Library& library, const Stac
   write_networks(arguments, fit);
 }
 
+/// The usual columns of a table of step times, and a run that lacks only its measured time.
+constexpr const char* kStepTimesTemplate =
+    "id,framework,cluster,n_gpus,model,tp,pp,micro_batch_size,global_batch_size,seq_len,precision,"
+    "sharding,sequence_parallel,recompute,step_time_s\n"
+    "run-1,megatron-core,dgx-h100,8,llama3-8b,2,1,1,128,8192,bf16,zero1,1,none,\n";
+
 int fit_command(FitArguments& arguments) {
+  if (!arguments.template_file.empty()) {
+    write_output(arguments.template_file, kStepTimesTemplate);
+    return 0;
+  }
+  if (arguments.ledger.empty())
+    throw Error(ErrorKind::kUsage,
+                "ledger is required: a table of step times; --template FILE writes one to fill in");
+  if (arguments.options.stack.empty())
+    throw Error(ErrorKind::kUsage, "--stack is required; `stepcast list stacks` shows them");
   for (const std::string& text : arguments.where)
     arguments.options.where.push_back(condition(text));
   if (is_same_file(arguments.options.stack, arguments.output)) allow_update(arguments.output);
@@ -94,10 +109,14 @@ int fit_command(FitArguments& arguments) {
 void add_fit(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<FitArguments>();
   FitOptions& fit = arguments->options;
-  options.add("ledger", arguments->ledger, "table of step times (CSV)").required();
-  options.add("--stack", fit.stack, "the stack to fit: a shipped name or a file")
-      .named_in("stacks")
-      .required();
+  const Option& ledger = options.add("ledger", arguments->ledger, "table of step times (CSV)");
+  options
+      .add("--template", arguments->template_file,
+           "write a table of step times to fill in, instead of fitting")
+      .excludes(ledger)
+      .writes_file();
+  options.add("--stack", fit.stack, "the stack to fit (required): a shipped name or a file")
+      .named_in("stacks");
   options
       .add("--framework", fit.frameworks,
            "fit the rows of these frameworks (default: the one named like the stack)")
