@@ -165,6 +165,14 @@ std::vector<PricedPlan::AgainstRent> against_rent(const OfferComparison& compari
 
 }  // namespace
 
+Dollars capital_of(const OfferComparison& comparison, const PricedPlan& plan) {
+  const std::optional<Ownership>& ownership = comparison.offers[plan.offer].ownership;
+  const std::optional<FoundPlan>& best = comparison.answers[plan.answer].best;
+  if (!ownership || !best) return Dollars(0);
+  return ownership->capital *
+         static_cast<double>(best->report->num_nodes + comparison.run.spare_nodes);
+}
+
 Dollars cost_of(const OfferComparison& comparison, const Bill& bill) {
   return bill.money + value_of_days(comparison, bill);
 }

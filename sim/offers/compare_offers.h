@@ -54,6 +54,9 @@ struct OfferComparison {
 /// Returns the bill plus value_per_day for each day of the run.
 Dollars cost_of(const OfferComparison& comparison, const Bill& bill);
 
+/// Returns the purchase price of the nodes of an owned offer, spares included; 0 for a rented one.
+Dollars capital_of(const OfferComparison& comparison, const PricedPlan& plan);
+
 struct OfferQuestion {
   std::string scenario;  ///< name of a shipped scenario, or a path
   std::vector<Offer> offers;

@@ -2,10 +2,13 @@
 
 #include <algorithm>
 
+#include "sim/base/csv/csv_line.h"
+#include "sim/base/human_text.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text_wrap.h"
 #include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
 
@@ -24,23 +27,27 @@ std::string days_text(const PricedPlan& plan, const FoundPlan& best) {
 
 std::string price_text(DollarsPerHour price) { return printed("%.2f", price.value()); }
 
-/// "  own-h100, 256 GPUs: "
-std::string who(const OfferComparison& comparison, const PricedPlan& plan) {
+/// Returns "own-h100, 256 GPUs: TEXT."
+std::string remark(const OfferComparison& comparison, const PricedPlan& plan,
+                   const std::string& text) {
   const std::int64_t gpus = comparison.answers[plan.answer].num_gpus;
-  return "  " + comparison.offers[plan.offer].name +
-         (gpus > 0 ? ", " + counted(gpus, "GPU") : std::string()) + ": ";
+  return comparison.offers[plan.offer].name +
+         (gpus > 0 ? ", " + counted(gpus, "GPU") : std::string()) + ": " + text + ".";
 }
 
 std::string headline(const OfferComparison& comparison) {
   for (const ClusterAnswer& answer : comparison.answers)
     if (answer.scenario) {
       const Scenario& scenario = *answer.scenario;
-      return scenario.name + "\n  " + scenario.model.name + ", " +
-             number_text(comparison.run.tokens, 4) + " " + counted_in(scenario.model) +
-             ", global batch " + batch_text(scenario.model, scenario.training) + ", " +
-             std::string(
-                 precision_name(scenario.training.precision, scenario.training.formats.recipe)) +
-             ", " + software_of(scenario) + "\n\n";
+      return scenario.name + "\n  " +
+             wrap_text(scenario.model.name + ", " + count_text(comparison.run.tokens) + " " +
+                           counted_in(scenario.model) + ", global batch " +
+                           batch_text(scenario.model, scenario.training) + ", " +
+                           std::string(precision_name(scenario.training.precision,
+                                                      scenario.training.formats.recipe)) +
+                           ", " + software_of(scenario),
+                       2, ", ") +
+             "\n";
     }
   return "";
 }
@@ -54,23 +61,25 @@ class Table {
 
   std::string text() const {
     std::string text = line("", "offer", "term", "GPUs", "days (90 %)", "money", "with days",
-                            "USD/GPU h", "even at", "plan");
+                            "USD/GPU h", "even at");
     for (const PricedPlan& plan : comparison_.plans)
-      if (plan.refused.empty()) text += line_of(plan);
+      if (plan.refused.empty())
+        text += line_of(plan) + "       " +
+                wrap_text(to_text(comparison_.answers[plan.answer].best->plan), 7, ", ");
     return text;
   }
 
  private:
   std::string line(const char* mark, const std::string& offer, const std::string& term,
                    const std::string& gpus, const std::string& days, const std::string& money,
-                   const std::string& with_days, const std::string& price, const std::string& even,
-                   const std::string& plan) const {
+                   const std::string& with_days, const std::string& price,
+                   const std::string& even) const {
     const bool counts_days = comparison_.value_per_day > Dollars(0);
     const std::string costs =
         printed("%15s", money.c_str()) + (counts_days ? printed("  %15s", with_days.c_str()) : "");
-    return printed("  %-2s %-*s %-9s %6s  %-20s %s  %9s  %7s  %s\n", mark, width_, offer.c_str(),
+    return printed("  %-2s %-*s %-9s %6s  %-20s %s  %9s  %7s\n", mark, width_, offer.c_str(),
                    term.c_str(), gpus.c_str(), days.c_str(), costs.c_str(), price.c_str(),
-                   even.c_str(), plan.c_str());
+                   even.c_str());
   }
 
   std::string line_of(const PricedPlan& plan) const {
@@ -83,8 +92,7 @@ class Table {
     return line(mark.c_str(), offer.name, std::string(name_of(offer.term)),
                 with_thousands(static_cast<double>(answer.num_gpus)), days_text(plan, *answer.best),
                 to_text(plan.bill.money), to_text(cost_of(comparison_, plan.bill)),
-                price_text(plan.bill.price), plan.even_at ? price_text(*plan.even_at) : "",
-                to_text(answer.best->plan));
+                price_text(plan.bill.price), plan.even_at ? price_text(*plan.even_at) : "-");
   }
 
   const OfferComparison& comparison_;
@@ -109,22 +117,20 @@ std::string marks_text(const OfferComparison& comparison) {
 }
 
 /// "own-h100, 256 GPUs: cheaper than h100 where in use for more than 51 % of all hours"
-std::string owned_text(const OfferComparison& comparison) {
-  std::string text;
+void add_owned_notes(const OfferComparison& comparison, std::vector<std::string>& notes) {
   for (const PricedPlan& plan : comparison.plans) {
     if (plan.against_rent.empty()) continue;
-    text += who(comparison, plan) + "cheaper ";
+    std::string line = "cheaper ";
     for (const PricedPlan::AgainstRent& rented : plan.against_rent) {
-      text += &rented == &plan.against_rent.front() ? "than " : "; than ";
-      text +=
+      line += &rented == &plan.against_rent.front() ? "than " : "; than ";
+      line +=
           comparison.offers[rented.offer].name +
           (rented.pays_above <= 1 ? " if in use for more than " +
                                         number_text(100 * rented.pays_above, 2) + " % of all hours"
                                   : " never");
     }
-    text += ".\n";
+    notes.push_back(remark(comparison, plan, line));
   }
-  return text;
 }
 
 /// "256,000 USD are due before the first hour; of the money, 2,042 USD are for storage".
@@ -141,36 +147,24 @@ std::string beside_hours_text(const Bill& bill) {
 
 /// What is paid ahead, or beside the hours; what is paid for and not used, and what is none for
 /// this run.
-std::string remarks_text(const OfferComparison& comparison) {
-  std::string text;
+void add_payment_notes(const OfferComparison& comparison, std::vector<std::string>& notes) {
   for (const PricedPlan& plan : comparison.plans) {
     if (!plan.refused.empty()) {
-      text += who(comparison, plan) + plan.refused + ".\n";
+      notes.push_back(remark(comparison, plan, plan.refused));
       continue;
     }
     if (const std::string more = beside_hours_text(plan.bill); !more.empty())
-      text += who(comparison, plan) + more + ".\n";
+      notes.push_back(remark(comparison, plan, more));
+    if (const Dollars capital = capital_of(comparison, plan); capital > Dollars(0))
+      notes.push_back(
+          remark(comparison, plan,
+                 to_text(capital) + " of capital buy the nodes; the run pays only its share"));
     const double used = plan.bill.run.time.value() / 3600;
     if (used < 0.99 * plan.bill.paid_hours)
-      text += who(comparison, plan) + with_thousands(plan.bill.paid_hours) + " hours are paid, " +
-              with_thousands(used) + " used.\n";
+      notes.push_back(remark(comparison, plan,
+                             with_thousands(plan.bill.paid_hours) + " hours are paid, " +
+                                 with_thousands(used) + " used"));
   }
-  return text;
-}
-
-std::string prices_text(const OfferComparison& comparison, std::chrono::year_month_day today) {
-  std::string text = "\n  prices\n";
-  for (const Offer& offer : comparison.offers) {
-    text += "    " + offer.name + ": ";
-    if (offer.valid_on.ok()) {
-      const auto age =
-          (std::chrono::sys_days(today) - std::chrono::sys_days(offer.valid_on)).count();
-      text += to_text(offer.valid_on) + ", ";
-      if (age > kFreshDays) text += std::to_string(age) + " days old, ";
-    }
-    text += offer.source + "\n";
-  }
-  return text;
 }
 
 void write_offer(JsonWriter& json, const Offer& offer) {
@@ -200,7 +194,8 @@ void write_bill(JsonWriter& json, const OfferComparison& comparison, const Price
   for (const auto& [key, part] :
        {std::pair("upfront_usd", plan.bill.upfront), std::pair("storage_usd", plan.bill.storage),
         std::pair("egress_usd", plan.bill.egress),
-        std::pair("due_at_start_usd", plan.bill.due_at_start)})
+        std::pair("due_at_start_usd", plan.bill.due_at_start),
+        std::pair("capital_usd", capital_of(comparison, plan))})
     if (part > Dollars(0)) json.member(key, part.value());
   if (comparison.value_per_day > Dollars(0))
     json.member("money_and_days_usd", cost_of(comparison, plan.bill).value());
@@ -233,7 +228,65 @@ std::string offers_table(const OfferComparison& comparison, std::chrono::year_mo
   std::string text = headline(comparison);
   if (!comparison.plans.empty() && comparison.plans.front().refused.empty())
     text += Table(comparison).text() + "\n" + marks_text(comparison);
-  return text + owned_text(comparison) + remarks_text(comparison) + prices_text(comparison, today);
+  for (const std::string& note : offers_notes(comparison)) text += "  " + wrap_text(note, 4);
+  text += "\n  prices\n";
+  for (const Offer& offer : comparison.offers)
+    text += "    " + wrap_text(price_source(offer, today), 6);
+  return text;
+}
+
+std::vector<std::string> offers_notes(const OfferComparison& comparison) {
+  std::vector<std::string> notes;
+  add_owned_notes(comparison, notes);
+  add_payment_notes(comparison, notes);
+  return notes;
+}
+
+std::string price_source(const Offer& offer, std::chrono::year_month_day today) {
+  std::string text = offer.name + ": ";
+  if (offer.valid_on.ok()) {
+    const auto age = (std::chrono::sys_days(today) - std::chrono::sys_days(offer.valid_on)).count();
+    text += to_text(offer.valid_on) + ", ";
+    if (age > kFreshDays) text += std::to_string(age) + " days old, ";
+  }
+  return text + offer.source;
+}
+
+std::string offers_csv(const OfferComparison& comparison) {
+  const std::vector<std::string> header = {"offer",
+                                           "term",
+                                           "topology",
+                                           "num_gpus",
+                                           "refused",
+                                           "step_time_s",
+                                           "run_time_s",
+                                           "money_usd",
+                                           "money_and_days_usd",
+                                           "capital_usd",
+                                           "price_per_gpu_hour_usd",
+                                           "even_at_usd_per_gpu_hour",
+                                           "tied",
+                                           "on_front",
+                                           "plan"};
+  std::string text = csv_line(header);
+  for (const PricedPlan& plan : comparison.plans) {
+    const Offer& offer = comparison.offers[plan.offer];
+    const ClusterAnswer& answer = comparison.answers[plan.answer];
+    std::vector<std::string> row = {offer.name, std::string(name_of(offer.term)), offer.topology,
+                                    std::to_string(answer.num_gpus), plan.refused};
+    if (plan.refused.empty()) {
+      for (const double figure : {answer.best->step_time.value(), plan.bill.run.time.value(),
+                                  plan.bill.money.value(), cost_of(comparison, plan.bill).value(),
+                                  capital_of(comparison, plan).value(), plan.bill.price.value()})
+        row.push_back(number_text(figure));
+      row.insert(row.end(),
+                 {plan.even_at ? number_text(plan.even_at->value()) : "", plan.tied ? "1" : "0",
+                  plan.on_front ? "1" : "0", to_text(answer.best->plan)});
+    }
+    row.resize(header.size());
+    text += csv_line(row);
+  }
+  return text;
 }
 
 std::string offers_json(const OfferComparison& comparison) {

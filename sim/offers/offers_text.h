@@ -1,8 +1,9 @@
-// Formats a comparison of offers as text or JSON.
+// Formats a comparison of offers as text, CSV or JSON.
 #pragma once
 
 #include <chrono>
 #include <string>
+#include <vector>
 
 #include "sim/offers/compare_offers.h"
 
@@ -11,6 +12,16 @@ namespace stepcast {
 /// Formats a comparison of GPU price offers as a text table. Prices that are more than 90 days old
 /// on `today` are shown with their age.
 std::string offers_table(const OfferComparison& comparison, std::chrono::year_month_day today);
+
+/// Returns sentences on when owning pays, on payments besides the hours, and on the offers that
+/// can't serve the run.
+std::vector<std::string> offers_notes(const OfferComparison& comparison);
+
+/// Returns the offer's name, and the date and source of its price.
+std::string price_source(const Offer& offer, std::chrono::year_month_day today);
+
+/// Returns CSV with a row for each offer and number of GPUs, cheapest first.
+std::string offers_csv(const OfferComparison& comparison);
 
 /// Formats a comparison of GPU price offers as JSON, with the keys in tools/manual/json-output.md.
 std::string offers_json(const OfferComparison& comparison);

@@ -6,10 +6,12 @@
 #include <limits>
 #include <utility>
 
+#include "sim/base/human_text.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text_wrap.h"
 #include "sim/plan/step_flops.h"
 #include "sim/scenario/rank_placement.h"
 #include "sim/scenario/references.h"
@@ -142,13 +144,12 @@ std::string meaning(const Scenario& scenario, const TurningPoint& point) {
   return change + " (" + to_text(rate * factor) + " instead of " + to_text(rate) + ")";
 }
 
-std::string days(Seconds time) { return printed("%.3g days", time.value() / 86400); }
-
-/// "scenario A: 38.2 days for 1e12 tokens\n      tp 8, ..."
+/// "scenario A: 38.2 days for 1 T tokens\n      tp 8, ..."
 std::string contender_text(const char* who, const Scenario& scenario, Seconds time) {
-  return "  " + std::string(who) + scenario.name + ": " + days(time) + " for 1e12 tokens on " +
-         std::to_string(scenario.num_gpus) + " x " + scenario.topology.device.name +
-         "\n          " + to_text(scenario.plan) + "\n";
+  return "  " + std::string(who) + scenario.name + ": " + duration_text(time) + " for " +
+         count_text(kTokens) + " tokens on " + std::to_string(scenario.num_gpus) + " x " +
+         scenario.topology.device.name + "\n          " +
+         wrap_text(to_text(scenario.plan), 10, ", ");
 }
 
 }  // namespace
@@ -163,12 +164,14 @@ Duel duel(const Scenario& scenario, const Scenario& other) {
             .slower_time = std::max(first_time, second_time),
             .other_is_faster = other_is_faster,
             .points = {}};
-  for (const Rate& rate : rates()) {
+  for (const Rate& rate : rates_of(slower.scenario)) {
+    if (!rate.part_of.empty()) continue;
     const Gap gap(slower, faster, duel.faster_time, rate);
     TurningPoint point{.rate = rate.name, .of_both = gap.is_shared_by_both()};
     point.factor = turning_point(gap, natural_log(duel.slower_time / duel.faster_time));
     point.sigmas = std::numeric_limits<double>::infinity();
-    if (point.factor) point.sigmas = std::abs(natural_log(*point.factor)) / rate.sigma(scenario);
+    if (point.factor)
+      point.sigmas = std::abs(natural_log(*point.factor)) / sigma_of(rate, scenario);
     duel.points.push_back(point);
   }
   std::ranges::stable_sort(duel.points, {}, &TurningPoint::sigmas);
@@ -197,19 +200,19 @@ std::string duel_table(const Scenario& scenario, const Scenario& other, const Du
   std::string never;
   for (const TurningPoint& point : duel.points) {
     if (!point.factor) {
-      never += (never.empty() ? "" : ", ") + std::string(point.rate);
+      never += (never.empty() ? "" : ", ") + rate_label(point.rate);
       continue;
     }
     if (&point == &duel.points.front())
       text += "  Any one of these changes would make both equally fast:\n";
-    text += printed("    %-24s %5.1f sigma  %s%s\n", std::string(point.rate).c_str(), point.sigmas,
+    text += printed("    %-24s %5.1f sigma  %s%s\n", rate_label(point.rate).c_str(), point.sigmas,
                     meaning(slower, point).c_str(),
                     point.of_both ? ", for both" : ", for the slower one");
   }
   if (!duel.points.front().factor)
     text += "  No single factor, scaled by 1/8 to 8, makes the slower one as fast.\n";
   else if (!never.empty())
-    text += "  No break-even point when scaled by 1/8 to 8: " + never + ".\n";
+    text += "  " + wrap_text("No break-even point when scaled by 1/8 to 8: " + never + ".", 2);
   if (duel.even_at)
     text += printed(
         "  The slower one breaks even in cost per token at %.2f USD per GPU hour (%.2f now).\n",

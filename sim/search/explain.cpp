@@ -8,38 +8,89 @@
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text_wrap.h"
 #include "sim/search/rates.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
 
-double gain_of(double elasticity) {
-  const double gain = 100 * (exponential(elasticity * natural_log(1.1)) - 1);
-  return std::abs(gain) < 0.05 ? 0 : gain;
+namespace {
+
+constexpr double kNudge = 1.1;
+
+InputEffect effect_of(const Rate& rate, const Scenario& scenario, const Job& job, Seconds step) {
+  const double sigma = sigma_of(rate, scenario);
+  const double end = exponential(kSigmasOf90Percent * sigma);
+  InputEffect effect{.name = rate.name, .sigma = sigma, .fast = step, .slow = step};
+  // A rate that can fall to the lowest value without any effect never limits the step.
+  const bool end_is_lowest = end >= kNudge;
+  const Seconds lowest = step_with(scenario, job, rate, 1 / std::max(end, kNudge));
+  if (lowest == step) return effect;
+  const Seconds next = step_with(scenario, job, rate, 1 / std::min(end, kNudge));
+  const Seconds faster = step_with(scenario, job, rate, kNudge);
+  const Seconds slower = end_is_lowest ? next : lowest;
+  effect.elasticity = natural_log(faster / slower) / (2 * natural_log(kNudge));
+  effect.gain = faster / step - 1;
+  effect.fast = step_with(scenario, job, rate, end);
+  effect.slow = end_is_lowest ? lowest : next;
+  return effect;
+}
+
+/// `part_of` names the input that a kind of link belongs to, and is empty for an input.
+void write_effect(JsonWriter& json, const InputEffect& effect, std::string_view part_of) {
+  json.begin_object(JsonWriter::Layout::kOneLine);
+  json.member("name", effect.name);
+  json.member("label", rate_label(effect.name));
+  if (!part_of.empty()) json.member("part_of", part_of);
+  json.member("elasticity", effect.elasticity);
+  json.member("relative_sigma", effect.sigma);
+  json.member("fast_s", effect.fast.value());
+  json.member("slow_s", effect.slow.value());
+  json.member("change_if_faster", effect.gain);
+  json.end_object();
+}
+
+}  // namespace
+
+double gain_of(double elasticity) { return exponential(elasticity * natural_log(kNudge)) - 1; }
+
+std::string gain_text(double gain) {
+  return printed("%.1f %%", std::abs(gain) < 0.0005 ? 0 : 100 * gain);
+}
+
+std::vector<ExplanationRow> explanation_rows(const Explanation& explanation) {
+  std::vector<ExplanationRow> rows;
+  for (const InputEffect& input : explanation.inputs) {
+    rows.push_back({rate_label(input.name), false, &input});
+    for (const InputEffect& link : input.links)
+      rows.push_back({rate_label(link.name), true, &link});
+  }
+  return rows;
+}
+
+const InputEffect& bottleneck_of(const Explanation& explanation) {
+  const InputEffect& input = *std::ranges::min_element(explanation.inputs, {}, &InputEffect::gain);
+  const auto link = std::ranges::min_element(input.links, {}, &InputEffect::gain);
+  return link != input.links.end() && link->gain < input.gain / 2 ? *link : input;
 }
 
 std::string bound_by_text(const Explanation& explanation) {
-  const InputEffect& most =
-      *std::ranges::min_element(explanation.inputs, {}, &InputEffect::elasticity);
-  return printed("Bound by %s: a 10 %% speedup there makes the step %.1f %% shorter.",
-                 std::string(most.name).c_str(), -gain_of(most.elasticity));
+  const InputEffect& most = bottleneck_of(explanation);
+  return "Bound by " + rate_label(most.name) + ": a 10 % speedup there makes the step " +
+         gain_text(-most.gain) + " shorter.";
 }
 
 Explanation explain(const Scenario& scenario) {
-  constexpr double kNudge = 1.1;
   const Job job = build_timed_programs(scenario);
   Explanation explanation{.step_time = predict_step_time(scenario, job), .inputs = {}, .other = -1};
-  for (const Rate& input : rates()) {
-    const double sigma = input.sigma(scenario);
-    const double end = exponential(kSigmasOf90Percent * sigma);
-    const double change =
-        step_with(scenario, job, input, kNudge) / step_with(scenario, job, input, 1 / kNudge);
-    explanation.inputs.push_back({.name = input.name,
-                                  .elasticity = natural_log(change) / (2 * natural_log(kNudge)),
-                                  .sigma = sigma,
-                                  .fast = step_with(scenario, job, input, end),
-                                  .slow = step_with(scenario, job, input, 1 / end)});
-    explanation.other -= explanation.inputs.back().elasticity;
+  for (const Rate& rate : rates_of(scenario)) {
+    const InputEffect effect = effect_of(rate, scenario, job, explanation.step_time);
+    if (!rate.part_of.empty()) {
+      explanation.inputs.back().links.push_back(effect);
+      continue;
+    }
+    explanation.inputs.push_back(effect);
+    explanation.other -= effect.elasticity;
   }
   std::ranges::stable_sort(explanation.inputs, std::ranges::greater(),
                            [](const InputEffect& effect) { return effect.slow - effect.fast; });
@@ -50,21 +101,24 @@ std::string explanation_table(const Scenario& scenario, const Explanation& expla
   constexpr double kBarWidth = 30;
   const Seconds widest = explanation.inputs.front().slow - explanation.inputs.front().fast;
   std::string text =
-      scenario.name + "\n  " + to_text(scenario.plan) + "\n\n  step time " +
+      scenario.name + "\n  " + wrap_text(to_text(scenario.plan), 2, ", ") + "\n  step time " +
       to_text(explanation.step_time) + "\n  " + bound_by_text(explanation) + "\n\n" +
       printed("  %-24s %10s  %s\n", "factor, varied alone", "10 % more", "step in its 90 % range");
-  for (const InputEffect& effect : explanation.inputs) {
-    const double share = widest > Seconds(0) ? (effect.slow - effect.fast) / widest : 0;
+  for (const ExplanationRow& row : explanation_rows(explanation)) {
+    const InputEffect& effect = *row.effect;
+    const double share =
+        widest > Seconds(0) ? std::min((effect.slow - effect.fast) / widest, 1.0) : 0;
     const std::string bar(static_cast<std::size_t>(std::max(0L, std::lround(kBarWidth * share))),
                           '#');
     const std::string range = to_text(effect.fast) + " to " + to_text(effect.slow);
-    text += printed("  %-24s %8.1f %%  %s", std::string(effect.name).c_str(),
-                    gain_of(effect.elasticity), range.c_str());
+    text += printed("  %-24s %10s  %s", ((row.is_link ? "  " : "") + row.label).c_str(),
+                    gain_text(effect.gain).c_str(), range.c_str());
     if (!bar.empty()) text += std::string(range.size() < 22 ? 23 - range.size() : 1, ' ') + bar;
     text += "\n";
   }
   if (std::abs(explanation.other) >= 0.01)
-    text += printed("  %-24s %8.1f %%\n", "none of these", gain_of(explanation.other));
+    text +=
+        printed("  %-24s %10s\n", "none of these", gain_text(gain_of(explanation.other)).c_str());
   return text;
 }
 
@@ -76,17 +130,15 @@ std::string explanation_json(const Scenario& scenario, const Explanation& explan
   json.member("step_time_s", explanation.step_time.value());
   json.key("inputs");
   json.begin_array();
-  for (const InputEffect& effect : explanation.inputs) {
-    json.begin_object(JsonWriter::Layout::kOneLine);
-    json.member("name", effect.name);
-    json.member("elasticity", effect.elasticity);
-    json.member("relative_sigma", effect.sigma);
-    json.member("fast_s", effect.fast.value());
-    json.member("slow_s", effect.slow.value());
-    json.end_object();
-  }
+  for (const InputEffect& input : explanation.inputs) write_effect(json, input, "");
   json.end_array();
   json.member("other_elasticity", explanation.other);
+  json.key("links");
+  json.begin_array();
+  for (const InputEffect& input : explanation.inputs)
+    for (const InputEffect& link : input.links) write_effect(json, link, input.name);
+  json.end_array();
+  json.member("bottleneck", bottleneck_of(explanation).name);
   json.end_object();
   return json.text();
 }

@@ -19,6 +19,9 @@ struct InputEffect {
   double elasticity = 0;
   double sigma = 0;    ///< relative standard deviation of the rate
   Seconds fast, slow;  ///< step times at the ends of the rate's 90 % interval
+  double gain = 0;     ///< relative change of the step time when the rate is 10 % higher
+  /// For a bandwidth of several kinds of links: the effect of each kind alone.
+  std::vector<InputEffect> links = {};
 };
 
 struct Explanation {
@@ -31,11 +34,25 @@ struct Explanation {
 /// Throws the errors of predict().
 Explanation explain(const Scenario& scenario);
 
-/// Returns the change of the step time, in percent, when a throughput or bandwidth with this
-/// elasticity is 10 % higher.
+/// A row of the table of an explanation.
+struct ExplanationRow {
+  std::string label;
+  bool is_link = false;  ///< The row is a part of the last row that is not a link.
+  const InputEffect* effect = nullptr;
+};
+/// Returns the inputs, each followed by its links. The rows point into `explanation`.
+std::vector<ExplanationRow> explanation_rows(const Explanation& explanation);
+
+/// Returns the input that the step time responds to most. If one kind of link brings most of that
+/// input's gain, returns that link.
+const InputEffect& bottleneck_of(const Explanation& explanation);
+
+/// Formats a relative change of the step time: "-6.3 %".
+std::string gain_text(double gain);
+/// Returns the relative change of the step time that an unattributed elasticity stands for.
 double gain_of(double elasticity);
-/// Returns a sentence that names the bottleneck: "Bound by matrix products: a 10 % speedup there
-/// makes the step 6.3 % shorter."
+/// Returns a sentence that names the bottleneck: "Bound by GEMMs: a 10 % speedup there makes the
+/// step 6.3 % shorter."
 std::string bound_by_text(const Explanation& explanation);
 
 std::string explanation_table(const Scenario& scenario, const Explanation& explanation);

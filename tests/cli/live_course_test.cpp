@@ -136,7 +136,8 @@ TEST(LiveCourse, MethodsTrainOnTheSameDataAndArePredictedForTheCluster) {
     "train": "live-tiny-dp2", "predict": "mpt-13b-64xh100-fsdp",
     "methods": [{"name": "whole"}, {"name": "in parts", "plan": {"zero_stage": 1}}]})");
   const ProgramRun run = run_program({STEPCAST_BINARY, "methods", methods, "--steps", "3", "--json",
-                                      "--csv", folder.path("csv"), "--svg", folder.path("svg")});
+                                      "--csv", folder.path("csv"), "--svg", folder.path("svg"),
+                                      "--report", folder.path("html")});
   ASSERT_EQ(run.exit_code, 0) << run.err;
   const JsonDocument result = parse_json(run.out, "stdout");
   const std::vector<JsonValue> both = result.root().member("methods")->elements();
@@ -150,6 +151,9 @@ TEST(LiveCourse, MethodsTrainOnTheSameDataAndArePredictedForTheCluster) {
             both[1].member("predicted_step_time_s")->as_number());
   EXPECT_TRUE(std::filesystem::exists(folder.path("csv")));
   EXPECT_TRUE(std::filesystem::exists(folder.path("svg")));
+  EXPECT_TRUE(std::filesystem::exists(folder.path("html")));
+  EXPECT_NE(run_program({STEPCAST_BINARY, "methods", "site"}).err.find("did you mean \"sites\""),
+            std::string::npos);
   const ProgramRun unlike = run_program({STEPCAST_BINARY, "methods", folder.write("bad.json", R"({
     "train": "live-tiny-dp2", "predict": "mpt-13b-64xh100-fsdp",
     "methods": [{"name": "a", "plan": {"zero_stag": 1}}]})")});

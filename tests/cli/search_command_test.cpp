@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "sim/base/file_io.h"
 #include "sim/base/json_document.h"
 #include "tests/support/run_program.h"
 #include "tests/support/scratch_folder.h"
@@ -75,17 +76,21 @@ TEST(SearchCommand, RefusesWhatItCannotRead) {
 TEST(SearchCommand, ComparesTheShippedOffers) {
   const std::string offers = STEPCAST_SOURCE_DIR "/scenarios/offers/example.json";
   const std::string small = question(R"("hidden_size": 4096)");
-  const ProgramRun run =
-      search(small, {"--offers", offers, "--tokens", "1e11", "--today", "2026-07-01"});
+  ScratchFolder folder;
+  const std::string csv = folder.path("offers.csv"), page = folder.path("offers.html");
+  const ProgramRun run = search(small, {"--offers", offers, "--tokens", "1e11", "--today",
+                                        "2026-07-01", "--csv", csv, "--report", page});
   ASSERT_EQ(run.exit_code, 0) << run.err;
-  EXPECT_NE(run.out.find("h200-on-demand: 2026-03-17, 106 days old, https://"), std::string::npos)
+  EXPECT_NE(run.out.find(" USD of capital buy the nodes"), std::string::npos) << run.out;
+  EXPECT_NE(read_text_file(csv, 1 << 20).find("\nh100-owned,owned,"), std::string::npos);
+  EXPECT_NE(read_text_file(page, 1 << 20).find(". h100-owned</td>"), std::string::npos);
+  EXPECT_NE(run.out.find("h200-on-demand: 2026-03-17, 106 days old,"), std::string::npos)
       << run.out;
   EXPECT_NE(run.out.find("h100-owned, 8 GPUs: cheaper than "), std::string::npos) << run.out;
   EXPECT_EQ(run_program({STEPCAST_BINARY, "check", offers}).exit_code, 0);
   EXPECT_EQ(search(small, {"--offers", offers}).exit_code, 3) << "nobody says how many tokens";
   EXPECT_EQ(search(small, {"--offers", offers, "--goal", "rent"}).exit_code, 2);
   EXPECT_EQ(search(small, {"--offers", offers, "--tokens", "1e11", "--today", "now"}).exit_code, 2);
-  ScratchFolder folder;
   const std::string few = folder.write(
       "few.json", R"({"name": "few", "topology": "dgx-h100", "term": "on_demand", "max_gpus": 1,
                       "price_per_gpu_hour": "3 USD/h", "valid_on": "2026-06-01", "source": "a letter"})");

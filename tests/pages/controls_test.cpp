@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "sim/base/error.h"
+#include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
@@ -44,6 +45,22 @@ TEST_F(Controls, ReplicasFollowFromTheOthers) {
             (Changes{"num_gpus=128", "plan.pp=8", "plan.dp=2"}));
   EXPECT_EQ(changes_of(controls_, std::vector<Choice>{{"plan.micro_batch_size", "2"}}),
             (Changes{"plan.micro_batch_size=2"}));
+}
+
+TEST_F(Controls, ChangeExpertParallelismSequenceLengthAndPrecision) {
+  EXPECT_NE(refusal({{"plan.ep", "1"}}), "") << "a dense model has no experts";
+  const Library library{.root = STEPCAST_SOURCE_DIR};
+  const char* name = "mixtral-8x7b-64xh100";
+  const Scenario before = load_scenario(name, library);
+  const std::vector<Choice> choices = {
+      {"plan.ep", "2"},
+      {"training.seq_len", std::to_string(before.training.seq_len / 2)},
+      {"training.precision", "fp8"}};
+  const Scenario after =
+      load_changed_scenario(name, library, changes_of(controls_of(before), choices));
+  EXPECT_EQ(after.plan.experts.ranks, 2);
+  EXPECT_EQ(after.training.seq_len, before.training.seq_len / 2);
+  EXPECT_EQ(precision_name(after.training.precision, after.training.formats.recipe), "fp8");
 }
 
 TEST_F(Controls, OfferNothingElse) {

@@ -5,6 +5,7 @@
 #include <pugixml.hpp>
 #include <sstream>
 
+#include "sim/base/human_text.h"
 #include "sim/html/pages/compare_page.h"
 #include "sim/html/pages/explain_page.h"
 #include "sim/html/pages/page.h"
@@ -47,7 +48,7 @@ TEST(Pages, APredictionIsDrawnAndSaidInTables) {
   EXPECT_EQ(page.select_node("//div[@class='cards']//b").node().text().get(),
             to_text(prediction.report.step_time));
   // All of the step is there: computing and idle come to its whole length.
-  const double whole = kDrawingWidth - 150 - 10;
+  const double whole = kDrawingWidth - 150 - 30;
   EXPECT_NEAR(length_of(page.select_node("//svg").node()) / whole, 1, 0.01);
   // A row for each stage, in the last table but one.
   EXPECT_EQ(page.select_nodes("//td[starts-with(., 'stage ')]").size(), 4U);
@@ -76,6 +77,28 @@ TEST(Pages, MemoryStaysBelowItsLimitAndCheckpointsAreAtTheTopOfTheirCurve) {
   EXPECT_EQ(memory.back(), memory.front());
   EXPECT_NEAR(page.select_node("//circle/@cy").attribute().as_double(),
               std::ranges::min(heights(curves[1].node())), 0.11);
+}
+
+TEST(Pages, APredictionPricesItsTokensAndItsMemoryAddsUp) {
+  Scenario scenario = load_scenario("gpt-22b-8xa100-full", kLibrary);
+  scenario.run.tokens = 2e9;
+  const Prediction prediction = predict_with_spans(scenario);
+  const pugi::xml_document page = parsed(report_page(scenario, prediction));
+  EXPECT_EQ(page.select_node("//div[span='2 B tokens']/b").node().text().get(),
+            duration_text(prediction.report.run->time));
+  const auto cells = page.select_nodes("//td[.='stage 0 of 1']/following-sibling::td[not(@class)]");
+  ASSERT_EQ(cells.size(), kNumBufferCategories + 2);
+  double sum = 0;
+  for (std::size_t i = 0; i + 1 < cells.size(); ++i) sum += cells[i].node().text().as_double();
+  EXPECT_NEAR(sum, cells[cells.size() - 1].node().text().as_double(), 0.04);
+  const auto colour = [&](const std::string& name) {
+    return std::string(page.select_node(("//rect[starts-with(title, '" + name + "')]").c_str())
+                           .node()
+                           .attribute("fill")
+                           .value());
+  };
+  EXPECT_NE(colour("tensor-parallel"), "");
+  EXPECT_NE(colour("gemm"), colour("tensor-parallel"));
 }
 
 TEST(Pages, ATornadoEndsWhereTheTableSays) {
@@ -143,7 +166,7 @@ TEST(Pages, NamesOfStrangersAreText) {
     page.paragraph(name);
     page.cards({{name, name, name}});
     page.table({name, name}, {{name, name}}, 1, {0});
-    page.bars({{name, {{name, 0.5, 1}}}}, 0.7);
+    page.bars({{name, {{name, 0.5, 1}}}}, name, 0.7);
     page.legend({{name, 1}});
     page.drawing(10, 10, name, "");
     const pugi::xml_document document = parsed(page.text());
@@ -163,6 +186,17 @@ TEST(Pages, ASearchShowsEveryPlanThatItReports) {
   for (const FoundPlan& found : result.plans) reported += found.report ? 1 : 0;
   EXPECT_EQ(page.select_nodes("(//tbody)[1]/tr").size(), reported);
   EXPECT_EQ(page.select_nodes("//circle").size(), reported);
+  // The plans, however close, span much of the axis.
+  std::vector<double> xs;
+  for (const pugi::xpath_node& x : page.select_nodes("//circle/@cx"))
+    xs.push_back(x.attribute().as_double());
+  EXPECT_GT(std::ranges::max(xs) - std::ranges::min(xs), kDrawingWidth / 3);
+  EXPECT_TRUE(page.select_node("//svg/text[starts-with(., 'step time (')]"));
+  EXPECT_EQ(page.select_node("(//tbody)[1]/tr[1]/td[count(//th[.='TP']/preceding-sibling::*) + 1]")
+                .node()
+                .text()
+                .as_int(),
+            result.plans.front().plan.tp);
 }
 
 }  // namespace

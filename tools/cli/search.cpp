@@ -112,7 +112,8 @@ int compare_clusters(const SearchArguments& arguments) {
   question.tokens = arguments.tokens;
   question.value_per_day = Dollars(arguments.value_per_day.value_or(0));
   question.options_for = [&](const Plan& own) { return search_options(arguments, own); };
-  return search_offers(std::move(question), arguments.offers, arguments.json);
+  return search_offers(std::move(question), arguments.offers, arguments.json, arguments.csv,
+                       arguments.page);
 }
 
 /// What an answer depends on beside the scenario.
@@ -214,13 +215,10 @@ void add_search(Options& options, std::function<int()>& run) {
            "value in USD of finishing one day earlier, weighed against cost (with --goal rent, "
            "--offers or --topologies)")
       .number_in(0, 1e12);
-  Option& csv =
-      options
-          .add("--csv", arguments->csv, "write all plans found, or the results of a study, as CSV")
-          .writes_file();
-  Option& page =
-      options.add("--report", arguments->page, "write a self-contained HTML report with charts")
-          .writes_file();
+  options.add("--csv", arguments->csv, "write all plans found, or the results of a study, as CSV")
+      .writes_file();
+  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
+      .writes_file();
   options.add("--exhaustive", arguments->exhaustive, "simulate every plan that fits in memory");
   options.add("--json", arguments->json, "print JSON instead of the table").excludes(why);
   Option& offers = options
@@ -234,8 +232,7 @@ void add_search(Options& options, std::function<int()>& run) {
                "like --offers, for these clusters at the prices in their topology files")
           .separated_by(',');
   for (Option* const compared : {&offers, &topologies})
-    compared->excludes(goal).excludes(within).excludes(top).excludes(why).excludes(csv).excludes(
-        page);
+    compared->excludes(goal).excludes(within).excludes(top).excludes(why);
   options.add("--today", arguments->offers.today,
               "date from which the age of prices is counted (default: today)");
   options.add("--store", arguments->study.store,

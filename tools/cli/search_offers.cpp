@@ -4,6 +4,7 @@
 #include <chrono>
 #include <utility>
 
+#include "sim/html/pages/offers_page.h"
 #include "sim/offers/offer_files.h"
 #include "sim/offers/offers_text.h"
 #include "tools/cli/commands.h"
@@ -20,7 +21,8 @@ std::chrono::year_month_day day_of(const std::string& text) {
 
 }  // namespace
 
-int search_offers(OfferQuestion question, const OfferArguments& arguments, bool json) {
+int search_offers(OfferQuestion question, const OfferArguments& arguments, bool json,
+                  const std::string& csv, const std::string& page) {
   const auto today = day_of(arguments.today);
   const Library library = find_library();
   for (const std::string& file : arguments.files)
@@ -34,6 +36,8 @@ int search_offers(OfferQuestion question, const OfferArguments& arguments, bool 
     comparison = compare_offers(question, library);
   }
   print(json ? offers_json(comparison) : offers_table(comparison, today));
+  if (!csv.empty()) write_output(csv, offers_csv(comparison));
+  if (!page.empty()) write_output(page, offers_page(comparison, today));
   const bool any = std::ranges::any_of(comparison.plans, &std::string::empty, &PricedPlan::refused);
   return any ? 0 : static_cast<int>(ErrorKind::kInfeasible);
 }

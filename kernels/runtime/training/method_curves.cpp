@@ -140,17 +140,19 @@ std::string methods_csv(const MethodCurves& curves) {
   return text;
 }
 
+std::vector<ChartPanel> methods_panels(const MethodCurves& curves) {
+  return {panel_of(curves, "steps, measured",
+                   [](const MethodCurve&, std::size_t i) { return static_cast<double>(i + 1); }),
+          panel_of(curves, "bytes that a rank sent, measured",
+                   [](const MethodCurve& curve, std::size_t i) { return curve.sent[i]; }),
+          panel_of(curves, "seconds, simulated for " + curves.predicted_for,
+                   [](const MethodCurve& curve, std::size_t i) {
+                     return curve.step.value() * static_cast<double>(i + 1);
+                   })};
+}
+
 std::string methods_svg(const MethodCurves& curves) {
-  return chart_svg(
-      curves.name + ": losses of " + curves.measured_on,
-      {panel_of(curves, "steps, measured",
-                [](const MethodCurve&, std::size_t i) { return static_cast<double>(i + 1); }),
-       panel_of(curves, "bytes that a rank sent, measured",
-                [](const MethodCurve& curve, std::size_t i) { return curve.sent[i]; }),
-       panel_of(curves, "seconds, simulated for " + curves.predicted_for,
-                [](const MethodCurve& curve, std::size_t i) {
-                  return curve.step.value() * static_cast<double>(i + 1);
-                })});
+  return chart_svg(curves.name + ": losses of " + curves.measured_on, methods_panels(curves));
 }
 
 }  // namespace stepcast

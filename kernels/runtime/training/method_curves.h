@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "sim/base/quantity.h"
+#include "sim/html/drawing/chart.h"
 
 namespace stepcast {
 
@@ -40,6 +41,8 @@ std::string methods_json(const MethodCurves& curves);
 /// Returns the loss curves of the compared training methods as CSV, with the columns
 /// "method,step,measured_loss,measured_bytes_sent_per_rank,predicted_s".
 std::string methods_csv(const MethodCurves& curves);
+/// Returns the loss against steps, bytes sent and predicted time.
+std::vector<ChartPanel> methods_panels(const MethodCurves& curves);
 std::string methods_svg(const MethodCurves& curves);
 
 }  // namespace stepcast

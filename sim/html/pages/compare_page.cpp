@@ -37,7 +37,7 @@ void add_bars(Page& page, const std::vector<TracedPart>& parts, Seconds whole) {
     bars[1].second.push_back({part.name, part.b / whole, colour});
     colours.emplace_back(part.name, colour);
   }
-  page.bars(bars);
+  page.bars(bars, "share of the longer step");
   page.legend(colours);
 }
 

@@ -45,6 +45,17 @@ Control words(std::string field, std::string label, std::vector<std::string> val
           .chosen = at};
 }
 
+/// Offers the precisions in which the scenario's GPU can compute.
+Control precision_control(const Scenario& scenario) {
+  const Training& training = scenario.training;
+  std::vector<std::string> names;
+  for (const Precision& precision : precisions())
+    if (scenario.topology.device.peak(precision.dtype) > FlopsPerSec{})
+      names.emplace_back(precision.name);
+  return words("training.precision", "precision", std::move(names),
+               std::string(precision_name(training.precision, training.formats.recipe)));
+}
+
 std::string listed(const std::vector<std::string>& values) {
   std::string text;
   for (const std::string& value : values) text += (text.empty() ? "" : ", ") + value;
@@ -78,6 +89,15 @@ std::vector<Control> controls_of(const Scenario& scenario) {
         const double sequences = static_cast<double>(scenario.training.global_batch_size) * factor;
         return std::to_string(std::max<std::int64_t>(std::int64_t(sequences), 1));
       })};
+  if (!counts_samples(scenario.model))
+    controls.push_back(around("training.seq_len", "sequence length", [&](double factor) {
+      const double tokens = static_cast<double>(scenario.training.seq_len) * factor;
+      return std::to_string(std::max<std::int64_t>(std::int64_t(tokens), 1));
+    }));
+  if (scenario.model.experts.are_used())
+    controls.push_back(powers("plan.ep", "expert parallel (ep)", plan.experts.ranks,
+                              std::min(gpus, scenario.model.experts.count)));
+  controls.push_back(precision_control(scenario));
   // Nodes of several kinds have NICs of their own.
   if (scenario.topology.node_groups.empty() && scenario.topology.node.nics > 0)
     controls.push_back(around("topology.node.nic_bandwidth", "NIC bandwidth", [&](double factor) {

@@ -7,6 +7,7 @@
 #include "sim/base/fingerprint.h"
 #include "sim/base/printed.h"
 #include "sim/base/xml_text.h"
+#include "sim/html/drawing/chart.h"
 #include "sim/html/pages/table_filter.h"
 
 namespace stepcast {
@@ -14,31 +15,37 @@ namespace {
 
 constexpr std::string_view kStyle = R"css(
 :root { color-scheme: light dark; --ground: #fff; --text: #1c1c1c; --quiet: #5a5a5a; --line: #d0d0d0; --card: #f4f5f7;
-  --c0: #0067a5; --c1: #d98200; --c2: #00856a; --c3: #b5488a; --c4: #7a5cc7; --c5: #4aa3df; --c6: #8a8a8a; --c7: #c43c1e; }
+  --c0: #0067a5; --c1: #d98200; --c2: #00856a; --c3: #b5488a; --c4: #7a5cc7; --c5: #4aa3df; --c6: #8a8a8a; --c7: #c43c1e;
+  --c8: #8fb339; --c9: #7d5a3c; }
 @media (prefers-color-scheme: dark) { :root { --ground: #16181b; --text: #ececec; --quiet: #a9adb3; --line: #3d4147;
-  --card: #22252a; --c0: #4f9fd8; --c1: #f0a93c; --c2: #35b898; --c3: #d982b5; --c4: #a48fe6; --c5: #8cc8f0; --c6: #9a9ea5; --c7: #ee7355; } }
+  --card: #22252a; --c0: #4f9fd8; --c1: #f0a93c; --c2: #35b898; --c3: #d982b5; --c4: #a48fe6; --c5: #8cc8f0; --c6: #9a9ea5; --c7: #ee7355;
+  --c8: #b5d46a; --c9: #b08f70; } }
 body { background: var(--ground); color: var(--text); font: 16px/1.5 system-ui, sans-serif; max-width: 62rem; margin: 2rem auto; padding: 0 1rem; }
 h1 { font-size: 1.6rem; margin-bottom: .2rem; } h2 { font-size: 1.15rem; margin: 2.2rem 0 .6rem; }
 p { margin: .4rem 0; color: var(--quiet); overflow-wrap: anywhere; }
 .cards { display: flex; flex-wrap: wrap; gap: .8rem; margin: 1.2rem 0; }
 .cards div { background: var(--card); border-radius: .5rem; padding: .7rem 1rem; flex: 1 1 11rem; }
 .cards span { color: var(--quiet); font-size: .85rem; display: block; } .cards b { font-size: 1.4rem; }
-.wide { overflow-x: auto; } table { border-collapse: collapse; font-variant-numeric: tabular-nums; width: 100%; font-size: .92rem; }
-th, td { text-align: right; padding: .3rem .6rem; border-bottom: 1px solid var(--line); vertical-align: top; } th { color: var(--quiet); font-weight: 600; }
-td { white-space: nowrap; } th:first-child, td:first-child, .t { text-align: left; white-space: normal; }
+.wide { overflow-x: auto; margin-bottom: 1rem; } .wide img { min-width: 60rem; } table { border-collapse: collapse; font-variant-numeric: tabular-nums; width: 100%; font-size: .92rem; }
+th, td { text-align: right; padding: .3rem .45rem; border-bottom: 1px solid var(--line); vertical-align: top; } th { color: var(--quiet); font-weight: 600; }
+td { white-space: nowrap; } th:first-child, td:first-child, .t, .long { text-align: left; } .long { white-space: normal; }
 img { max-width: 100%; height: auto; }
-svg { width: 100%; height: auto; display: block; } svg rect { stroke: var(--ground); stroke-width: .5; } svg text { fill: var(--text); font: 12px system-ui, sans-serif; } .axis { stroke: var(--line); }
+svg { width: 100%; max-width: 52rem; height: auto; display: block; margin: .6rem 0; }
+svg rect { stroke: var(--ground); stroke-width: .5; } svg text { fill: var(--text); font: 10.5px system-ui, sans-serif; } .axis { stroke: var(--line); }
 .limit { stroke: var(--text); stroke-width: 1.5; stroke-dasharray: 4 3; }
 .k { display: inline-block; width: .8rem; height: .8rem; border-radius: .15rem; margin: 0 .35rem 0 .9rem; }
-td .k { margin-left: 0; }
+td .k { margin-left: 0; } p > span { display: inline-block; } .long { min-width: 18rem; }
 #controls { display: grid; grid-template-columns: repeat(auto-fill, minmax(17rem, 1fr)); gap: .3rem 1.4rem; background: var(--card); border-radius: .5rem; padding: .8rem 1rem; }
 #controls label { display: grid; grid-template-columns: 1fr auto; font-size: .88rem; } #controls input { grid-column: 1 / 3; width: 100%; }
 #controls output { grid-area: 1 / 2; }
 .old { opacity: .45; }
+@media (max-width: 760px) { svg text { font-size: 13px; } }
+@media (max-width: 560px) { svg text { font-size: 15px; } table { font-size: .85rem; } th, td { padding: .3rem .35rem; } }
 @media print { #controls { display: none; } body { margin: 0; max-width: none; } h2 { break-after: avoid; } }
 )css";
 
 constexpr int kNameWidth = 150, kRowHeight = 24;
+constexpr std::size_t kLongCell = 36;  // characters
 
 std::string swatch(std::size_t colour) {
   return printed("<span class=\"k\" style=\"background:var(--c%zu)\"></span>",
@@ -49,10 +56,21 @@ std::string swatch(std::size_t colour) {
 std::string row_text(const TableRow& cells, const char* tag, std::size_t text_from,
                      const std::string& before = "") {
   std::string text = "<tr>";
-  for (std::size_t column = 0; column < cells.size(); ++column)
-    text += printed("<%s%s>", tag, column >= text_from ? " class=\"t\"" : "") +
-            (column == 0 ? before : "") + xml_escaped(cells[column]) + "</" + tag + ">";
+  for (std::size_t column = 0; column < cells.size(); ++column) {
+    // Only long cells wrap, so that a narrow screen scrolls instead of stacking single words.
+    const char* style = cells[column].size() > kLongCell ? " class=\"long\""
+                        : column >= text_from            ? " class=\"t\""
+                                                         : "";
+    text += printed("<%s%s>", tag, style) + (column == 0 ? before : "") +
+            xml_escaped(cells[column]) + "</" + tag + ">";
+  }
   return text + "</tr>\n";
+}
+
+/// Opens a region that scrolls on small screens, by keyboard too.
+std::string scrolling_region(const std::string& label) {
+  return "<div class=\"wide\" tabindex=\"0\" role=\"region\" aria-label=\"" + xml_escaped(label) +
+         "\">";
 }
 
 /// `title` and `body` are markup.
@@ -64,6 +82,11 @@ std::string framed(const std::string& title, const std::string& policy, const st
 }
 
 }  // namespace
+
+std::string centered_label(double x, int y, const std::string& text) {
+  return printed("<text x=\"%.1f\" y=\"%d\" text-anchor=\"middle\">", x, y) + xml_escaped(text) +
+         "</text>\n";
+}
 
 Page::Page(const std::string& title) : title_(xml_escaped(title)) {}
 
@@ -81,9 +104,7 @@ void Page::cards(const std::vector<Card>& cards) {
 
 void Page::table(const TableRow& header, const std::vector<TableRow>& rows, std::size_t text_from,
                  const std::vector<std::size_t>& colours) {
-  // Wide tables scroll on small screens, by keyboard too.
-  body_ += "<div class=\"wide\" tabindex=\"0\" role=\"region\" aria-label=\"" +
-           xml_escaped(header.front()) + "\"><table><thead>" + row_text(header, "th", text_from) +
+  body_ += scrolling_region(header.front()) + "<table><thead>" + row_text(header, "th", text_from) +
            "</thead><tbody>\n";
   for (std::size_t row = 0; row < rows.size(); ++row)
     body_ += row_text(rows[row], "td", text_from, row < colours.size() ? swatch(colours[row]) : "");
@@ -99,8 +120,8 @@ void Page::long_table(const std::string& label, const TableRow& header,
 }
 
 void Page::bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>& rows,
-                double limit) {
-  const int length = kDrawingWidth - kNameWidth - 10;
+                const std::string& axis, double limit) {
+  const int length = kDrawingWidth - kNameWidth - 30;
   std::string shapes, title;
   int y = 0;
   for (const auto& [name, parts] : rows) {
@@ -124,12 +145,18 @@ void Page::bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>&
     shapes +=
         printed("<line class=\"limit\" x1=\"%.1f\" x2=\"%.1f\" y1=\"0\" y2=\"%d\"/>\n", x, x, y);
   }
-  drawing(kDrawingWidth, y, title, shapes);
+  const double most = limit > 0 ? 100 / limit : 100;
+  for (const double tick : round_ticks(0, most, 6))
+    if (tick <= most)
+      shapes += centered_label(kNameWidth + tick / most * length, y + 16, printed("%g %%", tick));
+  shapes += centered_label(kNameWidth + length / 2.0, y + 36, axis);
+  drawing(kDrawingWidth, y + kAxisHeight, title, shapes);
 }
 
 void Page::legend(const std::vector<std::pair<std::string, std::size_t>>& colours) {
   body_ += "<p>";
-  for (const auto& [name, colour] : colours) body_ += swatch(colour) + xml_escaped(name);
+  for (const auto& [name, colour] : colours)
+    body_ += "<span>" + swatch(colour) + xml_escaped(name) + "</span>";
   body_ += "</p>\n";
 }
 
@@ -138,13 +165,15 @@ void Page::drawing(int width, int height, const std::string& title, const std::s
            xml_escaped(title) + "\">\n" + svg + "</svg>\n";
 }
 
-void Page::picture(const std::string& svg, const std::string& says) {
+void Page::picture(const std::string& svg, const std::string& says, bool detailed) {
   std::string address;
   for (const char c : svg)
     address += std::string_view("%#\"<>&\n").find(c) == std::string_view::npos
                    ? std::string(1, c)
                    : printed("%%%02X", static_cast<unsigned>(c));
+  if (detailed) body_ += scrolling_region("drawing");
   body_ += "<img src=\"data:image/svg+xml," + address + "\" alt=\"" + xml_escaped(says) + "\"/>\n";
+  if (detailed) body_ += "</div>\n";
 }
 
 std::string Page::text() const {

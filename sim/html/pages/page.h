@@ -20,13 +20,19 @@ struct BarPart {
   std::size_t colour = 0;
 };
 
-/// Width of drawings; browsers scale them to the page.
-inline constexpr int kDrawingWidth = 960;
+/// Width of drawings. Browsers scale them to the page, and their labels stay legible on a phone.
+inline constexpr int kDrawingWidth = 640;
 
 /// Number of colors that most people can distinguish, in light and dark mode.
-inline constexpr std::size_t kPageColours = 8;
+inline constexpr std::size_t kPageColours = 10;
 
 using TableRow = std::vector<std::string>;
+
+/// The height that the ticks and the title of a horizontal axis take below a chart.
+inline constexpr int kAxisHeight = 44;
+
+/// Returns the SVG label `text`, centered on `x`.
+std::string centered_label(double x, int y, const std::string& text);
 
 class Page {
  public:
@@ -43,17 +49,19 @@ class Page {
   /// A page has at most one such table, which must have at least one row.
   void long_table(const std::string& label, const TableRow& header,
                   const std::vector<TableRow>& rows, std::size_t text_from);
-  /// Adds one named horizontal bar per row, and a line at `limit` if it is set.
+  /// Adds one named horizontal bar per row, above an axis in percent with the title `axis`. If
+  /// `limit` is set, that fraction of a bar's full length is 100 % and is marked by a line.
   void bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>& rows,
-            double limit = 0);
+            const std::string& axis, double limit = 0);
   /// Adds a color legend for the adjacent charts.
   void legend(const std::vector<std::pair<std::string, std::size_t>>& colours);
   /// Adds an inline SVG drawing. `svg` has its shapes, styled with the CSS classes of page.css;
   /// `title` describes them.
   void drawing(int width, int height, const std::string& title, const std::string& svg);
 
-  /// Embeds an SVG document, whose styles stay isolated. `says` is its alt text.
-  void picture(const std::string& svg, const std::string& says);
+  /// Embeds an SVG document, whose styles stay isolated. `says` is its alt text. A `detailed`
+  /// picture scrolls on a narrow screen instead of shrinking.
+  void picture(const std::string& svg, const std::string& says, bool detailed = false);
 
   std::string text() const;
 

@@ -1,20 +1,27 @@
 #include "sim/html/pages/plot.h"
 
+#include <algorithm>
+#include <cmath>
+
 #include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
 #include "sim/base/xml_text.h"
 #include "sim/html/drawing/chart.h"
 
 namespace stepcast {
 namespace {
 
-constexpr int kPlotHeight = 280, kPlotLeft = 110, kPlotTop = 10, kPlotBottom = 35;
+constexpr int kPlotHeight = 290, kPlotLeft = 90, kPlotTop = 36, kPlotBottom = kAxisHeight;
+constexpr double kMarkLetterWidth = 9, kMarkHeight = 13;
 
 }  // namespace
 
-Plot::Plot(Range seconds, Range figures, const std::function<std::string(double)>& label)
+Plot::Plot(Range seconds, Range figures, const std::function<std::string(double)>& label,
+           const Titles& titles)
     : axis_(seconds.low, seconds.high, kPlotLeft),
       ticks_(round_ticks(figures.low, figures.high, 5)),
-      shapes_(axis_.labels(kPlotHeight - 12)) {
+      shapes_(axis_.labels(kPlotHeight - kPlotBottom, titles.x)) {
+  shapes_ += "<text x=\"0\" y=\"16\">" + xml_escaped(titles.y) + "</text>\n";
   for (const double tick : ticks_) {
     across("axis", tick);
     shapes_ +=
@@ -35,15 +42,26 @@ void Plot::across(const char* style, double figure) {
 
 void Plot::limit(double figure) { across("limit", figure); }
 
-void Plot::dot(double seconds, Range doubt, double figure, std::size_t colour,
-               const std::string& name) {
-  const double y = y_of(figure);
+void Plot::dot(double seconds, double figure, std::size_t colour, const std::string& name,
+               const std::string& mark) {
+  const double x = axis_.x_of(seconds), y = y_of(figure);
   shapes_ += printed(
-                 "<g fill=\"var(--c%zu)\" stroke=\"var(--c%zu)\"><line x1=\"%.1f\" x2=\"%.1f\" "
-                 "y1=\"%.1f\" y2=\"%.1f\"/><circle cx=\"%.1f\" cy=\"%.1f\" r=\"6\"><title>",
-                 colour, colour, axis_.x_of(doubt.low), axis_.x_of(doubt.high), y, y,
-                 axis_.x_of(seconds), y) +
-             xml_escaped(name) + "</title></circle></g>\n";
+                 "<circle cx=\"%.1f\" cy=\"%.1f\" r=\"5\" fill=\"var(--c%zu)\" "
+                 "stroke=\"var(--ground)\"><title>",
+                 x, y, colour) +
+             xml_escaped(name) + "</title></circle>\n";
+  if (mark.empty()) return;
+  const double width = kMarkLetterWidth * static_cast<double>(mark.size()) + 4;
+  double left = x + 7;
+  const auto is_covered = [&](const Mark& other) {
+    return std::abs(other.y - y) < kMarkHeight && other.left < left + width && left < other.right;
+  };
+  for (auto other = marks_.begin();
+       (other = std::ranges::find_if(marks_, is_covered)) != marks_.end();)
+    left = other->right;
+  marks_.push_back({left, left + width, y});
+  mark_shapes_ +=
+      printed("<text x=\"%.1f\" y=\"%.1f\">", left, y - 4) + xml_escaped(mark) + "</text>\n";
 }
 
 void Plot::curve(const std::vector<std::pair<double, double>>& points) {
@@ -54,9 +72,20 @@ void Plot::curve(const std::vector<std::pair<double, double>>& points) {
 }
 
 void Plot::add_to(Page& page, const std::string& title) const {
-  page.drawing(kDrawingWidth, kPlotHeight, title, shapes_);
+  page.drawing(kDrawingWidth, kPlotHeight, title, shapes_ + mark_shapes_);
+}
+
+Plot::Range range_around(const std::vector<double>& values) {
+  const auto [low, high] = std::ranges::minmax(values);
+  const double margin = std::max(0.08 * (high - low), 0.001 * high);
+  return {std::max(low - margin, 0.0), high + margin};
 }
 
 std::string share_label(double share) { return printed("%.5g %%", 100 * share); }
+
+std::string money_label(double dollars) {
+  if (dollars >= 1e6) return number_text(dollars / 1e6, 4) + " M";
+  return dollars >= 1000 ? with_thousands(dollars) : number_text(dollars, 4);
+}
 
 }  // namespace stepcast

@@ -16,12 +16,18 @@ class Plot {
   struct Range {
     double low = 0, high = 0;
   };
+  struct Titles {
+    std::string x, y;
+  };
   /// Creates an empty plot with the x range `seconds` and the y range `figures`. Both axes end at
   /// round numbers; `label` formats a y value.
-  Plot(Range seconds, Range figures, const std::function<std::string(double)>& label);
+  Plot(Range seconds, Range figures, const std::function<std::string(double)>& label,
+       const Titles& titles);
 
-  /// Draws a dot with a horizontal error bar that spans `doubt`.
-  void dot(double seconds, Range doubt, double figure, std::size_t colour, const std::string& name);
+  /// Draws a dot with the tooltip `name`. A short `mark` is written next to it, to the right of any
+  /// earlier mark that it would cover.
+  void dot(double seconds, double figure, std::size_t colour, const std::string& name,
+           const std::string& mark = "");
   /// Draws a curve through (seconds, y value) points.
   void curve(const std::vector<std::pair<double, double>>& points);
   void limit(double figure);
@@ -33,10 +39,20 @@ class Plot {
 
   TimeAxis axis_;
   std::vector<double> ticks_;
-  std::string shapes_;
+  std::string shapes_, mark_shapes_;
+  struct Mark {
+    double left = 0, right = 0, y = 0;
+  };
+  std::vector<Mark> marks_;
 };
+
+/// Returns the range of `values` with a margin, so that dots are spread out and none lies on an
+/// edge. `values` must not be empty or negative.
+Plot::Range range_around(const std::vector<double>& values);
 
 /// Formats a fraction as an axis label: "25 %".
 std::string share_label(double share);
+/// Formats an amount of money as an axis label without a unit: "704,000", "12.5 M".
+std::string money_label(double dollars);
 
 }  // namespace stepcast

@@ -5,12 +5,14 @@
 #include <cmath>
 #include <utility>
 
+#include "sim/base/human_text.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/version.h"
 #include "sim/html/pages/page.h"
 #include "sim/html/pages/plot.h"
 #include "sim/html/pages/timeline.h"
+#include "sim/html/pages/training_cost.h"
 #include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/scenario/doubts.h"
@@ -44,15 +46,10 @@ void add_answer(Page& page, const Scenario& scenario, const Report& report) {
        "MFU " + percent(report.causal_mfu()) + ", HFU " +
            percent(report.hardware_flops_utilization) + ", " +
            to_text(report.causal_rate_per_gpu()) + " per GPU"}};
-  const double steps = report.steps_per_trillion_tokens;
-  const std::string days = printed("%.3g days", (report.step_time * steps).value() / 86400);
-  if (report.rent_per_step > Dollars(0))
-    cards.push_back({"a trillion " + counted_in(scenario.model),
-                     to_text(report.rent_per_step * steps),
-                     days + " of rent, " + to_text(report.energy_per_step * steps)});
-  else
-    cards.push_back({"a trillion " + counted_in(scenario.model), days,
-                     to_text(report.energy_per_step * steps)});
+  const TrainingCost cost = training_cost(scenario, report);
+  const std::string rent = cost.rent > Dollars(0) ? to_text(cost.rent) + " rent, " : "";
+  cards.push_back({cost.amount, cost.ends ? duration_text(cost.time) : "never ends",
+                   cost.ends ? rent + to_text(cost.energy) : ""});
   page.cards(cards);
   if (scenario.published.step_time > Seconds(0))
     page.paragraph(
@@ -66,24 +63,29 @@ void add_answer(Page& page, const Scenario& scenario, const Report& report) {
 /// Shares below this are in no picture and in no table.
 constexpr double kLeastShare = 0.0005;
 
+/// Kernels get cool colors and waits get warm ones, largest first. Small shares use the last color.
+constexpr std::array<std::size_t, 5> kComputeColours = {0, 5, 2, 8, 6},
+                                     kIdleColours = {1, 7, 3, 4, 9};
+
 void add_step(Page& page, const Report& report) {
   page.heading("Step time breakdown");
   std::vector<TableRow> rows;
   std::vector<std::size_t> colours;
   std::vector<std::pair<std::string, std::vector<BarPart>>> bars = {{"computing", {}},
                                                                     {"idle", {}}};
-  for (const auto* const shares : {&report.compute, &report.idle}) {
-    std::vector<BarPart>& parts = bars[shares == &report.compute ? 0 : 1].second;
-    for (const Share& share : *shares) {
+  for (const bool is_idle : {false, true}) {
+    std::vector<BarPart>& parts = bars[is_idle ? 1 : 0].second;
+    const auto& palette = is_idle ? kIdleColours : kComputeColours;
+    for (const Share& share : is_idle ? report.idle : report.compute) {
       const double part = share.time / report.step_time;
       if (part < kLeastShare) continue;
-      colours.push_back(parts.size());
-      parts.push_back({.name = share.name, .share = part, .colour = parts.size()});
-      rows.push_back({share.name, percent(part), to_text(share.time),
-                      shares == &report.compute ? "computing" : "idle"});
+      colours.push_back(palette[std::min(parts.size(), palette.size() - 1)]);
+      parts.push_back({.name = share.name, .share = part, .colour = colours.back()});
+      rows.push_back(
+          {share.name, percent(part), to_text(share.time), is_idle ? "idle" : "computing"});
     }
   }
-  page.bars(bars);
+  page.bars(bars, "share of the step time");
   page.table({"mean over all GPUs", "share", "time", ""}, rows, 3, colours);
 }
 
@@ -98,6 +100,10 @@ void add_memory(Page& page, const Report& report) {
   const double scale = std::max(most, 1.0) * 1.02;
   std::vector<std::pair<std::string, std::vector<BarPart>>> bars;
   std::vector<TableRow> rows;
+  // One unit for all cells, so that a row can be added up by eye.
+  const bool is_tiny = report.memory[report.fullest_stage].peak.total < kGibibyte / 2;
+  const Bytes unit = is_tiny ? kGibibyte / 1024 : kGibibyte;
+  const auto cell = [&](Bytes size) { return printed("%.2f", size / unit); };
   for (const StageMemory& stage : report.memory) {
     std::vector<BarPart> parts;
     TableRow row{stage.name};
@@ -106,19 +112,20 @@ void add_memory(Page& page, const Report& report) {
       const Bytes size = stage.peak.at_peak[category];
       counted_bytes += size;
       parts.push_back({kCategories[category], size / stage.capacity / scale, category});
-      row.push_back(to_text(size));
+      row.push_back(cell(size));
     }
     if (stage.reserved > counted_bytes)
       parts.push_back({"held by the allocator and the driver",
                        (stage.reserved - counted_bytes) / stage.capacity / scale, 6});
-    row.push_back(to_text(stage.reserved));
+    row.push_back(cell(stage.reserved - counted_bytes));
+    row.push_back(cell(stage.reserved));
     row.push_back(text_of(stage.fit));
     bars.emplace_back(stage.name, std::move(parts));
     rows.push_back(std::move(row));
   }
-  page.bars(bars, 1 / scale);
+  page.bars(bars, "share of the GPU's memory", 1 / scale);
   std::vector<std::pair<std::string, std::size_t>> colours;
-  TableRow header{"stage"};
+  TableRow header{is_tiny ? "MiB" : "GiB"};
   for (std::size_t category = 0; category < kCategories.size(); ++category) {
     colours.emplace_back(kCategories[category], category);
     header.emplace_back(kCategories[category]);
@@ -127,8 +134,8 @@ void add_memory(Page& page, const Report& report) {
   page.legend(colours);
   page.paragraph(
       "The dashed line is the GPU's memory capacity: " + to_text(report.memory_capacity) + ".");
-  header.insert(header.end(), {"total", ""});
-  page.table(header, rows, kCategories.size() + 2);
+  header.insert(header.end(), {"allocator and driver", "total", ""});
+  page.table(header, rows, kCategories.size() + 3);
 }
 
 /// Returns seconds and GiB of tensors behind each call of a program that computes.
@@ -161,7 +168,8 @@ void add_memory_over_time(Page& page, const Prediction& prediction) {
   page.heading("Memory of " + stage.name + " during the step");
   Plot plot({0, prediction.simulation.step_time.value()},
             {0, std::max(stage.capacity, stage.peak.total) / kGibibyte},
-            [](double size) { return printed("%g GiB", size); });
+            [](double size) { return printed("%g GiB", size); },
+            {"time in the step", "tensor memory"});
   plot.limit(stage.capacity / kGibibyte);
   plot.curve(memory_over_time(prediction, static_cast<std::uint32_t>(fullest)));
   plot.add_to(page, "live tensor memory between passes, and the GPU's memory capacity");
@@ -183,14 +191,14 @@ void add_goodput(Page& page, const RunSettings& settings, const WholeRun& run) {
     points.emplace_back(interval, without_stops * goodput(failures, Seconds(interval)).progress);
     shares.low = std::min(shares.low, points.back().second);
   }
-  Plot plot({0, points.back().first}, shares, share_label);
+  Plot plot({0, points.back().first}, shares, share_label, {"checkpoint interval", "goodput"});
   plot.curve(points);
-  plot.dot(chosen, {chosen, chosen}, run.goodput(), 1, "this run");
+  plot.dot(chosen, run.goodput(), 1, "this run");
   plot.add_to(page, "goodput versus checkpoint interval");
   page.paragraph(
       "Goodput (the fraction of time spent on useful training) versus checkpoint interval. The dot "
       "is this run: a checkpoint every " +
-      to_text(run.checkpoint_interval) + ".");
+      duration_text(run.checkpoint_interval) + ".");
 }
 
 void add_whole_run(Page& page, const RunSettings& settings, const WholeRun& run) {
@@ -204,9 +212,9 @@ void add_whole_run(Page& page, const RunSettings& settings, const WholeRun& run)
                          {"planned stops", run.planned_stops}, {"total", run.time}};
   std::vector<TableRow> rows;
   for (const auto& [name, time] : parts)
-    rows.push_back({name, percent(time / run.time), printed("%.2f", time.value() / 86400),
+    rows.push_back({name, percent(time / run.time), duration_text(time),
                     to_text(run.rent * (time / run.time))});
-  page.table({"the whole run", "share", "days", "rent"}, rows);
+  page.table({"the whole run", "share", "time", "rent"}, rows);
 }
 
 void add_links(Page& page, const Report& report) {
@@ -222,7 +230,7 @@ void add_links(Page& page, const Report& report) {
     rows.push_back({link.name, percent(link.busy), std::to_string(link.alike), loads});
     bars.push_back({link.place, {{.name = link.name, .share = link.busy}}});
   }
-  page.bars(bars, 1);
+  page.bars(bars, "bandwidth utilization over the step", 1);
   page.table({"link", "busy", "equivalent links", "loaded by"}, rows, 3);
 }
 

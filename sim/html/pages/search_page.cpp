@@ -3,12 +3,15 @@
 #include <algorithm>
 #include <sstream>
 
+#include "sim/base/human_text.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/version.h"
+#include "sim/base/words.h"
 #include "sim/html/pages/page.h"
 #include "sim/html/pages/plot.h"
+#include "sim/html/pages/training_cost.h"
 #include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/search/search_text.h"
@@ -16,60 +19,110 @@
 namespace stepcast {
 namespace {
 
-/// What is drawn of a plan.
-struct Dot {
-  double time = 0, low = 0, high = 0, memory = 0, rent = 0;
-  std::size_t colour = 0;
-  std::string name;
-};
-
-/// Draws the step to the right, with a line where it lies in nine of ten cases, and a figure from 0
-/// to `most` upwards.
-Plot scatter(const std::vector<Dot>& dots, double Dot::*figure, double most,
-             std::string (*label)(double)) {
-  Plot plot(
-      {std::ranges::min(dots, {}, &Dot::low).low, std::ranges::max(dots, {}, &Dot::high).high},
-      {0, most}, label);
-  for (const Dot& dot : dots)
-    plot.dot(dot.time, {dot.low, dot.high}, std::min(dot.*figure, most), dot.colour, dot.name);
-  return plot;
-}
-
-/// Best, tied with it, behind it, the user's own.
+/// The color of a plan: the best, tied with it, behind it, or the user's own.
 enum Standing : std::uint8_t { kBest = 2, kTied = 0, kBehind = 6, kOwn = 1 };
 
-void add_plan(const SearchResult& result, const FoundPlan& found, Standing standing,
-              std::vector<Dot>& dots, std::vector<TableRow>& rows) {
-  const Report& report = *found.report;
-  const StageMemory& stage = report.memory[report.fullest_stage];
-  const std::int64_t gpus = result.questions[found.question].num_gpus;
-  const std::string plan = to_text(found.plan);
-  const Dollars rent = report.rent_per_step * report.steps_per_trillion_tokens;
-  dots.push_back({.time = found.step_time.value(),
-                  .low = report.step_time_low.value(),
-                  .high = report.step_time_high.value(),
-                  .memory = stage.share(),
-                  .rent = rent.value(),
-                  .colour = standing,
-                  .name = counted(gpus, "GPU") + ", " + plan + ": " + to_text(found.step_time)});
-  const double behind = found.figure / result.plans.front().figure - 1;
-  rows.push_back({standing == kOwn    ? "yours"
-                  : standing == kBest ? "best"
-                  : standing == kTied ? "tied"
-                                      : "worse",
-                  std::to_string(gpus), to_text(found.step_time),
-                  to_text(report.step_time_low) + " to " + to_text(report.step_time_high),
-                  printed("%+.1f %%", 100 * behind), rent > Dollars(0) ? to_text(rent) : "",
-                  printed("%.0f %%", 100 * stage.share()), plan});
+/// A plan with a full prediction.
+struct ShownPlan {
+  const FoundPlan* found = nullptr;
+  std::int64_t gpus = 0;
+  Standing standing{};
+  std::string mark;  ///< its rank, or "yours"
+  TrainingCost cost;
+
+  double memory() const { return found->report->memory[found->report->fullest_stage].share(); }
+};
+
+std::vector<ShownPlan> shown_plans(const SearchResult& result) {
+  std::vector<ShownPlan> plans;
+  const auto add = [&](const FoundPlan& found, Standing standing) {
+    const Scenario& scenario = result.questions[found.question];
+    plans.push_back({.found = &found,
+                     .gpus = scenario.num_gpus,
+                     .standing = standing,
+                     .mark = standing == kOwn ? "yours" : std::to_string(plans.size() + 1),
+                     .cost = training_cost(scenario, *found.report)});
+  };
+  for (const FoundPlan& found : result.plans)
+    if (found.report) add(found, plans.empty() ? kBest : found.tied ? kTied : kBehind);
+  if (result.own && result.own->found && result.own->found->report) add(*result.own->found, kOwn);
+  return plans;
+}
+
+/// Draws each plan at its step time and `figure`. The axes cover only the plans' own values: their
+/// 90 % intervals are mostly a shared error, and far wider than the differences between them.
+template <typename Figure>
+void add_scatter(Page& page, const std::vector<ShownPlan>& plans, const std::string& title,
+                 const Figure& figure, std::string (*label)(double)) {
+  std::vector<double> times, figures;
+  for (const ShownPlan& plan : plans) {
+    times.push_back(plan.found->step_time.value());
+    figures.push_back(figure(plan));
+  }
+  Plot plot(range_around(times), range_around(figures), label, {"step time", title});
+  for (std::size_t i = 0; i < plans.size(); ++i)
+    plot.dot(times[i], figures[i], plans[i].standing,
+             counted(plans[i].gpus, "GPU") + ", " + to_text(plans[i].found->plan) + ": " +
+                 to_text(plans[i].found->step_time),
+             plans[i].mark);
+  plot.add_to(page, "step time of each plan versus its " + title);
+}
+
+/// Returns the settings of `plan` that have no column in the table.
+std::string other_settings(const Plan& plan) {
+  std::istringstream settings(to_text(plan));
+  std::string text;
+  for (std::string setting; std::getline(settings >> std::ws, setting, ',');)
+    if (!is_one_of(setting.substr(0, setting.find(' ')),
+                   {"tp", "pp", "virtual_stages", "ep", "cp", "dp", "micro_batch_size"}))
+      text += (text.empty() ? "" : ", ") + setting;
+  return text;
+}
+
+void add_plan_table(Page& page, const SearchResult& result, const std::vector<ShownPlan>& plans) {
+  std::vector<TableRow> rows;
+  std::vector<std::size_t> colours;
+  for (const ShownPlan& shown : plans) {
+    const FoundPlan& found = *shown.found;
+    const Plan& plan = found.plan;
+    TableRow row = {shown.mark, to_text(found.step_time),
+                    printed("%+.1f %%", 100 * (found.figure / result.plans.front().figure - 1))};
+    for (const std::int64_t degree : {shown.gpus, plan.tp, plan.pp, plan.virtual_stages,
+                                      plan.experts.ranks, plan.cp, plan.dp, plan.micro_batch_size})
+      row.push_back(std::to_string(degree));
+    row.insert(row.end(),
+               {printed("%.1f %%", 100 * found.report->causal_mfu()),
+                count_text(found.report->tokens_per_s), printed("%.0f %%", 100 * shown.memory()),
+                shown.cost.ends ? duration_text(shown.cost.time) : "never ends",
+                shown.cost.rent > Dollars(0) ? money_label(shown.cost.rent.value()) : ""});
+    rows.push_back(std::move(row));
+    colours.push_back(shown.standing);
+  }
+  page.table({"plan", "step", "vs. best", "GPUs", "TP", "PP", "VPP", "EP", "CP", "DP", "MBS", "MFU",
+              counted_in(result.questions.front().model) + "/s", "memory",
+              plans.front().cost.amount, "rent, USD"},
+             rows, std::size_t(-1), colours);
+  rows.clear();
+  for (const ShownPlan& shown : plans)
+    rows.push_back({shown.mark, other_settings(shown.found->plan)});
+  page.table({"plan", "other settings"}, rows, 1, colours);
+}
+
+void add_best_plan(Page& page, const ShownPlan& best) {
+  const Report& report = *best.found->report;
+  page.cards({{"best plan on " + counted(best.gpus, "GPU"), to_text(report.step_time) + " per step",
+               "90 %: " + to_text(report.step_time_low) + " to " + to_text(report.step_time_high)},
+              {best.cost.amount, best.cost.ends ? duration_text(best.cost.time) : "never ends",
+               best.cost.rent > Dollars(0) ? to_text(best.cost.rent) + " rent" : ""}});
+  page.paragraph(to_text(best.found->plan));
 }
 
 /// On one number of GPUs the rent says no more than the time.
-void add_rents(Page& page, const std::vector<Dot>& dots, const Model& model) {
-  const double most = std::ranges::max(dots, {}, &Dot::rent).rent;
-  if (most == 0) return;
-  page.heading("Step time versus rent for 1e12 " + counted_in(model));
-  const auto label = [](double rent) { return to_text(Dollars(rent)); };
-  scatter(dots, &Dot::rent, most, label).add_to(page, "step time of each plan versus its rent");
+void add_rents(Page& page, const std::vector<ShownPlan>& plans) {
+  const auto rent = [](const ShownPlan& plan) { return plan.cost.rent.value(); };
+  if (std::ranges::any_of(plans, [&](const ShownPlan& plan) { return rent(plan) == 0; })) return;
+  page.heading("Step time versus rent");
+  add_scatter(page, plans, "rent for " + plans.front().cost.amount + " (USD)", rent, money_label);
 }
 
 void add_all_plans(Page& page, const SearchResult& result) {
@@ -92,27 +145,15 @@ std::string search_page(const SearchResult& result) {
   page.paragraph(scenario.model.name + " on " + scenario.topology.name + ", " +
                  scenario.stack.name + ", global batch " +
                  batch_text(scenario.model, scenario.training));
-  if (!result.plans.empty()) {
-    std::vector<Dot> dots;
-    std::vector<TableRow> rows;
-    for (const FoundPlan& found : result.plans)
-      if (found.report)
-        add_plan(result, found, rows.empty() ? kBest : found.tied ? kTied : kBehind, dots, rows);
-    if (result.own && result.own->found && result.own->found->report)
-      add_plan(result, *result.own->found, kOwn, dots, rows);
-    const FoundPlan& best = result.plans.front();
-    page.cards({{"best plan", to_text(best.step_time), to_text(best.plan)}});
-    scatter(dots, &Dot::memory, 1, share_label)
-        .add_to(page, "step time of each plan versus its peak memory");
+  if (const std::vector<ShownPlan> plans = shown_plans(result); !plans.empty()) {
+    add_best_plan(page, plans.front());
+    add_scatter(
+        page, plans, "peak memory, as a share of the GPU's",
+        [](const ShownPlan& plan) { return plan.memory(); }, share_label);
     page.legend(
         {{"best", kBest}, {"statistically tied", kTied}, {"worse", kBehind}, {"yours", kOwn}});
-    page.paragraph(
-        "Horizontal axis: step time with its 90 % interval. Vertical axis: peak memory as a "
-        "fraction of GPU capacity.");
-    page.table({"", "GPUs", "step", "90 %", "vs. best", "1e12 " + counted_in(scenario.model),
-                "memory", "plan"},
-               rows, 7);
-    if (result.questions.size() > 1) add_rents(page, dots, scenario.model);
+    add_plan_table(page, result, plans);
+    if (result.questions.size() > 1) add_rents(page, plans);
     if (!result.plans.back().report) add_all_plans(page, result);
   }
   std::istringstream lines(certificate_text(result));

@@ -1,6 +1,5 @@
 #include "sim/html/pages/time_axis.h"
 
-#include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/html/drawing/chart.h"
 #include "sim/html/pages/page.h"
@@ -8,24 +7,35 @@
 namespace stepcast {
 namespace {
 
-constexpr int kLastLabel = 30;  ///< half the width of a number
+constexpr int kLastLabel = 36;  ///< half the width of a label
+
+/// Returns the unit in which people give a time of `seconds`.
+TimeUnit time_unit_for(double seconds) {
+  if (seconds >= 2 * 86400) return {"days", 86400};
+  if (seconds >= 2 * 3600) return {"h", 3600};
+  if (seconds >= 600) return {"min", 60};
+  if (seconds >= 1) return {"s", 1};
+  return seconds >= 1e-3 ? TimeUnit{"ms", 1e-3} : TimeUnit{"us", 1e-6};
+}
 
 }  // namespace
 
 TimeAxis::TimeAxis(double low, double high, int left)
-    : left_(left), ticks_(round_ticks(low, high, 6)) {}
+    : left_(left),
+      unit_(time_unit_for(high)),
+      ticks_(round_ticks(low / unit_.seconds, high / unit_.seconds, 5)) {}
 
 double TimeAxis::x_of(double seconds) const {
-  return left_ + (seconds - ticks_.front()) / (ticks_.back() - ticks_.front()) *
+  return left_ + (seconds / unit_.seconds - ticks_.front()) / (ticks_.back() - ticks_.front()) *
                      (kDrawingWidth - left_ - kLastLabel);
 }
 
-std::string TimeAxis::labels(int y) const {
+std::string TimeAxis::labels(int y, const std::string& title) const {
   std::string text;
   for (const double tick : ticks_)
-    text += printed("<text x=\"%.1f\" y=\"%d\" text-anchor=\"middle\">", x_of(tick), y) +
-            to_text(Seconds(tick)) + "</text>\n";
-  return text;
+    text += centered_label(x_of(tick * unit_.seconds), y + 18, number_text(tick, 6));
+  return text + centered_label((left_ + kDrawingWidth - kLastLabel) / 2.0, y + 38,
+                               title + " (" + unit_.name + ")");
 }
 
 }  // namespace stepcast

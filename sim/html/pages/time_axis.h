@@ -6,18 +6,24 @@
 
 namespace stepcast {
 
+struct TimeUnit {
+  const char* name;
+  double seconds;
+};
+
 class TimeAxis {
  public:
   /// Maps `low` to `high` seconds onto the range from `left` to the right edge of a drawing.
   TimeAxis(double low, double high, int left);
 
   double x_of(double seconds) const;
-  /// Returns the tick labels, with their baseline at `y`.
-  std::string labels(int y) const;
+  /// Returns the tick labels and the axis title, which take kAxisHeight below `y`.
+  std::string labels(int y, const std::string& title) const;
 
  private:
   int left_;
-  std::vector<double> ticks_;
+  TimeUnit unit_;
+  std::vector<double> ticks_;  ///< in `unit_`
 };
 
 }  // namespace stepcast

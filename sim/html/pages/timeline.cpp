@@ -14,7 +14,7 @@ namespace {
 
 /// More of them in one row are too narrow to be told apart.
 constexpr std::size_t kMostPasses = 140;
-constexpr int kStageWidth = 110, kStageHeight = 22;
+constexpr int kStageWidth = 120, kStageHeight = 22;
 
 /// What a stage does between two moments: the kernels of one call.
 struct DrawnPass {
@@ -79,8 +79,11 @@ class Window {
   }
 
   void draw(Page& page) const {
-    page.paragraph(to_text(from_) + " to " + to_text(until_));
-    page.drawing(kDrawingWidth, y_, "timeline of the microbatches on each pipeline stage", shapes_);
+    const std::string axis =
+        centered_label((kStageWidth + kDrawingWidth) / 2.0, y_ + 16,
+                       "time in the step, from " + to_text(from_) + " to " + to_text(until_));
+    page.drawing(kDrawingWidth, y_ + kStageHeight,
+                 "timeline of the microbatches on each pipeline stage", shapes_ + axis);
   }
 
  private:

@@ -62,7 +62,7 @@ std::string topology_page(const Topology& topology, const FabricReport& fabric,
                printed("plus electricity of %.2f USD/h at peak", upkeep.peak_electricity.value())},
               {"power at peak", to_text(upkeep.peak), to_text(upkeep.idle) + " with idle GPUs"}});
   page.picture(topology_svg(topology, fabric.gpus),
-               "switches by level on top, nodes with NICs and GPUs below");
+               "switches by level on top, nodes with NICs and GPUs below", true);
   add_levels(page, fabric);
   add_links(page, fabric);
   add_gear(page, gear);

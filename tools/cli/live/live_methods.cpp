@@ -3,6 +3,7 @@
 #include <memory>
 
 #include "kernels/runtime/live/batch_source.h"
+#include "kernels/runtime/results/methods_page.h"
 #include "kernels/runtime/training/course.h"
 #include "kernels/runtime/training/method_curves.h"
 #include "sim/model/optimizers.h"
@@ -18,7 +19,7 @@ namespace stepcast::cli {
 namespace {
 
 struct MethodsArguments {
-  std::string file, device = "auto", csv, svg;
+  std::string file, device = "auto", csv, svg, page;
   std::int64_t steps = 100;
   std::uint64_t seed = 1;
   bool json = false;
@@ -98,6 +99,7 @@ int methods_command(const MethodsArguments& arguments) {
   print(arguments.json ? methods_json(curves) : methods_table(curves));
   if (!arguments.csv.empty()) write_output(arguments.csv, methods_csv(curves));
   if (!arguments.svg.empty()) write_output(arguments.svg, methods_svg(curves));
+  if (!arguments.page.empty()) write_output(arguments.page, methods_page(curves));
   return 0;
 }
 
@@ -107,7 +109,8 @@ void add_methods(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<MethodsArguments>();
   options
       .add("file", arguments->file,
-           "a file that names the scenario to train, the scenario to predict, and the methods")
+           "a shipped name (optimizers, sites), or a file that names the scenario to train, the "
+           "scenario to predict, and the methods")
       .required();
   options.add("--steps", arguments->steps, "training steps per method (default: 100)")
       .between(1, 1'000'000);
@@ -118,6 +121,8 @@ void add_methods(Options& options, std::function<int()>& run) {
   options.add("--json", arguments->json, "print JSON instead of the table");
   options.add("--csv", arguments->csv, "write every step of every method to a file").writes_file();
   options.add("--svg", arguments->svg, "plot the loss against steps, bytes sent and predicted time")
+      .writes_file();
+  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
       .writes_file();
   run = [arguments] { return methods_command(*arguments); };
 }

@@ -1,0 +1,14 @@
+// HTML report of a comparison of offers: the time and cost of training on each.
+#pragma once
+
+#include <chrono>
+#include <string>
+
+#include "sim/offers/compare_offers.h"
+
+namespace stepcast {
+
+/// The age of prices is counted up to `today`.
+std::string offers_page(const OfferComparison& comparison, std::chrono::year_month_day today);
+
+}  // namespace stepcast

@@ -1,0 +1,24 @@
+#include "sim/html/pages/training_cost.h"
+
+#include "sim/base/human_text.h"
+#include "sim/model/composition.h"
+
+namespace stepcast {
+
+TrainingCost training_cost(const Scenario& scenario, const Report& report) {
+  const std::string amount =
+      count_text(report.run ? scenario.run.tokens : 1e12) + " " + counted_in(scenario.model);
+  if (report.run && !report.run->ends) return {.amount = amount, .ends = false};
+  if (report.run)
+    return {.amount = amount,
+            .time = report.run->time,
+            .rent = report.run->rent,
+            .energy = report.run->energy};
+  const double steps = report.steps_per_trillion_tokens;
+  return {.amount = amount,
+          .time = report.step_time * steps,
+          .rent = report.rent_per_step * steps,
+          .energy = report.energy_per_step * steps};
+}
+
+}  // namespace stepcast

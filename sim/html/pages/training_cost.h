@@ -1,0 +1,22 @@
+// The time and cost of training that HTML pages show for a prediction.
+#pragma once
+
+#include <string>
+
+#include "sim/report/report.h"
+
+namespace stepcast {
+
+struct TrainingCost {
+  std::string amount;  ///< "2 T tokens"
+  bool ends = true;    ///< false if failures keep the run from finishing; the figures are then 0
+  Seconds time{};
+  Dollars rent{};
+  Joules energy{};
+};
+
+/// Returns the cost of the scenario's run, with failures and checkpoints. If the scenario does not
+/// give the number of tokens, returns the cost of 10^12 without them.
+TrainingCost training_cost(const Scenario& scenario, const Report& report);
+
+}  // namespace stepcast
