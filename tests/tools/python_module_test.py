@@ -1,4 +1,5 @@
 """The Python module, on the program that was built."""
+import importlib.util
 import json
 import os
 import pathlib
@@ -36,6 +37,14 @@ class Answers(unittest.TestCase):
         with self.assertRaisesRegex(AttributeError, "step_time_s"):
             step.step_time
 
+    def test_print_as_summaries(self) -> None:
+        step = stepcast.predict("live-tiny-dp2")
+        self.assertRegex(str(step), rf"\nMFU +{100 * step.causal_model_flops_utilization:.1f} %$")
+        self.assertEqual(step.mfu, step.causal_model_flops_utilization)
+        self.assertIn("step_time_s", dir(step))
+        self.assertTrue(str(stepcast.search("live-tiny-dp2")).startswith("step time"))
+        self.assertIn("bound by", str(stepcast.explain("live-tiny-dp2")))
+
     def test_show_text_of_others_as_text(self):
         scenario = json.loads(SCENARIO.read_text())
         step = stepcast.predict(scenario, name="<script>alert(1)</script>")
@@ -54,6 +63,28 @@ class Scenarios(unittest.TestCase):
         self.assertEqual((changed.dp, changed.micro_batch_size), (2, 1))
         unnamed = stepcast.predict("live-tiny-dp2", name=None)
         self.assertEqual(unnamed.step_time_s, stepcast.predict(SCENARIO).step_time_s)
+
+    def test_common_fields_need_no_object_and_dp_follows(self) -> None:
+        changed = stepcast.predict("live-tiny-dp2", num_gpus=2, tp=2, seq_len=16)
+        self.assertEqual((changed.tp, changed.dp), (2, 1))
+        spelled_out = stepcast.predict("live-tiny-dp2", plan={"tp": 2, "dp": 1}, training={"seq_len": 16})
+        self.assertEqual(changed.step_time_s, spelled_out.step_time_s)
+        keywords = stepcast.predict(**json.loads(SCENARIO.read_text()))
+        self.assertEqual(keywords.step_time_s, stepcast.predict(SCENARIO).step_time_s)
+
+    def test_fields_of_a_named_topology_are_changed(self) -> None:
+        slow = stepcast.predict("live-tiny-dp2", topology={"node": {"intra_bandwidth": "1 MB/s"}})
+        self.assertGreater(slow.step_time_s, stepcast.predict(SCENARIO).step_time_s)
+        by_set = stepcast.predict("live-tiny-dp2", set=["topology.node.intra_bandwidth=1 MB/s"])
+        self.assertEqual(slow.step_time_s, by_set.step_time_s)
+
+    @unittest.skipUnless(importlib.util.find_spec("numpy"), "numpy is not installed")
+    def test_numpy_numbers_are_numbers(self) -> None:
+        import numpy
+
+        step = stepcast.predict("live-tiny-dp2", micro_batch_size=numpy.int64(1), tokens=numpy.float64(1e6))
+        self.assertEqual(step, stepcast.predict("live-tiny-dp2", micro_batch_size=1, tokens=1e6))
+        self.assertEqual(stepcast.search("live-tiny-dp2", gpus=numpy.array([1, 2])).best.num_gpus, 2)
 
     def test_a_plan_that_was_found_replaces_the_old_one(self):
         best = stepcast.search("live-tiny-dp2").best

@@ -10,8 +10,9 @@
 
 A scenario is a shipped name, a file or a dict. Keyword arguments override its keys: objects are merged
 (plan={"micro_batch_size": 2} keeps the rest of the plan), None removes a key, and a plan returned by
-search() replaces the scenario's. Results are the JSON documents of `stepcast ... --json`, described in
-the manual; their keys are also attributes.
+search() replaces the scenario's. Common fields need no object (tp=8, seq_len=4096), dp follows from
+the other degrees, and set=[...] takes the values of --set. Results are the JSON documents of
+`stepcast ... --json`, described in the manual; their keys are also attributes.
 
 The stepcast program does the work, in a process that is reused across queries. It is found in
 $STEPCAST_PROGRAM, else in this package where a wheel bundled it, else on the PATH.
@@ -24,10 +25,22 @@ import threading
 from collections.abc import Sequence
 from typing import Any
 
-from stepcast.answers import Answer, Plan, Plans, Step
+from stepcast.answers import Answer, Explanation, Plan, Plans, Step
 from stepcast.worker import Scenario, StepcastError, Worker
 
-__all__ = ["Answer", "Plan", "Plans", "Scenario", "Step", "StepcastError", "Worker", "explain", "predict", "search"]
+__all__ = [
+    "Answer",
+    "Explanation",
+    "Plan",
+    "Plans",
+    "Scenario",
+    "Step",
+    "StepcastError",
+    "Worker",
+    "explain",
+    "predict",
+    "search",
+]
 
 _lock = threading.Lock()
 _shared: Worker | None = None
@@ -43,13 +56,15 @@ def _worker() -> Worker:
         return _shared
 
 
-def predict(scenario: Scenario, *, tokens: float | None = None, ignore_memory: bool = False, **changes: Any) -> Step:
+def predict(
+    scenario: Scenario | None = None, *, tokens: float | None = None, ignore_memory: bool = False, **changes: Any
+) -> Step:
     """Predicts the time, memory, cost and energy of a step; with `tokens`, also of the entire run."""
     return _worker().predict(scenario, tokens=tokens, ignore_memory=ignore_memory, **changes)
 
 
 def search(
-    scenario: Scenario,
+    scenario: Scenario | None = None,
     *,
     gpus: Sequence[int] = (),
     goal: str = "time",
@@ -66,6 +81,6 @@ def search(
     )
 
 
-def explain(scenario: Scenario, **changes: Any) -> Answer:
+def explain(scenario: Scenario | None = None, **changes: Any) -> Explanation:
     """Finds bottlenecks: returns the sensitivity of the step time to each hardware rate."""
     return _worker().explain(scenario, **changes)

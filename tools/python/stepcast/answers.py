@@ -16,6 +16,9 @@ class Answer(dict[str, Any]):
         except KeyError:
             raise AttributeError(f"no {key!r} here; there are {', '.join(self)}") from None
 
+    def __dir__(self) -> list[str]:
+        return [*super().__dir__(), *self]
+
 
 class Plan(Answer):
     """A complete plan. As an override, it replaces the scenario's plan instead of being merged with it."""
@@ -27,6 +30,11 @@ def _table(rows: Iterable[Sequence[str]], header: Sequence[str] = ()) -> str:
 
     head = f"<thead>{row(header, 'th')}</thead>" if header else ""
     return f"<table>{head}<tbody>{''.join(row(cells, 'td') for cells in rows)}</tbody></table>"
+
+
+def _text_table(rows: Sequence[Sequence[str]]) -> str:
+    widths = [max(map(len, column)) for column in zip(*rows)]
+    return "\n".join("  ".join(cell.ljust(width) for cell, width in zip(row, widths)).rstrip() for row in rows)
 
 
 def _gib(size: float) -> str:
@@ -41,17 +49,40 @@ class Step(Answer):
             return "tokens/s", f"{self.tokens_per_s:,.0f}"
         return f"{self.counted_in}/s", f"{self.samples_per_s:,.0f}"
 
-    def _repr_html_(self) -> str:
+    @property
+    def mfu(self) -> float:
+        """The model FLOPs utilization as a fraction, counted as `stepcast predict` prints it."""
+        return float(self.causal_model_flops_utilization)
+
+    def _rows(self) -> list[tuple[str, str]]:
         interval = f"{self.step_time_low_s:.3g} to {self.step_time_high_s:.3g} s"
-        return _table(
-            [
-                ("scenario", str(self.scenario)),
-                ("plan", str(self.plan)),
-                ("step time", f"{self.step_time_s:.4g} s (90 %: {interval}, {self.grade})"),
-                ("memory", f"{_gib(self.reserved_memory_bytes)} of {_gib(self.memory_capacity_bytes)}, {self.fit}"),
-                self._speed(),
-            ]
-        )
+        return [
+            ("scenario", str(self.scenario)),
+            ("plan", str(self.plan)),
+            ("step time", f"{self.step_time_s:.4g} s (90 %: {interval}, {self.grade})"),
+            ("memory", f"{_gib(self.reserved_memory_bytes)} of {_gib(self.memory_capacity_bytes)}, {self.fit}"),
+            self._speed(),
+            ("MFU", f"{100 * self.mfu:.1f} %"),
+        ]
+
+    def __repr__(self) -> str:
+        return _text_table(self._rows())
+
+    def _repr_html_(self) -> str:
+        return _table(self._rows())
+
+
+class Explanation(Answer):
+    """The result of `stepcast explain`."""
+
+    def __repr__(self) -> str:
+        rows = [("factor", "step if 10 % faster")]
+        for factor in self.inputs:
+            links = [link for link in self.links if link.part_of == factor.name]
+            for indent, row in [("", factor), *(("  ", link) for link in links)]:
+                rows.append((indent + row.label, f"{round(100 * row.change_if_faster, 1) + 0:+.1f} %"))
+        bound = next(row.label for row in self.inputs + self.links if row.name == self.bottleneck)
+        return f"step time {self.step_time_s:.4g} s, bound by {bound}\n{_text_table(rows)}"
 
 
 def _plan_text(plan: dict[str, Any]) -> str:
@@ -83,8 +114,10 @@ class Plans(Answer):
 
         return pandas.DataFrame([{**plan, **plan["plan"], "plan": _plan_text(plan["plan"])} for plan in self["plans"]])
 
-    def _repr_html_(self) -> str:
-        rows = [
+    _HEADER = ("step time", "vs. best", "tied with best", "GPUs", "plan")
+
+    def _rows(self) -> list[tuple[str, ...]]:
+        return [
             (
                 f"{plan['step_time_s']:.4g} s",
                 f"+{100 * plan['relative_to_best']:.1f} %",
@@ -94,4 +127,11 @@ class Plans(Answer):
             )
             for plan in self["plans"]
         ]
-        return _table(rows, header=("step time", "vs. best", "tied with best", "GPUs", "plan"))
+
+    def __repr__(self) -> str:
+        rows, shown = self._rows(), 10
+        more = f"\n{len(rows) - shown} more in .plans" if len(rows) > shown else ""
+        return _text_table([self._HEADER, *rows[:shown]]) + more
+
+    def _repr_html_(self) -> str:
+        return _table(self._rows(), header=self._HEADER)

@@ -12,7 +12,8 @@ import threading
 from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
 
-from stepcast.answers import Answer, Plan, Plans, Step
+from stepcast.answers import Answer, Explanation, Plans, Step
+from stepcast.overrides import overridden
 from stepcast.program import BUNDLED_PROGRAM
 
 Scenario = str | os.PathLike[str] | Mapping[str, Any]
@@ -38,20 +39,6 @@ def find_program() -> str:
             else "no stepcast on the PATH: install its package, or set STEPCAST_PROGRAM to build/stepcast"
         )
     return found
-
-
-def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns `base` updated by `changes`: objects are merged, None removes a key, a Plan replaces the old one."""
-    result = dict(base)
-    for key, value in changes.items():
-        old = result.get(key)
-        if value is None:
-            result.pop(key, None)
-        elif isinstance(old, Mapping) and isinstance(value, Mapping) and not isinstance(value, Plan):
-            result[key] = merged(old, value)
-        else:
-            result[key] = value
-    return result
 
 
 class Worker:
@@ -125,21 +112,30 @@ class Worker:
         return f"the stepcast process ended with {ended}" + (f": {said[-2000:]}" if said else "")
 
     def _document(
-        self, kind: type[Kind], command: str, scenario: Scenario, changes: Mapping[str, Any], options: Sequence[str]
+        self,
+        kind: type[Kind],
+        command: str,
+        scenario: Scenario | None,
+        changes: Mapping[str, Any],
+        options: Sequence[str],
     ) -> Kind:
-        text, folder = self._scenario(scenario, changes)
-        return kind(json.loads(self.ask([command, "--json", *options, "--", text], folder), object_hook=Answer))
+        changes = dict(changes)
+        given = changes.pop("set", ())
+        text, assignments, folder = self._scenario(scenario, changes)
+        assignments += [given] if isinstance(given, str) else given
+        words = [command, "--json", *options, *(word for one in assignments for word in ("--set", one)), "--", text]
+        return kind(json.loads(self.ask(words, folder), object_hook=Answer))
 
-    def _scenario(self, scenario: Scenario, changes: Mapping[str, Any]) -> tuple[str, str | None]:
-        """Returns the argument that names or contains the scenario, and the base folder of its paths."""
-        if isinstance(scenario, Mapping):
-            return json.dumps(merged(scenario, changes)), None
+    def _scenario(self, scenario: Scenario | None, changes: Mapping[str, Any]) -> tuple[str, list[str], str | None]:
+        """Returns the argument that names or contains the scenario, values for --set, and the folder of its paths."""
+        if scenario is None or isinstance(scenario, Mapping):
+            return *overridden(scenario or {}, changes), None
         name = os.fspath(scenario)
         if not changes:
-            return name, None
+            return name, [], None
         file = name if os.path.isfile(name) else self._shipped_file(name)
         with open(file, encoding="utf-8-sig") as opened:
-            return json.dumps(merged(json.load(opened), changes)), os.path.dirname(os.path.abspath(file))
+            return *overridden(json.load(opened), changes), os.path.dirname(os.path.abspath(file))
 
     def _shipped_file(self, name: str) -> str:
         files = json.loads(self.ask(["list", "--json", "scenarios"]))["files"]
@@ -149,16 +145,21 @@ class Worker:
         return str(files[f"scenarios/{name}"])
 
     def predict(
-        self, scenario: Scenario, *, tokens: float | None = None, ignore_memory: bool = False, **changes: Any
+        self,
+        scenario: Scenario | None = None,
+        *,
+        tokens: float | None = None,
+        ignore_memory: bool = False,
+        **changes: Any,
     ) -> Step:
         options = ["--ignore-memory"] if ignore_memory else []
         if tokens is not None:
-            options += ["--tokens", repr(tokens)]
+            options += ["--tokens", repr(float(tokens))]
         return self._document(Step, "predict", scenario, changes, options)
 
     def search(
         self,
-        scenario: Scenario,
+        scenario: Scenario | None = None,
         *,
         gpus: Sequence[int] = (),
         goal: str = "time",
@@ -169,13 +170,13 @@ class Worker:
         tokens: float | None = None,
         **changes: Any,
     ) -> Plans:
-        options = ["--goal", goal, "--within", repr(within), "--top", str(top)]
+        options = ["--goal", goal, "--within", repr(float(within)), "--top", str(top)]
         for option, values in (("--gpus", gpus), ("--free", free), ("--fix", fix)):
-            if values:
-                options += [option, ",".join(str(value) for value in values)]
+            if values is not None and (listed := ",".join(str(value) for value in values)):
+                options += [option, listed]
         if tokens is not None:
-            options += ["--tokens", repr(tokens)]
+            options += ["--tokens", repr(float(tokens))]
         return self._document(Plans, "search", scenario, changes, options)
 
-    def explain(self, scenario: Scenario, **changes: Any) -> Answer:
-        return self._document(Answer, "explain", scenario, changes, [])
+    def explain(self, scenario: Scenario | None = None, **changes: Any) -> Explanation:
+        return self._document(Explanation, "explain", scenario, changes, [])

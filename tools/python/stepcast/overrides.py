@@ -1,0 +1,88 @@
+"""Applies the keyword arguments of a query to a scenario."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from stepcast.answers import Plan
+
+# Fields that may be given without their object: tp=8 is plan={"tp": 8}.
+SHORTHANDS = {
+    **dict.fromkeys(("tp", "pp", "dp", "cp", "ep", "virtual_stages", "micro_batch_size"), "plan"),
+    **dict.fromkeys(("zero_stage", "recompute"), "plan"),
+    **dict.fromkeys(("global_batch_size", "seq_len", "precision"), "training"),
+}
+MODEL_PARALLEL = ("tp", "pp", "cp")
+
+
+def _plain(value: Any) -> Any:
+    """Converts numpy numbers and arrays, and mappings other than dicts, to what JSON can hold."""
+    if isinstance(value, Mapping):
+        return dict(value)
+    if hasattr(value, "tolist"):
+        return value.tolist()
+    raise TypeError(f"{value!r} of type {type(value).__name__} cannot be a value in a scenario")
+
+
+def to_json(value: Any) -> str:
+    return json.dumps(value, default=_plain)
+
+
+def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns `base` updated by `changes`: objects are merged, None removes a key, a Plan replaces the old one."""
+    result = dict(base)
+    for key, value in changes.items():
+        old = result.get(key)
+        if value is None:
+            result.pop(key, None)
+        elif isinstance(old, Mapping) and isinstance(value, Mapping) and not isinstance(value, Plan):
+            result[key] = merged(old, value)
+        else:
+            result[key] = value
+    return result
+
+
+def _without_shorthands(changes: Mapping[str, Any]) -> dict[str, Any]:
+    result = {key: value for key, value in changes.items() if key not in SHORTHANDS}
+    for key, part in SHORTHANDS.items():
+        if key in changes:
+            fields = result[part] = type(result[part])(result[part]) if result.get(part) else {}
+            fields[key] = changes[key]
+    return result
+
+
+def _assignments(path: str, value: Any) -> Iterator[str]:
+    if isinstance(value, Mapping):
+        for key, inner in value.items():
+            yield from _assignments(f"{path}.{key}", inner)
+    else:
+        yield f"{path}={to_json(value)}"
+
+
+def _derive_dp(scenario: dict[str, Any], changes: Mapping[str, Any]) -> None:
+    """Sets plan.dp to what fills the GPUs, if `changes` alter their number or a degree but do not give dp."""
+    plan, given = scenario.get("plan"), changes.get("plan") or {}
+    if not isinstance(plan, Mapping) or not isinstance(given, Mapping) or "dp" in given or isinstance(given, Plan):
+        return
+    if "num_gpus" not in changes and not any(degree in given for degree in MODEL_PARALLEL):
+        return
+    gpus, *degrees = json.loads(to_json([scenario.get("num_gpus"), *(plan.get(key, 1) for key in MODEL_PARALLEL)]))
+    if all(isinstance(number, int) and number > 0 for number in (gpus, *degrees)) and gpus % math.prod(degrees) == 0:
+        scenario["plan"] = {**plan, "dp": gpus // math.prod(degrees)}
+
+
+def overridden(base: Mapping[str, Any], changes: Mapping[str, Any]) -> tuple[str, list[str]]:
+    """Returns the changed scenario as JSON, and the values of --set that change the files that it names."""
+    changes = _without_shorthands(changes)
+    assignments: list[str] = []
+    for key in ("topology", "model"):
+        value = changes.get(key)
+        # A dict with a name, or a Hugging Face configuration, is complete and replaces the file.
+        if isinstance(base.get(key), str) and isinstance(value, Mapping) and not {"name", "model_type"} & set(value):
+            assignments += _assignments(key, changes.pop(key))
+    scenario = merged(base, changes)
+    _derive_dp(scenario, changes)
+    return to_json(scenario), assignments
