@@ -208,7 +208,11 @@ class Copy {
 
   /// The root of the file that is named, which is noted; mistakes are gathered.
   std::optional<JsonValue> follow(const JsonValue& value, const Reference& reference) {
-    auto root = references_.follow(value, reference.shipped);
+    // A name that a change gives has no file and line to be reported at.
+    const bool is_given = value.is_string() && file_of(value).empty() && value.path().empty();
+    auto root =
+        is_given ? open_named(*value.as_string(), references_.shipped(), reference.shipped).root()
+                 : references_.follow(value, reference.shipped);
     if (!root || value.is_object()) return root;
     const std::string file = file_of(*root);
     if (std::ranges::find(files_, file, &UsedFile::file) == files_.end())

@@ -18,6 +18,8 @@ using AxisValues = std::vector<std::int64_t>;
 constexpr std::int64_t kOverlapOfStack = -1;
 /// The first families that are explored have at most this many expert-parallel ranks.
 constexpr std::int64_t kUsualEp = 64;
+/// FSDP hides its all-gathers behind a microbatch of this many tokens on a rank.
+constexpr std::int64_t kLargeMicrobatchTokens = 16384;
 
 template <typename Value>
 void add_value(AxisValues& values, Value value) {
@@ -217,9 +219,10 @@ bool PlanSpace::has_plans(const PlanFamily& family) const {
 }
 
 std::vector<PlanFamily> PlanSpace::starting_points() const {
-  const AxisValues& eps = values_[kEpAxis];
-  const auto usual_ep = static_cast<std::size_t>(
-      std::max(std::ranges::upper_bound(eps, kUsualEp) - eps.begin() - 1, std::ptrdiff_t{0}));
+  const auto at_most = [&](LayerAxis axis, std::int64_t most) {
+    const auto below = std::ranges::upper_bound(values_[axis], most) - values_[axis].begin();
+    return static_cast<std::size_t>(std::max<std::ptrdiff_t>(below - 1, 0));
+  };
   // A framework may lack the first value of an axis, so the others are tried as well.
   const auto runnable = [&](const PlanFamily& family) -> std::optional<PlanFamily> {
     if (has_plans(family)) return family;
@@ -231,12 +234,29 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
     return std::nullopt;
   };
   std::vector<PlanFamily> families;
-  PlanFamily family = moved({}, kEpAxis, usual_ep);
-  for (family[kTpAxis] = 0; family[kTpAxis] < values_[kTpAxis].size(); ++family[kTpAxis])
-    for (family[kCpAxis] = 0; family[kCpAxis] < values_[kCpAxis].size(); ++family[kCpAxis])
-      for (std::size_t sharding = 0; sharding < values_[kShardingAxis].size(); sharding += 2)
-        if (const auto found = runnable(moved(family, kShardingAxis, sharding)))
-          families.push_back(*found);
+  const auto add = [&](const PlanFamily& family) {
+    if (const auto found = runnable(family)) families.push_back(*found);
+  };
+  const auto full = std::ranges::find(recomputes_, Recompute::kFull, &RecomputeChoice::recompute);
+  for (std::size_t tp = 0; tp < values_[kTpAxis].size(); ++tp)
+    for (std::size_t cp = 0; cp < values_[kCpAxis].size(); ++cp) {
+      PlanFamily family = moved(moved({}, kTpAxis, tp), kCpAxis, cp);
+      add(moved(family, kEpAxis, at_most(kEpAxis, kUsualEp)));
+      if (!axes_.shared_gradients) continue;
+      family = moved(family, kShardingAxis, values_[kShardingAxis].size() - 1);
+      add(moved(family, kEpAxis, at_most(kEpAxis, kUsualEp)));
+      // FSDP has a second optimum: large recomputed microbatches, and experts inside a node.
+      const Training& training = scenario_.training;
+      const std::int64_t split = values_[kTpAxis][tp] * values_[kCpAxis][cp];
+      const std::int64_t sequences =
+          std::min(training.global_batch_size * split / scenario_.num_gpus,
+                   kLargeMicrobatchTokens * split / training.seq_len);
+      family = moved(family, kMicrobatchAxis, at_most(kMicrobatchAxis, sequences));
+      if (full != recomputes_.end())
+        family =
+            moved(family, kRecomputeAxis, static_cast<std::size_t>(full - recomputes_.begin()));
+      add(moved(family, kEpAxis, at_most(kEpAxis, scenario_.topology.node.installed_gpus())));
+    }
   return families;
 }
 

@@ -29,6 +29,19 @@ std::vector<std::int64_t> chunk_counts(std::int64_t slots, std::int64_t uneven_s
   return counts;
 }
 
+bool is_feasible(const Scenario& scenario, const Plan& plan) {
+  return check_plan(scenario.model, plan, scenario.training, scenario.topology, scenario.num_gpus,
+                    scenario.traits)
+      .empty();
+}
+
+/// A model that cannot be exported is still searched, so only problems of the plan count.
+bool framework_runs(Framework framework, const Scenario& scenario, const Plan& plan) {
+  return std::ranges::none_of(
+      check_framework(framework, scenario, plan),
+      [](const Problem& problem) { return problem.path.starts_with("plan"); });
+}
+
 using Switch = void (*)(Plan&);
 
 /// Each of these turns one switch over. The most promising come first.
@@ -38,6 +51,10 @@ constexpr Switch kSwitches[] = {
           !plan.replicas.reshard_after_forward;
     },
     [](Plan& plan) { plan.replicas.reshard_root ^= true; },
+    [](Plan& plan) {
+      if (plan.recompute == Recompute::kBlock && plan.recompute_detail.layers > 1)
+        --plan.recompute_detail.layers;
+    },
     [](Plan& plan) { plan.experts.shared_overlap ^= true; },
     [](Plan& plan) { plan.replicas.overlap_param_gather ^= true; },
 };
@@ -81,13 +98,12 @@ bool matches(const PlanPattern& pattern, const Plan& plan, const Scenario& scena
   return wanted.world_size() == plan.world_size() && same_plan(canonical(wanted, scenario), plan);
 }
 
-bool can_run(const Scenario& scenario, const Plan& plan, Framework framework) {
-  // A model that cannot be exported is still searched.
-  const auto is_of_plan = [](const Problem& problem) { return problem.path.starts_with("plan"); };
-  return check_plan(scenario.model, plan, scenario.training, scenario.topology, scenario.num_gpus,
-                    scenario.traits)
-             .empty() &&
-         std::ranges::none_of(check_framework(framework, scenario, plan), is_of_plan);
+const std::shared_ptr<const StagePlan>& PlanSpace::layout_of(std::int64_t chunks) const {
+  const auto [at, is_new] = layouts_.try_emplace(chunks);
+  if (is_new)
+    at->second = balanced_layout(for_any_stages(scenario_.plan.stages), scenario_.model.num_layers,
+                                 head_in_layers_, chunks);
+  return at->second;
 }
 
 std::vector<Plan> PlanSpace::pipelines(Plan plan) const {
@@ -113,7 +129,7 @@ std::vector<Plan> PlanSpace::pipelines(Plan plan) const {
       if (!is_uneven) continue;
       Plan uneven = plan;
       uneven.stage_balance.reset();
-      uneven.stages = balanced_layout(plan.stages, layers, head_in_layers_, plan.pp * chunks);
+      uneven.stages = layout_of(plan.pp * chunks);
       if (uneven.stages) add(uneven);
     }
   };
@@ -152,7 +168,8 @@ std::vector<Plan> PlanSpace::switch_settings(const Plan& plan) const {
 bool PlanSpace::is_member(const Plan& plan) const {
   Plan checked = plan;
   if (plan.recompute == Recompute::kToFit) checked.recompute = Recompute::kBlock;
-  return can_run(scenario_, checked, axes_.framework) &&
+  // The framework's rules are much cheaper, and the grid has passed check_plan() already.
+  return framework_runs(axes_.framework, scenario_, checked) && is_feasible(scenario_, checked) &&
          same_plan(canonical(plan, scenario_), plan) && matches(pattern_, plan, scenario_);
 }
 
@@ -167,8 +184,8 @@ void PlanSpace::visit_grid(const Plan& plan, const Visit& visit) const {
     Plan probe = setting;
     probe.experts.overlap = false;
     if (probe.recompute == Recompute::kToFit) probe.recompute = Recompute::kBlock;
-    if (!same_plan(canonical(probe, scenario_), probe) ||
-        !can_run(scenario_, probe, axes_.framework))
+    if (!same_plan(canonical(probe, scenario_), probe) || !is_feasible(scenario_, probe) ||
+        !framework_runs(axes_.framework, scenario_, probe))
       continue;
     for (const bool overlaps : {false, true}) {
       if (!tries_ep_overlap && overlaps != plan.experts.overlap) continue;

@@ -6,6 +6,8 @@
 #include <array>
 #include <cstdint>
 #include <functional>
+#include <map>
+#include <memory>
 #include <vector>
 
 #include "sim/plan/rules/schedule_rules.h"
@@ -22,9 +24,6 @@ Plan canonical(Plan plan, const Scenario& scenario);
 /// Returns whether `plan`, which must be canonical(), matches the partial plan `pattern`: setting
 /// the pattern's fields gives an equivalent plan.
 bool matches(const PlanPattern& pattern, const Plan& plan, const Scenario& scenario);
-
-/// Returns whether `framework` can run `plan` on the scenario's GPUs, ignoring memory.
-bool can_run(const Scenario& scenario, const Plan& plan, Framework framework);
 
 /// The choices that determine the operators of a layer.
 enum LayerAxis : std::uint8_t {
@@ -57,7 +56,7 @@ class PlanSpace {
 
   /// Advances `family`, which starts as all zeros, to the next one. Returns false after the last.
   bool next(PlanFamily& family) const;
-  /// Returns the families from which to explore: one for each tp, cp and kind of sharding.
+  /// Returns the families from which to explore: the usual ones for each tp and cp.
   std::vector<PlanFamily> starting_points() const;
   /// Returns `family` with one axis set to `value`, and the axes that then do not apply reset.
   PlanFamily moved(PlanFamily family, std::size_t axis, std::size_t value) const;
@@ -78,6 +77,7 @@ class PlanSpace {
   PlanFamily normalized(PlanFamily family) const;
   Plan layer_plan(const PlanFamily& family) const;
   bool has_plans(const PlanFamily& family) const;
+  const std::shared_ptr<const StagePlan>& layout_of(std::int64_t chunks) const;
   /// Returns `plan` with each schedule, number of virtual stages and layout.
   std::vector<Plan> pipelines(Plan plan) const;
   /// Returns `plan` with each setting of the data-parallel switches, the preferred one first.
@@ -91,6 +91,7 @@ class PlanSpace {
   std::array<std::vector<std::int64_t>, kNumLayerAxes> values_;
   std::vector<RecomputeChoice> recomputes_;  ///< The values of kRecomputeAxis index this.
   std::int64_t head_in_layers_ = 0;
+  mutable std::map<std::int64_t, std::shared_ptr<const StagePlan>> layouts_;  ///< by virtual stages
 };
 
 /// Calls `visit` for each plan of each family of a PlanSpace, in an order that does not change.

@@ -70,6 +70,7 @@ std::string settings_text(const Plan& plan) {
     if (applies) text += (text.empty() ? "" : ", ") + std::string(setting);
   };
   if (plan.replicas.shard_group > 0) text += " over " + std::to_string(plan.replicas.shard_group);
+  add(!plan.replicas.reshard_after_forward, "no resharding");
   add(plan.pp > 1 && plan.schedule != "interleaved",
       plan.schedule == "one_f_one_b" ? "1F1B" : plan.schedule);
   add(plan.stages && plan.stages->places_layers(), "uneven stages");

@@ -15,26 +15,26 @@ PlanTimer::PlanTimer(const Scenario& question) : models_(cost_models(question)) 
   ways_ = scheduled_ways(models_.front().network().choices);
 }
 
-Seconds PlanTimer::step_time(const Scenario& scenario, const Job& job) {
-  if (!fabric_) return predict_step_time(scenario, job);
-  SimulateOptions time_only;
-  time_only.attribute = false;
-  time_only.ways = ways_;
+Simulation PlanTimer::run(const Job& job, bool attributes) {
+  SimulateOptions options;
+  options.attribute = attributes;
+  options.ways = ways_;
   EngineChoices choices;
   choices.solver = solver_.get();
-  const PreparedJob prepared(job, *fabric_, std::move(time_only), true, &channels_);
-  return std::max(run_job_in_lanes(prepared, models_.front(), choices).step_time,
-                  data_loading_time(scenario));
+  const PreparedJob prepared(job, *fabric_, std::move(options), true, &channels_);
+  Simulation simulation = run_job_in_lanes(prepared, models_.front(), choices);
+  simulated_ranks_ = simulation.ranks.size();
+  return simulation;
+}
+
+Seconds PlanTimer::step_time(const Scenario& scenario, const Job& job) {
+  if (!fabric_) return predict_step_time(scenario, job);
+  return std::max(run(job, false).step_time, data_loading_time(scenario));
 }
 
 Report PlanTimer::report(const Scenario& scenario, const Job& job) {
   if (!fabric_) return predict(scenario, job, SimulateOptions{}).report;
-  SimulateOptions options;
-  options.ways = ways_;
-  const PreparedJob prepared(job, *fabric_, std::move(options), true, &channels_);
-  EngineChoices choices;
-  choices.solver = solver_.get();
-  return make_report(scenario, job, run_job_in_lanes(prepared, models_.front(), choices));
+  return make_report(scenario, job, run(job, true));
 }
 
 }  // namespace stepcast

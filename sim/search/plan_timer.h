@@ -8,6 +8,7 @@
 
 #include "sim/cost/cost_model.h"
 #include "sim/engine/known_channels.h"
+#include "sim/engine/simulate.h"
 #include "sim/network/flow_solver.h"
 #include "sim/network/scheduled_way.h"
 #include "sim/program/job.h"
@@ -32,12 +33,17 @@ class PlanTimer {
   /// Returns whether routes are hashed. Plans are then timed with one sample of the routes, whereas
   /// predict() takes the median of several.
   bool uses_one_route_draw() const { return fabric_ && fabric_->num_route_draws() > 1; }
+  /// Returns how many ranks the last simulation could not fold into others, or 0 if unknown.
+  std::size_t simulated_ranks() const { return simulated_ranks_; }
 
  private:
+  Simulation run(const Job& job, bool attributes);
+
   std::vector<CostModel> models_;
   /// The cached network; unset with several kinds of devices, or ranks that share a GPU.
   std::optional<Fabric> fabric_;
   std::vector<ScheduledWay> ways_;
+  std::size_t simulated_ranks_ = 0;
   KnownChannels channels_;
   std::unique_ptr<FlowSolver> solver_ = make_quick_solver();
 };

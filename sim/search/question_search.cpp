@@ -19,10 +19,10 @@ constexpr double kRounding = 1 + 1e-9;
 
 // Work is counted in lowered ops. Each phase is thorough within its first budget, and follows its
 // estimates up to the second.
-constexpr std::int64_t kThoroughBounding = 150'000, kMostBounding = 700'000;
+constexpr std::int64_t kThoroughBounding = 250'000, kMostBounding = 800'000;
 constexpr std::int64_t kThoroughSimulation = 300'000, kMostSimulation = 1'500'000;
 constexpr std::int64_t kMostForSwitches = 400'000;
-constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 10, kExecutedOpsPerWork = 8;
+constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 25, kExecutedOpsPerWork = 8;
 
 /// Families whose expected score is within this factor of the best one are bounded.
 constexpr double kFamilySlack = 1.1;
@@ -62,11 +62,13 @@ double figure_of(const Scenario& scenario, const SearchOptions& options, Seconds
   STEPCAST_CHECK(false, "goal out of range");
 }
 
-std::int64_t work_of_simulating(const Job& job) {
+std::int64_t work_of_simulating(const Job& job, std::size_t ranks) {
   std::int64_t executed = 0;
   for (const Program& program : job.programs)
     for (const Call& call : program.calls) executed += std::ssize(program.blocks[call.block].ops);
-  return executed / kExecutedOpsPerWork;
+  const auto programs = std::ssize(job.programs);
+  return executed * std::max(static_cast<std::int64_t>(ranks), programs) / programs /
+         kExecutedOpsPerWork;
 }
 
 }  // namespace
@@ -182,7 +184,6 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   Trial trial{.fullest = memory.memory[memory.fullest_stage], .found = {}};
   const bool is_over = trial.fullest.share() > memory_limit && memory_limit < kDoesNotFitFrom;
   if (memory.fit == Fit::kDoesNotFit || is_over) return trial;
-  work_ += work_of_simulating(job);
   FoundPlan& found = trial.found.emplace();
   found.question = index_;
   found.plan = plan;
@@ -191,6 +192,7 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   if (!options_.exhaustive || options_.goal == Goal::kEnergy)
     found.report = on.timer.report(scenario, job);
   found.step_time = found.report ? found.report->step_time : on.timer.step_time(scenario, job);
+  work_ += work_of_simulating(job, on.timer.simulated_ranks());
   found.figure = options_.goal == Goal::kEnergy
                      ? found.report->energy_per_step.value()
                      : figure_of(scenario, options_, found.step_time, Seconds(0));
@@ -300,6 +302,20 @@ SearchResult QuestionSearch::run() {
   if (!result_.complete && result_.is_exact) result_.least_left = least_left.value_or(limit());
   result_.is_exact &= !least_left;
   return std::move(result_);
+}
+
+std::vector<FoundPlan> QuestionSearch::time_again(std::vector<FoundPlan> plans) {
+  std::ranges::stable_sort(plans, {}, &FoundPlan::figure);
+  std::vector<FoundPlan> timed;
+  for (const FoundPlan& plan : plans) {
+    if (!timed.empty() && (deadline_.has_passed() || has_spent(kMostSimulation))) break;
+    if (std::optional<FoundPlan> found = run_trial(plan.plan, memory_limit_).found) {
+      found->bound = plan.bound;
+      found->order = plan.order;
+      timed.push_back(std::move(*found));
+    }
+  }
+  return timed;
 }
 
 OwnPlan QuestionSearch::try_own_plan() {

@@ -39,8 +39,11 @@ class QuestionSearch {
   /// Searches once. The result has the counts, the flags of completeness and, unsorted, every plan
   /// that was simulated.
   SearchResult run();
+  /// Simulates the best of `plans`, which a search of a similar cluster found, within the budget.
+  std::vector<FoundPlan> time_again(std::vector<FoundPlan> plans);
   /// Returns the lowest fraction of GPU memory that run() has seen any plan need.
   double least_memory_share() const { return least_memory_; }
+  bool uses_one_route_draw() const { return result_.uses_one_route_draw; }
   /// Evaluates the question's own plan, without headroom.
   OwnPlan try_own_plan();
   /// Sets found.report, unless the search has already.

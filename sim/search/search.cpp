@@ -113,6 +113,21 @@ Answer answer_question(const Scenario& question, std::size_t index, SearchOption
   }
 }
 
+/// Ranks on hashed routes cannot be folded, which makes a simulation a hundred times as long. So
+/// the plans are chosen with sprayed routes, and only the best are timed with hashed ones.
+Answer answer_with_hashed_routes(const Scenario& question, std::size_t index, SearchOptions options,
+                                 const Deadline& deadline) {
+  Scenario sprayed = question;
+  sprayed.topology.fabric.uplinks = 0;
+  SearchResult result = answer_question(sprayed, index, options, deadline).result;
+  options.headroom = result.headroom;
+  auto search = std::make_unique<QuestionSearch>(question, index, options, deadline);
+  result.plans = search->time_again(std::move(result.plans));
+  result.is_exact = false;
+  result.uses_one_route_draw = search->uses_one_route_draw();
+  return {std::move(search), std::move(result)};
+}
+
 void add_part(SearchResult& all, SearchResult part) {
   for (const auto count : {&SearchCounts::plans, &SearchCounts::too_large, &SearchCounts::bounded,
                            &SearchCounts::estimated, &SearchCounts::simulated,
@@ -147,7 +162,10 @@ SearchResult search(const std::vector<OpenScenario>& questions, const SearchOpti
   }
   std::vector<std::unique_ptr<QuestionSearch>> searches;
   for (std::size_t i = 0; i < questions.size(); ++i) {
-    Answer answer = answer_question(result.questions[i], i, options, deadline);
+    const Scenario& question = result.questions[i];
+    const bool is_hashed = question.topology.fabric.uplinks > 1 && !options.exhaustive;
+    Answer answer =
+        (is_hashed ? answer_with_hashed_routes : answer_question)(question, i, options, deadline);
     if (questions[i].has_plan && !result.own) result.own = answer.search->try_own_plan();
     add_part(result, std::move(answer.result));
     searches.push_back(std::move(answer.search));

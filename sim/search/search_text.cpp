@@ -6,6 +6,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text_wrap.h"
 #include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/search/plan_table.h"
@@ -31,18 +32,7 @@ std::string noun(Goal goal) {
   return "";
 }
 
-/// Wraps `text` at spaces into indented lines of at most 100 columns.
-std::string paragraph(std::string_view text) {
-  constexpr std::size_t kWidth = 98;
-  std::string lines;
-  while (!text.empty()) {
-    const std::size_t end =
-        text.size() <= kWidth ? text.size() : std::min(text.rfind(' ', kWidth), text.size());
-    lines += "  " + std::string(text.substr(0, end)) + "\n";
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
-  return lines;
-}
+std::string paragraph(const std::string& text) { return "  " + wrap_text(text, 2); }
 
 std::string headline(const SearchResult& result) {
   const Scenario& scenario = result.questions.front();
@@ -195,7 +185,7 @@ std::vector<std::string> certificate_paragraphs(const SearchResult& result) {
   paragraphs.push_back(certificate(result));
   if (result.uses_one_route_draw)
     paragraphs.emplace_back(
-        "Times are those of one sample of ECMP routes; predict takes the median of several.");
+        "Plans were timed with one sample of ECMP routes; predict takes the median of several.");
   paragraphs.push_back(left_out(result.techniques));
   paragraphs.push_back(not_searched_text(result));
   std::erase(paragraphs, "");
