@@ -16,14 +16,16 @@ FamilyWalk::FamilyWalk(const PlanSpace& space) : space_(space) {
 }
 
 double FamilyWalk::expected_score(const Move& move) const {
+  if (move.from_score == 0) return 0;
   const auto known = ratios_.find(move.change);
-  return move.from_score * (known == ratios_.end() ? 1 : known->second);
+  return move.from_score / best_.at(move.from_sharding) *
+         (known == ratios_.end() ? 1 : known->second);
 }
 
 std::optional<PlanFamily> FamilyWalk::next_promising(double slack) {
   while (!moves_.empty()) {
     Move move = *moves_.begin();
-    if (best_ && move.expected > *best_ * slack) break;
+    if (move.expected > slack) break;
     moves_.erase(moves_.begin());
     if (visited_.contains(move.to)) continue;
     if (const double now = expected_score(move); now > move.expected) {
@@ -52,12 +54,14 @@ void FamilyWalk::record(const PlanFamily& family, std::optional<double> score) {
     double& known = ratios_.try_emplace(move->change, ratio).first->second;
     known = std::min(known, ratio);
   }
-  if (!score) return;
-  best_ = std::min(best_.value_or(*score), *score);
+  if (!score || *score <= 0) return;
+  double& best = best_.try_emplace(family[kShardingAxis], *score).first->second;
+  best = std::min(best, *score);
   for (std::size_t axis = 0; axis < kNumLayerAxes; ++axis)
     for (const std::size_t value : space_.values_near(axis, family[axis])) {
       Move next{.to = space_.moved(family, axis, value),
                 .from_score = *score,
+                .from_sharding = family[kShardingAxis],
                 .change = {axis, family[axis], value}};
       next.expected = expected_score(next);
       if (!visited_.contains(next.to)) moves_.insert(next);

@@ -14,14 +14,15 @@
 namespace stepcast {
 
 /// A best-first walk. It begins at PlanSpace::starting_points(), and moves along one axis at a time
-/// from the families with the best scores.
+/// from the families with the best scores. Scores are bounds, whose tightness depends on the
+/// sharding of the weights, so each is taken relative to the best one with the same sharding.
 class FamilyWalk {
  public:
   /// Keeps a reference to `space`.
   explicit FamilyWalk(const PlanSpace& space);
 
   /// Returns the unvisited family with the best expected score, or nothing if that is more than
-  /// `slack` times the best score so far.
+  /// `slack` times the best score with its sharding.
   std::optional<PlanFamily> next_promising(double slack);
   /// Returns any unvisited family, or nothing if all were visited.
   std::optional<PlanFamily> next_of_rest();
@@ -35,18 +36,21 @@ class FamilyWalk {
     double expected = 0;
     PlanFamily to{};
     double from_score = 0;  ///< 0 for a starting point
+    std::size_t from_sharding = 0;
     Change change{};
     auto operator<=>(const Move&) const = default;
   };
 
+  /// Returns the expected score as a multiple of the best one with the sharding that the move
+  /// leaves.
   double expected_score(const Move& move) const;
 
   const PlanSpace& space_;
   std::set<Move> moves_;
   std::set<PlanFamily> visited_;
   std::optional<Move> last_;
-  std::map<Change, double> ratios_;  ///< the best ratio of scores that each change has given
-  std::optional<double> best_;
+  std::map<Change, double> ratios_;     ///< the best ratio of scores that each change has given
+  std::map<std::size_t, double> best_;  ///< by the value of kShardingAxis
   std::optional<PlanFamily> rest_ = PlanFamily{};
 };
 

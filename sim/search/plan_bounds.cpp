@@ -22,6 +22,10 @@ namespace {
 /// Tracing this many passes takes as long as lowering one op.
 constexpr std::int64_t kPassesPerOp = 8;
 
+/// The fractions of overlapped communication that estimates expect to be exposed. They only decide
+/// the order in which plans are examined.
+constexpr double kExposedData = 0.1, kExposedDispatch = 0.5;
+
 bool may_save_more(Scenario scenario) {
   scenario.plan.says_recompute = true;
   return !unmodelled_savings(scenario).empty();
@@ -84,7 +88,7 @@ PlanBound PlanBounds::of_partly_recomputed(Plan plan, bool has_update) {
   const double share = mode == Recompute::kBlock   ? std::min(layers / cut_for(plan).longest, 1.0)
                        : mode == Recompute::kEvery ? 1 / layers
                                                    : 1;
-  bound.likely_delay = std::max(full.step_time - bound.step_time, Seconds(0)) * share;
+  bound.likely_delay += std::max(full.step_time - bound.step_time, Seconds(0)) * share;
   bound.likely_growth = std::max(bound.memory_share - full.memory_share, 0.0) * (1 - share);
   bound.memory_share = full.memory_share / (mode == Recompute::kUniform ? layers : 1);
   return bound;
@@ -238,6 +242,7 @@ const PlanBounds::OfPasses& PlanBounds::times_of(const ModelPasses& passes) {
         busy += std::min(pass.followed.busy(static_cast<Stream>(stream), transfers),
                          pass.last.busy(static_cast<Stream>(stream), transfers));
       times.dispatch = std::max(times.dispatch, busy);
+      times.all_dispatch += busy;
     }
   }
   return result;
@@ -292,7 +297,7 @@ PlanBound PlanBounds::time_bound(const Plan& plan, const ModelPasses& passes, co
   struct Stage {
     double forward = 0, backward = 0, weights = 0, data = 0, dispatch = 0, issue = 0, layers = 0;
   };
-  double busy = 0;
+  double busy = 0, dispatch = 0;
   std::vector<Stage> work(stages);
   // Element n is the sum over the parts before part n. For the first part of a stage this is the
   // time before the stage's first forward pass, and after its last backward pass.
@@ -304,6 +309,7 @@ PlanBound PlanBounds::time_bound(const Plan& plan, const ModelPasses& passes, co
     const auto add = [&](std::size_t kind, double layers) {
       stage.data += layers * times.kinds[kind].data;
       stage.dispatch += layers * times.kinds[kind].dispatch;
+      dispatch += layers * times.kinds[kind].all_dispatch;
       busy += layers * times.kinds[kind].busy;
       for (std::size_t pass = 0; pass < kNumPasses; ++pass)
         stage.issue +=
@@ -348,6 +354,12 @@ PlanBound PlanBounds::time_bound(const Plan& plan, const ModelPasses& passes, co
   if (data > bound.step_time.value()) bound = {Seconds(data), BoundLine::kData};
   if (host > bound.step_time.value()) bound = {Seconds(host), BoundLine::kHost};
   bound.compute = Seconds(count * busy / static_cast<double>(stages));
+  const auto exposed = [&](double share, double seconds) {
+    return Seconds(share * std::min(seconds, pipeline));
+  };
+  bound.likely_delay = exposed(kExposedData, count * work.front().data);
+  if (plan.experts.overlap)
+    bound.likely_delay += exposed(kExposedDispatch, count * dispatch / static_cast<double>(stages));
   return bound;
 }
 

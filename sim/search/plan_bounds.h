@@ -39,8 +39,8 @@ struct PlanBound {
   BoundLine line{};
   Seconds compute{};        ///< mean kernel time over the ranks; a lower bound too
   double memory_share = 0;  ///< used fraction of GPU memory on the fuller end stage
-  /// What the recomputation of some layers is expected to add to `step_time` and `memory_share`,
-  /// which hold for any choice of layers.
+  /// What the simulation is expected to add to `step_time` and `memory_share`: the recomputation of
+  /// some layers, and communication that the bound counts as hidden. These are not bounds.
   Seconds likely_delay{};
   double likely_growth = 0;
 
@@ -99,6 +99,7 @@ class PlanBounds {
     /// Seconds per microbatch of data-parallel collectives, and of the busy compute stream.
     double data = 0, busy = 0;
     double dispatch = 0;  ///< seconds per microbatch of the busiest stream that dispatches tokens
+    double all_dispatch = 0;  ///< the sum over those streams
   };
   struct OfPasses {
     std::vector<Times> kinds;

@@ -114,11 +114,14 @@ Answer answer_question(const Scenario& question, std::size_t index, SearchOption
 }
 
 /// Ranks on hashed routes cannot be folded, which makes a simulation a hundred times as long. So
-/// the plans are chosen with sprayed routes, and only the best are timed with hashed ones.
+/// the plans are chosen on a slower fabric with sprayed routes, and only the best are timed with
+/// hashed ones.
 Answer answer_with_hashed_routes(const Scenario& question, std::size_t index, SearchOptions options,
                                  const Deadline& deadline) {
   Scenario sprayed = question;
   sprayed.topology.fabric.uplinks = 0;
+  // When n flows hash to n uplinks, the fullest one carries about three of them.
+  sprayed.topology.fabric.oversubscription *= 3;
   SearchResult result = answer_question(sprayed, index, options, deadline).result;
   options.headroom = result.headroom;
   auto search = std::make_unique<QuestionSearch>(question, index, options, deadline);

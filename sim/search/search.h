@@ -119,8 +119,8 @@ struct SmallestFit {
   Plan plan;
 };
 /// Returns the first number of GPUs above that of `question` on which a search finds a plan that
-/// fits: it adds up to four nodes, then doubles. Returns nullopt if the cluster is too small, or
-/// when options.time_limit has passed.
+/// fits: it adds up to four nodes, then doubles. Returns nullopt if the cluster is too small or has
+/// several kinds of devices, or when options.time_limit has passed.
 std::optional<SmallestFit> smallest_fit(const Scenario& question, SearchOptions options);
 
 }  // namespace stepcast
