@@ -21,8 +21,9 @@ struct RouteShape {
   bool sigmoid = false;       ///< score is the sigmoid of the logit, not the softmax over experts
   bool normalised = false;    ///< divide the chosen experts' scores by their sum
   float scale = 1;            ///< multiplies the routing weights
-  /// Group-limited routing: the experts form `groups` consecutive groups, and a token's experts
-  /// come from the `chosen_groups` groups whose counted() best scores have the largest sum.
+  /// Group-limited MoE routing: the experts are split into `groups` consecutive groups, and a token
+  /// may use only the best `chosen_groups` of them. A group is ranked by the sum of its counted()
+  /// highest expert scores.
   std::int64_t groups = 1, chosen_groups = 1;
 
   /// Returns the number of top expert scores that are summed to rank a group of experts in

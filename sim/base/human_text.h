@@ -7,7 +7,8 @@
 
 namespace stepcast {
 
-/// Returns "42.5 s", "12 min 30 s", "1 h 40 min" or, from two days on, "66.9 days".
+/// Formats a duration for people: "42.5 s", "12 min 30 s", "1 h 40 min" or, from two days on, "66.9
+/// days".
 std::string duration_text(Seconds time);
 
 /// Returns a count with at most three significant digits and a suffix for thousands, millions,

@@ -19,13 +19,13 @@ struct NamedProgram {
 /// a file name.
 std::optional<NamedProgram> program_in(std::string_view line);
 
-/// Returns the operation that a script announces before it runs a program: "=== all_gather ===",
-/// "Running allreduce on 2 nodes".
+/// Returns the collective that a log line announces as a heading before an nccl-tests benchmark
+/// runs: "=== all_gather ===", "Running allreduce on 2 nodes".
 std::optional<NamedProgram> title_in(std::string_view line);
 
-/// Limits on the ranks per process, and on the ranks of an nccl-tests log that have no entry of
-/// their own. One entry may represent all ranks of a process, so without limits a few lines could
-/// expand to gigabytes.
+/// Limits for parsing an nccl-tests log: the most ranks in one process, and the most ranks that the
+/// log implies without listing them. One log entry may represent all ranks of a process, so without
+/// these limits a few lines could expand to gigabytes.
 inline constexpr std::int64_t kMostRanksOfAProcess = 256, kMostUnlistedRanks = 1'000'000;
 
 /// Returns whether one process can have `threads` threads with `gpus` GPUs each.
@@ -57,9 +57,9 @@ struct FoundRun {
   }
 };
 
-/// Builds the log of `file` from its parsed benchmark runs. Fills in what they lack from `hints`
-/// and the file name, and drops runs without timings. Throws Error(kInput) with `problems` and
-/// anything that is still missing.
+/// Builds the parsed nccl-tests log of `file` from its benchmark `runs`. Takes missing settings
+/// from `hints` and the file name, and drops runs without timings. Throws Error(kInput) that lists
+/// `problems` and any settings that are still missing.
 NcclTestsLog complete_log(const std::string& file, std::vector<FoundRun> runs,
                           const NcclTestsHints& hints, std::vector<Problem> problems);
 

@@ -11,7 +11,8 @@ struct PreparedRow {
   /// build_timed_programs().
   explicit PreparedRow(Scenario row);
 
-  /// Returns predict_step_time() of the scenario with these profiles in place of its own.
+  /// Returns the predicted step time of the stored scenario, using the given software profile
+  /// (`stack`) and network profile in place of the scenario's own.
   Seconds predict(const StackProfile& stack, const NetworkProfile& network) const;
 
   Scenario scenario;

@@ -19,8 +19,8 @@ struct ServerShares {
   /// Otherwise each worker pushes its update and pulls the current values without waiting for the
   /// others.
   bool waits = true;
-  /// The duration of one asynchronous push and pull, under contention with the other workers'
-  /// (network/server_queue.h).
+  /// The duration of one worker's asynchronous push and pull, including contention with the other
+  /// workers at the parameter servers (network/server_queue.h).
   Seconds taken{};
 
   bool are_used() const { return !apart.empty() || on_nodes; }

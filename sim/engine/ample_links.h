@@ -26,14 +26,16 @@ class AmpleLinks {
   /// least the total capacity of the links that feed them, or of those that they feed.
   explicit AmpleLinks(const Fabric& fabric);
   bool any() const { return !sides_.empty(); }
-  /// Checks the link loads of one transfer. A link may be a bottleneck if it carries more of it
-  /// than both its upstream and its downstream links do. `loads` must list each link once.
+  /// Updates the candidates for links that are never the bottleneck with the link loads of one
+  /// transfer. A link may be a bottleneck if it carries more of the transfer than its upstream
+  /// links do, and more than its downstream links do. `loads` must list each link once.
   void check(std::span<const LinkWeight> loads);
   /// Returns, indexed by link, whether the link can never be the bottleneck.
   std::vector<bool> result() const;
 
  private:
-  /// A link with either its upstream or its downstream links, which carry all of its traffic.
+  /// A network link together with all its upstream links, or all its downstream links (`others`).
+  /// All traffic on the link also passes through those links.
   struct Side {
     LinkId link = 0;
     std::vector<LinkId> others = {};
@@ -44,7 +46,8 @@ class AmpleLinks {
 
   std::vector<double> parts_;  ///< by link: the load weight that equals one whole transfer
   std::vector<Side> sides_;    ///< at most two per link, stored next to each other
-  /// By link: indices of the entries of sides_ that list it in `others`.
+  /// A reverse index: for each network link, the entries of `sides_` that list it as an upstream or
+  /// downstream link (Side::others).
   std::vector<std::vector<std::uint32_t>> beside_;
   std::vector<std::uint32_t> first_side_;  ///< by link: index of its first entry in sides_
 };

@@ -11,9 +11,9 @@
 
 namespace stepcast {
 
-/// Maps link loads onto classes of equivalent links. All members of a class of equivalent
-/// communicators together load one link of class L with |class| * w / |L|, where w is the weight of
-/// one member on all links of L together: both sides count (member, link) pairs.
+/// Maps link loads onto classes of equivalent links, so that only one link per class is simulated.
+/// Suppose that each of n equivalent communicators puts a total weight w on the m links of a class.
+/// Together they then put the weight n * w / m on each of these links.
 class LinkFolder {
  public:
   /// `links` groups the links into equivalence classes. `left_out` marks the links to ignore, by
@@ -21,9 +21,9 @@ class LinkFolder {
   LinkFolder(const Classes& links, const std::vector<bool>& left_out)
       : links_(links), left_out_(left_out), weights_(links.count(), 0) {}
 
-  /// Returns the simulated path of `members` equivalent communicators, one of which has the loads
-  /// `links`: the classes of equivalent links in order of first occurrence, each repeated according
-  /// to its weight.
+  /// Returns the path to simulate for `members` equivalent communicators, given the link loads
+  /// `links` of one of them. The path lists the classes of equivalent links in order of first
+  /// occurrence, and repeats each class according to its load.
   std::vector<std::uint32_t> fold(std::span<const LinkWeight> links, std::uint32_t members);
 
  private:

@@ -6,11 +6,14 @@
 
 namespace stepcast {
 
-/// Returns whether the microbatch with `role` has such gradients.
+/// Returns whether the backward pass of a microbatch with `role` allocates new weight-gradient
+/// buffers and overwrites them, instead of accumulating into buffers that were zeroed at the start
+/// of the step.
 bool has_fresh_gradients(const Step& step, MicrobatchRole role);
 
-/// Allocates the gradients that `graph` is the first to write, and zeroes the elements that no
-/// kernel writes: padding, and weights without a gradient.
+/// Allocates the weight-gradient buffers that the backward pass of `graph` (a layer, the embedding
+/// or the head) is the first to write. Zeroes the elements that no kernel writes: padding, and
+/// weights without a gradient.
 void allocate_gradients(StageWriter& writer, const GraphInstance& graph);
 
 }  // namespace stepcast

@@ -30,8 +30,8 @@ struct GraphStep {
   std::uint32_t op = 0;  ///< index of the operator, whose steps are contiguous
   bool again = false;    ///< a forward step that is recomputed in the backward pass
   Work work{};           ///< for kKernels: which of the operator's kernels run
-  /// For kKernels: the range [first, last) of the operator's kernels that this step launches. It is
-  /// a subrange if collectives run between the kernels.
+  /// If this step launches kernels (kKernels): the range [first, last) of its operator's kernels
+  /// that it launches. An operator takes several steps if collectives run between its kernels.
   std::uint32_t first = 0, last = ~std::uint32_t{0};
   SlotExchange exchange = {};  ///< the collective to start or wait for
   Slot slot = {};              ///< the tensor or gradient to allocate or free

@@ -15,8 +15,8 @@ namespace stepcast {
 
 class GraphWriter {
  public:
-  /// Creates a writer for the ops of `instance` in a microbatch with `role`. Keeps references to
-  /// its arguments.
+  /// Creates a writer that emits the kernels and collectives of `instance` (a layer, the embedding
+  /// or the head) for a microbatch with `role`. Keeps references to its arguments.
   GraphWriter(StageWriter& writer, const Step& step, const GroupChannels& groups,
               const GraphInstance& instance, MicrobatchRole role = {});
 
@@ -40,7 +40,8 @@ class GraphWriter {
   void write(const GraphStep& step);
   void set_phase(const GraphStep& step);
   std::size_t first_captured_step() const;
-  /// Allocates fresh weight gradients, once in a backward pass. Like autograd, it does so late.
+  /// Allocates the weight-gradient buffers if this backward pass has not done so yet. As in
+  /// PyTorch's autograd, they are allocated late in the pass, not at its start.
   void allocate_once();
   void exchange(const SlotExchange& exchange);
   void launch(const Operator& op, std::uint32_t index, std::span<const KernelCall> calls);

@@ -36,15 +36,16 @@ struct GroupRow {
       [](const Plan&, const RankCoordinates&) { return std::int64_t{0}; };
 };
 
-/// Returns the kinds of process groups that a plan needs: the four that every program has, in
-/// Channel order, then the other built-in kinds, then those of `more`.
+/// Returns the kinds of process groups (tensor-parallel, data-parallel, ...) that a plan needs. The
+/// four kinds that always exist come first, in the order of enum Channel. The other built-in kinds
+/// follow, then those in `more`.
 std::vector<GroupRow> groups_of(const Model& model, const Plan& plan,
                                 std::span<const GroupRow> more);
 inline constexpr std::size_t kNumFirstGroups = 4;
 
-/// Creates the process groups of the kinds in `rows`: fills Job::groups and each rank's membership.
-/// The first kNumFirstGroups kinds use the channel with their index; later kinds use channels after
-/// all those that every program has.
+/// Creates the process groups that `rows` describe: fills Job::groups and each rank's membership.
+/// Each row gets a communicator number (Channel). The first kNumFirstGroups rows use their own
+/// index; later rows use numbers after all built-in channels.
 void place_groups(Job& job, const Model& model, const Plan& plan, std::span<const GroupRow> rows);
 Channel channel_of_group(std::size_t row);
 /// Returns the ranks, in communicator order, of the process group of kind `row` that contains the
@@ -67,10 +68,10 @@ struct GroupChannel {
 /// Returns whether the group carries MoE token dispatch or combine.
 bool leads_to_experts(std::string_view group);
 
-/// Declares the channels, streams and events of a stage's process groups: tensor-parallel,
-/// data-parallel, and all kinds after the first kNumFirstGroups. Callers supply their own events
-/// for data-parallel collectives. `within_pass` is the scope of the MoE dispatch and combine
-/// events, so that interleaved passes can each wait for their own tokens.
+/// Declares the communicators (channels), streams and events of a pipeline stage's process groups:
+/// tensor-parallel, data-parallel, and the optional groups that follow the first kNumFirstGroups.
+/// Callers supply their own events for data-parallel collectives. `within_pass` is the scope of the
+/// MoE dispatch and combine events, so that interleaved passes can each wait for their own tokens.
 class GroupChannels {
  public:
   GroupChannels(ProgramBuilder& program, std::span<const GroupRow> rows,

@@ -24,9 +24,10 @@ using StepEdit = std::function<void(const OperatorGraph&, GraphSteps&)>;
 /// passes. All pipeline stages share them.
 class ModelGraphs {
  public:
-  /// Builds the graphs and their steps. `edits` are applied after the built-in techniques
-  /// (techniques.h). `chunks` is the split of the layers into virtual stages, needed if only some
-  /// layers of each are recomputed.
+  /// Builds the model's operator graphs and the order of their kernels and collectives. `edits`
+  /// change that order after the built-in optimizations (techniques.h) have. `chunks` is the split
+  /// of the layers into virtual pipeline stages; it is needed if only some layers of each are
+  /// recomputed.
   ModelGraphs(const Step& step, const ModelParts& parts, const std::vector<StepEdit>& edits,
               const std::vector<Chunk>& chunks);
   struct Entry {
@@ -46,11 +47,11 @@ class ModelGraphs {
   const std::vector<Entry>& kinds() const { return kinds_; }
   /// Returns the number of trained tasks; a model without explicit tasks has one.
   std::uint32_t tasks() const { return static_cast<std::uint32_t>(orders_.size()); }
-  /// Returns the index into kinds() of each graph (embedding, layers, head), in the order in which
-  /// the microbatches of `task` pass through them.
+  /// Returns the model's operator graphs (embedding, layers, head) in forward order, as indices
+  /// into kinds(), the list of distinct graphs. `task` selects one task of a multi-task model.
   const std::vector<std::uint32_t>& order(std::uint32_t task = 0) const { return orders_[task]; }
-  /// These three functions return the index into kinds() of the graph of the embedding, a layer and
-  /// the head.
+  /// These three functions return the index of the embedding's, a layer's and the head's operator
+  /// graph in kinds(), the list of distinct graphs.
   std::size_t embedding(std::uint32_t task = 0) const { return order(task).front(); }
   std::size_t layer(std::int64_t number, std::uint32_t task = 0) const {
     return order(task)[static_cast<std::size_t>(number) + 1];
@@ -82,7 +83,8 @@ class ModelGraphs {
                      const std::vector<Chunk>& chunks);
 
   std::vector<Entry> kinds_;
-  /// Per task: indices into `kinds_`, in forward order.
+  /// For each task of a multi-task model, the operator graphs (embedding, layers, head) in forward
+  /// order, as indices into `kinds_`, the list of distinct graphs.
   std::vector<std::vector<std::uint32_t>> orders_;
   std::shared_ptr<const TeacherGraphs> teacher_;
   std::int64_t first_trained_ = 0;  ///< position of the first graph with trainable weights

@@ -35,7 +35,9 @@ struct ParameterGroup {
   /// The data-parallel ranks that shard one copy of the weights or, without ZeRO, all-reduce their
   /// gradients.
   RankSet data;
-  /// The number of ranks in a site that train these weights; with HSDP, a multiple of `data.size`.
+  /// The number of ranks that train these weights and reduce their gradients in every step. With
+  /// DiLoCo or local SGD, it counts one replica group (site). With HSDP, it is a multiple of
+  /// `data.size`.
   std::int64_t copies = 1;
   /// Neighboring ranks that shard a second copy of the weights for the backward pass (ZeRO++).
   RankSet secondary;

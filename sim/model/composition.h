@@ -51,7 +51,8 @@ struct Composition {
   std::vector<Part> parts;
   std::vector<Task> tasks = {};                ///< the tasks; if empty, every sample has all losses
   std::optional<std::int64_t> task_seed = {};  ///< seeds the random order of microbatches
-  /// The JSON of "parts" and "tasks", as in the model file.
+  /// The original JSON of the model file's "parts" (its components) and "tasks" (for multi-task
+  /// training).
   std::optional<JsonValue> written = {}, written_tasks = {};
 
   /// The plural name of a batch's samples, such as "images". Empty for token sequences, whose
@@ -73,14 +74,15 @@ struct Composition {
   std::vector<LayerType> layers = {};
   std::optional<LanguageHead> head = {};
 
-  /// The model's subgraphs in forward order, with consecutive identical ones counted together, and
-  /// the index of the first subgraph of each distinct kind.
+  /// The model's subgraphs in forward order, run-length encoded so that consecutive identical
+  /// subgraphs form one entry. Also, the index of the first occurrence of each distinct subgraph.
   std::vector<ModelParts::Run> runs = {};
   std::vector<std::size_t> first_of_kind = {};
 };
 
-/// Parses a model file's "parts" (its components), and the tasks in `fields`, into the composition
-/// and the summary fields of `model`. Errors are added to `problems`.
+/// Parses the components of a model (`parts`, from the model file) and its multi-task settings
+/// (from `fields`). Stores them in `model` and fills its summary fields. Errors are added to
+/// `problems`.
 void read_composition(const JsonValue& parts, Fields& fields, Model& model, Problems& problems);
 
 /// Returns the components of any model. A plain transformer has three that carry only a name:
@@ -90,11 +92,12 @@ const Composition& composition_of(const Model& model);
 /// Returns the name of the model component that an operator belongs to.
 inline std::string part_of(const Operator& op) { return op.name.substr(0, op.name.find('.')); }
 
-/// Returns the operator graph of a composed model, split into the subgraphs that pipeline stages
-/// are assigned, in forward order.
+/// Splits the operator graph of a model that is composed of components (such as a vision encoder
+/// and a decoder) into the subgraphs that can be assigned to pipeline stages. Returns them in
+/// forward order.
 std::vector<OperatorGraph> pieces_of(const Model& model, const LocalShape& shape);
-/// Returns the subgraphs of a composed model in the form that lowering takes; parts_of() calls it
-/// for such models.
+/// Returns the subgraphs of a model that is composed of components, as the graph builders from
+/// which per-rank programs are generated. parts_of() calls it for such models.
 ModelParts parts_of_composition(const Model& model);
 
 /// Returns whether a batch is counted in samples instead of tokens.

@@ -24,8 +24,9 @@ struct Flow {
   bool is_data() const { return tensor == kNoTensor; }
 };
 
-/// The OperandRef::id with which a Source::kTokens operand selects the raw input values (pixels,
-/// audio), in the data type of activations. Id 0 selects the token IDs instead.
+/// The operand id (OperandRef::id) that selects a batch's raw input values, such as pixels or
+/// audio, in the data type of activations. It applies to operands that read the input batch
+/// (Source::kTokens), for which id 0 selects the token IDs.
 inline constexpr std::uint32_t kSampleNumbers = 1;
 
 }  // namespace stepcast

@@ -11,7 +11,8 @@ struct LatentAttention {
   std::int64_t query_rank = 0;
   std::int64_t key_value_rank = 0;  ///< width of the KV latent; 0: ordinary attention
   std::int64_t head_dim = 0;        ///< query and key elements per head without RoPE
-  /// Query and key elements per head with RoPE; all heads share the key's.
+  /// The number of query and key elements per head to which RoPE is applied. All heads share this
+  /// part of the key.
   std::int64_t rotary_head_dim = 0;
   std::int64_t value_head_dim = 0;
 

@@ -15,8 +15,8 @@ struct PartWork {
   bool has_weights = false;
 };
 
-/// Returns the forward FLOPs of the embedding, each layer and the head, or of each subgraph of a
-/// composed model, in forward order.
+/// Returns the forward FLOPs of the embedding, each layer and the head, in forward order. For a
+/// model that is composed of components, it returns one entry per subgraph.
 std::vector<PartWork> work_of_parts(const Model& model, std::int64_t seq_len,
                                     AttentionFlops attention = AttentionFlops::kFull);
 

@@ -16,7 +16,8 @@ namespace stepcast {
 using PartGraph = std::function<OperatorGraph(const LocalShape&)>;
 
 struct ModelParts {
-  /// A sequence of `count` identical layers, or the embedding or the head. `kind` indexes `kinds`.
+  /// A sequence of `count` identical layers, or the embedding or the head. `kind` is an index into
+  /// `kinds`, the list of the model's distinct operator graphs.
   struct Run {
     std::uint32_t kind = 0;
     std::int64_t count = 1;
@@ -27,8 +28,8 @@ struct ModelParts {
   /// Those in between are the layers, with input and output (local_tokens, H).
   std::vector<Run> runs;
 
-  /// Returns the index into `kinds` of the embedding, of every layer and of the head, in forward
-  /// order.
+  /// Returns the embedding, every layer and the head in forward order, each as an index into
+  /// `kinds`, the list of the model's distinct operator graphs.
   std::vector<std::uint32_t> in_order() const;
 };
 
@@ -38,8 +39,8 @@ inline bool ends_share_words(const Model& model) {
   return model.tied_embeddings || model.more_predictions > 0;
 }
 
-/// Returns the graph builders of the model's embedding, each kind of layer and head, with their
-/// order. Keeps a reference to `model`.
+/// Returns the functions that build the operator graphs of the model's embedding, each distinct
+/// layer and the head, and the order in which the graphs run. Keeps a reference to `model`.
 ModelParts parts_of(const Model& model);
 
 /// Returns the number of parameters that are active per token: all except the experts that the
@@ -49,7 +50,8 @@ std::int64_t active_parameters(const Model& model);
 /// Returns a copy of `model` with the per-layer overrides of `kind`, such as its numbers of heads,
 /// applied.
 Model as_layer(const Model& model, const LayerKind& kind);
-/// Returns the model's kinds of layers; a single one if all layers are identical.
+/// Returns the model's distinct layer configurations, such as dense and MoE; a single one if all
+/// layers are identical.
 std::vector<LayerKind> layer_kinds(const Model& model);
 /// A set of identical transformer layers, in a transformer or in any part of a composed model.
 struct LayerType {

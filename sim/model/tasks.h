@@ -17,9 +17,10 @@ std::span<const Task> tasks_of(const Model& model);
 /// needs. It keeps the weights of all tasks.
 OperatorGraph head_of_task(const Task& task, const OperatorGraph& head);
 
-/// Returns the index of the task that microbatch (or site) `number` of `count` trains. Each task
-/// gets a contiguous range in proportion to Task::share, the first task the last range, so that a
-/// sample's task does not depend on the number of replicas.
+/// Returns which task of a multi-task model is trained by microbatch `number` out of `count` (or by
+/// that group of replicas, if each group trains one task). Each task gets a contiguous range of
+/// numbers in proportion to Task::share. The first task gets the last range, so that a sample's
+/// task does not depend on the number of replicas.
 std::uint32_t task_of(const Model& model, std::int64_t number, std::int64_t count);
 
 /// Returns the microbatch indices in a random execution order, determined by `seed`. The last

@@ -149,8 +149,8 @@ void FlowClock<Links>::share() {
   }
 }
 
-/// Ends the transfers that are due. Their callbacks go through the queue, so transfers that end
-/// together are reported in the order in which they started.
+/// Ends the transfers whose finish time has been reached. Their callbacks go through the event
+/// queue, so transfers that end together are reported in the order in which they started.
 template <typename Links>
 void FlowClock<Links>::end_flows() {
   const auto still_under_way = [this](const Flow& flow) { return flow.end > now_ + kInstant; };

@@ -54,8 +54,8 @@ class PartLoads {
   }
 
  private:
-  /// Resolution of integer link weights: a weight of 1 is the largest link load divided by this
-  /// number, or the smallest load if that is larger.
+  /// The resolution with which link loads are rounded to integer weights. A weight of 1 represents
+  /// the largest link load divided by this number, or the smallest load if that is larger.
   static constexpr double kParts = 48;
 
   const Fabric& fabric_;

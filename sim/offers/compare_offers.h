@@ -31,11 +31,12 @@ struct PricedPlan {
   std::string refused{};  ///< why the offer can't serve this run
   bool on_front = false;  ///< Pareto-optimal: no other plan is faster and cheaper
   bool tied = false;      ///< statistically tied with the cheapest
-  /// Break-even price per GPU hour against the cheapest other offer; nullopt if this offer would
-  /// cost more even at a price of zero.
+  /// The price per GPU hour at which this offer would cost as much as the cheapest other offer;
+  /// nullopt if this offer would cost more even at a price of zero.
   std::optional<DollarsPerHour> even_at{};
-  /// For owned GPUs, per rented offer, cheapest first: the utilization (fraction of all hours in
-  /// use) above which owning is cheaper than that offer's cheapest plan. Above 1, it never is.
+  /// Compares owning GPUs with one rental offer. `pays_above` is the utilization (fraction of all
+  /// hours in use) above which owning is cheaper than that offer's cheapest plan; above 1, owning
+  /// never is. Lists of these have the cheapest offer first.
   struct AgainstRent {
     std::size_t offer = 0;
     double pays_above = 0;
@@ -51,10 +52,12 @@ struct OfferComparison {
   std::vector<PricedPlan> plans;  ///< cheapest first, then the rejected ones
 };
 
-/// Returns the bill plus value_per_day for each day of the run.
+/// Returns the cost by which GPU price offers are ranked: the total of `bill`, plus
+/// `comparison.value_per_day` (the value of finishing one day earlier) for each day of training.
 Dollars cost_of(const OfferComparison& comparison, const Bill& bill);
 
-/// Returns the purchase price of the nodes of an owned offer, spares included; 0 for a rented one.
+/// Returns the purchase price of the nodes that `plan` needs, including spares, if its GPUs are
+/// owned; 0 if they are rented.
 Dollars capital_of(const OfferComparison& comparison, const PricedPlan& plan);
 
 struct OfferQuestion {
@@ -63,16 +66,18 @@ struct OfferQuestion {
   std::vector<std::int64_t> gpus = {};  ///< GPU counts to try; empty: the scenario's
   std::optional<double> tokens = {};    ///< tokens to train on; default: the scenario's
   Dollars value_per_day = {};           ///< value of finishing one day earlier
-  /// Returns the search options for the scenario's plan. `goal`, `top` and `within` are ignored: on
-  /// a given set of GPUs, the fastest plan is the cheapest.
+  /// A callback that returns the options for the parallelism plan search of a scenario. The options
+  /// `goal`, `top` and `within` are ignored: on a given set of GPUs, the fastest plan is the
+  /// cheapest.
   std::function<SearchOptions(const Scenario& question)> options_for = {};
   /// Progress callback, called with the cluster's name before its plan search.
   std::function<void(const std::string& cluster)> now = {};
 };
 
-/// Finds the best parallelism plan on each offer's cluster and ranks the offers by the cost of
-/// training. Throws Error(kInput) if the scenario is invalid or the number of tokens is not given.
-/// An error that affects only one cluster or offer is stored in its `refused`.
+/// Finds the best parallelism plan on the cluster of each GPU price offer, and ranks the offers by
+/// the cost of training. Throws Error(kInput) if the scenario is invalid or the number of tokens is
+/// not given. An error that affects only one cluster or offer is stored in that result's `refused`
+/// field instead.
 OfferComparison compare_offers(const OfferQuestion& question, const Library& library);
 
 /// Sorts `comparison.plans` by cost, and fills in the fields that are derived from their bills,

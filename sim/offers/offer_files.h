@@ -15,7 +15,8 @@ namespace stepcast {
 /// be read.
 std::vector<Offer> load_offers(const std::string& path);
 
-/// Returns an offer at the price in the topology's file. Throws Error(kInput) if it has no price.
+/// Returns a GPU price offer at the price that a cluster's topology file states. Throws
+/// Error(kInput) if the file has no price.
 Offer offer_of_topology(const std::string& name_or_path, const Library& library);
 
 }  // namespace stepcast

@@ -13,14 +13,16 @@ namespace stepcast {
 /// on `today` are shown with their age.
 std::string offers_table(const OfferComparison& comparison, std::chrono::year_month_day today);
 
-/// Returns sentences on when owning pays, on payments besides the hours, and on the offers that
-/// can't serve the run.
+/// Returns the notes below a comparison of GPU price offers. They say when owning is cheaper than
+/// renting, which payments come on top of the hourly price, and which offers cannot serve the
+/// training run.
 std::vector<std::string> offers_notes(const OfferComparison& comparison);
 
-/// Returns the offer's name, and the date and source of its price.
+/// Returns a line with the name of a GPU price offer, and the date and source of its price.
 std::string price_source(const Offer& offer, std::chrono::year_month_day today);
 
-/// Returns CSV with a row for each offer and number of GPUs, cheapest first.
+/// Formats a comparison of GPU price offers as CSV, with a row for each offer and number of GPUs,
+/// cheapest first.
 std::string offers_csv(const OfferComparison& comparison);
 
 /// Formats a comparison of GPU price offers as JSON, with the keys in tools/manual/json-output.md.

@@ -26,7 +26,8 @@ struct ExpertPlan {
   bool shared_overlap = false;  ///< dispatch and combine overlap with the shared experts
   bool pads = true;             ///< Every expert is padded to its capacity.
 
-  /// Returns whether the rows of every expert are known before the step begins.
+  /// Returns whether the number of input rows of every MoE expert is fixed in advance, because each
+  /// expert is padded to its capacity.
   bool has_static_shapes() const { return capacity_factor > 0 && pads; }
   bool operator==(const ExpertPlan&) const = default;
 };

@@ -62,10 +62,12 @@ struct OffloadModule {
 };
 std::span<const OffloadModule> offload_module_table();
 
-/// The parameters of a Recompute mode.
+/// The parameters of an activation recomputation mode (Recompute), such as which modules or how
+/// many layers to recompute.
 struct RecomputeDetail {
   EnumSet<LayerModule> modules = {};  ///< for kModules: the modules to recompute
-  /// The layer count N of kBlock, kEvery and kUniform, counted within a virtual stage.
+  /// The number of layers N in the activation recomputation modes that take one (kBlock, kEvery and
+  /// kUniform), as in "first N" or "every N". Layers are counted within a virtual stage.
   std::int64_t layers = 1;
   Bytes budget{0};  ///< kToFit: GPU memory that a rank may use; 0: all of it
 
@@ -93,8 +95,8 @@ constexpr std::string_view name_of(LayerModule module) {
   return kNames[static_cast<std::size_t>(module)];
 }
 
-/// Returns whether the recomputation mode checkpoints whole layers but treats a layer according to
-/// its position.
+/// Returns whether the recomputation mode checkpoints whole layers and depends on a layer's
+/// position in its stage, as "first 2" and "every 2" do.
 constexpr bool differs_by_layer(Recompute recompute) {
   return recompute == Recompute::kBlock || recompute == Recompute::kEvery ||
          recompute == Recompute::kUniform;

@@ -20,8 +20,8 @@ enum class GradReduction : std::uint8_t {
 
 enum class GradBuckets : std::uint8_t {
   kEveryChunk,
-  /// Only the first stage's first virtual stage is split into buckets; each other one is one
-  /// bucket.
+  /// Only the first virtual stage of the first pipeline stage splits its gradients into buckets.
+  /// Every other virtual stage reduces its gradients as a single bucket.
   kFirstChunk,
 };
 
@@ -47,7 +47,8 @@ struct ReplicaPlan {
   bool reshard_after_forward = true;  ///< if false, weights stay gathered until their backward pass
   bool reshard_root = true;           ///< reshard_after_forward for the embedding and the head
   std::int64_t prefetch = 1;          ///< layers whose weights are all-gathered ahead
-  /// If false, the weights of all layers of a pass are all-gathered ahead.
+  /// Whether FSDP limits how many layers' weights are all-gathered ahead. If false, the weights of
+  /// all layers of a pass are prefetched.
   bool limit_all_gathers = true;
   /// Number of neighboring ranks that shard a secondary copy of the weights, from which backward
   /// passes all-gather (ZeRO++); 0 disables it.
@@ -58,11 +59,11 @@ struct ReplicaPlan {
   /// Whether HSDP all-reduces gradients across shard groups only once a step, after the last
   /// microbatch.
   bool all_reduce_last_microbatch = false;
-  /// Whether sharded gradients accumulate unsharded and are reduced only in the last microbatch.
-  /// Step::defers_grad_sync() has the default.
+  /// With sharded gradients (ZeRO-2 or 3): whether gradients accumulate unsharded and are reduced
+  /// only in the last microbatch. If unset, Step::defers_grad_sync() chooses.
   std::optional<bool> defer_grad_sync = {};
-  /// If false, weights stay gathered from the first microbatch to the last.
-  /// Step::keeps_weights_gathered() has the default.
+  /// Whether FSDP frees the gathered weights after each backward pass. If false, they stay gathered
+  /// from the first microbatch to the last. If unset, Step::keeps_weights_gathered() chooses.
   std::optional<bool> reshard_after_backward = {};
   /// The submodules whose saved inputs `offload_activations` offloads; empty means all tensors.
   EnumSet<Submodule> offload_modules = {};
@@ -73,7 +74,8 @@ struct ReplicaPlan {
 std::string_view name_of(GradReduction reduction);
 std::string_view name_of(GradBuckets buckets);
 std::string_view name_of(Offload offload);
-/// Returns the fields that differ from their defaults: ", shard_group 8, prefetch 2".
+/// Returns a summary of the data-parallel settings that differ from their defaults: ", shard_group
+/// 8, prefetch 2".
 std::string to_text(const ReplicaPlan& plan);
 
 }  // namespace stepcast

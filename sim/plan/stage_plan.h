@@ -13,7 +13,7 @@
 
 namespace stepcast {
 
-/// The contents of a virtual stage.
+/// The modules (embedding, layers, head) that one virtual pipeline stage holds.
 struct PartLayers {
   bool embedding = false;
   std::int64_t layers = 0;
@@ -63,8 +63,9 @@ std::shared_ptr<const StagePlan> for_any_stages(const std::shared_ptr<const Stag
 /// Error(kInput), or Error(kUnsupported) for layer types that are not supported.
 std::vector<PartLayers> read_layout(const std::string& text);
 
-/// Returns the contents of each virtual stage, in order, if the plan assigns layers explicitly;
-/// otherwise nothing, and stage_balance assigns them. Sets `why` if the layout is invalid.
+/// Returns the modules of each virtual pipeline stage, in order, if the plan assigns layers
+/// explicitly. Otherwise returns an empty list, and the stage_balance setting assigns the layers.
+/// Sets `why` if the layout is invalid.
 std::vector<PartLayers> planned_parts(const Model& model, const Plan& plan, Problem& why);
 
 }  // namespace stepcast

@@ -10,12 +10,12 @@
 
 namespace stepcast {
 
-/// These two functions return the streams and the channels that every program has, in the order of
-/// the enums Stream and Channel.
+/// These two functions return the built-in streams and communicators (channels) that every rank's
+/// program has, in the order of the enums Stream and Channel.
 std::vector<StreamRow> first_streams();
 std::vector<ChannelRow> first_channels();
 
-/// Returns the channel of an op, or nothing if the op does not communicate.
+/// Returns the communicator (channel) that an op uses, or nothing if the op does not communicate.
 std::optional<Channel> channel_of(const What& what);
 
 inline const ChannelRow& row_of(const Program& program, Channel channel) {

@@ -18,17 +18,20 @@
 
 namespace stepcast {
 
-/// The ops that are guaranteed to have finished at one point of a call (one execution of an op
-/// sequence).
+/// The ops that are guaranteed to have finished at one point during the execution of a block (a
+/// reusable sequence of ops). It is one entry of a happens-before analysis.
 template <int kStreams>
 struct Past {
   StreamClock<kStreams> ended;  ///< number of this call's finished ops, per stream
-  /// Bit mask of streams whose ops from before the call have all finished.
+  /// A bit mask of streams. A stream's bit is set if all ops that were issued on it before this
+  /// execution of the op sequence have finished.
   std::uint32_t whole = 0;
-  /// Index into BlockOrder::known: the vector clocks from before the call that also apply.
+  /// The ops that finished before this op sequence began, as an index into BlockOrder::known. That
+  /// entry lists the vector clocks (counts of finished ops per stream) to merge.
   std::uint32_t known = 0;
 
-  /// Returns whether op `number` of this call on `stream` has finished.
+  /// Returns whether the `number`-th op that this op sequence issues on `stream`, counted from 1,
+  /// has finished.
   bool has(Stream stream, std::uint32_t number) const {
     return is_whole(stream) && ended[stream] >= number;
   }
@@ -48,15 +51,19 @@ struct BlockOrder {
 
   std::vector<OpPlace> ops;  ///< one entry per op of the block, in order
   std::vector<Past<kStreams>> pasts;
-  /// The distinct sets of vector clocks from before the call that the block's ops depend on. Clocks
-  /// are numbered by stream, then kHost, then the events in `awaited`.
+  /// The distinct sets of earlier vector clocks (counts of finished ops per stream) that the ops of
+  /// this sequence depend on. A set lists clock indices: first come the streams' clocks, then the
+  /// CPU's (kHost), then those of the events in `awaited`.
   std::vector<std::vector<std::uint32_t>> known;
   std::vector<EventId> awaited;  ///< events that the block waits for before it signals them itself
   std::vector<Signal> signals;   ///< the last signal of each event that a later call waits for
-  /// The ops known to have finished at the end of the block: for each stream, then for the CPU.
+  /// The ops that are known to have finished at the end of this op sequence, as seen by each stream
+  /// and, in the last entry, by the CPU.
   std::array<Past<kStreams>, kStreams + 1> left;
   std::vector<std::uint32_t> held_back;  ///< indices of the `left` clocks that the block advances
-  /// Indices into `known` of the clock sets that the `held_back` clocks and `signals` depend on.
+  /// The sets of vector clocks (counts of finished ops per stream) that must be merged when this op
+  /// sequence ends, as indices into `known`. IssueOrder::leave() needs them to update the clocks of
+  /// the streams, the CPU and the signaled events.
   std::vector<std::uint32_t> left_from;
   StreamClock<kStreams> issued;
 
@@ -67,7 +74,8 @@ struct BlockOrder {
   const Past<kStreams>& before(std::uint32_t op) const { return pasts[ops[op].past]; }
 };
 
-/// Computes the happens-before order (BlockOrder) of the ops in one block, op by op.
+/// Computes the happens-before order (BlockOrder) of the ops in one block, a reusable sequence of
+/// kernels and collectives. It visits the ops one by one.
 template <int kStreams>
 class BlockOrderFinder {
  public:
@@ -164,14 +172,14 @@ class BlockOrderFinder {
   }
 
   BlockOrder<kStreams> order_;
-  /// Per stream: the index of its clock in `order_.pasts`, or kNone if the clock has advanced
-  /// since.
+  /// For each stream, a cache of the ops that have finished when its next op starts, as an index
+  /// into `order_.pasts`. It is kNone if a wait has made the entry stale.
   std::array<std::uint32_t, kStreams> past_of_{};
   std::vector<std::uint32_t> signal_of_;  // by event: index into the block's signals
 };
 
-/// The happens-before order (BlockOrder) of each block of ops that a program calls. The entries of
-/// blocks that are never called are empty.
+/// The happens-before order (BlockOrder) within each block (reusable op sequence) of a program. The
+/// entries of blocks that are never executed are empty.
 template <int kStreams>
 struct ProgramOrder {
   explicit ProgramOrder(const Program& program) : blocks(program.blocks.size()) {
@@ -204,20 +212,23 @@ struct ProgramOrder {
     Scope scope{};
   };
   std::vector<BlockOrder<kStreams>> blocks;
-  /// Events that one call may wait for and an earlier call signals.
+  /// The events that cross op sequences: one sequence may wait for them after an earlier one has
+  /// signaled them.
   std::vector<Awaited> awaited;
   std::vector<std::uint32_t> event_of;  ///< by event: index into `awaited`
 };
 
-/// Tracks which ops have finished while stepping through a program's calls in issue order: for each
-/// call, use enter(), then the queries, then leave(). Positions are 1-based and count the ops of a
-/// stream over the whole training step.
+/// Tracks which ops have finished while the caller steps through a program in issue order. A
+/// program is a list of calls, each of which executes one op sequence. For each call, use enter(),
+/// then the queries, then leave(). Positions are 1-based and count the ops of a stream over the
+/// whole training step.
 template <int kStreams>
 class IssueOrder {
  public:
   using Clock = StreamClock<kStreams>;
 
-  /// Starts before the program's first call. Keeps a reference to `order`.
+  /// Creates a tracker of finished ops, positioned at the start of `program`. Keeps a reference to
+  /// `order`.
   IssueOrder(const Program& program, const ProgramOrder<kStreams>& order)
       : order_(order),
         event_index_(order.awaited, called_microbatches(program)),
@@ -227,12 +238,14 @@ class IssueOrder {
     block_ = &order_.blocks[call.block];
     microbatch_ = call.microbatch;
   }
-  /// Returns whether every event that the current call needs from earlier calls has been signaled.
+  /// Returns whether earlier op sequences have signaled every event that the sequence passed to
+  /// enter() needs from them.
   bool finds_signals() {
     return std::ranges::all_of(block_->awaited, [&](EventId id) { return event(id).signalled; });
   }
 
-  /// Returns the position up to which the ops of `stream` have finished at a point of the call.
+  /// Returns how many ops of `stream`, counted from the start of the training step, have finished
+  /// at the point `past` of the op sequence passed to enter().
   std::uint32_t ended(const Past<kStreams>& past, Stream stream) const {
     if (past.is_whole(stream)) return position(stream, past.ended[stream]);
     std::uint32_t ended = 0;
@@ -241,8 +254,8 @@ class IssueOrder {
     return ended;
   }
   Clock ended(const Past<kStreams>& past) const { return ended(past, known(past.known)); }
-  /// Returns the position on `stream`, counted over the whole training step, of the current call's
-  /// op `number` on that stream.
+  /// Converts an op's position on `stream` from `number`, which counts within the op sequence
+  /// passed to enter(), to a position that counts from the start of the training step.
   std::uint32_t position(Stream stream, std::uint32_t number) const {
     return issued_[stream] + number;
   }
@@ -267,8 +280,9 @@ class IssueOrder {
     bool signalled = false;
     Clock clock;
   };
-  /// Returns the elementwise maximum of the vector clocks, from before the current call, in set
-  /// number `set`.
+  /// Merges the vector clocks (counts of finished ops per stream) that BlockOrder::known lists at
+  /// index `set`, and returns their elementwise maximum. The clocks have their values from before
+  /// the op sequence passed to enter().
   Clock known(std::uint32_t set) const {
     const std::vector<std::uint32_t>& sources = block_->known[set];
     Clock clock = clock_of(sources.front());
@@ -293,13 +307,14 @@ class IssueOrder {
   const ProgramOrder<kStreams>& order_;
   InstanceIndex event_index_;
   std::vector<EventState> events_;
-  /// The vector clocks, which count finished ops, before the block that is being verified: one per
-  /// stream, then the CPU's.
+  /// The vector clocks (counts of finished ops per stream) at the start of the op sequence that is
+  /// being verified: one for each stream, then one for the CPU.
   std::array<Clock, kStreams + 1> clocks_{};
   Clock issued_;
   const BlockOrder<kStreams>* block_ = nullptr;
   std::uint32_t microbatch_ = 0;
-  /// Scratch space of leave(): the joined vector clock of each set in BlockOrder::known.
+  /// Scratch space of leave(): for each set of vector clocks in BlockOrder::known, their
+  /// elementwise maximum.
   std::vector<Clock> known_;
 };
 

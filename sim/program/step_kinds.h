@@ -10,7 +10,8 @@
 
 namespace stepcast {
 
-/// Returns whether the ops of `block` run in training step `step`, counted from 1.
+/// Returns whether the op sequence `block`, which may run only periodically, runs in training step
+/// `step`, counted from 1.
 inline bool runs_in(const Block& block, std::int64_t step) {
   return step % block.period == block.turn && step >= block.first &&
          (block.last == 0 || step <= block.last);
@@ -22,20 +23,22 @@ struct AlikeSteps {
   std::int64_t times = 1;  ///< number of steps of the class in one period
 };
 
-/// Groups the job's training steps by the blocks of ops that they run, and returns the groups in
-/// the order of their first steps; a single one if all steps are identical. Only the steady state
-/// counts: steps before the last `Block::first` are excluded.
+/// Groups the job's training steps by the op sequences (blocks) that they run, and returns the
+/// groups in the order of their first steps; there is one group if all steps are identical. Only
+/// the steady state counts: steps before every block has had its first step (Block::first) are
+/// excluded.
 std::vector<AlikeSteps> kinds_of_steps(const Job& job);
 
-/// These two functions return the program or the job of training step `step`, without the calls to
-/// periodic blocks that this step skips.
+/// These two functions return the program or the job that runs in training step `step`: the
+/// periodic op sequences that this step skips are no longer executed.
 Program program_of_step(Program program, std::int64_t step);
 Job job_of_step(Job job, std::int64_t step);
-/// Returns the job with the ops removed from the periodic blocks that training step `step` skips.
-/// Unlike in job_of_step(), calls and ops keep their numbers.
+/// Returns the job that runs in training step `step`, by emptying the periodic op sequences
+/// (blocks) that this step skips. Unlike job_of_step(), it does not renumber the remaining calls
+/// and ops.
 Job job_with_blocks_of_step(Job job, std::int64_t step);
-/// Returns whether training step `step` skips none of the job's calls, so that job_of_step() would
-/// change nothing.
+/// Returns whether training step `step` executes all of the job's op sequences (blocks), including
+/// those that run only periodically.
 bool runs_all_blocks(const Job& job, std::int64_t step);
 
 }  // namespace stepcast

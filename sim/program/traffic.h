@@ -13,11 +13,12 @@ namespace stepcast {
 /// op does not communicate.
 double bytes_sent(const What& what, std::size_t members);
 
-/// Returns the size of the rank's group on the op's channel, or 1 if the op does not communicate.
+/// Returns the size of the process group in which the rank at `place` runs the op `what`, or 1 if
+/// the op does not communicate.
 std::size_t members_of(const Job& job, const RankPlace& place, const What& what);
 
-/// Returns the bytes that `rank` sends per training step on each Channel, averaged over the period
-/// if steps differ.
+/// Returns the bytes that `rank` sends per training step on each communicator (Channel). If steps
+/// differ periodically, it returns their average.
 std::vector<double> bytes_sent(const Job& job, Rank rank);
 
 }  // namespace stepcast

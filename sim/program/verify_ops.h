@@ -7,9 +7,9 @@
 
 namespace stepcast {
 
-/// Checks the buffer accesses and events of every op of every call in issue order, with a state for
-/// each buffer and event instance, and adds errors to `findings`. All ids in the program must be in
-/// range.
+/// Checks the buffer accesses and events of a program op by op, in issue order, and adds errors to
+/// `findings`. It tracks the state of every instance of each buffer and event. All ids in the
+/// program must be in range.
 void check_ops(const Program& program, Findings& findings);
 
 }  // namespace stepcast

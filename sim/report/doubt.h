@@ -8,10 +8,11 @@ namespace stepcast {
 /// least this probability of really being better.
 inline constexpr double kTiedFrom = 0.1;
 
-/// Relative standard deviation of a plan's own error, without the error that all plans for one
-/// model on one cluster share. It is the 68th percentile of ln(predicted / measured), less its mean
-/// over those plans, of 97 published runs of Megatron-DeepSpeed on 64 to 512 A100. Only models with
-/// at least four plans were counted.
+/// The relative standard deviation of the prediction error that is specific to one parallelism
+/// plan, excluding the error that all plans for one model and cluster share. It was measured on 97
+/// published runs of Megatron-DeepSpeed on 64 to 512 A100, as the 68th percentile of ln(predicted /
+/// measured) after subtracting the mean over those plans. Only models with at least four plans were
+/// counted.
 inline constexpr double kOwnSigma = 0.036;
 
 /// The predicted result and uncertainty of one of several parallelism plans that are compared for

@@ -10,8 +10,9 @@
 
 namespace stepcast {
 
-/// Returns the open switches of the scenario's software that affect this step, the most uncertain
-/// one first. Each has the share of the step that it changes, times StackChoice::spread.
+/// Returns the framework options, such as the attention backend, that the scenario leaves unset and
+/// that affect its step time, the most uncertain first. An option's uncertainty is the fraction of
+/// the step that it affects, times StackChoice::spread.
 std::vector<OpenSwitch> open_switches(const Scenario& scenario, const Simulation& simulation);
 
 }  // namespace stepcast

@@ -13,8 +13,8 @@ struct StepReport {
   std::int64_t times = 1;  ///< occurrences of this step in a period
 };
 
-/// Returns the mean report over all steps, with the links of the slowest step. If there is only one
-/// kind of step, returns its report.
+/// Averages the reports of training steps that differ periodically, as in DiLoCo. The network link
+/// statistics are those of the slowest step. If `steps` has one entry, returns its report.
 Report mean_over_period(const std::vector<StepReport>& steps);
 
 /// Returns the traffic between sites (groups of replicas that synchronize only every few steps), or

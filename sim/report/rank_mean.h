@@ -5,7 +5,8 @@
 
 namespace stepcast {
 
-/// Returns the mean over all ranks of `get`, which takes the report of a class of ranks.
+/// Returns the mean over all ranks of the time that `get` extracts from a RankReport. Each report
+/// represents a class of equivalent ranks and is weighted by their number.
 template <typename Get>
 Seconds mean_over_ranks(const Simulation& simulation, Get get) {
   double sum = 0, ranks = 0;

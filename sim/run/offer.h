@@ -85,13 +85,14 @@ struct Bill {
   double gpus = 0;  ///< billed GPUs, including spares
 };
 
-/// Returns the cost of a training run under `offer`. `step` must carry no prices. Its power is
-/// facility power at a PUE of `usage_effectiveness`, and a joule costs `electricity`.
+/// Returns the cost of a training run under the GPU price offer `offer`. `step` must have no prices
+/// set. The power in `step` is facility power at a PUE of `usage_effectiveness`, and `electricity`
+/// is the price per joule.
 Bill bill_of(const Offer& offer, const RunSettings& settings, const RunStep& step,
              DollarsPerJoule electricity, double usage_effectiveness, const RunData& data = {});
 
-/// Returns why the offer cannot serve the training run of `bill` ("has 64 GPUs at most"), or "" if
-/// it can.
+/// Checks a training run (`bill`) against the limits of a provider's GPU price offer. Returns the
+/// limit that the run exceeds, such as "has 64 GPUs at most", or "" if there is none.
 std::string refusal(const Offer& offer, const Bill& bill);
 
 }  // namespace stepcast

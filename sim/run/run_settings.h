@@ -11,7 +11,7 @@
 
 namespace stepcast {
 
-/// A published failure rate, by name.
+/// A published hardware failure rate that a scenario can select by name.
 struct FailurePreset {
   std::string_view name;
   double per_node_day = 0;  ///< failures that stop the job, per node of 8 GPUs

@@ -51,7 +51,8 @@ struct Ownership {
 struct OwnedHour {
   DollarsPerHour capital, operation, energy;
   DollarsPerHour all() const { return capital + operation + energy; }
-  /// Returns the utilization above which owning is cheaper than `rent`.
+  /// Returns the utilization (fraction of all hours in use) above which owning a GPU is cheaper
+  /// than renting one at the price `rent`.
   double pays_above(DollarsPerHour rent) const { return (capital + operation) / (rent - energy); }
 };
 OwnedHour owned_hour(const Ownership& ownership);

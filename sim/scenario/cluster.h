@@ -13,15 +13,18 @@ namespace stepcast {
 
 struct Cluster {
   Topology topology;
-  /// Kernel times of topology.device, to which network_profile also applies.
+  /// The kernel times of the cluster's main device type (topology.device). `network_profile`
+  /// describes that type too.
   DeviceProfile device_profile;
   NetworkProfile network_profile;
   std::vector<DeviceKind> further_devices;  ///< other device types among the nodes
-  /// Device index of each node group: 0 is topology.device, 1 is further_devices[0].
+  /// The device type of each group of nodes: 0 means topology.device, and i > 0 means
+  /// further_devices[i - 1].
   std::vector<std::uint32_t> device_of_group;
 };
 
-/// Profiles that a scenario sets to override those of its topology.
+/// The kernel-time and network profiles that a scenario specifies to override those of its cluster
+/// topology.
 struct OwnProfiles {
   std::optional<JsonValue> device{}, network{};
 };

@@ -12,7 +12,8 @@ namespace stepcast {
 struct NodePlacement {
   std::vector<std::int64_t> nodes;  ///< in rank order; empty: the first nodes in cabling order
   std::string description = "in leaf order";  ///< for reports
-  /// All nodes that the scenario allows, of which `nodes` are the first; empty: any.
+  /// All nodes that the scenario allows the job to use; `nodes` is a prefix of this list. If it is
+  /// empty, any node is allowed.
   std::vector<std::int64_t> allowed_nodes{};
   std::int64_t gpus_per_node = 0;  ///< as the scenario sets it; 0: chosen for the plan
 };

@@ -10,11 +10,12 @@
 
 namespace stepcast {
 
-/// Returns the number of GPUs that `plan` uses of each node: `placement.gpus_per_node`, or else
-/// what a topology-aware scheduler allocates. That is the largest number that keeps every tensor-,
-/// context- and expert-parallel group inside a node that can hold it. It is lowered further if the
-/// job then fills all its nodes equally and leaves less than an eighth of each idle: 64 of an
-/// NVL72 rack for 256 GPUs. Whole nodes are used where the cluster has too few nodes for that.
+/// Returns how many GPUs of each node `plan` uses: `placement.gpus_per_node` if it is set, or else
+/// the number that a topology-aware scheduler would allocate. The scheduler takes the largest
+/// number that does not split a tensor-, context- or expert-parallel group that fits in a node. It
+/// lowers that number if the job then fills all its nodes equally and leaves less than an eighth of
+/// each idle: a job of 256 GPUs uses 64 GPUs of each NVL72 rack. If the cluster has too few nodes
+/// for that, whole nodes are used.
 std::int64_t gpus_per_node(const Scenario& scenario, const Plan& plan);
 
 /// Returns the number of GPUs that the placement leaves idle on the job's nodes. They are paid for.

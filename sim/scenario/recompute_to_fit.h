@@ -5,10 +5,10 @@
 
 namespace stepcast {
 
-/// Returns `plan`, which must be feasible for the scenario, with "to_fit" resolved: it recomputes
-/// the fewest leading layers of every virtual pipeline stage for which all ranks stay within the
-/// budget or their device memory, or all layers if no number fits. Other plans are returned
-/// unchanged.
+/// Resolves the recomputation setting "to_fit" in `plan`, which must be feasible for the scenario.
+/// The returned plan recomputes the first N layers of every virtual pipeline stage, where N is the
+/// smallest number with which all ranks stay within the memory budget or their device memory. If no
+/// N fits, it recomputes all layers. Plans with other settings are returned unchanged.
 Plan with_least_recompute(const Scenario& scenario, Plan plan);
 
 }  // namespace stepcast

@@ -46,7 +46,8 @@ inline constexpr std::string_view kMemoryOptionNames[] = {"fused_loss",
                                                           "activation_offload",
                                                           "optimizer_offload"};
 
-/// The framework that launches a stack. It limits the plans (framework_rules.h).
+/// The training framework that a description of training software (a stack) belongs to. It limits
+/// which parallelism plans can run (framework_rules.h).
 enum class Framework : std::uint8_t { kAny, kMegatron, kTorchtitan, kAccelerate };
 inline constexpr std::string_view kFrameworkNames[] = {"any", "megatron-lm", "torchtitan",
                                                        "accelerate"};
@@ -62,7 +63,8 @@ struct Software {
   std::string fitted_to;  ///< the measured training runs that its costs were fitted to
   std::string newer;      ///< name of the shipped description of later versions, if any
   EnumSet<MemoryOption> memory_options = {};  ///< what a plan that does not fit is told to try
-  /// Keys of the switches that its users set in different ways, and that the scenario leaves unset.
+  /// The JSON keys of the framework options that the scenario leaves unset although users set them
+  /// in different ways, such as the attention backend. They add uncertainty to a prediction.
   std::vector<std::string> open_switches = {};
   bool hidden = false;  ///< `stepcast list` shows it only with --all.
   Framework framework = Framework::kAny;
@@ -78,7 +80,7 @@ struct Stack {
 /// or the stack's name if its software is unspecified.
 std::string software_text(const Stack& stack);
 
-/// The part of a step's time that a switch changes.
+/// The portion of the step time, such as attention, that a framework option affects.
 enum class StepPart : std::uint8_t {
   kNone,
   kAttention,
@@ -88,26 +90,29 @@ enum class StepPart : std::uint8_t {
   kMoeCpuWait,  ///< the CPU wait, if the model has experts
 };
 
-/// A switch of the framework, such as the attention kernel or the gradient type. Choosing a value
-/// sets several low-level fields of the stack.
+/// An option of the training framework, such as the attention kernel or the gradient dtype.
+/// Choosing a value sets several low-level fields of the software description (Stack).
 struct StackChoice {
   std::string_view key;
   /// Uncertainty of the step time (one sigma) if this option differs from the measured training
   /// runs that the software's costs were fitted to.
   double sigma;
-  /// Returns this option's value in `stack` as text: "attention unfused".
+  /// Returns this framework option's value in the software description `stack` as text, such as
+  /// "attention unfused".
   std::string (*text)(const Stack& stack);
-  /// Reads this option from `fields` into `stack`, if its key is present.
+  /// Reads this framework option from the JSON object `fields` into the software description
+  /// `stack`, if its key is present.
   void (*read)(Fields& fields, Stack& stack);
-  /// While the switch is open (Software::open_switches), the time of `part` has the relative
-  /// standard deviation `spread`.
+  /// The portion of the step time that this framework option affects. If the scenario leaves the
+  /// option unset (Software::open_switches), that time has the relative standard deviation
+  /// `spread`.
   StepPart part = StepPart::kNone;
   double spread = 0;
 };
 const std::vector<StackChoice>& stack_choices();
 
-/// Sets the framework option `key` to `value`, as a stack file would. Throws Error(kInput) for an
-/// unknown key or value.
+/// Sets the framework option `key` to `value` in the software description `stack`, as its JSON file
+/// would. Throws Error(kInput) for an unknown key or value.
 void choose(Stack& stack, std::string_view key, std::string_view value);
 
 }  // namespace stepcast

@@ -11,9 +11,10 @@ namespace stepcast {
 
 class StackReader {
  public:
-  /// Creates a reader for target GPUs of the architecture `generation`; if it is empty, only the
-  /// settings common to all generations apply. Keeps references to `references` and `problems`.
-  /// Errors go to `problems`, which must be the list that `references` uses.
+  /// Creates a reader of training software descriptions (stacks) for the GPU architecture
+  /// `generation`. If `generation` is empty, only the settings common to all architectures apply.
+  /// Errors go to `problems`, which must be the list that `references` uses. Keeps references to
+  /// both.
   StackReader(References& references, Problems& problems, std::string generation)
       : references_(references), problems_(problems), generation_(std::move(generation)) {}
 
@@ -21,8 +22,8 @@ class StackReader {
 
  private:
   Stack like(const JsonValue& value);
-  /// Applies the framework options, "traits" and "costs" of a JSON object to `stack`. If `whole` is
-  /// true, "traits" and "costs" are required.
+  /// Applies a JSON object to the software description `stack`: its framework options, its "traits"
+  /// (behavior) and its "costs" (timings). If `whole` is true, "traits" and "costs" are required.
   void apply(Fields& fields, bool whole, Stack& stack);
   void read_generations(const JsonValue& on, Stack& stack);
 

@@ -13,9 +13,10 @@
 
 namespace stepcast {
 
-/// Whether a rank fits in memory, by where its capacity lies: "fits" above the interval of its
-/// reserved memory, "tight" in the interval's upper half. "May fit" means that it fits only with
-/// memory optimizations of the software that the scenario does not mention.
+/// Whether a rank fits in GPU memory. The predicted reserved memory is an interval: kFits means
+/// that the capacity is above the interval, and kTight that it is in the upper half. kMayFit means
+/// that the rank fits only if the software uses memory optimizations that the scenario does not
+/// mention.
 enum class Fit : std::uint8_t { kFits, kTight, kMayFit, kDoesNotFit };
 constexpr std::string_view name_of(Fit fit) {
   constexpr std::string_view kNames[] = {"fits", "tight", "may fit", "does not fit"};
@@ -27,7 +28,8 @@ struct StageMemory {
   std::string name;  ///< Program::name
   PeakMemory peak;
   Bytes reserved;  ///< what the allocator and the CUDA context hold at the peak
-  /// The likely range of `reserved`; tools/manual/memory.md says how many runs it holds.
+  /// The lower and upper end of the likely range of the reserved GPU memory. tools/manual/memory.md
+  /// reports how many measured runs fall within this range.
   Bytes reserved_low, reserved_high;
   Bytes held;           ///< the allocator's part of `reserved`
   Bytes capacity;       ///< device memory available to a rank
@@ -54,17 +56,19 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
 /// predicted. They reduce transient memory, not resident memory. Usually empty.
 std::vector<std::string> unmodelled_savings(const Scenario& scenario);
 
-/// Returns the memory use of each program of the scenario's job. A stage that does not fit "may
-/// fit" if the plan fits with the unmodeled optimizations.
+/// Returns the memory use of each pipeline stage's program in `job`. A stage that is too large gets
+/// the verdict "may fit" if it would fit with the software's optimizations that
+/// unmodelled_savings() lists.
 std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job);
 
-/// Returns `plan` with recomputation of Megatron-LM's modules that have no large GEMM: norms, the
-/// experts' activation function, latent attention's up-projections and unfused attention.
+/// Returns `plan` with activation recomputation enabled for the Megatron-LM modules that have no
+/// large GEMM: norms, the experts' activation function, latent attention's up-projections and
+/// unfused attention.
 Plan with_cheap_recompute(const Scenario& scenario, Plan plan);
 
 /// Returns whether every stage fits if the scenario uses `plan`. With several device types, the
-/// smallest memory counts. A plan that cannot be lowered does not fit. A nonzero `budget` sets a
-/// limit below the device memory.
+/// smallest memory counts. A plan that cannot be turned into per-rank programs does not fit. A
+/// nonzero `budget` sets a limit below the device memory.
 bool fits_in_memory(const Scenario& scenario, const Plan& plan, Bytes budget = Bytes(0));
 
 }  // namespace stepcast

@@ -33,7 +33,8 @@ struct InlinedScenario {
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes = {});
 
-/// Returns the text of write_out(), except that shipped files without changes keep their names.
+/// Returns the scenario as one JSON document with the overrides `changes` applied and its files
+/// inlined. Unlike in write_out(), unchanged files that ship with stepcast stay references by name.
 std::string changed_scenario_text(const std::string& name_or_path, const Library& library,
                                   std::span<const std::string> changes);
 

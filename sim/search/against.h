@@ -15,9 +15,9 @@ namespace stepcast {
 struct TurningPoint {
   std::string_view rate;  ///< name of the scaled throughput: "matrix products"
   bool of_both = false;   ///< whether it is scaled in both scenarios, or the slower only
-  /// Factor on the throughput or bandwidth, from 1/8 to 8, at which both scenarios are equally
-  /// fast; the one nearest to 1 if there are several. nullopt if scaling this rate alone can't
-  /// break even.
+  /// The factor, from 1/8 to 8, by which this throughput or bandwidth must be scaled for both
+  /// compared scenarios to be equally fast. If there are several, it is the one nearest to 1. It is
+  /// nullopt if scaling this rate alone cannot make them equal.
   std::optional<double> factor{};
   double sigmas = 0;  ///< |ln factor| in standard deviations of the scaled rate
 };

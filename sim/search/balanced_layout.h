@@ -8,13 +8,14 @@
 
 namespace stepcast {
 
-/// Returns the GEMM work of the output head and of multi-token prediction, rounded to whole layers.
+/// Returns the GEMM work of the output head and of multi-token prediction, expressed as an
+/// equivalent whole number of transformer layers.
 std::int64_t head_in_layers(const Model& model);
 
-/// Returns `stages` with a layout of `layers` layers in `chunks` virtual stages that makes the
-/// longest one as short as possible, the head counting as `head` layers. The first chunks get the
-/// fewer layers, since their ranks hold the most microbatches. Returns null if the layout is the
-/// even one, or would leave a chunk between the ends empty.
+/// Distributes `layers` layers over `chunks` virtual pipeline stages so that the slowest stage is
+/// as fast as possible, and returns `stages` with that layout. The output head counts as `head`
+/// layers. The first virtual stages get fewer layers, since their ranks hold the most microbatches.
+/// Returns null if the layout is the even split, or would leave an inner virtual stage empty.
 std::shared_ptr<const StagePlan> balanced_layout(const std::shared_ptr<const StagePlan>& stages,
                                                  std::int64_t layers, std::int64_t head,
                                                  std::int64_t chunks);

@@ -19,31 +19,37 @@ struct Candidate {
   std::size_t order = 0;  ///< position among the plans as they were visited
 };
 
-/// Hands out candidates by their estimates. An estimate is the bound, corrected by how far the
-/// simulated plans that resemble the candidate were above theirs.
+/// A priority queue of the parallelism plans that a search may simulate, ordered by estimated cost.
+/// A plan's estimate is its lower bound, corrected by how far similar plans exceeded their lower
+/// bounds when they were simulated.
 class CandidateQueue {
  public:
-  /// Candidates that are expected to exceed `memory_limit`, a fraction of GPU memory, come last.
+  /// Creates an empty queue of candidate plans. Plans that are expected to need more than
+  /// `memory_limit`, a fraction of GPU memory, are queued last.
   explicit CandidateQueue(double memory_limit) : memory_limit_(memory_limit) {}
 
   void push(Candidate candidate);
-  /// Returns the lowest estimate, after discarding the candidates whose bound is above `limit`.
-  /// Returns nothing if none remains.
+  /// Discards the candidate plans whose lower bound exceeds `limit`, and returns the lowest
+  /// estimated cost of the others, or nothing if none remains.
   std::optional<double> best_estimate(double limit);
-  /// Removes and returns the candidate of best_estimate().
+  /// Removes and returns the candidate plan with the lowest estimated cost, which best_estimate()
+  /// reported.
   Candidate pop();
-  /// Corrects the estimates with the simulated `figure` and `memory_share` of `candidate`. The
-  /// figure is empty if the plan did not fit.
+  /// Corrects the estimates of the queued plans with the simulation result of `candidate`. `figure`
+  /// is its time, cost or energy per step, and is empty if the plan did not fit in memory.
+  /// `memory_share` is the fraction of GPU memory that it used.
   void learn(const Candidate& candidate, std::optional<double> figure, double memory_share);
 
-  /// Discards the candidates whose bound is above `limit`, and returns the lowest remaining bound.
+  /// Discards the candidate plans whose lower bound on cost exceeds `limit`, and returns the lowest
+  /// bound of the remaining plans.
   std::optional<double> prune(double limit);
   std::size_t size() const { return heap_.size(); }
   std::int64_t num_discarded() const { return discarded_; }
 
  private:
   using Features = std::array<std::int64_t, 14>;
-  /// A weighted mean that starts at zero with a small weight, so that unknown plans look good.
+  /// A correction to a plan's estimate: the weighted mean of the errors seen on similar plans. It
+  /// starts at zero with a small weight, so that plans unlike any simulated one look promising.
   struct Correction {
     double sum = 0, weight = 0.02;
     double mean() const { return sum / weight; }

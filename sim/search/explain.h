@@ -20,7 +20,8 @@ struct InputEffect {
   double sigma = 0;    ///< relative standard deviation of the rate
   Seconds fast, slow;  ///< step times at the ends of the rate's 90 % interval
   double gain = 0;     ///< relative change of the step time when the rate is 10 % higher
-  /// For a bandwidth of several kinds of links: the effect of each kind alone.
+  /// If this input is a bandwidth that covers several types of network links: the effect on the
+  /// step time of scaling each type alone.
   std::vector<InputEffect> links = {};
 };
 
@@ -34,22 +35,26 @@ struct Explanation {
 /// Throws the errors of predict().
 Explanation explain(const Scenario& scenario);
 
-/// A row of the table of an explanation.
+/// A row of the table that shows the sensitivity of the step time to each throughput, bandwidth and
+/// latency.
 struct ExplanationRow {
   std::string label;
   bool is_link = false;  ///< The row is a part of the last row that is not a link.
   const InputEffect* effect = nullptr;
 };
-/// Returns the inputs, each followed by its links. The rows point into `explanation`.
+/// Returns the rows of the sensitivity table: one for each throughput, bandwidth or latency,
+/// followed by one for each type of network link that it covers. The rows point into `explanation`.
 std::vector<ExplanationRow> explanation_rows(const Explanation& explanation);
 
-/// Returns the input that the step time responds to most. If one kind of link brings most of that
-/// input's gain, returns that link.
+/// Returns the throughput, bandwidth or latency to which the step time is most sensitive. If that
+/// is a bandwidth whose effect comes mostly from one type of network link, returns the entry of
+/// that link type.
 const InputEffect& bottleneck_of(const Explanation& explanation);
 
 /// Formats a relative change of the step time: "-6.3 %".
 std::string gain_text(double gain);
-/// Returns the relative change of the step time that an unattributed elasticity stands for.
+/// Converts an elasticity (d ln step time / d ln rate) to the relative change of the step time that
+/// a 10 % higher rate causes. It is used for the elasticity that no input accounts for.
 double gain_of(double elasticity);
 /// Returns a sentence that names the bottleneck: "Bound by GEMMs: a 10 % speedup there makes the
 /// step 6.3 % shorter."

@@ -13,20 +13,23 @@
 
 namespace stepcast {
 
-/// A best-first walk. It begins at PlanSpace::starting_points(), and moves along one axis at a time
-/// from the families with the best scores.
+/// A best-first search over plan families: sets of parallelism plans that differ only in their
+/// pipelines. It begins at PlanSpace::starting_points(), and changes one setting (such as tp) at a
+/// time, starting from the families with the best scores.
 class FamilyWalk {
  public:
-  /// Keeps a reference to `space`.
+  /// Starts a best-first search over the parallelism plans of `space`. Keeps a reference to
+  /// `space`.
   explicit FamilyWalk(const PlanSpace& space);
 
-  /// Returns the unvisited family with the best expected score, or nothing if that is more than
-  /// `slack` times the best score so far.
+  /// Returns the unvisited plan family (plans that differ only in their pipelines) with the lowest
+  /// expected score, or nothing if that score exceeds `slack` times the best score so far.
   std::optional<PlanFamily> next_promising(double slack);
-  /// Returns any unvisited family, or nothing if all were visited.
+  /// Returns any unvisited plan family (plans that differ only in their pipelines), or nothing if
+  /// all have been visited.
   std::optional<PlanFamily> next_of_rest();
-  /// Records the score of the family that was returned last: lower is better, and nothing means
-  /// that it has no plans.
+  /// Records the score of `family`, the set of parallelism plans that this search returned last. A
+  /// lower score is better; an empty score means that the set has no plans.
   void record(const PlanFamily& family, std::optional<double> score);
 
  private:

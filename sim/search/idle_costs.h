@@ -10,8 +10,8 @@
 namespace stepcast {
 
 struct IdleCosts {
-  /// GPU seconds and CPU launch seconds of each op, indexed by program block and op. Zero for an op
-  /// that runs no kernel or takes no CPU time, respectively.
+  /// The GPU seconds and CPU launch seconds of each op, indexed by op sequence (block) and then by
+  /// op. An entry is zero if the op runs no kernel or takes no CPU time, respectively.
   std::vector<std::vector<double>> kernels, issue;
 };
 

@@ -24,10 +24,10 @@ class IdleNetwork {
   bool set_grid(const Plan& plan);
   /// Returns whether the communicator spans several data-parallel replicas.
   bool joins_replicas(Channel channel) const;
-  /// Returns a lower bound on the seconds of one collective: its uncontended time on the fastest
-  /// process group that contains the first rank of any stage; for gradients and parameters, on the
-  /// first stage's group. Returns 0 if there is no bound: for groups of one rank, and between nodes
-  /// with ECMP routing.
+  /// Returns a lower bound on the seconds of one collective: its time without contention on the
+  /// fastest process group that contains the first rank of a pipeline stage. Collectives on
+  /// gradients and parameters use the first stage's group. Returns 0 if there is no bound, which is
+  /// the case for groups of one rank, and between nodes with ECMP routing.
   double seconds(const ChannelTransfer& transfer);
   std::vector<double> seconds(const std::vector<ChannelTransfer>& transfers);
   /// Returns the seconds of a message between the first ranks of two stages, or 0 if unknown.

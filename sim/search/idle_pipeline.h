@@ -24,8 +24,9 @@ struct PipelineTimes {
   std::vector<double> to_both;
   /// Whether passes after a message exchange wait until the send has completed.
   bool awaits_sends = false;
-  /// CPU seconds of each pass, by virtual stage and Pass: `issue` until its last kernel is
-  /// launched, `issue_behind` after that.
+  /// The CPU seconds of each forward or backward pass, indexed by virtual stage and Pass. `issue`
+  /// is the time until the pass's last kernel is launched, and `issue_behind` the CPU time after
+  /// that.
   std::vector<std::array<double, kNumPasses>> issue, issue_behind;
   /// Whether the CPU waits for the preceding sends and receives before it launches a pass.
   bool host_waits = false;

@@ -28,7 +28,8 @@ struct PassStretches {
 /// layer, or the head.
 struct PartPasses {
   std::array<PassStretches, kNumPasses> passes;  ///< the module's ops, indexed by Pass
-  /// CPU seconds until the last kernel of a pass is launched, and after that. Indexed by Pass.
+  /// The CPU seconds of a forward or backward pass, indexed by Pass. `issue` is the time until the
+  /// pass's last kernel is launched, and `issue_behind` the CPU time after that.
   std::array<double, kNumPasses> issue{}, issue_behind{};
   std::int64_t kept = 0;  ///< bytes saved for the backward pass
   /// Peak bytes, in addition to the saved activations, of a backward pass that begins with this
@@ -37,13 +38,14 @@ struct PartPasses {
 };
 
 struct ModelPasses {
-  /// One entry per kind of module: the embedding, each kind of layer, then the head.
+  /// The pass times and memory of each distinct module: the embedding, each distinct layer
+  /// configuration, then the head.
   std::vector<PartPasses> kinds;
   std::vector<ChannelTransfer> transfers;
 };
 
-/// Kernel times and memory of one microbatch with the entire model on one stage. Used for composed
-/// models, which cannot be reduced to two layers.
+/// Kernel times and memory of one microbatch with the entire model on one stage. Used for models
+/// composed of several components, whose costs cannot be extrapolated from a two-layer copy.
 struct WholeModel {
   /// Kernel seconds, indexed by module (the embedding, each layer, the head) and by Pass.
   std::vector<std::array<double, kNumPasses>> kernels;
@@ -52,10 +54,11 @@ struct WholeModel {
   std::int64_t weights = 0, optimizer = 0, kept = 0;
 };
 
-/// Returns a model with two layers of the given kind.
+/// Returns a copy of `model` that has only two layers, both with the configuration `kind`.
 Model small_model(const Model& model, const LayerKind& kind);
 
-/// Returns the number of ops in the blocks of `program`.
+/// Returns the total number of ops in the op sequences (blocks) of `program`, counting each
+/// sequence once.
 std::int64_t count_block_ops(const Program& program);
 
 class PassTable {
@@ -70,7 +73,8 @@ class PassTable {
   /// Returns the kernel times and memory of the entire model on one stage under `plan`. The
   /// optimizer state is counted unsharded unless zero_stage is 2 or 3.
   const WholeModel& whole_model(const Plan& plan);
-  /// Returns the number of ops of all programs that were lowered.
+  /// Returns the total number of ops in the programs that this cache has generated, a measure of
+  /// its work.
   std::int64_t lowered_ops() const { return lowered_ops_; }
 
  private:

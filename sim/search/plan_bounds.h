@@ -39,8 +39,8 @@ struct PlanBound {
   BoundLine line{};
   Seconds compute{};        ///< mean kernel time over the ranks; a lower bound too
   double memory_share = 0;  ///< used fraction of GPU memory on the fuller end stage
-  /// What the recomputation of some layers is expected to add to `step_time` and `memory_share`,
-  /// which hold for any choice of layers.
+  /// The expected increases of `step_time` and `memory_share` for a plan that recomputes only some
+  /// layers. Those two fields are lower bounds that hold for any choice of layers.
   Seconds likely_delay{};
   double likely_growth = 0;
 
@@ -60,20 +60,23 @@ class PlanBounds {
   /// calls have the same parallel degrees.
   PlanBound of(const Plan& plan);
 
-  /// Tightens `bound`, the result of of(), by adding the optimizer step and by evaluating the
-  /// pipeline's passes and messages one by one. This costs about as much as a hundred calls of
-  /// of().
+  /// Tightens `bound`, the lower bound that of() returned for `plan`. Adds the optimizer step, and
+  /// evaluates the pipeline's passes and messages one by one. This costs about as much as a hundred
+  /// calls of of().
   PlanBound sharpened(const Plan& plan, PlanBound bound);
 
-  /// Returns `plan` with the fewest first layers of each virtual stage recomputed with which it is
-  /// expected to stay within `memory_share`. Returns nothing if that is none of them, or all.
+  /// Returns `plan` with the first N layers of each virtual stage recomputed. N is the smallest
+  /// number with which the plan is expected to need at most the fraction `memory_share` of GPU
+  /// memory. Returns nothing if N would be zero or all layers.
   std::optional<Plan> with_layers_recomputed(Plan plan, double memory_share);
 
-  /// Returns the number of ops that were lowered or walked so far, a measure of the time spent.
+  /// Returns the number of ops generated or evaluated so far, a machine-independent measure of the
+  /// time spent on lower bounds.
   std::int64_t work() const { return passes_.lowered_ops() + updates_.lowered_ops() + walked_; }
 
  private:
-  /// A virtual pipeline stage, with the number of layers of each kind that it holds.
+  /// A virtual pipeline stage, with the number of layers of each configuration (such as dense or
+  /// MoE) that it holds.
   struct Part {
     std::uint32_t stage = 0, chunk = 0;
     bool embedding = false, head = false;
@@ -92,9 +95,10 @@ class PlanBounds {
     std::vector<double> of_chunk;
     std::uint32_t next = 0;
   };
-  /// Lower bounds, in seconds, for one kind of module: the embedding, a kind of layer, or the head.
+  /// Lower bounds, in seconds, on the work of one module: the embedding, a layer or the head.
   struct Times {
-    /// Time of each Pass if another module follows in the virtual stage, and if none does.
+    /// The seconds of a module's forward, backward and weight-gradient pass, indexed by Pass.
+    /// `followed` applies if another module follows in its virtual stage, and `last` if none does.
     std::array<double, kNumPasses> followed{}, last{};
     /// Seconds per microbatch of data-parallel collectives, and of the busy compute stream.
     double data = 0, busy = 0;
@@ -108,7 +112,8 @@ class PlanBounds {
   using PartTimes = std::array<double, kNumPasses>;
 
   void enter_grid(const Plan& plan);
-  /// With `has_update`, the optimizer step and the resident buffers are lowered and counted.
+  /// Returns lower bounds on the step time and memory of `plan`. If `has_update` is set, they
+  /// include the optimizer step and the buffers that persist across steps.
   PlanBound bound_of(const Plan& plan, bool has_update);
   PlanBound of_partly_recomputed(Plan plan, bool has_update);
   Seconds traced_step(const Plan& plan);

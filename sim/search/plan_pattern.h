@@ -19,8 +19,8 @@ struct PlanPattern {
   Plan values;
   std::vector<const FieldRow<Plan>*> fields;  ///< the fields of `values` that are set
 
-  /// Marks `field` as set, to its value in `values`. Throws Error(kUsage) if plans have no such
-  /// field.
+  /// Marks the plan field `field` as fixed by this partial plan, at the value that it has in
+  /// `values`. Throws Error(kUsage) if plans have no such field.
   void pin(std::string_view field);
   /// Returns `plan` with every field that this partial plan specifies overwritten.
   Plan applied_to(Plan plan) const;

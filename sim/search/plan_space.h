@@ -17,15 +17,16 @@
 
 namespace stepcast {
 
-/// Returns the normal form of `plan`, which all plans that give the same per-rank programs share.
-/// Only fields that a PlanPattern can set change.
+/// Returns the normal form of `plan`: all plans that produce identical per-rank programs have the
+/// same normal form. Only the fields that a partial plan (PlanPattern) can set are changed.
 Plan canonical(Plan plan, const Scenario& scenario);
 
 /// Returns whether `plan`, which must be canonical(), matches the partial plan `pattern`: setting
 /// the pattern's fields gives an equivalent plan.
 bool matches(const PlanPattern& pattern, const Plan& plan, const Scenario& scenario);
 
-/// The choices that determine the operators of a layer.
+/// The dimensions of the plan search space that determine a layer's kernels and collectives, such
+/// as tp, the microbatch size and recomputation.
 enum LayerAxis : std::uint8_t {
   kTpAxis,
   kCpAxis,
@@ -40,31 +41,39 @@ enum LayerAxis : std::uint8_t {
   kTpOverlapAxis,
   kNumLayerAxes,
 };
-/// A family holds the plans whose layers are identical; they differ in their pipelines. It is given
-/// by the index of a value on each LayerAxis.
+/// A plan family: the parallelism plans that have identical layers and differ in their pipelines.
+/// For each search dimension (LayerAxis), the array holds the index of the chosen value.
 using PlanFamily = std::array<std::uint8_t, kNumLayerAxes>;
 
 class PlanSpace {
  public:
-  /// Keeps references to all arguments.
+  /// Creates the space of parallelism plans for `scenario` that match the partial plan `pattern`.
+  /// `axes` selects the optional optimizations to search. Keeps references to all arguments.
   PlanSpace(const Scenario& scenario, const PlanPattern& pattern, const OptionalSearchAxes& axes);
 
-  /// Calls `visit` for each canonical() plan of `family` that can run, ignoring memory, and matches
-  /// the pattern. A plan with Recompute::kToFit leaves the number of layers to the caller. Not
-  /// visited: gpipe and split backward passes without a pipeline, which only need more memory.
+  /// Calls `visit` for each plan of `family` (plans that differ only in their pipelines) that
+  /// matches the partial plan and can run, ignoring memory. Plans are in canonical() form. For a
+  /// plan with Recompute::kToFit, the caller chooses the number of recomputed layers. Without
+  /// pipeline parallelism, it skips GPipe and split backward passes, which would only need more
+  /// memory.
   void for_each_plan(const PlanFamily& family, const std::function<void(const Plan&)>& visit) const;
 
-  /// Advances `family`, which starts as all zeros, to the next one. Returns false after the last.
+  /// Advances `family`, one combination of layer settings (tp, cp, ep, ...), to the next
+  /// combination. Start with all zeros. Returns false after the last combination.
   bool next(PlanFamily& family) const;
-  /// Returns the families from which to explore: the usual ones for each tp and cp.
+  /// Returns the combinations of layer settings (plan families) at which a search starts: the usual
+  /// settings for each tp and cp.
   std::vector<PlanFamily> starting_points() const;
-  /// Returns `family` with one axis set to `value`, and the axes that then do not apply reset.
+  /// Returns `family`, a combination of layer settings, with the setting `axis` (such as tp)
+  /// changed to its value number `value`. Settings that no longer apply are reset.
   PlanFamily moved(PlanFamily family, std::size_t axis, std::size_t value) const;
-  /// Returns the values that are one move away from `value`: for sizes the adjacent ones and those
-  /// within a factor of two, otherwise all.
+  /// Returns the indices of the values of the plan setting `axis` that a search tries next after
+  /// value number `value`. For a size such as tp, they are the adjacent sizes and those within a
+  /// factor of two. For other settings, they are all values.
   std::vector<std::size_t> values_near(std::size_t axis, std::size_t value) const;
 
-  /// Returns the plans that differ from `plan` in one switch that for_each_plan() does not vary.
+  /// Returns the variants of `plan` that change exactly one of the minor options that
+  /// for_each_plan() does not enumerate.
   std::vector<Plan> with_one_switch_changed(const Plan& plan) const;
 
  private:
@@ -72,15 +81,17 @@ class PlanSpace {
 
   void choose_degrees();
   void choose_techniques();
-  /// Returns whether the pattern sets `field`.
+  /// Returns whether the user's partial plan (PlanPattern) fixes the plan field `field`.
   bool pins(std::string_view field) const;
   PlanFamily normalized(PlanFamily family) const;
   Plan layer_plan(const PlanFamily& family) const;
   bool has_plans(const PlanFamily& family) const;
   const std::shared_ptr<const StagePlan>& layout_of(std::int64_t chunks) const;
-  /// Returns `plan` with each schedule, number of virtual stages and layout.
+  /// Returns the variants of `plan` for each pipeline schedule, number of virtual stages and layer
+  /// layout.
   std::vector<Plan> pipelines(Plan plan) const;
-  /// Returns `plan` with each setting of the data-parallel switches, the preferred one first.
+  /// Returns the variants of `plan` for each combination of the data-parallel on/off options, the
+  /// preferred variant first.
   std::vector<Plan> switch_settings(const Plan& plan) const;
   bool is_member(const Plan& plan) const;
   void visit_grid(const Plan& plan, const Visit& visit) const;
@@ -94,7 +105,9 @@ class PlanSpace {
   mutable std::map<std::int64_t, std::shared_ptr<const StagePlan>> layouts_;  ///< by virtual stages
 };
 
-/// Calls `visit` for each plan of each family of a PlanSpace, in an order that does not change.
+/// Calls `visit` for every parallelism plan that a search considers for `scenario`, in a
+/// deterministic order. The plans match the partial plan `pattern`, and `techniques` selects the
+/// optional optimizations that they may use.
 void for_each_plan(const Scenario& scenario, const PlanPattern& pattern,
                    const OptionalSearchAxes& techniques,
                    const std::function<void(const Plan&)>& visit);

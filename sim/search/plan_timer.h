@@ -23,24 +23,26 @@ class PlanTimer {
   explicit PlanTimer(const Scenario& question);
 
   /// Simulates `job` and returns its step time. `scenario` is the constructor's scenario with a
-  /// candidate plan, and `job` holds its programs. It equals that of predict() up to rounding
-  /// (network/flow_solver.h).
+  /// candidate plan, and `job` holds its programs. The result equals the step time of predict() up
+  /// to rounding (network/flow_solver.h).
   Seconds step_time(const Scenario& scenario, const Job& job);
 
   /// Simulates `job`, the programs of `scenario`, and returns the report that predict() would.
   Report report(const Scenario& scenario, const Job& job);
 
-  /// Returns whether routes are hashed. Plans are then timed with one sample of the routes, whereas
-  /// predict() takes the median of several.
+  /// Returns whether the network uses hashed (ECMP) routing. Plans are then timed with one random
+  /// choice of routes, whereas predict() takes the median of several.
   bool uses_one_route_draw() const { return fabric_ && fabric_->num_route_draws() > 1; }
-  /// Returns how many ranks the last simulation could not fold into others, or 0 if unknown.
+  /// Returns how many ranks the last simulation ran after merging equivalent ranks into one, or 0
+  /// if that is unknown.
   std::size_t simulated_ranks() const { return simulated_ranks_; }
 
  private:
   Simulation run(const Job& job, bool attributes);
 
   std::vector<CostModel> models_;
-  /// The cached network; unset with several kinds of devices, or ranks that share a GPU.
+  /// The network model, cached across plans. It is unset if the cluster has several device types,
+  /// or if ranks share a GPU.
   std::optional<Fabric> fabric_;
   std::vector<ScheduledWay> ways_;
   std::size_t simulated_ranks_ = 0;

@@ -15,7 +15,8 @@
 
 namespace stepcast {
 
-/// Measures SearchOptions::time_limit from its construction.
+/// A wall-clock timer for the time limit of a plan search (SearchOptions::time_limit). It starts
+/// when it is constructed.
 class Deadline {
  public:
   explicit Deadline(std::optional<double> seconds) : seconds_(seconds) {}
@@ -31,26 +32,30 @@ class Deadline {
 
 class QuestionSearch {
  public:
-  /// Keeps references to `question` and `deadline`. `index` becomes FoundPlan::question. Throws
-  /// Error(kInfeasible) if the cluster has too few GPUs.
+  /// Prepares the search for the best parallelism plan of the scenario `question`. `index` is
+  /// stored in each result (FoundPlan::question) to identify that scenario. Keeps references to
+  /// `question` and `deadline`. Throws Error(kInfeasible) if the cluster has too few GPUs.
   QuestionSearch(const Scenario& question, std::size_t index, SearchOptions options,
                  const Deadline& deadline);
 
-  /// Searches once. The result has the counts, the flags of completeness and, unsorted, every plan
-  /// that was simulated.
+  /// Runs the plan search; call it only once. The result has every simulated plan, unsorted, the
+  /// plan counts, and whether the search was complete and exact.
   SearchResult run();
-  /// Simulates the best of `plans`, which a search of a similar cluster found, within the budget.
+  /// Simulates the best of `plans` on this cluster, as many as the search's work budget allows.
+  /// `plans` come from a search on a similar cluster.
   std::vector<FoundPlan> time_again(std::vector<FoundPlan> plans);
   /// Returns the lowest fraction of GPU memory that run() has seen any plan need.
   double least_memory_share() const { return least_memory_; }
   bool uses_one_route_draw() const { return result_.uses_one_route_draw; }
-  /// Evaluates the question's own plan, without headroom.
+  /// Evaluates the plan that the scenario itself specifies. Unlike searched plans, it may use all
+  /// GPU memory, without a safety margin.
   OwnPlan try_own_plan();
-  /// Sets found.report, unless the search has already.
+  /// Fills `found.report` with the plan's full prediction, unless the search has already done so.
   void add_report(FoundPlan& found);
 
  private:
-  /// The question on the GPUs that some of its plans are placed on. `bounds` refers to `scenario`.
+  /// A copy of the searched scenario for one number of GPUs used per node, with its simulator and
+  /// lower bounds. `bounds` refers to `scenario`.
   struct Placed {
     explicit Placed(Scenario placed)
         : scenario(std::move(placed)), timer(scenario), bounds(scenario) {}
@@ -58,7 +63,8 @@ class QuestionSearch {
     PlanTimer timer;
     PlanBounds bounds;
   };
-  /// The outcome of lowering a plan and, if it fits, simulating it.
+  /// The outcome of trying one plan: the memory of its fullest stage and, if that fits, the
+  /// simulation result.
   struct Trial {
     StageMemory fullest;
     std::optional<FoundPlan> found;

@@ -7,12 +7,14 @@
 
 namespace stepcast {
 
-/// A plan with tight memory yields to one with room that is at most this fraction worse.
+/// A plan that barely fits in GPU memory is ranked below a plan with memory to spare if the latter
+/// is worse by at most this fraction.
 inline constexpr double kPriceOfSafety = 0.02;
 
-/// Sorts result.plans, keeps those within options.within of the best, and removes slower variants.
-/// Sets best_of_question, and the reports and ties of the first options.top plans. `add_report`
-/// gives a plan its report.
+/// Sorts `result.plans`, keeps the plans within the fraction `options.within` of the best, and
+/// removes those that are slower variants of another. Records the best plan for each number of GPUs
+/// (best_of_question). For the first `options.top` plans, calls `add_report` to attach the full
+/// prediction, and marks statistical ties.
 void rank_plans(SearchResult& result, const SearchOptions& options,
                 const std::function<void(FoundPlan&)>& add_report);
 

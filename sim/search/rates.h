@@ -14,8 +14,8 @@
 
 namespace stepcast {
 
-/// The component that a throughput, bandwidth or latency belongs to. It applies to both of two
-/// compared scenarios only if they share that component.
+/// The component (GPU kernels, network or host CPU) that a throughput, bandwidth or latency belongs
+/// to. When two scenarios are compared, a rate is scaled in both only if they share its component.
 enum class RateOf : std::uint8_t { kKernels, kNetwork, kHost };
 
 /// A throughput, bandwidth or inverse latency that sensitivity analysis can scale. With several
@@ -24,21 +24,26 @@ struct Rate {
   std::string_view name;  ///< as in JSON: "matrix products"
   RateOf of;
   void (*scale)(Scenario&, double factor);
-  /// Returns whether the scenario, whose links are those of the fabric, has this rate. Null: every
-  /// scenario has it.
+  /// An optional callback that returns whether this throughput, bandwidth or latency exists in a
+  /// scenario, given the scenario's network (Fabric). If it is null, the rate exists in every
+  /// scenario.
   bool (*exists)(const Scenario&, const Fabric&) = nullptr;
-  /// For one kind of link: the name of the rate that scales it together with others. Otherwise
-  /// empty.
+  /// If this rate is the bandwidth of one type of network link: the name of the broader rate that
+  /// scales this type together with others. Otherwise it is empty.
   std::string_view part_of = {};
 };
-/// Returns all rates. Each kind of link follows the rate that it is a part of.
+/// Returns all throughputs, bandwidths and inverse latencies that sensitivity analysis can scale.
+/// The bandwidth of a single link type follows the broader rate that includes it.
 std::span<const Rate> rates();
-/// Returns the rates that `scenario` has.
+/// Returns the throughputs, bandwidths and inverse latencies that exist in `scenario` and that
+/// sensitivity analysis can scale.
 std::vector<Rate> rates_of(const Scenario& scenario);
 
-/// Returns the relative standard deviation of `rate`.
+/// Returns the uncertainty of the throughput, bandwidth or latency `rate` in `scenario`, as a
+/// relative standard deviation.
 double sigma_of(const Rate& rate, const Scenario& scenario);
-/// Returns what text and pages call the rate with this name: "GEMMs" for "matrix products".
+/// Returns the display label of the throughput, bandwidth or latency whose JSON name is `name`:
+/// "GEMMs" for "matrix products".
 std::string rate_label(std::string_view name);
 
 /// Returns the step time with the throughput or bandwidth `rate` multiplied by `factor`. Throws

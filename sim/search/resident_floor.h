@@ -13,8 +13,9 @@ class ResidentFloor {
  public:
   explicit ResidentFloor(const Scenario& scenario);
 
-  /// Returns the bytes that a rank holds at least for the transformer layers of its stage. `layers`
-  /// has their number for each kind of module of parts_of().
+  /// Returns a lower bound on the bytes of weights, gradients and optimizer state that a rank holds
+  /// for the transformer layers of its pipeline stage. `layers` gives the stage's number of layers
+  /// of each configuration, indexed like the `kinds` of parts_of().
   double bytes(const Plan& plan, std::span<const double> layers) const;
 
  private:

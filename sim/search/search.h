@@ -22,15 +22,16 @@
 
 namespace stepcast {
 
-/// The quantity to minimize for a fixed number of tokens.
+/// The quantity that a plan search minimizes for a fixed number of training tokens: time, GPU rent
+/// or energy.
 enum class Goal : std::uint8_t { kTime, kRent, kEnergy };
 constexpr std::string_view name_of(Goal goal) {
   constexpr std::string_view kNames[] = {"time", "rent", "energy"};
   return kNames[static_cast<std::size_t>(goal)];
 }
 
-/// The gain that a plan which an inexact search missed is stated to stay below. README.md has the
-/// measurement.
+/// The margin that a non-exhaustive search reports: a plan that it missed is expected to be better
+/// than its result by less than this fraction. README.md has the measurement.
 inline constexpr double kSearchMargin = 0.05;
 
 struct SearchOptions {
@@ -40,15 +41,18 @@ struct SearchOptions {
   std::size_t top = 10;     ///< number of plans that are reported in full
   PlanPattern pattern = {};
   OptionalSearchAxes techniques = {};
-  /// The fraction of GPU memory that a plan leaves free, unless no plan can.
+  /// The fraction of GPU memory that a plan must leave free as a safety margin. The search gives up
+  /// the margin if no plan fits with it.
   double headroom = 0.05;
-  /// Scales the work after which estimates replace bounds. The work is counted in ops, so the
-  /// result does not depend on the machine.
+  /// A factor on the search's work budget. Beyond the budget, plans are pruned by estimates instead
+  /// of guaranteed lower bounds. Work is counted in ops, so the result does not depend on the
+  /// machine.
   double effort = 1;
   bool keeps_variants = false;  ///< also lists the plans that are slower variants of another
   bool exhaustive = false;      ///< simulate every plan that fits in memory
   std::optional<double> time_limit = {};  ///< seconds
-  /// Called while plans are counted (`total` is 0) and simulated.
+  /// A progress callback. It is called while plans are enumerated, with `total` = 0, and then while
+  /// they are simulated.
   std::function<void(std::size_t done, std::size_t total)> progress = {};
 };
 
@@ -61,8 +65,8 @@ struct FoundPlan {
   double memory_share = 0;  ///< reserved fraction of GPU memory on the fullest stage
   PlanBound bound;
   std::size_t order = 0;  ///< position among all plans by lower bound; breaks ties
-  /// The full prediction. `report`, `chance` and `tied` are set only for the plans that are
-  /// reported in full.
+  /// The plan's full prediction. `report`, `chance` and `tied` are set only for the best
+  /// SearchOptions::top plans.
   std::optional<Report> report = {};
   double chance = 0;  ///< probability that it beats the top-ranked plan
   bool tied = false;  ///< statistically tied with the top-ranked plan
@@ -94,7 +98,8 @@ struct SearchResult {
   OptionalSearchAxes techniques = {};
   SearchCounts counts;
   std::vector<FoundPlan> plans;  ///< best first: all that are within `within` of the best
-  /// By question: its best plan, if one fits.
+  /// The best plan for each searched scenario in `questions` (one per number of GPUs); nullopt if
+  /// no plan fits in memory.
   std::vector<std::optional<FoundPlan>> best_of_question;
   std::int64_t variants = 0;  ///< plans within `within` that `plans` omits as slower variants
   double headroom = 0;        ///< the least that any question was answered with
@@ -118,9 +123,9 @@ struct SmallestFit {
   std::int64_t num_gpus = 0;
   Plan plan;
 };
-/// Returns the first number of GPUs above that of `question` on which a search finds a plan that
-/// fits: it adds up to four nodes, then doubles. Returns nullopt if the cluster is too small, or
-/// when options.time_limit has passed.
+/// Finds a larger GPU count on which the scenario `question` fits in memory, and a plan for it.
+/// Tries up to four more nodes, then keeps doubling the count, and returns the first count that
+/// fits. Returns nullopt if the cluster is too small, or when options.time_limit has passed.
 std::optional<SmallestFit> smallest_fit(const Scenario& question, SearchOptions options);
 
 }  // namespace stepcast

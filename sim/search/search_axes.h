@@ -9,28 +9,35 @@
 
 namespace stepcast {
 
-/// The techniques that a plan search tries besides tensor, pipeline, data and expert parallelism,
-/// microbatch sizes, and none, selective or full recomputation.
+/// Selects the optional optimizations, such as context parallelism or ZeRO-3, that a plan search
+/// tries. Every search varies tensor, pipeline, data and expert parallelism, the microbatch size,
+/// and recomputation (none, selective or full).
 struct OptionalSearchAxes {
   bool context_parallel = true;
   bool shared_gradients = true;  ///< zero_stage 2 and 3, and HSDP
   bool split_backward = true;    ///< zero-bubble schedules
-  /// Uneven stages, MoE dispatchers, EP and TP overlap, and partial recomputation.
+  /// Whether the search also tries uneven pipeline stages, other MoE dispatchers, overlap of EP and
+  /// TP communication, and partial recomputation.
   bool refinements = false;
   bool offload = false;  ///< Every plan offloads its optimizer state.
-  /// If false, sequence parallelism, ZeRO-1 and the overlap of data-parallel communication are on
-  /// wherever they can be, and the degrees stay within the limits below.
+  /// Whether the search tries sequence parallelism, ZeRO-1 and the overlap of data-parallel
+  /// communication both on and off. If false, they are on wherever possible, and plans stay within
+  /// kLeastTokensPerCpRank and kMostTokensPerMicrobatch.
   bool every_switch = true;
   Framework framework = Framework::kAny;  ///< Only plans that it can run are tried.
 
   static OptionalSearchAxes none() { return {false, false, false}; }
-  /// Returns the axes that the scenario's software has, and those that its plan uses.
+  /// Returns the optional optimizations (such as context parallelism or ZeRO-3) to search for
+  /// `scenario`: those that its training software supports, and those that its own plan uses.
   static OptionalSearchAxes of(const Scenario& scenario);
-  /// Enables the techniques that `plan` uses.
+  /// Extends the search to the optional optimizations that `plan` uses, such as context
+  /// parallelism, ZeRO-3 or zero-bubble schedules.
   void add(const Plan& plan);
 };
 
-/// The limits of a search without `every_switch`. Tensor parallelism also stays inside a node.
+/// The limits of a reduced plan search (OptionalSearchAxes::every_switch is false): the fewest
+/// tokens per context-parallel rank, and the most per microbatch. Such a search also keeps tensor
+/// parallelism inside a node.
 inline constexpr std::int64_t kLeastTokensPerCpRank = 2048;
 inline constexpr std::int64_t kMostTokensPerMicrobatch = 131072;
 

@@ -14,7 +14,9 @@ std::string search_table(const SearchResult& result);
 /// Returns the plan counts and the optimality guarantee, as lines indented by two spaces.
 std::string certificate_text(const SearchResult& result);
 
-/// Compares the best plan of `why`, a search restricted to a pattern, with the overall best.
+/// Returns a text that explains why a requested plan is or is not the best. It compares the best
+/// plan of `why`, a search restricted to a partial plan such as "tp 4", with that of the
+/// unrestricted search `result`.
 std::string why_text(const SearchResult& result, const SearchResult& why);
 
 /// Formats a search result as JSON, with the keys in tools/manual/json-output.md.

@@ -27,10 +27,12 @@ class UpdateTable {
   UpdateTable(const Scenario& scenario, const std::vector<CostModel>& models)
       : scenario_(scenario), models_(models) {}
 
-  /// Returns the optimizer step of the first or the last pipeline stage with `layers` layers, once
-  /// per kind of layer; their minimum is a lower bound. The reference stays valid.
+  /// Returns the cost of the optimizer step of the first or the last pipeline stage if that stage
+  /// has `layers` layers. There is one entry per layer configuration (such as dense or MoE), and
+  /// their minimum is a lower bound. The reference stays valid.
   const std::vector<StageUpdate>& of(const Plan& plan, bool last_stage, std::int64_t layers);
-  /// Returns the number of ops of all programs that were lowered.
+  /// Returns the total number of ops in the programs that this cache has generated, a measure of
+  /// its work.
   std::int64_t lowered_ops() const { return lowered_ops_; }
 
  private:

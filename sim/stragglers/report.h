@@ -21,8 +21,8 @@ struct UnevenSteps {
   std::vector<Seconds> drawn;  ///< sampled step times, ascending; empty without jitter
   /// The mean idle time that the stragglers add to a rank's step.
   Seconds straggler_wait{};
-  /// The report's idle times, with `straggler_wait` taken out of the collectives and bubbles in
-  /// which ranks wait, and listed separately.
+  /// The breakdown of a rank's idle time. The wait for stragglers (`straggler_wait`) is a separate
+  /// entry, and is subtracted from the collectives and pipeline bubbles in which it occurs.
   std::vector<Share> idle = {};
 };
 

@@ -58,7 +58,7 @@ class AnswerStore {
 struct StudyOptions {
   Shard shard = {};
   int workers = 0;  ///< number of worker processes; 0: one per CPU core
-  /// Returns the search options for the scenario's plan.
+  /// A callback that returns the options for the parallelism plan search of a scenario.
   std::function<SearchOptions(const Scenario& question)> options_for = {};
   /// The search options as text. Results that were stored under other options are ignored.
   std::string options_text = {};
@@ -67,8 +67,8 @@ struct StudyOptions {
 
 struct StudyAnswer {
   std::size_t number = 0;
-  /// The result of one configuration as a line of JSON: `plan` with its figures, or `refused`.
-  /// nullopt if not computed yet.
+  /// The result of one configuration of the sweep, as a line of JSON. It has the key `plan` with
+  /// the predicted numbers, or the key `refused` with the error. It is nullopt if not computed yet.
   std::optional<std::string> answer{};
   std::string failure{};  ///< set if a worker crashed twice; not stored
 };

@@ -39,7 +39,8 @@ struct Tuning {
   TuningOptions options;
   std::vector<TunedPrediction> predictions;  ///< in the order of all_combinations()
   double best = 0;                           ///< the lowest time, cost or energy of all
-  /// Index of the first prediction within the tolerance of the best; nullopt if all were rejected.
+  /// The index of the chosen combination of values: the first whose prediction is within the
+  /// tolerance of the best. It is nullopt if all combinations were rejected.
   std::optional<std::size_t> chosen = {};
 };
 

@@ -20,10 +20,11 @@ struct Switchgear {
 /// WAN links are not counted.
 Switchgear count_switchgear(const Topology& topology, std::int64_t num_gpus);
 
-/// Returns the number of physical switches that connect `ports` ports without blocking: a single
-/// one; parallel planes, if each neighbor's `least_links` links reach all of them; or up to
-/// `least_links` parallel folded Clos networks of two or three levels, whose internal cables are
-/// added to `inner_cables`.
+/// Returns the number of physical switches, of `radix` ports each, that connect `ports` ports
+/// without blocking. `least_links` is the fewest links that any neighbor has to this set of
+/// switches. If that many switches have enough ports, they are used side by side. Otherwise they
+/// form up to `least_links` parallel folded Clos networks of two or three levels, whose internal
+/// cables are added to `inner_cables`.
 std::int64_t boxes_for(std::int64_t ports, std::int64_t radix, std::int64_t least_links,
                        std::int64_t& inner_cables);
 

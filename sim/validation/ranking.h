@@ -22,12 +22,14 @@ struct RankedRun {
 struct RankingSummary {
   std::int64_t groups = 0;
   double kendall_tau = 0;  ///< tau-b, median
-  /// Mean slowdown, relative to the best measured run, of the top predicted run and of the best of
-  /// the top three.
+  /// The mean slowdown from trusting the predictions, relative to the best measured run: when
+  /// picking the run that is predicted to be fastest, and when picking the best of the three that
+  /// are.
   double regret = 0;
   double regret_of_3 = 0;
-  /// Runs statistically tied with the top one (doubt.h): the fraction of groups in which they
-  /// include the best run, and their median number.
+  /// Statistics on the runs whose predictions are statistically tied with the best prediction
+  /// (doubt.h): the fraction of groups in which these runs include the best measured run, and their
+  /// median number per group.
   double ties_hold_best = 0;
   double ties = 0;
 };

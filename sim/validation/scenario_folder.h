@@ -9,10 +9,11 @@
 
 namespace stepcast {
 
-/// Predicts every .json file below `folder`, in the order of their paths; the id of a run is its
-/// path from there without the extension. A file that is no valid scenario or has no `published`
-/// is skipped with the reason. A non-empty `stack` replaces that of each scenario. Throws
-/// Error(kInput) if there is no such file, and Error(kIo) if the folder cannot be listed.
+/// Predicts every scenario (.json file) below `folder`, in the order of their paths. A run's id is
+/// its relative path without the extension. A file is skipped, with the reason, if it is not a
+/// valid scenario or has no measurements under `published`. A non-empty `stack` replaces each
+/// scenario's training software. Throws Error(kInput) if there is no .json file, and Error(kIo) if
+/// the folder cannot be listed.
 std::vector<RowAnswer> answer_scenarios(const std::string& folder, const Library& library,
                                         const WorkerPoolOptions& pool,
                                         const std::string& stack = "");

@@ -32,13 +32,13 @@ LedgerKind recognise(const CsvTable& table);
 void require_step_times(const CsvTable& table);
 
 struct ValidateOptions {
-  /// Labels by which prediction errors are grouped (rows of other tables carry other labels, and
-  /// are not grouped by these): columns of a step table, and "grade" of its predictions; "gpu",
-  /// "dtype", "pass", "op", "impl" of a kernel table and "kernels", what the profile has a model of
-  /// each (a GPU's implementation of attention; convolutions of a GPU, type and pass); "system",
-  /// "collective", "size", "quality", "network" of a table of collectives; "family", "folder",
-  /// "source", "stack", "cluster", "model", "precision", "n_gpus", "grade" of a folder of
-  /// scenarios.
+  /// The labels by which prediction errors are grouped in the summary. Each kind of input has its
+  /// own labels and ignores the others. A table of step times has its columns and "grade" (the
+  /// prediction's confidence). A table of kernel times has "gpu", "dtype", "pass", "op", "impl" and
+  /// "kernels" (the kernels that share one fitted model, such as a GPU's implementation of
+  /// attention, or its convolutions of one type and pass). A table of collectives has "system",
+  /// "collective", "size", "quality" and "network". A folder of scenarios has "family", "folder",
+  /// "source", "stack", "cluster", "model", "precision", "n_gpus" and "grade".
   std::vector<std::string> by = {"framework",  "family", "kind",   "gpu",     "kernels", "dtype",
                                  "collective", "size",   "system", "quality", "grade"};
   /// Training software (a stack's name or file) with which all rows of a table of step times are

@@ -18,8 +18,8 @@ struct OfferArguments {
 
 /// Searches for the best parallelism plan on each cluster that `arguments` lists, prints a
 /// comparison of their training costs, and returns the exit code. `question` specifies the training
-/// job; its `offers` are filled in from `arguments`.
-/// `csv` and `page` name files to write, or are empty.
+/// job; its GPU price offers are filled in from `arguments`. `csv` and `page` name files to write,
+/// or are empty.
 int search_offers(OfferQuestion question, const OfferArguments& arguments, bool json,
                   const std::string& csv, const std::string& page);
 

@@ -11,8 +11,9 @@
 
 namespace stepcast {
 
-/// Returns the kinds of training steps that must be timed separately, such as DiLoCo's steps with
-/// and without synchronization. The list is empty if all steps after the warm-up are identical.
+/// Returns the groups of identical training steps that must be timed separately, such as DiLoCo's
+/// steps with and without synchronization. The list is empty if all steps after the warm-up are
+/// identical.
 std::vector<AlikeSteps> steps_to_repeat(const Job& job);
 
 /// Returns the predicted and measured step time, averaged over a periodic sequence of different

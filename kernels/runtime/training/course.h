@@ -37,9 +37,9 @@ struct TrainingConfig {
   PlateauSettings plateau = {};
   Plateau before = {};  ///< ReduceLROnPlateau state restored from the checkpoint
 
-  /// The number of sites (replica groups that synchronize only periodically). If above 1, the drift
-  /// between their weights is recorded after each step. The record buffer has space for it if
-  /// LiveOptions::keeps_channels is set.
+  /// The number of sites: groups of data-parallel replicas that synchronize only periodically. If
+  /// it is above 1, the drift between the sites' weights is recorded after each step. The rank's
+  /// record buffer has space for the drift if LiveOptions::keeps_channels is set.
   std::int64_t compared_sites = 1;
 };
 

@@ -33,7 +33,7 @@ double smoothed_loss(const MethodCurve& curve, std::int64_t step);
 /// Returns the lowest training loss that all compared methods reach, as the common target for
 /// comparing their time to loss.
 double common_loss(const MethodCurves& curves);
-/// Returns the first step at which the curve reaches `loss`, or 0 if it never does.
+/// Returns the first training step at which the loss curve reaches `loss`, or 0 if it never does.
 std::int64_t steps_to(const MethodCurve& curve, double loss);
 
 std::string methods_table(const MethodCurves& curves);
@@ -41,7 +41,8 @@ std::string methods_json(const MethodCurves& curves);
 /// Returns the loss curves of the compared training methods as CSV, with the columns
 /// "method,step,measured_loss,measured_bytes_sent_per_rank,predicted_s".
 std::string methods_csv(const MethodCurves& curves);
-/// Returns the loss against steps, bytes sent and predicted time.
+/// Returns the chart panels that compare training methods: the loss plotted against steps, against
+/// bytes sent, and against predicted time.
 std::vector<ChartPanel> methods_panels(const MethodCurves& curves);
 std::string methods_svg(const MethodCurves& curves);
 

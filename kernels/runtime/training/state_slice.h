@@ -14,10 +14,11 @@
 namespace stepcast {
 
 inline constexpr std::string_view kWeightItself = "weight";
-/// The StateSlice name of the weights that this rank's optimizer updates. The rank's other weights
-/// may be one step stale until they are all-gathered.
+/// The name that labels a slice of training state (StateSlice) as the weights that this rank's
+/// optimizer updates. The rank's other weights may be one step stale until they are all-gathered.
 inline constexpr std::string_view kUpdated = "updated";
-/// The StateSlice name of the fp32 master weights, from which 16-bit weights are rounded.
+/// The name that labels a slice of training state (StateSlice) as the fp32 master weights, from
+/// which the 16-bit weights are rounded.
 inline constexpr std::string_view kMasterCopy = "master";
 
 struct StateSlice {
@@ -37,9 +38,9 @@ std::vector<StateSlice> held_numbers(const Program& program, const LiveRank& ran
 /// in which the kernels of `program` use them.
 std::vector<std::string> kept_beside_weights(const Program& program);
 
-/// A per-weight state of the outer optimizer when sites (replica groups) synchronize only
-/// periodically, as in DiLoCo: the common weights at the last synchronization, or the outer
-/// velocity.
+/// A per-weight state of the outer optimizer in methods such as DiLoCo, where groups of replicas
+/// synchronize only periodically. It holds either the common weights of the last synchronization or
+/// the outer momentum.
 struct KeptBySites {
   std::string name;          ///< the state's name in StateSlice::what, such as "sites.velocity"
   bool begins_as_weights{};  ///< initial value: the weights if true, otherwise zeros

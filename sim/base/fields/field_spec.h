@@ -38,11 +38,12 @@ struct FieldSpec {
   std::string_view key;
   std::string_view description;  ///< Markdown, on one line
   FieldType type = FieldType::kCustom;
-  /// The valid range of a numeric field. Sizes, times and bandwidths must be positive unless `min`
-  /// is 0, and at most `max`.
+  /// The valid range of a numeric field. For a size, time or bandwidth, `max` is the upper limit,
+  /// and `min` only decides whether zero is valid: it is if `min` is 0.
   NumberRange range = {.min = 1};
   Names (*choices)() = nullptr;
-  /// The documentation's text for a default that is computed or has a special meaning.
+  /// The text that the manual shows as the field's default, if the default is computed or has a
+  /// special meaning.
   std::string_view default_text = {};
   /// The condition under which the field is valid, as text that completes the error message
   /// "requires ...". Empty if the field is always valid.
@@ -55,7 +56,8 @@ struct FieldSpec {
   bool pinnable = false;        ///< a plan pattern may fix the field's value
 };
 
-/// A field with its default and its members, for the reference tables and the JSON Schema.
+/// The description of a JSON field, with its default value and its nested fields. The manual's
+/// reference tables and the JSON Schema are generated from it.
 struct FieldDescription {
   const FieldSpec* spec = nullptr;
   FieldValue default_value = {};
@@ -66,9 +68,9 @@ struct FieldDescription {
 /// of custom fields use it.
 std::string json_list(const std::vector<std::string>& elements, bool quoted = false);
 
-/// Reads and returns the scalar field `spec` from a JSON object, or `current` if the key is absent.
-/// An error is added to the problems of `fields`, and a value in range is returned. A choice is
-/// returned with the type of `current`.
+/// Reads the scalar field `spec` from the JSON object `fields`, and returns its value, or `current`
+/// if the key is absent. For an invalid value, records an error in `fields` and returns a valid
+/// substitute. A field with named choices is returned with the type of `current`.
 FieldValue read_value(Fields& fields, const FieldSpec& spec, const FieldValue& current,
                       bool required);
 

@@ -32,7 +32,8 @@ struct FieldRow {
   bool (*applies)(const Owner&) = [](const Owner&) { return true; };
   std::string (*summary)(const Owner&) = nullptr;
   std::span<const FieldRow> members = {};  ///< the nested fields of a kObject field
-  /// Validates a kObject field after its nested fields have been read.
+  /// An optional callback that validates a nested JSON object (kObject) after its fields have been
+  /// read.
   Check check = nullptr;
   /// The parser and the writer of a kCustom field. `read` is called if the key is present; `write`
   /// returns JSON, or "" if the field is not set.
@@ -149,8 +150,9 @@ T from_value(const FieldValue& value) {
     return std::get<T>(value);
 }
 
-/// Returns a nested settings struct for reading. Rarely used settings are held by a shared pointer
-/// that is null while all have their defaults; the overload for it then returns the defaults.
+/// Returns a nested settings struct for reading. Rarely used structs are held by a shared pointer
+/// that is null while all their settings have the default values; for a null pointer, the overload
+/// returns a default struct.
 template <typename T>
 const T& to_read(const T& part) {
   return part;
@@ -338,7 +340,8 @@ void write_fields(FieldTable<Owner> table, JsonWriter& json, const Owner& owner)
   }
 }
 
-/// Returns the fields that differ from their defaults, each after a comma: ", ep 8, ep_overlap".
+/// Returns a one-line summary of the fields that differ from their defaults, each preceded by a
+/// comma: ", ep 8, ep_overlap".
 template <typename Owner>
 std::string summary_of(FieldTable<Owner> table, const Owner& owner) {
   std::string text;

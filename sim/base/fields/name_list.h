@@ -9,8 +9,8 @@
 
 namespace stepcast {
 
-/// Returns the index in `names` of each element of `list`. Adds a problem for each unknown element,
-/// and if `list` is no list.
+/// Parses a JSON array of names, and returns the index of each in `names`. Records an error for
+/// each unknown name, and if `list` is not an array.
 std::vector<std::size_t> read_name_list(const JsonValue& list,
                                         std::span<const std::string_view> names,
                                         Problems& problems);

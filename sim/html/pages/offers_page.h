@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// The age of prices is counted up to `today`.
+/// Returns an HTML page that compares the cost of a training run under several GPU price offers.
+/// The age of each price is counted up to `today`.
 std::string offers_page(const OfferComparison& comparison, std::chrono::year_month_day today);
 
 }  // namespace stepcast

@@ -45,12 +45,13 @@ class Page {
   /// numbers. `colours` are the colors of the bar segments that the rows describe, if any.
   void table(const TableRow& header, const std::vector<TableRow>& rows,
              std::size_t text_from = std::size_t(-1), const std::vector<std::size_t>& colours = {});
-  /// Adds a table that shows its first rows, with a filter field named `label` to find the others.
-  /// A page has at most one such table, which must have at least one row.
+  /// Adds a table that shows only its first rows, with a search field labeled `label` to find the
+  /// others. A page may have at most one such table, and `rows` must not be empty.
   void long_table(const std::string& label, const TableRow& header,
                   const std::vector<TableRow>& rows, std::size_t text_from);
-  /// Adds one named horizontal bar per row, above an axis in percent with the title `axis`. If
-  /// `limit` is set, that fraction of a bar's full length is 100 % and is marked by a line.
+  /// Adds a chart with one named horizontal bar per row, above a percent axis with the title
+  /// `axis`. If `limit` is set, 100 % lies at that fraction of the full bar length and is marked by
+  /// a line.
   void bars(const std::vector<std::pair<std::string, std::vector<BarPart>>>& rows,
             const std::string& axis, double limit = 0);
   /// Adds a color legend for the adjacent charts.

@@ -15,8 +15,9 @@ struct TrainingCost {
   Joules energy{};
 };
 
-/// Returns the cost of the scenario's run, with failures and checkpoints. If the scenario does not
-/// give the number of tokens, returns the cost of 10^12 without them.
+/// Returns the cost of the scenario's whole training run, including failures and checkpoints. If
+/// the scenario does not give the number of tokens, returns the cost of 10^12 tokens without
+/// failures or checkpoints.
 TrainingCost training_cost(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// A dependency set: maps each stream to the number of its latest Chakra node that is waited for;
-/// later nodes have higher numbers.
+/// The dependencies of an operation in a Chakra trace: for each stream, the number of the latest
+/// trace node that the operation waits for. Later nodes have higher numbers.
 using LatestNodes = std::map<std::uint32_t, std::uint32_t>;
 
 inline void add_latest(const LatestNodes& more, LatestNodes& latest) {

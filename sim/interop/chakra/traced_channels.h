@@ -14,24 +14,27 @@ namespace stepcast {
 
 class TracedChannels {
  public:
-  /// Reads the process groups from `groups_file`, unless it is empty. Keeps a reference to `job`,
-  /// which must already have its ranks and receives their groups and neighbors. Throws
-  /// Error(kInput) for errors in that file.
+  /// Prepares to assign communicators (channels) to the process groups of a Chakra trace. Reads the
+  /// groups from `groups_file` unless it is empty, and throws Error(kInput) for errors in that
+  /// file. Keeps a reference to `job`, which must already have its ranks; their groups and peers
+  /// are added to it.
   TracedChannels(Job& job, const std::string& groups_file);
 
-  /// Returns the process group `name` of rank `member`, and assigns it a channel on first use.
-  /// Throws Error: kInput if the group is unknown or lacks the rank, kUnsupported if no channel is
-  /// left. The error message continues a sentence about the trace node.
+  /// Returns the process group `name` of rank `member`, and assigns the group a communicator
+  /// (channel) on first use. Throws Error: kInput if the group is unknown or lacks the rank,
+  /// kUnsupported if no channel is left. The caller must prefix the error message with the trace
+  /// node.
   const Group& group(const std::string& name, Rank member);
-  /// Returns the sender's channel for the ordered message stream `number` from rank `from` to rank
-  /// `to`. Throws Error: kInput for invalid ranks, kUnsupported if no channel is left. The error
-  /// message continues a sentence about the trace node.
+  /// Returns the sender's communicator (channel) for the ordered message stream `number` from rank
+  /// `from` to rank `to`. Throws Error: kInput for invalid ranks, kUnsupported if no channel is
+  /// left. The caller must prefix the error message with the trace node.
   Channel way(std::int64_t from, std::int64_t to, std::int64_t number);
 
   const std::vector<ChannelRow>& rows() const { return rows_; }
 
  private:
-  /// Returns the first channel of `kind` that `is_free` accepts, or adds a new channel.
+  /// Returns the first communicator (channel) of `kind` for which `is_free` returns true, or adds a
+  /// new one.
   template <typename IsFree>
   Channel free_channel(ChannelKind kind, IsFree is_free);
 

@@ -8,9 +8,10 @@
 
 namespace stepcast {
 
-/// Returns a bash script that writes the model's config.json, the TrainingArguments, DeepSpeed's
-/// configuration if the stack uses it, and a program that trains twenty steps on random tokens.
-/// Throws Error(kUnsupported) with every field that the Trainer cannot run.
+/// Returns a bash script that runs the scenario with the Hugging Face Trainer. The script writes
+/// the model's config.json, the TrainingArguments, a DeepSpeed configuration if the scenario uses
+/// DeepSpeed, and a program that trains twenty steps on random tokens. Throws Error(kUnsupported)
+/// listing every field that the Trainer cannot run.
 std::string accelerate_script(const Scenario& scenario, Launcher launcher = Launcher::kEveryNode);
 
 }  // namespace stepcast

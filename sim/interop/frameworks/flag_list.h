@@ -40,8 +40,8 @@ class FlagList {
   /// Returns the integer value of a flag that is required and must be positive.
   std::int64_t size(std::string_view name);
 
-  /// Records an error about flag `name`, with its line if the flag is present. `message` follows
-  /// the name: ": missing".
+  /// Records an error about flag `name`, with the flag's line number if it is present. `message` is
+  /// appended to the name, so it reads like ": missing".
   void refuse(std::string_view name, std::string message, bool unsupported = true);
 
   const std::vector<Flag>& all() const { return flags_; }
@@ -51,8 +51,8 @@ class FlagList {
 
   bool from_log = false;       ///< read from a log, which lists all arguments, even defaults
   bool from_settings = false;  ///< the flags come from another framework's config file
-  /// Line numbers of the script's undecidable `if` and `case` statements, whose branches were all
-  /// read.
+  /// Line numbers of the launch script's `if` and `case` statements whose conditions could not be
+  /// evaluated. Flags were read from all their branches.
   std::vector<int> branches;
 
  private:

@@ -17,18 +17,20 @@ struct FrameworkRun {
   Plan plan;
   Training training;
   std::string stack;  ///< name of stepcast's description of that framework
-  /// Kernel launch mode, as in stack files; empty for the default of `stack`.
+  /// The kernel launch mode, spelled as in the files that describe training software (stack files).
+  /// If it is empty, the default of `stack` applies.
   std::string launch;
-  /// Boolean switches of `stack`, by their keys in stack files.
+  /// On/off options of the training software `stack`, as pairs of JSON key and value.
   std::vector<std::pair<std::string, bool>> switches;
   std::int64_t num_gpus = 0;  ///< 0 if the files do not specify it
   /// Microbatches per replica. If training.global_batch_size is 0, it is derived from this and the
   /// number of GPUs.
   std::int64_t microbatches = 1;
   std::int64_t shard_groups = 1;  ///< number of FSDP shard groups; above 1 means HSDP
-  /// Assumptions about what the files do not specify, one sentence each.
+  /// The assumptions that the import made where the framework's config files give no value, one
+  /// sentence each.
   std::vector<std::string> assumed;
-  /// Settings in the files that the prediction ignores, one sentence each.
+  /// The settings in the framework's config files that the prediction ignores, one sentence each.
   std::vector<std::string> left_out;
 };
 

@@ -23,7 +23,8 @@ struct JobFile {
   std::string text;  ///< ends with a newline
 };
 
-/// What a framework's exporter contributes to the script.
+/// The framework-specific parts of an exported launch script, such as its heading and environment
+/// variables.
 struct TrainingJob {
   Framework framework = Framework::kAny;
   std::vector<std::string> comments = {};     ///< lines of the heading
@@ -35,8 +36,8 @@ struct TrainingJob {
 /// Returns the bash script that runs `job` on the scenario's GPUs.
 std::string job_script(const Scenario& scenario, const TrainingJob& job, Launcher launcher);
 
-/// Returns the heading, environment and command of job_script() as comment lines, for a
-/// configuration file that is exported alone.
+/// Returns the heading, environment variables and command of the launch script for `job` as comment
+/// lines. They document a configuration file that is exported without the script.
 std::string job_as_comment(const Scenario& scenario, const TrainingJob& job);
 
 }  // namespace stepcast

@@ -9,8 +9,8 @@
 namespace stepcast {
 
 /// Returns a self-contained bash script that trains twenty steps of the scenario under
-/// `scenario.software.framework`. Throws Error(kUnsupported) if the stack names no framework, or
-/// with every field that the framework cannot run.
+/// `scenario.software.framework`. Throws Error(kUnsupported) if the scenario names no framework, or
+/// listing every field that the framework cannot run.
 std::string launch_script(const Scenario& scenario, Launcher launcher = Launcher::kEveryNode);
 
 }  // namespace stepcast

@@ -9,8 +9,9 @@
 
 namespace stepcast {
 
-/// Returns a layout such as "Et*3|(t*2|)*29L", with `mtp_layers` multi-token prediction layers
-/// before the loss. Parentheses are never nested, which Megatron-LM could not parse.
+/// Formats `stages` as a Megatron-LM pipeline layout such as "Et*3|(t*2|)*29L", with `mtp_layers`
+/// multi-token prediction layers before the loss. Parentheses are never nested, because Megatron-LM
+/// could not parse that.
 std::string layout_text(const std::vector<PartLayers>& stages, std::int64_t mtp_layers = 0);
 
 }  // namespace stepcast

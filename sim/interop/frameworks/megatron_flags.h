@@ -11,7 +11,7 @@
 
 namespace stepcast {
 
-/// Values of --cp-comm-type, by ContextExchange.
+/// The values of Megatron-LM's --cp-comm-type, indexed by ContextExchange.
 inline constexpr std::string_view kContextTypes[] = {"all_gather", "p2p", "a2a", "a2a+p2p"};
 
 /// Values of --data-parallel-sharding-strategy, by ZeRO stage.

@@ -10,11 +10,13 @@
 
 namespace stepcast {
 
-/// Reads these flags into the plan and the training of `run`, whose model and precision must be
-/// known.
+/// Reads Megatron-LM's memory-saving flags (precision-aware optimizer, fused loss, CPU offload)
+/// into the plan and the training settings of `run`. The model and precision of `run` must already
+/// be set.
 void read_megatron_memory(FlagList& flags, FrameworkRun& run);
 
-/// Returns the flags that read_megatron_memory() reads as the scenario's plan and training.
+/// Returns Megatron-LM's memory-saving flags (precision-aware optimizer, fused loss, CPU offload)
+/// for the scenario. It is the inverse of read_megatron_memory().
 std::vector<std::string> megatron_memory_flags(const Scenario& scenario);
 
 }  // namespace stepcast

@@ -10,14 +10,15 @@
 
 namespace stepcast {
 
-/// Throws Error(kUnsupported) with `problems`, the result of a framework's rules for `scenario`,
-/// unless there are none.
+/// Throws Error(kUnsupported) listing `problems`, the reasons why a training framework cannot run
+/// `scenario`. Does nothing if `problems` is empty.
 void raise_if_not_exportable(const Scenario& scenario, std::vector<Problem> problems);
 
-/// Checks that `imported`, an export of `scenario` that was imported again, has the same model,
-/// plan and training. Throws Error(kUnsupported) for the first field that differs, naming
-/// `framework`. Two spellings of one run are equal, such as a stage_balance and the pipeline_layout
-/// that it gives. dp and the values derived from the number of GPUs are not compared.
+/// Checks an export by a round trip: `imported` is the exported `scenario` after it was imported
+/// again, and must have the same model, plan and training settings. Throws Error(kUnsupported),
+/// naming `framework`, for the first field that differs. Equivalent settings count as equal, such
+/// as a stage_balance and the pipeline_layout that it produces. dp and the values derived from the
+/// number of GPUs are not compared.
 void check_read_back(const Scenario& scenario, FrameworkRun imported, std::string_view framework);
 
 /// Returns the number of gradient elements in a bucket of the scenario's plan.

@@ -12,9 +12,9 @@ class SettingList {
  public:
   explicit SettingList(std::string file) : file_(std::move(file)) {}
 
-  /// Counts a map, list or value of a config file towards the limits on size and nesting. Parsers
-  /// call it for each one, because YAML aliases let a few lines stand for any number of nodes, and
-  /// for cycles. Throws Error(kInput) past a limit.
+  /// Counts one map, list or value of a config file toward the limits on size and nesting, and
+  /// throws Error(kInput) if a limit is exceeded. Parsers must call it for every node, because YAML
+  /// aliases can expand a few lines into any number of nodes, or into a cycle.
   void count_node(const std::string& name, int depth, int line);
   /// Throws Error(kInput) if `depth` exceeds the limit on nesting.
   void check_depth(int depth, int line) const;

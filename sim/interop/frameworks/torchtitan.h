@@ -8,7 +8,7 @@
 
 namespace stepcast {
 
-/// A torchtitan model flavor and the equivalent shipped model.
+/// A torchtitan model flavor (size variant) and the equivalent model that ships with stepcast.
 struct TitanFlavor {
   std::string_view name, flavor, shipped;
 };

@@ -10,8 +10,8 @@
 namespace stepcast {
 
 /// Returns a TOML config for torchtitan 0.2.2, the last version that accepts TOML: twenty steps on
-/// its bundled dataset. The settings are imported again (torchtitan.h) before they are returned.
-/// Throws Error(kUnsupported) with every field that this version cannot run.
+/// its bundled dataset. As a check, the settings are parsed back (torchtitan.h) and compared with
+/// the scenario. Throws Error(kUnsupported) with every field that this version cannot run.
 std::string torchtitan_config(const Scenario& scenario);
 
 /// Returns a bash script that writes the configuration for `version`, a TOML file or a Python

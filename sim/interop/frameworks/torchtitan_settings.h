@@ -16,9 +16,10 @@ struct TitanSetting {
   std::string value;  ///< in TOML, which Python spells alike except for true and false
 };
 
-/// Returns the settings of a scenario that passes check_torchtitan(), grouped by table. They have
-/// the names of `version`, or those of the release where the main branch uses Python objects.
-/// Throws Error(kUnsupported) if importing them does not give the scenario.
+/// Returns torchtitan's config settings for a scenario that passes check_torchtitan(), grouped by
+/// TOML table. Settings are named as in torchtitan `version`; where its main branch uses Python
+/// objects instead, they keep the names of the release. Throws Error(kUnsupported) if parsing the
+/// settings back does not reproduce the scenario.
 std::vector<TitanSetting> torchtitan_settings(const Scenario& scenario, TitanVersion version);
 
 /// Returns `settings` as a TOML document.

@@ -24,8 +24,8 @@ class OptimizerStep {
   OptimizerStep(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                 const GroupChannels& groups, StateOffload& host, EventId gathered);
 
-  /// Emits the optimizer step into the program block that is being written. `compresses` is whether
-  /// gradient compression is active.
+  /// Emits the ops of the optimizer step into the op sequence (block) that is being written.
+  /// `compresses` is whether gradient compression is active.
   void write(bool compresses);
 
  private:

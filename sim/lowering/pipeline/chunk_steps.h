@@ -16,7 +16,8 @@ struct ChunkStep {
     kWaitForWeights,   ///< waits for the all-gather
     kReleaseWeights,   ///< frees the gathered weights
     kReduceGradients,  ///< starts the gradient reduction
-    /// Waits for the reduction, accumulates this rank's shard, and frees the gradients.
+    /// Waits for the gradient reduction, adds this rank's shard to its accumulated gradients, and
+    /// frees the unsharded gradients.
     kAddGradients,
   };
   Kind kind{};
@@ -26,9 +27,9 @@ struct ChunkStep {
 
 struct GraphWeights {
   std::int64_t trained = 0;
-  /// Whether the backward pass reads the graph's weights. It does not for frozen layers before all
-  /// trained ones, which have no backward pass, nor for an embedding whose weight gradient is
-  /// computed in a separate pass.
+  /// Whether the backward pass reads this module's weights. It is false for frozen layers that
+  /// precede all trainable ones, since they have no backward pass. It is also false for an
+  /// embedding whose weight gradient is computed in a separate pass.
   bool read_backward = true;
   bool holds_head = false;  ///< The embedding's FSDP unit includes the head.
 };

@@ -6,9 +6,9 @@
 
 namespace stepcast {
 
-/// Returns whether a pipeline stage's CPU blocks until earlier sends finish before it posts a
-/// receive. It does if it waits for each message, or for the token counts of dropless MoE routing,
-/// whose kernels wait for the sends.
+/// Returns whether a pipeline stage's CPU blocks until its earlier sends finish before it posts a
+/// receive. That happens if the framework waits for each message. It also happens with dropless MoE
+/// routing, where the CPU waits for token counts from kernels that in turn wait for the sends.
 inline bool host_keeps_in_step(const Model& model, const Plan& plan, const Traits& traits) {
   return traits.p2p_host_wait || (model.experts.are_used() && !plan.experts.has_static_shapes());
 }

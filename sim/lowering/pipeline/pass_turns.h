@@ -14,9 +14,10 @@
 
 namespace stepcast {
 
-/// Returns the segment index of each step of the pass, followed by the number of splits. A pass is
-/// split wherever it waits for an MoE dispatch or combine. The weight-gradient pass is split like
-/// the input-gradient pass, so segments with equal indices correspond.
+/// Splits a forward or backward pass into segments at every wait for an MoE dispatch or combine.
+/// Returns the segment index of each step of the pass, and as the last element the number of
+/// splits. The weight-gradient pass is split like the input-gradient pass, so segments with equal
+/// indices correspond.
 std::vector<std::uint32_t> stops_before(const GraphSteps& steps, Pass pass);
 
 /// The range of program blocks (op sequences) that make up one pass: one block per segment if

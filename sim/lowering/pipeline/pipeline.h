@@ -32,16 +32,17 @@ namespace stepcast {
 
 class PipelineStage {
  public:
-  /// Prepares the lowering of the pipeline stage at `at`. `parts` are the virtual stages of the
-  /// entire model. Keeps references to `step` and `graphs`.
+  /// Prepares to generate the program of the pipeline stage at the rank coordinates `at`. `parts`
+  /// are the virtual stages of the entire model. Keeps references to `step` and `graphs`.
   PipelineStage(const Step& step, const ModelGraphs& graphs, const std::vector<Chunk>& parts,
                 std::span<const GroupRow> groups, const StagePosition& at);
 
   Program lower(const std::vector<Action>& actions) &&;
 
-  /// These two functions split lower() for pipeline stages with identical ops (alike_stages.h):
-  /// write_blocks() emits the ops once, and program() builds each stage's program from them. The
-  /// call with `is_last` consumes this object's state.
+  /// These two functions do the work of lower() in two phases, so that pipeline stages with
+  /// identical ops (alike_stages.h) share the first. write_blocks() emits the ops once, and
+  /// program() builds each stage's program from them. Calling program() with `is_last` consumes
+  /// this object's state.
   void write_blocks();
   Program program(const StagePosition& at, const std::vector<Action>& actions, bool is_last);
 
@@ -87,9 +88,11 @@ class PipelineStage {
   }
   void find_parts(const ModelGraphs& graphs, const std::vector<Chunk>& parts);
   void write_chunk(std::uint32_t chunk);
-  /// Emits the usual version of a pass, and those of the first and last microbatch if they differ.
+  /// Emits the ops of a forward or backward pass of virtual stage `chunk`: one version for ordinary
+  /// microbatches, and separate versions for the first and last microbatch if those differ.
   void write_versions(Pass pass, std::uint32_t chunk);
-  /// These three functions emit one version of a pass, as a block called `name`.
+  /// These three functions emit one forward, backward or weight-gradient pass for a microbatch with
+  /// `role`, as an op sequence called `name`.
   void write_forward(std::uint32_t chunk, MicrobatchRole role, std::string name);
   void write_backward(std::uint32_t chunk, MicrobatchRole role, std::string name);
   void write_weights(std::uint32_t chunk, MicrobatchRole role, std::string name);
@@ -107,7 +110,8 @@ class PipelineStage {
   Bytes message_size(BufferId whole);
   std::optional<Channel> part_sent() const;
 
-  /// Returns the range of program blocks from `first` to the last one emitted, as one pass.
+  /// Returns the op sequences (blocks) emitted from block `first` on, which together form one
+  /// forward or backward pass.
   PassParts parts_since(BlockId first);
   const PassParts& parts_of(const Action& action);
   void call_pass(const Action& action);
@@ -138,9 +142,11 @@ class PipelineStage {
   std::vector<PartAt> parts_;    ///< one per local virtual stage
   std::uint32_t all_parts_ = 0;  ///< number of virtual stages in the model
   const TeacherGraphs* teacher_ = nullptr;
-  /// The emitted passes, indexed by Pass, then by task and local virtual stage.
+  /// The op sequences emitted for each forward, backward and weight-gradient pass. They are indexed
+  /// by Pass, then by task (of a multi-task model) and by this rank's virtual stage.
   std::array<std::vector<Passes>, kNumPasses> passes_;
-  /// Per Stream: the block in which the CPU waits for that stream, with p2p_host_wait.
+  /// For each stream, the op sequence (block) that makes the CPU wait for that stream. It is used
+  /// if the framework blocks on pipeline sends and receives (p2p_host_wait).
   std::array<BlockId, kMaxStreams> host_waits_{};
   std::vector<EventId> loss_done_;  ///< events that the head's backward pass waits for
   std::uint32_t task_ = 0;          ///< the task whose passes are being emitted

@@ -9,7 +9,8 @@
 
 namespace stepcast {
 
-/// The channel and stream of the sending or receiving end of a point-to-point connection.
+/// The communicator (channel) and stream of the sending or receiving end of a point-to-point
+/// connection.
 struct MessageSide {
   Channel channel{};
   Stream stream{};
@@ -23,14 +24,15 @@ struct PipelineDirection {
 };
 
 /// Returns the point-to-point connections for activations that flow from the first pipeline stage
-/// toward the last. Every program has their channels.
+/// toward the last. Their communicators (channels) always exist and need no declaration.
 PipelineDirection forward_direction();
 /// Declares and returns the point-to-point connections for activations that flow from the last
-/// pipeline stage toward the first. They use separate channels, after all others, so that messages
-/// of one kind stay in order.
+/// pipeline stage toward the first. They get separate communicators (channels), numbered after all
+/// others, so that the messages of each direction stay in order.
 PipelineDirection declare_reverse_direction(ProgramBuilder& program);
-/// Sets a rank's peers for the reverse pipeline direction, whose first channel is `first`:
-/// activations come from the next stage and go to the previous one.
+/// Stores a rank's peers for the reverse pipeline direction in `place`: activations come from rank
+/// `next` and go to rank `previous`. `first` is the number of that direction's first communicator
+/// (channel).
 void place_on_way_back(RankPlace& place, std::size_t first, Rank previous, Rank next);
 
 }  // namespace stepcast

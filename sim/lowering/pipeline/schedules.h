@@ -40,9 +40,9 @@ struct StagePosition {
   std::uint32_t stages = 1;
   std::uint32_t chunks = 1;  ///< model chunks per stage
   std::uint32_t microbatches = 1;
-  /// For the interleaved schedule: the number of microbatches that pass through a virtual stage
-  /// before the next one runs. 0 means the number of stages; a single group of microbatches then
-  /// runs all its forward passes first.
+  /// For the interleaved schedule: the number of microbatches that pass through one virtual stage
+  /// before the next virtual stage runs. 0 means the number of pipeline stages; in that case, if
+  /// there is only one group of microbatches, all forward passes run first.
   std::uint32_t group = 0;
   const ListedSchedule* listed = nullptr;  ///< the order of passes from a schedule file
   /// Whether 1F1B pairs one microbatch's forward pass with another's backward pass, which keeps one

@@ -13,35 +13,37 @@ namespace stepcast {
 
 struct BlocksBetweenSites {
   std::vector<BlockId> before = {};  ///< blocks that run before the first forward pass
-  /// Blocks that run between the site's gradient reduction and the optimizer step.
+  /// The op sequences (blocks) that run after a group of replicas (a site) has reduced its
+  /// gradients, and before its optimizer step.
   std::vector<BlockId> amid = {};
   std::vector<BlockId> after = {};  ///< blocks that run after the optimizer step
 };
 
-/// Emits the ops that synchronize sites (groups of replicas, as in local SGD or DiLoCo) and returns
-/// their blocks; a plan with one site has none. `summed` is signaled when the site's gradients are
-/// reduced.
+/// Emits the ops that synchronize sites (groups of replicas, as in local SGD or DiLoCo), and
+/// returns the resulting op sequences; there are none for a single site. `summed` are the events
+/// that signal the end of the gradient reduction within the site.
 BlocksBetweenSites write_between_sites(StageWriter& writer, const Step& step,
                                        const StageBuffers& buffers, const GroupChannels& groups,
                                        const std::vector<EventId>& summed);
 
-/// Emits an average over all sites every `period` steps: of the weights (local SGD), or of their
-/// deltas with an outer optimizer (DiLoCo).
+/// Emits the averaging across groups of replicas (sites) that runs every `period` training steps.
+/// Local SGD averages the weights; DiLoCo averages the weight deltas and applies an outer
+/// optimizer.
 BlocksBetweenSites write_site_means(StageWriter& writer, const Step& step, SiteShare& share,
                                     const GroupChannels& groups, std::int64_t fragment = 0);
 
-/// Emits the all-reduce that averages gradients over all sites in the training steps before
-/// `from_step` (post-local SGD).
+/// Emits the all-reduce that averages gradients over all groups of replicas (sites) in the first
+/// phase of post-local SGD: the training steps before `from_step`.
 BlockId write_mean_of_gradients(StageWriter& writer, const Step& step, SiteShare& gradients,
                                 const GroupChannels& groups, const std::vector<EventId>& summed);
 
-/// Emits gossip averaging: every `period` training steps, a site averages with a few neighboring
-/// sites (gossip.cpp).
+/// Emits gossip averaging: every `period` training steps, each group of replicas (site) averages
+/// its weights with a few neighboring groups (gossip.cpp).
 BlocksBetweenSites write_gossip(StageWriter& writer, const Step& step, SiteShare& share,
                                 const std::vector<EventId>& summed);
 
-/// Returns the dtype in which values are sent between sites. Int8 has no Dtype and is only timed,
-/// so any one-byte type represents it.
+/// Returns the dtype in which values are sent between groups of replicas (sites). Dtype has no
+/// int8, so another one-byte type represents it; int8 transfers are only simulated, never executed.
 Dtype dtype_of(BetweenSites::Wire wire);
 
 }  // namespace stepcast

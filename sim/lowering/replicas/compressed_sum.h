@@ -8,8 +8,8 @@
 namespace stepcast {
 
 /// Emits the compressed reduction of the gradients of `weights` across data-parallel replicas. Call
-/// it inside the optimizer's block, after the backward pass has completed every replica's local
-/// gradients and before any op reads the reduced ones.
+/// it while emitting the optimizer step, after the backward pass has completed every replica's
+/// local gradients and before any op reads the reduced ones.
 void write_compressed_sum(StageWriter& writer, const Step& step,
                           const std::vector<WeightBuffers>& weights);
 

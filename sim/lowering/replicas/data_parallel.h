@@ -34,8 +34,8 @@ class DataParallel {
   void shards_ready(std::span<const GraphInstance> graphs);
 
   struct UpdateBlocks {
-    /// The block of ops that reduces the gradients. It is separate from the optimizer step only if
-    /// sites exchange the reduced gradients first.
+    /// The op sequence (block) that reduces the gradients. It is separate from the optimizer step
+    /// only if groups of replicas (sites) exchange the reduced gradients before that step.
     BlockId sum = kNone;
     std::vector<EventId> summed = {};  ///< events that signal the end of the gradient reduction
     /// The blocks of ops for the optimizer step: one, or two (uncompressed and compressed) if

@@ -25,7 +25,7 @@ class FirstGather {
   void wait_for(const GraphInstance& graph);
 
  private:
-  /// A bucket of weights that share one process group and are all-gathered together.
+  /// A bucket of weights that are sharded over the same process group and all-gathered together.
   struct Bucket {
     std::vector<WeightBuffers> weights;
     std::int64_t elements = 0;

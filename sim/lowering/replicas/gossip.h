@@ -7,9 +7,9 @@
 
 namespace stepcast {
 
-/// Writes the gossip peers of the rank with coordinates `at` into `place`, one peer per
-/// point-to-point channel, starting with channel number `first`. Does nothing for plans without
-/// gossip.
+/// Stores in `place` the peers with which the rank at coordinates `at` does gossip averaging. Each
+/// peer gets one point-to-point communicator (channel), numbered from `first`. Does nothing for
+/// plans without gossip.
 void place_among_neighbours(RankPlace& place, std::size_t first, const Plan& plan,
                             const RankGrid& grid, const RankCoordinates& at);
 

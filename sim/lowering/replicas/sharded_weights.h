@@ -65,7 +65,8 @@ class ShardedWeights {
   EventId reduced_ = kNone;
   EventId summed_ = kNone;  ///< signaled after the reduction across all shard groups
   std::size_t gathers_ = 0;
-  /// The event that ends each gather in flight, or kNone if there is nothing to wait for.
+  /// A queue with the completion event of each weight all-gather in flight. An entry is kNone if
+  /// there is nothing to wait for.
   std::queue<EventId> pending_;
   /// Communication buffers of the gradient reduction in flight, in weights_of() order.
   std::vector<BufferId> wires_;

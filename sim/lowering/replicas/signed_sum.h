@@ -17,8 +17,8 @@ struct SignedSum {
   BufferId sum = kNone;
   std::int64_t elements = 0;  ///< number of elements in `from` and in `sum`
   std::int64_t ranks = 1;     ///< size of the data-parallel group (Channel::kData)
-  /// Whether the error from compressing the reduced shard (the second round) is added in the next
-  /// training step; otherwise it is dropped.
+  /// Whether error feedback also covers the second compression, that of the reduced shard: its
+  /// error is then added in the next training step instead of being dropped.
   bool keeps_rest = true;
 };
 void write_signed_sum(StageWriter& writer, const SignedSum& what, EventId exchanged);

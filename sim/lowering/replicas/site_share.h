@@ -15,18 +15,19 @@ namespace stepcast {
 
 class SiteShare {
  public:
-  /// A sentinel BufferId that selects this rank's slice of the weights in place (or of the
-  /// gradients, after of_gradients()). Any other buffer holds a contiguous copy of the slice.
+  /// A sentinel BufferId that refers to this rank's slice of the weights where they are stored,
+  /// without a copy. In an object from of_gradients(), it refers to the gradients. Any other
+  /// BufferId is a contiguous copy of the slice.
   static constexpr BufferId kWeights = kNone;
 
-  /// Selects the slice of the weights that this rank exchanges with other sites. It covers only
-  /// fragment number `fragment` of `fragments`, which is every `fragments`-th of the stage's weight
-  /// buffers, one per layer and parameter group (the strided pattern of [Douillard et al. 2025]).
-  /// Keeps references to its arguments.
+  /// Selects the slice of the weights that this rank exchanges with other groups of replicas
+  /// (sites). The stage's weight buffers, one per layer and parameter group, are assigned
+  /// round-robin to `fragments` fragments (the strided pattern of [Douillard et al. 2025]); the
+  /// slice covers only number `fragment`. Keeps references to its arguments.
   SiteShare(StageWriter& writer, const Step& step, const StageBuffers& buffers,
             std::int64_t fragment = 0, std::int64_t fragments = 1, bool of_gradients = false);
-  /// Returns the slice of the gradients that this rank exchanges with other sites, after their
-  /// reduction within its site.
+  /// Returns the slice of the gradients that this rank exchanges with other groups of replicas
+  /// (sites), after the gradients have been reduced within its own group.
   static SiteShare of_gradients(StageWriter& writer, const Step& step,
                                 const StageBuffers& buffers) {
     return {writer, step, buffers, 0, 1, true};
@@ -39,7 +40,7 @@ class SiteShare {
   void copy(BufferId from, BufferId to);
   /// Emits the elementwise kernel z = a x + b y on fp32 buffers; z may alias x or y.
   void blend(double a, BufferId x, double b, BufferId y, BufferId z);
-  /// All-gathers the updated weight slices among the ranks of the site.
+  /// All-gathers the updated weight slices among the ranks of this group of replicas (site).
   void spread();
   /// Makes the CPU wait for the optimizer's all-gathers of the weights, which run on other streams.
   void wait_for_weights();
@@ -48,9 +49,11 @@ class SiteShare {
   struct Piece {
     /// This rank's slice of one contiguous range of the flat fp32 weight buffer.
     View weights;
-    /// The unsliced range of fp32 weights, if this rank holds it.
+    /// The entire range of the flat fp32 weight buffer of which `weights` is a slice, if this rank
+    /// holds it.
     View all;
-    /// The 16-bit copies of `weights` and `all`.
+    /// The 16-bit copies of this rank's weight slice (`weights`) and of the entire weight range
+    /// (`all`).
     View rounded, all_rounded;
     /// The slice's element range in a contiguous buffer of all this rank's slices.
     std::int64_t first = 0, count = 0;

@@ -9,15 +9,19 @@ namespace stepcast {
 
 class Autocast {
  public:
-  /// Keeps references to its arguments. All functions do nothing unless Step::autocasts().
+  /// Creates the writer of the weight casts of PyTorch's autocast. Keeps references to its
+  /// arguments. All methods do nothing unless the training uses autocast (Step::autocasts()).
   Autocast(StageWriter& writer, const Step& step) : writer_(writer), step_(step) {}
 
-  /// Casts the weights that `pass` reads, unless they were saved. Call it before the graph's
-  /// kernels.
+  /// Emits the casts from fp32 to 16 bits of the weights that `pass` of `graph` (a layer, the
+  /// embedding or the head) reads. Emits nothing if the forward pass saved its 16-bit copies. Call
+  /// it before emitting the graph's kernels.
   void before(const GraphInstance& graph, Pass pass);
-  /// Frees the casts that are no longer needed. Call it after the graph's kernels.
+  /// Frees the 16-bit weight copies of `graph` that no later pass needs. Call it after emitting the
+  /// graph's kernels.
   void after(const GraphInstance& graph, Pass pass);
-  /// Empties the cache at the end of a virtual stage's forward pass.
+  /// Frees the 16-bit weight copies in autocast's cache at the end of a virtual stage's forward
+  /// pass.
   void end_forward(const ChunkBuffers& chunk);
 
  private:

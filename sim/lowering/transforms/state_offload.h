@@ -29,8 +29,8 @@ class StateOffload {
   /// Emits the optimizer step on the CPU. Copies gradients to the host and updated weights to the
   /// device, unless they reside on the host.
   void update(std::vector<UpdatedTensor> parts, const Optimize& optimize);
-  /// Computes the norm of offloaded gradients on the CPU, and copies it to the device for the
-  /// global norm. `norm` is the kernel that would write the device's norm.
+  /// Computes the norm of the offloaded gradients on the CPU, and copies it to the GPU, where it
+  /// enters the global gradient norm. `norm` is the GPU kernel that this computation replaces.
   void norm(Compute norm);
 
   /// Copies this rank's reduced gradients of a microbatch to the host once `reduced` is signaled,

@@ -13,8 +13,8 @@ namespace stepcast {
 
 struct PartKind {
   std::string_view name;
-  /// Reads the JSON fields specific to this kind of model component, and returns the function that
-  /// appends the component's operators to a graph.
+  /// Reads the JSON fields that are specific to one type of model component, and returns the
+  /// function that appends the component's operators to a graph.
   PartBuild (*read)(Fields& fields, Problems& problems);
   std::string_view description;
 };

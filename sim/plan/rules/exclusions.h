@@ -12,7 +12,8 @@
 
 namespace stepcast::exclusions {
 
-/// What a scenario uses.
+/// The parts of a scenario that determine which features it uses, for checking that the features
+/// can be combined.
 struct Usage {
   const Model& model;
   const Plan& plan;
@@ -33,7 +34,8 @@ enum class Verdict : std::uint8_t {
   kUnsupported,  ///< stepcast cannot model it.
 };
 
-/// Each of `features` excludes each of `others`. The error is reported at the former.
+/// A rule that no feature in `features` can be combined with any feature in `others`. The error
+/// names the field of the feature in `features`.
 struct Exclusion {
   std::array<const Feature*, 4> features;
   std::array<const Feature*, 3> others;
@@ -44,11 +46,13 @@ struct Exclusion {
 
 using Features = std::span<const Feature* const>;
 
-/// Returns the features of a list whose unused places are null.
+/// Returns the entries of `list` before the first null, which marks the unused slots of a
+/// fixed-size array.
 inline Features filled(Features list) { return {list.begin(), std::ranges::find(list, nullptr)}; }
 
 std::span<const Exclusion> all();
-/// Returns the rows and columns of the support matrix.
+/// Returns the features that form the rows and columns of the manual's feature compatibility
+/// matrix.
 Features main_features();
 
 }  // namespace stepcast::exclusions

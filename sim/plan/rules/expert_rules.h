@@ -9,7 +9,7 @@
 namespace stepcast {
 
 /// Returns every reason why the plan's expert parallelism is invalid or not supported. check_plan()
-/// calls it after it has checked the sites and that all parallel sizes are positive.
+/// calls it after it has checked the multi-site settings and that all parallel sizes are positive.
 std::vector<Problem> check_experts(const Model& model, const Plan& plan, const Training& training);
 
 /// Lowers the plan's expert-parallel size, if necessary, to the largest value that the model and

@@ -11,11 +11,11 @@ namespace stepcast {
 
 inline constexpr std::string_view kAccelerateVersion = "Transformers 5.17 with Accelerate 1.13";
 
-/// Returns the `model_type` of Transformers whose configuration can describe `model`, if that
-/// passes check_accelerate().
+/// Returns the Hugging Face `model_type` whose configuration can describe `model`. The model must
+/// pass check_accelerate().
 std::string_view transformers_model_type(const Model& model);
 
-/// Returns every reason why the Trainer cannot run the scenario with `plan`.
+/// Returns every reason why the Hugging Face Trainer cannot run the scenario with `plan`.
 std::vector<Problem> check_accelerate(const Scenario& scenario, const Plan& plan);
 
 }  // namespace stepcast

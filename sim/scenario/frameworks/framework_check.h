@@ -13,8 +13,8 @@ namespace stepcast {
 /// hold, because a search checks every candidate.
 class FrameworkCheck {
  public:
-  /// `framework` is the name and version that messages begin with. All arguments must outlive the
-  /// object.
+  /// Creates an empty list of reasons why a framework cannot run `plan`. `framework` is the name
+  /// and version with which each message begins. All arguments must outlive the object.
   FrameworkCheck(std::string_view framework, const Scenario& scenario, const Plan& plan)
       : framework_(framework), scenario_(scenario), plan_(plan) {}
 
@@ -24,11 +24,13 @@ class FrameworkCheck {
     if (condition) reject(path, reason);
   }
 
-  /// Rejects the features that no framework's export has, such as parameter servers. Returns false
-  /// if the model is not a transformer, to which the other rules do not apply.
+  /// Records an error for each feature in use that cannot be exported to any framework, such as
+  /// parameter servers. Returns false if the model is not a transformer; the caller then skips its
+  /// other checks.
   bool check_common_features();
 
-  /// Rejects all model features except those of Llama and Qwen: other norms, biases and attention.
+  /// Records an error for each layer feature that Llama and Qwen models lack, such as other norms,
+  /// biases or attention variants.
   void check_llama_like_layers();
 
   std::vector<Problem> take() && { return std::move(problems_); }

@@ -30,8 +30,8 @@ struct TitanModel {
 /// Returns torchtitan's model with the sizes of `model`, or null.
 const TitanModel* find_titan_model(const Model& model);
 
-/// Returns the version that launches a scenario: the release, unless the training or the stack uses
-/// a feature that only the main branch has.
+/// Returns the torchtitan version to export a scenario for: the release, unless the scenario uses a
+/// feature that only torchtitan's main branch has.
 TitanVersion titan_version_for(const Scenario& scenario);
 
 /// Returns every reason why `version` of torchtitan cannot run the scenario with `plan`.

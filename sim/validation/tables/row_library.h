@@ -35,9 +35,9 @@ class RowLibrary {
   /// Returns the description of the training software `framework` (a shipped name, or a path
   /// relative to the measurement table) for a GPU generation, or null if there is no such file.
   const Stack* stack(const std::string& framework, const std::string& generation);
-  /// Returns the name of the software description (stack) for a measured training run. That is its
-  /// framework, unless a shipped stack is of the run's release or an earlier one:
-  /// "megatron-bridge-26.06" for release 26.08.
+  /// Returns the name of the software description (stack) with which to predict a measured training
+  /// run. This is the run's framework, unless stepcast ships a description of the run's release or
+  /// an earlier one: "megatron-bridge-26.06" for release 26.08.
   std::string stack_name(const StepRow& row) const;
   /// Returns the name of the shipped software description (stack) of `framework` from the nearest
   /// year ("megatron-deepspeed-2024" for "megatron-deepspeed-2025"), and sets `years` to the
@@ -46,13 +46,14 @@ class RowLibrary {
   /// Returns the model with this shipped name or path relative to the measurement table, or null if
   /// there is no such file.
   const Model* model(const std::string& name);
-  /// Returns a shipped MoE model with the hidden size, heads and experts of the measured training
-  /// run `row`, or null.
+  /// Returns an MoE model that ships with stepcast and has the hidden size, heads and experts of
+  /// the measured training run `row`, or null.
   const Model* mixture_like(const StepRow& row);
 
  private:
-  /// Returns the file for a path relative to the measurement table, or `shipped` for a name.
-  /// Returns an empty string if that file does not exist.
+  /// Resolves `name_or_path` to a file. A path is relative to the measurement table; a name
+  /// resolves to `shipped`, the file that ships with stepcast. Returns an empty string if the file
+  /// does not exist.
   std::string file_of(const std::string& name_or_path, const std::string& shipped) const;
 
   Library library_;

@@ -29,9 +29,10 @@ struct PublishedSchedule {
 };
 const PublishedSchedule* find_published(const std::string& name);
 
-/// Returns why a row of a table of step times cannot be predicted: everything that is unsupported,
-/// or required but not published; empty if there is nothing. `has_model`: the row names a model
-/// file. `has_like`: a shipped MoE model supplies what the columns omit.
+/// Returns why a row of a table of measured step times cannot be predicted, or "" if it can. The
+/// text lists the settings that are unsupported, or required but not published. `has_model` is
+/// whether the row names a model file. `has_like` is whether a similar built-in MoE model supplies
+/// the sizes that the row omits.
 std::string objections_to(const StepRow& row, bool has_model, bool has_like);
 
 }  // namespace stepcast

@@ -15,8 +15,8 @@
 namespace stepcast {
 
 /// Returns the model that a row of a table of step times describes. The row must have passed
-/// objections_to(). Appends to `assumptions` what the row does not give. `like` is the shipped MoE
-/// model of the same width, or null.
+/// objections_to(). Appends to `assumptions` what the row does not give. `like` is a built-in MoE
+/// model of the same width that supplies missing sizes, or null.
 Model model_of(const StepRow& row, const Model* like, std::vector<std::string>& assumptions);
 
 }  // namespace stepcast

@@ -6,11 +6,13 @@
 
 namespace stepcast::cli {
 
-/// Throws Error(kInfeasible) saying which stage needs what, and what to try.
+/// Throws Error(kInfeasible) if the scenario does not fit in memory. The message says how much
+/// memory which pipeline stage needs, and which settings to try.
 void require_fit(const Scenario& scenario, const Report& report, Activity* activity = nullptr);
 
-/// The programs of a scenario, which fit in memory, or else as require_fit() and build_programs()
-/// throw. `check` and `predict` both begin so.
+/// Builds the per-rank programs of a scenario and, unless `ignore_memory` is set, checks that they
+/// fit in memory. Throws the errors of build_programs() and require_fit(). The commands `check` and
+/// `predict` both start with it.
 Job fitting_job(const Scenario& scenario, Activity& activity, bool ignore_memory = false);
 
 }  // namespace stepcast::cli

@@ -16,21 +16,24 @@ struct ScenarioSource {
   std::vector<std::string> changes;
 
   Scenario load(const Library& library) const;
-  /// Returns one argument that stands for the changed scenario.
+  /// Returns the scenario with its overrides applied, as a single command-line argument that other
+  /// commands can load.
   std::string as_argument(const Library& library) const;
 };
 
 class ScenarioArguments {
  public:
-  /// Declares the positional argument, described by `help`, the flags for the model, cluster and
-  /// batch, and --set. The command declares --gpus or calls declare_plan().
+  /// Declares the command-line arguments that specify a scenario: the positional argument,
+  /// described by `help`, the flags for the model, cluster and batch, and --set. The command must
+  /// also declare --gpus or call declare_plan().
   void declare(Options& options, const std::string& help = "a shipped name or a file");
-  /// Declares --gpus and the flags for a plan.
+  /// Declares the command-line flag --gpus and the flags that set the parallelism plan.
   void declare_plan(Options& options);
 
-  /// Returns the scenario with the flags as changes. Without a file, values that no flag gives get
-  /// defaults, which are reported on standard error; `num_gpus`, unless 0, stands in for --gpus.
-  /// Throws Error(kUsage) if there is neither a file nor a model and a topology.
+  /// Returns the scenario that the command line specifies, with its flags as overrides. Without a
+  /// scenario file, values that no flag gives get defaults, which are reported on standard error. A
+  /// nonzero `num_gpus` is used in place of --gpus. Throws Error(kUsage) if there is neither a file
+  /// nor a model and a topology.
   ScenarioSource source(const Library& library, std::int64_t num_gpus = 0) const;
   Scenario load(const Library& library) const { return source(library).load(library); }
 
@@ -47,10 +50,12 @@ class ScenarioArguments {
   bool has_plan_ = false;
 };
 
-/// Declares --set for a command that takes no other ScenarioArguments.
+/// Declares the option --set, which overrides scenario fields, for a command that has no other
+/// scenario flags. Its values are stored in `changes`.
 void declare_set(Options& options, std::vector<std::string>& changes);
 
-/// Returns `changes`, and one that has dp derived again if they change the GPUs or another degree.
+/// Returns `scenario` with the overrides `changes`. If they change the number of GPUs, tp, pp or cp
+/// but not dp, adds an override that makes dp be derived again.
 ScenarioSource changed_source(const std::string& scenario, const Library& library,
                               std::vector<std::string> changes);
 

@@ -18,8 +18,8 @@
 
 namespace stepcast::cuda {
 
-/// A descriptor of the backend API. Every call throws Error(kUnsupported) with `what` it was about,
-/// and cuDNN's own words, when cuDNN refuses it.
+/// Owns a descriptor of cuDNN's backend API. If cuDNN rejects a call, the method throws
+/// Error(kUnsupported) with the descriptor's label `what` and cuDNN's error message.
 class CudnnDescriptor {
  public:
   CudnnDescriptor(cudnnBackendDescriptorType_t type, std::string what);
@@ -53,8 +53,8 @@ class CudnnDescriptor {
   std::string what_;
 };
 
-/// What cuDNN knows of the device that runs a graph: of the current one, or as `json` says, in the
-/// spelling of CUDNN_ATTR_DEVICEPROP_JSON_REPRESENTATION.
+/// These two functions return cuDNN's device properties: those of the current GPU, or those that
+/// `json` gives in the format of CUDNN_ATTR_DEVICEPROP_JSON_REPRESENTATION.
 CudnnDescriptor properties_of_device();
 CudnnDescriptor properties_from_json(const std::string& json);
 
@@ -63,39 +63,44 @@ class CudnnGraph {
   using Four = std::array<std::int64_t, 4>;
   using Tensor = cudnnBackendDescriptor_t;  ///< owned by the graph
 
-  /// A tensor in device memory, aligned to 16 bytes; `data` may be null where nothing is executed.
+  /// Adds a tensor in device memory to the graph. `data` must be 16-byte aligned, and may be null
+  /// if the graph is never executed.
   Tensor memory(const std::string& name, const Four& dims, const Four& strides,
                 cudnnDataType_t type, const void* data);
-  /// A number that is handed over at execution.
+  /// Adds a scalar to the graph, which is passed by value when the graph is executed.
   Tensor number(const std::string& name, float value);
-  /// A result that only other operations read, row-major.
+  /// Adds a row-major virtual tensor: an intermediate result that only other operations of the
+  /// graph read.
   Tensor between(const std::string& name, const Four& dims,
                  cudnnDataType_t type = CUDNN_DATA_FLOAT);
   Tensor between(const std::string& name, const Four& dims, const Four& strides,
                  cudnnDataType_t type);
 
   void matmul(Tensor a, Tensor b, Tensor result);
-  /// result = mode(x, b); b is null where the mode takes one operand.
+  /// Adds the pointwise operation result = mode(x, b). `b` is null if `mode` is unary.
   void pointwise(cudnnPointwiseMode_t mode, Tensor x, Tensor b, Tensor result,
                  cudnnDataType_t arithmetic = CUDNN_DATA_FLOAT);
-  /// result = the number of each element's row (axis 2) or column (axis 3) in x.
+  /// Adds an operation that sets each element of `result` to its row index (axis 2) or column index
+  /// (axis 3) in `x`.
   void index(std::int64_t axis, Tensor x, Tensor result);
-  /// result = mask ? x : other.
+  /// Adds the elementwise operation result = mask ? x : other.
   void select(Tensor x, Tensor other, Tensor mask, Tensor result);
   void reduce(cudnnReduceTensorOp_t op, Tensor x, Tensor result);
   void reshape(Tensor x, Tensor result);
 
-  /// Asks cuDNN's heuristics for engines that run this graph on `device`: how many there are.
-  /// Throws Error(kUnsupported) when there is none. Needs the driver's library, but no GPU.
+  /// Asks cuDNN's heuristics for engines that can run this graph on `device`, and returns their
+  /// number. Throws Error(kUnsupported) if there is none. Needs the CUDA driver library, but no
+  /// GPU.
   std::int64_t choose(CudnnDescriptor device);
-  /// Chooses, and builds the first of the engines that can be built. Throws Error(kUnsupported)
-  /// with cuDNN's words when none can.
+  /// Builds the graph's execution plan from the first engine of choose() that cuDNN can build.
+  /// Throws Error(kUnsupported) with cuDNN's error message if it can build none.
   void plan(CudnnDescriptor device);
   std::size_t workspace_bytes() const { return static_cast<std::size_t>(workspace_); }
 
-  /// Where memory() tensors lie from now on, in the order in which they were made.
+  /// Sets new device addresses for the tensors that memory() added, in the order of their creation.
   void point_to(std::span<const void* const> data);
-  /// Issues the planned graph to the stream of `handle`. The workspace has workspace_bytes().
+  /// Launches the graph on the stream of `handle`. Call plan() first. `workspace` must hold
+  /// workspace_bytes() bytes.
   void execute(cudnnHandle_t handle, void* workspace) const;
 
  private:
@@ -119,7 +124,8 @@ class CudnnGraph {
   std::unique_ptr<CudnnDescriptor> plan_;
 };
 
-/// cuDNN's handle of the context's stream: context.library<CudnnHandle>().
+/// Owns the cuDNN handle for the stream of a DeviceContext. Get it with
+/// context.library<CudnnHandle>().
 class CudnnHandle {
  public:
   explicit CudnnHandle(const DeviceContext& context);

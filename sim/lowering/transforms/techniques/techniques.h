@@ -21,8 +21,9 @@ inline bool is_in_mlp(const Operator& op) { return op.role >= OperatorRole::kMlp
 /// Returns the number of forward kernels of a linear operator that quantize its input, before its
 /// first GEMM.
 std::uint32_t num_input_casts(const Operator& op);
-/// Returns the steps that recompute what the linear operator `index` saves of its input (the
-/// quantized or all-gathered copy), without its GEMMs. They are empty if it saves the input itself.
+/// Returns the steps that recompute the quantized or all-gathered copy of the input that linear
+/// operator `index` saves for its backward pass. They exclude the operator's GEMMs. The list is
+/// empty if the operator saves its input unchanged.
 StepList input_steps_again(const OperatorGraph& graph, const GraphSteps& steps,
                            std::uint32_t index);
 
@@ -31,14 +32,16 @@ StepList input_steps_again(const OperatorGraph& graph, const GraphSteps& steps,
 void recompute_attention(const OperatorGraph& graph, GraphSteps& steps);
 /// Recomputes the MLP's activations from its input in the backward pass, instead of saving them.
 void recompute_mlp(const OperatorGraph& graph, GraphSteps& steps);
-/// Does the same for MoE blocks only, and for their shared experts only.
+/// These two functions recompute activations in the backward pass instead of saving them: those of
+/// entire MoE blocks, and those of the shared experts only.
 void recompute_moe(const OperatorGraph& graph, GraphSteps& steps);
 void recompute_shared_experts(const OperatorGraph& graph, GraphSteps& steps);
 /// These two functions free the outputs of norms, or of a submodule, and recompute them for the
 /// operators that read them (Megatron-LM's output-discarding checkpoints).
 void recompute_norms(const OperatorGraph& graph, GraphSteps& steps);
 void recompute_submodule(Submodule submodule, const OperatorGraph& graph, GraphSteps& steps);
-/// Quantizes the input of the attention's output projection again, since attention saves it anyway.
+/// Recomputes the quantized input of the attention output projection in the backward pass instead
+/// of saving it, since attention saves the unquantized tensor anyway.
 void requantize_attention_output(const OperatorGraph& graph, GraphSteps& steps);
 /// Recomputes tensors that are never saved (Operator::always_again) for the operators that read
 /// them.
@@ -47,7 +50,8 @@ void recompute_unsaved(const OperatorGraph& graph, GraphSteps& steps);
 void recompute_cheap_operators(const OperatorGraph& graph, GraphSteps& steps);
 /// Recomputes every layer from its input before its backward pass.
 void recompute_layer(const OperatorGraph& graph, GraphSteps& steps);
-/// Does the same, but stops after the last saved tensor, as torch.utils.checkpoint does.
+/// Recomputes every layer from its input before its backward pass, but stops after the last tensor
+/// that the backward pass needs, as torch.utils.checkpoint does.
 void recompute_layer_until_saved(const OperatorGraph& graph, GraphSteps& steps);
 
 /// Overlaps shared experts with the dispatch and combine of the routed experts' tokens.
