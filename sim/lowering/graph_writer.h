@@ -40,8 +40,8 @@ class GraphWriter {
   void write(const GraphStep& step);
   void set_phase(const GraphStep& step);
   std::size_t first_captured_step() const;
-  /// Allocates the weight-gradient buffers if this backward pass has not done so yet. As in
-  /// PyTorch's autograd, they are allocated late in the pass, not at its start.
+  /// Allocates the weight-gradient buffers, if this backward pass needs new ones and has not
+  /// allocated them yet. As in PyTorch's autograd, this happens as late as possible.
   void allocate_once();
   void exchange(const SlotExchange& exchange);
   void launch(const Operator& op, std::uint32_t index, std::span<const KernelCall> calls);

@@ -45,7 +45,7 @@ class ModelGraphs {
   };
 
   const std::vector<Entry>& kinds() const { return kinds_; }
-  /// Returns the number of trained tasks; a model without explicit tasks has one.
+  /// Returns the number of tasks that a multi-task model trains, or 1 for an ordinary model.
   std::uint32_t tasks() const { return static_cast<std::uint32_t>(orders_.size()); }
   /// Returns the model's operator graphs (embedding, layers, head) in forward order, as indices
   /// into kinds(), the list of distinct graphs. `task` selects one task of a multi-task model.
@@ -62,8 +62,8 @@ class ModelGraphs {
   std::size_t first_with_words() const;
   /// Returns the graphs of the distillation teacher, or null.
   const TeacherGraphs* teacher() const { return teacher_.get(); }
-  /// Returns whether any graph before position `part` has trainable weights, so that gradients must
-  /// flow back across that boundary. The embedding is position 0, and layer 0 is position 1.
+  /// Returns whether any module before position `part` has trainable weights, so that gradients
+  /// must flow back across that boundary. The embedding is position 0, and layer 0 is position 1.
   bool trains_before(std::int64_t part) const { return first_trained_ < part; }
 
  private:

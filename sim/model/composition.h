@@ -65,10 +65,12 @@ struct Composition {
   std::optional<std::int64_t> max_seq_len = {};
   /// The tensor-parallel size must divide this number.
   std::int64_t tensor_ranks = 1;
-  /// Whether some component is replicated on all tensor-parallel ranks.
+  /// Whether some component of the model is replicated on all tensor-parallel ranks instead of
+  /// being sharded.
   bool has_whole_parts = false;
   std::int64_t most_elements = 0;  ///< size of the largest tensor, for one sample
-  /// Why a component can be simulated but not executed; see Program::timing_only.
+  /// The reason why a model component can only be simulated, not executed on real devices; see
+  /// Program::timing_only.
   std::string timing_only = {};
   bool compares_replicas = false;  ///< a loss reads the samples of all replicas
   std::vector<LayerType> layers = {};

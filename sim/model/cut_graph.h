@@ -26,7 +26,8 @@ struct Stretch {
 std::vector<OperatorGraph> cut_graph(const OperatorGraph& whole,
                                      const std::vector<Stretch>& stretches);
 
-/// Returns the graph without those of its own weights that no operator reads.
+/// Returns the operator graph with its unused weights removed: those that it owns but that none of
+/// its operators reads.
 OperatorGraph without_unread_weights(OperatorGraph graph);
 
 /// Returns whether two graphs are identical except for names.

@@ -13,8 +13,8 @@ namespace stepcast {
 /// Returns the tasks of a multi-task model, or an empty span for any other model.
 std::span<const Task> tasks_of(const Model& model);
 
-/// Returns `head`, the last subgraph of a multi-task model, with only the operators that `task`
-/// needs. It keeps the weights of all tasks.
+/// Returns the last subgraph of a multi-task model (`head`), reduced to the operators that `task`
+/// needs. The result keeps the weights of all tasks.
 OperatorGraph head_of_task(const Task& task, const OperatorGraph& head);
 
 /// Returns which task of a multi-task model is trained by microbatch `number` out of `count` (or by

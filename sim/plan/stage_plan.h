@@ -21,8 +21,8 @@ struct PartLayers {
   bool operator==(const PartLayers&) const = default;
 };
 
-/// A named component of a composed model, such as a vision encoder, that runs on `stages` dedicated
-/// pipeline stages together with the components before it.
+/// A named component of a model, such as a vision encoder, that gets `stages` dedicated pipeline
+/// stages. The components before it that have no stages of their own run there too.
 struct Tower {
   std::string part;
   std::int64_t stages = 1;

@@ -91,8 +91,9 @@ struct Bill {
 Bill bill_of(const Offer& offer, const RunSettings& settings, const RunStep& step,
              DollarsPerJoule electricity, double usage_effectiveness, const RunData& data = {});
 
-/// Checks a training run (`bill`) against the limits of a provider's GPU price offer. Returns the
-/// limit that the run exceeds, such as "has 64 GPUs at most", or "" if there is none.
+/// Returns why a provider's GPU price offer cannot serve the training run in `bill`, such as "has
+/// 64 GPUs at most", or "" if it can. The run may exceed the offer's limit on GPUs or hours, or be
+/// interrupted too often to finish.
 std::string refusal(const Offer& offer, const Bill& bill);
 
 }  // namespace stepcast

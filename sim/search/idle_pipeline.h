@@ -37,8 +37,8 @@ struct StageEnd {
   double passes = 0, cpu = 0;
 };
 
-/// Returns when each pipeline stage finishes the schedule without contention. `at` gives the
-/// numbers of stages, virtual stages and microbatches; its own stage is ignored.
+/// Returns when each pipeline stage finishes the schedule if there is no network contention. `at`
+/// gives the numbers of stages, virtual stages and microbatches; its stage index is ignored.
 std::vector<StageEnd> ends_of_stages(const Schedule& schedule, StagePosition at,
                                      const PipelineTimes& times);
 

@@ -38,8 +38,8 @@ class UpdateTable {
  private:
   using Key = std::tuple<std::int64_t, std::int64_t, std::int64_t, std::int64_t, bool, bool, bool,
                          bool, bool, std::int64_t, std::int64_t, std::int64_t>;
-  /// The optimizer step and resident bytes of a stage with one layer and with two, for
-  /// extrapolation.
+  /// The optimizer-step cost and the persistent bytes of a pipeline stage with one layer and with
+  /// two, from which those of larger stages are extrapolated.
   struct Small {
     Program one, two;  ///< optimizer step only, with one layer and with two
     std::int64_t resident_one = 0, resident_two = 0;

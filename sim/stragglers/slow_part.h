@@ -37,7 +37,8 @@ struct SlowCluster {
 SlowCluster with_slow_parts(Scenario scenario, SimulateOptions options,
                             std::span<const SlowPart> parts);
 
-/// Returns a separate NodeGroup for each node, from the job's first node to its last.
+/// Splits the nodes of a job with `num_gpus` GPUs into one NodeGroup each, from the job's first
+/// node to its last, so that single nodes can be slowed down.
 std::vector<NodeGroup> single_nodes(const Topology& topology, std::int64_t num_gpus);
 
 }  // namespace stepcast

@@ -16,7 +16,7 @@ inline std::string json_quoted(std::string_view text) {
   return out;
 }
 
-/// Returns the time in microseconds, the format's unit, with three decimals.
+/// Formats a time in microseconds, the unit of Chrome traces, with three decimals.
 inline std::string micros(std::int64_t nanoseconds) {
   return printed("%lld.%03lld", static_cast<long long>(nanoseconds / 1000),
                  static_cast<long long>(nanoseconds % 1000));

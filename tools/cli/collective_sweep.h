@@ -16,8 +16,8 @@ struct SweptSize {
   double algbw_gb_s = 0, busbw_gb_s = 0;
 };
 
-/// The busiest link of one network tier (`place`) at the sweep's largest message size. `busy` is
-/// its utilization, and `alike` the number of equally busy links in the tier.
+/// The busiest link of one network tier (`place`) at the largest message size of a collective
+/// benchmark. `busy` is its utilization, and `alike` the number of equally busy links in the tier.
 struct SweptLink {
   std::string place, name;
   std::int64_t alike = 0;

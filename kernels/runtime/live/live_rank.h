@@ -16,7 +16,8 @@ namespace stepcast {
 
 struct LiveRank {
   RankPlace place;
-  /// The communicator of each process group, indexed by Channel; null if the channel has no group.
+  /// The communicator of each process group of this rank, indexed by Channel (tensor-parallel,
+  /// data-parallel, ...); null if the plan has no such group.
   std::array<std::unique_ptr<Communicator>, kMaxChannels> groups;
   /// The communicator of all ranks of the job.
   std::unique_ptr<Communicator> world;

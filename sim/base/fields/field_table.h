@@ -35,8 +35,8 @@ struct FieldRow {
   /// An optional callback that validates a nested JSON object (kObject) after its fields have been
   /// read.
   Check check = nullptr;
-  /// The parser and the writer of a kCustom field. `read` is called if the key is present; `write`
-  /// returns JSON, or "" if the field is not set.
+  /// The parser and the writer of a JSON field with a custom format (kCustom). `read` is called if
+  /// the key is present; `write` returns JSON, or "" if the field is not set.
   void (*read)(const JsonValue&, Problems&, Owner&) = nullptr;
   std::string (*write)(const Owner&) = nullptr;
 
@@ -88,8 +88,9 @@ struct FieldRow {
 template <typename Owner>
 using FieldTable = std::span<const FieldRow<Owner>>;
 
-/// Returns the valid names of a choice field, for one_of(). choices_in() takes them from an array,
-/// and names_in() from the `name` of each entry of a table.
+/// These functions return the valid names of a JSON field with a fixed set of choices, as one_of()
+/// takes them. choices_in() takes the names from an array, and names_in() from the `name` of each
+/// entry of a table.
 template <const auto& kNames>
 Names choices_in() {
   return kNames;

@@ -13,7 +13,7 @@ struct Card {
   std::string label, value, note;
 };
 
-/// A segment of a stacked bar. A `colour` has the same meaning on the whole page.
+/// A segment of a stacked bar chart. Each `colour` index keeps one meaning throughout an HTML page.
 struct BarPart {
   std::string name;  ///< shown in the tooltip, with the fraction
   double share = 0;  ///< fraction of the bar's full length

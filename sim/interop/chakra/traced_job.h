@@ -19,7 +19,7 @@ struct TracedJob {
 
 /// Builds a job from the per-rank Chakra traces PREFIX.0.et, PREFIX.1.et and so on. `groups_file`
 /// defaults to PREFIX.groups.json, if it exists. Throws Error: kIo, kInput for traces that are
-/// inconsistent or never finish, kUnsupported for nodes that the engine has no op for.
+/// inconsistent or never finish, kUnsupported for trace nodes that the simulator cannot model.
 TracedJob read_chakra(
     const std::string& prefix, std::string groups_file = {},
     const std::function<void(std::size_t done, std::size_t ranks)>& progress = {});

@@ -20,15 +20,16 @@ namespace stepcast {
 /// indices correspond.
 std::vector<std::uint32_t> stops_before(const GraphSteps& steps, Pass pass);
 
-/// The range of program blocks (op sequences) that make up one pass: one block per segment if
-/// passes are interleaved.
+/// The range of op sequences (blocks) that make up one forward or backward pass. If passes are
+/// interleaved, a pass is split into segments and has one block for each.
 struct PassParts {
   BlockId first = kNone;
   std::uint32_t count = 1;
 };
 
-/// Interleaves the passes of `round` segment by segment: calls `call(index in round, segment)` for
-/// each. Backward passes go first, because they are the first to communicate MoE tokens.
+/// Interleaves the forward and backward passes in `round`, each of which is split into segments at
+/// its MoE communication. Calls `call(index in round, segment)` for each segment. Backward passes
+/// go first, because they are the first to communicate MoE tokens.
 template <typename Call>
 void in_turn(std::span<const Action> round, std::span<const PassParts> parts, Call call) {
   std::uint32_t most = 0;

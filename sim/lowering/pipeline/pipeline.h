@@ -58,10 +58,11 @@ class PipelineStage {
   };
   struct Passes {
     PassParts usual;
-    /// The last microbatch's version of the pass, which starts the gradient bucket reductions.
+    /// The ops of this pass for the last microbatch, which also start the reductions of the
+    /// gradient buckets.
     PassParts last;
     const Action* last_action = nullptr;  ///< the last microbatch's action
-    /// The first microbatch's version of the pass, if it does extra work.
+    /// The ops of this pass for the first microbatch, if that microbatch does extra work.
     PassParts first;
     const Action* first_action = nullptr;
     Messages messages;

@@ -22,15 +22,14 @@ class ShardedWeights {
   ShardedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
                  const GroupChannels& groups, StateOffload& host);
 
-  /// Emits one FSDP action (all-gather, wait, release, reduction or
-  /// accumulation) for the virtual stage that consists of `graphs`. `step` must not be of kind
-  /// kGraph.
+  /// Emits one FSDP action (all-gather, wait, release, reduction or accumulation) for the virtual
+  /// stage that consists of the modules `graphs`. `step` must not be a compute step (kGraph).
   void write(Pass pass, const ChunkStep& step, const std::vector<GraphInstance>& graphs);
 
  private:
   using Graphs = std::span<const GraphInstance>;
-  /// Returns the weights whose gradients the graphs reduce, in reverse order, as the backward pass
-  /// visits them.
+  /// Returns the weights of the modules `graphs` whose gradients are reduced, in reverse order, as
+  /// the backward pass visits them.
   static std::vector<const WeightBuffers*> weights_of(Graphs graphs);
 
   void gather(Pass pass, const GraphInstance& graph);

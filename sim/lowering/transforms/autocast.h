@@ -13,9 +13,9 @@ class Autocast {
   /// arguments. All methods do nothing unless the training uses autocast (Step::autocasts()).
   Autocast(StageWriter& writer, const Step& step) : writer_(writer), step_(step) {}
 
-  /// Emits the casts from fp32 to 16 bits of the weights that `pass` of `graph` (a layer, the
-  /// embedding or the head) reads. Emits nothing if the forward pass saved its 16-bit copies. Call
-  /// it before emitting the graph's kernels.
+  /// Emits the casts from fp32 to 16 bits of the weights of `graph` (a layer, the embedding or the
+  /// head). Weights are cast in the forward pass, and again in the backward pass if the layer is
+  /// recomputed. Call it before emitting the graph's kernels.
   void before(const GraphInstance& graph, Pass pass);
   /// Frees the 16-bit weight copies of `graph` that no later pass needs. Call it after emitting the
   /// graph's kernels.

@@ -24,7 +24,8 @@ struct RelativePositions {
   bool both_directions = false;  ///< tokens also attend to later ones, so distances are signed
 };
 
-/// The attention variants of a transformer layer that struct Model has no fields for.
+/// Options for the attention of a transformer layer that struct Model has no fields for, such as
+/// cross-attention.
 struct LayerForm {
   /// The encoder output, if cross-attention to it follows self-attention.
   OtherSequence asks = {};

@@ -11,8 +11,8 @@ namespace stepcast {
 
 struct Model;
 
-/// Returns every reason why the plan cannot train `model`, which must be a composed model (one that
-/// lists "parts").
+/// Returns every reason why the plan cannot train `model`, which must be composed of components
+/// (its file lists "parts").
 std::vector<Problem> check_composition(const Model& model, const Plan& plan,
                                        const Training& training);
 

@@ -16,8 +16,8 @@ struct RowStack {
   Stack stack;       ///< `json` as a Stack, for defaults that depend on the software
 };
 
-/// Returns whether the software is one of NVIDIA's tuned recipes, which reduce gradients in 16 bits
-/// and overlap all communication.
+/// Returns whether `traits`, the behavior of the training software, are those of NVIDIA's tuned
+/// recipes, which reduce gradients in 16 bits and overlap all communication.
 bool is_tuned_recipe(const Traits& traits);
 
 /// Returns the description of the training software for a row of a table of step times, or the

@@ -16,8 +16,8 @@ struct ScenarioSource {
   std::vector<std::string> changes;
 
   Scenario load(const Library& library) const;
-  /// Returns the scenario with its overrides applied, as a single command-line argument that other
-  /// commands can load.
+  /// Returns the scenario as a single command-line argument: its JSON text with the overrides
+  /// applied or, if there are none, the argument as it was given.
   std::string as_argument(const Library& library) const;
 };
 
