@@ -13,7 +13,7 @@
 
 namespace stepcast {
 
-/// The contents of a virtual stage.
+/// The modules (embedding, layers, head) that one virtual pipeline stage holds.
 struct PartLayers {
   bool embedding = false;
   std::int64_t layers = 0;
@@ -21,8 +21,8 @@ struct PartLayers {
   bool operator==(const PartLayers&) const = default;
 };
 
-/// A named component of a composed model, such as a vision encoder, that runs on `stages` dedicated
-/// pipeline stages together with the components before it.
+/// A named component of a model, such as a vision encoder, that gets `stages` dedicated pipeline
+/// stages. The components before it that have no stages of their own run there too.
 struct Tower {
   std::string part;
   std::int64_t stages = 1;
@@ -63,8 +63,9 @@ std::shared_ptr<const StagePlan> for_any_stages(const std::shared_ptr<const Stag
 /// Error(kInput), or Error(kUnsupported) for layer types that are not supported.
 std::vector<PartLayers> read_layout(const std::string& text);
 
-/// Returns the contents of each virtual stage, in order, if the plan assigns layers explicitly;
-/// otherwise nothing, and stage_balance assigns them. Sets `why` if the layout is invalid.
+/// Returns the modules of each virtual pipeline stage, in order, if the plan assigns layers
+/// explicitly. Otherwise returns an empty list, and the stage_balance setting assigns the layers.
+/// Sets `why` if the layout is invalid.
 std::vector<PartLayers> planned_parts(const Model& model, const Plan& plan, Problem& why);
 
 }  // namespace stepcast

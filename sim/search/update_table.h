@@ -27,17 +27,19 @@ class UpdateTable {
   UpdateTable(const Scenario& scenario, const std::vector<CostModel>& models)
       : scenario_(scenario), models_(models) {}
 
-  /// Returns the optimizer step of the first or the last pipeline stage with `layers` layers, once
-  /// per kind of layer; their minimum is a lower bound. The reference stays valid.
+  /// Returns the cost of the optimizer step of the first or the last pipeline stage if that stage
+  /// has `layers` layers. There is one entry per layer configuration (such as dense or MoE), and
+  /// their minimum is a lower bound. The reference stays valid.
   const std::vector<StageUpdate>& of(const Plan& plan, bool last_stage, std::int64_t layers);
-  /// Returns the number of ops of all programs that were lowered.
+  /// Returns the total number of ops in the programs that this cache has generated, a measure of
+  /// its work.
   std::int64_t lowered_ops() const { return lowered_ops_; }
 
  private:
   using Key = std::tuple<std::int64_t, std::int64_t, std::int64_t, std::int64_t, bool, bool, bool,
                          bool, bool, std::int64_t, std::int64_t, std::int64_t>;
-  /// The optimizer step and resident bytes of a stage with one layer and with two, for
-  /// extrapolation.
+  /// The optimizer-step cost and the persistent bytes of a pipeline stage with one layer and with
+  /// two, from which those of larger stages are extrapolated.
   struct Small {
     Program one, two;  ///< optimizer step only, with one layer and with two
     std::int64_t resident_one = 0, resident_two = 0;

@@ -14,20 +14,22 @@
 
 namespace stepcast {
 
-/// Returns the segment index of each step of the pass, followed by the number of splits. A pass is
-/// split wherever it waits for an MoE dispatch or combine. The weight-gradient pass is split like
-/// the input-gradient pass, so segments with equal indices correspond.
+/// Splits a forward or backward pass into segments at every wait for an MoE dispatch or combine.
+/// Returns the segment index of each step of the pass, and as the last element the number of
+/// splits. The weight-gradient pass is split like the input-gradient pass, so segments with equal
+/// indices correspond.
 std::vector<std::uint32_t> stops_before(const GraphSteps& steps, Pass pass);
 
-/// The range of program blocks (op sequences) that make up one pass: one block per segment if
-/// passes are interleaved.
+/// The range of op sequences (blocks) that make up one forward or backward pass. If passes are
+/// interleaved, a pass is split into segments and has one block for each.
 struct PassParts {
   BlockId first = kNone;
   std::uint32_t count = 1;
 };
 
-/// Interleaves the passes of `round` segment by segment: calls `call(index in round, segment)` for
-/// each. Backward passes go first, because they are the first to communicate MoE tokens.
+/// Interleaves the forward and backward passes in `round`, each of which is split into segments at
+/// its MoE communication. Calls `call(index in round, segment)` for each segment. Backward passes
+/// go first, because they are the first to communicate MoE tokens.
 template <typename Call>
 void in_turn(std::span<const Action> round, std::span<const PassParts> parts, Call call) {
   std::uint32_t most = 0;
