@@ -171,12 +171,13 @@ void add_run(const NcclTestsRun& run, const Topology& topology, CollectiveSample
   row.nic_bandwidth = topology.node.nic_bandwidth;
   row.settings.launch = run.launch;
   if (row.nodes > topology.num_nodes || row.per_node > topology.node.gpus)
-    throw Error(ErrorKind::kInput,
-                run.file + ": " + counted(run.ranks, "rank") + " on " + counted(row.nodes, "node") +
-                    " are more than topology \"" + topology.name + "\" has (" +
-                    std::to_string(topology.num_nodes) + " of " +
-                    counted(topology.node.gpus, "GPU") +
-                    "); pass the machine's own topology, or --nodes where nodes share a name");
+    throw Error(ErrorKind::kInput, run.file + ": " + counted(run.ranks, "rank") + " on " +
+                                       counted(row.nodes, "node") + " are more than topology \"" +
+                                       topology.name + "\" has (" +
+                                       std::to_string(topology.num_nodes) + " of " +
+                                       counted(topology.node.gpus, "GPU") +
+                                       "); pass the machine's own topology, or --nodes if several "
+                                       "nodes have the same host name");
   const ConcurrentBench* together = nullptr;
   if (!run.groups.empty()) {
     together = &set.benches.bench(topology, run.op, row.per_node, run.groups);

@@ -254,7 +254,7 @@ NcclTestsLog complete_log(const std::string& file, std::vector<FoundRun> runs,
           found.line, "has no \"# Rank ... on HOST device\" lines; pass --gpus and --nodes"));
     else if (run.hosts < 1 || run.hosts > run.ranks)
       problems.push_back(problem(found.line, "the number of nodes = " + std::to_string(run.hosts) +
-                                                 " must be 1 to the ranks' " +
+                                                 " must be between 1 and the number of ranks, " +
                                                  std::to_string(run.ranks) + "; pass --nodes"));
     log.runs.push_back(std::move(run));
   }

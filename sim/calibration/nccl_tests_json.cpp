@@ -64,9 +64,9 @@ void read_devices(const JsonValue& root, FoundRun& run, std::vector<Problem>& pr
           config->problem("must hold nthreads and ngpus whose product is 1 to " +
                           std::to_string(kMostRanksOfAProcess)));
     if (std::ssize(devices->elements()) * (threads * gpus - 1) > kMostUnlistedRanks)
-      return problems.push_back(devices->problem("must stand for at most " +
-                                                 std::to_string(kMostUnlistedRanks) +
-                                                 " further ranks; check nthreads and ngpus"));
+      return problems.push_back(devices->problem(
+          "lists too few devices: the list may imply at most " +
+          std::to_string(kMostUnlistedRanks) + " further ranks; check nthreads and ngpus"));
   } else {
     devices = at(root, "devices");  // an entry for each rank
   }

@@ -267,8 +267,8 @@ class TaskReader {
       cut_row_ = Problem{.file = file_,
                          .line = row_line_,
                          .message = std::to_string(row_.size()) +
-                                    " columns are an incomplete row: the program was stopped, or "
-                                    "the line must be removed"};
+                                    " columns are an incomplete row, as if nccl-tests was "
+                                    "interrupted; run it again, or remove the line"};
     else
       read_row();
     row_.clear();

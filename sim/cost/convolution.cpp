@@ -23,7 +23,8 @@ double efficiency_of(KernelKind kind, const ConvolutionModel& model) {
     case KernelKind::kConvolutionWgrad:
       return model.wgrad_efficiency;
     default:
-      throw InternalError("a kernel is timed as a convolution and is none");
+      throw InternalError(
+          "the cost model for convolutions was called for a kernel that is not a convolution");
   }
 }
 

@@ -39,12 +39,12 @@ double rate_factor(const GemmModel& model, KernelKind kind) {
 
 [[noreturn]] void cannot_time(const DeviceProfile& profile, const Kernel& kernel,
                               std::string_view lacking) {
-  throw Error(
-      ErrorKind::kUnsupported,
-      "device profile \"" + profile.name + "\" cannot time " + to_text(kernel) + ": it has no " +
-          std::string(lacking) + " model for " + std::string(name_of(kernel.dtype)) +
-          "; choose another precision, time the scenario's kernels (stepcast profile --for), or "
-          "give the profile one (tools/manual/device-profiles.md)");
+  throw Error(ErrorKind::kUnsupported,
+              "device profile \"" + profile.name + "\" cannot time " + to_text(kernel) +
+                  ": it has no " + std::string(lacking) + " model for " +
+                  std::string(name_of(kernel.dtype)) +
+                  "; choose another precision, time the scenario's kernels (stepcast profile "
+                  "--for), or add that model to the profile (tools/manual/device-profiles.md)");
 }
 
 bool is_sparse(KernelKind kind) {

@@ -151,8 +151,8 @@ MeasuredKernels read_measured_kernels(const JsonValue& list, Problems& problems)
     const MeasuredKernel point = read_point(element, problems);
     if (problems.all().size() > mistakes) continue;
     if (points.find(point.kernel) != nullptr)
-      problems.add(element.problem("is a second point of " + to_text(point.kernel) +
-                                   "; keep the better one"));
+      problems.add(element.problem("is a duplicate measurement of " + to_text(point.kernel) +
+                                   "; keep only the more reliable measurement"));
     points.set(point);
   }
   return points;

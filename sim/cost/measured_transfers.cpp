@@ -80,7 +80,8 @@ MeasuredTransfers read_measured_transfers(const JsonValue& list, Problems& probl
     if (problems.all().size() > mistakes) continue;
     points.set(point);
     if (points.all().size() == count)
-      problems.add(element.problem("is a second point of the same op, ranks and size; keep one"));
+      problems.add(element.problem(
+          "is a duplicate measurement of the same op, ranks and size; keep only one"));
   }
   return points;
 }

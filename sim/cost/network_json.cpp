@@ -100,7 +100,8 @@ void read_sigmas(Fields& fields, Problems& problems, NetworkProfile& profile) {
     OperationSigma sigma{.op = op};
     const std::vector<JsonValue> figures = read_list(rows, op);
     if (figures.size() != sigma.by_size.size())
-      return rows.reject(op, "must be three figures: below 8 KiB, below 1 MiB, and from there on");
+      return rows.reject(
+          op, "must be three numbers: for messages below 8 KiB, below 1 MiB, and of 1 MiB or more");
     for (std::size_t i = 0; i < figures.size(); ++i) {
       const auto figure = figures[i].as_number();
       if (!figure || *figure < 0 || *figure > 2)

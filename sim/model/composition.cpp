@@ -55,9 +55,9 @@ std::vector<BuiltPart> add_parts(const std::vector<Part>& parts, GraphBuilder& g
       return std::ranges::find(part.from, i) != part.from.end();
     });
     if (!given[i].empty() && !is_read)
-      throw Error(ErrorKind::kInput,
-                  parts[i].name +
-                      " is neither a loss nor the input of another part; name it in a \"from\"");
+      throw Error(ErrorKind::kInput, parts[i].name +
+                                         " is unused: it is neither a loss nor the input of "
+                                         "another entry of model.parts; name it in a \"from\"");
   }
   return built;
 }
@@ -116,8 +116,8 @@ class CompositionReader {
     part.repeat = fields.integer("repeat", {.min = 1, .max = 10'000}, 1);
     if (part.repeat > 1 && part.from.empty())
       fields.reject("repeat", "= " + std::to_string(part.repeat) +
-                                  " requires a part with inputs, but this part reads the training "
-                                  "data; remove it, or repeat a later part");
+                                  " is not allowed for an entry of model.parts that reads the "
+                                  "training data; remove repeat, or repeat a later entry");
     part.build = kind.read(fields, problems_);
     fields.finish();
     names_.push_back(name);
@@ -134,7 +134,7 @@ class CompositionReader {
       if (found == names_.end()) {
         std::string known;
         for (const std::string& name : names_) known += (known.empty() ? ": " : ", ") + name;
-        problems_.add(value.problem("must name a part that is defined before this one" + known));
+        problems_.add(value.problem("must name an earlier entry of model.parts" + known));
         continue;
       }
       part.from.push_back(static_cast<std::size_t>(found - names_.begin()));
@@ -150,7 +150,7 @@ class CompositionReader {
                 .share = fields.number("share", {.min = 0, .max = 1, .exclude_min = true})};
       const auto loss = std::ranges::find(names_, fields.text("loss"));
       if (loss == names_.end())
-        fields.reject("loss", "must name a part of the model that ends in a loss");
+        fields.reject("loss", "must name an entry of model.parts that ends in a loss");
       else
         add_needed(static_cast<std::size_t>(loss - names_.begin()), task);
       if (fields.child("seq_len"))
@@ -181,10 +181,11 @@ class CompositionReader {
         if (head_of_task(task, pieces[i]).operators.size() != pieces[i].operators.size())
           throw Error(ErrorKind::kInput,
                       "task " + task.name +
-                          " does not use all layers that the other tasks share; tasks may differ "
-                          "only in the parts after the last tensor that all of them read");
+                          " does not use all layers that the other tasks share; tasks must share "
+                          "one trunk and may differ only in the heads that follow it");
       if (!has_loss(head_of_task(task, pieces.back())))
-        throw Error(ErrorKind::kInput, "the \"loss\" of task " + task.name + " has none");
+        throw Error(ErrorKind::kInput, "the \"loss\" of task " + task.name +
+                                           " names an entry of model.parts that computes no loss");
     }
   }
 
@@ -198,9 +199,11 @@ class CompositionReader {
     const std::vector<OperatorGraph> pieces = cut_graph(whole, notes.stretches);
     composition_.samples = std::move(notes.samples);
     check_tasks(pieces);
-    if (!has_loss(whole)) throw Error(ErrorKind::kInput, "the last part must end in a loss");
+    if (!has_loss(whole))
+      throw Error(ErrorKind::kInput, "the last entry of model.parts must end in a loss");
     if (pieces.size() < 3)
-      throw Error(ErrorKind::kInput, "the model has nothing between its first layer and its loss");
+      throw Error(ErrorKind::kInput,
+                  "the model needs at least one layer between its first layer and its loss");
     for (const Tensor& tensor : whole.tensors)
       composition_.most_elements = std::max(composition_.most_elements, tensor.elements);
     composition_.sample = notes.sample;
@@ -256,7 +259,8 @@ class CompositionReader {
       if (!experts.are_used()) continue;
       if (model_.experts.are_used() && model_.experts != experts)
         throw Error(ErrorKind::kInput,
-                    "parts have different MoE fields; give all MoE parts the same");
+                    "entries of model.parts have different MoE settings; use the same settings in "
+                    "all entries with experts");
       model_.experts = experts;
     }
   }
@@ -303,9 +307,10 @@ class CompositionReader {
     const auto count = std::ranges::count_if(pieces, has_words);
     const bool first = has_words(pieces.front()), last = has_words(pieces.back());
     if (count > 2 || (count == 2 && !(first && last)))
-      throw Error(ErrorKind::kInput,
-                  "embedding weights are tied by parts in the middle of the model; put the "
-                  "embedding first, or set tied_embeddings of the lm_head to false");
+      throw Error(
+          ErrorKind::kInput,
+          "embedding weights can be tied only between the start and the end of the model; put the "
+          "embedding first, or set tied_embeddings of the lm_head to false");
     model_.tied_embeddings = first && last;
     model_.vocab_size = words;
   }

@@ -57,8 +57,8 @@ LayerRun read_run(const JsonValue& value, const Model& model, Problems& problems
                   ": num_kv_heads = " + std::to_string(run.num_kv_heads) +
                       " must divide num_heads = " + std::to_string(run.num_heads));
   if (!run.attention && !run.mlp)
-    fields.reject("mlp",
-                  "= false leaves nothing of a layer without attention; leave the layer out");
+    fields.reject(
+        "mlp", "= false makes the layer empty, since it has no attention either; remove the layer");
   if ((run.window > 0 || run.chunk > 0) && !model.causal)
     fields.reject(run.window > 0 ? "sliding_window" : "attention_chunk_size",
                   "requires causal attention; set causal of the model to true");

@@ -13,12 +13,13 @@ void check_positions(Fields& fields, const Model& model) {
   const bool learned = model.position_embedding == PositionEmbedding::kLearned;
   if (learned && model.max_positions == 0)
     fields.reject("max_positions",
-                  "must be at least 1 with learned position embeddings; give the rows of their "
-                  "table, or another position_embedding (rotary, alibi, none)");
+                  "must be at least 1 with learned position embeddings; set it to the longest "
+                  "sequence length, or choose another position_embedding (rotary, alibi, none)");
   if (!learned && model.max_positions > 0)
-    fields.reject("max_positions", "= " + std::to_string(model.max_positions) +
-                                       " counts the rows of a learned table; leave it out, or set "
-                                       "position_embedding to \"learned\"");
+    fields.reject("max_positions",
+                  "= " + std::to_string(model.max_positions) +
+                      " applies only to learned position embeddings; leave it out, or set "
+                      "position_embedding to \"learned\"");
 }
 
 void check_head(Fields& fields, const Model& model) {

@@ -185,7 +185,7 @@ Error impossible(const GroupGeometry& group, const NetworkProfile& profile, Coll
                      protocols + " does not support " + std::string(name_of(kind)) + " among " +
                      std::to_string(group.num_ranks()) + " GPUs on " +
                      counted(group.num_nodes(), "node") + why +
-                     "; these do:" + known_ways(group, profile, kind) +
+                     "; supported choices:" + known_ways(group, profile, kind) +
                      ". Name one of them, or leave the choice to the profile";
   return Error(ErrorKind::kUnsupported, {problem});
 }

@@ -157,8 +157,9 @@ class Checker {
     if (!has('F')) add(row + name + "F" + number);
     if (has('B') && (has('I') || has('W')))
       return add(places_.at({part, m, 'B'}),
-                 "computes all gradients, and so does " + name + (has('I') ? "I" : "W") + number +
-                     " in " + where(places_.at({part, m, has('I') ? 'I' : 'W'})));
+                 "computes both input and weight gradients, so it duplicates " + name +
+                     (has('I') ? "I" : "W") + number + " in " +
+                     where(places_.at({part, m, has('I') ? 'I' : 'W'})));
     if (has('B')) return;
     if (!has('I') && !has('W')) return add(row + name + "B" + number);
     if (!has('I')) add(row + name + "I" + number);
@@ -218,7 +219,7 @@ class Checker {
               "comes after " + text_of(at(messages[i - 1].second)) +
                   ", but their inputs are produced in the opposite order in row " +
                   std::to_string(listed_.rows[messages[i].first.stage]) +
-                  "; stages keep the order of messages");
+                  "; a stage must receive messages in the order in which they are sent");
           break;
         }
   }
@@ -288,12 +289,11 @@ ListedSchedule read_schedule(const std::string& file, const std::string& text) {
       if (cell.empty()) continue;
       std::vector<ListedPass> passes = read_cell(cell);
       if (passes.empty())
-        problems.add(
-            {.file = file,
-             .path = "row " + std::to_string(row) + ", column " + std::to_string(column),
-             .message =
-                 "= \"" + std::string(cell.substr(0, 40)) +
-                 "\" is not a pass; write PART, F, I, W or B, and MICROBATCH, as in \"2F0\""});
+        problems.add({.file = file,
+                      .path = "row " + std::to_string(row) + ", column " + std::to_string(column),
+                      .message = "= \"" + std::string(cell.substr(0, 40)) +
+                                 "\" is not a pass; write the virtual stage, then F, I, W or B, "
+                                 "then the microbatch, as in \"2F0\""});
       for (ListedPass& pass : passes) {
         pass.column = column;
         stage.push_back(pass);

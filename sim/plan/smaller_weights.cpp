@@ -54,9 +54,9 @@ class SmallerWeightsCheck {
   void check_frozen_layers(const SmallerWeights& smaller) {
     if (!smaller.frozen_embedding && smaller.frozen_layers == 0) return;
     if (model_.composition)
-      return add(
-          "training.frozen",
-          "does not apply to a model made of parts; set \"frozen\": true in the parts to freeze");
+      return add("training.frozen",
+                 "does not apply to a model defined by model.parts; set \"frozen\": true in the "
+                 "entries to freeze");
     if (smaller.frozen_layers > model_.num_layers)
       add("training.frozen.layers",
           "= " + std::to_string(smaller.frozen_layers) +

@@ -98,11 +98,9 @@ class UnevenEnds {
     parts.front().layers -= stages_.embedding_as_layer ? 1 : 0;
     parts.back().layers -= stages_.loss_as_layer ? 1 : 0;
     if (parts.front().layers < 0 || parts.back().layers < 0)
-      return refuse(
-          "plan.pp",
-          "= " + spelled(plan_.pp) +
-              " leaves too few layers per stage to count the embedding or the loss as one; "
-              "lower it");
+      return refuse("plan.pp", "= " + spelled(plan_.pp) +
+                                   " leaves too few layers per stage to count the embedding or the "
+                                   "loss as a layer; lower pp");
     return parts;
   }
 
@@ -163,10 +161,9 @@ std::vector<PartLayers> read_layout(const std::string& layout) {
     throw Error(ErrorKind::kInput, "= \"" + layout + "\" " + why);
   };
   if (letters.find('m') != std::string::npos)
-    throw Error(ErrorKind::kUnsupported,
-                "= \"" + layout +
-                    "\" has a layer for multi-token prediction (m), which no model here has; leave "
-                    "it out");
+    throw Error(ErrorKind::kUnsupported, "= \"" + layout +
+                                             "\" has a layer for multi-token prediction (m), which "
+                                             "is not supported in a layout; remove the m");
   if (!letters.starts_with('E') || letters.rfind('E') != 0)
     refuse("must begin with the embedding (E) and contain it only once");
   if (!letters.ends_with('L') || letters.find('L') != letters.size() - 1)
@@ -197,7 +194,7 @@ std::vector<PartLayers> planned_parts(const Model& model, const Plan& plan, Prob
                       spelled(wanted) + "; change one of them"};
   else if (layers != model.num_layers)
     why = {.path = "plan.pipeline_layout",
-           .message = "has " + spelled(layers) + " layers (t), and the model " +
+           .message = "has " + spelled(layers) + " layers (t), but the model has " +
                       spelled(model.num_layers) + "; change one of them"};
   else
     return parts;

@@ -49,7 +49,8 @@ std::vector<Problem> check_teacher(const Model& model, const Plan& plan, const T
     parts = plan.stages ? std::ranges::count(plan.stages->parts, 0, &PartLayers::layers) : 0;
   if (parts == 0)
     add("teacher.on",
-        "= \"own_ranks\" needs stages without layers of the student; for three of four stages, set "
+        "= \"own_ranks\" needs pipeline stages that hold no student layers; for example, to give "
+        "the teacher three of four stages, set "
         "\"pp\": 4, \"pipeline_layout\": \"E|||t*" +
             std::to_string(model.num_layers) + "L\" in the plan");
   if (runs && teacher.num_layers < parts)

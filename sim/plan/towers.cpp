@@ -70,7 +70,8 @@ std::vector<PartLayers> parts_of_towers(const Model& model, const Plan& plan, Pr
     const std::int64_t pieces = (is_last ? model.num_layers + 2 : part.last_piece + 1) - placed;
     if (pieces == 0)
       return refuse("has \"" + part.name +
-                    "\", which can't be split from the tower before it; leave it out");
+                    "\", which can't be placed on a different pipeline stage than the preceding "
+                    "tower; remove it from the list");
     if (pieces < tower->stages)
       return refuse("gives \"" + part.name + "\" " + std::to_string(tower->stages) +
                     " stages, but it can be split into " + std::to_string(pieces) +

@@ -70,7 +70,8 @@ class OpIds {
     const auto index = static_cast<std::uint32_t>(channel);
     if (require(index < program_.channels.size(), "channel", index) &&
         program_.channels[index].kind != kind)
-      add("uses channel " + std::to_string(index) + " as another kind than it is");
+      add("uses channel " + std::to_string(index) +
+          " for an operation that does not match the channel's kind");
   }
   void check_event(EventId id) { require(id < program_.events.size(), "event", id); }
   void check_size(Bytes size) {
@@ -85,7 +86,7 @@ class OpIds {
   }
   void check_not_resident(BufferId buffer) {
     if (check_buffer(buffer) && program_.buffers[buffer].resident)
-      add("takes or gives back the resident buffer \"" + program_.buffers[buffer].name + "\"");
+      add("allocates or frees the resident buffer \"" + program_.buffers[buffer].name + "\"");
   }
 
   const Program& program_;
@@ -105,8 +106,8 @@ void check_tables(const Program& program, Findings& findings) {
     if (meets >= program.channels.size() ||
         static_cast<std::size_t>(program.channels[meets].meets) != i)
       findings.add([&] {
-        return "channel " + std::to_string(i) + " meets channel " + std::to_string(meets) +
-               ", which does not meet it";
+        return "channel " + std::to_string(i) + " is paired with channel " + std::to_string(meets) +
+               ", but the pairing is not mutual";
       });
   }
 }

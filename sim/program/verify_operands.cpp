@@ -43,7 +43,8 @@ class OperandCheck {
     // How many ranks share the whole, a program does not say.
     const std::int64_t size = collective.size.value();
     if (has_own_parts ? size <= 0 || bytes % size != 0 : bytes != size)
-      add("has parts of " + std::to_string(bytes) + " B, but a size of " +
+      add("has operands of " + std::to_string(bytes) +
+          " B, which do not match the collective's size of " +
           std::to_string(collective.size.value()) + " B");
   }
 
@@ -54,7 +55,8 @@ class OperandCheck {
       if (!slot.optional) add("misses operand " + name);
       return;
     }
-    if (operand.access != slot.access) add("uses operand " + name + " in another way");
+    if (operand.access != slot.access)
+      add("uses operand " + name + " with the wrong access mode (read or write)");
     if (operand.add && slot.access != Access::kWrite) add("adds to operand " + name);
     const Layout& layout = operand.view.layout;
     // A single product may have its rows in blocks that lie apart.

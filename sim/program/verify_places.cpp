@@ -43,7 +43,7 @@ class PlaceCheck {
 
   void check_membership(Rank rank, Channel channel, std::uint32_t group) {
     if (group >= job_.groups.size() || job_.groups[group].channel != channel)
-      add(rank, "names group " + std::to_string(group) + ", which is no " + name(rank, channel) +
+      add(rank, "names group " + std::to_string(group) + ", which is not a " + name(rank, channel) +
                     " group");
     else
       ++named_by_[group];
@@ -69,7 +69,8 @@ class PlaceCheck {
     last_group_[channel].resize(job_.ranks.size(), kNone);
     for (const Rank rank : group.ranks) {
       if (rank >= job_.ranks.size() || job_.ranks[rank].channels[channel] != id)
-        add(rank, "is in group " + std::to_string(id) + ", which its place does not name");
+        add(rank, "is in group " + std::to_string(id) +
+                      ", but its own list of groups does not include that group");
       else if (last_group_[channel][rank] == id)
         add(rank, "is in group " + std::to_string(id) + " twice");
       else
@@ -78,7 +79,7 @@ class PlaceCheck {
     if (named_by_[id] > group.ranks.size())
       findings_.add([&] {
         return "group " + std::to_string(id) + " has " + std::to_string(group.ranks.size()) +
-               " ranks, but " + std::to_string(named_by_[id]) + " name it";
+               " ranks, but " + std::to_string(named_by_[id]) + " ranks refer to it";
       });
   }
 

@@ -123,9 +123,10 @@ class TopologyDoubts {
   /// Groups of ranks are cut from all GPUs in a row, wherever nodes begin.
   void look_at_place(const NodeGroup& group, const std::string& path, std::int64_t gpus_before) {
     if (gpus_before % group.node.gpus != 0)
-      add(path, "has " + counted(group.node.gpus, "GPU") + " per node and begins at GPU " +
-                    std::to_string(gpus_before) +
-                    ": tensor-parallel groups straddle its nodes; put nodes with fewer GPUs last");
+      add(path,
+          "has " + counted(group.node.gpus, "GPU") + " per node and begins at GPU " +
+              std::to_string(gpus_before) +
+              ", so tensor-parallel groups straddle its nodes; put nodes with fewer GPUs last");
   }
 
   std::int64_t ranks_per_gpu_;
@@ -143,8 +144,8 @@ void look_at_straddling_groups(const Scenario& scenario, std::vector<Problem>& d
                       " straddle nodes, and send every layer's tensors between them (ranks " +
                       std::to_string(groups.first_rank) + " to " +
                       std::to_string(groups.last_rank) +
-                      " are the first); make the GPUs used of each node a multiple of the group "
-                      "(placement.gpus_per_node), or put nodes with fewer GPUs last"});
+                      " are the first); make the number of GPUs used per node a multiple of the "
+                      "group size (placement.gpus_per_node), or put nodes with fewer GPUs last"});
 }
 
 /// Compressed gradients of which a rank receives more than of plain ones.

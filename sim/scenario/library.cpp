@@ -39,8 +39,8 @@ std::vector<std::string> folders_of_home() {
     if (!is_folder(fs::path(folder) / "models") && !is_folder(fs::path(folder) / "topologies") &&
         !is_folder(fs::path(folder) / "scenarios"))
       throw Error(ErrorKind::kIo, "STEPCAST_HOME: " + folder +
-                                      " has no models/, topologies/ or scenarios/; name a folder "
-                                      "that has your own, or unset it");
+                                      " has no models/, topologies/ or scenarios/; set it to a "
+                                      "folder that has one of these subfolders, or unset it");
     folders.push_back(folder);
   }
   return folders;

@@ -30,7 +30,8 @@ void require_inside(const fs::path& folder, const std::string& path) {
       std::mismatch(base.begin(), base.end(), full.begin(), full.end()).first == base.end();
   if (fs::path(path).is_absolute() || !below)
     refuse(
-        "leaves the folder of the file that names it; copy the file there, or use a shipped name");
+        "points outside the folder of the file that refers to it; copy the target into that "
+        "folder, or use a shipped name");
 }
 
 bool is_file(const fs::path& path) {

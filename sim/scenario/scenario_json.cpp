@@ -79,7 +79,8 @@ class ScenarioReader {
   Scenario read() && {
     if (fields_.has("jobs") && !fields_.has("model")) {
       fields_.reject("jobs",
-                     "makes this a shared cluster, not a scenario; `stepcast jobs` predicts it");
+                     "shows that this file describes several jobs on a shared cluster, not one "
+                     "scenario; run `stepcast jobs` on it");
       problems_.raise_if_any();
     }
     const std::string stem = std::filesystem::path(scenario_.file).stem().string();

@@ -40,10 +40,11 @@ void write(JsonWriter& json, const Traits& traits) {
 std::string training_step_json(const Scenario& scenario) {
   const Model& model = scenario.model;
   if (model.composition)
-    throw Error(ErrorKind::kUnsupported,
-                scenario.name +
-                    " trains a model made of parts, which the JSON training step format does not "
-                    "support; use a scenario with a transformer");
+    throw Error(
+        ErrorKind::kUnsupported,
+        scenario.name +
+            " trains a model defined by model.parts, which the JSON training step format does not "
+            "support; use a scenario with a transformer");
   if (!model.layer_runs.empty())
     throw Error(ErrorKind::kUnsupported,
                 scenario.name +

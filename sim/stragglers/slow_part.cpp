@@ -29,8 +29,9 @@ bool take(std::string_view& text, Number& number) {
 
 void require_place(const SlowPart& part, std::int64_t count) {
   if (part.index >= count)
-    throw Error(ErrorKind::kInput, "\"" + to_text(part) + "\": the job has " +
-                                       std::to_string(count) + " of them, numbered from 0");
+    throw Error(ErrorKind::kInput,
+                "\"" + to_text(part) + "\": the job has " + std::to_string(count) +
+                    " such components, numbered from 0, so this index is out of range");
 }
 
 void slow_nics(NodeGroup& group, const SlowPart& part) {

@@ -28,9 +28,10 @@ void check_fields(const std::vector<TunedField>& fields) {
                   "--vary learning_rate: step time does not depend on the learning rate; use "
                   "--live to train with each value");
     if (field.is_range())
-      throw Error(ErrorKind::kUsage, "--vary " + field.name +
-                                         ": a prediction needs single values, as in " + field.name +
-                                         "=10,50,500, in order of preference");
+      throw Error(ErrorKind::kUsage,
+                  "--vary " + field.name +
+                      ": a range works only with --live; list the values, as in " + field.name +
+                      "=10,50,500, in order of preference");
   }
 }
 

@@ -53,7 +53,8 @@ void check_data_centers(const JsonValue& list, const Topology& topology, Problem
                                      "\", as another data center is; names must differ"));
   }
   if (nodes != topology.num_nodes)
-    problems.add(list.problem("have " + std::to_string(nodes) + " nodes in all, but there are " +
+    problems.add(list.problem("have " + std::to_string(nodes) +
+                              " nodes in all, but the topology has " +
                               std::to_string(topology.num_nodes)));
 }
 

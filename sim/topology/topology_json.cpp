@@ -192,11 +192,10 @@ void read_sharing(Fields& fields, Problems& problems, Topology& topology) {
   if (!faultless) return;
   for (const NodeGroup& group : topology.all_groups())
     if (group.node.gpus % topology.ranks_per_gpu != 0)
-      return fields.reject(
-          "ranks_per_gpu",
-          "= " + std::to_string(topology.ranks_per_gpu) +
-              " must divide every node's \"gpus\", which then counts ranks; one node has " +
-              std::to_string(group.node.gpus));
+      return fields.reject("ranks_per_gpu", "= " + std::to_string(topology.ranks_per_gpu) +
+                                                " must divide every node's \"gpus\", which counts "
+                                                "ranks when GPUs are shared, but one node has " +
+                                                std::to_string(group.node.gpus));
 }
 
 /// Nodes and what joins them.

@@ -35,7 +35,7 @@ class Reader {
     if (line.find("\"complete\":false") != std::string::npos)
       refuse("records an unfinished step; compare complete steps");
     if (line.find("\"sideBySide\":true") != std::string::npos)
-      refuse("shows two runs side by side; compare the traces of one run each");
+      refuse("shows two runs side by side; pass two traces that each hold a single run");
     bool ended = false;
     while (next(line)) {
       if (ended) refuse("has data after the end of the trace");

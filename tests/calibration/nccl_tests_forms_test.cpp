@@ -191,7 +191,7 @@ TEST(NcclTestsForms, ARunThatWasStoppedEndsInHalfARow) {
     const NcclTestsLog log = parse(begin + end);
     EXPECT_EQ(log.runs.at(0).points.size(), 1u) << end;
     ASSERT_EQ(log.left_out.size(), 1u) << end;
-    EXPECT_NE(log.left_out[0].text().find("the program was stopped"), std::string::npos);
+    EXPECT_NE(log.left_out[0].text().find("nccl-tests was interrupted"), std::string::npos);
     EXPECT_NE(refused(begin + end + "\n" + kRow + "\n").find("incomplete row"), std::string::npos);
   }
   // The time of a row that has lost its second half counts.

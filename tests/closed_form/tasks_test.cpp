@@ -61,7 +61,7 @@ TEST(TasksOfAStep, AtSitesOfTheirOwnSendTheTrunkAlone) {
 
 TEST(TasksOfAStep, SayWhatTheyLack) {
   expect_refusal(kMerged, {"training.seq_len=2"}, "raise it to seq_len = 4 of task topics");
-  expect_refusal(kMerged, {"model=tiny-gpt"}, "needs a model with tasks");
+  expect_refusal(kMerged, {"model=tiny-gpt"}, "needs a multi-task model");
   expect_refusal(kMerged, {"plan.between_sites.method=diloco"}, "local_sgd");
   expect_refusal(kMerged, {"plan.between_sites.own_tasks=false", "training.global_batch_size=24"},
                  "more than 1 % off the 18");
@@ -86,7 +86,7 @@ TEST(Towers, SayWhereTheModelCannotBeCut) {
     expect_refusal(kClip, {"plan.pp=4", "plan.dp=64", "plan.towers=" + towers}, words);
   };
   expect(R"({"vision": 2, "text": 2})", "split into 1 at most");
-  expect(R"({"vision": 2, "text": 1, "pairs": 1})", "can't be split from the tower before it");
+  expect(R"({"vision": 2, "text": 1, "pairs": 1})", "pipeline stage than the preceding tower");
   expect(R"({"vision": 2, "text": 1})", "has 3 stages, and must have pp = 4");
   expect(R"({"image": 4})", "it has pixels, vision, words, text, pairs");
   expect("[3, 1]", "1 stage or more");

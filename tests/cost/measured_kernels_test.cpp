@@ -137,7 +137,8 @@ TEST(MeasuredKernels, MistakesNameTheirPlaceAndTheRule) {
 
 TEST(MeasuredKernels, ASecondPointOfOneKernelInAFileIsAMistake) {
   const std::string point = R"({"kernel": "copy", "dtype": "fp32", "dims": [8], "time": "1 us"})";
-  EXPECT_NE(read("[" + point + "," + point + "]").problems.find("second point"), std::string::npos);
+  EXPECT_NE(read("[" + point + "," + point + "]").problems.find("duplicate measurement"),
+            std::string::npos);
 }
 
 }  // namespace

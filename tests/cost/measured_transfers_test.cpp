@@ -70,7 +70,7 @@ TEST(MeasuredTransfers, MistakesAreReported) {
        problems);
   ASSERT_EQ(problems.all().size(), 2u);
   EXPECT_NE(problems.all()[0].message.find("all_reduce"), std::string::npos);
-  EXPECT_NE(problems.all()[1].message.find("second point"), std::string::npos);
+  EXPECT_NE(problems.all()[1].message.find("duplicate measurement"), std::string::npos);
 }
 
 }  // namespace

@@ -113,10 +113,9 @@ TEST(Megatron, WhatIsWrongIsNamedByLineAndFlag) {
   EXPECT_EQ(of(""), "");
   EXPECT_EQ(of("--num-experts 8 --moe-layer-freq '([1]*3+[0]*2)'").substr(0, 58),
             "flags:1: --moe-layer-freq = ([1]*3+[0]*2) is not supported");
-  EXPECT_EQ(
-      of("--tensor-model-parallel-size $TP"),
-      "flags:1: --tensor-model-parallel-size = \"$TP\" must be a whole number; the file leaves "
-      "it open: add it with --set NAME=VALUE");
+  EXPECT_EQ(of("--tensor-model-parallel-size $TP"),
+            "flags:1: --tensor-model-parallel-size = \"$TP\" must be a whole number; the file "
+            "gives no concrete value: set it with --set NAME=VALUE");
   EXPECT_THROW(read_megatron_run("ls\n", "flags", {}), Error);
 }
 

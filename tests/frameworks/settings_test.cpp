@@ -170,7 +170,7 @@ TEST(DeepSpeed, AsksForWhatItsFileLacks) {
   FlagList open = sample("zero3.json");
   EXPECT_NE(refusal([&] { read_deepspeed_run(open, options); })
                 .find("train_micro_batch_size_per_gpu = \"auto\" must be a whole number; the file "
-                      "leaves it open"),
+                      "gives no concrete value"),
             std::string::npos)
       << refusal([&] { read_deepspeed_run(open, options); });
   FlagList settings = sample("zero3.json", {{"train_micro_batch_size_per_gpu", "4"}});

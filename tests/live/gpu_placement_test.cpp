@@ -74,7 +74,8 @@ TEST(GpuPlacement, OtherGpusAndOtherVersionsAreToldWithRanksAndHosts) {
   const GpusInSight a = sight("a", 0, {"01", "02"});
   EXPECT_EQ(refusal({a, a}, ErrorKind::kUnsupported), "");
   EXPECT_EQ(refusal({a, a, sight("b", 2, {"01"}, "NVIDIA A100")}, ErrorKind::kUnsupported),
-            "live ranks compute on GPUs of one kind: ranks 0 on a, 1 on a have \"NVIDIA H200\", "
+            "all ranks of a live run must use the same GPU model, but they differ: ranks 0 on a, 1 "
+            "on a have \"NVIDIA H200\", "
             "rank 2 on b has \"NVIDIA A100\"; list only nodes of one kind in the hostfile");
   EXPECT_EQ(refusal({a, a, sight("b", 2, {"01"}, "NVIDIA H200", "2")}, ErrorKind::kLiveRank),
             "ranks do not agree on the versions of driver, CUDA and NCCL: ranks 0 on a, 1 on a "

@@ -95,10 +95,10 @@ TEST(Composition, SaysWhatDoesNotFit) {
                            R"({"kind": "bottleneck", "width": 2, "channels": 8}]})";
   EXPECT_EQ(why_not("{" + body + R"(, "c": {"kind": "classifier", "from": "body", "classes": 4}})"),
             "");
-  EXPECT_NE(why_not("{" + body + "}").find("body is neither a loss nor the input of another part"),
+  EXPECT_NE(why_not("{" + body + "}").find("body is unused: it is neither a loss nor the input"),
             std::string::npos);
   EXPECT_NE(why_not("{" + body + R"(, "c": {"kind": "classifier", "from": "boy", "classes": 4}})")
-                .find("must name a part that is defined before this one: body"),
+                .find("must name an earlier entry of model.parts: body"),
             std::string::npos);
   EXPECT_NE(why_not(R"({"body": {"kind": "convolutions", "layers": [)"
                     R"({"kind": "convolution", "channels": 8, "window": 3}]},)"
@@ -123,7 +123,7 @@ TEST(Composition, BeginsWithALayerThatReadsSamples) {
   for (const char* const first :
        {R"({"kind": "max_pooling", "window": 2}, )", R"({"kind": "basic_block", "channels": 3}, )"})
     EXPECT_NE(why_not_layers(first + two).find("begin with a convolution"), std::string::npos);
-  EXPECT_NE(why_not_layers(two, R"(, "repeat": 2)").find("repeat = 2 requires a part with inputs"),
+  EXPECT_NE(why_not_layers(two, R"(, "repeat": 2)").find("repeat = 2 is not allowed for an entry"),
             std::string::npos);
 }
 

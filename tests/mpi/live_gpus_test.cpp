@@ -167,9 +167,10 @@ TEST_F(LiveGpusUnderMpi, OtherGpusThanTheTopologysAreRefused) {
   expect_refused(on_ranks(2, live(two, 2, a100)), 6,
                  "the topology uses H100-SXM-80GB, and rank 0 would compute on GPU 0 (NVIDIA "
                  "A100-SXM4-80GB) of ");
-  expect_refused(on_two(live(two, 2), live(two, 2, a100)), 6,
-                 "live ranks compute on GPUs of one kind: rank 0 has \"" + std::string(kH100) +
-                     "\", rank 1 has \"NVIDIA A100-SXM4-80GB\" (all on ");
+  expect_refused(
+      on_two(live(two, 2), live(two, 2, a100)), 6,
+      "all ranks of a live run must use the same GPU model, but they differ: rank 0 has \"" +
+          std::string(kH100) + "\", rank 1 has \"NVIDIA A100-SXM4-80GB\" (all on ");
 }
 
 TEST_F(LiveGpusUnderMpi, OtherVersionsOfNcclAreTold) {

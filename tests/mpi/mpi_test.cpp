@@ -209,7 +209,8 @@ TEST(LiveUnderMpi, AComparisonBetweenNodesIsRefused) {
                      {STEPCAST_BINARY, "live", scenario("live-tiny-dp2"), "--compare"}),
               folder.root());
   EXPECT_EQ(ran.exit_code, 6) << ran.err;
-  EXPECT_NE(ran.err.find("--compare is for ranks of one node; rank 0 is on "), std::string::npos)
+  EXPECT_NE(ran.err.find("--compare requires all ranks on one node; rank 0 is on "),
+            std::string::npos)
       << ran.err;
 }
 
@@ -224,7 +225,7 @@ TEST(LiveUnderMpi, AComparisonWithAnotherStackIsRefused) {
       run_mpi({"-n", "2", STEPCAST_BINARY, "live", file, "--compare"}, folder.root());
   EXPECT_FALSE(ran.timed_out);
   EXPECT_EQ(ran.exit_code, 6) << ran.err;
-  EXPECT_NE(ran.err.find("stack \"megatron-lm\" is not what a live run executes"),
+  EXPECT_NE(ran.err.find("stack \"megatron-lm\" does not describe the kernels of a live run"),
             std::string::npos)
       << ran.err;
   EXPECT_EQ(ran.out, "");
@@ -234,7 +235,7 @@ TEST(LiveUnderMpi, AnotherNumberOfRanksThanThePlansIsRefused) {
   const ScratchFolder folder;
   const ProgramRun ran = run_mpi(joined({"-n", "3"}, live("live-tiny-dp2")), folder.root());
   EXPECT_EQ(ran.exit_code, 4) << ran.err;
-  EXPECT_NE(ran.err.find("mpirun started 3 ranks, and the plan has 2: mpirun -n 2"),
+  EXPECT_NE(ran.err.find("mpirun started 3 ranks, but the plan has 2; use mpirun -n 2"),
             std::string::npos)
       << ran.err;
 }
@@ -348,7 +349,7 @@ TEST(LiveUnderMpi, ComparesWhereEachRankHasACore) {
                                  folder.root());
   if (std::thread::hardware_concurrency() < 2) {
     EXPECT_EQ(ran.exit_code, 6) << ran.err;
-    EXPECT_NE(ran.err.find("share one; run without mpirun"), std::string::npos) << ran.err;
+    EXPECT_NE(ran.err.find("share a core; run without mpirun"), std::string::npos) << ran.err;
     return;
   }
   ASSERT_EQ(ran.exit_code, 0) << ran.err;

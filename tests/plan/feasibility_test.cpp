@@ -98,8 +98,9 @@ TEST(CheckPlan, UniformStagesDivideTheLayersOtherRulesNeedOneEach) {
   c.traits.stage_balance = StageBalance::kByComputeCost;
   EXPECT_EQ(c.reasons(), Reasons{});
   c.plan = {.tp = 2, .pp = 32, .dp = 1};
-  EXPECT_EQ(c.reasons(),
-            Reasons{"plan.pp = 32 must be at most num_layers = 24, so that each has a layer"});
+  EXPECT_EQ(
+      c.reasons(),
+      Reasons{"plan.pp = 32 must be at most num_layers = 24, so that each stage has a layer"});
 }
 
 TEST(CheckPlan, VirtualStagesNeedInterleavingAndWholeRoundsOfMicrobatches) {

@@ -45,11 +45,12 @@ TEST(ListedSchedule, MistakesHaveARowAndAColumn) {
            {"0F0,0B0,0B0", "row 1, column 3 = \"0B0\" appears twice: first in row 1, column 2"},
            {"0F0,0B0,0F1", "row 1 lacks 0B1"},
            {"0F0,0I0", "row 1 lacks 0W0"},
-           {"0F0,0B0,0W0", "computes all gradients, and so does 0W0 in row 1, column 3"},
+           {"0F0,0B0,0W0",
+            "computes both input and weight gradients, so it duplicates 0W0 in row 1, column 3"},
            {"0B0,0F0", "row 1, column 1 = \"0B0\" comes before its dependency: 0F0 in column 2"},
            {"1F0,0B0\n0F0,1B0", "row 1, column 1 = \"1F0\" belongs to row 2"},
            {"0F0,0B0\n1F0,1B0,2F0,2B0", "has 3 virtual stages in 2 rows"},
-           {"0F0,0F1,0B0,0B1\n1F1,1F0,1B0,1B1", "stages keep the order of messages"},
+           {"0F0,0F1,0B0,0B1\n1F1,1F0,1B0,1B1", "in the order in which they are sent"},
            // Stage 0 wants the gradients of microbatch 0 before it begins with 1, stage 1 wants
            // both.
            {"0F0,0B0,0F1,0B1\n1F0,1F1,1B0,1B1",

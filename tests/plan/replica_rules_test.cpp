@@ -28,8 +28,9 @@ TEST(ReplicaRules, GroupsDivideTheRanksThatTrainTheSameWeights) {
                     "3, or leave it out"});
   Plan plan = shared_out(3, {.shard_group = 2});
   plan.cp = 4;
-  EXPECT_EQ(reasons(plan), Reasons{"plan.shard_group = 2 must be a multiple of cp = 4, whose ranks "
-                                   "hold one copy of the weights; use 4"});
+  EXPECT_EQ(reasons(plan),
+            Reasons{"plan.shard_group = 2 must be a multiple of cp = 4, since a shard group must "
+                    "contain whole context-parallel groups; use 4"});
 }
 
 TEST(ReplicaRules, BucketsNeedReductionsThatOverlap) {

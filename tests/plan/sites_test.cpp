@@ -94,10 +94,10 @@ TEST(Sites, GossipOnAGivenGraphAsOnTheNamedOne) {
 TEST(Sites, RefuseRulesThatCannotKeepThemTogether) {
   const std::pair<const char*, const char*> cases[] = {
       {R"("method": "sgp", "graph": [4, -6])", "2 disconnected groups"},
-      {R"("method": "sgp", "graph": [1, 16])", "its own peer"},
+      {R"("method": "sgp", "graph": [1, 16])", "to itself; remove that offset"},
       {R"("method": "sgp", "graph": [])", "must list"},
       {R"("method": "sgp", "graph": [[1], 2])", "must list"},
-      {R"("method": "gossip_grad", "delay": 1)", "too late"},
+      {R"("method": "gossip_grad", "delay": 1)", "is invalid when sites exchange gradients"},
       {R"("method": "streaming_diloco", "delay": 26)", "use 25 or less"},
       {R"("method": "diloco", "from_step": 9)", "with an outer optimizer"},
       {R"("method": "local_sgd", "exchange": "gradients")", "is ordinary data parallelism"},

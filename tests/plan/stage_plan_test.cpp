@@ -111,7 +111,7 @@ TEST(StagePlan, ALayoutFitsModelAndPlan) {
   EXPECT_EQ(c.parts(), "E5|7|7|5L");
   c.model.num_layers = 25;
   EXPECT_EQ(c.parts(),
-            "plan.pipeline_layout has 24 layers (t), and the model 25; change one of them");
+            "plan.pipeline_layout has 24 layers (t), but the model has 25; change one of them");
 }
 
 }  // namespace

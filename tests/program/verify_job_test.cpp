@@ -149,15 +149,16 @@ TEST(VerifyJob, GroupsAndPlacesNameEachOther) {
   const Program a = reducer({Bytes{8}}, Channel::kData);
   Job job = grouped(a, a, Channel::kData);
   job.ranks[1].at(Channel::kData) = kNone;
-  expect_only(verify(job), "rank 1 is in group 0, which its place does not name");
+  expect_only(verify(job),
+              "rank 1 is in group 0, but its own list of groups does not include that group");
   job.groups[0].ranks = {0};
   expect_only(verify(job), "rank 1 (reducer) has no data group to meet in");
   job.groups[0].ranks = {0, 0};
   expect_only(verify(job), "rank 0 is in group 0 twice");
   job.groups[0].ranks = {};
-  expect_only(verify(job), "group 0 has 0 ranks, but 1 name it");
+  expect_only(verify(job), "group 0 has 0 ranks, but 1 ranks refer to it");
   job.groups[0] = {.channel = Channel::kTensor, .ranks = {}};
-  expect_only(verify(job), "rank 0 names group 0, which is no data group");
+  expect_only(verify(job), "rank 0 names group 0, which is not a data group");
 }
 
 TEST(VerifyJob, CollectivesAndMessagesCanWaitForEachOther) {

@@ -59,7 +59,9 @@ TEST(VerifyOperands, NamesAnOperandThatIsMissingOrUsedInAnotherWay) {
 
   Product other;
   other.op.operands[3].access = Access::kRead;
-  EXPECT_EQ(other.findings(), Findings{"b op 0 (gemm_forward) uses operand y in another way"});
+  EXPECT_EQ(
+      other.findings(),
+      Findings{"b op 0 (gemm_forward) uses operand y with the wrong access mode (read or write)"});
 
   Product few;
   few.op.operands.pop_back();
@@ -93,7 +95,8 @@ TEST(VerifyOperands, PartsOfACollectiveAddUpToItsSize) {
   builder.call(builder.begin_block("c"), 0);
   builder.collective(Stream::kData, reduce, {});
   EXPECT_EQ(verify(std::move(builder).finish()),
-            Findings{"c op 0 (all_reduce over data) has parts of 24 B, but a size of 48 B"});
+            Findings{"c op 0 (all_reduce over data) has operands of 24 B, which do not match the "
+                     "collective's size of 48 B"});
 }
 
 /// A packed tensor: rows of 6, of which 4 are written.

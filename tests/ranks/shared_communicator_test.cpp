@@ -377,7 +377,8 @@ TEST(SharedCommunicator, AMessageOfAnotherLengthIsAnError) {
     if (context.rank() == 1) world->receive(0, bytes);
     return 0;
   });
-  EXPECT_NE(failure.find("message of 8 bytes came where one of 12"), std::string::npos) << failure;
+  EXPECT_NE(failure.find("message of 8 bytes arrived, but a size of 12"), std::string::npos)
+      << failure;
 }
 
 TEST(SharedCommunicator, AFullMailboxIsAnError) {
@@ -389,8 +390,7 @@ TEST(SharedCommunicator, AFullMailboxIsAnError) {
     barrier(*world);
     return 0;
   });
-  EXPECT_NE(failure.find("finds no room in a mailbox of 1048576 bytes"), std::string::npos)
-      << failure;
+  EXPECT_NE(failure.find("exceeds the capacity of 1048576 bytes"), std::string::npos) << failure;
 }
 
 TEST(RequireAgreement, NamesEachTextAndItsRanks) {

@@ -65,7 +65,7 @@ TEST_F(Resolve, APathMayLeadAnywhere) {
 
 TEST_F(Resolve, NoPathLeavesTheFolderInAConfinedLibrary) {
   library_.confined = true;
-  const std::string leaves = "leaves the folder";
+  const std::string leaves = "points outside the folder";
   for (const std::string& path :
        {std::string("../secret.json"), std::string("deep/../../secret.json"),
         folder_.path("secret.json"), folder_.path("work/own.json"),
@@ -78,8 +78,8 @@ TEST_F(Resolve, NoSymbolicLinkLeavesTheFolderInAConfinedLibrary) {
   fs::create_symlink(folder_.path("secret.json"), folder_.path("work/link.json"));
   fs::create_directory_symlink(folder_.root(), folder_.path("work/up"));
   fs::create_symlink(folder_.path("work/own.json"), folder_.path("work/alias.json"));
-  EXPECT_NE(refusal("link.json").find("leaves the folder"), std::string::npos);
-  EXPECT_NE(refusal("up/secret.json").find("leaves the folder"), std::string::npos);
+  EXPECT_NE(refusal("link.json").find("points outside the folder"), std::string::npos);
+  EXPECT_NE(refusal("up/secret.json").find("points outside the folder"), std::string::npos);
   EXPECT_NO_THROW(resolve_from_work("alias.json"));
 }
 

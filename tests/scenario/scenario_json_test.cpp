@@ -76,7 +76,7 @@ TEST_F(LoadScenario, ASharedClusterIsToldItsCommandAndNothingElse) {
   } catch (const Error& error) {
     EXPECT_EQ(error.kind(), ErrorKind::kInput);
     EXPECT_EQ(error.problems().size(), 1u);
-    EXPECT_TRUE(std::string(error.what()).ends_with("`stepcast jobs` predicts it")) << error.what();
+    EXPECT_TRUE(std::string(error.what()).ends_with("run `stepcast jobs` on it")) << error.what();
   }
 }
 
@@ -149,8 +149,9 @@ TEST_F(LoadScenario, WhatCameOverANetworkNamesNothingOutsideItsFolder) {
     load_scenario(scenario, {.root = kShipped.root, .confined = true});
     FAIL();
   } catch (const Error& error) {
-    EXPECT_NE(std::string(error.what()).find("model = \"../model.json\": leaves the folder"),
-              std::string::npos)
+    EXPECT_NE(
+        std::string(error.what()).find("model = \"../model.json\": points outside the folder"),
+        std::string::npos)
         << error.what();
   }
 }

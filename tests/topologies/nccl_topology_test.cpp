@@ -95,7 +95,7 @@ TEST(NcclTopology, SaysWhereAndWhatIsWrong) {
       {" sm=\"70\"", "", "x:5: system.cpu.pci.pci.gpu.sm: missing"},
       {"count=\"1\"", "count=\"0\"", "nvlink.count = \"0\" must be a whole number of 1 to 1024"},
       {"count=\"1\"", "count=\"99999999999999999999\"", "must be a whole number of 1 to 1024"},
-      {"count=\"1\"", "count=\"2\"", "both ends must agree"},
+      {"count=\"1\"", "count=\"2\"", "must report the same number of NVLinks"},
       {"target=\"0000:07:00.0\"", "target=\"0000:06:00.0\"", "must be the busid of another GPU"},
       {"target=\"0000:07:00.0\"", "target=\"ffff:07:00.0\"", "must be the busid of another GPU"},
       {"tclass=\"0x030200\"", "tclass=\"0x068000\"", "different numbers of NVLinks to NVSwitches"},

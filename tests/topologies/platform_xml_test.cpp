@@ -173,7 +173,7 @@ TEST(PlatformXml, RefusesWhatWouldGrowTooLarge) {
   EXPECT_NE(message.find("1600 GPUs of topology \"test\" need a platform file of more than 250 MB"),
             std::string::npos)
       << message;
-  EXPECT_NE(message.find("use --gpus with fewer"), std::string::npos);
+  EXPECT_NE(message.find("export fewer GPUs with --gpus"), std::string::npos);
   EXPECT_NE(message_of(ErrorKind::kInfeasible, [] { platform_xml(nvswitch_cluster(1), 9); })
                 .find("num_gpus = 9"),
             std::string::npos);

@@ -228,7 +228,7 @@ TEST(SavedModel, SaysWhatAnotherModelOrOptimizerLacks) {
   EXPECT_NE(refusal(adam).find("has no moment1"), std::string::npos) << refusal(adam);
   wide.training.optimizer = "sgd";
   wide.model.ffn_hidden_size = 64;
-  EXPECT_NE(refusal(wide).find("is 32 x 16, and the model of tiny has 64 x 16"), std::string::npos)
+  EXPECT_NE(refusal(wide).find("is 32 x 16, but the model of tiny has 64 x 16"), std::string::npos)
       << refusal(wide);
 }
 

@@ -189,14 +189,15 @@ void add_calibrate_network(Options& options, std::function<int()>& run) {
       .needs(machine);
   options
       .add("--leave-out", arguments->leave_out,
-           "cross-validation over many systems: system predicts each from a fit to the others "
-           "(--one-sweep starts from that fit); none disables it")
+           "cross-validation for a table of many systems: \"system\" predicts each system from a "
+           "fit to the others (--one-sweep starts from that fit); \"none\" disables it")
       .one_of({"system", "none"})
       .excludes(machine);
   const Option& one_sweep =
       options
           .add("--one-sweep", arguments->one_sweep,
-               "with many systems: calibrate each on one sweep, and show its errors on all sweeps")
+               "for a table of many systems: calibrate each system on one sweep of message sizes, "
+               "and show its errors on all its sweeps")
           .excludes(machine);
   options
       .add("-o,--output", arguments->output,

@@ -78,8 +78,8 @@ Sound check_scenario(const std::string& file, const Library& library) {
     const Scenario question = load_open_scenario(file, library).scenario;
     return {.parameters = count_parameters(question.model).total,
             .doubts = {{.path = "plan",
-                        .message = ": missing, so only `stepcast search` takes this scenario; its "
-                                   "-o saves it with the best plan"}}};
+                        .message = ": missing, so only `stepcast search` accepts this scenario; "
+                                   "`stepcast search -o FILE` saves it with the best plan"}}};
   }
   const Scenario scenario = load_scenario(file, library);
   Activity activity("building the programs");

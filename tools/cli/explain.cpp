@@ -52,8 +52,8 @@ void add_explain(Options& options, std::function<int()>& run) {
   arguments->scenario.declare(options);
   arguments->scenario.declare_plan(options);
   options.add("--against", arguments->against,
-              "compare with another scenario, or a plan such as \"tp 4, pp 2\": how much each rate "
-              "alone would have to change for it to win");
+              "compare with another scenario, or a plan such as \"tp 4, pp 2\": shows how much "
+              "each bandwidth or compute rate alone must change for the slower one to win");
   options
       .add("--report", arguments->page,
            "write a self-contained HTML report with the table as a chart")

@@ -115,11 +115,14 @@ void add_fit(Options& options, std::function<int()>& run) {
            "write a table of step times to fill in, instead of fitting")
       .excludes(ledger)
       .writes_file();
-  options.add("--stack", fit.stack, "the stack to fit (required): a shipped name or a file")
+  options
+      .add("--stack", fit.stack,
+           "the software stack profile to fit (required): a shipped name or a file")
       .named_in("stacks");
   options
       .add("--framework", fit.frameworks,
-           "fit the rows of these frameworks (default: the one named like the stack)")
+           "fit only the table rows of these frameworks (default: the framework with the same name "
+           "as --stack)")
       .separated_by(',');
   options
       .add("--where", arguments->where,

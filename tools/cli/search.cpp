@@ -159,7 +159,7 @@ int answer_study(const SearchArguments& arguments) {
     throw Error(ErrorKind::kUsage,
                 "a study takes no --gpus, --tokens, --value-per-day, --time-limit, --why, --offers "
                 "or --topologies; "
-                "its \"vary\" may have num_gpus and topology");
+                "list num_gpus and topology in the study's \"vary\" instead");
   if (arguments.scenario.has_changes() || arguments.launch || !arguments.output.empty())
     throw Error(
         ErrorKind::kUsage,
@@ -206,7 +206,8 @@ int search_command(const SearchArguments& arguments) {
   if (is_study(arguments.scenario.name())) return answer_study(arguments);
   if (arguments.study.any())
     throw Error(ErrorKind::kUsage,
-                "--store, --shard, --merge and --workers are for a study, a file with \"vary\"");
+                "--store, --shard, --merge and --workers apply only to a study, which is a file "
+                "with \"vary\"");
   const Library library = find_library();
   const ScenarioSource source = arguments.scenario.source(library, most_gpus(arguments));
   if (arguments.offers.any()) return compare_clusters(arguments, source.as_argument(library));
@@ -250,9 +251,9 @@ void add_search(Options& options, std::function<int()>& run) {
       .separated_by(',');
   options
       .add("--free", arguments->freed,
-           "for a stack without a framework, also search cp (context parallelism), "
-           "zero_stage (2 and 3), schedule (zero-bubble schedules), or all; framework also "
-           "searches plans that the stack's framework cannot run")
+           "widen the search. If the software stack names no framework: cp (context parallelism), "
+           "zero_stage (2 and 3), schedule (zero-bubble schedules), or all. Otherwise "
+           "\"framework\" adds plans that the framework cannot run")
       .separated_by(',')
       .one_of({"cp", "zero_stage", "schedule", "all", "framework"});
   Option& within = options.add("--within", arguments->within,
@@ -260,12 +261,13 @@ void add_search(Options& options, std::function<int()>& run) {
   within.number_in(0, 1000).with_default_shown();
   options
       .add("--headroom", arguments->headroom,
-           "percentage of GPU memory that a plan leaves free, unless none can")
+           "percentage of GPU memory that a plan must leave free; ignored if no plan can")
       .number_in(0, 90)
       .with_default_shown();
   options
       .add("--effort", arguments->effort,
-           "multiplies the work after which estimates choose the plans to examine")
+           "scales the search's work budget; once it is spent, quick estimates select which plans "
+           "to simulate")
       .number_in(0.01, 1e6)
       .with_default_shown();
   options.add("--variants", arguments->variants, "also show the slower variants of each plan");

@@ -30,9 +30,10 @@ void report(const Study& study, const std::vector<StudyAnswer>& answers, bool js
   const auto failed = std::ranges::count_if(
       answers, [](const StudyAnswer& answer) { return !answer.failure.empty(); });
   if (failed > 0)
-    throw Error(ErrorKind::kInternal,
-                counted(failed, "question") +
-                    " ended with a crashed worker, twice; rerun the command to retry them");
+    throw Error(
+        ErrorKind::kInternal,
+        counted(failed, "question") +
+            " failed because the worker process crashed twice; rerun the command to retry them");
 }
 
 }  // namespace
@@ -54,7 +55,8 @@ int search_study(const std::string& file, StudyOptions options, const StudyArgum
   options.shard = arguments.shard.empty() ? shard_of_environment() : parse_shard(arguments.shard);
   if (options.shard.count > 1 && arguments.store.empty())
     throw Error(ErrorKind::kUsage,
-                "a shard of a study needs --store, where --merge finds its results");
+                "a shard of a study needs --store to save its results, so that --merge can combine "
+                "them later");
   std::unique_ptr<AnswerStore> store;
   if (!arguments.store.empty()) store = open_store(store_of_shard(arguments.store, options.shard));
   std::vector<StudyAnswer> answers;

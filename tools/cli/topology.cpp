@@ -203,7 +203,7 @@ std::string upkeep_text(const View& view) {
   const Upkeep& upkeep = view.upkeep;
   return printed("  price        %.2f USD/h, and electricity of %.2f USD/h at peak\n",
                  upkeep.rent.value(), upkeep.peak_electricity.value()) +
-         printed("  power        %s with idle GPUs, %s at peak, x %s for the building included\n",
+         printed("  power        %s with idle GPUs, %s at peak, including a PUE of %s\n",
                  to_text(upkeep.idle).c_str(), to_text(upkeep.peak).c_str(),
                  number_text(view.topology.power_usage_effectiveness, 3).c_str());
 }

@@ -74,7 +74,8 @@ void add_tune(Options& options, std::function<int()>& run) {
       .excludes(trains);
   options
       .add("--within", arguments->within_percent,
-           "without --live: percentage above the best that counts as nearly as good (default: 5)")
+           "without --live: choose the first listed value whose result is within this percentage "
+           "of the best (default: 5)")
       .number_in(0, 1000)
       .excludes(trains);
   const Option& trials =

@@ -222,11 +222,10 @@ class RoundsOfRun {
 
 void check_comparable(const Scenario& scenario) {
   if (scenario.stack.kernel_library != "stepcast")
-    throw Error(
-        ErrorKind::kUnsupported,
-        "stack \"" + scenario.stack.name +
-            "\" is not what a live run executes; its kernel_library must be \"stepcast\", as "
-            "in stack \"stepcast-live\"");
+    throw Error(ErrorKind::kUnsupported, "stack \"" + scenario.stack.name +
+                                             "\" does not describe the kernels of a live run; its "
+                                             "kernel_library must be \"stepcast\", as "
+                                             "in stack \"stepcast-live\"");
 }
 
 bool is_clean(const std::vector<RankRecords>& ranks, std::size_t step) {

@@ -60,8 +60,9 @@ void check_alike(std::span<const GpusInSight> by_rank, const GpuPlacement& place
     versions.push_back({.host = sight.host, .text = sight.versions});
   }
   if (const std::string differ = differences(names); !differ.empty())
-    throw Error(ErrorKind::kUnsupported, "live ranks compute on GPUs of one kind: " + differ +
-                                             "; list only nodes of one kind in the hostfile");
+    throw Error(ErrorKind::kUnsupported,
+                "all ranks of a live run must use the same GPU model, but they differ: " + differ +
+                    "; list only nodes of one kind in the hostfile");
   require_agreement("versions of driver, CUDA and NCCL", versions);
 }
 

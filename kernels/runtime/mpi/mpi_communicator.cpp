@@ -15,9 +15,10 @@ constexpr int kChunkTag = 0, kMessageTag = 1;
 
 int mpi_count(std::size_t bytes) {
   if (bytes > INT_MAX)
-    throw Error(ErrorKind::kUnsupported, std::to_string(bytes) +
-                                             " bytes at once; MPI counts up to 2,147,483,647: use "
-                                             "smaller buckets or more ranks");
+    throw Error(ErrorKind::kUnsupported,
+                std::to_string(bytes) +
+                    " bytes in one message exceed the MPI limit of 2,147,483,647; use "
+                    "smaller buckets or more ranks");
   return static_cast<int>(bytes);
 }
 
@@ -25,9 +26,9 @@ void check_length(const MPI_Status& status, std::size_t expected) {
   int count = 0;
   check_mpi(MPI_Get_count(&status, MPI_BYTE, &count), "MPI_Get_count");
   if (static_cast<std::size_t>(count) != expected)
-    throw Error(ErrorKind::kLiveRank, std::to_string(count) + " bytes came where " +
-                                          std::to_string(expected) +
-                                          " are expected: members are in different operations");
+    throw Error(ErrorKind::kLiveRank,
+                std::to_string(count) + " bytes arrived, but " + std::to_string(expected) +
+                    " were expected: the ranks of the group are running different operations");
 }
 
 }  // namespace

@@ -40,9 +40,10 @@ void MpiKept::keep(std::span<const std::byte> bytes) {
 /// Nothing at all says that there is no more.
 void MpiKept::send(std::span<const std::byte> bytes) {
   if (bytes.size() > INT_MAX)
-    throw Error(ErrorKind::kUnsupported, std::to_string(bytes.size()) +
-                                             " bytes to keep at once; MPI counts up to "
-                                             "2,147,483,647: take fewer layers or microbatches");
+    throw Error(ErrorKind::kUnsupported,
+                std::to_string(bytes.size()) +
+                    " bytes of a rank's results exceed the MPI limit of 2,147,483,647 per message; "
+                    "use fewer layers or microbatches");
   std::erase_if(under_way_, [](Piece& piece) {
     int sent = 0;
     check_mpi(MPI_Test(&piece.request, &sent, MPI_STATUS_IGNORE), "MPI_Test");

@@ -36,16 +36,17 @@ std::string text_of(const LiveOptions& options) {
 void check_comparable(const MpiGroup& group, const CoreShare& share, bool on_cores) {
   for (int rank = 1; rank < group.ranks(); ++rank)
     if (group.node(rank) != group.node(0))
-      throw Error(ErrorKind::kUnsupported, "--compare is for ranks of one node; rank 0 is on " +
-                                               group.host(0) + ", and rank " +
-                                               std::to_string(rank) + " on " + group.host(rank) +
-                                               " shares no memory with it");
+      throw Error(ErrorKind::kUnsupported,
+                  "--compare requires all ranks on one node; rank 0 is on " + group.host(0) +
+                      ", and rank " + std::to_string(rank) + " on " + group.host(rank) +
+                      " shares no memory with it");
   if (on_cores && share.turns > 1)
-    throw Error(ErrorKind::kUnsupported,
-                "--compare under mpirun is for ranks with a core each, and up to " +
-                    std::to_string(share.turns) +
-                    " share one; run without mpirun: stepcast live then starts the ranks itself, "
-                    "and waiting ranks yield the core to the others");
+    throw Error(
+        ErrorKind::kUnsupported,
+        "--compare under mpirun needs a separate CPU core for each rank, but up to " +
+            std::to_string(share.turns) +
+            " ranks share a core; run without mpirun: stepcast live then starts the ranks itself, "
+            "and waiting ranks yield the core to the others");
 }
 
 /// Where ranks run; the same for all.
@@ -87,8 +88,8 @@ void check_ranks(const MpiGroup& group, const Job& job) {
   if (static_cast<std::size_t>(group.ranks()) == job.ranks.size()) return;
   const std::string wanted = std::to_string(job.ranks.size());
   throw Error(ErrorKind::kInfeasible, "mpirun started " + std::to_string(group.ranks()) +
-                                          " ranks, and the plan has " + wanted + ": mpirun -n " +
-                                          wanted);
+                                          " ranks, but the plan has " + wanted +
+                                          "; use mpirun -n " + wanted);
 }
 
 LiveOutcome outcome_of(const RankWitness& witness, const std::string& failure) {

@@ -66,7 +66,7 @@ void MpiPulse::look_for_end() const {
   if (end_signal_ != nullptr && *end_signal_ != 0)
     throw Error(ErrorKind::kLiveRank,
                 "mpirun ends all ranks (signal " + std::to_string(*end_signal_) +
-                    "), as it does when one has ended early or when it is ended itself");
+                    "): either a rank exited early, or mpirun itself was terminated");
 }
 
 void MpiPulse::begin() {

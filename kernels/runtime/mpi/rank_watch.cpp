@@ -230,7 +230,7 @@ std::optional<int> watch_rank(const RankWitness& witness, double stand_still_s,
   const pid_t self = ::getpid(), child = ::fork();
   if (child < 0)
     throw Error(ErrorKind::kIo,
-                std::string("no process for a rank: fork: ") + std::strerror(errno));
+                std::string("cannot start the process of a rank: fork: ") + std::strerror(errno));
   if (child == 0) {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (::getppid() != self) ::_exit(kFailed);

@@ -55,9 +55,9 @@ void RankWitness::keep(int rank, std::span<const std::byte> bytes) const {
   const std::size_t used = bytes_of(rank);
   const std::span<std::byte> room = room_of(rank).subspan(used);
   if (bytes.size() > room.size())
-    throw Error(ErrorKind::kLiveRank, "rank " + std::to_string(rank) + " keeps more than the " +
-                                          std::to_string(kept_bytes_) +
-                                          " bytes of room that it was given");
+    throw Error(ErrorKind::kLiveRank, "rank " + std::to_string(rank) +
+                                          " produced more results than fit in the " +
+                                          std::to_string(kept_bytes_) + " bytes reserved for them");
   if (!bytes.empty()) std::memcpy(room.data(), bytes.data(), bytes.size());
   bytes_of(rank).store(used + bytes.size(), std::memory_order_release);
 }

@@ -19,8 +19,8 @@ std::size_t room_for(std::size_t bytes) {
 void check_length(std::size_t sent, std::size_t expected) {
   if (sent != expected)
     throw Error(ErrorKind::kLiveRank, "a message of " + std::to_string(sent) +
-                                          " bytes came where one of " + std::to_string(expected) +
-                                          " is expected");
+                                          " bytes arrived, but a size of " +
+                                          std::to_string(expected) + " bytes was expected");
 }
 
 }  // namespace
@@ -42,10 +42,11 @@ std::size_t MailboxWriter::find_room(std::size_t bytes) const {
   }
   if (offset + bytes > memory_.size() || under_way_.size() == Mailbox::kMessages)
     throw Error(ErrorKind::kLiveRank,
-                "the receiver has not taken " + std::to_string(under_way_.size()) +
-                    " messages yet, and one of " + std::to_string(bytes) +
-                    " bytes more finds no room in a mailbox of " + std::to_string(memory_.size()) +
-                    " bytes and " + std::to_string(Mailbox::kMessages) + " messages");
+                "a mailbox is full: the receiver has not read " +
+                    std::to_string(under_way_.size()) + " messages yet, and another message of " +
+                    std::to_string(bytes) + " bytes exceeds the capacity of " +
+                    std::to_string(memory_.size()) + " bytes and " +
+                    std::to_string(Mailbox::kMessages) + " messages");
   return offset;
 }
 

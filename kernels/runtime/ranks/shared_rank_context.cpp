@@ -26,9 +26,9 @@ void SharedRankContext::keep(std::span<const std::byte> bytes) {
   const std::size_t used = state.kept_bytes.load(std::memory_order_relaxed);
   const std::span<std::byte> room = board_.room_to_keep(rank_).subspan(used);
   if (bytes.size() > room.size())
-    throw Error(ErrorKind::kLiveRank, "rank " + std::to_string(rank_) + " keeps more than the " +
-                                          std::to_string(used + room.size()) +
-                                          " bytes of room that it was given");
+    throw Error(ErrorKind::kLiveRank,
+                "rank " + std::to_string(rank_) + " produced more results than fit in the " +
+                    std::to_string(used + room.size()) + " bytes reserved for them");
   if (!bytes.empty()) std::memcpy(room.data(), bytes.data(), bytes.size());
   state.kept_bytes.store(used + bytes.size(), std::memory_order_release);
 }

@@ -29,7 +29,8 @@ std::size_t sparse_bytes(const SwitchboardSizes& sizes) {
 
 SwitchboardSizes checked(const SwitchboardSizes& sizes) {
   if (sizes.ranks < 1 || sizes.ranks > kMostRanks)
-    throw Error(ErrorKind::kUsage, std::to_string(sizes.ranks) + " ranks on one machine; 1 to " +
+    throw Error(ErrorKind::kUsage, std::to_string(sizes.ranks) +
+                                       " ranks were requested on one machine, but only 1 to " +
                                        std::to_string(kMostRanks) + " can be started");
   STEPCAST_CHECK(sizes.mailbox_bytes % 64 == 0 && sizes.kept_bytes % 64 == 0, "alignment");
   return sizes;

@@ -64,8 +64,8 @@ std::string utilization_line(const LiveRun& run) {
   const std::optional<Utilization> found = utilization_of(run);
   if (!found) return {};
   if (run.peak.rate.value() <= 0)
-    return printed("model FLOP/s %s; of an unknown peak: %s\n", to_text(found->rate()).c_str(),
-                   run.peak.unknown.c_str());
+    return printed("model FLOP/s %s; MFU is not shown, since the peak FLOP/s is unknown: %s\n",
+                   to_text(found->rate()).c_str(), run.peak.unknown.c_str());
   return printed("model FLOP/s utilization %.1f %%: %s of the %s of %s\n",
                  100 * (found->rate() / run.peak.rate), to_text(found->rate()).c_str(),
                  to_text(run.peak.rate).c_str(), run.peak.of.c_str());

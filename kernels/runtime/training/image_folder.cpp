@@ -89,11 +89,13 @@ void check_files(const std::string& folder, const std::vector<LabelledFile>& fil
                  const ImageFolder::Settings& settings) {
   const std::string has = folder + " has " + std::to_string(files.size()) + " images";
   if (files.empty())
-    throw Error(ErrorKind::kInput,
-                has + " in folders of classes; put them there, as cats/1.png and dogs/1.jpg");
+    throw Error(
+        ErrorKind::kInput,
+        has + " in its subfolders; use one subfolder per class, such as cats/1.png and dogs/1.jpg");
   if (settings.holds_out && files.size() < 10)
-    throw Error(ErrorKind::kInput,
-                has + ", and every tenth is held out; add some, or do without evaluations");
+    throw Error(ErrorKind::kInput, has +
+                                       ", but evaluation holds out every tenth image and needs at "
+                                       "least 10; add images, or turn evaluation off");
   if (const std::int64_t classes = files.back().label + 1;
       settings.classes > 0 && classes > settings.classes)
     throw Error(ErrorKind::kInput,
@@ -101,7 +103,7 @@ void check_files(const std::string& folder, const std::vector<LabelledFile>& fil
                     std::to_string(settings.classes) + "; raise \"classes\" of its classifier");
   if (settings.shape.features != 1 && settings.shape.features != 3)
     throw Error(ErrorKind::kUnsupported,
-                has + ", and the model reads " + std::to_string(settings.shape.features) +
+                has + ", but the model reads " + std::to_string(settings.shape.features) +
                     " channels; set the channels of its \"image\" to 1 or 3");
   if (const std::int64_t most = (std::int64_t{1} << 31) / settings.shape.elements();
       std::ssize(files) > most)

@@ -172,9 +172,10 @@ ModelLayout layout_of(const Scenario& scenario, const Job& job) {
   std::vector<std::string> kept = kept_beside_weights(whole);
   for (const Program& program : job.programs) {
     if (const BufferId other = kept_by_itself(program); other != kNone)
-      throw Error(ErrorKind::kUnsupported,
-                  scenario.file + ": steps carry over " + program.buffers[other].name +
-                      ", which belongs to no weight, so a checkpoint cannot store it");
+      throw Error(
+          ErrorKind::kUnsupported,
+          scenario.file + ": each step passes the buffer " + program.buffers[other].name +
+              " on to the next step, but a checkpoint can store only weights and their state");
     for (const std::string& name : kept_beside_weights(program))
       if (std::ranges::find(kept, name) == kept.end())
         throw Error(ErrorKind::kUnsupported, scenario.file + ": the plan keeps \"" + name +
@@ -228,11 +229,11 @@ SavedProgress check_saved(const Safetensors& file, const std::string& path,
     } else if (found == file.tensors().end()) {
       problems.push_back({.file = path,
                           .path = entry.stored.name,
-                          .message = ": missing; " + scenario.file + " has such a weight"});
+                          .message = ": missing; " + scenario.file + " has a weight of this name"});
     } else if (found->second.shape != entry.stored.shape) {
       problems.push_back({.file = path,
                           .path = entry.stored.name,
-                          .message = "is " + text_of(found->second.shape) + ", and the model of " +
+                          .message = "is " + text_of(found->second.shape) + ", but the model of " +
                                      scenario.file + " has " + text_of(entry.stored.shape)});
     }
   }

@@ -98,7 +98,9 @@ class Fitter {
     for (const std::vector<double>& times : model_.predict(points)) {
       for (const double time : times)
         if (!(std::isfinite(time) && time > 0))
-          throw Error(ErrorKind::kUnsupported, "a row could not be predicted while fitting");
+          throw Error(ErrorKind::kUnsupported,
+                      "the fit failed: with the parameter values that it tried, the predicted time "
+                      "of a measurement is not a positive, finite number");
       logs.push_back(logarithms(times));
     }
     return logs;

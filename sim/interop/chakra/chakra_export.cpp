@@ -170,9 +170,11 @@ void export_chakra(const Scenario& scenario, const std::string& prefix,
                                              " are written; lower training.global_batch_size");
   const std::string next = chakra_file_name(prefix, job.ranks.size());
   if (std::error_code failed; std::filesystem::exists(next, failed))
-    throw Error(ErrorKind::kIo, next +
-                                    " would be taken for a rank of this trace; remove the older "
-                                    "trace, or choose another name");
+    throw Error(
+        ErrorKind::kIo,
+        next +
+            " already exists and would be mistaken for a rank of the new trace; remove the older "
+            "trace, or choose another name");
   for (Rank rank = 0; rank < job.ranks.size(); ++rank)
     check_can_write(chakra_file_name(prefix, rank));
   const std::vector<CostModel> costs = cost_models(scenario);

@@ -43,9 +43,10 @@ Channel TracedChannels::free_channel(ChannelKind kind, IsFree is_free) {
   }
   // Each has a stream, beside that of kernels.
   if (rows_.size() >= kMaxStreams)
-    throw Error(ErrorKind::kUnsupported, "needs more than " + std::to_string(kMaxStreams - 1) +
-                                             " groups and directions of messages on a rank; trace "
-                                             "an exchange with many peers as one all_to_all");
+    throw Error(ErrorKind::kUnsupported,
+                "needs more than " + std::to_string(kMaxStreams - 1) +
+                    " streams on a rank (one per process group and message direction); trace "
+                    "an exchange with many peers as one all_to_all");
   return own;
 }
 

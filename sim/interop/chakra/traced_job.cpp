@@ -54,7 +54,8 @@ std::optional<TracedOp> traced_op(const ChakraNode& node, Rank rank, TracedChann
   if (node.is_cpu_op == 1 || node.type == kMetadata) return {};
   if (node.duration_ns < 0 || node.comm_size < 0 || node.comm_size > std::int64_t{1} << 40)
     throw Error(ErrorKind::kInput,
-                "must have non-negative integers as its duration and comm_size, and at most 1 TiB");
+                "must have non-negative integers as its duration and comm_size, and a comm_size of "
+                "at most 1 TiB");
   if (node.type == kCollective) return traced_collective(node, channels.group(node.pg_name, rank));
   if (node.type == kSend || node.type == kReceive) {
     const bool sends = node.type == kSend;
@@ -68,7 +69,7 @@ std::optional<TracedOp> traced_op(const ChakraNode& node, Rank rank, TracedChann
   if (node.type != kCompute)
     throw Error(ErrorKind::kUnsupported,
                 "has type " + std::to_string(static_cast<std::int64_t>(node.type)) +
-                    "; kernels (4), messages (5, 6) and collectives (7) are simulated");
+                    ", but only kernels (4), messages (5, 6) and collectives (7) are simulated");
   if (node.duration_ns > 0) return TracedOp{node.type, node.duration_ns};
   if (node.num_ops == 0) return {};
   throw Error(ErrorKind::kUnsupported, "has num_ops but no time; give it duration_micros");

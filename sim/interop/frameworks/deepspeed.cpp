@@ -65,10 +65,11 @@ void DeepspeedReader::read_batches(std::int64_t num_gpus) {
     return;
   }
   if (!settings_.has(kMicro) && global > 0)
-    return settings_.refuse(kMicro,
-                            ": missing; it follows from the number of GPUs: add --gpus, or --set " +
-                                std::string(kMicro) + "=N",
-                            /*unsupported=*/false);
+    return settings_.refuse(
+        kMicro,
+        ": missing, and deriving it requires the number of GPUs: add --gpus, or --set " +
+            std::string(kMicro) + "=N",
+        /*unsupported=*/false);
   run_.plan.micro_batch_size = settings_.size(kMicro);
 }
 
@@ -139,7 +140,7 @@ FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& opti
   if (options.model.empty() || options.seq_len == 0)
     throw Error(ErrorKind::kUsage,
                 "DeepSpeed's file does not specify the model or the sequence length; add --model "
-                "(a shipped name or a file, also a config.json of Hugging Face) and --seq-len");
+                "(a shipped name, a model file or a Hugging Face config.json) and --seq-len");
   return DeepspeedReader(settings).read(options);
 }
 

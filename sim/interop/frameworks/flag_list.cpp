@@ -153,7 +153,7 @@ std::int64_t FlagList::whole(std::string_view name, std::int64_t otherwise) {
          "= \"" + text + "\" must be a whole number" +
              (text.find('$') == std::string::npos && text != "auto"
                   ? ""
-                  : "; the file leaves it open: add it with --set NAME=VALUE"),
+                  : "; the file gives no concrete value: set it with --set NAME=VALUE"),
          /*unsupported=*/false);
   return otherwise;
 }

@@ -16,10 +16,9 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
                 "the file does not say on how many GPUs it runs; add it with --gpus");
   const std::int64_t replica = plan.tp * plan.cp * plan.pp;
   if (run.num_gpus % replica != 0)
-    throw Error(ErrorKind::kInfeasible, std::to_string(run.num_gpus) +
-                                            " GPUs are not a multiple of the " +
-                                            std::to_string(replica) +
-                                            " that tensor, context and pipeline parallelism take");
+    throw Error(ErrorKind::kInfeasible,
+                std::to_string(run.num_gpus) + " GPUs are not a multiple of the " +
+                    std::to_string(replica) + " GPUs of one model replica (tp * cp * pp)");
   plan.dp = run.num_gpus / replica;
   if (run.shard_groups > 1) plan.replicas.shard_group = plan.dp * plan.cp / run.shard_groups;
   if (run.training.global_batch_size == 0)

@@ -51,11 +51,13 @@ void read_vocabulary(const Reading& in) {
   if (model.vocab_size != 0) return;
   const auto* const known = std::ranges::find(kVocabularies, tokenizer, &Vocabulary::tokenizer);
   if (known == kVocabularies.end()) {
-    in.flags.refuse("--vocab-size",
-                    in.flags.from_settings
-                        ? ": missing, and the tokenizer decides; add --set model.vocab_size=N"
-                        : ": missing, and the tokenizer decides; add --set vocab-size=N",
-                    /*unsupported=*/false);
+    in.flags.refuse(
+        "--vocab-size",
+        in.flags.from_settings
+            ? ": missing, and stepcast cannot read it from the tokenizer; add --set "
+              "model.vocab_size=N"
+            : ": missing, and stepcast cannot read it from the tokenizer; add --set vocab-size=N",
+        /*unsupported=*/false);
     return;
   }
   model.vocab_size = known->size;
@@ -341,8 +343,9 @@ void read_deepspeed_flags(const Reading& in) {
   if (plan.pp > 1 && in.flags.word("--pp-partition-method").find("embed") != std::string::npos)
     plan.stage_balance = StageBalance::kEndsMinusOne;
   if (in.flags.whole("--num-experts", 1) > 1)
-    in.flags.refuse("--num-experts",
-                    ": DeepSpeed's experts are not read; write them into the scenario's model");
+    in.flags.refuse(
+        "--num-experts",
+        ": DeepSpeed MoE settings cannot be imported; add the experts to the scenario's model");
 }
 
 /// Reads PyTorch's FSDP, as Megatron-LM and NeMo turn it on.
@@ -547,7 +550,7 @@ void refuse_open_references(FlagList& flags) {
         !std::ranges::binary_search(unused, flag.name))
       flags.refuse(flag.name,
                    "= \"" + flag.values.front() +
-                       "\": the file leaves it open: add it with --set NAME=VALUE",
+                       "\": the file gives no concrete value: set it with --set NAME=VALUE",
                    /*unsupported=*/false);
   flags.raise_problems();
 }

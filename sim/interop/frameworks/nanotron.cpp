@@ -36,7 +36,8 @@ void read_llama(FlagList& settings, Model& model) {
                     ": only Llama-like models are supported; name the model with --model");
   if (settings.whole("model.model_config.moe_config.num_experts", 1) > 1)
     settings.refuse("model.model_config.moe_config.num_experts",
-                    ": experts are not read from this file; write them into the scenario's model");
+                    ": MoE settings cannot be imported from this file; add the experts to the "
+                    "scenario's model");
 }
 
 }  // namespace

@@ -200,7 +200,9 @@ void refuse_settings_without_flags(FlagList& settings) {
       settings.refuse(name, ": adapters can't be imported");
   if (constexpr const char* kLayout = "model.pipeline_model_parallel_layout";
       !settings.has(kLayout) && settings.has(std::string(kLayout) + ".0"))
-    settings.refuse(kLayout, ": a list is not read; give it as text, such as Et|tt|tL, with --set");
+    settings.refuse(
+        kLayout,
+        ": a list cannot be imported; give the layout as text, such as Et|tt|tL, with --set");
 }
 
 }  // namespace

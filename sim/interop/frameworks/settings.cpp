@@ -125,7 +125,8 @@ bool is_on(FlagList& settings, std::string_view name, bool otherwise) {
     settings.refuse(
         name,
         "= \"" + value + "\" must be true or false" +
-            (value == "auto" ? "; the file leaves it open: add it with --set NAME=VALUE" : ""),
+            (value == "auto" ? "; the file gives no concrete value: set it with --set NAME=VALUE"
+                             : ""),
         /*unsupported=*/false);
   return on;
 }

@@ -97,10 +97,10 @@ void TorchtitanReader::read_model(const FrameworkOptions& options) {
     return row.name == name && row.flavor == flavor;
   });
   if (known == std::end(kTitanFlavors))
-    return settings_.refuse(
-        "model.flavor", "= \"" + flavor + "\" of model \"" + name +
-                            "\" is not known here; name its sizes with --model (a shipped model, a "
-                            "file, also a config.json of Hugging Face)");
+    return settings_.refuse("model.flavor",
+                            "= \"" + flavor + "\" of model \"" + name +
+                                "\" is not known to stepcast; give the model with --model (a "
+                                "shipped name, a model file or a Hugging Face config.json)");
   run_.shipped_model = known->shipped;
 }
 

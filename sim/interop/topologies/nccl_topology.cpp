@@ -216,11 +216,12 @@ class NcclReader {
     for (const auto& [ends, count] : pairs) {
       const auto back = pairs.find({ends.second, ends.first});
       if (back == pairs.end() || back->second != count)
-        xml_.reject(gpus_[static_cast<std::size_t>(ends.first)].element, "nvlink",
-                    ": has " + std::to_string(count) + " to GPU " + std::to_string(ends.second) +
-                        ", which has " + std::to_string(back == pairs.end() ? 0 : back->second) +
-                        " back; both ends must agree",
-                    problems_);
+        xml_.reject(
+            gpus_[static_cast<std::size_t>(ends.first)].element, "nvlink",
+            ": has " + std::to_string(count) + " to GPU " + std::to_string(ends.second) +
+                ", which has " + std::to_string(back == pairs.end() ? 0 : back->second) +
+                " in the reverse direction; both GPUs must report the same number of NVLinks",
+            problems_);
       if (ends.first < ends.second) sketch_.nvlinks.push_back({ends.first, ends.second, count});
     }
     sketch_.switch_nvlinks = first;
@@ -286,7 +287,8 @@ class NcclReader {
       if (gpus_[i].cpu != cpus[std::min(i / static_cast<std::size_t>(each), cpus.size() - 1)])
         sketch_.sockets = 1;
     if (std::ssize(cpus) > 1 && sketch_.sockets == 1)
-      add_note("the links between CPUs are left out: they have different numbers of GPUs");
+      add_note(
+          "the links between CPUs are left out, because the CPUs have different numbers of GPUs");
   }
 
   Error unsupported(const std::string& why) const {

@@ -161,9 +161,9 @@ class PlatformWriter {
                 std::to_string(fabric_.num_gpus()) + " GPUs of topology \"" + topology_.name +
                     "\" need a platform file of more than " +
                     std::to_string(kMostPlatformBytes / 1'000'000) +
-                    " MB: every two GPUs of a node have a route, every two switches with NICs that "
-                    "no hub joins, and every two GPUs at all where flows hash to one of several "
-                    "routes (ECMP); use --gpus with fewer");
+                    " MB, because the file lists a route for each pair of GPUs in a node, each "
+                    "pair of leaf switches without a common hub and, with ECMP, each pair of GPUs "
+                    "in the cluster; export fewer GPUs with --gpus");
   }
 
   void begin(const std::string& routing) {

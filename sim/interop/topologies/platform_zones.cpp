@@ -114,10 +114,10 @@ class ZoneFinder {
     for (std::int64_t owner = fabric_.first_gpu_of(node);
          owner < fabric_.num_gpus() && fabric_.node_of(owner) == node; ++owner)
       if (port(found_.up, owner).back() == uplink) return owner;
-    throw Error(
-        ErrorKind::kUnsupported,
-        "GPU " + std::to_string(gpu) +
-            " forwards through a GPU of its node that is not used; use --gpus with whole nodes");
+    throw Error(ErrorKind::kUnsupported,
+                "GPU " + std::to_string(gpu) +
+                    " reaches the network through another GPU of its node, which is not exported; "
+                    "use --gpus with whole nodes");
   }
 
   /// Tries zone_up and zone_down: what all ways from a zone begin with, and all ways to it end

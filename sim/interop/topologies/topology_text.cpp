@@ -169,7 +169,7 @@ class Describer {
         device_->name.find("SXM") != std::string::npos)
       throw Error(ErrorKind::kInput,
                   "--device " + device_->name +
-                      " is an SXM module, whose GPUs NVLinks join, but the file shows none; a "
+                      " is an SXM module, which has NVLinks, but the file shows no NVLink; a "
                       "matrix must come from `nvidia-smi topo -m`, since -mp leaves NVLinks out");
     node_.intra = "pcie";
     node_.gpus_per_pcie_switch = sketch_.gpus_per_pcie_switch;

@@ -25,7 +25,7 @@ const Sharding& find_sharding(std::int64_t zero_stage) {
     known += (known.empty() ? "" : ", ") + std::to_string(row.zero_stage);
   }
   throw Error(ErrorKind::kUnsupported, "plan.zero_stage = " + std::to_string(zero_stage) +
-                                           " is not supported; " + known + " are");
+                                           " is not supported; use one of " + known);
 }
 
 }  // namespace stepcast

@@ -58,7 +58,8 @@ WeightId GraphBuilder::weight(Weight weight) {
              found != graph_.weights.end()) {
     if (found->shape.columns != weight.shape.columns)
       throw Error(ErrorKind::kInput,
-                  "shares " + weight.name + " with a part before it, whose hidden_size is " +
+                  "shares " + weight.name +
+                      " with an earlier entry of model.parts, whose hidden_size is " +
                       std::to_string(found->shape.columns) + " and not " +
                       std::to_string(weight.shape.columns) + "; use the same in both");
     return static_cast<WeightId>(found - graph_.weights.begin());

@@ -49,8 +49,9 @@ Operator operator_on(const std::string& name, const Flow& input, const Flow& out
 Flow add_convolution(GraphBuilder& graph, const Flow& input, const Convolution& layer) {
   if (input.form != Flow::Form::kPlanes)
     throw Error(ErrorKind::kInput,
-                "has convolutions, which need feature maps, but its input is tokens; read a part "
-                "that outputs feature maps, or use a part \"dense\" or \"transformer\"");
+                "has convolutions, which need feature maps, but its input is tokens; take the "
+                "input from an entry of model.parts that outputs feature maps, or use the kind "
+                "\"dense\" or \"transformer\"");
   if (input.features % layer.groups != 0 || layer.channels % layer.groups != 0)
     throw Error(ErrorKind::kInput, "groups = " + std::to_string(layer.groups) +
                                        " must divide the " + std::to_string(input.features) +
@@ -283,8 +284,8 @@ Flow add_pooling(GraphBuilder& graph, const Flow& input, const Pooling& layer) {
 
 Flow add_mean_of_planes(GraphBuilder& graph, const std::string& name, const Flow& input) {
   if (input.height != input.width)
-    throw Error(ErrorKind::kInput,
-                "feature maps of " + size_text(input) + " have no square window that covers them");
+    throw Error(ErrorKind::kInput, "feature maps of " + size_text(input) +
+                                       " are not square, which global average pooling requires");
   return add_pooling(graph, input,
                      {.name = name, .maximum = false, .window = input.width, .stride = 1});
 }

@@ -84,9 +84,9 @@ PartBuild read_contrastive(Fields& fields, Problems&) {
   const std::int64_t width = fields.integer("width", {.min = 1, .max = 10'000'000});
   return [width](GraphBuilder& graph, const std::vector<Flow>& inputs) -> std::vector<Flow> {
     if (inputs.size() != 2)
-      throw Error(ErrorKind::kInput, "compares two towers, and \"from\" gives " +
-                                         std::to_string(inputs.size()) +
-                                         "; write [\"vision\", \"text\"]");
+      throw Error(ErrorKind::kInput,
+                  "needs exactly two inputs (the towers to compare), but \"from\" gives " +
+                      std::to_string(inputs.size()) + "; write [\"vision\", \"text\"]");
     graph.notes().timing_only = "synthetic data has no paired samples";
     graph.notes().compares_replicas = true;
     keep_whole(graph);

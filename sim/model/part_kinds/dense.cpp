@@ -28,8 +28,8 @@ PartBuild read_dense(Fields& fields, Problems&) {
       throw Error(ErrorKind::kInput, "needs tokens, but its input is feature maps of " +
                                          std::to_string(flow.height) + " x " +
                                          std::to_string(flow.width) +
-                                         " positions; set flatten, or end the part before it in "
-                                         "mean_pooling over all of them");
+                                         " positions; set flatten, or end the preceding entry of "
+                                         "model.parts with mean_pooling over all positions");
     flow.form = Flow::Form::kTokens;
     keep_whole(graph);
     for (std::size_t i = 0; i < widths.size(); ++i) {

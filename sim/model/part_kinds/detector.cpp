@@ -97,9 +97,10 @@ PartBuild read_detector(Fields& fields, Problems&) {
   detector.shared = fields.boolean("shared", false);
   return [detector](GraphBuilder& graph, const std::vector<Flow>& inputs) -> std::vector<Flow> {
     if (inputs.empty() || (detector.boxes.size() > 1 && detector.boxes.size() != inputs.size()))
-      throw Error(ErrorKind::kInput, "has boxes for " + std::to_string(detector.boxes.size()) +
-                                         " levels, and " + std::to_string(inputs.size()) +
-                                         " are given; change one of them");
+      throw Error(ErrorKind::kInput,
+                  "has boxes for " + std::to_string(detector.boxes.size()) + " levels, but " +
+                      std::to_string(inputs.size()) +
+                      " inputs are given in \"from\"; make the two numbers equal");
     graph.begin_stretch("head", false);
     std::vector<Flow> classes, places;
     std::int64_t boxes = 0;

@@ -71,7 +71,7 @@ PartBuild read_embedding(Fields& fields, Problems& problems) {
   const std::shared_ptr<const WordClusters> clusters = read_clusters(fields, problems);
   if (clusters && clusters->words() != model.vocab_size)
     fields.reject("vocab_size", "= " + std::to_string(model.vocab_size) +
-                                    " must be the sum of words of the clusters, " +
+                                    " must equal the sum of the clusters' vocabulary sizes, " +
                                     std::to_string(clusters->words()));
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
     if (!inputs.empty())
@@ -87,9 +87,10 @@ PartBuild read_embedding(Fields& fields, Problems& problems) {
     LocalShape shape = graph.shape();
     shape.seq_len = text_length(graph, tokens);
     if (model.max_positions > 0 && shape.seq_len > model.max_positions)
-      throw Error(ErrorKind::kInput, "has max_positions = " + std::to_string(model.max_positions) +
-                                         ", fewer than the " + std::to_string(shape.seq_len) +
-                                         " tokens of a text; raise it, or use shorter ones");
+      throw Error(ErrorKind::kInput,
+                  "has max_positions = " + std::to_string(model.max_positions) +
+                      ", fewer than the " + std::to_string(shape.seq_len) +
+                      " tokens of a text; raise max_positions, or use shorter sequences");
     if (model.max_positions > 0 && tokens == 0)
       notes.max_seq_len =
           std::min(model.max_positions, notes.max_seq_len.value_or(model.max_positions));

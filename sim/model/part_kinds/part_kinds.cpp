@@ -45,8 +45,10 @@ Flow only_input(GraphBuilder& graph, const std::vector<Flow>& inputs,
                 const std::optional<Flow>& image) {
   if (image && inputs.empty()) {
     if (!graph.notes().samples.empty())
-      throw Error(ErrorKind::kInput, "only one part may read input samples, and " +
-                                         graph.notes().samples + " came before");
+      throw Error(ErrorKind::kInput,
+                  "only one entry of model.parts may read images or audio, but an earlier entry "
+                  "already reads " +
+                      graph.notes().samples);
     graph.notes().samples = "images";
     return graph.notes().sample = *image;
   }
@@ -56,8 +58,8 @@ Flow only_input(GraphBuilder& graph, const std::vector<Flow>& inputs,
   if (inputs.size() != 1)
     throw Error(ErrorKind::kInput,
                 inputs.empty()
-                    ? "needs an input; name a part in \"from\""
-                    : "reads a single tensor, and " + std::to_string(inputs.size()) + " are given");
+                    ? "needs an input; name an earlier entry of model.parts in \"from\""
+                    : "takes a single input, but " + std::to_string(inputs.size()) + " are given");
   return inputs.front();
 }
 

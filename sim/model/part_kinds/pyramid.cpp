@@ -15,10 +15,10 @@ void check_levels(const std::vector<Flow>& levels) {
   for (std::size_t i = 0; i + 1 < levels.size(); ++i) {
     const Flow &large = levels[i], &small = levels[i + 1];
     if (small.height != (large.height + 1) / 2 || small.width != (large.width + 1) / 2)
-      throw Error(
-          ErrorKind::kInput,
-          "reads feature maps of " + text(large) + ", then " + text(small) +
-              "; name the largest first in \"from\", each with twice the sides of the next");
+      throw Error(ErrorKind::kInput, "reads feature maps of " + text(large) + ", then " +
+                                         text(small) +
+                                         "; name the largest first in \"from\", each with twice "
+                                         "the height and width of the next");
   }
 }
 

@@ -42,9 +42,11 @@ Block read_block(const JsonValue& value, Problems& problems) {
     fields.reject("window", "= " + std::to_string(block.window) +
                                 " must be odd, so that it is centered on a frame");
   if (block.residual != Residual::kNone && block.stride > 1)
-    fields.reject("stride", "= " + std::to_string(block.stride) +
-                                " leaves fewer frames than the residual has; use 1, or residual "
-                                "\"none\"");
+    fields.reject(
+        "stride",
+        "= " + std::to_string(block.stride) +
+            " makes the output shorter than the residual that is added to it; use 1, or residual "
+            "\"none\"");
   fields.finish();
   return block;
 }
@@ -131,8 +133,8 @@ Flow begin_with_sound(GraphBuilder& graph, const std::vector<Flow>& inputs,
                 "has both \"audio\" and \"from\" as its input; remove one of them");
   if (!notes.samples.empty() || notes.has_seq_len)
     throw Error(ErrorKind::kInput,
-                "only one part may read input samples, and it must precede all text parts; put "
-                "this one first");
+                "only one entry of model.parts may read images or audio, and it must precede all "
+                "entries that read text; move this audio entry to the front");
   notes.samples = "clips";
   notes.sample = {.features = 1, .height = sound->width, .width = sound->features};
   return *sound;

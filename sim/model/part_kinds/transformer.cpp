@@ -113,15 +113,19 @@ Flow join_tokens(GraphBuilder& graph, const std::vector<Flow>& inputs, std::int6
   for (const Flow& input : inputs) {
     if (input.form != Flow::Form::kTokens || input.is_data())
       throw Error(ErrorKind::kInput,
-                  "reads tokens; put a part before it that makes them (embedding, audio, patches)");
+                  "needs token embeddings as input; add an earlier entry to model.parts that "
+                  "produces them (embedding, audio, patches)");
     if (input.features != hidden_size)
       throw Error(ErrorKind::kInput, "has hidden_size = " + std::to_string(hidden_size) +
                                          ", but its input has width " +
                                          std::to_string(input.features) +
-                                         " per token; change it, or put a part \"dense\" between");
+                                         " per token; change hidden_size, or insert an entry of "
+                                         "kind \"dense\" before it in model.parts");
     all.width += input.positions();
   }
-  if (inputs.empty()) throw Error(ErrorKind::kInput, "needs an input; name a part in \"from\"");
+  if (inputs.empty())
+    throw Error(ErrorKind::kInput,
+                "needs an input; name an earlier entry of model.parts in \"from\"");
   if (inputs.size() == 1) return inputs.front();
   keep_whole(graph);
   const auto rows = [&](std::int64_t first, std::int64_t count, std::int64_t of) {
@@ -170,7 +174,8 @@ PartBuild read_transformer(Fields& fields, Problems& problems) {
     if (asks) {
       if (inputs.size() < 2)
         throw Error(ErrorKind::kInput,
-                    "has cross_attention, so \"from\" must end with the part that it attends to: "
+                    "has cross_attention, so \"from\" must end with the entry of model.parts that "
+                    "it attends to: "
                     "[\"words\", \"encoder\"]");
       const Flow& asked = inputs.back();
       form.asks = {.tensor = join_tokens(graph, {asked}, asked.features).tensor,

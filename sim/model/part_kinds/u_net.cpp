@@ -135,8 +135,9 @@ void build(GraphBuilder& graph, const UNet& net, const std::vector<Flow>& inputs
   for (std::size_t i = levels.size() - 1; i-- > 0;) {
     if (levels[i].height != 2 * flow.height || levels[i].width != 2 * flow.width)
       throw Error(ErrorKind::kInput,
-                  "halves the sides of its feature maps " + std::to_string(levels.size() - 1) +
-                      " times, and they must be even each time; change image or widths");
+                  "halves the height and width of its feature maps " +
+                      std::to_string(levels.size() - 1) +
+                      " times, but they are not even each time; change image or widths");
     const std::string number = std::to_string(i);
     const Flow larger = add_enlarging(graph, "enlarged" + number, flow, levels[i]);
     flow = add_level(graph, "up" + number, add_joined(graph, "joined" + number, larger, levels[i]),

@@ -63,7 +63,7 @@ void read_offload_modules(const JsonValue& value, Problems& problems, Plan& plan
   std::vector<std::string_view> names;
   for (const OffloadModule& row : offload_module_table()) names.push_back(row.name);
   if (value.is_array() && value.elements().empty())
-    problems.add(value.problem("must be a list of some modules; name one, or remove it"));
+    problems.add(value.problem("must list at least one module; name one, or remove it"));
   for (const std::size_t index : read_name_list(value, names, problems))
     plan.replicas.offload_modules.insert(offload_module_table()[index].submodule);
 }
@@ -344,7 +344,7 @@ void check_rank_order(Fields& fields, Plan& plan) {
   const std::string given = std::exchange(plan.rank_order, Plan().rank_order);
   fields.reject("rank_order",
                 "= \"" + given +
-                    "\" must name tp, cp, dp and pp once each, neighbors first; use \"" +
+                    "\" must name tp, cp, dp and pp once each, innermost dimension first; use \"" +
                     plan.rank_order + "\"");
 }
 
@@ -359,10 +359,13 @@ void settle_stages(Fields& fields, Plan& plan) {
                   "thing; remove one of them");
   if (!stages.layout.empty() && (ends || counts))
     fields.reject("pipeline_layout",
-                  "places all layers; remove the other fields that set the layers of the first and "
+                  "already assigns all layers to pipeline stages; remove the other fields that set "
+                  "the layers of the first and "
                   "last stage");
   if (!stages.towers.empty() && (!stages.layout.empty() || ends || counts))
-    fields.reject("towers", "places all layers; remove the other fields that place layers");
+    fields.reject("towers",
+                  "already assigns all layers to pipeline stages; remove the other fields that "
+                  "assign layers");
   if (stages.places_layers() && fields.has("stage_balance"))
     fields.reject("stage_balance",
                   "applies only when layers are not assigned to stages explicitly; remove it, or "

@@ -15,10 +15,9 @@ void check_gossip(Fields& fields, const BetweenSites& rule) {
     fields.reject_as_unsupported(
         "exchange", "= \"weight_changes\" is not supported for gossip; use \"weights\"");
   if (rule.delay > 0 && rule.exchange == BetweenSites::Exchange::kGradients)
-    fields.reject(
-        "delay",
-        equal_to(rule.delay) +
-            " is too late for gradients, which the optimizer needs in their own step; use 0");
+    fields.reject("delay", equal_to(rule.delay) +
+                               " is invalid when sites exchange gradients, which the optimizer "
+                               "needs in the same step; use 0");
   else if (rule.delay > 1)
     fields.reject_as_unsupported(
         "delay", equal_to(rule.delay) +
@@ -44,9 +43,11 @@ void check_means(Fields& fields, const BetweenSites& rule) {
         equal_to(rule.delay) +
             " is not supported for weight averaging; use 0, or set exchange to \"weight_changes\"");
   else if (rule.delay > most)
-    fields.reject("delay", equal_to(rule.delay) +
-                               " times the fragments must not exceed the period, nor 1000; use " +
-                               std::to_string(most) + " or less");
+    fields.reject(
+        "delay",
+        equal_to(rule.delay) +
+            " is too large: delay * fragments must be at most the period and at most 1000; use " +
+            std::to_string(most) + " or less");
   if (rule.from_step > 1 && has_outer_step)
     fields.reject_as_unsupported("from_step", equal_to(rule.from_step) +
                                                   " is not supported with an outer optimizer; "
@@ -105,9 +106,10 @@ void check_between_sites(Fields& fields, Plan& plan) {
   const BetweenSites& rule = plan.between_sites;
   if (!fields.has("method") && !fields.has("pattern")) fields.choice("pattern", kSitePatterns);
   if (rule.fragments > rule.period)
-    fields.reject("fragments", equal_to(rule.fragments) +
-                                   " each need a separate step, but the period is " +
-                                   std::to_string(rule.period) + "; use fewer, or a longer period");
+    fields.reject("fragments",
+                  equal_to(rule.fragments) +
+                      " is too many: each fragment is sent in a separate step, but the period is " +
+                      std::to_string(rule.period) + "; use fewer, or a longer period");
   if (rule.own_tasks && (rule.pattern != BetweenSites::Pattern::kAllReduce ||
                          rule.exchange != BetweenSites::Exchange::kWeights || rule.from_step > 1))
     fields.reject_as_unsupported("own_tasks",
@@ -120,13 +122,13 @@ void check_between_sites(Fields& fields, Plan& plan) {
 void check_gradient_compression(Fields& fields, Plan& plan) {
   const GradientCompression& compression = plan.gradient_compression;
   if (compression.method == "one_bit_adam" && compression.from_step < 2)
-    fields.reject("from_step",
-                  "= " + std::to_string(compression.from_step) +
-                      " leaves second moments at zero, by which one_bit_adam divides; "
-                      "give a number of steps that plain Adam runs first (15 to 25 % of "
-                      "all)");
+    fields.reject(
+        "from_step",
+        "= " + std::to_string(compression.from_step) +
+            " is too early: one_bit_adam divides by Adam's second moments, which are still zero; "
+            "set it to the number of warmup steps with plain Adam (15 to 25 % of all steps)");
   if (compression.method == "one_bit_adam" && !compression.error_feedback)
-    fields.reject("error_feedback", "is required by one_bit_adam; leave it out");
+    fields.reject("error_feedback", "cannot be false with one_bit_adam; remove the field");
 }
 
 void check_parameter_servers(Fields& fields, Plan& plan) {
@@ -136,8 +138,8 @@ void check_parameter_servers(Fields& fields, Plan& plan) {
   if (servers.hashed && servers.on_workers)
     fields.reject_as_unsupported(
         "shares",
-        "= \"hashed\" is not supported with on_workers, whose shards have another size "
-        "than those of dedicated servers; use \"even\"");
+        "= \"hashed\" is not supported with on_workers, because servers on worker nodes and "
+        "dedicated servers hold shards of different sizes; use \"even\"");
   if (!servers.waits && servers.on_workers)
     fields.reject_as_unsupported("wait",
                                  "= false is not supported with on_workers; remove one of them");

@@ -67,9 +67,9 @@ constexpr FieldRow<Training> kFakeQuantizationFields[] = {
 
 void check_fake_quantization(Fields& fields, Training& training) {
   if (!field_access::to_read(training.smaller_weights).rounding.is_used())
-    fields.reject(
-        "weights",
-        "quantizes nothing, and neither does activations; set one of them to \"int4\" or \"int8\"");
+    fields.reject("weights",
+                  "and activations are both unquantized, so fake quantization has no effect; set "
+                  "one of them to \"int4\" or \"int8\"");
 }
 
 /// Text is the path of a file, which the reader of the scenario opens.

@@ -16,13 +16,15 @@ std::vector<Problem> check_composition(const Model& model, const Plan& plan,
   };
   if (composition.tensor_ranks % plan.tp != 0)
     add("plan.tp", plan.tp,
-        composition.tensor_ranks == 1 ? "cannot shard the parts of this model; use 1"
-                                      : "must divide " + std::to_string(composition.tensor_ranks) +
-                                            ", the number of heads that all parts can shard");
+        composition.tensor_ranks == 1
+            ? "cannot shard the components in model.parts; use 1"
+            : "must divide " + std::to_string(composition.tensor_ranks) +
+                  ", the number of heads that all components in model.parts can shard");
   else if (plan.tp > 1 && plan.sequence_parallel && composition.has_whole_parts)
     problems.push_back({.path = "plan.sequence_parallel",
-                        .message = "shards tokens, but a part of this model needs all tokens on "
-                                   "every rank; turn it off"});
+                        .message =
+                            "shards tokens, but a component in model.parts needs all tokens on "
+                            "every rank; turn it off"});
   if (static_cast<double>(plan.micro_batch_size) * static_cast<double>(composition.most_elements) >
       0x1p56)
     add("plan.micro_batch_size", plan.micro_batch_size,

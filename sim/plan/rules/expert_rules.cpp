@@ -99,7 +99,8 @@ class ExpertCheck {
     if (grid_.tensor_ranks > 1 && std::ranges::any_of(layer_types(model_), has_biases))
       add(plan_.experts.tensor_ranks > 0 ? "etp" : "tp",
           "= " + whole_text(grid_.tensor_ranks) +
-              " ranks would each add the bias of the expert that they shard; set etp to 1");
+              " is not supported for experts with biases, since each rank would add the bias "
+              "again; set etp to 1");
     // Megatron-LM asks for it, too: each rank routes its own tokens.
     if (plan_.tp > 1 && !plan_.sequence_parallel)
       add("sequence_parallel", "must be true for an MoE model with tp = " + whole_text(plan_.tp) +

@@ -228,9 +228,9 @@ class PlanCheck {
     if (plan_.cp_exchange != ContextExchange::kTwoLevel) return;
     const std::int64_t heads = plan_.cp_heads;
     if (heads < 2 || heads >= plan_.cp || plan_.cp % heads != 0)
-      return add("plan.cp_heads",
-                 "= " + text(heads) + " must divide cp = " + text(plan_.cp) +
-                     " and be neither 1 nor cp; use cp_exchange \"ring\" or \"ulysses\" for those");
+      return add("plan.cp_heads", "= " + text(heads) + " must divide cp = " + text(plan_.cp) +
+                                      " and be neither 1 nor cp; use cp_exchange \"ring\" or "
+                                      "\"ulysses\" instead of those two values");
     check_shares_heads("plan.cp_heads", heads, "a smaller cp_heads, or cp_exchange \"ring\"");
   }
 

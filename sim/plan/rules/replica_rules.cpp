@@ -39,9 +39,10 @@ class ReplicaCheck {
       return add("shard_group",
                  is + " must divide " + ranks_text() + " (" + possible + "); or leave it out");
     if (group % plan_.cp != 0)
-      add("shard_group", is + " must be a multiple of cp = " + std::to_string(plan_.cp) +
-                             ", whose ranks hold one copy of the weights; use " +
-                             std::to_string(plan_.cp * ((group + plan_.cp - 1) / plan_.cp)));
+      add("shard_group",
+          is + " must be a multiple of cp = " + std::to_string(plan_.cp) +
+              ", since a shard group must contain whole context-parallel groups; use " +
+              std::to_string(plan_.cp * ((group + plan_.cp - 1) / plan_.cp)));
   }
   std::string ranks_text() const {
     const std::string dp = std::to_string(plan_.dp);

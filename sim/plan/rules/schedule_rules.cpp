@@ -64,8 +64,8 @@ class ScheduleCheck {
       if (turns_back() && turn < parts.size() &&
           (parts[turn - 1] == PartLayers{} || parts[turn] == PartLayers{}))
         add("plan.pp", "= " + digits(plan_.pp) +
-                           " leaves a virtual stage without layers on the last rank, where the V "
-                           "turns; give it a layer");
+                           " leaves a virtual stage without layers on the last rank of the "
+                           "V-shaped schedule; give that stage a layer");
       return;
     }
     const std::int64_t chunks = plan_.pp * plan_.virtual_stages;
@@ -78,7 +78,7 @@ class ScheduleCheck {
     const bool bare_ends = traits_.stage_balance == StageBalance::kEndsMinusOne && chunks > 1 &&
                            (model_.num_layers + 2) % chunks == 0;
     if (model_.num_layers < chunks && !bare_ends)
-      add("plan.pp", product + " must be at most " + layers + ", so that each has a layer");
+      add("plan.pp", product + " must be at most " + layers + ", so that each stage has a layer");
     else if (traits_.stage_balance == StageBalance::kUniform && model_.num_layers % chunks != 0)
       add("plan.pp", product + " must divide " + layers + " (" +
                          divisors_text(model_.num_layers, chunks) +

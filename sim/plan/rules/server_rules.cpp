@@ -19,8 +19,8 @@ std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
                             " has several; use another cluster, or sites");
   if (plan.servers.count > 0 && topology.node.nics == 0)
     add("plan.servers.count", "= " + std::to_string(plan.servers.count) +
-                                  " are reached over a network, and the nodes of " + topology.name +
-                                  " have no NICs; set nics, or remove servers");
+                                  " dedicated servers need a network, but the nodes of " +
+                                  topology.name + " have no NICs; set nics, or remove servers");
   if (topology.ranks_per_gpu > 1)
     problems.push_back({.path = "plan.servers",
                         .message = "is not supported where ranks share GPUs; use another cluster",
@@ -28,9 +28,10 @@ std::vector<Problem> check_servers(const Plan& plan, const Topology& topology,
   std::int64_t nodes = 0;
   for (const NodeGroup& group : topology.groups_for(num_gpus)) nodes += group.num_nodes;
   if (plan.servers.on_workers && plan.servers.count > nodes)
-    add("plan.servers.count",
-        "= " + std::to_string(plan.servers.count) + " is more than the " + std::to_string(nodes) +
-            " worker nodes, which would then have nothing to serve; set on_workers to false");
+    add("plan.servers.count", "= " + std::to_string(plan.servers.count) + " is more than the " +
+                                  std::to_string(nodes) +
+                                  " worker nodes, so the servers on the workers would hold no "
+                                  "weights; set on_workers to false");
   return problems;
 }
 

@@ -30,13 +30,14 @@ void check_distances(const Plan& plan, std::vector<Problem>& problems) {
   for (const std::vector<std::int64_t>& turn : plan.between_sites.distances)
     for (const std::int64_t places : turn) {
       if (places % plan.sites == 0)
-        return add("has the offset " + std::to_string(places) + ", at which each of " + sites +
-                   " is its own peer; leave it out");
+        return add("has the offset " + std::to_string(places) + ", which connects each of " +
+                   sites + " to itself; remove that offset");
       groups = std::gcd(groups, places % plan.sites);
     }
   if (groups > 1)
     add("leaves " + sites + " in " + std::to_string(groups) +
-        " disconnected groups; add the offset 1");
+        " disconnected groups; add 1 to the list of peer offsets, which connects each site to the "
+        "next");
 }
 
 }  // namespace

@@ -59,11 +59,12 @@ class TaskCheck {
   void check_sites() {
     const char* const path = "plan.between_sites.own_tasks";
     if (tasks_.empty())
-      return add(path, "needs a model with tasks; give it some, or leave this out");
+      return add(path, "needs a multi-task model; define model.tasks, or remove own_tasks");
     if (const std::string why = why_shares_are_missed(plan_.sites); !why.empty())
       add("plan.sites", "= " + std::to_string(plan_.sites) +
-                            " are assigned to tasks by their shares, and " + why +
-                            "; use more sites, or other shares");
+                            " does not suit model.tasks: sites are divided among the tasks in "
+                            "proportion to their shares, and " +
+                            why + "; use more sites, or other shares");
     const OperatorGraph heads = pieces_of(model_, {.batch = 1, .seq_len = 1}).back();
     std::set<std::string> taken;
     for (const Task& task : tasks_) {
@@ -71,8 +72,8 @@ class TaskCheck {
       for (const Weight& weight : head.weights)
         if (weight.home == WeightHome::kGraph && !taken.insert(weight.name).second)
           return add(path, "can't merge " + weight.name +
-                               ", which tasks share after the last point where the model can be "
-                               "split; give each task a separate part for it");
+                               " across sites, because the output heads of several model.tasks "
+                               "share this weight; give each task its own head in model.parts");
     }
   }
 

@@ -40,7 +40,7 @@ class AccelerateCheck : public FrameworkCheck {
               "model.qkv_bias", kFamiliesOnly);
     reject_if(
         transformers_model_type(model_) == "llama" && model_.hidden_size % model_.num_heads != 0,
-        "model.num_heads", "needs a hidden_size that num_heads divides");
+        "model.num_heads", "needs hidden_size to be a multiple of num_heads");
   }
 
   void check_gpt2() {
@@ -64,7 +64,8 @@ class AccelerateCheck : public FrameworkCheck {
     reject_if(optimizer != "adam" && optimizer != "adamw" &&
                   (uses_deepspeed_ || (optimizer != "adam_8bit" && optimizer != "adafactor")),
               "training.optimizer",
-              "is exported for Adam, and without DeepSpeed for adam_8bit and adafactor");
+              "can be exported only with adam or adamw, or, without DeepSpeed, with adam_8bit or "
+              "adafactor");
     reject_if(!formats.master_weights && (uses_deepspeed_ || training_.precision != Dtype::kBf16),
               "training.master_weights",
               "trains without master weights only in bf16 and without DeepSpeed; remove it");
@@ -102,13 +103,14 @@ class AccelerateCheck : public FrameworkCheck {
               "sharding to \"deepspeed\"");
     reject_if(replicas_.offload != Offload::kNone && replicas_.offload != Offload::kWeights,
               "plan.offload",
-              "offloads all of FSDP's state; use \"weights\", or set the stack's sharding to "
+              "can offload FSDP's weights, gradients and optimizer state only together; use "
+              "\"weights\", or set the stack's sharding to "
               "\"deepspeed\"");
     if (plan_.zero_stage != 3) return;
     reject_if(replicas_.reshard_after_forward && !replicas_.reshard_root, "plan.reshard_root",
               "reshards the embedding and the head like the layers; remove it");
     reject_if(replicas_.bucket_elements > 0, "plan.bucket_elements",
-              "reduces FSDP's gradients layer by layer; remove it");
+              "always reduces FSDP's gradients layer by layer, not in buckets; remove it");
     reject_if(training_.optimizer == "adam_8bit", "plan.zero_stage",
               "cannot shard the state of 8-bit Adam; use 0");
   }
@@ -116,12 +118,13 @@ class AccelerateCheck : public FrameworkCheck {
   void check_deepspeed() {
     const std::int64_t stage = plan_.zero_stage;
     reject_if(stage == 0 && plan_.overlap_grad_reduce, "plan.overlap_grad_reduce",
-              "does not overlap DeepSpeed's stage 0; remove it, or use zero_stage 1");
+              "cannot overlap the gradient all-reduce with DeepSpeed's ZeRO stage 0; remove it, or "
+              "use zero_stage 1");
     reject_if(replicas_.shard_group > 0 && replicas_.shard_group < plan_.dp, "plan.shard_group",
               "has HSDP only with FSDP; set the stack's sharding to \"fsdp2\"");
     reject_if(replicas_.offload == Offload::kOptimizer && stage != 1, "plan.offload",
-              "offloads the optimizer state alone with zero_stage 1, and \"gradients\" with 2 and "
-              "3; change one of them");
+              "supports offload \"optimizer\" only with zero_stage 1; use zero_stage 1, or offload "
+              "\"gradients\" with zero_stage 2 or 3");
     constexpr std::string_view kAlwaysReshards = "always reshards under ZeRO-3; remove it";
     reject_if(!replicas_.reshard_after_forward, "plan.reshard_after_forward", kAlwaysReshards);
     reject_if(!replicas_.reshard_root, "plan.reshard_root", kAlwaysReshards);

@@ -65,7 +65,9 @@ bool FrameworkCheck::check_common_features() {
 void FrameworkCheck::check_common_replicas() {
   const ReplicaPlan& replicas = plan_.replicas;
   reject_if(plan_.servers.are_used(), "plan.servers", "has no parameter servers; remove them");
-  reject_if(plan_.sites > 1, "plan.sites", "reduces gradients over all replicas; remove it");
+  reject_if(
+      plan_.sites > 1, "plan.sites",
+      "always reduces gradients over all replicas and cannot train sites separately; remove it");
   reject_if(plan_.gradient_compression.is_used(), "plan.gradient_compression", kNotExported);
   reject_if(replicas.grad_reduction != GradReduction::kReduceScatter, "plan.grad_reduction",
             kNotExported);

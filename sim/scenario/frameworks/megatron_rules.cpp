@@ -63,9 +63,9 @@ class MegatronCheck : public FrameworkCheck {
 
   void check_model() {
     reject_if(!has_megatron_layer_pattern(model_), "model.layers",
-              "has identical layers, except that every Nth layer may lack the sliding window");
+              "requires identical layers, except that every Nth layer may lack the sliding window");
     reject_if(model_.latent_attention.is_used() && model_.qk_norm != QkNorm::kNone, "model.qk_norm",
-              "normalizes only the latents of latent attention");
+              "has no QK norm for latent attention, where it normalizes only the latents");
     reject_if(
         model_.more_predictions > 0 && model_.position_embedding == PositionEmbedding::kLearned,
         "model.mtp_num_layers", "has multi-token prediction only without learned positions");
@@ -85,7 +85,7 @@ class MegatronCheck : public FrameworkCheck {
               "has no chunked loss; use \"fused\"");
     reject_if(formats.full_precision_layers > 0 && has_delayed_scaling(),
               "training.full_precision_layers",
-              "keeps no layers in bf16 with delayed scaling; use another fp8_recipe");
+              "cannot keep layers in bf16 with delayed scaling; use another fp8_recipe");
     reject_if(formats.full_precision_layers > model_.num_layers / plan_.pp, "plan.pp",
               "needs training.full_precision_layers to fit into one stage; use a smaller pp");
     reject_if(formats.has_half_moments() && !uses_adam(), "training.moment_dtype",
@@ -99,14 +99,14 @@ class MegatronCheck : public FrameworkCheck {
       const ExpertPlan& experts = plan_.experts;
       const bool same_grid = plan_.cp == 1 && experts.ranks == 1 &&
                              (experts.tensor_ranks == 0 || experts.tensor_ranks == plan_.tp);
-      reject_if(plan_.rank_order != "tp-cp-pp-dp" || (plan_.pp > 1 && !same_grid),
-                "plan.rank_order",
-                "has \"tp-cp-dp-pp\", and \"tp-cp-pp-dp\" without cp, ep and etp; remove it");
+      reject_if(
+          plan_.rank_order != "tp-cp-pp-dp" || (plan_.pp > 1 && !same_grid), "plan.rank_order",
+          "supports only \"tp-cp-dp-pp\" or, without cp, ep and etp, \"tp-cp-pp-dp\"; remove it");
     }
     if (plan_.tp == 1) return;
     reject_if(
         plan_.tp_overlap == TensorOverlap::kNone || plan_.tp_overlap == TensorOverlap::kPipelined,
-        "plan.tp_overlap", "has \"bulk\" and \"ring\"; use one of them");
+        "plan.tp_overlap", "supports only \"bulk\" and \"ring\"; use one of them");
     if (plan_.tp_overlap != TensorOverlap::kRing) return;
     reject_if(scenario_.topology.node.gpus % plan_.tp != 0, "plan.tp_overlap",
               "overlaps only tensor-parallel groups that are inside a node; remove it");
@@ -120,28 +120,32 @@ class MegatronCheck : public FrameworkCheck {
               "needs the distributed optimizer for 16-bit moments; use 1");
     reject_if(plan_.zero_stage == 0 && formats.low_precision_gather, "plan.zero_stage",
               "needs the distributed optimizer for weights in FP8 or FP4; use 1");
-    reject_if(plan_.zero_stage == 1 && replicas_.overlap_param_gather && !plan_.overlap_grad_reduce,
-              "plan.overlap_param_gather", "needs overlap_grad_reduce for it; turn that on");
+    reject_if(
+        plan_.zero_stage == 1 && replicas_.overlap_param_gather && !plan_.overlap_grad_reduce,
+        "plan.overlap_param_gather",
+        "overlaps the parameter all-gather only together with overlap_grad_reduce; turn that on");
     reject_if(replicas_.shard_group > 0 && training_.optimizer == "muon", "plan.shard_group",
-              "shards Muon's state over all replicas; remove it");
+              "always shards Muon's state over all replicas; remove it");
     if (plan_.zero_stage < 2) return;
-    reject_if(plan_.pp > 1, "plan.zero_stage",
-              "is exported with FSDP only without a pipeline; use zero_stage 1, or pp 1");
+    reject_if(
+        plan_.pp > 1, "plan.zero_stage",
+        "cannot be exported with both FSDP and pipeline parallelism; use zero_stage 1, or pp 1");
     reject_if(training_.optimizer == "muon", "plan.zero_stage", "has no FSDP for Muon; use 1");
     reject_if(!replicas_.reshard_after_forward, "plan.reshard_after_forward",
               "always reshards with zero_stage 3; use zero_stage 2");
     reject_if(replicas_.defer_grad_sync == true, "plan.defer_grad_sync",
               "reduces sharded gradients in every microbatch; remove it");
     reject_if(replicas_.bucket_elements > 0, "plan.bucket_elements",
-              "reduces sharded gradients layer by layer; remove it");
+              "always reduces sharded gradients layer by layer, not in buckets; remove it");
   }
 
   void check_offload() {
     if (replicas_.offload != Offload::kNone) {
-      reject_if(replicas_.offload != Offload::kOptimizer || plan_.zero_stage != 1 || !uses_adam(),
-                "plan.offload",
-                "offloads only the state of its distributed Adam; use \"optimizer\" with "
-                "zero_stage 1");
+      reject_if(
+          replicas_.offload != Offload::kOptimizer || plan_.zero_stage != 1 || !uses_adam(),
+          "plan.offload",
+          "can offload only the state of its distributed Adam optimizer; use \"optimizer\" with "
+          "zero_stage 1");
       reject_if(training_.formats.low_precision_gather && !has_delayed_scaling(), "plan.offload",
                 "offloads with FP8 weights only under delayed scaling; remove it");
     }
@@ -197,13 +201,16 @@ class MegatronCheck : public FrameworkCheck {
       reject_if(condition, "plan.ep_overlap", reason);
     };
     reject_overlap(recomputes_layers() || recomputes_moe(),
-                   "cannot overlap while it recomputes layers or MoE blocks, which recompute "
-                   "\"mlp\" includes; recompute mla_up_proj, moe_act or layernorm instead");
+                   "cannot overlap expert communication when whole layers or MoE blocks are "
+                   "recomputed (recompute \"mlp\" also recomputes MoE blocks); recompute "
+                   "mla_up_proj, moe_act or layernorm instead");
     reject_overlap(experts.shared_overlap,
-                   "cannot combine it with shared_expert_overlap; remove one of them");
-    reject_overlap(size_of(training_.precision) == 4, "cannot overlap in fp32; remove it");
-    reject_overlap(model_.more_predictions > 1,
-                   "overlaps with at most one multi-token prediction layer; remove it");
+                   "cannot combine ep_overlap with shared_expert_overlap; remove one of them");
+    reject_overlap(size_of(training_.precision) == 4,
+                   "cannot overlap expert communication in fp32; remove it");
+    reject_overlap(
+        model_.more_predictions > 1,
+        "supports ep_overlap with at most one multi-token prediction layer; remove ep_overlap");
   }
 
   void check_cuda_graphs() {
@@ -220,7 +227,8 @@ class MegatronCheck : public FrameworkCheck {
               "\"eager\"");
     reject_if(of_step && model_.experts.are_used() && !plan_.experts.has_static_shapes(),
               "stack.launch",
-              "cannot capture a step of dropless experts; use \"captured_layers\", or set "
+              "cannot capture a whole step with dropless MoE in a CUDA graph; use "
+              "\"captured_layers\", or set "
               "plan.capacity_factor");
   }
 

@@ -98,8 +98,9 @@ class TorchtitanCheck : public FrameworkCheck {
   void check_precision() {
     const NumberFormats& formats = training_.formats;
     if (training_.precision != Dtype::kFp8)
-      return reject_if(training_.precision != Dtype::kBf16, "training.precision",
-                       "is exported for \"bf16\", \"fp8\" and \"mxfp8\"; use one of them");
+      return reject_if(
+          training_.precision != Dtype::kBf16, "training.precision",
+          "can be exported only with \"bf16\", \"fp8\" and \"mxfp8\"; use one of them");
     const bool per_tensor = formats.recipe != ScaleRecipe::kMxfp8;
     reject_if(formats.recipe == ScaleRecipe::kBlockwise, "training.fp8_recipe",
               "has no blockwise scaling; use \"current\"");
@@ -107,9 +108,9 @@ class TorchtitanCheck : public FrameworkCheck {
               "scales FP8 by rows, which stepcast does not model; use \"mxfp8\", or export "
               "torchtitan");
     reject_if(formats.full_precision_layers > 0, "training.full_precision_layers",
-              "is exported with all layers quantized; remove it");
+              "cannot be exported with some layers left unquantized; remove this field");
     reject_if(formats.low_precision_gather && !per_tensor, "training.low_precision_gather",
-              "all-gathers MXFP8 weights in bf16; remove it");
+              "always all-gathers MXFP8 weights in bf16; remove it");
     if (is_main_ || !per_tensor || !scenario_.model.experts.are_used()) return;
     reject_if(plan_.pp > 1, "plan.pp", "has no pipeline for FP8 experts; use 1");
     reject_if(plan_.cp > 1, "plan.cp", "has no context parallelism for FP8 experts; use 1");
@@ -126,7 +127,8 @@ class TorchtitanCheck : public FrameworkCheck {
     reject_if(is_main_ && plan_.pp > 1, "plan.pp",
               "cannot capture a pipeline in a CUDA graph; set the stack's launch to \"eager\"");
     reject_if(is_main_ && plan_.experts.ranks > 1, "plan.ep",
-              "cannot capture a dispatcher in a CUDA graph; set the stack's launch to \"eager\"");
+              "cannot capture the MoE token dispatcher in a CUDA graph; set the stack's launch to "
+              "\"eager\"");
   }
 
   void check_sharding() {
@@ -145,14 +147,15 @@ class TorchtitanCheck : public FrameworkCheck {
               "plan.dp",
               "turns mixed precision off if tp or pp is used without FSDP; use at least 2");
     reject_if(replicas_.bucket_elements > 0, "plan.bucket_elements",
-              "has no setting for buckets; remove it");
+              "has no option to configure gradient buckets; remove this field");
     reject_if(plan_.overlap_grad_reduce && plan_.bucket_size != Plan().bucket_size,
-              "plan.bucket_size", "has no setting for buckets; remove it");
+              "plan.bucket_size", "has no option to configure gradient buckets; remove this field");
     reject_if(replicas_.grad_buckets != GradBuckets::kEveryChunk, "plan.grad_buckets",
-              "has no setting for buckets; remove it");
+              "has no option to configure gradient buckets; remove this field");
     reject_if(replicas_.defer_grad_sync.value_or(plan_.pp > 1) != (plan_.pp > 1),
               "plan.defer_grad_sync",
-              "defers the reduction in pipelines, and only there; remove it");
+              "always defers the gradient reduction with pipeline parallelism, and never without; "
+              "remove it");
     reject_if(replicas_.offload != Offload::kNone &&
                   (replicas_.offload != Offload::kWeights || (!is_main_ && !has_replicas)),
               "plan.offload",
@@ -167,12 +170,12 @@ class TorchtitanCheck : public FrameworkCheck {
               "has only \"tp-cp-dp-pp\"; remove it");
     if (plan_.cp > 1) {
       reject_if(plan_.cp_exchange != ContextExchange::kAllGather, "plan.cp_exchange",
-                "all-gathers keys and values; use \"all_gather\"");
+                "can only all-gather keys and values; use \"all_gather\"");
       reject_if(!is_main_ && is_family("deepseek_v3"), "plan.cp",
                 "has no context parallelism for DeepSeek-V3; use 1, or export torchtitan-main");
     }
     reject_if(training_.seq_len % (plan_.tp * plan_.cp * (is_main_ && plan_.cp == 1 ? 1 : 2)) != 0,
-              "plan.tp", "needs a seq_len that 2 * tp * cp divides; change one of them");
+              "plan.tp", "needs seq_len to be a multiple of 2 * tp * cp; change one of them");
     if (plan_.tp == 1) return;
     reject_if(scenario_.model.num_kv_heads % plan_.tp != 0, "plan.tp",
               "does not replicate key-value heads; use a divisor of num_kv_heads");
@@ -180,7 +183,7 @@ class TorchtitanCheck : public FrameworkCheck {
               "always uses sequence parallelism with tp; turn it on");
     reject_if(
         plan_.tp_overlap == TensorOverlap::kBulk || plan_.tp_overlap == TensorOverlap::kPipelined,
-        "plan.tp_overlap", "has \"none\" and \"ring\" (async TP); use one of them");
+        "plan.tp_overlap", "supports only \"none\" and \"ring\" (async TP); use one of them");
     if (plan_.tp_overlap != TensorOverlap::kRing) return;
     reject_if(!scenario_.traits.fused_norm, "plan.tp_overlap",
               "needs torch.compile for async TP; turn the stack's compile on");
@@ -212,9 +215,10 @@ class TorchtitanCheck : public FrameworkCheck {
     reject_if(one_chunk && count < plan_.pp, "plan.pp",
               "needs at least one microbatch per stage; use a smaller pp or micro_batch_size");
     reject_if(schedule == "interleaved" && count % plan_.pp != 0, "plan.virtual_stages",
-              "interleaves whole rounds; make the number of microbatches a multiple of pp");
+              "interleaves microbatches only in full groups of pp; make the number of microbatches "
+              "a multiple of pp");
     reject_if(plan_.stages && plan_.stages->microbatch_group_size > 0, "plan.microbatch_group_size",
-              "has no setting for it; remove it");
+              "has no equivalent option; remove this field from the scenario");
     reject_if(has_empty_stage(), "plan.pipeline_layout",
               "needs a module on every stage; give each stage a layer");
     reject_if(!is_main_ && is_family("qwen3"), "plan.pp",
@@ -231,7 +235,8 @@ class TorchtitanCheck : public FrameworkCheck {
               is_main_ ? "does not have this mode; use none, by_operator or full"
                        : "does not have this mode; use none, by_operator, \"every N\" or full");
     reject_if(mode == kEvery && !is_main_ && plan_.virtual_stages > 1, "plan.recompute",
-              "counts layers across the virtual stages of a rank; use by_operator or full");
+              "counts every Nth layer across all virtual stages of a rank, unlike stepcast; use "
+              "by_operator or full");
   }
 
   void check_experts() {
@@ -239,7 +244,8 @@ class TorchtitanCheck : public FrameworkCheck {
     const ExpertPlan& experts = plan_.experts;
     const std::int64_t etp = experts.tensor_ranks > 0 ? experts.tensor_ranks : plan_.tp;
     if (experts.ranks == 1)
-      reject_if(etp != plan_.tp, "plan.etp", "shards experts by tp if ep is 1; remove it");
+      reject_if(etp != plan_.tp, "plan.etp",
+                "always shards experts over the tp ranks when ep is 1; remove it");
     else if (is_main_)
       reject_if(etp != 1, "plan.etp", "does not shard experts under expert parallelism; use 1");
     else
@@ -250,14 +256,15 @@ class TorchtitanCheck : public FrameworkCheck {
               "has no DeepEP for Qwen3; use \"all_to_all\", or export torchtitan-main");
     reject_if(experts.capacity_factor > 0, "plan.capacity_factor", "drops no tokens; remove it");
     reject_if(experts.shared_overlap, "plan.shared_expert_overlap",
-              "has no setting for it; remove it");
-    reject_if(experts.overlap && is_main_, "plan.ep_overlap", "has no setting for it; remove it");
+              "has no equivalent option; remove this field from the scenario");
+    reject_if(experts.overlap && is_main_, "plan.ep_overlap",
+              "has no equivalent option; remove this field from the scenario");
     reject_if(experts.overlap && !is_main_ &&
                   (plan_.schedule != "dualpipe_v" || plan_.recompute != Recompute::kNone),
               "plan.ep_overlap",
               "overlaps only in schedule \"dualpipe_v\" with recompute \"none\"; remove it");
     reject_if(!scenario_.stack.grouped_gemm, "stack.grouped_gemm",
-              "has no setting for it; remove it");
+              "has no equivalent option; remove this field from the scenario");
   }
 
   const Scenario& scenario_;

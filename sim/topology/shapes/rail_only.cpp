@@ -29,8 +29,8 @@ void check_rail_only(const JsonValue& value, std::span<const NodeGroup> groups, 
   });
   if (stuck)
     problems.add(value.problem(
-        "is rail_only, which has no route between rails, but GPUs of a pcie node can't pass "
-        "messages on to one another's rails; use rail_optimized, or nodes with NVLink or one NIC"));
+        "is rail_only, which has no route between rails, but the GPUs of a pcie node can't forward "
+        "messages to another GPU's rail; use rail_optimized, or nodes with NVLink or one NIC"));
 }
 
 std::shared_ptr<const SwitchWiring> wire_rail_only(const FabricSpec&, const Ports&) {

@@ -147,8 +147,8 @@ void read_switches(Fields& fields, Problems& problems, FabricSpec& fabric) {
       problems.add(
           element.problem("= \"" + name + "\" is defined twice; switch names must be unique"));
     if (fabric.switches.size() == kMostSwitches)
-      return problems.add(element.problem("is one too many; there may be " +
-                                          std::to_string(kMostSwitches) + " switches"));
+      return problems.add(
+          element.problem("exceeds the limit of " + std::to_string(kMostSwitches) + " switches"));
     fabric.switches.push_back(name);
   }
 }
@@ -158,7 +158,7 @@ std::int64_t read_switch(Fields& fields, std::string_view key, const FabricSpec&
                          Problems& problems) {
   const std::vector<std::string_view> names(fabric.switches.begin(), fabric.switches.end());
   if (!names.empty()) return static_cast<std::int64_t>(fields.choice(key, names));
-  problems.add(fields.value().problem("names a switch, but there are none"));
+  problems.add(fields.value().problem("names a switch, but the fabric defines no switches"));
   return 0;
 }
 
@@ -223,7 +223,7 @@ void check_switch_graph(const JsonValue& value, std::span<const NodeGroup> group
   const std::vector<std::size_t> distance = distances_to(home, exits);
   for (std::size_t i = 0; i < rows.size(); ++i)
     if (distance[static_cast<std::size_t>(fabric.nic_plugs[i].plugged_into)] == exits.size())
-      return problems.add(rows[i].problem("is plugged into a switch that no links join to \"" +
+      return problems.add(rows[i].problem("is plugged into a switch that has no path to \"" +
                                           fabric.switches[home] + "\"; add links"));
 }
 

@@ -176,7 +176,7 @@ void require_collective_columns(const CsvTable& table, std::optional<std::string
                 .line = 1,
                 .path = {},
                 .message = "not a table of collectives: it lacks the columns " + missing +
-                           "; expected are " + all + "; nodes, notes and quality may be there"}});
+                           "; expected are " + all + "; nodes, notes and quality are optional"}});
 }
 
 TimedCollective read_collective_row(const CsvCells& cells, const CollectiveSystem& system) {

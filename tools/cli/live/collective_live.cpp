@@ -130,8 +130,9 @@ int run_live_sweep(const LiveSweep& sweep, const std::string& op,
   auto results = bench_processes(sweep.ranks, {settings, in_place});
   const Measured measured{.out_of_place = std::move(results[0]), .in_place = std::move(results[1])};
   if (measured.out_of_place.empty())
-    throw Error(ErrorKind::kUsage, "no size from --min to --max has an element for each of " +
-                                       std::to_string(sweep.ranks) + " ranks; raise --max");
+    throw Error(ErrorKind::kUsage,
+                "no size from --min to --max is large enough to give one element to each of " +
+                    std::to_string(sweep.ranks) + " ranks; raise --max");
   print(json ? to_json(sweep, settings.op, measured) : to_table(sweep, settings.op, measured));
   STEPCAST_CHECK(wrong_elements(measured) == 0, "a collective computed something wrong");
   return 0;

@@ -102,8 +102,8 @@ void check_placement(const std::vector<GpusInSight>& sights, const GpuPlacement&
                                                "; use a topology with these GPUs, or other nodes");
     if (const std::size_t there = placement.together(rank).size(); there > most)
       throw Error(ErrorKind::kInfeasible,
-                  count_of(there) + " would share " + gpu + ", and a " + device.name +
-                      " of the topology is for " + count_of(most) +
+                  count_of(there) + " would share " + gpu + ", but the topology allows each " +
+                      device.name + " only " + count_of(most) +
                       ": start fewer ranks on each node (mpirun --map-by ppr:N:node), or use a "
                       "topology that sets ranks_per_gpu, such as h200-shared-2");
   }

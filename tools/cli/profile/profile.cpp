@@ -79,7 +79,7 @@ std::unique_ptr<DeviceProfile> earlier_profile(const ProfileArguments& arguments
   for (const auto& [key, text] : profile->provenance)
     if (key == "machine" && text != machine)
       throw Error(ErrorKind::kInput, arguments.output + ": was measured on \"" + text +
-                                         "\", this is \"" + machine +
+                                         "\", but this machine is \"" + machine +
                                          "\"; name another file, or measure anew with --again");
   if (profile->device != device)
     throw Error(ErrorKind::kInput, arguments.output + ": is a profile of " + profile->device +
@@ -102,7 +102,7 @@ std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
   } else if (arguments.on == "auto") {
     const std::string why = why_no_gpu(arguments.gpu.number);
     gpu = why.empty();
-    if (!gpu) std::fprintf(stderr, "a CPU core is profiled: %s\n", why.c_str());
+    if (!gpu) std::fprintf(stderr, "profiling a CPU core instead of a GPU: %s\n", why.c_str());
   }
   if (!gpu) return cpu_target(scenario, library);
   try {
@@ -242,7 +242,8 @@ Option& add_overlap(Options& options, ProfileArguments& arguments, const Option&
           .excludes(from);
   options
       .add("--stack", arguments.overlapping.stack,
-           "the stack that receives the slowdowns measured by --overlap")
+           "software stack profile (a shipped name or a file) to copy to -o, with the kernel "
+           "slowdowns that --overlap measures")
       .named_in("stacks")
       .needs(overlap);
   options
@@ -288,11 +289,12 @@ void add_profile(Options& options, std::function<int()>& run) {
   const Option& anchors = options
                               .add("--anchors", arguments->anchors,
                                    "kernel timings from the target device: a JSON list in the "
-                                   "format of a profile's points")
+                                   "format of \"points\" in a device profile")
                               .needs(from);
   options
       .add("--anchors-condition", arguments->anchors_condition,
-           "how the anchors were timed: sustained (as in training) or burst (short runs)")
+           "how the kernels in --anchors were timed: sustained (as in training) or burst (short "
+           "runs)")
       .one_of({"sustained", "burst"})
       .with_default_shown()
       .needs(anchors);
@@ -307,11 +309,11 @@ void add_profile(Options& options, std::function<int()>& run) {
   const Option& gpu = options.add("--gpu", arguments->gpu.number, "CUDA device index of the GPU")
                           .between(0, 1023)
                           .excludes(from);
-  const Option& as =
-      options
-          .add("--as", arguments->gpu.as,
-               "the GPU's device (datasheet), if the driver's name does not identify it")
-          .excludes(from);
+  const Option& as = options
+                         .add("--as", arguments->gpu.as,
+                              "the device description (datasheet) to use for this GPU, if the name "
+                              "that the driver reports is not recognized")
+                         .excludes(from);
   const Option& overlap = add_overlap(options, *arguments, from).excludes(as);
   const Option& scenario =
       options
@@ -332,7 +334,8 @@ void add_profile(Options& options, std::function<int()>& run) {
       .excludes(overlap);
   options
       .add("--rounds", arguments->rounds,
-           "number of rounds over which each kernel's samples are spread")
+           "number of passes over all kernels; each pass takes some of every kernel's timing "
+           "samples")
       .between(2, 1000)
       .with_default_shown()
       .excludes(from);
@@ -344,8 +347,8 @@ void add_profile(Options& options, std::function<int()>& run) {
       .excludes(from);
   options
       .add("--points-within", arguments->points_within,
-           "keep only points whose timings in the two halves of the rounds agree within this "
-           "tolerance")
+           "store a kernel's measured time only if two halves of its timing samples agree within "
+           "this relative tolerance")
       .number_in(0, 1)
       .with_default_shown()
       .excludes(from)

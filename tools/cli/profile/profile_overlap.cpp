@@ -116,8 +116,8 @@ int measure_overlap_command(const OverlapArguments& arguments, const GpuChoice& 
                             const OverlapOutput& output, const TimingOptions& options) {
   if (!output.output.empty() && arguments.stack.empty())
     throw Error(ErrorKind::kUsage,
-                "--overlap -o FILE writes a stack: use --stack to name the stack that receives the "
-                "slowdowns");
+                "--overlap -o FILE writes a stack: use --stack to name the software stack profile "
+                "to which the measured slowdowns are added");
   const Library library = find_library();
   StackProfile stack;
   if (!arguments.stack.empty())
