@@ -66,6 +66,8 @@ foreach(module base compute collective topology drawing topologies model plan pr
 endforeach()
 # Quotations are predicted again.
 target_link_libraries(test_report PRIVATE stepcast_front)
+# Exported scripts are run by bash.
+target_link_libraries(test_frameworks PRIVATE stepcast_test_support)
 # Tests say what a layer keeps.
 target_link_libraries(test_lowering PRIVATE stepcast_memory)
 # Fuzz targets, a short seeded run of each: libFuzzer's function has a name for every parser here.

@@ -1,8 +1,8 @@
 // Runs every file under scenarios/ through every command that should accept it. The functions
 // under "Rules" say which those are; where a rule says no, the command must end with exit code 6.
 //
-// Left out are `serve`, which does not end; `export torchtitan`, which accepts only plans that no
-// shipped scenario has; and `live` for scenarios other than live-*, which need their clusters.
+// Left out are `serve`, which does not end, and `live` for scenarios other than live-*, which need
+// their clusters.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -13,6 +13,7 @@
 #include "sim/base/json_merge.h"
 #include "sim/base/json_writer.h"
 #include "sim/plan/teacher.h"
+#include "sim/scenario/framework_rules.h"
 #include "sim/stepcast.h"
 #include "tests/support/parameter_names.h"
 #include "tests/support/run_program.h"
@@ -58,13 +59,8 @@ bool has_training_step_json(const Scenario& scenario) {
   return is_plain_pretraining(scenario) && scenario.model.layer_runs.empty();
 }
 
-bool has_megatron_flags(const Scenario& scenario) {
-  const Plan& plan = scenario.plan;
-  return is_plain_pretraining(scenario) &&
-         scenario.model.position_embedding != PositionEmbedding::kAlibi &&
-         (plan.schedule == "one_f_one_b" || plan.schedule == "interleaved") &&
-         plan.zero_stage < 2 && plan.replicas.shard_group == 0 &&
-         plan.replicas.offload == Offload::kNone;
+bool runs_under(Framework framework, const Scenario& scenario) {
+  return check_framework(framework, scenario, scenario.plan).empty();
 }
 
 bool has_chakra_trace(const Plan& plan) {
@@ -143,7 +139,10 @@ TEST_P(EveryScenario, IsAcceptedByTheCommandsThatSimulate) {
       {{"memory", file_}},
       {{"program", file_}},
       {{"export", "training-step", file_, "-o", "-"}, has_training_step_json(scenario)},
-      {{"export", "megatron-lm", file_, "-o", "-"}, has_megatron_flags(scenario)}};
+      {{"export", "megatron-lm", file_, "-o", "-"}, runs_under(Framework::kMegatron, scenario)},
+      {{"export", "torchtitan", file_, "-o", "-"}, runs_under(Framework::kTorchtitan, scenario)},
+      {{"export", "accelerate", file_, "--slurm", "-o", "-"},
+       runs_under(Framework::kAccelerate, scenario)}};
   const std::int64_t ranks = scenario.plan.world_size();
   if (ranks <= kMostRanksToExplain) commands.push_back({{"explain", file_}});
   if (ranks <= kMostRanksToSearch)

@@ -83,7 +83,7 @@ TEST(Megatron, ReadsExpertsAndLatentAttention) {
 TEST(Megatron, WaysToShareOutTheOptimizerGoIntoTheCommand) {
   Scenario scenario = load_scenario("gpt3-175b-1024xa100", kLibrary);
   scenario.plan.zero_stage = 1;
-  scenario.plan.replicas.overlap_param_gather = true;
+  scenario.plan.overlap_grad_reduce = scenario.plan.replicas.overlap_param_gather = true;
   EXPECT_NE(megatron_command(scenario).find("--overlap-param-gather"), std::string::npos);
   scenario.plan.replicas.grad_reduction = GradReduction::kAllReduce;
   EXPECT_THROW(megatron_command(scenario), Error);
@@ -168,6 +168,9 @@ TEST(Megatron, CommandsComeBackAsTheSameStep) {
     back.training = run.training;
     back.plan = run.plan;
     back.plan.dp = scenario.plan.dp;
+    if (run.shard_groups > 1) back.plan.replicas.shard_group = back.plan.dp / run.shard_groups;
+    // Megatron-FSDP has no flag for it.
+    back.plan.replicas.reshard_root = scenario.plan.replicas.reshard_root;
     // Of the cluster, which no command says.
     back.plan.experts.node_gpus = scenario.plan.experts.node_gpus;
     EXPECT_EQ(predict(back).report.step_time.value(), predict(scenario).report.step_time.value())

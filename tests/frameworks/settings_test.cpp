@@ -114,9 +114,14 @@ TEST(Torchtitan, KnowsBatchesInTokens) {
           "activation_checkpoint": {"mode": "none"}})",
       "run.json", {});
   const FrameworkRun run = read_torchtitan_run(settings, {});
-  EXPECT_EQ(run.plan.micro_batch_size, 1);
+  // torchtitan counts the tokens of one pipeline microbatch: 32768 / 8192 sequences.
+  EXPECT_EQ(run.plan.micro_batch_size, 4);
+  EXPECT_EQ(run.microbatches, 4);
   EXPECT_EQ(run.training.global_batch_size, 128);
-  EXPECT_FALSE(run.plan.replicas.reshard_after_forward);
+  const Scenario scenario =
+      parse_scenario(scenario_text(run, {.topology = "dgx-h100", .num_gpus = 16}),
+                     Library{.root = STEPCAST_SOURCE_DIR}, "imported");
+  EXPECT_TRUE(pipelines_fsdp2(scenario.plan, scenario.traits));
 }
 
 /// What the configuration says is what the scenario says: the same step comes of it.
@@ -150,7 +155,7 @@ TEST(Torchtitan, ConfigurationsComeBackAsTheSameStep) {
 TEST(Torchtitan, ConfigurationsRefuseWhatTheyCannotSay) {
   const Scenario scenario =
       load_scenario("gpt3-175b-1024xa100", Library{.root = STEPCAST_SOURCE_DIR});
-  EXPECT_NE(refusal([&] { torchtitan_config(scenario); }).find("torchtitan selects models by name"),
+  EXPECT_NE(refusal([&] { torchtitan_config(scenario); }).find("0.2.2 selects models by name"),
             std::string::npos);
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/scenario/scenario.h"
+#include "sim/scenario/stage_memory.h"
 #include "tests/support/scratch_folder.h"
 
 namespace stepcast {
@@ -285,6 +286,17 @@ TEST_F(LoadScenario, RefusesCollectivesThatNobodyKnows) {
   EXPECT_TRUE(refused.says("ring")) << refused.text;
   EXPECT_TRUE(refused.says("collectives.algorithm.gather")) << refused.text;
   EXPECT_TRUE(refused.says("collectives.protocol.reduce")) << refused.text;
+}
+
+/// With tp 2, dp 1 and etp 1, FSDP all-gathers the experts of a layer but none of its dense
+/// weights.
+TEST(Fsdp, LowersLayersOfWhichOnlyTheExpertsAreSharded) {
+  const Scenario scenario = parse_scenario(
+      R"({"model": "tiny-experts", "topology": "dgx-h100", "num_gpus": 2, "stack": "torchtitan",
+          "plan": {"tp": 2, "etp": 1, "sequence_parallel": true, "zero_stage": 3},
+          "training": {"global_batch_size": 2, "seq_len": 32}})",
+      kShipped);
+  EXPECT_TRUE(fits_in_memory(scenario, scenario.plan));
 }
 
 }  // namespace

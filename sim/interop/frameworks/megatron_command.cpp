@@ -216,6 +216,7 @@ std::string megatron_command(const Scenario& scenario, Launcher launcher) {
   FrameworkRun imported = read_megatron_run(command, "the command");
   // Megatron-FSDP has no setting for the embedding and the head.
   imported.plan.replicas.reshard_root = scenario.plan.replicas.reshard_root;
+  imported.training.loss = imported.training.loss.value_or(Loss::kPlain);
   check_read_back(scenario, std::move(imported), kMegatronVersion);
   return job_script(scenario, job, launcher);
 }

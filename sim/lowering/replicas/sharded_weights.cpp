@@ -87,7 +87,8 @@ void ShardedWeights::gather(Pass pass, const GraphInstance& graph) {
     CollectiveOp op = gather_of(pass, *some);
     const bool fetches = op.stream == Stream::kData && some->front()->shard != kNone;
     if (fetched != kNone) op.also_after = fetched;
-    if (some == &experts && uses_second_copy(pass, *dense.front())) op.also_after = gathered;
+    if (some == &experts && !dense.empty() && uses_second_copy(pass, *dense.front()))
+      op.also_after = gathered;
     writer_.collective(std::move(op), gathered);
     for (const WeightBuffers* weights : *some)
       if (fetches) writer_.program().free(weights->shard, Stream::kData, {});

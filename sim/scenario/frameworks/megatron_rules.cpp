@@ -49,8 +49,8 @@ class MegatronCheck : public FrameworkCheck {
   }
   /// A plan's `mlp` includes MoE blocks, for which Megatron-LM needs `moe`.
   bool recomputes_moe() const {
-    return model_.experts.are_used() &&
-           (recomputes(LayerModule::kMoe) || recomputes(LayerModule::kMlp));
+    return recomputes(LayerModule::kMoe) ||
+           (model_.experts.are_used() && recomputes(LayerModule::kMlp));
   }
   bool recomputes_layers() const {
     return plan_.recompute == Recompute::kFull || plan_.recompute == Recompute::kToFit ||

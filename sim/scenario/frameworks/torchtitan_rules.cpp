@@ -110,6 +110,8 @@ class TorchtitanCheck : public FrameworkCheck {
               "is exported with all layers quantized; remove it");
     reject_if(formats.low_precision_gather && !per_tensor, "training.low_precision_gather",
               "all-gathers MXFP8 weights in bf16; remove it");
+    reject_if(!is_main_ && !per_tensor && plan_.tp > 1 && scenario_.traits.fused_norm, "plan.tp",
+              "cannot compile MXFP8 with tensor parallelism; use 1, or export torchtitan-main");
     if (is_main_ || !per_tensor || !scenario_.model.experts.are_used()) return;
     reject_if(plan_.pp > 1, "plan.pp", "has no pipeline for FP8 experts; use 1");
     reject_if(plan_.cp > 1, "plan.cp", "has no context parallelism for FP8 experts; use 1");

@@ -1,0 +1,219 @@
+// The rules that the frameworks' own argument validation enforces, and the plans that they would
+// run differently from the prediction.
+#include "sim/scenario/framework_rules.h"
+
+#include <gtest/gtest.h>
+
+#include <random>
+
+#include "sim/interop/frameworks/launch.h"
+#include "sim/plan/rules/feasibility.h"
+#include "sim/plan/rules/replica_rules.h"
+#include "sim/scenario/doubts.h"
+#include "sim/scenario/frameworks/torchtitan_rules.h"
+#include "tests/frameworks/exported_scenario.h"
+
+namespace stepcast {
+namespace {
+
+struct BrokenRule {
+  std::string path;  ///< of the only problem
+  ExportCase scenario;
+};
+
+std::string paths_of(const std::vector<Problem>& problems) {
+  std::string paths;
+  for (const Problem& problem : problems) {
+    EXPECT_TRUE(problem.unsupported) << problem.text();
+    paths += (paths.empty() ? "" : " ") + problem.path;
+  }
+  return paths;
+}
+
+void expect_broken_rules(const std::string& stack, const std::vector<BrokenRule>& rules) {
+  for (const auto& [path, example] : rules) {
+    SCOPED_TRACE(example.plan + " " + example.training);
+    const Scenario scenario = example.under(stack);
+    EXPECT_EQ(paths_of(check_framework(scenario.software.framework, scenario, scenario.plan)),
+              path);
+  }
+}
+
+TEST(FrameworkRules, OfMegatronForDenseModels) {
+  const std::string m = "llama3-8b", dp = R"("dp": 64, )", zero = R"("dp": 64, "zero_stage": 1)";
+  expect_broken_rules(
+      "megatron-core",
+      {{"plan.schedule", {m, R"("pp": 2, "dp": 32, "schedule": "zb_h1")"}},
+       {"plan.overlap_param_gather", {m, zero + R"(, "overlap_param_gather": true)"}},
+       {"plan.zero_stage", {m, R"("pp": 2, "dp": 32, "zero_stage": 3)"}},
+       {"plan.zero_stage", {m, R"("dp": 64)", R"("moment_dtype": "bf16")"}},
+       {"plan.zero_stage",
+        {m, R"("dp": 64)", R"("precision": "fp8", "low_precision_gather": true)"}},
+       {"plan.offload", {m, dp + R"("offload": "optimizer")"}},
+       {"plan.offload_activations", {m, R"("pp": 2, "dp": 32, "offload_activations": true)"}},
+       {"plan.offload_modules",
+        {m, dp + R"("offload_activations": true, "offload_modules": ["attn_proj"])"}},
+       {"plan.recompute", {m, dp + R"("recompute": "every 2")"}},
+       {"plan.recompute", {m, dp + R"("recompute": "mla_up_proj")"}},
+       {"plan.recompute", {m, dp + R"("recompute": "layernorm")", R"("precision": "fp8")"}},
+       {"plan.recompute", {m, dp + R"("recompute": "full")", "", R"("launch": "captured_layers")"}},
+       {"plan.rank_order", {m, R"("pp": 2, "cp": 2, "dp": 16, "rank_order": "tp-cp-pp-dp")"}},
+       {"plan.tp_overlap",
+        {m, R"("tp": 16, "dp": 4, "sequence_parallel": true, "tp_overlap": "ring")"}},
+       {"training.full_precision_layers",
+        {m, zero, R"("precision": "fp8", "full_precision_layers": 1)"}},
+       {"training.optimizer", {m, zero, R"("optimizer": "lamb")"}},
+       {"model.layers", {"llama4-scout", zero}}});
+}
+
+TEST(FrameworkRules, OfMegatronForExperts) {
+  const std::string m = "deepseek-v3", ep = R"("dp": 64, "ep": 8, )";
+  expect_broken_rules(
+      "megatron-core",
+      {{"plan.ep_overlap", {m, ep + R"("ep_overlap": true, "recompute": "full")"}},
+       {"plan.ep_overlap", {m, ep + R"("ep_overlap": true, "recompute": "mlp")"}},
+       {"plan.ep_overlap", {m, ep + R"("ep_overlap": true, "shared_expert_overlap": true)"}},
+       {"plan.dispatcher", {m, ep + R"("dispatcher": "by_node", "capacity_factor": 1)"}},
+       {"plan.shared_expert_overlap",
+        {m, ep + R"("dispatcher": "all_gather", "shared_expert_overlap": true)"}},
+       {"plan.recompute",
+        {m, ep + R"("shared_expert_overlap": true, "recompute": "shared_experts")"}},
+       {"plan.recompute", {m, ep + R"("recompute": "moe_act")", "", R"("grouped_gemm": false)"}},
+       {"plan.offload_modules",
+        {m,
+         ep +
+             R"("recompute": "moe", "offload_activations": true, "offload_modules": ["moe_act"])"}}});
+}
+
+TEST(FrameworkRules, OfTorchtitan) {
+  const std::string m = "llama3-8b", fsdp = R"("zero_stage": 3, )";
+  const std::string tp = fsdp + R"("tp": 2, "dp": 32, "sequence_parallel": true)";
+  expect_broken_rules(
+      "torchtitan",
+      {{"model", {"llama2-7b", fsdp + R"("dp": 64)"}},
+       {"plan.zero_stage", {m, R"("dp": 64, "zero_stage": 1)"}},
+       {"plan.zero_stage", {m, R"("pp": 2, "dp": 32)"}},
+       {"plan.dp", {m, R"("tp": 8, "pp": 8, "dp": 1, "sequence_parallel": true)"}},
+       {"plan.sequence_parallel", {m, fsdp + R"("tp": 2, "dp": 32)"}},
+       {"plan.tp_overlap", {m, tp + R"(, "tp_overlap": "ring")", "", R"("compile": false)"}},
+       {"plan.tp", {m, tp, R"("precision": "mxfp8")", "", "dgx-b200"}},
+       {"plan.cp_exchange", {m, fsdp + R"("cp": 2, "dp": 32, "cp_exchange": "ring")"}},
+       {"plan.pp", {m, fsdp + R"("pp": 2, "dp": 32, "micro_batch_size": 12)"}},
+       {"plan.pp", {"qwen3-32b", fsdp + R"("pp": 2, "dp": 32)"}},
+       {"plan.pipeline_layout",
+        {m, fsdp + R"("pp": 4, "dp": 16, "pipeline_layout": "Et*16|||t*16L")"}},
+       {"plan.recompute", {m, fsdp + R"("dp": 64, "recompute": "selective")"}},
+       {"plan.offload", {m, fsdp + R"("dp": 64, "offload": "optimizer")"}},
+       {"plan.etp", {"qwen3-30b-a3b", fsdp + R"("dp": 64, "ep": 8, "etp": 2)"}},
+       {"plan.cp", {"deepseek-v3", fsdp + R"("cp": 2, "dp": 32)"}},
+       {"plan.ep_overlap", {"deepseek-v3", fsdp + R"("dp": 64, "ep": 8, "ep_overlap": true)"}}});
+}
+
+TEST(FrameworkRules, DifferBetweenVersionsOfTorchtitan) {
+  const auto paths = [](const ExportCase& example, TitanVersion version) {
+    const Scenario scenario = example.under("torchtitan");
+    return paths_of(check_torchtitan(scenario, scenario.plan, version));
+  };
+  const ExportCase pipeline{"qwen3-32b", R"("zero_stage": 3, "pp": 2, "dp": 32)"};
+  EXPECT_EQ(paths(pipeline, TitanVersion::kRelease), "plan.pp");
+  EXPECT_EQ(paths(pipeline, TitanVersion::kMain), "");
+  const ExportCase every{"qwen3-32b", R"("zero_stage": 3, "dp": 64, "recompute": "every 2")"};
+  EXPECT_EQ(paths(every, TitanVersion::kRelease), "");
+  EXPECT_EQ(paths(every, TitanVersion::kMain), "plan.recompute");
+}
+
+TEST(FrameworkRules, OfTheTrainer) {
+  const std::string m = "llama3-8b", deepspeed = R"("sharding": "deepspeed")";
+  const std::string zero3 = R"("dp": 64, "zero_stage": 3, )";
+  expect_broken_rules("transformers",
+                      {{"plan.tp plan.pp", {m, R"("tp": 2, "pp": 2, "dp": 16)"}},
+                       {"plan.zero_stage", {m, R"("dp": 64, "zero_stage": 2)"}},
+                       {"plan.recompute", {m, zero3 + R"("recompute": "first 2")"}},
+                       {"plan.offload", {m, zero3 + R"("offload": "gradients")"}},
+                       {"plan.offload", {m, zero3 + R"("offload": "optimizer")", "", deepspeed}},
+                       {"plan.shard_group", {m, zero3 + R"("shard_group": 8)", "", deepspeed}},
+                       {"training.precision", {m, R"("dp": 64)", R"("precision": "fp8")"}}});
+}
+
+TEST(FrameworkRules, AreWarningsOfCheckIfTheyConcernThePlan) {
+  const ExportCase example{"llama2-7b", R"("dp": 64, "zero_stage": 1)"};
+  const std::vector<Problem> warnings = doubts(example.under("torchtitan"));
+  ASSERT_EQ(warnings.size(), 1U);
+  EXPECT_EQ(warnings[0].text(),
+            "plan.zero_stage = 1: torchtitan 0.2.2 has no ZeRO-1 or ZeRO-2; use 3 (FSDP)");
+  EXPECT_TRUE(doubts(example.under("pytorch")).empty());
+}
+
+/// Returns a plan with random values in the fields that a search varies. It may be infeasible.
+Plan random_searched_plan(std::mt19937& random, const Scenario& scenario) {
+  const auto pick = [&](std::initializer_list<std::int64_t> values) {
+    return values.begin()[random() % values.size()];
+  };
+  const auto one_in = [&](unsigned count) { return random() % count == 0; };
+  Plan plan;
+  plan.tp = pick({1, 1, 2, 4});
+  plan.pp = pick({1, 1, 2, 4});
+  plan.cp = pick({1, 1, 1, 4});
+  plan.dp = scenario.num_gpus / plan.world_size();
+  if (plan.cp > 1) plan.cp_exchange = static_cast<ContextExchange>(pick({0, 0, 1, 2, 3}));
+  if (plan.cp_exchange == ContextExchange::kTwoLevel) plan.cp_heads = 2;
+  plan.sequence_parallel = !one_in(5);
+  if (plan.tp > 1 && one_in(3)) plan.tp_overlap = TensorOverlap::kRing;
+  if (plan.pp > 1) {
+    constexpr const char* kSchedules[] = {"one_f_one_b", "gpipe", "interleaved", "zb_v",
+                                          "dualpipe_v"};
+    const std::int64_t schedule = pick({0, 0, 1, 2, 2, 3, 4});
+    plan.schedule = kSchedules[schedule];
+    plan.virtual_stages = schedule < 2 ? 1 : 2;
+    plan.stage_balance = static_cast<StageBalance>(pick({0, 1, 2, 3}));
+  }
+  plan.zero_stage = pick({0, 1, 1, 2, 3, 3});
+  plan.overlap_grad_reduce = plan.zero_stage < 2 && !one_in(3);
+  plan.replicas.overlap_param_gather = one_in(3);
+  plan.replicas.shard_group = pick({0, 0, 8});
+  plan.replicas.reshard_after_forward = !one_in(4);
+  plan.replicas.reshard_root = !one_in(4);
+  plan.replicas.offload = static_cast<Offload>(pick({0, 0, 0, 0, 0, 1, 2, 3}));
+  constexpr const char* kModes[] = {"selective", "full",    "mlp+layernorm", "moe_act",
+                                    "first 2",   "every 2", "by_operator",   "none"};
+  const RecomputeChoice choice = *read_recompute(kModes[pick({0, 1, 1, 2, 3, 4, 5, 6, 7, 7, 7})]);
+  plan.recompute = choice.recompute;
+  plan.recompute_detail = choice.detail;
+  if (scenario.model.experts.are_used() && !one_in(4))
+    plan.experts = {.ranks = 8,
+                    .tensor_ranks = pick({0, 1, 1}),
+                    .dispatcher = static_cast<ExpertPlan::Dispatcher>(pick({0, 0, 1, 2})),
+                    .node_gpus = 8,
+                    .overlap = one_in(4),
+                    .shared_overlap = one_in(6)};
+  drop_what_does_not_apply(plan, scenario.traits);
+  return plan;
+}
+
+TEST(FrameworkRules, PassOnlyPlansThatCanBeExported) {
+  std::mt19937 random(33);
+  for (const auto& [stack, switches] :
+       {std::pair("megatron-core", ""), std::pair("torchtitan", ""), std::pair("transformers", ""),
+        std::pair("transformers", R"("sharding": "deepspeed")")}) {
+    int exported = 0;
+    for (const char* model : {"llama3-8b", "qwen3-30b-a3b", "deepseek-v3"}) {
+      const Scenario base = ExportCase{model, R"("dp": 64)", "", switches}.under(stack);
+      for (int i = 0; i < 600; ++i) {
+        const Plan plan = random_searched_plan(random, base);
+        if (!check_framework(base.software.framework, base, plan).empty()) continue;
+        Scenario scenario = base;
+        scenario.plan = plan;
+        scenario.traits.stage_balance = plan.stage_balance.value_or(base.traits.stage_balance);
+        if (!check_plan(base.model, plan, base.training, base.topology, 64, scenario.traits)
+                 .empty())
+          continue;
+        EXPECT_NO_THROW(launch_script(scenario)) << stack << " " << model << " " << to_text(plan);
+        ++exported;
+      }
+    }
+    EXPECT_GE(exported, 10) << stack << " " << switches;
+  }
+}
+
+}  // namespace
+}  // namespace stepcast

@@ -1,0 +1,172 @@
+// Exported scripts are run by bash with a torchrun that prints what it would have started.
+#include "sim/interop/frameworks/launch.h"
+
+#include <gtest/gtest.h>
+
+#include "sim/interop/frameworks/megatron_flags.h"
+#include "sim/interop/frameworks/torchtitan_config.h"
+#include "tests/frameworks/exported_scenario.h"
+#include "tests/support/run_program.h"
+#include "tests/support/scratch_folder.h"
+
+namespace stepcast {
+namespace {
+
+/// Returns the environment, the arguments and the files that torchrun gets on node 1.
+std::string started_by(const std::string& script) {
+  const ScratchFolder folder;
+  const std::string mocks = R"sh(cd "${0%/*}"
+torchrun() {
+  env | grep -E '^(CUDA_DEVICE|NVTE)' || true
+  echo "$@ "
+  [ -z "${RUN_DIR:-}" ] || cat "$RUN_DIR"/*
+}
+srun() { SLURM_NODEID=1 "$@"; }
+scontrol() { printf 'first\nsecond\n'; }
+export -f torchrun
+export TMPDIR=$PWD NODE_RANK=1 MASTER_ADDR=head MASTER_PORT=1 SLURM_JOB_ID=7 SLURM_JOB_NODELIST=all
+)sh";
+  const ProgramRun run = run_program({"/bin/bash", folder.write("job.sh", mocks + script)});
+  EXPECT_EQ(run.exit_code, 0) << run.err;
+  return run.out;
+}
+
+void expect_parts(const std::string& text, const std::vector<std::string>& present,
+                  const std::vector<std::string>& absent = {}) {
+  for (const std::string& part : present)
+    EXPECT_NE(text.find(part), std::string::npos) << part << " is not in\n" << text;
+  for (const std::string& part : absent)
+    EXPECT_EQ(text.find(part), std::string::npos) << part << " is in\n" << text;
+}
+
+std::string started_under(const std::string& stack, const ExportCase& example) {
+  return started_by(launch_script(example.under(stack)));
+}
+
+TEST(Launch, MegatronGetsWhatItNeedsToStart) {
+  expect_parts(started_under("megatron-core",
+                             {"llama3-8b", R"("tp": 2, "dp": 32, "overlap_grad_reduce": true)"}),
+               {"CUDA_DEVICE_MAX_CONNECTIONS=1\n",
+                "--nproc-per-node 8 --nnodes 8 --node-rank 1 --master-addr head ",
+                "--eval-interval ", "--attention-dropout 0 --hidden-dropout 0 ",
+                "--vocab-size 128256 ", "--attention-backend fused ",
+                // 160 MB of fp32 gradients.
+                "--ddp-bucket-size 40000000 "});
+}
+
+TEST(Launch, MegatronTakesALayoutWithoutTheNumberOfVirtualStages) {
+  Scenario scenario = ExportCase{"deepseek-v3", R"("pp": 8, "dp": 8, "ep": 8, "virtual_stages": 4,
+      "schedule": "interleaved", "pipeline_layout": "Et*3|((t)*2|)*29|L", "dispatcher": "by_node",
+      "recompute": "mlp")"}
+                          .under("megatron-core");
+  scenario.model.more_predictions = 1;
+  expect_parts(started_by(launch_script(scenario)),
+               {"--pipeline-model-parallel-layout Et*3|(t*2|)*29|mL ", "--moe-router-dtype fp32 ",
+                "--moe-grouped-gemm --moe-permute-fusion ", "--recompute-modules mlp moe "},
+               {"--num-virtual-stages-per-pipeline-rank"});
+}
+
+TEST(Launch, MegatronShardsAndOffloads) {
+  const auto started = [](const std::string& plan) {
+    return started_under("megatron-core", {"llama3-8b", R"("dp": 64, )" + plan});
+  };
+  expect_parts(started(R"("zero_stage": 3, "shard_group": 16)"),
+               {"--use-megatron-fsdp --ckpt-format fsdp_dtensor ", "strategy optim_grads_params ",
+                "--num-distributed-optimizer-instances 4 "},
+               {"CUDA_DEVICE_MAX_CONNECTIONS=1\n"});
+  expect_parts(started(R"("zero_stage": 1, "offload": "optimizer")"),
+               {"--use-precision-aware-optimizer --optimizer-cpu-offload "});
+  expect_parts(started(R"("offload_activations": true, "offload_modules": ["core_attn"])"),
+               {"NVTE_CPU_OFFLOAD_V1=1\n", "--offload-modules core_attn "});
+}
+
+TEST(Launch, MegatronFollowsTheSwitchesOfTheStack) {
+  expect_parts(started_under("megatron-bridge", {"gpt-oss-20b", R"("dp": 64, "ep": 8)", "",
+                                                 R"("launch": "captured_layers")"}),
+               {"--cuda-graph-impl transformer_engine --cuda-graph-modules attn moe_router ",
+                "--grad-reduce-in-bf16 --cross-entropy-loss-fusion ", "--moe-router-fusion ",
+                "--softmax-type learnable --window-size 127,0 --window-attn-skip-freq 2 "});
+}
+
+TEST(Launch, MegatronScriptsCanBeImported) {
+  const Scenario scenario = ExportCase{"llama3-8b", R"("tp": 2, "dp": 32)"}.under("megatron-core");
+  const FrameworkRun run = read_megatron_run(launch_script(scenario), "run.sh");
+  EXPECT_EQ(run.num_gpus, 64);
+  EXPECT_EQ(run.model.vocab_size, 128256);
+  EXPECT_EQ(run.left_out, std::vector<std::string>());
+}
+
+TEST(Launch, SlurmStartsOneTorchrunOnEachNode) {
+  const Scenario scenario =
+      ExportCase{"llama3-8b", R"("dp": 64, "zero_stage": 3)"}.under("torchtitan");
+  const std::string script = launch_script(scenario, Launcher::kSlurm);
+  expect_parts(script, {"#SBATCH --nodes=8\n", "#SBATCH --gpus-per-node=8\n", "flavor = \"8B\"\n"});
+  expect_parts(started_by(script),
+               {"--nnodes 8 --node-rank 1 --master-addr first ", "/stepcast-7/job.toml "});
+}
+
+TEST(Launch, CountsTheGpusOfEachHost) {
+  const Scenario uneven =
+      ExportCase{"llama3-8b", R"("dp": 12)", "", "", "dgx-h100", 12}.under("megatron-core");
+  for (const Launcher launcher : {Launcher::kEveryNode, Launcher::kSlurm})
+    expect_parts(started_by(launch_script(uneven, launcher)), {"--nproc-per-node 4 --nnodes 2 "});
+  // A rack is one node of the topology, and 18 hosts.
+  expect_parts(started_under("megatron-core", {"llama3-8b", R"("dp": 64)", "", "", "gb200-nvl72"}),
+               {"--nproc-per-node 4 --nnodes 16 "});
+}
+
+TEST(Launch, TorchtitanGetsItsConvertersAndStages) {
+  const Scenario scenario =
+      ExportCase{"llama3-8b",
+                 R"("pp": 2, "dp": 32, "zero_stage": 3, "pipeline_layout": "Et*31|tL")",
+                 R"("precision": "fp8")"}
+          .under("torchtitan");
+  expect_parts(torchtitan_config(scenario),
+               {"converters = [\"quantize.linear.float8\"]\n", "local_batch_size = 12\n",
+                R"(["layers.31", "norm", "output"])"},
+               {"fsdp_reshard_after_forward"});
+}
+
+TEST(Launch, TorchtitanNeedsTheMainBranchForAChunkedLoss) {
+  expect_parts(
+      started_under("torchtitan", {"qwen3-32b", R"("pp": 2, "dp": 32, "zero_stage": 3,
+          "micro_batch_size": 2, "pipeline_layout": "Et*63|tL")",
+                                   R"("loss": "chunked")"}),
+      {"--module stepcast_job --config job ", "ChunkedLossWrapper", "disable_cuda_graphs = True\n",
+       // 384 sequences / 32 replicas are 6 microbatches of 2 * 1024 tokens.
+       "num_pp_microbatches = 6\n", "num_tokens_per_microbatch_per_dp_rank = 2048\n",
+       R"(["layers.63", "norm", "lm_head"])"});
+}
+
+TEST(Launch, TheTrainerShardsAsTheStackSays) {
+  const std::string plan = R"("dp": 64, "zero_stage": 3, "recompute": "full", )";
+  expect_parts(started_under("transformers", {"qwen3-8b", plan + R"("shard_group": 8)"}),
+               {R"("model_type": "qwen3")", R"("gradient_accumulation_steps": 6)",
+                R"("fsdp": true)", R"("gradient_checkpointing": true)",
+                R"("sync_each_batch": true)", "dp_replicate_size=8, dp_shard_size=8"},
+               {"deepspeed"});
+  expect_parts(started_under("transformers", {"mixtral-8x7b", plan + R"("offload": "gradients")",
+                                              "", R"("sharding": "deepspeed")"}),
+               {R"("model_type": "mixtral")", R"("stage": 3)", R"("offload_optimizer")"},
+               {"fsdp", "offload_param"});
+}
+
+TEST(Launch, NamesWhatCannotBeLaunched) {
+  const auto error_of = [](const Scenario& scenario) -> std::string {
+    try {
+      return launch_script(scenario);
+    } catch (const Error& error) {
+      EXPECT_EQ(error.kind(), ErrorKind::kUnsupported);
+      return error.what();
+    }
+  };
+  const ExportCase example{"llama3-8b", R"("dp": 64)"};
+  expect_parts(error_of(example.under("deepspeed")), {"names no framework", "megatron-core"});
+  Scenario scenario = example.under("megatron-core");
+  scenario.plan.servers.count = 2;
+  scenario.training.optimizer = "lamb";
+  expect_parts(error_of(scenario), {"plan.servers: ", "training.optimizer = \"lamb\": "});
+}
+
+}  // namespace
+}  // namespace stepcast
