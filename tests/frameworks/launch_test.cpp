@@ -47,7 +47,7 @@ TEST(Launch, MegatronGetsWhatItNeedsToStart) {
   expect_parts(started_under("megatron-core",
                              {"llama3-8b", R"("tp": 2, "dp": 32, "overlap_grad_reduce": true)"}),
                {"CUDA_DEVICE_MAX_CONNECTIONS=1\n",
-                "--nproc-per-node 8 --nnodes 8 --node-rank 1 --master-addr head ",
+                "--node-rank 1 --nproc-per-node 8 --nnodes 8 --master-addr head ",
                 "--eval-interval ", "--attention-dropout 0 --hidden-dropout 0 ",
                 "--vocab-size 128256 ", "--attention-backend fused ",
                 // 160 MB of fp32 gradients.
@@ -90,10 +90,18 @@ TEST(Launch, MegatronFollowsTheSwitchesOfTheStack) {
 
 TEST(Launch, MegatronScriptsCanBeImported) {
   const Scenario scenario = ExportCase{"llama3-8b", R"("tp": 2, "dp": 32)"}.under("megatron-core");
-  const FrameworkRun run = read_megatron_run(launch_script(scenario), "run.sh");
-  EXPECT_EQ(run.num_gpus, 64);
-  EXPECT_EQ(run.model.vocab_size, 128256);
-  EXPECT_EQ(run.left_out, std::vector<std::string>());
+  for (const Launcher launcher : {Launcher::kEveryNode, Launcher::kSlurm}) {
+    const FrameworkRun run = read_megatron_run(launch_script(scenario, launcher), "run.sh");
+    EXPECT_EQ(run.num_gpus, 64);
+    EXPECT_EQ(run.model.vocab_size, 128256);
+    EXPECT_EQ(run.left_out, std::vector<std::string>());
+  }
+}
+
+TEST(Launch, MegatronLetsTheTrainingOverrideTheStack) {
+  expect_parts(started_under("megatron-bridge", {"llama3-8b", R"("dp": 64)",
+                                                 R"("gradient_dtype": "fp32", "loss": "plain")"}),
+               {"--bf16 "}, {"--grad-reduce-in-bf16", "--cross-entropy-loss-fusion"});
 }
 
 TEST(Launch, SlurmStartsOneTorchrunOnEachNode) {
@@ -102,7 +110,8 @@ TEST(Launch, SlurmStartsOneTorchrunOnEachNode) {
   const std::string script = launch_script(scenario, Launcher::kSlurm);
   expect_parts(script, {"#SBATCH --nodes=8\n", "#SBATCH --gpus-per-node=8\n", "flavor = \"8B\"\n"});
   expect_parts(started_by(script),
-               {"--nnodes 8 --node-rank 1 --master-addr first ", "/stepcast-7/job.toml "});
+               {"--node-rank 1 --nproc-per-node 8 --nnodes 8 --master-addr first ",
+                "/stepcast-7/job.toml "});
 }
 
 TEST(Launch, CountsTheGpusOfEachHost) {

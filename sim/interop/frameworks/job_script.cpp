@@ -74,17 +74,18 @@ std::string job_environment(const TrainingJob& job) {
 std::string torchrun_command(const TrainingJob& job, const JobHosts& hosts, Launcher launcher) {
   const bool slurm = launcher == Launcher::kSlurm;
   const std::string rank = slurm ? "$SLURM_NODEID" : "${NODE_RANK:-0}";
-  std::string text, gpus = std::to_string(hosts.most_gpus());
+  std::string text = "torchrun --node-rank " + rank;
   if (!hosts.are_equal()) {
+    std::string counts;
     for (const std::int64_t count : hosts.gpus)
-      text += (text.empty() ? "GPUS_OF_NODE=(" : " ") + std::to_string(count);
-    text += slurm ? "); " : ")\n";
-    gpus = "${GPUS_OF_NODE[" + rank + "]}";
+      counts += (counts.empty() ? "" : " ") + std::to_string(count);
+    text = "GPUS_OF_NODE=(" + counts + (slurm ? "); " : ")\n") + text +
+           " --nproc-per-node ${GPUS_OF_NODE[" + rank + "]}";
   }
-  text += "torchrun --nproc-per-node " + gpus + " --nnodes " + std::to_string(hosts.gpus.size()) +
-          " --node-rank " + rank;
   // The shell that srun starts on each node expands the node's rank.
   if (slurm) text = "srun bash -c '" + text + " \"$@\"' torchrun";
+  if (hosts.are_equal()) text += " --nproc-per-node " + std::to_string(hosts.most_gpus());
+  text += " --nnodes " + std::to_string(hosts.gpus.size());
   text += " \\\n  --master-addr ${MASTER_ADDR:-localhost} --master-port ${MASTER_PORT:-29500}";
   for (const std::string& line : job.arguments) text += " \\\n  " + line;
   return text + "\n";

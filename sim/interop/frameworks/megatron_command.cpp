@@ -216,7 +216,10 @@ std::string megatron_command(const Scenario& scenario, Launcher launcher) {
   FrameworkRun imported = read_megatron_run(command, "the command");
   // Megatron-FSDP has no setting for the embedding and the head.
   imported.plan.replicas.reshard_root = scenario.plan.replicas.reshard_root;
-  imported.training.loss = imported.training.loss.value_or(Loss::kPlain);
+  // Absent flags mean Megatron-LM's defaults, not those of the scenario's stack.
+  Training& training = imported.training;
+  training.loss = training.loss.value_or(Loss::kPlain);
+  training.formats.gradients = training.formats.gradients.value_or(StateDtype::kFp32);
   check_read_back(scenario, std::move(imported), kMegatronVersion);
   return job_script(scenario, job, launcher);
 }
