@@ -50,7 +50,14 @@ class MemoryPlacer {
         alive_(touches_.size()) {
     steps_.outlives.assign(touches_.size(), false);
     steps_.exists.assign(touches_.size(), false);
-    for (std::size_t p = 0; p < kNumPasses; ++p) find_bundles(static_cast<Pass>(p));
+    for (std::size_t p = 0; p < kNumPasses; ++p) {
+      find_bundles(static_cast<Pass>(p));
+      for (const GraphStep& step : steps_.passes[p]) {
+        first_touch_[p].push_back(step_touches_.size());
+        add_touches(step, step_touches_);
+      }
+      first_touch_[p].push_back(step_touches_.size());
+    }
     for (std::uint32_t b = 0; b < bundles_.size(); ++b) note_touches(b);
     if (!group_.first) forget_input();
   }
@@ -59,6 +66,7 @@ class MemoryPlacer {
     set_alive({graph_.input, false}, true);
     for (const TensorId tensor : graph_.handed_over) set_alive({tensor, false}, true);
     std::array<StepList, kNumPasses> placed;
+    for (std::size_t p = 0; p < kNumPasses; ++p) placed[p].reserve(4 * steps_.passes[p].size());
     Pass pass = Pass::kForward;
     for (now_ = 0; now_ < bundles_.size(); ++now_) {
       const Bundle& bundle = bundles_[now_];
@@ -90,10 +98,15 @@ class MemoryPlacer {
     return graph_.operators[step(bundle, bundle.begin).op];
   }
 
-  /// Reads first. Of kernels: what operators declare, and what they need for themselves.
-  std::vector<Touch> touches_of(const GraphStep& step) const {
+  std::span<const Touch> touches_of(const Bundle& bundle, std::size_t i) const {
+    const std::vector<std::size_t>& first = first_touch_[static_cast<std::size_t>(bundle.pass)];
+    return std::span(step_touches_).subspan(first[i], first[i + 1] - first[i]);
+  }
+
+  /// Appends the slots that a step touches, reads first. Kernels touch what their operator
+  /// declares, and its inner tensors.
+  void add_touches(const GraphStep& step, std::vector<Touch>& touches) const {
     const Operator& op = graph_.operators[step.op];
-    std::vector<Touch> touches;
     const auto add = [&](const std::vector<TensorId>& tensors, bool gradient, bool reads) {
       for (const TensorId t : tensors) touches.push_back({{t, gradient}, reads});
     };
@@ -101,10 +114,10 @@ class MemoryPlacer {
       const SlotExchange& exchange = step.exchange;
       touches.push_back({exchange.from, true});  // until it is over
       touches.push_back({exchange.to, false});
-      if (exchange.more_to.tensor == kNoTensor) return touches;
+      if (exchange.more_to.tensor == kNoTensor) return;
       touches.push_back({exchange.more_from, true});
       touches.push_back({exchange.more_to, false});
-      return touches;
+      return;
     }
     switch (step.work) {
       case Work::kForward:
@@ -126,13 +139,12 @@ class MemoryPlacer {
     for (const auto& [slot, access] : touched_slots(op, step))
       if (slot.tensor == op.full || slot.gradient || is_inner(op, slot.tensor))
         touches.push_back({slot, access != Access::kWrite});
-    return touches;
   }
 
   void note_touches(std::uint32_t b) {
     const Bundle& bundle = bundles_[b];
     for (std::size_t i = bundle.begin; i < bundle.end; ++i)
-      for (const auto& [slot, reads] : touches_of(step(bundle, i))) {
+      for (const auto& [slot, reads] : touches_of(bundle, i)) {
         // What a bundle makes and reads itself is no read to those before it.
         std::vector<std::pair<std::uint32_t, bool>>& of_slot = touches_[number(slot)];
         // A wait that comes first belongs to a collective of an earlier bundle, and needs its
@@ -233,7 +245,7 @@ class MemoryPlacer {
     take_results(bundle, list);
     std::vector<Slot> own;  // taken for the operator alone
     for (std::size_t i = bundle.begin; i < bundle.end; ++i) {
-      for (const auto& [slot, reads] : touches_of(step(bundle, i)))
+      for (const auto& [slot, reads] : touches_of(bundle, i))
         if (!reads && !alive(slot)) {
           take(slot, list);
           own.push_back(slot);
@@ -272,7 +284,7 @@ class MemoryPlacer {
       if (step(bundle, i).kind == Kind::kWait &&
           (step(bundle, i).exchange.from == slot || step(bundle, i).exchange.more_from == slot))
         return true;
-      for (const Touch& touch : touches_of(step(bundle, i)))
+      for (const Touch& touch : touches_of(bundle, i))
         if (touch.slot == slot) return true;
     }
     return false;
@@ -288,7 +300,7 @@ class MemoryPlacer {
   void end_backward(const Bundle& bundle, StepList& list) {
     std::vector<Slot> read;
     for (std::size_t i = bundle.begin; i < bundle.end; ++i)
-      for (const Touch& touch : touches_of(step(bundle, i)))
+      for (const Touch& touch : touches_of(bundle, i))
         if (touch.reads || step(bundle, i).kind == Kind::kWait) read.push_back(touch.slot);
     std::ranges::sort(read, {}, [&](const Slot& slot) {
       return std::pair(!slot.gradient, slot.tensor);  // gradients first
@@ -301,6 +313,9 @@ class MemoryPlacer {
   RecomputeGroup group_;
   std::vector<Bundle> bundles_;  // over all passes, in their order
   std::uint32_t now_ = 0;
+  std::vector<Touch> step_touches_;  // of all steps, in their order
+  /// By pass and step: the index of the step's first entry in `step_touches_`.
+  std::array<std::vector<std::size_t>, kNumPasses> first_touch_;
   std::vector<std::vector<std::pair<std::uint32_t, bool>>> touches_;  // by slot: bundle, is a read
   std::vector<bool> alive_;                                           // by slot
 };

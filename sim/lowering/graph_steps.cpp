@@ -29,14 +29,14 @@ class ListBuilder {
 
  private:
   /// Whether those who read its results make gradients of them.
-  bool gets_gradient(const Operator& op) const {
-    return std::ranges::any_of(graph_.operators, [&](const Operator& reader) {
-      return std::ranges::any_of(
-          touched_slots(reader, Work::kInputGradient), [&](const TouchedSlot& touched) {
-            return touched.slot.gradient &&
-                   std::ranges::find(op.outputs, touched.slot.tensor) != op.outputs.end();
-          });
-    });
+  bool gets_gradient(const Operator& op) {
+    if (has_gradient_.empty()) {
+      has_gradient_.resize(graph_.tensors.size());
+      for (const Operator& reader : graph_.operators)
+        for (const TouchedSlot& touched : touched_slots(reader, Work::kInputGradient))
+          if (touched.slot.gradient) has_gradient_[touched.slot.tensor] = true;
+    }
+    return std::ranges::any_of(op.outputs, [&](TensorId t) -> bool { return has_gradient_[t]; });
   }
   void kernels(std::uint32_t index, Work work) {
     const When amid = work == Work::kForward ? When::kAmidForward : When::kAmidBackward;
@@ -80,6 +80,7 @@ class ListBuilder {
 
   const OperatorGraph& graph_;
   StepList& list_;
+  std::vector<bool> has_gradient_;  // by tensor; filled when first needed
 };
 
 }  // namespace
@@ -88,6 +89,8 @@ GraphSteps plain_steps(const OperatorGraph& graph) {
   GraphSteps steps;
   ListBuilder forward(graph, steps.of(Pass::kForward)), backward(graph, steps.of(Pass::kBackward));
   const auto count = static_cast<std::uint32_t>(graph.operators.size());
+  steps.of(Pass::kForward).reserve(2 * count);
+  steps.of(Pass::kBackward).reserve(3 * count);
   for (std::uint32_t i = 0; i < count; ++i) forward.forward(i);
   for (std::uint32_t i = count; i-- > 0;) backward.backward(i);
   return steps;
@@ -119,9 +122,10 @@ std::vector<TouchedSlot> touched_slots(const Operator& op, const GraphStep& step
     for (std::size_t i = 0; i < call.operands.size(); ++i) {
       const OperandRef& ref = call.operands[i];
       const bool gradient = ref.source == OperandRef::Source::kGradient;
-      if (gradient || ref.source == OperandRef::Source::kTensor)
-        touched.push_back(
-            {{ref.id, gradient}, ref.add ? Access::kReadWrite : signature.slot(i).access});
+      if (!gradient && ref.source != OperandRef::Source::kTensor) continue;
+      const TouchedSlot slot{{ref.id, gradient},
+                             ref.add ? Access::kReadWrite : signature.slot(i).access};
+      if (std::ranges::find(touched, slot) == touched.end()) touched.push_back(slot);
     }
   }
   return touched;

@@ -64,9 +64,11 @@ inline std::size_t slot_number(const OperatorGraph& graph, const Slot& slot) {
 GraphSteps plain_steps(const OperatorGraph& graph);
 
 /// A tensor or gradient that an operator's kernels read or write, according to their operands.
+/// The functions below list each combination of slot and access once.
 struct TouchedSlot {
   Slot slot;
   Access access{};
+  bool operator==(const TouchedSlot&) const = default;
 };
 std::vector<TouchedSlot> touched_slots(const Operator& op, Work work);
 /// Returns the tensors and gradients that the kernels launched by `step` read or write.

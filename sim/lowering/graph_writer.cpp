@@ -87,6 +87,29 @@ void GraphWriter::write(const GraphStep& step) {
   }
 }
 
+std::vector<CollectivePart> GraphWriter::parts_of(const SlotExchange& exchange, Channel channel) {
+  if (step_.without_operands) return {};
+  std::vector<CollectivePart> parts = {
+      writer_.whole_part(buffer(exchange.from), buffer(exchange.to))};
+  const auto narrow = [&](View& view, const SlotExchange::Part& part) {
+    if (part.count == 1) return;
+    const std::int64_t count = view.layout.elements() / part.count;
+    view.layout = Layout::dense(1, count, part.index * count);
+    if (part.shifted) view.shifted_over = channel;
+  };
+  narrow(parts.front().from, exchange.from_part);
+  narrow(parts.front().to, exchange.to_part);
+  // Kernels that follow add to it.
+  if (exchange.to.gradient && exchange.to != exchange.from)
+    gradients_written_.add(exchange.to.tensor,
+                           exchange.to_part.shifted
+                               ? parts.front().to.layout
+                               : Layout::dense(1, graph().tensors[exchange.to.tensor].elements));
+  if (exchange.more_to.tensor != kNoTensor)
+    parts.push_back(writer_.whole_part(buffer(exchange.more_from), buffer(exchange.more_to)));
+  return parts;
+}
+
 void GraphWriter::exchange(const SlotExchange& exchange) {
   const GroupChannel& group = groups_.find(exchange.over);
   const Tensor& whole = graph().tensors[exchange.whole().tensor];
@@ -94,32 +117,13 @@ void GraphWriter::exchange(const SlotExchange& exchange) {
   // More may come to a rank than it sends.
   if (exchange.kind == CollectiveKind::kAllToAll)
     size = std::max(size, graph().tensors[exchange.to.tensor].size() / exchange.to_part.count);
-  std::vector<CollectivePart> parts = {
-      writer_.whole_part(buffer(exchange.from), buffer(exchange.to))};
-  const auto narrow = [&](View& view, const SlotExchange::Part& part) {
-    if (part.count == 1) return;
-    const std::int64_t count = view.layout.elements() / part.count;
-    view.layout = Layout::dense(1, count, part.index * count);
-    if (part.shifted) view.shifted_over = group.channel;
-  };
-  narrow(parts.front().from, exchange.from_part);
-  narrow(parts.front().to, exchange.to_part);
-  // Kernels that follow add to it.
-  if (exchange.to.gradient && exchange.to != exchange.from)
-    gradients_written_.emplace_back(
-        exchange.to.tensor, exchange.to_part.shifted
-                                ? parts.front().to.layout
-                                : Layout::dense(1, graph().tensors[exchange.to.tensor].elements));
-  if (exchange.more_to.tensor != kNoTensor) {
-    size += graph().tensors[exchange.more_to.tensor].size();
-    parts.push_back(writer_.whole_part(buffer(exchange.more_from), buffer(exchange.more_to)));
-  }
+  if (exchange.more_to.tensor != kNoTensor) size += graph().tensors[exchange.more_to.tensor].size();
   writer_.collective({.stream = group.stream,
                       .channel = group.channel,
                       .kind = exchange.kind,
                       .size = size,
                       .dtype = whole.dtype,
-                      .parts = std::move(parts),
+                      .parts = parts_of(exchange, group.channel),
                       .reduce = exchange.reduce,
                       .chained = exchange.chained,
                       .by_node = exchange.over == "experts.far"},
@@ -130,11 +134,11 @@ void GraphWriter::launch(const Operator& op, std::uint32_t index,
                          std::span<const KernelCall> calls) {
   bool weights_written = false;
   for (const KernelCall& call : calls) {
-    const Signature& signature = signature_of(call.kernel.kind);
     Compute compute{.kernel = call.kernel, .arguments = call.arguments};
     if (call.needs_index) compute.index_in = Channel::kTensor;
     if (!step_.without_operands) compute.operands.reserve(call.operands.size());
-    for (std::size_t i = 0; i < call.operands.size(); ++i) {
+    const bool reads_operands = !step_.without_operands || !weights_written;
+    for (std::size_t i = 0; reads_operands && i < call.operands.size(); ++i) {
       const OperandRef& ref = call.operands[i];
       if (ref.source == OperandRef::Source::kWeightGradient && !weights_written) {
         weights_written = true;
@@ -142,7 +146,7 @@ void GraphWriter::launch(const Operator& op, std::uint32_t index,
         if (has_temporary(index)) writer_.alloc(instance_.shared->weight_gradients[index]);
       }
       if (step_.without_operands) continue;
-      compute.operands.push_back(operand(op, index, ref, signature.slot(i)));
+      compute.operands.push_back(operand(op, index, ref, signature_of(call.kernel.kind).slot(i)));
       if (ref.shifted) compute.operands.back().view.shifted_over = Channel::kTensor;
     }
     writer_.compute(std::move(compute), call.chained);

@@ -3,13 +3,12 @@
 #pragma once
 
 #include <span>
-#include <utility>
-#include <vector>
 
 #include "sim/lowering/groups.h"
 #include "sim/lowering/stage_buffers.h"
 #include "sim/lowering/stage_writer.h"
 #include "sim/lowering/step.h"
+#include "sim/lowering/written_regions.h"
 
 namespace stepcast {
 
@@ -43,6 +42,8 @@ class GraphWriter {
   /// Allocates fresh weight gradients, once in a backward pass. Like autograd, it does so late.
   void allocate_once();
   void exchange(const SlotExchange& exchange);
+  /// Returns the buffers of a collective, and records the gradient that it writes.
+  std::vector<CollectivePart> parts_of(const SlotExchange& exchange, Channel channel);
   void launch(const Operator& op, std::uint32_t index, std::span<const KernelCall> calls);
   /// Accumulates weight gradients that kernels wrote to temporaries.
   void add_weight_gradients(const Operator& op, std::uint32_t index);
@@ -68,9 +69,9 @@ class GraphWriter {
   Pass pass_{};
   bool again_ = false;
   /// The regions of activation gradients written so far; later writes to them accumulate.
-  std::vector<std::pair<TensorId, Layout>> gradients_written_;
+  WrittenRegions gradients_written_;
   /// The regions of weight gradients written so far; later writes to them accumulate.
-  std::vector<std::pair<WeightId, Layout>> weights_written_;
+  WrittenRegions weights_written_;
 };
 
 }  // namespace stepcast

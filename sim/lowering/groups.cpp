@@ -246,9 +246,10 @@ Channel channel_of_group(std::size_t row) {
 
 std::vector<Rank> members_of(const GroupRow& row, const Plan& plan, const RankCoordinates& at) {
   const RankGrid grid(plan);
+  const std::int64_t part = row.part(plan, at);
   std::vector<Rank> ranks;
   for_all(grid, row.differs_in, at, [&](const RankCoordinates& member) {
-    if (row.has(plan, member) && row.part(plan, member) == row.part(plan, at))
+    if (row.has(plan, member) && row.part(plan, member) == part)
       ranks.push_back(static_cast<Rank>(grid.rank(member)));
   });
   return ranks;
@@ -261,16 +262,19 @@ void place_groups(Job& job, const Model& model, const Plan& plan, std::span<cons
     if (!row.exists(model, plan)) continue;
     const Channel channel = channel_of_group(i);
     for_all(grid, other_axes(row.differs_in), {}, [&](const RankCoordinates& common) {
-      std::int64_t parts = 0;  // that have their group
-      for_all(grid, row.differs_in, common, [&](const RankCoordinates& first) {
-        if (row.part(plan, first) != parts) return;
-        ++parts;
-        Group group{.channel = channel, .ranks = members_of(row, plan, first)};
-        if (group.ranks.size() < 2) return;
-        for (const Rank rank : group.ranks)
-          job.ranks[rank].at(channel) = static_cast<std::uint32_t>(job.groups.size());
-        job.groups.push_back(std::move(group));
+      std::vector<std::vector<Rank>> parts;
+      for_all(grid, row.differs_in, common, [&](const RankCoordinates& member) {
+        if (!row.has(plan, member)) return;
+        const auto part = static_cast<std::size_t>(row.part(plan, member));
+        if (part >= parts.size()) parts.resize(part + 1);
+        parts[part].push_back(static_cast<Rank>(grid.rank(member)));
       });
+      for (std::vector<Rank>& ranks : parts) {
+        if (ranks.size() < 2) continue;
+        for (const Rank rank : ranks)
+          job.ranks[rank].at(channel) = static_cast<std::uint32_t>(job.groups.size());
+        job.groups.push_back({.channel = channel, .ranks = std::move(ranks)});
+      }
     });
   }
 }

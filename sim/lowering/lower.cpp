@@ -98,7 +98,8 @@ Program lower_stage(const Model& model, const Plan& plan, const Training& traini
                     const Traits& stack_traits, std::int64_t stage, std::int64_t context) {
   const Schedule& schedule = find_schedule(plan);
   const Traits traits = traits_under(schedule, model, plan, traits_for(training, stack_traits));
-  const Step step(model, plan, training, traits, schedule, context);
+  Step step(model, plan, training, traits, schedule, context);
+  step.without_operands = true;
   const ModelParts model_parts = parts_of(model);
   const StagePosition at =
       position_of(plan, traits, schedule, static_cast<std::uint32_t>(stage), step.microbatches);

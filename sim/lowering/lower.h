@@ -26,8 +26,8 @@ struct LoweringRows {
   /// Of the ranks that share sequences, the one whose programs stand for those of all: for timing,
   /// which takes a program less for each of them. Else every rank has its own.
   std::optional<std::int64_t> context = {};
-  /// Kernels come without operands: nobody will verify or run the programs. Times and memory are
-  /// the same.
+  /// Kernels and the collectives of layers come without operands: nobody will verify or run the
+  /// programs. Times and memory are the same.
   bool without_operands = false;
 };
 
@@ -38,8 +38,8 @@ Job lower(const Model& model, const Plan& plan, const Training& training, const 
 Job lower(const Model& model, const Plan& plan, const Training& training, const Traits& traits,
           const LoweringRows& rows);
 
-/// The program of one stage alone, as lower() writes it for the ranks with the index `context`
-/// among those that share sequences.
+/// Returns the program of one pipeline stage, as lower() writes it for the context-parallel rank
+/// `context` with LoweringRows::without_operands.
 Program lower_stage(const Model& model, const Plan& plan, const Training& training,
                     const Traits& traits, std::int64_t stage, std::int64_t context = 0);
 

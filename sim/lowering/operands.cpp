@@ -4,15 +4,6 @@
 #include "sim/lowering/graph_writer.h"
 
 namespace stepcast {
-namespace {
-
-bool overlap(const Layout& a, const Layout& b) {
-  if (a.end() <= b.offset || b.end() <= a.offset) return false;
-  const Layout::Columns of_a = a.covered(), of_b = b.covered();
-  return of_a.pitch != of_b.pitch || (of_a.first < of_b.last && of_b.first < of_a.last);
-}
-
-}  // namespace
 
 Operand GraphWriter::operand(const Operator& op, std::uint32_t index, const OperandRef& ref,
                              const OperandSlot& slot) {
@@ -58,9 +49,8 @@ Operand GraphWriter::gradient_operand(const OperandRef& ref, Access access) {
   Operand result{.view = {.buffer = buffer({ref.id, true}), .layout = ref.layout},
                  .access = access};
   if (access == Access::kRead) return result;
-  for (const auto& [tensor, written] : gradients_written_)
-    if (tensor == ref.id && overlap(written, ref.layout)) result.add = true;
-  if (!result.add) gradients_written_.emplace_back(ref.id, ref.layout);
+  result.add = gradients_written_.overlaps(ref.id, ref.layout);
+  if (!result.add) gradients_written_.add(ref.id, ref.layout);
   return result;
 }
 
@@ -74,9 +64,8 @@ Operand GraphWriter::weight_gradient_operand(const Operator& op, std::uint32_t i
   result.view.layout.offset += offset;
   result.add = overwrites_ ? !home_of(ref.id).begins_gradient : !adds_gradients();
   if (result.add) return result;
-  for (const auto& [weight, written] : weights_written_)
-    if (weight == ref.id && overlap(written, result.view.layout)) result.add = true;
-  if (!result.add) weights_written_.emplace_back(ref.id, result.view.layout);
+  result.add = weights_written_.overlaps(ref.id, result.view.layout);
+  if (!result.add) weights_written_.add(ref.id, result.view.layout);
   return result;
 }
 

@@ -3,6 +3,12 @@
 #include <algorithm>
 
 namespace stepcast {
+namespace {
+
+/// The usual number of ops between two pauses of a pass; a growing list moves all of its ops.
+constexpr std::size_t kOpsPerPart = 32;
+
+}  // namespace
 
 StageWriter::StageWriter(std::string name, std::uint32_t num_microbatches)
     : builder_(std::move(name), num_microbatches),
@@ -30,6 +36,7 @@ void StageWriter::pause() {
   const std::string name = program.blocks[first_part_].name;
   const bool captured = captured_;
   builder_.begin_block(name + ".part" + std::to_string(program.blocks.size() - first_part_));
+  builder_.facts().blocks.back().ops.reserve(kOpsPerPart);
   place(origin_, false);
   if (captured) begin_capture();
 }

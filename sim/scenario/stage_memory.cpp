@@ -132,6 +132,7 @@ bool fits_in_memory(const Scenario& scenario, const Plan& plan, Bytes budget) {
   // Ranks that share sequences hold as much, each of them.
   LoweringRows rows;
   if (plan.cp > 1) rows.context = plan.cp - 1;
+  rows.without_operands = true;
   Plan tried = plan;
   if (plan.recompute == Recompute::kToFit) tried.recompute = Recompute::kFull;
   try {

@@ -227,9 +227,13 @@ void PipelineStage::write_graphs(Pass pass, const ChunkBuffers& buffers, Microba
   std::size_t ops = 0;  // roughly; a list that grows moves all that it has
   for (const GraphInstance& graph : buffers.graphs) {
     weights.push_back(weights_of(graph, buffers));
-    ops += 3 * graph.entry->steps.of(pass).size() / 2;
+    for (const GraphStep& step : graph.entry->steps.of(pass))
+      ops += step.kind == GraphStep::Kind::kKernels
+                 ? 1 + kernels_of(graph.graph().operators[step.op], step).size()
+                 : 1;
   }
-  writer_.program().facts().blocks.back().ops.reserve(ops);
+  // Passes that take turns consist of many short blocks.
+  if (!step_.takes_turns()) writer_.program().facts().blocks.back().ops.reserve(ops);
   for (const ChunkStep& step : chunk_steps(pass, weights, step_, role)) {
     const GraphInstance& graph = buffers.graphs[step.graph];
     if (step.kind != ChunkStep::Kind::kGraph) {
