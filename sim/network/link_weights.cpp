@@ -2,22 +2,34 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 namespace stepcast {
 namespace {
 
-/// Leaves each link of `uses` once, by ascending id, with the sum of its weights.
-void add_up(LinkWeights& uses) {
-  std::sort(uses.begin(), uses.end(),
-            [](const LinkWeight& a, const LinkWeight& b) { return a.link < b.link; });
-  std::size_t links = 0;
-  for (const LinkWeight use : uses) {
-    if (links > 0 && uses[links - 1].link == use.link)
-      uses[links - 1].weight += use.weight;
-    else
-      uses[links++] = use;
-  }
-  uses.resize(links);
+/// Returns each link of `lists` once, by ascending id, with the sum of its weights.
+LinkWeights added_up(std::initializer_list<std::span<const LinkWeight>> lists) {
+  // Most links occur many times, so only the distinct ones are sorted.
+  constexpr std::uint32_t kUnused = ~0u;
+  thread_local std::vector<std::uint32_t> sums_of_thread;  // by link; kUnused between calls
+  thread_local std::vector<LinkId> links_of_thread;
+  std::vector<std::uint32_t>& sums = sums_of_thread;
+  std::vector<LinkId>& links = links_of_thread;
+  links.clear();
+  for (const std::span<const LinkWeight> uses : lists)
+    for (const LinkWeight& use : uses) {
+      if (use.link >= sums.size()) sums.resize(2 * std::size_t{use.link} + 1, kUnused);
+      if (sums[use.link] == kUnused) {
+        sums[use.link] = 0;
+        links.push_back(use.link);
+      }
+      sums[use.link] += use.weight;
+    }
+  if (!std::ranges::is_sorted(links)) std::ranges::sort(links);
+  LinkWeights weights(links.size());
+  for (std::size_t i = 0; i < links.size(); ++i)
+    weights[i] = {links[i], std::exchange(sums[links[i]], kUnused)};
+  return weights;
 }
 
 }  // namespace
@@ -54,14 +66,14 @@ Seconds LinkCounter::add_route(std::uint32_t from, std::uint32_t to, std::uint32
 }
 
 void LinkCounter::add_path(std::span<const LinkId> path, std::uint32_t times) {
+  if (uses_.capacity() == 0) uses_.reserve(256);
   for (LinkId link : path) uses_.push_back({link, times});
 }
 
 LinkWeights LinkCounter::take() {
   // Few uses are sorted, many are counted in a table of all links.
   const bool few = uses_.size() * 8 < fabric_.links().size();
-  if (few) add_up(uses_);
-  LinkWeights weights = few ? uses_ : counted();
+  LinkWeights weights = few ? added_up({uses_}) : counted();
   uses_.clear();
   return weights;
 }
@@ -92,13 +104,7 @@ LinkWeights scaled(const Fabric& fabric, LinkWeights weights, std::uint32_t intr
   return weights;
 }
 
-LinkWeights merged(const LinkWeights& a, const LinkWeights& b) {
-  LinkWeights all(a);
-  all.insert(all.end(), b.begin(), b.end());
-  add_up(all);
-  all.shrink_to_fit();
-  return all;
-}
+LinkWeights merged(const LinkWeights& a, const LinkWeights& b) { return added_up({a, b}); }
 
 LinkWeights averaged(LinkWeights weights, std::size_t rounds) {
   for (LinkWeight& use : weights)

@@ -89,7 +89,6 @@ SharedTransfer SimgridPlatform::start(const Route& route) {
 }
 
 void SimgridPlatform::end(std::span<SharedTransfer> transfers) {
-  share();  // would give transfers that are new a date of their own
   for (const SharedTransfer& transfer : transfers)
     network_->get_action_heap().update(transfer.action, 0, ActionHeap::Type::normal);
   engine_.run_until(0);

@@ -4,7 +4,7 @@
 // routing stay in our own code, and a pool whose capacities are set anew serves one simulation
 // after the other.
 //
-// Time is ours (simgrid_solver.cpp): SimGrid's clock stands at zero for good, and a transfer ends
+// Time is ours (flow_clock.cpp): SimGrid's clock stands at zero for good, and a transfer ends
 // when it is told to. A clock that went on from one simulation to the next would let the last bits
 // of a result depend on what was simulated before.
 //
@@ -66,7 +66,7 @@ class SimgridPlatform {
   SharedTransfer start(const Route& route);
   /// Divides the links anew among all transfers.
   void share() { network_->next_occurring_event(0); }
-  /// Ends transfers, whose links are free in the next share().
+  /// Ends transfers, whose links are free in the next share(). Each has taken part in a share().
   void end(std::span<SharedTransfer> transfers);
 
  private:

@@ -1,5 +1,6 @@
 // FlowSolver whose links SimGrid divides (simgrid_platform.h).
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,14 +11,12 @@
 namespace stepcast {
 namespace {
 
-class SimgridLinks {
+/// SimGrid learns of a transfer when a rate first depends on it, and keeps it until it ends.
+class SimgridLinks final : public MaxminBackEnd {
  public:
-  struct Transfer {
-    SharedTransfer shared;
-    std::int32_t limiter = -1;
-  };
-
-  void reset(std::span<const double> capacities) {
+  void reset(std::span<const double> capacities) override {
+    for (FlowId flow = 0; flow < transfers_.size(); ++flow) end(flow);
+    remove_ended();
     for (std::size_t i = 0; i < capacities.size(); ++i) {
       if (i == links_.size()) {
         links_.push_back(platform_.add_link("link" + std::to_string(i), capacities[i]));
@@ -27,29 +26,44 @@ class SimgridLinks {
     }
   }
 
-  Transfer start(std::span<const std::uint32_t> path, double rate_bound) {
+  void solve(std::span<Member> component) override {
+    remove_ended();
+    for (const Member& member : component) {
+      if (member.flow >= transfers_.size()) transfers_.resize(member.flow + 1);
+      if (!transfers_[member.flow].shared.comm) transfers_[member.flow] = start(*member.route);
+    }
+    platform_.share();
+    for (Member& member : component) member.rate = transfers_[member.flow].shared.rate();
+  }
+
+  void end(FlowId flow) override {
+    if (flow >= transfers_.size() || !transfers_[flow].shared.comm) return;
+    Transfer transfer = std::exchange(transfers_[flow], {});
+    if (transfer.limiter >= 0) free_limiters_.push_back(transfer.limiter);
+    ended_.push_back(std::move(transfer.shared));
+  }
+
+ private:
+  struct Transfer {
+    SharedTransfer shared;
+    std::int32_t limiter = -1;
+  };
+
+  Transfer start(const FlowRoute& route) {
     route_.clear();
-    for (std::uint32_t link : path) route_.push_back(hops_[link]);
+    for (std::uint32_t link : route.path) route_.push_back(hops_[link]);
     // SimGrid ignores the rate of a Comm without actors: a link of its own bounds it.
-    const std::int32_t limiter = rate_bound > 0 ? take_limiter(rate_bound) : -1;
+    const std::int32_t limiter = route.rate_bound > 0 ? take_limiter(route.rate_bound) : -1;
     if (limiter >= 0)
       route_.push_back(limiters_[static_cast<std::size_t>(limiter)].link->get_impl());
     return {.shared = platform_.start(route_), .limiter = limiter};
   }
 
-  void share() { platform_.share(); }
-  double rate(const Transfer& transfer) const { return transfer.shared.rate(); }
-
-  void end(std::vector<Transfer>& transfers) {
-    for (Transfer& transfer : transfers) {
-      if (transfer.limiter >= 0) free_limiters_.push_back(transfer.limiter);
-      ended_.push_back(std::move(transfer.shared));
-    }
-    platform_.end(ended_);
+  void remove_ended() {
+    if (!ended_.empty()) platform_.end(ended_);
     ended_.clear();
   }
 
- private:
   std::int32_t take_limiter(double bound) {
     if (free_limiters_.empty()) {
       free_limiters_.push_back(static_cast<std::int32_t>(limiters_.size()));
@@ -67,13 +81,14 @@ class SimgridLinks {
   std::vector<PoolLink> limiters_;
   std::vector<std::int32_t> free_limiters_;
   SimgridPlatform::Route route_;
-  std::vector<SharedTransfer> ended_;
+  std::vector<Transfer> transfers_;    // by FlowId; empty where SimGrid has none
+  std::vector<SharedTransfer> ended_;  // SimGrid still has them
 };
 
 }  // namespace
 
 FlowSolver& simgrid_solver() {
-  static FlowSolver* const solver = new FlowClock<SimgridLinks>;
+  static FlowSolver* const solver = make_flow_clock(std::make_unique<SimgridLinks>()).release();
   return *solver;
 }
 

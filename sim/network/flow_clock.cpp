@@ -1,0 +1,212 @@
+#include "sim/network/flow_clock.h"
+
+#include <algorithm>
+#include <cmath>
+#include <cstdint>
+#include <functional>
+#include <limits>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "sim/base/error.h"
+
+namespace stepcast {
+namespace {
+
+class FlowClock final : public FlowSolver {
+ public:
+  explicit FlowClock(std::unique_ptr<MaxminBackEnd> back_end) : shares_(std::move(back_end)) {}
+
+  void reset(std::span<const double> capacities) override;
+  double now() const override { return now_; }
+  void start(std::span<const std::uint32_t> path, double bytes, double rate_bound,
+             Callback done) override;
+  void at(double date, Callback callback) override;
+  void run() override;
+  std::uint64_t num_flows() const override { return num_flows_; }
+
+ private:
+  /// Transfers whose end times differ by less than this many seconds end together, because the
+  /// difference is rounding error.
+  static constexpr double kInstant = 1e-12;
+  /// Transfer sizes are rounded to multiples of this many bytes, so that sizes that differ only by
+  /// rounding error become equal.
+  static constexpr double kLeastBytes = 1.0 / (1 << 20);
+
+  static double whole(double bytes) {
+    return std::max(1.0, std::floor(bytes / kLeastBytes + 0.5)) * kLeastBytes;
+  }
+
+  /// A transfer in flight.
+  struct Flow {
+    std::uint64_t order = 0;
+    std::uint32_t done = 0;  ///< index into `callbacks_`
+    double left = 0;         ///< bytes that remained at time `since`
+    double since = 0;        ///< time of the last rate change
+    double rate = 0;
+    std::uint64_t end = 0;  ///< `order` of the transfer's valid entry in `ends_`; 0 if it has none
+  };
+  /// An entry of `due_` or `ends_`.
+  struct Entry {
+    double date = 0;
+    std::uint64_t order = 0;
+    std::uint32_t index = 0;  ///< into `callbacks_` or `flows_`
+    bool operator>(const Entry& other) const {
+      return date != other.date ? date > other.date : order > other.order;
+    }
+  };
+
+  static void push(std::vector<Entry>& heap, const Entry& entry) {
+    heap.push_back(entry);
+    std::push_heap(heap.begin(), heap.end(), std::greater<>());
+  }
+  static Entry pop(std::vector<Entry>& heap) {
+    std::pop_heap(heap.begin(), heap.end(), std::greater<>());
+    const Entry entry = heap.back();
+    heap.pop_back();
+    return entry;
+  }
+  /// Stores `value` in an unused element of `slots`, and returns its index.
+  template <typename Value>
+  static std::uint32_t store(Value value, std::vector<Value>& slots,
+                             std::vector<std::uint32_t>& unused) {
+    if (unused.empty()) {
+      slots.push_back(std::move(value));
+      return static_cast<std::uint32_t>(slots.size() - 1);
+    }
+    const std::uint32_t index = unused.back();
+    unused.pop_back();
+    slots[index] = std::move(value);
+    return index;
+  }
+
+  std::size_t in_flight() const { return flows_.size() - unused_flows_.size(); }
+  bool is_outdated(const Entry& end) const { return flows_[end.index].end != end.order; }
+  void share();
+  double next_end();
+  void end_flows();
+  void call_due();
+
+  FlowShares shares_;
+  std::size_t num_links_ = 0;  ///< number of links in the current simulation
+  std::vector<Flow> flows_;    ///< by FlowId
+  std::vector<Callback> callbacks_;
+  std::vector<std::uint32_t> unused_flows_, unused_callbacks_;
+  bool shares_changed_ = false;  ///< a transfer has started or ended since share()
+  /// Heap of finish times, earliest first. A rate change leaves an outdated entry behind.
+  std::vector<Entry> ends_;
+  std::vector<Entry> due_;  ///< heap of pending callbacks, earliest first
+  double now_ = 0;
+  std::uint64_t next_order_ = 0;
+  std::uint64_t rate_changes_ = 0;
+  std::uint64_t num_flows_ = 0;
+};
+
+void FlowClock::reset(std::span<const double> capacities) {
+  for (double capacity : capacities)
+    STEPCAST_CHECK(std::isfinite(capacity) && capacity > 0, "link capacity must be positive");
+  // An exception may have left transfers in flight.
+  flows_.clear();
+  callbacks_.clear();
+  unused_flows_.clear();
+  unused_callbacks_.clear();
+  ends_.clear();
+  due_.clear();
+  shares_.reset(capacities);
+  shares_changed_ = false;
+  num_links_ = capacities.size();
+  now_ = 0;
+  next_order_ = 0;
+  num_flows_ = 0;
+}
+
+void FlowClock::start(std::span<const std::uint32_t> path, double bytes, double rate_bound,
+                      Callback done) {
+  STEPCAST_CHECK(std::isfinite(bytes) && bytes >= 0, "bytes of a transfer must be finite");
+  STEPCAST_CHECK(std::isfinite(rate_bound), "a rate bound must be finite");
+  for (std::uint32_t link : path)
+    STEPCAST_CHECK(link < num_links_,
+                   "link " + std::to_string(link) + " is not in this simulation");
+  ++num_flows_;
+  if (bytes == 0 || (path.empty() && rate_bound <= 0)) return at(now_, std::move(done));
+  const Flow flow{.order = next_order_++,
+                  .done = store(std::move(done), callbacks_, unused_callbacks_),
+                  .left = whole(bytes),
+                  .since = now_};
+  shares_.start(store(flow, flows_, unused_flows_), path, rate_bound);
+  shares_changed_ = true;
+}
+
+void FlowClock::at(double date, Callback callback) {
+  STEPCAST_CHECK(std::isfinite(date), "a date must be finite");
+  push(due_, {.date = std::max(date, now_),
+              .order = next_order_++,
+              .index = store(std::move(callback), callbacks_, unused_callbacks_)});
+}
+
+/// Updates a transfer's progress and finish time only when its rate changes, so that rounding
+/// errors do not accumulate over unrelated events.
+void FlowClock::share() {
+  shares_changed_ = false;
+  for (const FlowShares::Member& member : shares_.update()) {
+    Flow& flow = flows_[member.flow];
+    if (member.rate == flow.rate) continue;
+    flow.left = std::max(0.0, flow.left - flow.rate * (now_ - flow.since));
+    flow.since = now_;
+    flow.rate = member.rate;
+    flow.end = ++rate_changes_;
+    push(ends_, {.date = now_ + flow.left / flow.rate, .order = flow.end, .index = member.flow});
+  }
+  if (ends_.size() < 4 * in_flight() + 16) return;
+  std::erase_if(ends_, [this](const Entry& end) { return is_outdated(end); });
+  std::make_heap(ends_.begin(), ends_.end(), std::greater<>());
+}
+
+/// Returns the earliest finish time of any transfer.
+double FlowClock::next_end() {
+  while (!ends_.empty() && is_outdated(ends_.front())) pop(ends_);
+  return ends_.empty() ? std::numeric_limits<double>::infinity() : ends_.front().date;
+}
+
+/// Ends the transfers that are due. Their callbacks go through the queue, so transfers that end
+/// together are reported in the order in which they started.
+void FlowClock::end_flows() {
+  while (next_end() <= now_ + kInstant) {
+    const FlowId id = pop(ends_).index;
+    Flow& flow = flows_[id];
+    flow.end = 0;
+    push(due_, {.date = now_, .order = flow.order, .index = flow.done});
+    unused_flows_.push_back(id);
+    shares_.end(id);
+    shares_changed_ = true;
+  }
+}
+
+void FlowClock::call_due() {
+  const std::uint64_t newest = next_order_;
+  while (!due_.empty() && due_.front().date <= now_ && due_.front().order < newest) {
+    const std::uint32_t index = pop(due_).index;
+    const Callback callback = std::move(callbacks_[index]);
+    unused_callbacks_.push_back(index);
+    callback();
+  }
+}
+
+void FlowClock::run() {
+  while (in_flight() > 0 || !due_.empty()) {
+    if (shares_changed_) share();
+    now_ = due_.empty() ? next_end() : std::min(next_end(), due_.front().date);
+    STEPCAST_CHECK(std::isfinite(now_), "the network simulation stands still");
+    end_flows();
+    call_due();
+  }
+}
+
+}  // namespace
+
+std::unique_ptr<FlowSolver> make_flow_clock(std::unique_ptr<MaxminBackEnd> back_end) {
+  return std::make_unique<FlowClock>(std::move(back_end));
+}
+
+}  // namespace stepcast

@@ -1,0 +1,116 @@
+#include "sim/network/flow_shares.h"
+
+#include <algorithm>
+#include <bit>
+#include <utility>
+
+namespace stepcast {
+namespace {
+
+/// Larger components hardly ever recur.
+constexpr std::size_t kLargestCachedComponent = 64;
+/// The cache starts again when it holds this many rates (16 MB).
+constexpr std::size_t kMostCachedRates = std::size_t{1} << 20;
+
+std::uint64_t hash_with(std::uint64_t hash, std::uint64_t value) {
+  return (std::rotl(hash, 23) ^ value) * 0x9e3779b97f4a7c15ULL;
+}
+
+}  // namespace
+
+void FlowShares::reset(std::span<const double> capacities) {
+  back_end_->reset(capacities);
+  routes_.clear();
+  routes_by_hash_ = {};
+  flows_.clear();
+  links_.assign(capacities.size(), {});
+  weights_.assign(capacities.size(), 0);
+  started_.clear();
+  freed_links_.clear();
+  cache_ = {};
+  cached_rates_.clear();
+}
+
+FlowShares::RouteId FlowShares::route_id(std::span<const std::uint32_t> path, double rate_bound) {
+  auto hash = std::bit_cast<std::uint64_t>(rate_bound);
+  for (const std::uint32_t link : path) hash = hash_with(hash, link);
+  for (auto [at, end] = routes_by_hash_.equal_range(hash); at != end; ++at)
+    if (const FlowRoute& known = routes_[at->second];
+        known.rate_bound == rate_bound && std::ranges::equal(known.path, path))
+      return at->second;
+  FlowRoute& route =
+      routes_.emplace_back(FlowRoute{.path = {path.begin(), path.end()}, .rate_bound = rate_bound});
+  for (const std::uint32_t link : path)
+    if (weights_[link]++ == 0) route.uses.push_back({.link = link});
+  for (FlowRoute::Use& use : route.uses) use.weight = std::exchange(weights_[use.link], 0);
+  return routes_by_hash_.emplace(hash, static_cast<RouteId>(routes_.size() - 1))->second;
+}
+
+void FlowShares::start(FlowId flow, std::span<const std::uint32_t> path, double rate_bound) {
+  const RouteId id = route_id(path, rate_bound);
+  if (flow >= flows_.size()) flows_.resize(flow + 1);
+  flows_[flow] = {.route = &routes_[id], .route_id = id};
+  for (const FlowRoute::Use& use : routes_[id].uses) links_[use.link].flows.push_back(flow);
+  started_.push_back(flow);
+}
+
+void FlowShares::end(FlowId flow) {
+  for (const FlowRoute::Use& use : std::exchange(flows_[flow].route, nullptr)->uses) {
+    std::vector<FlowId>& others = links_[use.link].flows;
+    *std::ranges::find(others, flow) = others.back();
+    others.pop_back();
+    if (!others.empty()) freed_links_.push_back(use.link);
+  }
+  back_end_->end(flow);
+}
+
+std::span<const FlowShares::Member> FlowShares::update() {
+  ++updates_;
+  updated_.clear();
+  for (const FlowId flow : started_) update_component(flow);
+  for (const std::uint32_t link : freed_links_)
+    if (!links_[link].flows.empty()) update_component(links_[link].flows.front());
+  started_.clear();
+  freed_links_.clear();
+  return updated_;
+}
+
+/// Appends the component of `seed` to `updated_`, unless it is there already.
+void FlowShares::update_component(FlowId seed) {
+  const auto visit = [this](FlowId flow) {
+    if (std::exchange(flows_[flow].visited, updates_) != updates_)
+      updated_.push_back({.flow = flow, .route = flows_[flow].route});
+  };
+  const std::size_t first = updated_.size();
+  visit(seed);
+  for (std::size_t next = first; next < updated_.size(); ++next)
+    for (const FlowRoute::Use& use : updated_[next].route->uses) {
+      LinkState& link = links_[use.link];
+      if (std::exchange(link.visited, updates_) == updates_) continue;
+      for (const FlowId flow : link.flows) visit(flow);
+    }
+  if (updated_.size() > first) find_rates(std::span(updated_).subspan(first));
+}
+
+void FlowShares::find_rates(std::span<Member> component) {
+  if (component.size() > kLargestCachedComponent) return back_end_->solve(component);
+  const auto route_of = [this](const Member& member) { return flows_[member.flow].route_id; };
+  std::ranges::sort(component, {}, route_of);
+  std::uint64_t hash = 1;
+  for (const Member& member : component) hash = hash_with(hash, route_of(member));
+  for (auto [at, end] = cache_.equal_range(hash); at != end; ++at) {
+    const auto cached = std::span(cached_rates_).subspan(at->second.first, at->second.size);
+    if (!std::ranges::equal(cached, component, {}, &CachedRate::route, route_of)) continue;
+    for (std::size_t i = 0; i < cached.size(); ++i) component[i].rate = cached[i].rate;
+    return;
+  }
+  back_end_->solve(component);
+  if (cached_rates_.size() > kMostCachedRates) {
+    cache_.clear();
+    cached_rates_.clear();
+  }
+  cache_.emplace(hash, CachedComponent{cached_rates_.size(), component.size()});
+  for (const Member& member : component) cached_rates_.push_back({route_of(member), member.rate});
+}
+
+}  // namespace stepcast
