@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/engine/job_run.h"
 #include "sim/engine/server_pace.h"
 #include "sim/lowering/lower.h"
 #include "sim/plan/rules/feasibility.h"
@@ -78,11 +79,9 @@ Simulation simulate_draws(Topology topology, const Job& job, const Fabric& first
     in_full.progress = [&](double share) {
       options.progress((static_cast<double>(times.size()) + share) / (draws + 1));
     };
-  SimulateOptions time_only = in_full;
-  time_only.attribute = time_only.spans = false;
   for (int draw = 0; draw < draws; ++draw) {
     topology.route_draw = static_cast<std::uint64_t>(draw);
-    times.emplace_back(simulate(job, Fabric(topology, gpus), costs, time_only).step_time, draw);
+    times.emplace_back(step_time_by_joint_maps(job, Fabric(topology, gpus), costs, in_full), draw);
   }
   const Draws drawn(times);
   topology.route_draw = static_cast<std::uint64_t>(drawn.middle().second);

@@ -12,10 +12,10 @@ constexpr Cause kHost = 0;  // 1 + index into TimeByCause::waits otherwise
 
 /// An op that others may wait for.
 struct Activity {
-  Cause cause = kHost;
   double begin = 0;   ///< ready, and waiting for its partners if it has any
   double moving = 0;  ///< all partners are there
   double end = 0;
+  Cause cause = kHost;
   bool began_at_issue = false;  ///< nothing but the CPU held it back
   Cause held_by = kHost;        ///< else: what ended when it began
 };
@@ -37,17 +37,17 @@ class Accountant {
       const AccountOp* const end = ops.data() + ops.size();
       for (const AccountOp* op = ops.data(); op != end;) {
         const AccountOp* const plain = op + op->plain_kernels;
-        if (plain != op)
+        if (plain != op && !with_spans_)
           run_plain_kernels(op, plain);
         else
           visit(*op);
-        op = std::max(plain, op + 1);
+        op = with_spans_ ? op + 1 : std::max(plain, op + 1);
       }
     }
     drain();
     time_.tail = Seconds(step_time + rank_.late - free(Stream::kCompute));
-    std::stable_sort(spans_.begin(), spans_.end(),
-                     [](const Span& a, const Span& b) { return a.begin < b.begin; });
+    if (!std::ranges::is_sorted(spans_, {}, &Span::begin))
+      std::ranges::stable_sort(spans_, {}, &Span::begin);
     return {.time = time_,
             .compute_by_kind = std::move(by_kind_),
             .work = work_,
@@ -74,7 +74,14 @@ class Accountant {
 
   void visit(const AccountOp& op) {
     cpu_ += op.issue;
-    if (op.kind != AccountOp::Kind::kIssue) perform(op);
+    const bool is_simple = op.num_waits <= 1 && !with_spans_;
+    const bool on_compute = op.stream == Stream::kCompute;
+    if (is_simple && on_compute && op.kind == AccountOp::Kind::kKernel)
+      perform_simple<true>(op);
+    else if (is_simple && !on_compute && op.kind == AccountOp::Kind::kOwnTransfer)
+      perform_simple<false>(op);
+    else if (op.kind != AccountOp::Kind::kIssue)
+      perform(op);
     if (op.host_waits) wait_on_host(op.stream);
   }
 
@@ -88,20 +95,60 @@ class Accountant {
   /// What perform() comes to for most ops of a step: kernels in a row that neither wait nor signal.
   void run_plain_kernels(const AccountOp* op, const AccountOp* end) {
     Activity& compute = last(Stream::kCompute);
-    for (; op != end; ++op) {
-      cpu_ += op->issue;
-      const double free = compute.end;
-      compute.held_by = compute.cause;
-      compute.cause = kHost;
-      compute.began_at_issue = cpu_ > free;
-      compute.begin = compute.began_at_issue ? cpu_ : free;
-      compute.end = compute.begin + op->duration;
-      if (compute.began_at_issue) charge_host(free, cpu_);
-      charge_kernel(*op, compute);
-      host_waits_.clear();
-      if (with_spans_) add_span(*op, compute);
+    compute.held_by = end - op > 1 ? kHost : compute.cause;
+    compute.cause = kHost;
+    // Copies of the members stay in registers.
+    double cpu = cpu_, begin = 0, free = compute.end;
+    bool began_at_issue = false;
+    Seconds busy = time_.compute, work = work_, sigma = unmeasured_sigma_;
+    Seconds* const by_kind = by_kind_.data();
+    for (const AccountOp* const first = op; op != end; ++op) {
+      cpu += op->issue;
+      began_at_issue = cpu > free;
+      if (began_at_issue && op == first) charge_host(free, cpu);
+      if (began_at_issue && op != first) time_.wait_host += Seconds(cpu - free);
+      begin = began_at_issue ? cpu : free;
+      free = begin + op->duration;
+      const Seconds duration(free - begin);
+      busy += duration;
+      work += Seconds(op->duration);
+      by_kind[static_cast<std::size_t>(op->kernel)] += duration;
+      sigma += duration * op->unmeasured_sigma;
     }
-    compute.moving = compute.begin;
+    host_waits_.clear();
+    cpu_ = cpu;
+    time_.compute = busy;
+    work_ = work;
+    unmeasured_sigma_ = sigma;
+    compute.began_at_issue = began_at_issue;
+    compute.begin = compute.moving = begin;
+    compute.end = free;
+  }
+
+  /// Does what perform() does for a kernel on the compute stream or a kOwnTransfer on another one,
+  /// if it waits for at most one event. Tensor parallelism has these ops in every layer.
+  template <bool kIsKernel>
+  void perform_simple(const AccountOp& op) {
+    Activity& activity = last(op.stream);
+    const double free = activity.end;
+    const std::uint32_t slot =
+        op.num_waits == 0 ? kNone : rank_.index.awaited_slot(call_, op.first_wait);
+    const double ready = std::max(free, cpu_);
+    const Activity* const released_by =
+        slot != kNone && slots_[slot].end > ready ? &slots_[slot] : nullptr;
+    const double begin = released_by ? released_by->end : ready;
+    activity = {.begin = begin,
+                .moving = begin,
+                .end = begin + op.duration,
+                .cause = kIsKernel ? kHost : causes_[static_cast<std::size_t>(op.channel)],
+                .began_at_issue = !released_by && begin > free,
+                .held_by = released_by ? released_by->cause : activity.cause};
+    if constexpr (kIsKernel) {
+      charge_idle(free, begin, released_by);
+      charge_kernel(op, activity);
+      host_waits_.clear();
+    }
+    if (op.signal != kNone) slots_[rank_.index.signal_slot(call_, op.signal)] = activity;
   }
 
   void perform(const AccountOp& op) {
@@ -136,7 +183,8 @@ class Accountant {
   }
 
   static bool is_kernel(const AccountOp& op) {
-    return op.kind == AccountOp::Kind::kKernel || op.kind == AccountOp::Kind::kPacedKernel;
+    using enum AccountOp::Kind;
+    return op.kind == kPlainKernel || op.kind == kKernel || op.kind == kPacedKernel;
   }
 
   void add_span(const AccountOp& op, const Activity& activity) {
@@ -188,7 +236,7 @@ class Accountant {
     if (released_by->began_at_issue)
       charge_host(from, began);
     else
-      charge(from, began, {.cause = released_by->held_by, .moving = began});
+      charge(from, began, {.moving = began, .cause = released_by->held_by});
     charge(began, to, *released_by);
   }
 

@@ -2,38 +2,59 @@
 
 #include <algorithm>
 
-#include "sim/program/stream_order.h"
-
 namespace stepcast {
 namespace {
 
-/// A time as a max-plus combination of the lane's streams, `kStreams` at the most, and the CPU (the
-/// last column).
-template <int kStreams>
-using RowOf = std::array<double, kStreams + 1>;
+/// A time as a max-plus combination of a map's inputs: the CPU (column 0), then the lane's streams.
+/// With RankTiming::joint, the second half of the row is for the latest inputs of the group.
+template <int kColumns>
+using RowOf = std::array<double, kColumns>;
 
 bool is_transfer(const Op& op, const RankTiming& timing) {
   const auto channel = channel_of(op.what);
   return channel && !timing.is_local(*channel);
 }
 
+/// Returns the streams of each lane. A stream joins the compute stream's lane when most of its ops
+/// depend on this rank alone. (The few transfers of a joined lane hold all of it up: the gradient
+/// norm on the tensor stream does no harm.)
+std::vector<Script::Lane> assign_lanes(const Program& program, const RankTiming& timing,
+                                       Lanes choice) {
+  std::array<int, kMaxStreams> local{}, coupled{};
+  std::array<bool, kMaxStreams> in_use{true};  // compute: even if nothing is ever computed
+  for (const Block& block : program.blocks)
+    for (const Op& op : block.ops) {
+      const auto stream = static_cast<std::size_t>(op.stream);
+      in_use[stream] = true;
+      if (takes_time(op.what)) ++(is_transfer(op, timing) ? coupled : local)[stream];
+    }
+  std::vector<Script::Lane> lanes;
+  for (int stream = 0; stream < kMaxStreams; ++stream) {
+    if (!in_use[stream]) continue;
+    const bool joins = stream > 0 && choice == Lanes::kJoined && local[stream] > coupled[stream];
+    (joins ? lanes.front() : lanes.emplace_back()).streams.push_back(static_cast<Stream>(stream));
+  }
+  return lanes;
+}
+
 /// The run of local ops that is being gathered for one lane.
-template <int kStreams>
+template <int kColumns>
 struct OpenMap {
-  using Row = RowOf<kStreams>;
+  using Row = RowOf<kColumns>;
   bool empty = true;
+  bool joint = false;        ///< has a collective of RankTiming::joint
   std::uint32_t serial = 0;  ///< tells maps of a lane apart
   std::uint32_t first_op = 0;
   std::vector<Row> ends;  ///< by stream of the lane
   struct Signal {
-    EventId event = 0;
-    std::uint32_t number = 0;
+    std::uint32_t number = 0;  ///< among the signals of the block
     Row end;
   };
   std::vector<Signal> signals;
 
   void reset(std::size_t streams) {
     empty = true;
+    joint = false;
     ++serial;
     signals.clear();
     ends.clear();
@@ -41,44 +62,52 @@ struct OpenMap {
     unit.fill(kNever);
     for (std::size_t i = 0; i < streams; ++i) {
       ends.push_back(unit);
-      ends.back()[i] = 0;
+      ends.back()[1 + i] = 0;
     }
   }
 };
 
 /// Who signalled an event last in the block being compiled.
-template <int kStreams>
+template <int kColumns>
 struct LatestSignal {
   bool valid = false;
   Stream stream{};
   std::uint32_t lane = 0, serial = 0;
-  RowOf<kStreams> end;
+  RowOf<kColumns> end;
 };
 
-template <int kStreams>
+template <int kColumns>
 class Compiler {
  public:
   Compiler(const Program& program, const ProgramIndex& index, const ProgramCosts& costs,
-           const RankTiming& timing, const Overlap& overlap, const CompileOptions& options)
+           const RankTiming& timing, const Overlap& overlap, const CompileOptions& options,
+           std::vector<Script::Lane> lanes)
       : program_(program),
         index_(index),
         costs_(costs),
         timing_(timing),
         overlap_(overlap),
         options_(options) {
-    assign_lanes();
+    script_.lanes = std::move(lanes);
+    for (std::uint32_t lane = 0; lane < script_.lanes.size(); ++lane)
+      for (std::uint8_t place = 0; const Stream stream : script_.lanes[lane].streams) {
+        lane_of_[static_cast<int>(stream)] = lane;
+        place_of_[static_cast<int>(stream)] = place++;
+      }
+    open_.resize(script_.lanes.size());
+    steps_.resize(script_.lanes.size());
+    latest_.resize(program_.events.size());
   }
 
   Script run() {
     for (BlockId block = 0; block < program_.blocks.size(); ++block) compile_block(block);
-    pack_maps();
     return std::move(script_);
   }
 
  private:
-  using Row = RowOf<kStreams>;
-  using OpenMap = stepcast::OpenMap<kStreams>;
-  static constexpr int kCpu = kStreams;
+  using Row = RowOf<kColumns>;
+  using OpenMap = stepcast::OpenMap<kColumns>;
+  static constexpr int kCpu = 0, kGroup = kColumns / 2;
   static Row never() {
     Row row;
     row.fill(kNever);
@@ -88,7 +117,6 @@ class Compiler {
     for (std::size_t i = 0; i < row.size(); ++i) row[i] = std::max(row[i], other[i]);
   }
 
-  void assign_lanes();
   void compile_block(BlockId block);
   void add_op(const Op& op, std::uint32_t position);
   bool is_implied(const Op& op, EventId event) const;
@@ -125,8 +153,6 @@ class Compiler {
   Script script_;
   std::array<std::uint32_t, kMaxStreams> lane_of_{};
   std::array<std::uint8_t, kMaxStreams> place_of_{};
-  std::vector<OpenMap> drafts_;    // maps closed so far, over all blocks
-  std::vector<bool> is_external_;  // by event: some wait for it is not within a map
 
   // Of the block being compiled.
   BlockId block_ = 0;
@@ -134,41 +160,21 @@ class Compiler {
   double cpu_ = 0;                              // since the CPU entered the segment
   std::vector<OpenMap> open_;                   // by lane
   std::vector<std::vector<ScriptStep>> steps_;  // by lane
-  std::vector<LatestSignal<kStreams>> latest_;  // by event
+  std::vector<LatestSignal<kColumns>> latest_;  // by event
   std::vector<EventId> signalled_;              // those that are valid
+  /// A closed map, whose rows and signals are the next ones in `draft_ends_` and `draft_signals_`.
+  struct Draft {
+    std::size_t streams = 0, signals = 0;
+    bool joint = false;
+  };
+  std::vector<Draft> drafts_;
+  std::vector<Row> draft_ends_;
+  std::vector<typename OpenMap::Signal> draft_signals_;
+  std::vector<bool> is_external_;  // by signal: some wait for it is not within its map
 };
 
-/// A stream joins the compute stream's lane when most of its ops depend on this rank alone. (The
-/// few transfers of a joined lane hold all of it up: the gradient norm on the tensor stream does no
-/// harm.)
-template <int kStreams>
-void Compiler<kStreams>::assign_lanes() {
-  std::array<int, kMaxStreams> local{}, coupled{};
-  std::array<bool, kMaxStreams> in_use{true};  // compute: even if nothing is ever computed
-  for (const Block& block : program_.blocks)
-    for (const Op& op : block.ops) {
-      const auto stream = static_cast<std::size_t>(op.stream);
-      in_use[stream] = true;
-      if (takes_time(op.what)) ++(is_transfer(op, timing_) ? coupled : local)[stream];
-    }
-  for (int stream = 0; stream < kMaxStreams; ++stream) {
-    if (!in_use[stream]) continue;
-    const bool joins =
-        stream > 0 && options_.lanes == Lanes::kJoined && local[stream] > coupled[stream];
-    if (!joins) script_.lanes.emplace_back();
-    lane_of_[stream] = joins ? 0 : static_cast<std::uint32_t>(script_.lanes.size() - 1);
-    auto& streams = script_.lanes[lane_of_[stream]].streams;
-    place_of_[stream] = static_cast<std::uint8_t>(streams.size());
-    streams.push_back(static_cast<Stream>(stream));
-  }
-  open_.resize(script_.lanes.size());
-  steps_.resize(script_.lanes.size());
-  is_external_.resize(program_.events.size());
-  latest_.resize(program_.events.size());
-}
-
-template <int kStreams>
-void Compiler<kStreams>::compile_block(BlockId block) {
+template <int kColumns>
+void Compiler<kColumns>::compile_block(BlockId block) {
   block_ = block;
   segment_ = 0;
   cpu_ = 0;
@@ -178,6 +184,9 @@ void Compiler<kStreams>::compile_block(BlockId block) {
     open_[lane].reset(script_.lanes[lane].streams.size());
   for (auto& steps : steps_) steps.clear();
   script_.segments.emplace_back();
+  is_external_.assign(index_.block(block).num_signals, false);
+  for (const BlockIndex::Signal& last : index_.block(block).last_signals)
+    is_external_[last.signal] = true;
 
   const std::vector<Op>& ops = program_.blocks[block].ops;
   for (std::uint32_t position = 0; position < ops.size(); ++position) {
@@ -185,6 +194,7 @@ void Compiler<kStreams>::compile_block(BlockId block) {
     add_op(ops[position], position);
   }
   close_all();
+  pack_maps();
   script_.segments.back().push_back({.issue = cpu_, .host_wait = std::nullopt});
   for (std::uint32_t lane = 0; lane < steps_.size(); ++lane) {
     const auto begin = static_cast<std::uint32_t>(script_.steps.size());
@@ -193,8 +203,8 @@ void Compiler<kStreams>::compile_block(BlockId block) {
   }
 }
 
-template <int kStreams>
-void Compiler<kStreams>::add_op(const Op& op, std::uint32_t position) {
+template <int kColumns>
+void Compiler<kColumns>::add_op(const Op& op, std::uint32_t position) {
   if (orders_streams(op)) {
     const Row start = add_waits(op, position);
     if (is_transfer(op, timing_))
@@ -208,29 +218,29 @@ void Compiler<kStreams>::add_op(const Op& op, std::uint32_t position) {
 }
 
 /// The stream's own order makes up for a wait.
-template <int kStreams>
-bool Compiler<kStreams>::is_implied(const Op& op, EventId event) const {
+template <int kColumns>
+bool Compiler<kColumns>::is_implied(const Op& op, EventId event) const {
   return latest_[event].valid && latest_[event].stream == op.stream;
 }
 
 /// The awaited op is in the open map of the same lane.
-template <int kStreams>
-bool Compiler<kStreams>::is_internal(const Op& op, EventId event) const {
-  const LatestSignal<kStreams>& signal = latest_[event];
+template <int kColumns>
+bool Compiler<kColumns>::is_internal(const Op& op, EventId event) const {
+  const LatestSignal<kColumns>& signal = latest_[event];
   const std::uint32_t lane = lane_of(op.stream);
   return signal.valid && signal.lane == lane && signal.serial == open_[lane].serial;
 }
 
 /// Executed by itself: its end is known only when the network's clock comes to it.
-template <int kStreams>
-bool Compiler<kStreams>::is_step(const Op& op, std::uint32_t position) const {
+template <int kColumns>
+bool Compiler<kColumns>::is_step(const Op& op, std::uint32_t position) const {
   return is_transfer(op, timing_) || overlap_.may_slow(block_, position);
 }
 
 /// When all awaited ops are in the open map, waiting becomes part of the map. Otherwise the map is
 /// closed, and every wait becomes a gate, which holds the stream back.
-template <int kStreams>
-typename Compiler<kStreams>::Row Compiler<kStreams>::add_waits(const Op& op,
+template <int kColumns>
+typename Compiler<kColumns>::Row Compiler<kColumns>::add_waits(const Op& op,
                                                                std::uint32_t position) {
   const std::uint32_t lane = lane_of(op.stream);
   const auto all_internal =
@@ -245,21 +255,22 @@ typename Compiler<kStreams>::Row Compiler<kStreams>::add_waits(const Op& op,
       raise_to(start, latest_[event].end);
       continue;
     }
-    is_external_[event] = true;
-    add_step(lane, StepKind::kGate, op.stream, position,
-             index_.block(block_).ops[position].first_wait + i);
+    const std::uint32_t wait = index_.block(block_).ops[position].first_wait + i;
+    if (const std::uint32_t signal = index_.block(block_).waits[wait].signal; signal != kNone)
+      is_external_[signal] = true;
+    add_step(lane, StepKind::kGate, op.stream, position, wait);
   }
   return start;
 }
 
-template <int kStreams>
-double Compiler<kStreams>::duration_of(const Op& op, const OpCost& cost) const {
+template <int kColumns>
+double Compiler<kColumns>::duration_of(const Op& op, const OpCost& cost) const {
   const auto channel = channel_of(op.what);
   return channel ? timing_.local_time(*channel, cost.transfer) : cost.duration * timing_.slowdown;
 }
 
-template <int kStreams>
-void Compiler<kStreams>::add_local(const Op& op, std::uint32_t position, const Row& awaited) {
+template <int kColumns>
+void Compiler<kColumns>::add_local(const Op& op, std::uint32_t position, const Row& awaited) {
   const std::uint32_t lane = lane_of(op.stream);
   OpenMap& map = open_[lane];
   if (map.empty) map.first_op = position;
@@ -267,18 +278,22 @@ void Compiler<kStreams>::add_local(const Op& op, std::uint32_t position, const R
   Row& end = map.ends[place_of(op.stream)];
   raise_to(end, awaited);
   end[kCpu] = std::max(end[kCpu], cpu_);
+  if (timing_.joint && channel_of(op.what) == timing_.joint) {
+    map.joint = true;
+    for (int i = 0; i < kGroup; ++i) end[kGroup + i] = end[i];
+  }
   const double duration = duration_of(op, costs_.at(block_, position));
   for (double& entry : end) entry += duration;
   if (op.signals != kNone) {
     signalled_.push_back(op.signals);
     latest_[op.signals] = {true, op.stream, lane, map.serial, end};
-    map.signals.push_back({op.signals, index_.block(block_).ops[position].signal, end});
+    map.signals.push_back({index_.block(block_).ops[position].signal, end});
   }
   if (!options_.macros) close_map(lane);
 }
 
-template <int kStreams>
-void Compiler<kStreams>::add_transfer(const Op& op, std::uint32_t position) {
+template <int kColumns>
+void Compiler<kColumns>::add_transfer(const Op& op, std::uint32_t position) {
   const std::uint32_t lane = lane_of(op.stream);
   close_map(lane);
   const auto& op_index = index_.block(block_).ops[position];
@@ -292,8 +307,8 @@ void Compiler<kStreams>::add_transfer(const Op& op, std::uint32_t position) {
   signal_later(op, lane);
 }
 
-template <int kStreams>
-void Compiler<kStreams>::add_kernel(const Op& op, std::uint32_t position) {
+template <int kColumns>
+void Compiler<kColumns>::add_kernel(const Op& op, std::uint32_t position) {
   const std::uint32_t lane = lane_of(op.stream);
   close_map(lane);
   const OpCost& cost = costs_.at(block_, position);
@@ -307,15 +322,15 @@ void Compiler<kStreams>::add_kernel(const Op& op, std::uint32_t position) {
 }
 
 /// Its end is in no map.
-template <int kStreams>
-void Compiler<kStreams>::signal_later(const Op& op, std::uint32_t lane) {
+template <int kColumns>
+void Compiler<kColumns>::signal_later(const Op& op, std::uint32_t lane) {
   if (op.signals == kNone) return;
   signalled_.push_back(op.signals);
   latest_[op.signals] = {true, op.stream, lane, kNone, never()};
 }
 
-template <int kStreams>
-void Compiler<kStreams>::add_host_wait(const Op& op, std::uint32_t position) {
+template <int kColumns>
+void Compiler<kColumns>::add_host_wait(const Op& op, std::uint32_t position) {
   close_all();
   add_step(lane_of(op.stream), StepKind::kHostMark, op.stream, position, 0);
   script_.segments.back().push_back({.issue = cpu_, .host_wait = op.stream});
@@ -323,55 +338,70 @@ void Compiler<kStreams>::add_host_wait(const Op& op, std::uint32_t position) {
   ++segment_;
 }
 
-template <int kStreams>
-void Compiler<kStreams>::close_map(std::uint32_t lane) {
+template <int kColumns>
+void Compiler<kColumns>::close_map(std::uint32_t lane) {
   OpenMap& map = open_[lane];
-  if (!map.empty) {
-    steps_[lane].push_back({.kind = StepKind::kMap,
-                            .stream = 0,
-                            .segment = segment_,
-                            .op = map.first_op,
-                            .argument = static_cast<std::uint32_t>(drafts_.size())});
-    drafts_.push_back(map);
-  }
+  if (map.empty) return;
+  const std::size_t number = script_.maps.size() + drafts_.size();
+  steps_[lane].push_back({.kind = map.joint ? StepKind::kJointMap : StepKind::kMap,
+                          .stream = 0,
+                          .segment = segment_,
+                          .op = map.first_op,
+                          .argument = static_cast<std::uint32_t>(number)});
+  drafts_.push_back({map.ends.size(), map.signals.size(), map.joint});
+  draft_ends_.insert(draft_ends_.end(), map.ends.begin(), map.ends.end());
+  draft_signals_.insert(draft_signals_.end(), map.signals.begin(), map.signals.end());
   map.reset(script_.lanes[lane].streams.size());
 }
 
-template <int kStreams>
-void Compiler<kStreams>::close_all() {
+template <int kColumns>
+void Compiler<kColumns>::close_all() {
   for (std::uint32_t lane = 0; lane < open_.size(); ++lane) close_map(lane);
 }
 
-/// Only now is it known which signals somebody outside their map waits for.
-template <int kStreams>
-void Compiler<kStreams>::pack_maps() {
-  for (const OpenMap& map : drafts_) {
+/// Only at the end of a block is it known which signals an op outside their map waits for.
+template <int kColumns>
+void Compiler<kColumns>::pack_maps() {
+  auto end = draft_ends_.begin();
+  auto signal = draft_signals_.begin();
+  for (const Draft& map : drafts_) {
     script_.maps.push_back(
         {.first_coefficient = static_cast<std::uint32_t>(script_.coefficients.size()),
          .first_export = static_cast<std::uint32_t>(script_.exports.size()),
          .num_exports = 0});
     const auto pack = [&](const Row& row) {
-      script_.coefficients.insert(script_.coefficients.end(), row.begin(),
-                                  row.begin() + static_cast<std::ptrdiff_t>(map.ends.size()));
-      script_.coefficients.push_back(row[kCpu]);
+      for (std::size_t cpu = 0; cpu <= (map.joint ? kGroup : 0); cpu += kGroup) {
+        for (std::size_t i = 1; i <= map.streams; ++i) script_.coefficients.push_back(row[cpu + i]);
+        script_.coefficients.push_back(row[cpu]);
+      }
     };
-    for (const Row& end : map.ends) pack(end);
-    for (const typename OpenMap::Signal& signal : map.signals) {
-      if (!is_external_[signal.event]) continue;
-      pack(signal.end);
-      script_.exports.push_back(signal.number);
+    for (std::size_t i = 0; i < map.streams; ++i) pack(*end++);
+    for (std::size_t i = 0; i < map.signals; ++i, ++signal) {
+      if (!is_external_[signal->number]) continue;
+      pack(signal->end);
+      script_.exports.push_back(signal->number);
       ++script_.maps.back().num_exports;
     }
   }
+  drafts_.clear();
+  draft_ends_.clear();
+  draft_signals_.clear();
 }
 
 }  // namespace
 
 Script compile(const Program& program, const ProgramIndex& index, const ProgramCosts& costs,
                const RankTiming& timing, const Overlap& overlap, const CompileOptions& options) {
-  return with_clock_width(program, [&](auto width) {
-    return Compiler<width()>(program, index, costs, timing, overlap, options).run();
-  });
+  std::vector<Script::Lane> lanes = assign_lanes(program, timing, options.lanes);
+  // Only the first lane has several streams, and every op costs as much as a row is wide.
+  const std::size_t columns = (lanes.front().streams.size() + 1) * (timing.joint ? 2 : 1);
+  const auto run = [&]<int kColumns>() {
+    return Compiler<kColumns>(program, index, costs, timing, overlap, options, std::move(lanes))
+        .run();
+  };
+  if (columns <= 4) return run.template operator()<4>();
+  if (columns <= 10) return run.template operator()<10>();
+  return run.template operator()<2 * (kMaxStreams + 1)>();
 }
 
 }  // namespace stepcast

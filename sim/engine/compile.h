@@ -35,6 +35,8 @@ struct RankTiming {
   /// By channel. Of those whose transfers depend on no other rank class, the times by transfer
   /// index, kNever where the program asks for no such transfer. Empty for others.
   std::array<std::vector<double>, kMaxChannels> local_times;
+  /// A channel with local times whose other members are other rank classes (joint_maps.h).
+  std::optional<Channel> joint = {};
 
   bool is_local(Channel channel) const {
     return !local_times[static_cast<std::size_t>(channel)].empty();
@@ -53,6 +55,7 @@ struct CompileOptions {
 enum class StepKind : std::uint8_t {
   kGate,      ///< a stream waits for an event: `argument` is the number of the wait in the block
   kMap,       ///< `argument` indexes Script::maps
+  kJointMap,  ///< likewise, with collectives of RankTiming::joint
   kTransfer,  ///< with other rank classes: `argument` indexes Script::transfers
   kKernel,    ///< that transfers may slow down: `argument` indexes Script::kernels
   kHostMark,  ///< the CPU waits for the stream here
@@ -67,7 +70,7 @@ struct ScriptStep {
 };
 
 /// Rows of the map: one per stream of the lane, then one per exported signal. Columns: the streams
-/// of the lane, then the CPU.
+/// of the lane, then the CPU; a joint map has them again for the group's latest inputs.
 struct MaxPlusMap {
   std::uint32_t first_coefficient = 0;
   std::uint32_t first_export = 0, num_exports = 0;

@@ -30,11 +30,13 @@ class JobRun {
         plans_(folded_, prepared.job, costs, prepared.ops.transfers()),
         meetings_(folded_, plans_, solver_,
                   [this](const ChannelClass& channel, Meetings::MeetingId) { wake(channel); }),
-        capacities_(plans_.capacities(prepared.fabric)) {
+        capacities_(plans_.capacities(prepared.fabric)),
+        joint_(ranks().count()) {
     if (prepared.options.fidelity == Fidelity::kMessage) carry_chunk_by_chunk();
     share_processors();
     for (std::uint32_t model = 0; model < costs.models().size(); ++model) cost_with(model);
     find_overlaps();
+    if (choices.joint_maps && !with_account_) find_joint_groups();
     compile_ranks(choices.compile);
   }
 
@@ -44,6 +46,9 @@ class JobRun {
       ready_.push_back(rank_class);
     advance_ready();
     solver_.run();
+    // A joint map holds up its whole lane, which the run without joint maps may not do.
+    if (!joint_inputs_.empty() && !std::ranges::all_of(walks_, &RankWalk::done))
+      throw PostedTooLate{};
     check_all_done();
     return report();
   }
@@ -148,6 +153,38 @@ class JobRun {
     return clock;
   }
 
+  /// Gives each rank class at most one channel for joint maps, the most used first.
+  void find_joint_groups() {
+    std::vector<const ChannelClass*> candidates;
+    for (const ChannelClass& channel : folded_.classes())
+      if (suits_joint_maps(channel)) candidates.push_back(&channel);
+    std::ranges::stable_sort(candidates, std::greater<>(), &ChannelClass::uses);
+    for (const ChannelClass* channel : candidates) {
+      const auto is_taken = [&](const auto& member) { return joint_[member.rank_class].inputs; };
+      if (std::ranges::any_of(channel->participants, is_taken)) continue;
+      JointInputs& inputs = joint_inputs_.emplace_back(channel->participants.size(),
+                                                       [this, channel] { wake(*channel); });
+      for (const auto& member : channel->participants)
+        joint_[member.rank_class] = {member.port, &inputs};
+    }
+  }
+
+  bool suits_joint_maps(const ChannelClass& channel) {
+    if (!channel.closed_form || channel.participants.size() < 2 ||
+        !prepared_.channels.channels[channel.channel].is_group())
+      return false;
+    const ChannelClass::Participant& first = channel.participants.front();
+    const std::uint32_t of = program_of(first.rank_class);
+    // A map with a single collective saves no meeting.
+    if (channel.uses < program(of).calls.size() || contains(overlaps_[of].channels, first.port))
+      return false;
+    const RankTiming timing = timing_of(first.rank_class);
+    return std::ranges::all_of(channel.participants, [&](const auto& member) {
+      return member.port == first.port && program_of(member.rank_class) == of &&
+             timing_of(member.rank_class) == timing;
+    });
+  }
+
   void compile_ranks(const CompileOptions& options) {
     const std::uint32_t count = ranks().count();
     walks_.reserve(count);
@@ -156,7 +193,7 @@ class JobRun {
       const std::uint32_t of = program_of(id);
       scripted_.push_back(&script_for(of, timing_of(id), options));
       walks_.emplace_back(id, program(of), prepared_.programs[of], scripted_.back()->script,
-                          folded_, meetings_, kernel_clock(id), start_of(id));
+                          folded_, meetings_, kernel_clock(id), start_of(id), joint_[id].inputs);
     }
   }
 
@@ -188,13 +225,14 @@ class JobRun {
 
   RankTiming timing_of(std::uint32_t rank_class) {
     RankTiming timing;
+    timing.joint = joint_[rank_class].channel;
     const std::vector<double>& slowdown = prepared_.options.slowdown;
     if (!slowdown.empty()) timing.slowdown = slowdown[ranks().representative[rank_class]];
     const std::uint32_t of = program_of(rank_class);
     for (std::size_t i = 0; i < program(of).channels.size(); ++i) {
       const Channel channel = static_cast<Channel>(i);
       const std::uint32_t id = folded_.at(rank_class, channel);
-      if (id == kNone || !folded_.classes()[id].is_local()) continue;
+      if (id == kNone || !(folded_.classes()[id].is_local() || channel == timing.joint)) continue;
       if (contains(overlaps_[of].channels, channel)) continue;  // kernels look at it
       timing.local_times[i].assign(prepared_.ops.transfers().size(), kNever);
       for (const std::uint32_t transfer : prepared_.ops.transfers_of(of, channel))
@@ -228,7 +266,7 @@ class JobRun {
 
   /// A report visits every rank class, so the interval between reports grows with their number.
   void report_progress() {
-    next_progress_ = steps_ + 10'000 + 20 * walks_.size();
+    next_progress_ = steps_ + 10'000 + 100 * walks_.size();
     double sum = 0;
     for (const RankWalk& walk : walks_) sum += walk.share_done();
     prepared_.options.progress(sum / static_cast<double>(walks_.size()));
@@ -290,6 +328,9 @@ class JobRun {
   void add_ranks(const std::vector<SimulatedRank>& simulated, Simulation& result) const {
     const Classes& alike = prepared_.channels.alike.ranks;
     result.class_of_rank = alike.of;
+    std::size_t spans = 0;
+    for (const Rank rank : alike.representative) spans += simulated[ranks().of[rank]].spans.size();
+    result.trace.spans.reserve(spans);
     for (std::uint32_t id = 0; id < alike.count(); ++id) {
       const Rank representative = alike.representative[id];
       const SimulatedRank& rank = simulated[ranks().of[representative]];
@@ -339,6 +380,12 @@ class JobRun {
   std::vector<double> capacities_;             // of the solver's links
   std::optional<MessageLevel> message_level_;  // Fidelity::kMessage
   std::optional<Processors> processors_;
+  struct Joint {
+    std::optional<Channel> channel;
+    JointInputs* inputs = nullptr;
+  };
+  std::deque<JointInputs> joint_inputs_;
+  std::vector<Joint> joint_;  // by rank class
   std::deque<Scripted> scripts_;
   std::vector<Scripted*> scripted_;  // by rank class, as are the next two
   std::vector<RankWalk> walks_;
@@ -359,6 +406,7 @@ Simulation run_job_in_lanes(const PreparedJob& job, const JobCosts& costs, Engin
   try {
     return run_job(job, costs, choices);
   } catch (const PostedTooLate&) {
+    if (std::exchange(choices.joint_maps, false)) return run_job_in_lanes(job, costs, choices);
     choices.compile.lanes = Lanes::kSeparate;
     return run_job(job, costs, choices);
   }

@@ -16,6 +16,8 @@ struct EngineChoices {
   bool with_account =
       true;  ///< false: times by cause and spans are left out in spite of the options
   FlowSolver* solver = nullptr;  ///< null: SimGrid's
+  /// Evaluates collectives in joint maps (joint_maps.h) where no times by cause are asked for.
+  bool joint_maps = false;
 };
 
 /// As Simulator::run(). Throws PostedTooLate (meetings.h) when `choices` join lanes that must be
@@ -24,6 +26,10 @@ Simulation run_job(const PreparedJob& job, const JobCosts& costs, const EngineCh
 /// The same, with lanes of their own where joined ones won't do. Whether they do depends on the
 /// costs, so every run tries anew: results must not depend on the runs before.
 Simulation run_job_in_lanes(const PreparedJob& job, const JobCosts& costs, EngineChoices choices);
+/// Returns the step time of simulate() up to rounding. It uses joint maps, which are several times
+/// faster where tensor-parallel ranks cannot be folded.
+Seconds step_time_by_joint_maps(const Job& job, const Fabric& fabric, const JobCosts& costs,
+                                const SimulateOptions& options);
 /// Throws what run_job() would throw, and starts no clock.
 void check_job(const PreparedJob& job, const JobCosts& costs);
 /// As simulate().

@@ -21,19 +21,15 @@ Meetings::Meetings(const FoldedChannels& channels, ChannelPlans& plans, FlowSolv
       plans_(plans),
       solver_(solver),
       listener_(std::move(listener)),
-      meetings_(channels.num_uses()) {
-  carrier_ = [this](std::uint32_t channel_class, std::uint32_t transfer, double start,
-                    FlowSolver::Callback done) {
-    carry_as_flow(channel_class, transfer, start, std::move(done));
-  };
+      meetings_(channels.num_uses()) {}
+
+FlowSolver::Callback Meetings::finisher(std::uint32_t channel_class, MeetingId id) {
+  return [this, channel_class, id] { finish(channel_class, id, solver_.now()); };
 }
 
-void Meetings::carry_as_flow(std::uint32_t channel_class, std::uint32_t transfer, double start,
-                             FlowSolver::Callback done) {
-  const ClassPlan& plan = plans_.at(channel_class, transfer);
-  solver_.at(start + plan.latency, [this, &plan, done = std::move(done)]() mutable {
-    solver_.start(plan.path, plan.bytes, plan.rate_bound, std::move(done));
-  });
+void Meetings::start_flow(std::uint32_t channel_class, MeetingId id) {
+  const ClassPlan& plan = plans_.at(channel_class, meetings_[id].transfer);
+  solver_.start(plan.path, plan.bytes, plan.rate_bound, finisher(channel_class, id));
 }
 
 Meetings::MeetingId Meetings::post(std::uint32_t channel_class, std::uint32_t ordinal,
@@ -57,8 +53,10 @@ void Meetings::begin(std::uint32_t channel_class, std::uint32_t transfer, Meetin
   const bool is_flow = !channels_.classes()[channel_class].closed_form && !plan.path.empty();
   if (has_passed(start, solver_.now()) && (is_flow || in_order_)) throw PostedTooLate{};
   if (!is_flow) return finish(channel_class, id, start + plan.uncontended);
-  carrier_(channel_class, transfer, start,
-           [this, channel_class, id] { finish(channel_class, id, solver_.now()); });
+  if (carrier_) return carrier_(channel_class, transfer, start, finisher(channel_class, id));
+  // With no more than these 16 bytes of captures, std::function does not allocate.
+  meetings_[id].transfer = transfer;
+  solver_.at(start + plan.latency, [this, channel_class, id] { start_flow(channel_class, id); });
 }
 
 void Meetings::finish(std::uint32_t channel_class, MeetingId id, double end) {

@@ -21,6 +21,7 @@ struct Meeting {
   double start = 0;  ///< latest post; final when `missing` is 0
   double end = kUnknown;
   std::uint32_t missing = kNone;  ///< participants that have not posted; kNone: nobody has
+  std::uint32_t transfer = 0;     ///< index into JobOps::transfers()
 };
 
 /// Thrown when a flow should have started before the network's present: lanes were joined that
@@ -59,8 +60,8 @@ class Meetings {
   }
 
  private:
-  void carry_as_flow(std::uint32_t channel_class, std::uint32_t transfer, double start,
-                     FlowSolver::Callback done);
+  void start_flow(std::uint32_t channel_class, MeetingId id);
+  FlowSolver::Callback finisher(std::uint32_t channel_class, MeetingId id);
   void begin(std::uint32_t channel_class, std::uint32_t transfer, MeetingId id);
   void finish(std::uint32_t channel_class, MeetingId id, double end);
 

@@ -7,11 +7,20 @@
 #include "sim/program/op_text.h"
 
 namespace stepcast {
+namespace {
+
+/// What a lane waits for if it must be tried again every time, and if it is done.
+constexpr double kAlwaysKnown = 0, kNeverKnown = kUnknown;
+
+}  // namespace
 
 RankWalk::RankWalk(std::uint32_t rank_class, const Program& program, const ProgramIndex& index,
                    const Script& script, const FoldedChannels& channels, Meetings& meetings,
-                   KernelClock clock, double start)
-    : rank_class_(rank_class),
+                   KernelClock clock, double start, JointInputs* joint)
+    : awaited_(script.lanes.size(), &kAlwaysKnown),
+      free_(program.streams.size()),
+      joint_(joint),
+      rank_class_(rank_class),
       program_(program),
       index_(index),
       script_(script),
@@ -22,12 +31,16 @@ RankWalk::RankWalk(std::uint32_t rank_class, const Program& program, const Progr
       beside_(meetings),
       slots_(index.num_slots(), kUnknown),
       cpu_(start) {
+  double* free = free_.data();
+  for (std::size_t lane = 0; lane < lanes_.size(); ++lane)
+    lanes_[lane].free = std::exchange(free, free + script.lanes[lane].streams.size());
   std::uint32_t segments = 0;
+  first_segment_.reserve(program.calls.size());
   for (const Call& call : program.calls) {
     first_segment_.push_back(segments);
     segments += static_cast<std::uint32_t>(script.segments[call.block].size());
   }
-  entered_.reserve(segments);
+  entered_.assign(segments, kUnknown);
   run_cpu();
 }
 
@@ -37,7 +50,7 @@ void RankWalk::run_cpu() {
     const auto& segments = script_.segments[program_.calls[cpu_call_].block];
     while (cpu_segment_ < segments.size()) {
       const auto& segment = segments[cpu_segment_++];
-      entered_.push_back(cpu_);
+      entered_[num_entered_++] = cpu_;
       cpu_ += segment.issue;
       if (segment.host_wait) return;
     }
@@ -48,53 +61,63 @@ std::uint64_t RankWalk::advance() {
   std::uint64_t total = 0;
   for (std::uint64_t steps = 1; steps > 0; total += steps) {
     steps = 0;
-    for (std::uint32_t lane = 0; lane < lanes_.size(); ++lane) steps += advance(lane);
+    for (std::uint32_t lane = 0; lane < lanes_.size(); ++lane)
+      if (*awaited_[lane] != kUnknown) steps += advance(lane);
   }
   return total;
 }
 
 std::uint64_t RankWalk::advance(std::uint32_t id) {
   Lane& lane = lanes_[id];
+  const std::span<const Call> calls = program_.calls;
+  const Script::Range* const blocks = script_.lanes[id].blocks.data();
   std::uint64_t taken = 0;
-  for (; lane.call < program_.calls.size(); ++lane.call, lane.step = 0) {
-    const auto range = script_.lanes[id].blocks[program_.calls[lane.call].block];
+  for (; lane.call < calls.size(); ++lane.call, lane.step = 0) {
+    const Script::Range range = blocks[calls[lane.call].block];
     for (; range.begin + lane.step < range.end; ++lane.step, ++taken)
-      if (!take(id, script_.steps[range.begin + lane.step])) return taken;
+      if (const double* const awaited = take(id, script_.steps[range.begin + lane.step])) {
+        awaited_[id] = awaited;
+        return taken;
+      }
   }
+  awaited_[id] = &kNeverKnown;
   return taken;
 }
 
-bool RankWalk::take(std::uint32_t id, const ScriptStep& step) {
+[[gnu::always_inline]] inline const double* RankWalk::take(std::uint32_t id,
+                                                           const ScriptStep& step) {
   Lane& lane = lanes_[id];
-  const std::uint32_t segment = first_segment_[lane.call] + step.segment;
-  if (segment >= entered_.size()) return false;
+  const double& cpu = entered_[first_segment_[lane.call] + step.segment];
+  if (cpu == kUnknown) return &cpu;
   switch (step.kind) {
     case StepKind::kGate:
       return pass_gate(lane, step);
     case StepKind::kMap:
-      apply(id, step, entered_[segment]);
-      return true;
+      apply(id, step, cpu, nullptr);
+      return nullptr;
+    case StepKind::kJointMap:
+      return apply_jointly(id, step, cpu);
     case StepKind::kTransfer:
-      return transfer(lane, step);
+      return transfer(lane, step, cpu);
     case StepKind::kKernel:
-      return run_kernel(lane, step);
+      return run_kernel(lane, step) ? nullptr : &kAlwaysKnown;
     case StepKind::kHostMark:
       cpu_ = std::max(cpu_, lane.free[step.stream]);
       run_cpu();
-      return true;
+      return nullptr;
   }
-  return false;
+  return &kNeverKnown;
 }
 
-bool RankWalk::pass_gate(Lane& lane, const ScriptStep& step) {
+inline const double* RankWalk::pass_gate(Lane& lane, const ScriptStep& step) {
   const std::uint32_t slot = index_.awaited_slot(lane.call, step.argument);
-  if (slot == kNone) return true;
-  if (slots_[slot] == kUnknown) return false;
+  if (slot == kNone) return nullptr;
+  if (slots_[slot] == kUnknown) return &slots_[slot];
   lane.free[step.stream] = std::max(lane.free[step.stream], slots_[slot]);
-  return true;
+  return nullptr;
 }
 
-void RankWalk::apply(std::uint32_t id, const ScriptStep& step, double cpu) {
+void RankWalk::apply(std::uint32_t id, const ScriptStep& step, double cpu, const double* group) {
   Lane& lane = lanes_[id];
   const MaxPlusMap& map = script_.maps[step.argument];
   const std::size_t streams = script_.lanes[id].streams.size();
@@ -103,34 +126,49 @@ void RankWalk::apply(std::uint32_t id, const ScriptStep& step, double cpu) {
     double time = cpu + coefficient[streams];
     for (std::size_t i = 0; i < streams; ++i) time = std::max(time, lane.free[i] + coefficient[i]);
     coefficient += streams + 1;
+    for (std::size_t i = 0; group && i <= streams; ++i)
+      time = std::max(time, group[i] + *coefficient++);
     return time;
   };
   std::array<double, kMaxStreams> ends;
   for (std::size_t i = 0; i < streams; ++i) ends[i] = next_row();
   for (std::uint32_t i = 0; i < map.num_exports; ++i)
     slots_[index_.signal_slot(lane.call, script_.exports[map.first_export + i])] = next_row();
-  std::copy_n(ends.begin(), streams, lane.free.begin());
+  std::copy_n(ends.begin(), streams, lane.free);
 }
 
-bool RankWalk::transfer(Lane& lane, const ScriptStep& step) {
+const double* RankWalk::apply_jointly(std::uint32_t id, const ScriptStep& step, double cpu) {
+  Lane& lane = lanes_[id];
+  if (!lane.joined) {
+    const std::size_t streams = script_.lanes[id].streams.size();
+    std::array<double, kMaxStreams + 1> inputs;
+    *std::copy_n(lane.free, streams, inputs.begin()) = cpu;
+    lane.joined = &joint_->post(id, std::span(inputs).first(streams + 1));
+  }
+  if (*lane.joined == kUnknown) return lane.joined;
+  lane.joined = nullptr;
+  apply(id, step, cpu, joint_->latest(id));
+  return nullptr;
+}
+
+inline const double* RankWalk::transfer(Lane& lane, const ScriptStep& step, double cpu) {
   const TransferStep& transfer = script_.transfers[step.argument];
   const ChannelRow& row = row_of(program_, transfer.channel);
   const bool receives = row.kind == ChannelKind::kReceive;
   if (lane.posted == kNone) {
-    const double issue = entered_[first_segment_[lane.call] + step.segment] + transfer.issue;
-    lane.posted_at = std::max(issue, lane.free[step.stream]);
+    lane.posted_at = std::max(cpu + transfer.issue, lane.free[step.stream]);
     lane.posted = meetings_.post(channels_.at(rank_class_, transfer.channel),
                                  index_.ordinal(lane.call, transfer.channel, transfer.ordinal),
                                  transfer.transfer, lane.posted_at, receives);
     if (contains(clock_.channels, transfer.channel)) beside_.add(lane.posted, row);
   }
-  double end = meetings_.meeting(lane.posted).end;
-  if (end == kUnknown) return false;
-  if (row.eager && receives) end = std::max(end, lane.posted_at);
+  const double& ended = meetings_.meeting(lane.posted).end;
+  if (ended == kUnknown) return &ended;
+  const double end = row.eager && receives ? std::max(ended, lane.posted_at) : ended;
   lane.posted = kNone;
   lane.free[step.stream] = end;
   if (transfer.signal != kNone) slots_[index_.signal_slot(lane.call, transfer.signal)] = end;
-  return true;
+  return nullptr;
 }
 
 bool RankWalk::run_kernel(Lane& lane, const ScriptStep& step) {
@@ -179,8 +217,7 @@ double RankWalk::share_done() const {
 
 double RankWalk::end() const {
   double end = cpu_;
-  for (const Lane& lane : lanes_)
-    for (double free : lane.free) end = std::max(end, free);
+  for (const double free : free_) end = std::max(end, free);
   return end;
 }
 

@@ -23,6 +23,7 @@
 #include <vector>
 
 #include "sim/engine/compile.h"
+#include "sim/engine/joint_maps.h"
 #include "sim/engine/kernel_pace.h"
 #include "sim/engine/meetings.h"
 
@@ -42,10 +43,12 @@ struct KernelClock {
 
 class RankWalk {
  public:
-  /// Keeps references to all of them. `start`: when the CPU begins.
+  /// Keeps references to all of them. `start`: when the CPU begins. `joint` may be null if the
+  /// script has no joint maps.
   RankWalk(std::uint32_t rank_class, const Program& program, const ProgramIndex& index,
            const Script& script, const FoldedChannels& channels, Meetings& meetings,
-           KernelClock clock, double start);
+           KernelClock clock, double start, JointInputs* joint = nullptr);
+  RankWalk(RankWalk&&) = default;  // A copy would point into the original.
 
   /// Goes on as far as known times allow. Returns how many steps were taken.
   std::uint64_t advance();
@@ -68,20 +71,27 @@ class RankWalk {
     double kernel_begin = kUnknown;  // of the kernel that the lane is waiting for
     double kernel_end = kUnknown;    // of it, on a shared processor
     double called_at = kUnknown;     // the end that was asked for last
-    /// When each stream of the lane has ended its ops so far.
-    std::array<double, kMaxStreams> free{};
+    const double* joined = nullptr;  // the flag of the joint map that the lane has posted
+    double* free = nullptr;          // when each of its streams has ended its ops so far
   };
 
   std::uint64_t advance(std::uint32_t lane);
-  bool take(std::uint32_t lane, const ScriptStep& step);
-  bool pass_gate(Lane& lane, const ScriptStep& step);
-  bool transfer(Lane& lane, const ScriptStep& step);
+  // These four functions return null if the step was taken, and otherwise the time that it waits
+  // for. The step need not be tried again while that time is kUnknown.
+  const double* take(std::uint32_t lane, const ScriptStep& step);
+  const double* pass_gate(Lane& lane, const ScriptStep& step);
+  const double* transfer(Lane& lane, const ScriptStep& step, double cpu);
+  const double* apply_jointly(std::uint32_t lane, const ScriptStep& step, double cpu);
   bool run_kernel(Lane& lane, const ScriptStep& step);
   void start_shared(Lane& lane, double work);
   double paced_end(Lane& lane, const KernelStep& kernel);
-  void apply(std::uint32_t lane, const ScriptStep& step, double cpu);
+  /// `group` holds the latest inputs of all members for a joint map, and is null for any other.
+  void apply(std::uint32_t lane, const ScriptStep& step, double cpu, const double* group);
   void run_cpu();
 
+  std::vector<const double*> awaited_;  // by lane: the result of its last take()
+  std::vector<double> free_;            // the values of Lane::free
+  JointInputs* joint_;
   std::uint32_t rank_class_;
   const Program& program_;
   const ProgramIndex& index_;
@@ -94,9 +104,10 @@ class RankWalk {
   TransfersBeside beside_;
   std::vector<double> kernel_ends_;
   std::vector<double> slots_;                 // when signals are reached
-  std::vector<double> entered_;               // when the CPU entered its segments, as far as known
+  std::vector<double> entered_;               // when the CPU entered its segments, or kUnknown
   std::vector<std::uint32_t> first_segment_;  // by call
   double cpu_;
+  std::uint32_t num_entered_ = 0;
   std::uint32_t cpu_call_ = 0, cpu_segment_ = 0;  // where the CPU goes on
 };
 

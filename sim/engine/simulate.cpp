@@ -50,26 +50,33 @@ void Simulator::check(const JobCosts& costs) const { check_job(*prepared_, costs
 
 namespace {
 
-Simulator simulator_for(const Job& job, const Fabric& fabric, const JobCosts& costs,
-                        const SimulateOptions& options) {
+SimulateOptions with_ways_of(const JobCosts& costs, const SimulateOptions& options) {
   SimulateOptions with_ways = options;
   for (const CostModel* model : costs.models())
     for (const ScheduledWay& way : scheduled_ways(model->network().choices))
       if (std::find(with_ways.ways.begin(), with_ways.ways.end(), way) == with_ways.ways.end())
         with_ways.ways.push_back(way);
-  return Simulator(job, fabric, std::move(with_ways));
+  return with_ways;
 }
 
 }  // namespace
 
 Simulation simulate(const Job& job, const Fabric& fabric, const JobCosts& costs,
                     const SimulateOptions& options) {
-  return simulator_for(job, fabric, costs, options).run(costs);
+  return Simulator(job, fabric, with_ways_of(costs, options)).run(costs);
+}
+
+Seconds step_time_by_joint_maps(const Job& job, const Fabric& fabric, const JobCosts& costs,
+                                const SimulateOptions& options) {
+  const PreparedJob prepared(job, fabric, with_ways_of(costs, options));
+  return run_job_in_lanes(prepared, costs,
+                          {.compile = {}, .with_account = false, .joint_maps = true})
+      .step_time;
 }
 
 void check_simulation(const Job& job, const Fabric& fabric, const JobCosts& costs,
                       const SimulateOptions& options) {
-  simulator_for(job, fabric, costs, options).check(costs);
+  Simulator(job, fabric, with_ways_of(costs, options)).check(costs);
 }
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
 // Whatever makes the engine fast must not change its results: folding, max-plus maps, joined lanes,
-// closed forms. 200 random jobs, each simulated in several ways.
+// closed forms, joint maps. 200 random jobs, each simulated in several ways.
 #include <gtest/gtest.h>
 
 #include <cmath>
@@ -78,6 +78,50 @@ TEST(Equivalence, JoinedLanesEqualSeparateOnesUnlessTheySaySo) {
     }
   }
   EXPECT_LT(refused, kCases / 10);
+}
+
+TEST(Equivalence, JointMapsEqualAMeetingForEveryCollective) {
+  const auto solver = make_maxmin_solver();
+  int shortened = 0;
+  for (std::uint64_t seed = 0; seed < kCases; ++seed) {
+    const RandomCase test = random_case(seed);
+    SimulateOptions options;
+    options.attribute = false;
+    // Different starts keep the members of every group apart.
+    for (std::uint64_t rank = 0; rank < test.job.ranks.size(); ++rank)
+      options.start.emplace_back(1e-6 * static_cast<double>((rank * 37 + seed) % 101));
+    const Fabric fabric(test.topology, std::ssize(test.job.ranks));
+    const PreparedJob prepared(test.job, fabric, options);
+    const CostModel costs = round_costs(test.stack);
+    EngineChoices choices{.compile = {}, .solver = solver.get()};
+    const Simulation plain = run_job_in_lanes(prepared, costs, choices);
+    choices.joint_maps = true;
+    const Simulation joint = run_job_in_lanes(prepared, costs, choices);
+    expect_same(plain, joint, kRelative, seed);
+    shortened += joint.events < plain.events;
+  }
+  EXPECT_GT(shortened, kCases / 10);
+}
+
+// Without spans, time attribution takes shortcuts for the most frequent ops.
+TEST(Equivalence, TimesByCauseHaveTheSameBitsWithSpans) {
+  const auto solver = make_maxmin_solver();
+  for (std::uint64_t seed = 0; seed < kCases; ++seed) {
+    const RandomCase test = random_case(seed);
+    SimulateOptions options = test.options;
+    const EngineChoices choices{.compile = {.lanes = Lanes::kSeparate}, .solver = solver.get()};
+    const auto times = [&](bool spans) {
+      options.spans = spans;
+      std::vector<Seconds> all;
+      for (const RankReport& rank : run(test, options, choices).ranks) {
+        all.insert(all.end(), {rank.time.compute, rank.time.wait_host, rank.time.tail, rank.work});
+        for (const ChannelWait& wait : rank.time.waits)
+          all.insert(all.end(), {wait.time, wait.moving});
+      }
+      return all;
+    };
+    EXPECT_EQ(times(false), times(true)) << "case " << seed;
+  }
 }
 
 TEST(Equivalence, SimgridEqualsThePlainSolver) {
