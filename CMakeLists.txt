@@ -124,7 +124,7 @@ endfunction()
 
 # A unity build has to compile quickly, so it fully optimizes only the modules in which long runs spend their time. The
 # options do not depend on whether tests are built: tools/test reuses the objects of tools/quickstart.
-set(hot_modules collective topology program lowering memory cost network engine reference ranks launch live)
+set(hot_modules collective topology model program lowering memory cost network engine reference ranks launch live)
 function(stepcast_module_options target module)
   stepcast_developed(${target} ${module})
   if(NOT CMAKE_UNITY_BUILD)

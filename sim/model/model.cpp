@@ -58,14 +58,16 @@ std::vector<OperatorGraph> graphs_of(const ModelParts& parts, const LocalShape& 
 
 /// Returns the work of each kind of part, in the mean over the tasks.
 std::vector<PartWork> work_of_kinds(const Model& model, const ModelParts& parts,
-                                    std::int64_t seq_len, AttentionFlops attention) {
+                                    std::int64_t seq_len) {
   std::vector<PartWork> work(parts.kinds.size());
   const auto add = [&](const std::vector<OperatorGraph>& graphs, double share) {
-    for (std::size_t kind = 0; kind < work.size(); ++kind)
-      work[kind] = {
-          .forward = work[kind].forward + Flops(share * forward_flops(graphs[kind], attention)),
-          .frozen = graphs[kind].frozen,
-          .has_weights = !graphs[kind].weights.empty()};
+    for (std::size_t kind = 0; kind < work.size(); ++kind) {
+      const OperatorGraph& graph = graphs[kind];
+      work[kind].forward += Flops(share * forward_flops(graph, AttentionFlops::kFull));
+      work[kind].causal_forward += Flops(share * forward_flops(graph, AttentionFlops::kCausal));
+      work[kind].frozen = graph.frozen;
+      work[kind].has_weights = !graph.weights.empty();
+    }
   };
   if (tasks_of(model).empty()) add(graphs_of(parts, undivided(model, seq_len)), 1);
   for (const Task& task : tasks_of(model)) {
@@ -118,22 +120,29 @@ std::string parameters_text(std::int64_t parameters) {
   return text + " parameters";
 }
 
-Flops forward_flops_per_sequence(const Model& model, std::int64_t seq_len,
-                                 AttentionFlops attention) {
+FlopsByMask forward_flops_by_mask(const Model& model, std::int64_t seq_len) {
   const ModelParts parts = parts_of(model);
-  const std::vector<PartWork> kinds = work_of_kinds(model, parts, seq_len, attention);
-  double sum = 0;
-  for (const ModelParts::Run& run : parts.runs)
-    sum += static_cast<double>(run.count) * kinds[run.kind].forward.value();
-  // The next-sentence classifier, of two classes for the first token, is too small for a kernel.
-  if (model.nsp_head) sum += 2.0 * 2 * static_cast<double>(model.hidden_size);
-  return Flops(sum);
+  const std::vector<PartWork> kinds = work_of_kinds(model, parts, seq_len);
+  const auto total = [&](Flops PartWork::*flops) {
+    double sum = 0;
+    for (const ModelParts::Run& run : parts.runs)
+      sum += static_cast<double>(run.count) * (kinds[run.kind].*flops).value();
+    // The next-sentence classifier, of two classes for the first token, is too small for a kernel.
+    if (model.nsp_head) sum += 2.0 * 2 * static_cast<double>(model.hidden_size);
+    return Flops(sum);
+  };
+  return {total(&PartWork::forward), total(&PartWork::causal_forward)};
 }
 
-std::vector<PartWork> work_of_parts(const Model& model, std::int64_t seq_len,
-                                    AttentionFlops attention) {
+Flops forward_flops_per_sequence(const Model& model, std::int64_t seq_len,
+                                 AttentionFlops attention) {
+  const FlopsByMask flops = forward_flops_by_mask(model, seq_len);
+  return attention == AttentionFlops::kCausal ? flops.causal : flops.full;
+}
+
+std::vector<PartWork> work_of_parts(const Model& model, std::int64_t seq_len) {
   const ModelParts parts = parts_of(model);
-  const std::vector<PartWork> kinds = work_of_kinds(model, parts, seq_len, attention);
+  const std::vector<PartWork> kinds = work_of_kinds(model, parts, seq_len);
   std::vector<PartWork> work;
   for (const std::uint32_t kind : parts.in_order()) work.push_back(kinds[kind]);
   return work;

@@ -9,15 +9,23 @@
 
 namespace stepcast {
 
+/// FLOPs with attention counted in both ways of AttentionFlops.
+struct FlopsByMask {
+  Flops full{}, causal{};
+};
+
+/// Returns forward_flops_per_sequence() for both ways, from one set of operator graphs.
+FlopsByMask forward_flops_by_mask(const Model& model, std::int64_t seq_len);
+
 struct PartWork {
-  Flops forward{};      ///< FLOPs per sequence, as in forward_flops_per_sequence()
-  bool frozen = false;  ///< frozen by the model (OperatorGraph::frozen)
+  Flops forward{};         ///< FLOPs per sequence, as in forward_flops_per_sequence()
+  Flops causal_forward{};  ///< the same with AttentionFlops::kCausal
+  bool frozen = false;     ///< frozen by the model (OperatorGraph::frozen)
   bool has_weights = false;
 };
 
 /// Returns the forward FLOPs of the embedding, each layer and the head, or of each subgraph of a
 /// composed model, in forward order.
-std::vector<PartWork> work_of_parts(const Model& model, std::int64_t seq_len,
-                                    AttentionFlops attention = AttentionFlops::kFull);
+std::vector<PartWork> work_of_parts(const Model& model, std::int64_t seq_len);
 
 }  // namespace stepcast

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "sim/model/part_work.h"
 #include "sim/model/tasks.h"
 #include "sim/plan/smaller_weights.h"
 #include "sim/plan/teacher.h"
@@ -10,33 +9,44 @@
 namespace stepcast {
 namespace {
 
-Flops student_flops(const Model& model, const Training& training, AttentionFlops attention) {
+FlopsByMask flops_times(const FlopsByMask& flops, double times) {
+  return {flops.full * times, flops.causal * times};
+}
+FlopsByMask flops_sum(const FlopsByMask& a, const FlopsByMask& b) {
+  return {a.full + b.full, a.causal + b.causal};
+}
+
+FlopsByMask student_flops(const Model& model, const Training& training) {
   const std::vector<bool> frozen = frozen_parts(model, training);
   if (std::ranges::find(frozen, true) == frozen.end())
-    return forward_flops_per_sequence(model, training.seq_len, attention) *
-           (3 * static_cast<double>(training.global_batch_size));
-  const std::vector<PartWork> parts = work_of_parts(model, training.seq_len, attention);
-  Flops sum;
+    return flops_times(forward_flops_by_mask(model, training.seq_len),
+                       3 * static_cast<double>(training.global_batch_size));
+  const std::vector<PartWork> parts = work_of_parts(model, training.seq_len);
+  FlopsByMask sum;
   bool behind_trained = false;
   for (std::size_t part = 0; part < parts.size(); ++part) {
     const bool trained = !frozen[part] && parts[part].has_weights;
     const double passes = trained ? 3 : behind_trained ? 2 : 1;
-    sum += parts[part].forward * passes;
+    sum = flops_sum(sum, flops_times({parts[part].forward, parts[part].causal_forward}, passes));
     behind_trained |= trained;
   }
-  return sum * static_cast<double>(training.global_batch_size);
+  return flops_times(sum, static_cast<double>(training.global_batch_size));
 }
 
-Flops teacher_flops(const Training& training, AttentionFlops attention) {
-  if (!training.teacher || !training.teacher->runs()) return Flops{};
-  return forward_flops_per_sequence(training.teacher->model, training.seq_len, attention) *
-         static_cast<double>(training.global_batch_size);
+FlopsByMask teacher_flops(const Training& training) {
+  if (!training.teacher || !training.teacher->runs()) return {};
+  return flops_times(forward_flops_by_mask(training.teacher->model, training.seq_len),
+                     static_cast<double>(training.global_batch_size));
 }
 
 }  // namespace
 
-Flops step_flops(const Model& model, const Training& training, AttentionFlops attention) {
-  return student_flops(model, training, attention) + teacher_flops(training, attention);
+FlopsByMask step_flops_by_mask(const Model& model, const Training& training) {
+  return flops_sum(student_flops(model, training), teacher_flops(training));
+}
+
+Flops step_flops(const Model& model, const Training& training) {
+  return step_flops_by_mask(model, training).full;
 }
 
 double step_tokens(const Model& model, const Training& training) {
@@ -44,7 +54,7 @@ double step_tokens(const Model& model, const Training& training) {
 }
 
 double teacher_share(const Model& model, const Training& training) {
-  return teacher_flops(training, AttentionFlops::kFull) / step_flops(model, training);
+  return teacher_flops(training).full / step_flops(model, training);
 }
 
 }  // namespace stepcast

@@ -3,6 +3,7 @@
 
 #include "sim/base/quantity.h"
 #include "sim/model/model.h"
+#include "sim/model/part_work.h"
 #include "sim/plan/plan.h"
 
 namespace stepcast {
@@ -10,8 +11,9 @@ namespace stepcast {
 /// Returns the model FLOPs of a training step: each layer's forward FLOPs, that amount again for
 /// its input gradients and for its weight gradients where they are needed, and the distillation
 /// teacher's forward FLOPs. Without frozen weights and a teacher, this equals training_flops().
-Flops step_flops(const Model& model, const Training& training,
-                 AttentionFlops attention = AttentionFlops::kFull);
+Flops step_flops(const Model& model, const Training& training);
+/// Returns step_flops() with all attention scores, and with only those that a causal mask leaves.
+FlopsByMask step_flops_by_mask(const Model& model, const Training& training);
 
 /// Returns the number of tokens in a global batch, or of samples for a model without tokens.
 double step_tokens(const Model& model, const Training& training);

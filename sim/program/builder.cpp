@@ -69,14 +69,15 @@ BlockId ProgramBuilder::begin_block(std::string name) {
   return static_cast<BlockId>(program_.blocks.size() - 1);
 }
 
-void ProgramBuilder::append(Stream stream, What what, Order order) {
+template <typename Kind>
+void ProgramBuilder::append(Stream stream, Kind&& what, Order&& order) {
   STEPCAST_CHECK(!program_.blocks.empty(), program_.name + ": no block is open");
   for (const EventId event : order.waits_for) check_id(event, program_.events.size(), "event");
   if (order.signals != kNone) check_id(order.signals, program_.events.size(), "event");
   program_.blocks.back().ops.push_back({.stream = stream,
                                         .signals = order.signals,
                                         .waits_for = std::move(order.waits_for),
-                                        .what = std::move(what),
+                                        .what = std::forward<Kind>(what),
                                         .origin = origin_,
                                         .captured = captured_});
 }

@@ -83,7 +83,8 @@ class ProgramBuilder {
   Program finish() &&;
 
  private:
-  void append(Stream stream, What what, Order order);
+  template <typename Kind>
+  void append(Stream stream, Kind&& what, Order&& order);
   void check_view(const View& view) const;
   Program program_;
   Origin origin_;

@@ -271,6 +271,14 @@ struct Op {
   bool captured = false;  ///< launched with an earlier op, as in a CUDA graph: no CPU time
 };
 
+}  // namespace stepcast
+
+// A search copies and destroys millions of ops. The linker would otherwise take that code from
+// whichever module it meets first, which a unity build hardly optimizes.
+extern template class std::vector<stepcast::Op>;
+
+namespace stepcast {
+
 struct Block {
   std::string name;  ///< "forward.chunk0"
   std::vector<Op> ops;

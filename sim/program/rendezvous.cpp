@@ -326,10 +326,13 @@ std::string run(const Job& job, const std::vector<Rank>& pipeline) {
 }  // namespace
 
 std::string find_deadlock(const Job& job, const std::vector<Rank>& pipeline) {
-  const bool few = std::ranges::all_of(pipeline, [&](Rank rank) {
-    return job.programs[job.ranks[rank].program].streams.size() <= kFewStreams;
-  });
-  return few ? run<kFewStreams>(job, pipeline) : run<kMaxStreams>(job, pipeline);
+  const auto program_of = [&](Rank rank) -> const Program& {
+    return job.programs[job.ranks[rank].program];
+  };
+  const Rank widest =
+      std::ranges::max(pipeline, {}, [&](Rank rank) { return program_of(rank).streams.size(); });
+  return with_clock_width(program_of(widest),
+                          [&](auto width) { return run<width()>(job, pipeline); });
 }
 
 }  // namespace stepcast

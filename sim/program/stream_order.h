@@ -11,12 +11,16 @@ namespace stepcast {
 
 /// Most programs have so few streams; clocks of that width are a quarter of the work.
 inline constexpr int kFewStreams = 8;
+/// Programs with context or expert parallelism have a few more.
+inline constexpr int kSomeStreams = 16;
 
 /// Calls visit(std::integral_constant<int, n>) with the width of clocks that the program needs.
 template <typename Visit>
 decltype(auto) with_clock_width(const Program& program, Visit visit) {
   if (program.streams.size() <= kFewStreams)
     return visit(std::integral_constant<int, kFewStreams>{});
+  if (program.streams.size() <= kSomeStreams)
+    return visit(std::integral_constant<int, kSomeStreams>{});
   return visit(std::integral_constant<int, kMaxStreams>{});
 }
 

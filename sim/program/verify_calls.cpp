@@ -95,11 +95,11 @@ class Lives {
 
   Lives() { number_of({}); }
 
-  List add(LifeSteps steps) {
+  List add(const LifeSteps& steps) {
     const auto found = std::find(lists_.begin(), lists_.end(), steps);
     const auto id = static_cast<List>(found - lists_.begin());
     if (found == lists_.end()) {
-      lists_.push_back(std::move(steps));
+      lists_.push_back(steps);
       next_.emplace_back();
     }
     return id;
@@ -203,7 +203,8 @@ class CallsCheck {
       : program_(program),
         order_(program),
         uses_of_(program.buffers.size()),
-        uses_(program.blocks.size()) {}
+        uses_(program.blocks.size()),
+        next_touch_(program.buffers.size()) {}
 
   bool run() {
     find_streams();
@@ -257,13 +258,23 @@ class CallsCheck {
 
   bool look_at(BlockId id) {
     const std::vector<Op>& ops = program_.blocks[id].ops;
-    std::vector<Touch> touches;
+    touches_.clear();
+    std::vector<BufferId> touched;
     for (std::uint32_t op = 0; op < ops.size(); ++op)
-      for_each_touch(ops[op], op, [&](const Touch& touch) { touches.push_back(touch); });
-    std::ranges::stable_sort(touches, {}, &Touch::buffer);
-    for (std::size_t begin = 0, end = 0; begin < touches.size(); begin = end) {
-      while (end < touches.size() && touches[end].buffer == touches[begin].buffer) ++end;
-      if (!look_at(id, std::span(touches).subspan(begin, end - begin))) return false;
+      for_each_touch(ops[op], op, [&](const Touch& touch) {
+        if (next_touch_[touch.buffer]++ == 0) touched.push_back(touch.buffer);
+        touches_.push_back(touch);
+      });
+    // A counting sort groups the touches by buffer.
+    std::uint32_t begin = 0;
+    for (const BufferId buffer : touched) begin += std::exchange(next_touch_[buffer], begin);
+    by_buffer_.resize(touches_.size());
+    for (const Touch& touch : touches_) by_buffer_[next_touch_[touch.buffer]++] = touch;
+    begin = 0;
+    for (const BufferId buffer : touched) {
+      const std::uint32_t end = std::exchange(next_touch_[buffer], 0);
+      if (!look_at(id, std::span(by_buffer_).subspan(begin, end - begin))) return false;
+      begin = end;
     }
     return true;
   }
@@ -271,10 +282,10 @@ class CallsCheck {
   /// All that a block does to one buffer.
   bool look_at(BlockId id, std::span<const Touch> touches) {
     const BufferId buffer = touches.front().buffer;
-    LifeSteps steps;
+    steps_.clear();
     for (const Touch& touch : touches)
-      add_step(steps, {.kind = touch.kind, .columns = touch.columns});
-    BufferUse use{.block = id, .life = lives_.add(std::move(steps))};
+      add_step(steps_, {.kind = touch.kind, .columns = touch.columns});
+    BufferUse use{.block = id, .life = lives_.add(steps_)};
     if (std::popcount(streams_[buffer]) > 1) {
       Order order;
       for (const Touch& touch : touches)
@@ -413,6 +424,10 @@ class CallsCheck {
   std::vector<Order> orders_;
   std::vector<BufferClass> classes_;
   std::vector<std::vector<ClassUse>> uses_;  // by block
+  // Scratch space of look_at().
+  std::vector<std::uint32_t> next_touch_;  // by buffer; zero between calls
+  std::vector<Touch> touches_, by_buffer_;
+  LifeSteps steps_;
 };
 
 }  // namespace

@@ -49,13 +49,13 @@ class OperandCheck {
 
  private:
   void check(const Kernel& kernel, const OperandSlot& slot, const Operand& operand) {
-    const std::string name(slot.name);
+    const auto name = [&] { return std::string(slot.name); };
     if (operand.view.buffer == kNone) {
-      if (!slot.optional) add("misses operand " + name);
+      if (!slot.optional) add("misses operand " + name());
       return;
     }
-    if (operand.access != slot.access) add("uses operand " + name + " in another way");
-    if (operand.add && slot.access != Access::kWrite) add("adds to operand " + name);
+    if (operand.access != slot.access) add("uses operand " + name() + " in another way");
+    if (operand.add && slot.access != Access::kWrite) add("adds to operand " + name());
     const Layout& layout = operand.view.layout;
     // A single product may have its rows in blocks that lie apart.
     const bool in_blocks = kernel.kind == KernelKind::kGemmForward && kernel.dims[3] == 1;
@@ -64,9 +64,9 @@ class OperandCheck {
                               ? layout.rows * layout.columns == kernel.dims[0]
                               : fits(kernel, slot.rows, rows);
     if (!rows_fit || !fits(kernel, slot.columns, layout.columns))
-      add("has operand " + name + " of " + std::to_string(layout.rows) + " x " +
+      add("has operand " + name() + " of " + std::to_string(layout.rows) + " x " +
           std::to_string(layout.columns));
-    check_inside(operand.view, name);
+    check_inside(operand.view, slot.name);
   }
 
   static bool fits(const Kernel& kernel, Extent extent, std::int64_t size) {
@@ -75,12 +75,12 @@ class OperandCheck {
     return size == kernel.dims[static_cast<std::size_t>(extent)];
   }
 
-  void check_inside(const View& view, const std::string& name) {
+  void check_inside(const View& view, std::string_view name) {
     const Buffer& buffer = program_.buffers[view.buffer];
     const std::int64_t held = buffer.size.value() / size_of(buffer.dtype);
     if (view.layout.offset < 0 || view.layout.end() > held)
-      add("has " + name + " up to element " + std::to_string(view.layout.end()) + " of \"" +
-          buffer.name + "\", which holds " + std::to_string(held));
+      add("has " + std::string(name) + " up to element " + std::to_string(view.layout.end()) +
+          " of \"" + buffer.name + "\", which holds " + std::to_string(held));
   }
 
   void add(const std::string& message) {

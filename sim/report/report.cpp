@@ -166,13 +166,12 @@ void add_speed(const Scenario& scenario, const Job& job, Report& report) {
   for (std::uint32_t d = 0; d < report.devices.size(); ++d)
     peak += device_of(scenario, d).peak(scenario.training.precision) *
             static_cast<double>(report.devices[d].gpus);
-  const Flops model = step_flops(scenario.model, scenario.training);
+  const auto [model, causal] = step_flops_by_mask(scenario.model, scenario.training);
   report.tokens_per_s = tokens / report.step_time.value();
   report.steps_per_trillion_tokens = 1e12 / tokens;
   report.achieved_per_gpu = model / report.step_time / gpus;
   report.model_flops_utilization = (model / report.step_time) / peak;
-  report.causal_flops_share =
-      step_flops(scenario.model, scenario.training, AttentionFlops::kCausal) / model;
+  report.causal_flops_share = causal / model;
   report.hardware_flops_utilization = (executed_flops(job) / report.step_time) / peak;
 }
 

@@ -1,0 +1,3 @@
+#include "sim/program/program.h"
+
+template class std::vector<stepcast::Op>;
