@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/base/numerics/random_draws.h"
+#include "sim/engine/job_run.h"
 #include "sim/program/step_kinds.h"
 #include "sim/scenario/step_limits.h"
 #include "sim/stragglers/slow_part.h"
@@ -54,7 +55,7 @@ class StepTimes {
         with_sharing(options, scenario.topology, scenario.plan.world_size());
     Seconds sum(0);
     for (const Kind& kind : kinds_)
-      sum += simulate(kind.job, fabric, costs_by_device(models_, kind.job), with).step_time *
+      sum += step_time_by_joint_maps(kind.job, fabric, costs_by_device(models_, kind.job), with) *
              kind.times;
     return std::max(sum / steps_, data_loading_time(scenario));
   }
@@ -79,6 +80,23 @@ Topology with_drawn_links(Topology topology, std::int64_t num_gpus, double devia
         group.node.nic_bandwidth / (1 + deviation * std::abs(draws.normal()));
   topology.node_groups = std::move(nodes);
   return topology;
+}
+
+/// Gives the ranks of each tensor-parallel group the largest of their `delays`, which are indexed
+/// by rank. Only the kernels between a pipeline message and the nearest collective take too long
+/// then.
+template <typename Delay>
+void level_tensor_groups(const Job& job, std::vector<Delay>& delays) {
+  if (delays.empty()) return;
+  for (const Group& group : job.groups) {
+    const auto is_like_first = [&](Rank rank) {
+      return job.ranks[rank].program == job.ranks[group.ranks.front()].program;
+    };
+    if (group.channel != Channel::kTensor || !std::ranges::all_of(group.ranks, is_like_first))
+      continue;
+    const Rank slowest = std::ranges::max(group.ranks, {}, [&](Rank rank) { return delays[rank]; });
+    for (const Rank rank : group.ranks) delays[rank] = delays[slowest];
+  }
 }
 
 }  // namespace
@@ -120,8 +138,7 @@ std::vector<Seconds> jittered_steps(const Scenario& scenario, const Job& job, co
   for (int draw = 0; draw < jitter.draws; ++draw) {
     RandomDraws draws(jitter.seed * 0x100000001b3ULL + static_cast<std::uint64_t>(draw));
     SimulateOptions options;
-    options.attribute = false;
-    options.folding = Folding::kOff;
+    if (jitter.every_rank) options.folding = Folding::kOff;
     if (progress) {
       progress(draw, 0);
       options.progress = [&](double share) { progress(draw, share); };
@@ -129,6 +146,11 @@ std::vector<Seconds> jittered_steps(const Scenario& scenario, const Job& job, co
     for (std::size_t rank = 0; rank < job.ranks.size(); ++rank) {
       options.slowdown.push_back(1 + jitter.kernels * draws.normal());
       if (jitter.hosts > Seconds(0)) options.start.push_back(jitter.hosts * (2 * draws.uniform()));
+    }
+    // Ranks that share a GPU add up their work, so the slowest one does not set the pace alone.
+    if (!jitter.every_rank && scenario.topology.ranks_per_gpu == 1) {
+      level_tensor_groups(job, options.slowdown);
+      level_tensor_groups(job, options.start);
     }
     if (jitter.links > 0)
       drawn.topology = with_drawn_links(scenario.topology, scenario.num_gpus, jitter.links, draws);

@@ -20,6 +20,9 @@ struct Jitter {
   Seconds hosts{};
   int draws = 100;
   std::uint64_t seed = 1;
+  /// Simulates every rank separately. Otherwise the ranks of a tensor-parallel group, which wait
+  /// for each other in every layer, all take the largest delays among them, and are folded.
+  bool every_rank = false;
 };
 
 /// Parses "kernels=1%, links=5%, hosts=2 ms"; one item is enough. Throws Error(kInput).
@@ -30,8 +33,6 @@ Jitter read_jitter(const std::string& text);
 using DrawProgress = std::function<void(int draw, double share)>;
 
 /// Simulates `jitter.draws` steps with random delays, and returns their times in ascending order.
-/// Every rank is simulated separately, so a sample takes as long as a prediction with
-/// Folding::kOff.
 std::vector<Seconds> jittered_steps(const Scenario& scenario, const Job& job, const Jitter& jitter,
                                     const DrawProgress& progress = {});
 

@@ -6,7 +6,6 @@
 #include <string_view>
 
 #include "sim/base/json_writer.h"
-#include "sim/base/printed.h"
 
 namespace stepcast {
 
@@ -16,10 +15,23 @@ inline std::string json_quoted(std::string_view text) {
   return out;
 }
 
-/// Returns the time in microseconds, the format's unit, with three decimals.
+/// Appends a time that is not negative in microseconds, the format's unit, with three decimals.
+inline void append_micros(std::string& out, std::int64_t nanoseconds) {
+  char text[24];
+  char* const end = text + sizeof text;
+  char* first = end;
+  for (int digit = 0; digit < 4 || nanoseconds > 0; ++digit, nanoseconds /= 10) {
+    if (digit == 3) *--first = '.';
+    *--first = static_cast<char>('0' + nanoseconds % 10);
+  }
+  out.append(first, static_cast<std::size_t>(end - first));
+}
+
+/// Returns the text that append_micros() appends.
 inline std::string micros(std::int64_t nanoseconds) {
-  return printed("%lld.%03lld", static_cast<long long>(nanoseconds / 1000),
-                 static_cast<long long>(nanoseconds % 1000));
+  std::string text;
+  append_micros(text, nanoseconds);
+  return text;
 }
 
 }  // namespace stepcast

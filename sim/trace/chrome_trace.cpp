@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <map>
 #include <set>
+#include <span>
 #include <string_view>
 #include <tuple>
 #include <utility>
@@ -59,7 +60,7 @@ constexpr int kForwardTrack = kMaxStreams - 2, kBackwardTrack = kMaxStreams - 1;
 /// Kernels in a row that belong together.
 struct Stretch {
   int track = -1;  ///< -1: none
-  std::uint32_t microbatch = 0, call = 0;
+  std::uint32_t call = 0;
   std::int32_t layer = -1;
 
   bool same_pass(const Stretch& other) const { return track == other.track && call == other.call; }
@@ -75,17 +76,71 @@ struct ArrowEnd {
   std::int64_t at = 0;
 };
 
+/// The spans of one rank.
+struct RankSpans {
+  Rank rank = 0;
+  std::span<const Span> spans;
+};
+
+std::vector<RankSpans> by_rank(const Trace& trace) {
+  std::vector<RankSpans> ranks;
+  const Span* const end = trace.spans.data() + trace.spans.size();
+  for (const Span *first = trace.spans.data(), *last = first; first != end; first = last) {
+    while (last != end && last->rank == first->rank) ++last;
+    ranks.push_back({first->rank, {first, last}});
+  }
+  return ranks;
+}
+
+/// What all spans of an op have in common.
+struct DrawnOp {
+  const Op* op = nullptr;
+  int pass_track = -1;  ///< -1: the op is no kernel of a pass
+  /// The slice's text before its pid, between its duration and microbatch, and after that. All are
+  /// empty if the op has no slice.
+  std::string head = {}, middle = {}, tail = {};
+};
+
+struct DrawnProgram {
+  std::vector<std::vector<DrawnOp>> blocks;
+  std::vector<const DrawnOp*> calls;  ///< the ops of each call's block
+};
+
+int pass_track_of(const Op& op) {
+  if (op.stream != Stream::kCompute || !std::holds_alternative<Compute>(op.what)) return -1;
+  const Phase phase = op.origin.phase;
+  if (phase == Phase::kForward) return kForwardTrack;
+  return phase == Phase::kBackward || phase == Phase::kRecompute ? kBackwardTrack : -1;
+}
+
+DrawnOp drawn(const Program& program, const Op& op) {
+  DrawnOp result{.op = &op, .pass_track = pass_track_of(op)};
+  const Drawing drawing = std::visit(Draw{program}, op.what);
+  if (drawing.name.empty()) return result;
+  result.head = "{\"ph\":\"X\",\"name\":" + json_quoted(drawing.name) +
+                ",\"cat\":" + json_quoted(drawing.category) + ",";
+  result.middle =
+      ",\"args\":{\"phase\":" + json_quoted(kPhaseNames[static_cast<int>(op.origin.phase)]) +
+      ",\"microbatch\":";
+  if (op.origin.layer >= 0) result.tail = ",\"layer\":" + std::to_string(op.origin.layer);
+  result.tail += drawing.arguments + "}}";
+  return result;
+}
+
 class Writer {
  public:
-  Writer(const Job& job, const Trace& trace) : job_(job), trace_(trace) {}
+  Writer(const Job& job, const Trace& trace, const std::set<Rank>& outlined)
+      : job_(job), trace_(trace), ranks_(by_rank(trace)), outlined_(outlined) {}
 
   std::string write(const std::vector<std::vector<Bytes>>& memory_by_program) {
     out_ = "{\"schemaVersion\":1,\"displayTimeUnit\":\"ms\",";
     if (!trace_.complete) out_ += "\"complete\":false,";
     out_ += "\"traceEvents\":[\n";
+    reserve();
     name_tracks();
-    passes();
-    for (const Span& span : trace_.spans) slice(span);
+    for (const RankSpans& rank : ranks_) passes(rank);
+    for (const RankSpans& rank : ranks_)
+      if (!outlined_.contains(rank.rank)) slices(rank);
     arrows();
     if (!memory_by_program.empty()) memory_counters(memory_by_program);
     out_ += "\n]}\n";
@@ -94,15 +149,37 @@ class Writer {
 
  private:
   const Program& program_of(Rank rank) const { return job_.programs[job_.ranks[rank].program]; }
-  const Op& op_of(const Span& span) const {
-    const Program& program = program_of(span.rank);
-    return program.blocks[program.calls[span.call].block].ops[span.op];
+
+  /// Returns the ops of each call of the rank's program.
+  const DrawnOp* const* ops_by_call(Rank rank) {
+    const auto [at, is_new] = programs_.try_emplace(job_.ranks[rank].program);
+    DrawnProgram& entry = at->second;
+    if (!is_new) return entry.calls.data();
+    const Program& program = program_of(rank);
+    for (const Block& block : program.blocks) {
+      std::vector<DrawnOp>& ops = entry.blocks.emplace_back();
+      for (const Op& op : block.ops) ops.push_back(drawn(program, op));
+    }
+    for (const Call& call : program.calls) entry.calls.push_back(entry.blocks[call.block].data());
+    return entry.calls.data();
   }
 
+  /// Avoids copies of a growing text. Pages that are never written cost nothing.
+  void reserve() {
+    constexpr std::size_t kBytesPerSlice = 256, kBytesPerOutlinedSpan = 16;
+    std::size_t size = 0;
+    for (const RankSpans& rank : ranks_)
+      size += rank.spans.size() *
+              (outlined_.contains(rank.rank) ? kBytesPerOutlinedSpan : kBytesPerSlice);
+    out_.reserve(size);
+  }
+
+  void separate() {
+    if (!std::exchange(first_, false)) out_.append(",\n", 2);
+  }
   void event(const std::string& fields) {
-    if (!first_) out_ += ",\n";
-    first_ = false;
-    out_ += "{" + fields + "}";
+    separate();
+    out_.append(1, '{').append(fields).append(1, '}');
   }
 
   static std::string place(Rank rank, Stream stream) {
@@ -114,11 +191,20 @@ class Writer {
     std::set<std::pair<Rank, Stream>> tracks;
     std::set<std::pair<Rank, int>> passes;
     std::set<Rank> ranks;
-    for (const Span& span : trace_.spans) {
-      if (const Stretch stretch = stretch_of(span); stretch.track >= 0)
-        passes.emplace(span.rank, stretch.track);
-      tracks.emplace(span.rank, op_of(span).stream);
-      ranks.insert(span.rank);
+    for (const auto& [rank, spans] : ranks_) {
+      const DrawnOp* const* const ops = ops_by_call(rank);
+      std::uint32_t pass_tracks = 0, streams = 0;  // as bits
+      for (const Span& span : spans) {
+        const DrawnOp& op = ops[span.call][span.op];
+        if (op.pass_track >= 0) pass_tracks |= 1u << op.pass_track;
+        streams |= 1u << static_cast<int>(op.op->stream);
+      }
+      if (outlined_.contains(rank)) streams = 0;
+      for (int track = 0; track < kMaxStreams; ++track) {
+        if (pass_tracks >> track & 1) passes.emplace(rank, track);
+        if (streams >> track & 1) tracks.emplace(rank, static_cast<Stream>(track));
+      }
+      ranks.insert(rank);
     }
     for (const Rank rank : ranks) {
       const std::string pid = "\"pid\":" + std::to_string(rank);
@@ -142,73 +228,71 @@ class Writer {
             json_quoted(program_of(rank).streams[static_cast<std::size_t>(stream)].track) + "}");
   }
 
-  Stretch stretch_of(const Span& span) const {
-    const Op& op = op_of(span);
-    if (op.stream != Stream::kCompute || !std::holds_alternative<Compute>(op.what)) return {};
-    const Phase phase = op.origin.phase;
-    if (phase != Phase::kForward && phase != Phase::kBackward && phase != Phase::kRecompute)
-      return {};
-    return {.track = phase == Phase::kForward ? kForwardTrack : kBackwardTrack,
-            .microbatch = program_of(span.rank).calls[span.call].microbatch,
-            .call = span.call,
-            .layer = op.origin.layer};
-  }
-
-  void edge(char phase, Rank rank, int track, std::int64_t at, const std::string& name = "") {
-    event(std::string("\"ph\":\"") + phase + "\",\"pid\":" + std::to_string(rank) +
-          ",\"tid\":" + std::to_string(track) + ",\"ts\":" + micros(at) +
-          (name.empty() ? "" : ",\"name\":" + json_quoted(name)));
+  /// Begins a bar with this name on a track of passes, or ends one if there is no name.
+  void edge(Rank rank, int track, Seconds at, const std::string& name = "") {
+    separate();
+    out_.append(name.empty() ? R"({"ph":"E","pid":)" : R"({"ph":"B","pid":)");
+    out_.append(std::to_string(rank)).append(",\"tid\":").append(std::to_string(track));
+    append_micros(out_.append(",\"ts\":"), nanoseconds(at));
+    if (!name.empty()) append_json_string(out_.append(",\"name\":"), name);
+    out_ += '}';
   }
 
   /// Kernels follow each other on a rank, and so do the passes and layers that they make.
-  void passes() {
+  void passes(const RankSpans& of_rank) {
+    const Rank rank = of_rank.rank;
+    const DrawnOp* const* const ops = ops_by_call(rank);
     Stretch open;
-    Rank rank = 0;
-    std::int64_t end = 0;
+    Seconds end;
     const auto close = [&](bool pass) {
       if (open.track < 0) return;
-      if (open.layer >= 0) edge('E', rank, open.track, end);
-      if (pass) edge('E', rank, open.track, end);
+      if (open.layer >= 0) edge(rank, open.track, end);
+      if (pass) edge(rank, open.track, end);
     };
-    for (const Span& span : trace_.spans) {
-      const Stretch next = stretch_of(span);
-      if (next.track < 0) continue;
-      const std::int64_t begin = nanoseconds(span.begin);
-      const bool new_pass = span.rank != rank || !next.same_pass(open);
+    for (const Span& span : of_rank.spans) {
+      const DrawnOp& op = ops[span.call][span.op];
+      if (op.pass_track < 0) continue;
+      const Stretch next{.track = op.pass_track, .call = span.call, .layer = op.op->origin.layer};
+      const bool new_pass = !next.same_pass(open);
       if (new_pass || next.layer != open.layer) {
         close(new_pass);
+        const std::uint32_t microbatch = program_of(rank).calls[span.call].microbatch;
         if (new_pass)
-          edge('B', span.rank, next.track, begin, "microbatch " + std::to_string(next.microbatch));
+          edge(rank, next.track, span.begin, "microbatch " + std::to_string(microbatch));
         if (next.layer >= 0)
-          edge('B', span.rank, next.track, begin, "layer " + std::to_string(next.layer));
+          edge(rank, next.track, span.begin, "layer " + std::to_string(next.layer));
       }
       open = next;
-      rank = span.rank;
-      end = nanoseconds(span.end);
+      end = span.end;
     }
     close(true);
   }
 
-  void slice(const Span& span) {
-    const Op& op = op_of(span);
-    const Drawing drawing = std::visit(Draw{program_of(span.rank)}, op.what);
-    if (drawing.name.empty()) return;
-    const std::int64_t begin = nanoseconds(span.begin), end = nanoseconds(span.end);
-    std::string arguments =
-        "\"phase\":" + json_quoted(kPhaseNames[static_cast<int>(op.origin.phase)]) +
-        ",\"microbatch\":" + std::to_string(program_of(span.rank).calls[span.call].microbatch);
-    if (op.origin.layer >= 0) arguments += ",\"layer\":" + std::to_string(op.origin.layer);
-    event("\"ph\":\"X\",\"name\":" + json_quoted(drawing.name) +
-          ",\"cat\":" + json_quoted(drawing.category) + "," + place(span.rank, op.stream) +
-          ",\"ts\":" + micros(begin) + ",\"dur\":" + micros(end - begin) + ",\"args\":{" +
-          arguments + drawing.arguments + "}");
-    // An arrow ends inside its slice: at the slice's end, the next one might take it.
-    if (const auto* send = std::get_if<Send>(&op.what))
-      sent_[{span.rank, job_.ranks[span.rank].at(send->channel), send->tag}].push_back(
-          {span.rank, op.stream, begin});
-    if (const auto* recv = std::get_if<Recv>(&op.what))
-      received_[{job_.ranks[span.rank].at(recv->channel), span.rank, recv->tag}].push_back(
-          {span.rank, op.stream, std::max(begin, end - 1)});
+  void slices(const RankSpans& of_rank) {
+    const Rank rank = of_rank.rank;
+    const DrawnOp* const* const ops = ops_by_call(rank);
+    std::vector<std::string> places, microbatches;  // by stream, and by call
+    for (int stream = 0; stream < kMaxStreams; ++stream)
+      places.push_back(place(rank, static_cast<Stream>(stream)) + ",\"ts\":");
+    for (const Call& call : program_of(rank).calls)
+      microbatches.push_back(std::to_string(call.microbatch));
+    for (const Span& span : of_rank.spans) {
+      const DrawnOp& drawn = ops[span.call][span.op];
+      if (drawn.head.empty()) continue;
+      const Op& op = *drawn.op;
+      const std::int64_t begin = nanoseconds(span.begin), end = nanoseconds(span.end);
+      separate();
+      append_micros(out_.append(drawn.head).append(places[static_cast<int>(op.stream)]), begin);
+      append_micros(out_.append(",\"dur\":"), end - begin);
+      out_.append(drawn.middle).append(microbatches[span.call]).append(drawn.tail);
+      // An arrow ends inside its slice: at the slice's end, the next one might take it.
+      if (const auto* send = std::get_if<Send>(&op.what))
+        sent_[{rank, job_.ranks[rank].at(send->channel), send->tag}].push_back(
+            {rank, op.stream, begin});
+      if (const auto* recv = std::get_if<Recv>(&op.what))
+        received_[{job_.ranks[rank].at(recv->channel), rank, recv->tag}].push_back(
+            {rank, op.stream, std::max(begin, end - 1)});
+    }
   }
 
   /// The k-th message of a way is the k-th on the other side. In a folded run the other side may be
@@ -234,9 +318,13 @@ class Writer {
   /// Live memory at the end of each call, at the time of the call's last span.
   void memory_counters(const std::vector<std::vector<Bytes>>& memory_by_program) {
     std::map<std::pair<Rank, std::uint32_t>, Seconds> ends;
-    for (const Span& span : trace_.spans) {
-      Seconds& end = ends[{span.rank, span.call}];
-      end = std::max(end, span.end);
+    for (const auto& [rank, spans] : ranks_) {
+      std::vector<Seconds*> end_of(program_of(rank).calls.size());
+      for (const Span& span : spans) {
+        Seconds*& end = end_of[span.call];
+        if (!end) end = &ends[{rank, span.call}];
+        *end = std::max(*end, span.end);
+      }
     }
     for (const auto& [key, end] : ends) {
       const auto& [rank, call] = key;
@@ -249,6 +337,9 @@ class Writer {
 
   const Job& job_;
   const Trace& trace_;
+  const std::vector<RankSpans> ranks_;
+  const std::set<Rank>& outlined_;
+  std::map<std::uint32_t, DrawnProgram> programs_;  // by index into Job::programs
   std::string out_;
   bool first_ = true;
   std::map<Way, std::vector<ArrowEnd>> sent_, received_;
@@ -257,8 +348,24 @@ class Writer {
 }  // namespace
 
 std::string chrome_trace(const Job& job, const Trace& trace,
-                         const std::vector<std::vector<Bytes>>& memory_by_program) {
-  return Writer(job, trace).write(memory_by_program);
+                         const std::vector<std::vector<Bytes>>& memory_by_program,
+                         const std::set<Rank>& outlined) {
+  return Writer(job, trace, outlined).write(memory_by_program);
+}
+
+std::set<Rank> ranks_to_outline(const Trace& trace, std::size_t most_ops) {
+  if (trace.spans.size() <= most_ops) return {};
+  const std::vector<RankSpans> ranks = by_rank(trace);
+  std::set<Rank> outlined;
+  for (const RankSpans& rank : ranks) outlined.insert(rank.rank);
+  const std::size_t kept = std::max<std::size_t>(2, most_ops * ranks.size() / trace.spans.size());
+  for (std::size_t i = 0; i < kept; ++i)
+    outlined.erase(ranks[i * (ranks.size() - 1) / (kept - 1)].rank);
+  const Span* last = trace.spans.data();
+  for (const Span& span : trace.spans)
+    if (span.end > last->end) last = &span;
+  outlined.erase(last->rank);
+  return outlined;
 }
 
 }  // namespace stepcast

@@ -109,6 +109,24 @@ TEST(Jitter, RepeatsToTheLastBitAndFollowsItsSeed) {
   EXPECT_NE(steps, jittered_steps(scenario, job, jitter));
 }
 
+// Every rank of a tensor-parallel group waits for the slowest one after each GEMM pair. Giving all
+// of them its speed lengthens only the kernels next to a pipeline message.
+TEST(Jitter, FoldedTensorGroupsAreAsSlowAsSeparateRanks) {
+  const std::vector<std::string> changes = {"num_gpus=32", "plan.pp=2", "plan.dp=2",
+                                            "plan.micro_batch_size=1",
+                                            "training.global_batch_size=8"};
+  const Scenario scenario =
+      load_changed_scenario("gpt-22b-8xa100-selective", {.root = STEPCAST_SOURCE_DIR}, changes);
+  const Job job = write_programs(scenario);
+  Jitter jitter = read_jitter("kernels=3%,links=5%,hosts=2ms");
+  jitter.draws = 5;
+  const std::vector<Seconds> folded = jittered_steps(scenario, job, jitter);
+  jitter.every_rank = true;
+  const std::vector<Seconds> separate = jittered_steps(scenario, job, jitter);
+  EXPECT_NE(folded, separate);
+  for (std::size_t i = 0; i < folded.size(); ++i) EXPECT_NEAR(folded[i] / separate[i], 1, 2e-4);
+}
+
 TEST(Jitter, IsReadStrictly) {
   for (const char* text : {"", "kernels", "kernels=x", "kernels=90%", "links=-1%", "hosts=2",
                            "gpus=1%", "kernels=1%,"})

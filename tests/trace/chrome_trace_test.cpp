@@ -8,6 +8,7 @@
 
 #include "sim/base/json_document.h"
 #include "sim/program/builder.h"
+#include "sim/trace/trace_file.h"
 
 namespace stepcast {
 namespace {
@@ -179,6 +180,28 @@ TEST(ChromeTrace, MemoryIsACounterAtTheEndOfEachCall) {
 
 TEST(ChromeTrace, AnEmptyTraceIsStillADocument) {
   EXPECT_TRUE(events(chrome_trace(two_stages(), {}, {})).empty());
+}
+
+TEST(ChromeTrace, AnOutlinedRankKeepsItsPassesAndIsSkippedByTheReader) {
+  const std::string all = chrome_trace(two_stages(), pipeline(), {});
+  const std::string text = chrome_trace(two_stages(), pipeline(), {}, {1});
+  EXPECT_EQ(events(text, "B").size(), events(all, "B").size());
+  EXPECT_EQ(events(text, "X").size(), 4u);  // Rank 0 has two kernels and two sends.
+  EXPECT_TRUE(events(text, "s").empty());
+  const TraceFile file = parse_trace(text, "outlined");
+  ASSERT_EQ(file.ranks.size(), 1u);
+  EXPECT_EQ(file.ranks.front().slices.size(), 4u);
+}
+
+TEST(ChromeTrace, OutlinesRanksOnlyBeyondTheLimitAndKeepsTheOneThatEndsTheStep) {
+  Trace trace;
+  for (Rank rank = 0; rank < 9; ++rank)
+    for (std::uint32_t call = 0; call < 2; ++call)
+      trace.spans.push_back(span(rank, call, 1, call, rank == 2 ? call + 1 : call + 0.5));
+  EXPECT_TRUE(ranks_to_outline(trace, 18).empty());
+  // Six spans are those of three ranks: 0, 4 and 8.
+  EXPECT_EQ(ranks_to_outline(trace, 6), (std::set<Rank>{1, 3, 5, 6, 7}));
+  EXPECT_EQ(ranks_to_outline(trace, 1), (std::set<Rank>{1, 3, 4, 5, 6, 7}));
 }
 
 }  // namespace

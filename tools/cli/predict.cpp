@@ -25,6 +25,7 @@ namespace {
 struct PredictArguments {
   std::string scenario;
   std::string trace, tensorboard;
+  bool trace_all = false;
   bool json = false;
   bool memory = false;
   bool ignore_memory = false;
@@ -38,10 +39,10 @@ struct PredictArguments {
   SimulationArguments simulation;
 };
 
-void write_trace(const Prediction& prediction, const std::string& file) {
+void write_trace(const Prediction& prediction, const std::string& file, bool all_ops) {
   std::vector<std::vector<Bytes>> memory;
   for (const Program& program : prediction.job.programs) memory.push_back(memory_by_call(program));
-  write_trace_file(prediction.job, prediction.simulation.trace, memory, file);
+  write_trace_file(prediction.job, prediction.simulation.trace, memory, file, all_ops);
 }
 
 /// A point at the first step, beside the curves of live runs.
@@ -85,7 +86,7 @@ void freeze(const PredictArguments& arguments, const Library& library, Seconds s
 
 void write_files(const PredictArguments& arguments, const Scenario& scenario,
                  const Prediction& prediction) {
-  if (!arguments.trace.empty()) write_trace(prediction, arguments.trace);
+  if (!arguments.trace.empty()) write_trace(prediction, arguments.trace, arguments.trace_all);
   if (!arguments.page.empty()) write_output(arguments.page, report_page(scenario, prediction));
   if (!arguments.tensorboard.empty()) write_events(prediction, arguments.tensorboard);
 }
@@ -98,6 +99,7 @@ Unevenness unevenness_of(const PredictArguments& arguments) {
   asked.jitter = read_jitter(arguments.jitter);
   asked.jitter->draws = static_cast<int>(arguments.draws);
   asked.jitter->seed = static_cast<std::uint64_t>(arguments.seed);
+  asked.jitter->every_rank = arguments.simulation.options().folding == Folding::kOff;
   return asked;
 }
 
@@ -142,8 +144,14 @@ void add_predict(Options& options, std::function<int()>& run) {
       .named_in("scenarios")
       .required();
   options.add("--json", arguments->json, "print JSON instead of the table");
-  options.add("--trace", arguments->trace, "write a Chrome trace (.json or .json.gz) for Perfetto")
-      .writes_file();
+  const Option& trace =
+      options
+          .add("--trace", arguments->trace, "write a Chrome trace (.json or .json.gz) for Perfetto")
+          .writes_file();
+  options
+      .add("--trace-all", arguments->trace_all,
+           "write the ops of every rank even if the trace is very large")
+      .needs(trace);
   options.add("--report", arguments->page, "write a self-contained HTML report with charts")
       .writes_file();
   options

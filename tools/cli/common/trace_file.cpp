@@ -9,6 +9,9 @@
 namespace stepcast::cli {
 namespace {
 
+/// This many ops take about 150 MB, which Perfetto opens within a browser's memory limit.
+constexpr std::size_t kMostTracedOps = 700'000;
+
 void write(const std::string& text, const std::string& file) {
   if (file.ends_with(".gz"))
     write_gzip_file(file, text);
@@ -20,10 +23,17 @@ void write(const std::string& text, const std::string& file) {
 
 void write_trace_file(const Job& job, const Trace& trace,
                       const std::vector<std::vector<Bytes>>& memory_by_program,
-                      const std::string& file) {
-  write(chrome_trace(job, trace, memory_by_program), file);
+                      const std::string& file, bool all_ops) {
+  const std::set<Rank> outlined =
+      all_ops ? std::set<Rank>{} : ranks_to_outline(trace, kMostTracedOps);
+  write(chrome_trace(job, trace, memory_by_program, outlined), file);
   std::fprintf(stderr, "trace of %zu ops: %s (open it at https://ui.perfetto.dev)\n",
                trace.spans.size(), file.c_str());
+  if (!outlined.empty())
+    std::fprintf(stderr,
+                 "To keep the file small, %zu ranks show only their passes, layers and memory. "
+                 "--trace-all writes the ops of every rank.\n",
+                 outlined.size());
 }
 
 void write_both_traces(const Job& job, const Trace& a, const Trace& b, const std::string& name_a,
