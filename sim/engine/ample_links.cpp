@@ -36,8 +36,8 @@ AmpleLinks::AmpleLinks(const Fabric& fabric)
       if (other->*other_end == back) continue;
       if (other->link == Wire::kNoLink) return;
       capacity += fabric.links()[other->link].capacity.value();
+      if (capacity > fabric.links()[wire.link].capacity.value() * kRounding) return;
     }
-    if (capacity > fabric.links()[wire.link].capacity.value() * kRounding) return;
     const auto side = static_cast<std::uint32_t>(sides_.size());
     if (first_side_[wire.link] == kNoSide) first_side_[wire.link] = side;
     sides_.push_back({.link = wire.link});

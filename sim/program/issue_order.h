@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
 #include <cstdint>
 #include <iterator>
 #include <utility>
@@ -259,7 +258,8 @@ class IssueOrder {
     }
     for (const std::uint32_t clock : block_->held_back)
       clocks_[clock] = ended(block_->left[clock], known_[block_->left[clock].known]);
-    for (int s = 0; s < kStreams; ++s) issued_.ended[s] += block_->issued.ended[s];
+    const Clock issued = block_->issued;  // A copy cannot alias `issued_`.
+    for (int s = 0; s < kStreams; ++s) issued_.ended[s] += issued.ended[s];
   }
 
  private:
@@ -275,10 +275,18 @@ class IssueOrder {
     for (std::size_t i = 1; i < sources.size(); ++i) clock.join(clock_of(sources[i]));
     return clock;
   }
+  /// Selects with masks, so that the loop is vectorized. Writing single elements would stall the
+  /// vector loads that copy the clock next.
   Clock ended(const Past<kStreams>& past, Clock clock) const {
-    for (std::uint32_t rest = past.whole; rest != 0; rest &= rest - 1) {
-      const auto stream = static_cast<Stream>(std::countr_zero(rest));
-      clock[stream] = position(stream, past.ended[stream]);
+    static constexpr auto kBits = [] {
+      std::array<std::uint32_t, kStreams> bits{};
+      for (int s = 0; s < kStreams; ++s) bits[s] = 1u << s;
+      return bits;
+    }();
+    const std::uint32_t whole = past.whole;
+    for (int s = 0; s < kStreams; ++s) {
+      const std::uint32_t mask = (whole & kBits[s]) == 0 ? 0 : ~0u;
+      clock.ended[s] = (clock.ended[s] & ~mask) | ((issued_.ended[s] + past.ended.ended[s]) & mask);
     }
     return clock;
   }

@@ -29,7 +29,7 @@ std::vector<std::int64_t> shape_of(const WeightShape& shape) {
 Program undivided(const Scenario& scenario) {
   Traits traits = scenario.traits;
   traits.vocab_divisor = 1;
-  return lower_stage(scenario.model, Plan{}, scenario.training, traits, 0);
+  return std::move(lower(scenario.model, Plan{}, scenario.training, traits).programs.front());
 }
 
 const Program& program_of(const RankAtWork& work) {
