@@ -20,12 +20,12 @@ std::uint32_t index_in(std::vector<T>& elements, const T& element) {
 
 }  // namespace
 
-IdleStretch::IdleStretch(const Block& block, std::size_t begin, std::size_t end,
+IdleStretch::IdleStretch(const Block& block, std::size_t begin, std::size_t end, bool is_last,
                          std::span<const double> kernel_seconds,
                          std::vector<ChannelTransfer>& transfers) {
   for (std::size_t i = begin; i < end; ++i)
     if (orders_streams(block.ops[i])) add(block.ops[i], kernel_seconds[i], transfers);
-  if (end == block.ops.size()) return;
+  if (is_last || end == block.ops.size()) return;
   Op start = block.ops[end];
   start.what = HostWait{};
   start.signals = kNone;

@@ -28,8 +28,8 @@ class IdleStretch {
   /// Builds the dependency graph of the ops [`begin`, `end`) of `block`, the first of which is a
   /// kernel. The timed interval ends at the start of op `end` if it exists, else at the end of the
   /// last kernel. `kernel_seconds` is indexed by op. New collectives are appended to `transfers`,
-  /// whose indices identify them.
-  IdleStretch(const Block& block, std::size_t begin, std::size_t end,
+  /// whose indices identify them. With `is_last`, the block is taken to end at `end`.
+  IdleStretch(const Block& block, std::size_t begin, std::size_t end, bool is_last,
               std::span<const double> kernel_seconds, std::vector<ChannelTransfer>& transfers);
 
   /// Returns the seconds until the compute stream finishes these ops without contention, given the

@@ -74,10 +74,7 @@ class Reader {
   };
 
   IdleStretch stretch(BlockId id, std::size_t begin, std::size_t end, bool is_last) {
-    if (!is_last) return {program_.blocks[id], begin, end, costs_.kernels[id], transfers_};
-    Block alone = program_.blocks[id];
-    alone.ops.resize(end);
-    return {alone, begin, end, costs_.kernels[id], transfers_};
+    return {program_.blocks[id], begin, end, is_last, costs_.kernels[id], transfers_};
   }
 
   void add_issue(BlockId id, std::size_t begin, std::size_t end, std::size_t pass,

@@ -20,7 +20,7 @@ constexpr double kRounding = 1 + 1e-9;
 // Work is counted in lowered ops. Each phase is thorough within its first budget, and follows its
 // estimates up to the second.
 constexpr std::int64_t kThoroughBounding = 250'000, kMostBounding = 800'000;
-constexpr std::int64_t kThoroughSimulation = 300'000, kMostSimulation = 1'500'000;
+constexpr std::int64_t kThoroughSimulation = 400'000, kMostSimulation = 2'500'000;
 constexpr std::int64_t kMostForSwitches = 400'000;
 constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 25, kExecutedOpsPerWork = 8;
 

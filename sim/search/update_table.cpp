@@ -129,7 +129,7 @@ const std::vector<StageUpdate>& UpdateTable::of(const Plan& plan, bool last_stag
     StageUpdate& update = at->second.emplace_back();
     const Block& block = program.blocks.front();
     update.update =
-        IdleStretch(block, 0, block.ops.size(), costs.kernels.front(), update.transfers);
+        IdleStretch(block, 0, block.ops.size(), true, costs.kernels.front(), update.transfers);
     for (const double seconds : costs.issue.front()) update.issue += seconds;
     update.resident = grown(stage.resident_one, stage.resident_two, layers);
   }
