@@ -231,6 +231,11 @@ void sum_up(StackFit& fit) {
                                  : sigma_after_fit(fit.fitted, freedom_of(fit.parameters), before);
   // Plans that a fit has not seen are further off than models or sources.
   if (fit.leave_out == "plan") fit.stack.unseen_plan_sigma = fit.stack.relative_sigma;
+  for (auto& [generation, stack] : fit.further_stacks) {
+    stack.grade = fit.stack.grade;
+    stack.relative_sigma = fit.stack.relative_sigma;
+    stack.unseen_plan_sigma = fit.stack.unseen_plan_sigma;
+  }
 }
 
 /// `share` is of the profiles as they were: shares of a step hardly move in a fit.
@@ -242,11 +247,13 @@ Contender contender_of(const PreparedRow& row, double share) {
 
 void keep_profiles(const std::vector<const FitParameter*>& parameters,
                    const std::vector<double>& values, const FitRows& rows, StackFit& fit) {
-  const NetworkProfile& reference = rows.prepared.front().scenario.network_profile;
+  const Scenario& reference = rows.prepared.front().scenario;
   for (const PreparedRow& row : rows.prepared) {
-    const FittedProfiles profiles = put_in(parameters, values, row.scenario, reference);
-    fit.stack = profiles.stack;
-    set_domain(rows, fit.stack);
+    FittedProfiles profiles = put_in(parameters, values, row.scenario, reference);
+    set_domain(rows, profiles.stack);
+    const std::string& generation = row.scenario.topology.device.generation;
+    const bool is_first = generation == reference.topology.device.generation;
+    (is_first ? fit.stack : fit.further_stacks[generation]) = profiles.stack;
     fit.networks[profiles.network.name] = profiles.network;
   }
 }

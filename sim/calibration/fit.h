@@ -75,6 +75,8 @@ struct StackFit {
   ErrorSummary before, fitted, left_out;
   RankingSummary ranking{};  ///< of rank_left_out()
   StackProfile stack;        ///< as fitted, with relative_sigma of sigma_after_fit
+  /// The fitted costs on GPU generations other than that of the first row, by generation.
+  std::map<std::string, StackProfile> further_stacks{};
   std::map<std::string, NetworkProfile> networks;  ///< as fitted, by name
 };
 

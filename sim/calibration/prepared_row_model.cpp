@@ -27,15 +27,14 @@ double answer_of(const WorkResult& result, const PreparedRow& row) {
 
 FittedProfiles put_in(const std::vector<const FitParameter*>& parameters,
                       const std::vector<double>& values, const Scenario& row,
-                      const NetworkProfile& reference) {
+                      const Scenario& reference) {
   FittedProfiles profiles{.stack = row.stack, .network = row.network_profile};
   for (std::size_t j = 0; j < parameters.size(); ++j) {
     const FitParameter& parameter = *parameters[j];
-    double value = values[j];
-    if (parameter.of_network())
-      value *= value_of(parameter, row.stack, row.network_profile) /
-               value_of(parameter, row.stack, reference);
-    set_value(parameter, value, profiles.stack, profiles.network);
+    const double own = value_of(parameter, row.stack, row.network_profile);
+    const double given = value_of(parameter, reference.stack, reference.network_profile);
+    set_value(parameter, own == given ? values[j] : values[j] * (own / given), profiles.stack,
+              profiles.network);
   }
   return profiles;
 }
@@ -45,8 +44,8 @@ std::vector<std::vector<double>> PreparedRowModel::predict(
   // Row by row, so that neighbouring pieces of work differ in size and workers end together.
   const auto work = [&](std::size_t i) {
     const PreparedRow& row = rows_[i / points.size()];
-    const FittedProfiles profiles = put_in(parameters_, points[i % points.size()], row.scenario,
-                                           rows_.front().scenario.network_profile);
+    const FittedProfiles profiles =
+        put_in(parameters_, points[i % points.size()], row.scenario, rows_.front().scenario);
     return to_bytes(row.predict(profiles.stack, profiles.network).value());
   };
   const std::vector<WorkResult> results = map_in_workers(rows_.size() * points.size(), work, pool_);

@@ -10,8 +10,8 @@
 
 namespace stepcast {
 
-/// Profiles with parameters put in. Stack parameters are the same for all rows. A network parameter
-/// is given as the value of the reference network; rows on another one have their own value changed
+/// Profiles with parameters put in. A parameter is given as its value in the reference row. Rows
+/// with another network, or with the costs of another GPU generation, have their own value changed
 /// in the same proportion.
 struct FittedProfiles {
   StackProfile stack;
@@ -19,12 +19,12 @@ struct FittedProfiles {
 };
 FittedProfiles put_in(const std::vector<const FitParameter*>& parameters,
                       const std::vector<double>& values, const Scenario& row,
-                      const NetworkProfile& reference);
+                      const Scenario& reference);
 
 class PreparedRowModel : public RowModel {
  public:
-  /// `rows` and what it holds must outlive the model and not change. The reference network is that
-  /// of the first row.
+  /// `rows` and what it holds must outlive the model and not change. The first row is the
+  /// reference.
   PreparedRowModel(const std::vector<PreparedRow>& rows,
                    std::vector<const FitParameter*> parameters, WorkerPoolOptions pool)
       : rows_(rows), parameters_(std::move(parameters)), pool_(std::move(pool)) {}

@@ -208,7 +208,8 @@ constexpr FieldRow<StackProfile> kCostFields[] = {
         "ring_step_overhead", "Minimum time of each step of an inter-node ring during training")
         .range(0, kMaxSeconds),
     figure<&StackProfile::per_shard>("per_shard",
-                                     "CPU time of `zero_by_tensor` per tensor and rank")
+                                     "CPU time of `zero_by_tensor` per tensor and rank, and of "
+                                     "DeepSpeed's ZeRO-3 per tensor that it gathers or reduces")
         .range(0, kMaxSeconds),
     figure<&StackProfile::launch_graph>("launch_graph",
                                         "CPU time to launch a CUDA graph of `layer_graphs`")

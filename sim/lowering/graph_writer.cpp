@@ -122,7 +122,7 @@ void GraphWriter::exchange(const SlotExchange& exchange) {
                       .parts = std::move(parts),
                       .reduce = exchange.reduce,
                       .chained = exchange.chained,
-                      .by_node = exchange.over == "experts.far"},
+                      .by_node = exchange.over == "experts.far" || exchange.over == "experts.near"},
                      group.done(exchange.kind));
 }
 

@@ -29,7 +29,7 @@ ExpertShape experts_of(const Model& model, const Plan& plan, const Training& tra
           .capacity_factor = plan.experts.capacity_factor,
           .gathers_tokens = plan.experts.dispatcher == ExpertPlan::Dispatcher::kAllGather,
           .near = plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode ? grid.near : 0,
-          .load = fullest_rank(training.expert_load.get(), model.experts.count, grid.ranks,
+          .load = fullest_rank(training.expert_load.get(), model.experts, grid.ranks,
                                plan.experts.capacity_factor),
           .pads = plan.experts.pads,
           .weighs_activation =

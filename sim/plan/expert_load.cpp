@@ -13,6 +13,17 @@ namespace {
 
 constexpr NumberRange kTokenCounts = {.min = 0, .max = 1e15};
 
+/// The skew of each Router, as a fraction of the largest one that the model allows. With an
+/// auxiliary loss, Wang et al. 2024 measured 0.72 for 6 of 64 experts, which allow 9.7. The figure
+/// for random weights is assumed.
+constexpr std::array<double, 3> kSkewOfRouter = {0, 0.074, 0.2};
+constexpr std::int64_t kSampledLayers = 8;
+
+/// Returns the skew at which one expert gets every token.
+double largest_skew(const Experts& experts) {
+  return static_cast<double>(experts.count) / static_cast<double>(experts.per_token) - 1;
+}
+
 std::vector<double> draws(std::int64_t seed, std::int64_t count) {
   // So far apart that no two seeds have a draw in common.
   RandomDraws random((static_cast<std::uint64_t>(seed) << 32) * 0x9e3779b97f4a7c15ULL);
@@ -53,7 +64,12 @@ std::vector<double> drawn_shares(const ExpertLoad& load, std::int64_t experts) {
 ExpertLoad read_expert_load(const JsonValue& value, Problems& problems) {
   Fields fields(value, problems);
   ExpertLoad load;
-  if (const auto tokens = fields.child("tokens")) {
+  if (fields.child("router")) {
+    load.router = static_cast<ExpertLoad::Router>(fields.choice("router", kRouterNames));
+    for (const char* const key : {"skew", "seed", "tokens"})
+      if (fields.has(key))
+        fields.reject(key, "gives the load, but so does router; remove one of them");
+  } else if (const auto tokens = fields.child("tokens")) {
     for (const char* const key : {"skew", "seed"})
       if (fields.has(key))
         fields.reject(key,
@@ -102,6 +118,18 @@ double fullest_rank(const ExpertLoad* load, std::int64_t experts, std::int64_t r
   return std::max(most / static_cast<double>(each), 1.0);
 }
 
+double fullest_rank(const ExpertLoad* load, const Experts& experts, std::int64_t ranks,
+                    double capacity_factor) {
+  if (load == nullptr || !load->router)
+    return fullest_rank(load, experts.count, ranks, capacity_factor);
+  ExpertLoad layer{.skew = kSkewOfRouter[static_cast<std::size_t>(*load->router)] *
+                           largest_skew(experts)};
+  double sum = 0;
+  for (; layer.seed < kSampledLayers; ++layer.seed)
+    sum += fullest_rank(&layer, experts.count, ranks, capacity_factor);
+  return sum / kSampledLayers;
+}
+
 std::vector<Problem> check_expert_load(const ExpertLoad* load, const Experts& experts,
                                        const ExpertPlan& plan) {
   if (load == nullptr) return {};
@@ -120,9 +148,7 @@ std::vector<Problem> check_expert_load(const ExpertLoad* load, const Experts& ex
     return refuse("has " + std::to_string(counted) +
                       " entries, but it must have one per expert: " + std::to_string(experts.count),
                   ".tokens");
-  // A token goes to an expert once.
-  const double most =
-      static_cast<double>(experts.count) / static_cast<double>(experts.per_token) - 1;
+  const double most = largest_skew(experts);
   if (load->skew > most)
     return refuse(
         "= " + number_text(load->skew, 6) +

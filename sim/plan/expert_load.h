@@ -2,7 +2,10 @@
 // wait for the most loaded one.
 #pragma once
 
+#include <array>
 #include <cstdint>
+#include <optional>
+#include <string_view>
 #include <vector>
 
 #include "sim/base/json_fields.h"
@@ -12,15 +15,25 @@
 namespace stepcast {
 
 struct ExpertLoad {
+  /// A typical imbalance: of forced balance, of a router that was trained with an auxiliary loss,
+  /// or of one with random weights.
+  enum class Router : std::uint8_t { kBalanced, kTrained, kUntrained };
+
   /// The imbalance of MoE routing: (max load - mean load) / mean load over the experts (MaxVio of
   /// Wang et al. 2024, Auxiliary-Loss-Free Load Balancing Strategy for Mixture-of-Experts). The
   /// experts' loads are sampled from `seed`.
   double skew = 0;
   std::int64_t seed = 0;
-  std::vector<double> tokens = {};  ///< measured count per expert; replaces the sampled load
+  std::vector<double> tokens = {};    ///< measured count per expert; replaces the sampled load
+  std::optional<Router> router = {};  ///< replaces `skew` and `seed`
 };
 
-/// Parses the distribution of tokens over experts: {"skew": 0.7, "seed": 1} or {"tokens": [...]}.
+/// The names of Router in a scenario.
+inline constexpr std::array<std::string_view, 3> kRouterNames = {"balanced", "trained",
+                                                                 "untrained"};
+
+/// Parses the distribution of tokens over experts: {"router": "trained"},
+/// {"skew": 0.7, "seed": 1} or {"tokens": [...]}.
 ExpertLoad read_expert_load(const JsonValue& value, Problems& problems);
 
 /// Returns the load of each expert relative to a balanced load, so the average is 1. Sampled shares
@@ -31,6 +44,11 @@ std::vector<double> expert_shares(const ExpertLoad& load, std::int64_t experts);
 /// ranges of experts. Returns 1 if `load` is null. With a positive `capacity_factor`, experts drop
 /// the tokens beyond it.
 double fullest_rank(const ExpertLoad* load, std::int64_t experts, std::int64_t ranks,
+                    double capacity_factor = 0);
+
+/// Returns the relative load of the most loaded rank in an average layer of a model. That differs
+/// from the function above for a `router`, whose layers each have their own sample of the load.
+double fullest_rank(const ExpertLoad* load, const Experts& experts, std::int64_t ranks,
                     double capacity_factor = 0);
 
 /// Returns the reasons why the given distribution of tokens over experts does not fit the model or

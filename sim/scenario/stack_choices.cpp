@@ -81,19 +81,18 @@ void read_operators(Fields& fields, Stack& stack) {
 /// torch.compile fuses the operators of the model, and leaves the optimizer as it is.
 void read_compile(Fields& fields, Stack& stack) {
   const bool compiled = fields.boolean("compile", stack.traits.fused_norm);
-  if (compiled != stack.traits.fused_norm) fuse_model(stack, compiled);
+  if (compiled == stack.traits.fused_norm) return;
+  fuse_model(stack, compiled);
+  // The norm that applies its weight in fp32 is torch.nn.RMSNorm, one kernel since PyTorch 2.9.
+  if (stack.traits.fp32_norm) stack.profile.rms_norm_traffic = 1;
 }
 
-void read_grouped_gemm(Fields& fields, Stack& stack) {
-  stack.profile.grouped_gemm = fields.boolean("grouped_gemm", stack.profile.grouped_gemm);
-}
+constexpr std::string_view kGroupedGemm = "grouped_gemm", kPermuteFusion = "permute_fusion",
+                           kRouterFusion = "router_fusion";
 
-void read_permute_fusion(Fields& fields, Stack& stack) {
-  stack.profile.permute_fusion = fields.boolean("permute_fusion", stack.profile.permute_fusion);
-}
-
-void read_router_fusion(Fields& fields, Stack& stack) {
-  stack.profile.router_fusion = fields.boolean("router_fusion", stack.profile.router_fusion);
+template <const std::string_view& kKey, bool StackProfile::*kMember>
+void read_boolean_switch(Fields& fields, Stack& stack) {
+  stack.profile.*kMember = fields.boolean(kKey, stack.profile.*kMember);
 }
 
 void read_dispatcher_library(Fields& fields, Stack& stack) {
@@ -210,9 +209,11 @@ const std::vector<StackChoice>& stack_choices() {
       {"compile", 0, no_text, read_compile, kMemoryBound, 0.4},
       {"overlap", 0.04, overlap_text, read_overlap},
       {"launch", 0.06, launch_text, read_launch, kCpuWait, 0.3},
-      {"grouped_gemm", 0, no_text, read_grouped_gemm},
-      {"permute_fusion", 0, no_text, read_permute_fusion, kRouting, 0.5},
-      {"router_fusion", 0, no_text, read_router_fusion, kMoeCpuWait, 0.2},
+      {kGroupedGemm, 0, no_text, read_boolean_switch<kGroupedGemm, &StackProfile::grouped_gemm>},
+      {kPermuteFusion, 0, no_text,
+       read_boolean_switch<kPermuteFusion, &StackProfile::permute_fusion>, kRouting, 0.5},
+      {kRouterFusion, 0, no_text, read_boolean_switch<kRouterFusion, &StackProfile::router_fusion>,
+       kMoeCpuWait, 0.2},
       {"dispatcher_library", 0, no_text, read_dispatcher_library},
       {"power_limit", 0.08, power_text, read_power_limit},
       {"sharding", 0.04, sharding_text, read_sharding},

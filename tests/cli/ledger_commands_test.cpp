@@ -6,6 +6,7 @@
 
 #include "sim/base/file_io.h"
 #include "sim/base/json_document.h"
+#include "sim/scenario/scenario.h"
 #include "tests/support/run_program.h"
 #include "tests/support/scratch_folder.h"
 
@@ -125,6 +126,25 @@ TEST_F(LedgerCommand, FitUpdatesAStackInPlace) {
     ASSERT_EQ(ran.exit_code, 0) << ran.err;
     EXPECT_EQ(run({"check", file}).out, file + ": a valid stack\n");
   }
+}
+
+TEST_F(LedgerCommand, FitScalesTheCostsOfEachGpuGeneration) {
+  const std::string table = folder_.write(
+      "two.csv",
+      "id,framework,cluster,n_gpus,model,seq_len,precision,tp,pp,sharding,global_batch_size,"
+      "step_time_s\nold,llm-foundry,dgx-a100-80g,8,mpt-1b,2048,bf16,1,1,zero1,64,2\n"
+      "new,llm-foundry,dgx-h100,8,mpt-1b,2048,bf16,1,1,zero1,64,1\n");
+  const std::string file = folder_.path("mine.json");
+  const ProgramRun ran = run({"fit", table, "--stack", "llm-foundry", "--parameters",
+                              "gemm_efficiency", "--leave-out", "none", "-o", file});
+  ASSERT_EQ(ran.exit_code, 0) << ran.err;
+  const auto change_on = [&](const char* generation) {
+    const Library shipped{STEPCAST_SOURCE_DIR};
+    return load_stack(file, shipped, generation).profile.gemm_efficiency /
+           load_stack("llm-foundry", shipped, generation).profile.gemm_efficiency;
+  };
+  EXPECT_LT(change_on("ampere"), 0.95);
+  EXPECT_NEAR(change_on("hopper"), change_on("ampere"), 1e-9);
 }
 
 TEST_F(LedgerCommand, TwoRowsThatTheFitMeetsDoNotMakeASureStack) {

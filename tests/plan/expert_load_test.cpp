@@ -59,7 +59,23 @@ TEST(ExpertLoad, AnEvenOneIsNone) {
   EXPECT_EQ(fullest_rank(&counted, 3, 3), 1);
 }
 
+// With one expert on each rank, the most loaded rank has the skew: 0.074 of 8 / 2 - 1.
+TEST(ExpertLoad, RouterPresetsGrowWithTheSparsity) {
+  const Experts few{.count = 8, .per_token = 2}, many{.count = 128, .per_token = 8};
+  const ExpertLoad balanced = read(R"({"router": "balanced"})"),
+                   trained = read(R"({"router": "trained"})"),
+                   untrained = read(R"({"router": "untrained"})");
+  EXPECT_EQ(fullest_rank(&balanced, many, 128), 1);
+  EXPECT_NEAR(fullest_rank(&trained, few, 8), 1.222, 1e-9);
+  EXPECT_NEAR(fullest_rank(&trained, many, 128), 2.11, 1e-9);
+  EXPECT_LT(fullest_rank(&trained, many, 8), 1.25);
+  EXPECT_GT(fullest_rank(&untrained, many, 8), fullest_rank(&trained, many, 8));
+}
+
 TEST(ExpertLoad, RefusesWhatIsNoLoad) {
+  EXPECT_NE(refusal(R"({"router": "trained", "skew": 1})").find("remove one of them"),
+            std::string::npos);
+  EXPECT_NE(refusal(R"({"router": "clever"})").find("untrained"), std::string::npos);
   EXPECT_NE(refusal(R"({"skew": -1})").find("skew"), std::string::npos);
   EXPECT_NE(refusal(R"({"tokens": [1, 2], "seed": 3})").find("remove one of them"),
             std::string::npos);

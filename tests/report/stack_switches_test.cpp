@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <filesystem>
 #include <string>
 
 #include "sim/report/report_text.h"
@@ -107,12 +108,19 @@ TEST(StackSwitches, UnsetSwitchWidensTheIntervalAndIsNamed) {
 }
 
 TEST(StackSwitches, CompileFusesTheModelButNotTheOptimizer) {
-  const Report compiled = report_of(llama(R"("torchtitan")"));
-  const Report eager = report_of(llama(R"({"like": "torchtitan", "compile": false})"));
+  const Report compiled = report_of(llama(R"("pytorch")"));
+  const Report eager = report_of(llama(R"({"like": "pytorch", "compile": false})"));
   EXPECT_GT(seconds_in(eager.compute, "norm"), 4 * seconds_in(compiled.compute, "norm"));
   EXPECT_NEAR(seconds_in(eager.compute, "optimizer"), seconds_in(compiled.compute, "optimizer"),
               1e-12);
   EXPECT_EQ(eager.warning, "");
+}
+
+TEST(StackSwitches, RmsNormOfPyTorchIsOneKernelWithoutCompile) {
+  const Report compiled = report_of(llama(R"("torchtitan")"));
+  const Report eager = report_of(llama(R"({"like": "torchtitan", "compile": false})"));
+  EXPECT_NEAR(seconds_in(eager.compute, "norm") / seconds_in(compiled.compute, "norm"), 1, 0.05);
+  EXPECT_GT(eager.step_time, compiled.step_time);
 }
 
 // A quarter of the 700 W halves the clock.
@@ -143,6 +151,22 @@ TEST(CurrentStacks, AreUnchangedSinceTheirFit) {
       EXPECT_EQ(profile.changes, "") << name << " on " << generation;
       EXPECT_EQ(profile.grade, Grade::kFitted) << name << " on " << generation;
     }
+}
+
+TEST(CurrentStacks, AssumedOnesAreNeverSurerThanFittedOnes) {
+  double widest_fitted = 0;
+  std::vector<StackProfile> assumed;
+  for (const auto& file :
+       std::filesystem::directory_iterator(STEPCAST_SOURCE_DIR "/scenarios/stacks"))
+    for (const char* generation : {"volta", "ampere", "hopper", "blackwell"}) {
+      const StackProfile profile = load_stack(file.path().stem(), kShipped, generation).profile;
+      if (profile.grade == Grade::kAssumed) assumed.push_back(profile);
+      if (profile.grade == Grade::kFitted)
+        widest_fitted = std::max(widest_fitted, profile.relative_sigma);
+    }
+  ASSERT_FALSE(assumed.empty());
+  for (const StackProfile& profile : assumed)
+    EXPECT_GE(profile.relative_sigma, widest_fitted) << profile.name;
 }
 
 }  // namespace

@@ -40,7 +40,8 @@ std::string fitted_stack_json(const FitArguments& arguments, const Library& libr
                               const StackFit& fit) {
   StackProfile profile = fit.stack;
   profile.name = std::filesystem::path(arguments.output).stem().string();
-  return stack_file_text(arguments.options.stack, profile, source_of(arguments, fit), library);
+  return stack_file_text(arguments.options.stack, profile, source_of(arguments, fit), library,
+                         fit.further_stacks);
 }
 
 /// "out/mine.json" and "nccl-ib" -> "out/mine-nccl-ib.json": beside the stack.

@@ -16,6 +16,13 @@ bool uses_second_copy(Pass pass, const WeightBuffers& weights) {
   return pass != Pass::kForward && weights.second != kNone;
 }
 
+/// DeepSpeed's ZeRO-3 runs a Python hook for each weight tensor that it gathers or reduces. Call
+/// this after the collective: host work emits the writer's last kernel without its event.
+void run_parameter_hooks(StageWriter& writer, const Step& step, const GraphInstance& graph) {
+  if (!step.splits_parameters() || step.uses_fsdp2() || !step.traits.autograd_accumulation) return;
+  writer.host_work(HostTask::kShard, static_cast<std::uint32_t>(graph.graph().weights.size()));
+}
+
 }  // namespace
 
 ShardedWeights::ShardedWeights(StageWriter& writer, const Step& step, const StageBuffers& buffers,
@@ -92,6 +99,7 @@ void ShardedWeights::gather(Pass pass, const GraphInstance& graph) {
     for (const WeightBuffers* weights : *some)
       if (fetches) writer_.program().free(weights->shard, Stream::kData, {});
   }
+  if (communicates) run_parameter_hooks(writer_, step_, graph);
 }
 
 CollectiveOp ShardedWeights::gather_of(Pass pass, const std::vector<const WeightBuffers*>& all) {
@@ -255,6 +263,7 @@ void ShardedWeights::reduce(Graphs graphs) {
   if (dense.parts.empty()) return;
   if (!experts.parts.empty()) writer_.collective(std::move(experts), reduced_);
   writer_.collective(std::move(dense), reduced_);
+  for (const GraphInstance& graph : graphs) run_parameter_hooks(writer_, step_, graph);
   summed_ = reduced_;
   for (const auto& [views, elements] : shards)
     if (!views.empty() && !step_.defers_all_reduce())

@@ -13,6 +13,10 @@ namespace {
 /// Limits the kernels of a model whose vocabulary is very large for its hidden size.
 constexpr std::int64_t kMaxChunks = 256;
 
+/// Every chunk reads the whole output matrix. If that exceeds the L2 cache, a chunk needs this many
+/// tokens for its GEMMs to be compute-bound.
+constexpr std::int64_t kMinChunkTokens = 512, kCachedWeights = 16 << 20;
+
 class ChunkedLoss {
  public:
   ChunkedLoss(GraphBuilder& graph, TensorId input)
@@ -41,7 +45,9 @@ class ChunkedLoss {
   /// As in Liger, the logits of a chunk are about as large as the hidden states of all tokens.
   std::int64_t rows_of_chunk() const {
     const std::int64_t chunks = std::min((columns_ + hidden_ - 1) / hidden_, kMaxChunks);
-    const auto rows = static_cast<std::uint64_t>((shape_.tokens() + chunks - 1) / chunks);
+    const std::int64_t least = columns_ * hidden_ > kCachedWeights ? kMinChunkTokens : 1;
+    const auto rows =
+        static_cast<std::uint64_t>(std::max((shape_.tokens() + chunks - 1) / chunks, least));
     return std::min(static_cast<std::int64_t>(std::bit_ceil(rows)), shape_.tokens());
   }
 

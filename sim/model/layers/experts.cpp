@@ -34,6 +34,17 @@ Layout stacked(std::int64_t count, std::int64_t rows, std::int64_t columns) {
   return layout;
 }
 
+/// The traffic of unfused elementwise operators, in copies of their 16-bit output.
+struct UnfusedCopies {
+  std::int64_t forward, backward;
+};
+/// Megatron-Core multiplies the bias of the down projection with the fp32 routing weights, adds it
+/// in fp32, concatenates the experts and casts the result: 28 bytes an element, and 40 backward.
+constexpr UnfusedCopies kExpertBiasCopies{.forward = 7, .backward = 10};
+/// Gated experts with biases are GPT-OSS's, which clamp the gate and the value and concatenate them
+/// again before the activation: 16 bytes an element, and 32 with the masks of the backward pass.
+constexpr UnfusedCopies kClampCopies{.forward = 4, .backward = 8};
+
 class ExpertLayer {
  public:
   ExpertLayer(GraphBuilder& graph, TensorId input)
@@ -334,7 +345,33 @@ class ExpertLayer {
     const TensorId activated =
         add_activation(graph_, "mlp.experts.activation", inner, held_ * expert_rows(), ffn);
     graph_.set_submodule(graph_.num_operators() - 1, Submodule::kExpertActivation);
-    return product("mlp.experts.down", activated, std::move(down));
+    const TensorId output = product("mlp.experts.down", activated, std::move(down));
+    return has_unfused_biases() ? add_unfused_biases(output, ffn) : output;
+  }
+
+  /// A GEMM cannot add a bias that needs the routing weight of its row, and PyTorch's grouped GEMM
+  /// has no bias. Programs with either are timed only.
+  bool has_unfused_biases() const {
+    return graph_.model().linear_bias &&
+           (place_.weighs_activation || !graph_.shape().fused_activation);
+  }
+
+  /// Times the elementwise operators of experts with biases as one copy in each pass.
+  TensorId add_unfused_biases(TensorId input, std::int64_t ffn) {
+    const std::int64_t rows = held_ * expert_rows(), clamped = graph_.model().gated_mlp ? ffn : 0;
+    const TensorId output = graph_.activation("mlp.experts.biased", rows * hidden_);
+    const Layout all = Layout::dense(rows, hidden_);
+    const auto copy = [&](std::int64_t UnfusedCopies::*pass, std::vector<OperandRef> operands) {
+      const std::int64_t width = kExpertBiasCopies.*pass * hidden_ + kClampCopies.*pass * clamped;
+      return graph_.streaming(KernelKind::kCopy, rows * width, 0, std::move(operands));
+    };
+    graph_.add({.name = "mlp.experts.biased",
+                .inputs = {input},
+                .outputs = {output},
+                .forward = {copy(&UnfusedCopies::forward, {value(input, all), value(output, all)})},
+                .backward = {copy(&UnfusedCopies::backward,
+                                  {gradient(output, all), gradient(input, all)})}});
+    return output;
   }
 
   /// y = x w' of every expert, in one launch.

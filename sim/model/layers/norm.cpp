@@ -46,6 +46,21 @@ void unfuse_rms_norm(GraphBuilder& graph, Operator& op, const NormRows& of) {
   op.backward.insert(op.backward.end(), 2, copy(value(wide, all), gradient(input, all)));
 }
 
+/// DTensor gathers and scatters the sequence dimension through a concatenation of the whole tensor,
+/// unless the batch is one sequence or torch.compile fuses it. A norm stands between a
+/// reduce-scatter and an all-gather, so it times both copies.
+void add_sequence_copies(GraphBuilder& graph, Operator& op, const Layout& all) {
+  const LocalShape& shape = graph.shape();
+  if (!shape.dtensor || !shape.splits_sequence() || shape.batch == 1 ||
+      all.rows != shape.local_tokens())
+    return;
+  const auto copy = [&](const OperandRef& tensor) {
+    return graph.streaming(KernelKind::kCopy, 2 * shape.tp * all.elements(), 0, {tensor, tensor});
+  };
+  op.forward.push_back(copy(value(op.outputs.front(), all)));
+  op.backward.push_back(copy(gradient(op.inputs.front(), all)));
+}
+
 }  // namespace
 
 TensorId add_norm(GraphBuilder& graph, const std::string& name, TensorId input,
@@ -89,7 +104,10 @@ TensorId add_norm_of_rows(GraphBuilder& graph, const std::string& name, TensorId
       rms ? KernelKind::kRmsNormBackward : KernelKind::kLayerNormBackward, tokens, hidden,
       {value(input, all), graph.held(weight), gradient(output, all), gradient(input, all),
        graph.gradient_of_weight(weight), bias_gradient})};
-  if (!graph.shape().fused_norm) rms ? unfuse_rms_norm(graph, op, of) : unfuse(graph, op, all);
+  if (!graph.shape().fused_norm) {
+    rms ? unfuse_rms_norm(graph, op, of) : unfuse(graph, op, all);
+    add_sequence_copies(graph, op, all);
+  }
   graph.add(std::move(op));
   return output;
 }

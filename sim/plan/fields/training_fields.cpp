@@ -80,6 +80,9 @@ void read_load(const JsonValue& value, Problems& problems, Training& training) {
 std::string load_json(const Training& training) {
   const ExpertLoad* const load = training.expert_load.get();
   if (!load) return "";
+  if (load->router)
+    return R"({"router": ")" + std::string(kRouterNames[static_cast<std::size_t>(*load->router)]) +
+           R"("})";
   std::vector<std::string> tokens;
   for (const double count : load->tokens) tokens.push_back(number_text(count));
   if (!tokens.empty()) return R"({"tokens": )" + json_list(tokens) + "}";
@@ -152,10 +155,12 @@ constexpr FieldRow<Training> kTrainingFields[] = {
         "orthogonalizes whole matrices, one on each replica (`stepcast list optimizers`)")
         .one_of(names_in<optimizer_table>)
         .always_written(),
-    custom_field<Training>("expert_load",
-                           "Load imbalance of the experts: `{\"skew\": 0.7, \"seed\": 1}`, "
-                           "`{\"tokens\": [...]}`, or the path of a file with such an object",
-                           R"({"type": ["object", "string"]})", read_load, load_json)
+    custom_field<Training>(
+        "expert_load",
+        "Load imbalance of the experts: `{\"router\": \"trained\"}` (or `balanced`, `untrained`), "
+        "`{\"skew\": 0.7, \"seed\": 1}`, "
+        "`{\"tokens\": [...]}`, or the path of a file with such an object",
+        R"({"type": ["object", "string"]})", read_load, load_json)
         .by_default("balanced"),
     field<&Training::smaller_weights, &SmallerWeights::sparse>(
         "sparsity",

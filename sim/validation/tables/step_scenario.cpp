@@ -48,6 +48,7 @@ class PlanWriter {
                      "micro_batch_size " + std::to_string(micro_batch_size_), assumptions_);
     json_.member("micro_batch_size", micro_batch_size_);
     if (pp_ > 1) write_schedule(write_stage_balance());
+    write_expert_overlap();
     write_recompute();
     json_.end_object();
   }
@@ -95,6 +96,14 @@ class PlanWriter {
     if (!is_one_of(row_.framework, {"megatron-bridge", "nemo-automodel"})) return;
     json_.member("dispatcher", "by_node");
     assume("tokens dispatched by node");
+  }
+
+  /// Megatron Bridge's recipes that capture whole steps overlap dispatch and combine with compute.
+  void write_expert_overlap() {
+    if (!stack_.profile.captured || !is_tuned_recipe(stack_.traits)) return;
+    if (row_.ep.value_or(1) == 1 || (pp_ > 1 && row_.vp.value_or(1) == 1)) return;
+    json_.member("ep_overlap", true);
+    assume("ep_overlap");
   }
 
   void write_sharding() {

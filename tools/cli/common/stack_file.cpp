@@ -48,13 +48,31 @@ void copy_traits(JsonWriter& json, const std::string& stack, const JsonValue& or
     }
 }
 
+void write_generations(JsonWriter& json, const std::map<std::string, StackProfile>& by_generation,
+                       const std::string& name, const std::string& source) {
+  json.key("on");
+  json.begin_object();
+  for (auto [generation, costs] : by_generation) {
+    costs.name = name;
+    costs.fitted_figures.clear();
+    json.key(generation);
+    json.begin_object();
+    json.key("costs");
+    write_stack_profile(json, costs, source);
+    json.end_object();
+  }
+  json.end_object();
+}
+
 std::string text_with(const std::string& stack, const StackProfile& costs,
-                      const std::string& source, const JsonValue& original) {
+                      const std::string& source, const JsonValue& original,
+                      const std::map<std::string, StackProfile>& by_generation = {}) {
   JsonWriter json;
   json.begin_object();
   copy_traits(json, stack, original);
   json.key("costs");
   write_stack_profile(json, costs, source);
+  if (!by_generation.empty()) write_generations(json, by_generation, costs.name, source);
   json.end_object();
   return json.text();
 }
@@ -62,12 +80,13 @@ std::string text_with(const std::string& stack, const StackProfile& costs,
 }  // namespace
 
 std::string stack_file_text(const std::string& stack, const StackProfile& costs,
-                            const std::string& source, const Library& library) {
+                            const std::string& source, const Library& library,
+                            const std::map<std::string, StackProfile>& by_generation) {
   const JsonDocument original = read_json_file(is_path(stack) ? stack : library.stack_file(stack));
   StackProfile printed = costs;
   printed.fitted_figures =
       figures_print(parse_json(text_with(stack, costs, source, original.root()), stack).root());
-  return text_with(stack, printed, source, original.root());
+  return text_with(stack, printed, source, original.root(), by_generation);
 }
 
 }  // namespace stepcast::cli

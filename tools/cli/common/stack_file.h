@@ -1,6 +1,7 @@
 // Stacks are written with the traits of the file that they come from, and new costs.
 #pragma once
 
+#include <map>
 #include <string>
 
 #include "sim/stepcast.h"
@@ -8,7 +9,9 @@
 namespace stepcast::cli {
 
 /// `stack`: a shipped name or a path. `source` says where the costs come from.
+/// `by_generation` replaces `costs` on some GPU generations.
 std::string stack_file_text(const std::string& stack, const StackProfile& costs,
-                            const std::string& source, const Library& library);
+                            const std::string& source, const Library& library,
+                            const std::map<std::string, StackProfile>& by_generation = {});
 
 }  // namespace stepcast::cli

@@ -1,0 +1,29 @@
+// The GPU time of a kernel by the formulas of device_profile.h, corrected for the software that
+// runs it (stack_profile.h). CostModel uses them for kernels that the profile has no measured point
+// of. Each throws Error(kUnsupported) if the profile has no model of the kernel.
+#pragma once
+
+#include "sim/cost/cost_model.h"
+
+namespace stepcast {
+
+/// `efficiency` is the stack's GEMM throughput relative to the profile's.
+Cost gemm_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
+               double efficiency, Condition condition);
+
+Cost attention_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
+                    const StackProfile& stack);
+
+/// Convolutions come from the vendor's library, so they have the stack's GEMM efficiency.
+Cost convolution_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
+                      const StackProfile& stack);
+
+Cost memory_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
+                 const StackProfile& stack);
+
+/// Returns whether `stack` runs the kernels of `family` that `profile` measured. GEMMs and
+/// convolutions come from the vendor's library in every stack.
+bool same_implementation(const DeviceProfile& profile, const StackProfile& stack,
+                         KernelFamily family);
+
+}  // namespace stepcast

@@ -1,0 +1,132 @@
+// The times of memory-bound kernels.
+#include <algorithm>
+#include <cmath>
+#include <string>
+
+#include "sim/cost/kernel_costs.h"
+#include "sim/cost/moe_costs.h"
+
+namespace stepcast {
+namespace {
+
+/// Bytes that this software moves for the kernel: the minimum of the catalogue, or what the stack's
+/// implementation is known to move.
+double traffic_of(const Kernel& kernel, const StackProfile& stack) {
+  const double elements = static_cast<double>(kernel.dims[0]);
+  const double least = static_cast<double>(bytes_of(kernel).value());
+  switch (kernel.kind) {
+    case KernelKind::kScoreSoftmaxForward:
+      return stack.score_bytes * elements;
+    case KernelKind::kScoreSoftmaxBackward:
+      return stack.score_bytes * stack.score_backward_ratio * elements;
+    case KernelKind::kCrossEntropyForward:
+    case KernelKind::kCrossEntropyBackward:
+      return stack.logit_bytes * elements * static_cast<double>(kernel.dims[1]);
+    case KernelKind::kRmsNormForward:
+    case KernelKind::kRmsNormBackward:
+      return stack.rms_norm_traffic * least;
+    case KernelKind::kRotaryForward:
+    case KernelKind::kRotaryBackward:
+      return stack.rotary_traffic * least;
+    default:
+      break;
+  }
+  if (info(kernel.kind).pass == KernelPass::kUpdate) return stack.update_traffic * least;
+  return moe_traffic_factor(kernel, stack) * least;
+}
+
+/// A size and what it takes there beyond the overhead.
+struct Knot {
+  double bytes, seconds;
+};
+
+/// The power law through both, by the hyperbola that meets it there and at the geometric mean: they
+/// differ by less than 1 % between sizes a factor of 2 apart, for powers up to 2. It needs no
+/// logarithm, of which each machine has its own last bits. A straight line from no size or no time.
+double between(const Knot& left, const Knot& right, double bytes) {
+  const double share = (bytes - left.bytes) / (right.bytes - left.bytes);
+  double bend = 1;
+  if (left.bytes > 0 && left.seconds > 0)
+    bend = std::sqrt(right.bytes * left.seconds / (left.bytes * right.seconds));
+  return left.seconds + (right.seconds - left.seconds) * share * bend / (1 + share * (bend - 1));
+}
+
+/// Seconds that the model's times say beyond `overhead`; see MemoryKernelModel.
+double streaming_time(const MemoryKernelModel& model, double bytes, Seconds overhead) {
+  Knot left{0, 0};
+  for (std::size_t i = 0; i < model.sizes.size(); ++i) {
+    const Knot right{static_cast<double>(model.sizes[i].value()),
+                     std::max(model.times[i].value() - overhead.value(), 0.0)};
+    if (bytes <= right.bytes) return between(left, right, bytes);
+    left = right;
+  }
+  return left.seconds * bytes / left.bytes;
+}
+
+/// Optimizers' kernels stand in for each other: where one was timed by itself, another one's time
+/// by its traffic is carried over.
+bool is_carried_over(KernelKind kind, const DeviceProfile& profile) {
+  const auto timed_by_itself = [](const MemoryKernelModel& model) {
+    return info(model.kind).pass == KernelPass::kUpdate;
+  };
+  return info(kind).pass == KernelPass::kUpdate &&
+         std::ranges::any_of(profile.memory_kernels, timed_by_itself);
+}
+
+/// One standard deviation of a time that what usual implementations move says, and nobody measured:
+/// they differ by half.
+constexpr double kUsualSigma = 0.5;
+
+/// Fails closed for kernels whose traffic does not tell their time.
+void require_timeable_by_traffic(const Kernel& kernel, const DeviceProfile& profile) {
+  const KernelInfo& row = info(kernel.kind);
+  if (!row.work.needs_own_time || row.work.usual_traffic > 0) return;
+  throw Error(ErrorKind::kUnsupported,
+              "device profile \"" + profile.name + "\" cannot time " + to_text(kernel) +
+                  ": it did not time " + std::string(row.name) +
+                  ", whose time cannot be derived from memory traffic alone; measure it with "
+                  "`stepcast profile`, or give memory.kernels." +
+                  std::string(row.name) + " (tools/manual/device-profiles.md)");
+}
+
+}  // namespace
+
+bool same_implementation(const DeviceProfile& profile, const StackProfile& stack,
+                         KernelFamily family) {
+  if (family != KernelFamily::kAttention && family != KernelFamily::kMemoryBound) return true;
+  return !profile.kernel_library.empty() && profile.kernel_library == stack.kernel_library;
+}
+
+Cost memory_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
+                 const StackProfile& stack) {
+  const auto own = std::find_if(profile.memory_kernels.begin(), profile.memory_kernels.end(),
+                                [&](const auto& model) { return model.kind == kernel.kind; });
+  if (own == profile.memory_kernels.end()) require_timeable_by_traffic(kernel, profile);
+  Cost cost{
+      .time = {}, .grade = profile.memory_grade, .relative_sigma = profile.memory_relative_sigma};
+  // What the stack is known to move stands in for kernels that were not measured.
+  const bool measured = same_implementation(profile, stack, KernelFamily::kMemoryBound);
+  const double bytes =
+      measured ? static_cast<double>(bytes_of(kernel).value()) : traffic_of(kernel, stack);
+  if (own != profile.memory_kernels.end() && !own->times.empty()) {
+    const Seconds streaming(streaming_time(*own, bytes, profile.memory_overhead));
+    cost.time = streaming / stack.memory_efficiency + profile.memory_overhead;
+    return cost;
+  }
+  if (own == profile.memory_kernels.end() && is_carried_over(kernel.kind, profile))
+    cost.grade = worst(cost.grade, Grade::kTransferred);
+  const double efficiency =
+      own != profile.memory_kernels.end() ? own->efficiency : profile.memory_efficiency;
+  const double rate = device.memory_bandwidth.value() * efficiency * stack.memory_efficiency;
+  double times = 1;
+  if (const double usual = info(kernel.kind).work.usual_traffic;
+      usual > 0 && own == profile.memory_kernels.end()) {
+    times = usual;
+    cost.grade = Grade::kAssumed;
+    cost.relative_sigma = std::max(cost.relative_sigma, kUsualSigma);
+  }
+  cost.time = Seconds(times * bytes / rate) + profile.memory_overhead;
+  return cost;
+}
+
+}  // namespace stepcast

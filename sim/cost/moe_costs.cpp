@@ -1,0 +1,67 @@
+#include "sim/cost/moe_costs.h"
+
+#include <algorithm>
+
+namespace stepcast {
+namespace {
+
+// The cost of MoE without its fusions is estimated from Megatron-Core's moe_utils.py. The router's
+// top-k, scatters, auxiliary loss and statistics are about 40 operators where the fusion has 4. A
+// permutation is 8 where the fusion has 2, and it passes over the rows for the product with the
+// routing weights, the zero fill and the scatter-add. SequentialMLP calls a linear layer and half
+// an activation for each expert.
+constexpr double kUnfusedRouterKernels = 36, kUnfusedPermuteKernels = 6;
+constexpr double kUnfusedPermuteTraffic = 2.5;
+constexpr double kSequentialExpertKernels = 1.5;
+
+/// In FP8 and FP4, each expert also has a cast of its rows and a kernel for their scales.
+constexpr double kLaunchesOfQuantizedExpert = 3;
+
+/// One kernel of DeepEP sends to all peers, after an exchange of counts and a barrier. This is the
+/// intercept of its published times over the number of tokens, on 8 H100 (aiconfigurator).
+constexpr Seconds kByNodeStartup{90e-6};
+
+bool routes(KernelKind kind) {
+  return kind == KernelKind::kRouteForward || kind == KernelKind::kRouteBackward;
+}
+
+bool permutes(KernelKind kind) {
+  using enum KernelKind;
+  return kind == kPermuteForward || kind == kPermuteBackward || kind == kUnpermuteForward ||
+         kind == kUnpermuteBackward;
+}
+
+}  // namespace
+
+double further_experts(const Kernel& kernel) {
+  if (info(kernel.kind).family != KernelFamily::kGemm) return 0;
+  return static_cast<double>(std::max<std::int64_t>(kernel.dims[3] - 1, 0));
+}
+
+double launches_of(const Kernel& kernel, const StackProfile& stack) {
+  if (routes(kernel.kind) && !stack.router_fusion) return 1 + kUnfusedRouterKernels;
+  if (permutes(kernel.kind) && !stack.permute_fusion) return 1 + kUnfusedPermuteKernels;
+  return 1 + (stack.grouped_gemm ? 0 : kSequentialExpertKernels * further_experts(kernel));
+}
+
+Seconds moe_issue_time(const Kernel& kernel, const StackProfile& stack) {
+  if (routes(kernel.kind) || permutes(kernel.kind)) return stack.issue_routing;
+  const double launches = size_of(kernel.dtype) == 1 ? kLaunchesOfQuantizedExpert : 1;
+  return stack.issue_expert * (launches * further_experts(kernel));
+}
+
+double moe_traffic_factor(const Kernel& kernel, const StackProfile& stack) {
+  return permutes(kernel.kind) && !stack.permute_fusion ? kUnfusedPermuteTraffic : 1;
+}
+
+NetworkProfile for_by_node(NetworkProfile network, const StackProfile& stack) {
+  if (network.by_node_efficiency > 0)
+    network.all_to_all_inter_efficiency = network.by_node_efficiency;
+  if (stack.nvshmem_dispatch) network.all_to_all_inter_efficiency *= network.nvshmem_efficiency;
+  network.all_to_all_latency_inter += network.by_node_latency;
+  network.all_to_all_base = kByNodeStartup;
+  network.all_to_all_peer_intra = network.all_to_all_peer_inter = Seconds(0);
+  return network;
+}
+
+}  // namespace stepcast

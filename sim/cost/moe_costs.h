@@ -1,0 +1,26 @@
+// What the kernels and the dispatcher of an MoE layer cost under the switches of a stack.
+#pragma once
+
+#include "sim/compute/kernels.h"
+#include "sim/cost/network_profile.h"
+#include "sim/cost/stack_profile.h"
+
+namespace stepcast {
+
+/// Returns the matrices of a grouped GEMM beyond the first; 0 for any other kernel.
+double further_experts(const Kernel& kernel);
+
+/// Returns how many kernels the stack launches where the program has one; 1 outside MoE layers.
+double launches_of(const Kernel& kernel, const StackProfile& stack);
+
+/// Returns the CPU time of a kernel for experts and routing, in addition to its launches.
+Seconds moe_issue_time(const Kernel& kernel, const StackProfile& stack);
+
+/// Returns the bytes that the stack moves for a kernel, relative to a fused permutation; 1 for
+/// kernels that do not permute tokens.
+double moe_traffic_factor(const Kernel& kernel, const StackProfile& stack);
+
+/// Returns `network` with the all-to-all of a dispatcher that sends from its own kernels.
+NetworkProfile for_by_node(NetworkProfile network, const StackProfile& stack);
+
+}  // namespace stepcast

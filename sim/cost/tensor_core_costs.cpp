@@ -1,0 +1,176 @@
+// The times of GEMMs, fused attention and convolutions.
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <limits>
+#include <string>
+
+#include "sim/compute/dims.h"
+#include "sim/cost/kernel_costs.h"
+#include "sim/cost/transfer.h"
+
+namespace stepcast {
+namespace {
+
+/// (a^4 + b^4)^(1/4) without pow: the same bits on every machine.
+double smooth_max(double a, double b) {
+  const double a2 = a * a, b2 = b * b;
+  return std::sqrt(std::sqrt(a2 * a2 + b2 * b2));
+}
+
+double interpolate(const std::vector<std::int64_t>& xs, const std::vector<double>& ys, double x) {
+  if (x <= static_cast<double>(xs.front())) return ys.front();
+  for (std::size_t i = 1; i < xs.size(); ++i) {
+    const double left = static_cast<double>(xs[i - 1]), right = static_cast<double>(xs[i]);
+    if (x <= right) return ys[i - 1] + (ys[i] - ys[i - 1]) * (x - left) / (right - left);
+  }
+  return ys.back();
+}
+
+double rate_factor(const GemmModel& model, KernelKind kind) {
+  if (kind == KernelKind::kGemmDgrad || kind == KernelKind::kSparseGemmDgrad)
+    return model.dgrad_efficiency;
+  if (kind == KernelKind::kGemmWgrad) return model.wgrad_efficiency;
+  return 1.0;
+}
+
+[[noreturn]] void cannot_time(const DeviceProfile& profile, const Kernel& kernel,
+                              std::string_view lacking) {
+  throw Error(
+      ErrorKind::kUnsupported,
+      "device profile \"" + profile.name + "\" cannot time " + to_text(kernel) + ": it has no " +
+          std::string(lacking) + " model for " + std::string(name_of(kernel.dtype)) +
+          "; choose another precision, time the scenario's kernels (stepcast profile --for), or "
+          "give the profile one (tools/manual/device-profiles.md)");
+}
+
+bool is_sparse(KernelKind kind) {
+  return kind == KernelKind::kSparseGemmForward || kind == KernelKind::kSparseGemmDgrad;
+}
+
+struct GemmShape {
+  double m, n, k, batch;
+};
+
+GemmShape shape_of(const Kernel& kernel) {
+  return {.m = static_cast<double>(kernel.dims[0]),
+          .n = static_cast<double>(kernel.dims[1]),
+          .k = static_cast<double>(kernel.dims[2]),
+          .batch = static_cast<double>(std::max<std::int64_t>(kernel.dims[3], 1))};
+}
+
+/// Time of all tiles at `rate`, of the tile that suits the shape best; see TileWaves.
+double tiled_work(const GemmShape& s, const GemmModel& model, double num_sms, double rate) {
+  constexpr std::array<std::array<double, 2>, 6> kTiles{
+      {{256, 128}, {128, 256}, {128, 128}, {128, 64}, {64, 128}, {64, 64}}};
+  double best = std::numeric_limits<double>::infinity();
+  for (const auto& [a, b] : kTiles) {
+    const double full = std::ceil(s.m / a) * std::ceil(s.n / b) * s.batch / num_sms;
+    const double hard = model.waves->hardness;
+    const double waves = hard * std::ceil(full) + (1 - hard) * std::max(full, 1.0);
+    const double loads = 1 + model.waves->tile0 * (1 / a + 1 / b - 3.0 / 256);
+    best = std::min(best, waves * 2 * a * b * (s.k + model.k0) * loads * num_sms / rate);
+  }
+  return best;
+}
+
+double smooth_work(const GemmShape& s, const GemmModel& model, double rate) {
+  // A batch fills the machine as more rows would, but each product has its own edges and k loop.
+  const double edges =
+      (1 + model.m0 / (s.m * s.batch)) * (1 + model.n0 / s.n) * (1 + model.k0 / s.k);
+  return 2 * s.m * s.n * s.k * s.batch / rate * edges;
+}
+
+/// Another implementation's time stands in for one that the profile has no model of: that is as
+/// uncertain as another GPU's, and graded so.
+Cost standing_in(Cost cost) {
+  const double more = transfer_sigma(KernelFamily::kAttention).plain;
+  cost.grade = worst(cost.grade, Grade::kTransferred);
+  cost.relative_sigma = std::sqrt(cost.relative_sigma * cost.relative_sigma + more * more);
+  return cost;
+}
+
+/// A small head has half the GEMM work for the same softmax. FlashAttention-3 and cuDNN on H100
+/// reach 0.73 and 0.68 of their rate at 128 (topologies/calibrations/h100.json).
+constexpr std::int64_t kSmallHeadDim = 64, kUsualHeadDim = 128;
+constexpr double kSmallHeadRate = 0.7;
+
+/// Returns the fraction of the peak rate at which fused attention computes useful FLOPs.
+double efficiency_at(const AttentionModel& model, std::int64_t head_dim) {
+  // FlashAttention pads a misaligned head, and has kernels for multiples of 32.
+  const std::int64_t padded = head_dim % 8 == 0 ? head_dim : (head_dim + 31) / 32 * 32;
+  const auto size = static_cast<double>(padded);
+  double efficiency = interpolate(model.head_dims, model.efficiency, size);
+  if (padded < kUsualHeadDim && model.head_dims.front() >= kUsualHeadDim)
+    efficiency *= interpolate({kSmallHeadDim, kUsualHeadDim}, {kSmallHeadRate, 1}, size);
+  return efficiency * (static_cast<double>(head_dim) / size);
+}
+
+}  // namespace
+
+Cost gemm_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
+               double efficiency, Condition condition) {
+  const auto& found = profile.gemm[static_cast<std::size_t>(kernel.dtype)];
+  if (!found || device.peak(kernel.dtype).value() <= 0) cannot_time(profile, kernel, "GEMM");
+  const GemmShape s = shape_of(kernel);
+  const double rate = device.peak(kernel.dtype).value() * found->efficiency *
+                      rate_factor(*found, kernel.kind) * efficiency;
+  double work = found->waves ? tiled_work(s, *found, static_cast<double>(device.num_sms), rate)
+                             : smooth_work(s, *found, rate);
+  // Tensor cores multiply two of each four weights in half the time. Nobody has measured how near
+  // libraries come to that here.
+  const bool sparse = is_sparse(kernel.kind);
+  if (sparse) work /= 2;
+  if (condition == Condition::kShortBenchmark)
+    work /= 1 + found->burst_gain / (1 + work / found->burst_time.value());
+  const double element =
+      kernel.dtype == Dtype::kFp4 ? 0.5 : static_cast<double>(size_of(kernel.dtype));
+  const double traffic = element * s.batch * (s.m * s.k + s.n * s.k + s.m * s.n) /
+                         (device.memory_bandwidth.value() * found->memory_efficiency);
+  return {.time = Seconds(smooth_max(work, traffic)) + found->overhead,
+          .grade = sparse ? worst(found->grade, Grade::kAssumed) : found->grade,
+          .relative_sigma = found->relative_sigma};
+}
+
+Cost attention_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
+                    const StackProfile& stack) {
+  const AttentionModel* own = find_attention(profile, kernel.dtype, stack.attention_implementation);
+  const AttentionModel* found = own ? own : find_attention(profile, kernel.dtype, "");
+  if (!found || device.peak(kernel.dtype).value() <= 0)
+    cannot_time(profile, kernel, "fused attention");
+  const double batch = static_cast<double>(kernel.dims[0]),
+               heads = static_cast<double>(kernel.dims[1]),
+               length = static_cast<double>(kernel.dims[3]);
+  const std::int64_t tiles_per_head = (kernel.dims[3] + 127) / 128;
+  const double tiles = batch * heads * static_cast<double>(tiles_per_head);
+  const double waves = std::max(1.0, static_cast<double>(device.num_sms) / tiles);
+  double row = kernel.causal ? length / found->causal_s0_factor : length;
+  // What a row of tiles costs to begin weighs the more, the fewer keys it has.
+  if (const std::int64_t window = attention_dims(kernel).window; window > 0)
+    row = std::min(row, static_cast<double>(window));
+  const double rate = device.peak(kernel.dtype).value() * stack.attention_efficiency *
+                      efficiency_at(*found, kernel.dims[5]);
+  Kernel forward = kernel;
+  forward.kind = KernelKind::kFlashAttentionForward;
+  const double work = flops_of(forward).value() / rate * (1 + found->s0 / row) * waves;
+  const bool backward = kernel.kind == KernelKind::kFlashAttentionBackward;
+  const Cost cost{
+      .time = (Seconds(work) + found->overhead) * (backward ? found->backward_over_forward : 1.0),
+      .grade = found->grade,
+      .relative_sigma = found->relative_sigma};
+  return own ? cost : standing_in(cost);
+}
+
+Cost convolution_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
+                      const StackProfile& stack) {
+  const auto& found = profile.convolution[static_cast<std::size_t>(kernel.dtype)];
+  if (!found || device.peak(kernel.dtype).value() <= 0) cannot_time(profile, kernel, "convolution");
+  ConvolutionModel model = *found;
+  for (double* rate : {&model.forward_efficiency, &model.dgrad_efficiency, &model.wgrad_efficiency})
+    *rate *= stack.gemm_efficiency;
+  return {.time = time_of(kernel, model, device),
+          .grade = model.grade,
+          .relative_sigma = model.relative_sigma};
+}
+
+}  // namespace stepcast
