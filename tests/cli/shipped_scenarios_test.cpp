@@ -41,10 +41,7 @@ TEST_P(ShippedScenario, PredictsSomethingNearThePublishedTime) {
   const auto published = root.member("published");
   if (!published) return;
   // CLIP's paper gives days alone, and names neither its software nor its network.
-  // The Qwen run is predicted CPU-bound, and its source does not say what it captures in graphs.
-  const bool is_vague =
-      GetParam() == "clip-vit-large-14-256xv100" || GetParam() == "qwen3-30b-a3b-16xh100";
-  const double most = is_vague ? 0.4 : 0.3;
+  const double most = GetParam() == "clip-vit-large-14-256xv100" ? 0.4 : 0.3;
   EXPECT_NEAR(*published->member("error")->as_number(), 0, most)
       << "published: " << *published->member("step_time_s")->as_number() << " s";
 }

@@ -63,15 +63,15 @@ void expect_predict_agrees(const Validation& validation) {
 TEST(Published, RunsOfCurrentSoftware) {
   const Validation runs = validate_all("runs", {"family"});
   expect_groups(runs, "family",
-                {{"1 to 8 GPUs", 27.7},
-                 {"DeepSpeed offload", 11.4},
-                 {"JAX", 15.0},
-                 {"MoE on Megatron", 10.1},
-                 {"MoE on PyTorch", 25.2},
-                 {"Transformers", 25.3},
-                 {"dense on Megatron", 14.3},
-                 {"dense on PyTorch", 14.5},
-                 {"long context", 2.1}});
+                {{"1 to 8 GPUs", 9.1},
+                 {"DeepSpeed offload", 8.5},
+                 {"JAX", 5.0},
+                 {"MoE on Megatron", 9.4},
+                 {"MoE on PyTorch", 21.9},
+                 {"Transformers", 16.7},
+                 {"dense on Megatron", 14.4},
+                 {"dense on PyTorch", 12.6},
+                 {"long context", 1.6}});
   expect_percent(runs.memory.median_abs, 7.8, "memory");
   EXPECT_GE(runs.interval_coverage, 0.89);
   EXPECT_GE(runs.oom.accuracy(), 0.98);
@@ -83,7 +83,7 @@ TEST(Published, StepTimesOfFittedSoftware) {
                 {{"fms-fsdp", 6.4},
                  {"internevo", 3.6},
                  {"llm-foundry", 4.8},
-                 {"megatron-bridge", 9.7},
+                 {"megatron-bridge", 7.0},
                  {"megatron-deepspeed", 3.6},
                  {"megatron-lm-2021", 3.6},
                  {"megatron-lm-2022", 1.7},
