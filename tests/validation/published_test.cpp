@@ -93,7 +93,7 @@ TEST(Published, StepTimesOfFittedSoftware) {
                  {"nemo", 5.5},
                  {"torchtitan-2024", 9.5}});
   for (const GroupSummary& group : steps.groups) {
-    if (group.name == "pretrain-moe") expect_percent(group.error.mean_abs, 15.0, group.name);
+    if (group.name == "pretrain-moe") expect_percent(group.error.mean_abs, 8.3, group.name);
     if (group.name == "megatron-lm-2026") expect_percent(group.memory.median_abs, 0.3, "memory");
   }
   EXPECT_LT(steps.memory.median_abs, 0.02);
