@@ -126,7 +126,7 @@ void GraphWriter::exchange(const SlotExchange& exchange) {
                       .parts = parts_of(exchange, group.channel),
                       .reduce = exchange.reduce,
                       .chained = exchange.chained,
-                      .by_node = exchange.over == "experts.far"},
+                      .by_node = exchange.over == "experts.far" || exchange.over == "experts.near"},
                      group.done(exchange.kind));
 }
 
