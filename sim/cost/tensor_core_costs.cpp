@@ -41,7 +41,7 @@ double rate_factor(const GemmModel& model, KernelKind kind) {
       "device profile \"" + profile.name + "\" cannot time " + to_text(kernel) + ": it has no " +
           std::string(lacking) + " model for " + std::string(name_of(kernel.dtype)) +
           "; choose another precision, time the scenario's kernels (stepcast profile --for), or "
-          "give the profile one (tools/manual/device-profiles.md)");
+          "add that model to the profile (tools/manual/device-profiles.md)");
 }
 
 bool is_sparse(KernelKind kind) {
