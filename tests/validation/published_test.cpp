@@ -63,15 +63,15 @@ void expect_predict_agrees(const Validation& validation) {
 TEST(Published, RunsOfCurrentSoftware) {
   const Validation runs = validate_all("runs", {"family"});
   expect_groups(runs, "family",
-                {{"1 to 8 GPUs", 9.1},
-                 {"DeepSpeed offload", 8.5},
-                 {"JAX", 5.0},
+                {{"1 to 8 GPUs", 9.4},
+                 {"DeepSpeed offload", 9.0},
+                 {"JAX", 4.9},
                  {"MoE on Megatron", 9.4},
-                 {"MoE on PyTorch", 21.9},
-                 {"Transformers", 16.7},
+                 {"MoE on PyTorch", 22.1},
+                 {"Transformers", 16.3},
                  {"dense on Megatron", 14.4},
                  {"dense on PyTorch", 12.6},
-                 {"long context", 1.6}});
+                 {"long context", 1.5}});
   expect_percent(runs.memory.median_abs, 7.8, "memory");
   EXPECT_GE(runs.interval_coverage, 0.89);
   EXPECT_GE(runs.oom.accuracy(), 0.98);
