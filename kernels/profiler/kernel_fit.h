@@ -1,6 +1,6 @@
 // What all fits of kernel models have in common: parameters go into a profile, the cost model's own
 // formulas predict the kernels that were timed, and log_fit.h moves the parameters. So a model
-// predicts what it was fitted to, and its formula stands once, in sim/cost/cost_model.cpp.
+// predicts what it was fitted to, and its formula stands once, in sim/cost/kernel_costs.h.
 #pragma once
 
 #include <functional>

@@ -53,7 +53,7 @@ struct StackProfile {
   double update_traffic = 1.0;    ///< bytes moved by the optimizer / those of one fused kernel
   double rms_norm_traffic = 1.0;  ///< the same of RMS norms
   double rotary_traffic = 1.0;    ///< the same of rotary positions
-  // stack_choices.cpp sets the next five, and cost_model.cpp says what they cost.
+  // stack_choices.cpp sets the next five, and moe_costs.cpp and cost_model.cpp time them.
   bool grouped_gemm = true, permute_fusion = true, router_fusion = true;
   bool nvshmem_dispatch = false;
   double power_limit_watts = 0;     ///< of each GPU; 0: the device's
