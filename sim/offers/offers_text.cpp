@@ -3,12 +3,12 @@
 #include <algorithm>
 
 #include "sim/base/csv/csv_line.h"
-#include "sim/base/human_text.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text_wrap.h"
+#include "sim/base/text/human_text.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
 

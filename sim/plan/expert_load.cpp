@@ -68,7 +68,9 @@ ExpertLoad read_expert_load(const JsonValue& value, Problems& problems) {
     load.router = static_cast<ExpertLoad::Router>(fields.choice("router", kRouterNames));
     for (const char* const key : {"skew", "seed", "tokens"})
       if (fields.has(key))
-        fields.reject(key, "gives the load, but so does router; remove one of them");
+        fields.reject(key,
+                      "and the preset in \"router\" both set how many tokens each expert gets; "
+                      "remove one of them");
   } else if (const auto tokens = fields.child("tokens")) {
     for (const char* const key : {"skew", "seed"})
       if (fields.has(key))

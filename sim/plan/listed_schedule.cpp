@@ -135,7 +135,8 @@ class Checker {
     }
     add(*misplaced, "belongs to row " +
                         std::to_string(listed_.rows[listed_.stage_of(at(*misplaced).part)]) +
-                        ": virtual stages are assigned to rows round-robin (0 in the first row) or "
+                        " of the schedule file: each row is a pipeline rank, and virtual stages "
+                        "are assigned to ranks round-robin (0 in the first row) or "
                         "in a V shape");
   }
 

@@ -33,7 +33,8 @@ class PlaceCheck {
       if (place.channels[c] == kNone) continue;
       const Channel channel = static_cast<Channel>(c);
       if (c >= program.channels.size())
-        add(rank, "is in channel " + std::to_string(c) + ", which its program does not have");
+        add(rank, "is a member of communicator " + std::to_string(c) +
+                      ", which its list of operations does not declare");
       else if (is_group(program, channel))
         check_membership(rank, channel, place.channels[c]);
       else

@@ -7,10 +7,10 @@
 #include <utility>
 #include <vector>
 
-#include "sim/base/human_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text_wrap.h"
+#include "sim/base/text/human_text.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/base/version.h"
 #include "sim/model/composition.h"
 #include "sim/model/parts.h"

@@ -6,12 +6,12 @@
 #include <limits>
 #include <utility>
 
-#include "sim/base/human_text.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text_wrap.h"
+#include "sim/base/text/human_text.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/plan/step_flops.h"
 #include "sim/scenario/rank_placement.h"
 #include "sim/scenario/references.h"

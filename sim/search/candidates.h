@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "sim/search/plan_bounds.h"
+#include "sim/search/bounds/plan_bounds.h"
 
 namespace stepcast {
 

@@ -8,7 +8,7 @@
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text_wrap.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/search/rates.h"
 #include "sim/stepcast.h"
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <functional>
 
-#include "sim/base/human_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
 #include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/plan/stage_plan.h"

@@ -16,7 +16,7 @@
 
 #include "sim/report/report.h"
 #include "sim/scenario/scenario.h"
-#include "sim/search/plan_bounds.h"
+#include "sim/search/bounds/plan_bounds.h"
 #include "sim/search/plan_pattern.h"
 #include "sim/search/plan_space.h"
 

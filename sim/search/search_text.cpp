@@ -6,7 +6,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text_wrap.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/search/plan_table.h"

@@ -37,7 +37,7 @@ std::string study_table(const Study& study, const std::vector<StudyAnswer>& answ
   const int column = static_cast<int>(width);
   std::string text = study.name + "\n  " +
                      counted(static_cast<std::int64_t>(answers.size()), "question") +
-                     ", the best plan of each\n\n" +
+                     "; each row shows the best plan for one question\n\n" +
                      printed("  %-*s  %-9s %9s %15s  %s\n", column, "question", "step", "days/1e12",
                              "rent/1e12", "plan");
   for (const StudyAnswer& answer : answers)

@@ -5,7 +5,7 @@
 #include <pugixml.hpp>
 #include <sstream>
 
-#include "sim/base/human_text.h"
+#include "sim/base/text/human_text.h"
 #include "sim/html/pages/compare_page.h"
 #include "sim/html/pages/explain_page.h"
 #include "sim/html/pages/page.h"

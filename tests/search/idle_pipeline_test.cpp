@@ -1,5 +1,5 @@
 // Passes on idle machines against the formulas of textbooks.
-#include "sim/search/idle_pipeline.h"
+#include "sim/search/bounds/idle_pipeline.h"
 
 #include <gtest/gtest.h>
 

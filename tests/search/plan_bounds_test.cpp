@@ -1,5 +1,5 @@
 // Bounds against the engine and the memory walk: never above either.
-#include "sim/search/plan_bounds.h"
+#include "sim/search/bounds/plan_bounds.h"
 
 #include <gtest/gtest.h>
 

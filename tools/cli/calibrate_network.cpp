@@ -172,8 +172,8 @@ void add_calibrate_network(Options& options, std::function<int()>& run) {
       .required();
   const Option& machine = options
                               .add("--topology", arguments->topology,
-                                   "the measured machine: a shipped name or a file; omit it for "
-                                   "one table of many systems")
+                                   "the measured machine: a shipped name or a file; omit it if the "
+                                   "input is a CSV table with measurements of several machines")
                               .named_in("topologies");
   options
       .add("--network-profile", arguments->network_profile,

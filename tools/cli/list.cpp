@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "sim/base/json_writer.h"
-#include "sim/base/text_wrap.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/collective/algorithms.h"
 #include "sim/compute/kernels.h"
 #include "sim/lowering/pipeline/schedules.h"

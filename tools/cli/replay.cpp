@@ -42,8 +42,8 @@ int replay_command(const ReplayArguments& arguments) {
     compute += alike.time.compute * (alike.count / static_cast<double>(ranks));
   if (!arguments.json) {
     print(counted(ranks, "traced rank") + " on " + cluster.topology.name + ": " +
-          counted(traced.nodes, "node") + ", of which " + std::to_string(traced.cpu_nodes) +
-          " are CPU nodes and are not timed\n\n" + "  step time   " +
+          counted(traced.nodes, "trace node") + ", of which " + std::to_string(traced.cpu_nodes) +
+          " are CPU operations and are not timed\n\n" + "  step time   " +
           to_text(simulation.step_time) + "\n  kernels     " + to_text(compute) +
           "   (as traced, mean over ranks)\n  waiting     " +
           to_text(simulation.step_time - compute) + "   (network " + grade + ")\n" +

@@ -1,8 +1,8 @@
 #include "kernels/runtime/results/methods_page.h"
 
-#include "sim/base/human_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
 #include "sim/base/version.h"
 #include "sim/html/pages/page.h"
 

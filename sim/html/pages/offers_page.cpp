@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "sim/base/human_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
 #include "sim/base/version.h"
 #include "sim/html/pages/page.h"
 #include "sim/html/pages/plot.h"

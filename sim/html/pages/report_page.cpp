@@ -5,9 +5,9 @@
 #include <cmath>
 #include <utility>
 
-#include "sim/base/human_text.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
+#include "sim/base/text/human_text.h"
 #include "sim/base/version.h"
 #include "sim/html/pages/page.h"
 #include "sim/html/pages/plot.h"

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <sstream>
 
-#include "sim/base/human_text.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
 #include "sim/base/version.h"
 #include "sim/base/words.h"
 #include "sim/html/pages/page.h"

@@ -1,6 +1,6 @@
 #include "sim/html/pages/training_cost.h"
 
-#include "sim/base/human_text.h"
+#include "sim/base/text/human_text.h"
 #include "sim/model/composition.h"
 
 namespace stepcast {

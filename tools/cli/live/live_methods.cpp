@@ -109,8 +109,9 @@ void add_methods(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<MethodsArguments>();
   options
       .add("file", arguments->file,
-           "a shipped name (optimizers, sites), or a file that names the scenario to train, the "
-           "scenario to predict, and the methods")
+           "the shipped comparison `optimizers` or `sites`, or a file with the training methods to "
+           "compare, a small scenario to train them on, and a full-size scenario to predict their "
+           "step times on")
       .required();
   options.add("--steps", arguments->steps, "training steps per method (default: 100)")
       .between(1, 1'000'000);

@@ -1,4 +1,4 @@
-#include "sim/search/pass_table.h"
+#include "sim/search/bounds/pass_table.h"
 
 #include <algorithm>
 #include <limits>
@@ -10,7 +10,7 @@
 #include "sim/model/tasks.h"
 #include "sim/plan/expert_grid.h"
 #include "sim/plan/rules/schedule_rules.h"
-#include "sim/search/idle_costs.h"
+#include "sim/search/bounds/idle_costs.h"
 
 namespace stepcast {
 namespace {

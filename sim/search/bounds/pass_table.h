@@ -14,7 +14,7 @@
 #include "sim/lowering/pipeline/schedules.h"
 #include "sim/model/parts.h"
 #include "sim/scenario/scenario.h"
-#include "sim/search/idle_stretch.h"
+#include "sim/search/bounds/idle_stretch.h"
 
 namespace stepcast {
 

@@ -1,4 +1,4 @@
-#include "sim/search/idle_stretch.h"
+#include "sim/search/bounds/idle_stretch.h"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "sim/base/human_text.h"
+#include "sim/base/text/human_text.h"
 
 #include <cmath>
 #include <cstdint>

@@ -14,12 +14,12 @@
 
 #include "sim/scenario/scenario.h"
 #include "sim/scenario/stage_memory.h"
-#include "sim/search/boundary_table.h"
-#include "sim/search/idle_network.h"
-#include "sim/search/idle_pipeline.h"
-#include "sim/search/pass_table.h"
-#include "sim/search/resident_floor.h"
-#include "sim/search/update_table.h"
+#include "sim/search/bounds/boundary_table.h"
+#include "sim/search/bounds/idle_network.h"
+#include "sim/search/bounds/idle_pipeline.h"
+#include "sim/search/bounds/pass_table.h"
+#include "sim/search/bounds/resident_floor.h"
+#include "sim/search/bounds/update_table.h"
 
 namespace stepcast {
 

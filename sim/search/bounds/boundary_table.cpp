@@ -1,10 +1,10 @@
-#include "sim/search/boundary_table.h"
+#include "sim/search/bounds/boundary_table.h"
 
 #include <algorithm>
 #include <vector>
 
 #include "sim/lowering/lower.h"
-#include "sim/search/pass_table.h"
+#include "sim/search/bounds/pass_table.h"
 
 namespace stepcast {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "sim/cost/cost_model.h"
 #include "sim/scenario/scenario.h"
-#include "sim/search/idle_stretch.h"
+#include "sim/search/bounds/idle_stretch.h"
 
 namespace stepcast {
 

@@ -1,4 +1,4 @@
-#include "sim/search/plan_bounds.h"
+#include "sim/search/bounds/plan_bounds.h"
 
 #include <algorithm>
 #include <cmath>
@@ -12,7 +12,7 @@
 #include "sim/model/parts.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/scenario/stage_memory.h"
-#include "sim/search/idle_pipeline.h"
+#include "sim/search/bounds/idle_pipeline.h"
 #include "sim/search/plan_space.h"
 #include "sim/stepcast.h"
 

@@ -1,4 +1,4 @@
-#include "sim/search/idle_network.h"
+#include "sim/search/bounds/idle_network.h"
 
 #include <algorithm>
 #include <limits>

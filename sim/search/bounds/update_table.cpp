@@ -1,4 +1,4 @@
-#include "sim/search/update_table.h"
+#include "sim/search/bounds/update_table.h"
 
 #include <algorithm>
 #include <utility>
@@ -6,8 +6,8 @@
 #include "sim/lowering/lower.h"
 #include "sim/model/parts.h"
 #include "sim/plan/stage_plan.h"
-#include "sim/search/idle_costs.h"
-#include "sim/search/pass_table.h"
+#include "sim/search/bounds/idle_costs.h"
+#include "sim/search/bounds/pass_table.h"
 
 namespace stepcast {
 namespace {

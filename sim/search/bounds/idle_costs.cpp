@@ -1,4 +1,4 @@
-#include "sim/search/idle_costs.h"
+#include "sim/search/bounds/idle_costs.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "sim/search/resident_floor.h"
+#include "sim/search/bounds/resident_floor.h"
 
 #include <algorithm>
 

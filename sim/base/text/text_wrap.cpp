@@ -1,4 +1,4 @@
-#include "sim/base/text_wrap.h"
+#include "sim/base/text/text_wrap.h"
 
 namespace stepcast {
 

@@ -10,7 +10,7 @@
 #include "sim/lowering/groups.h"
 #include "sim/network/group_geometry.h"
 #include "sim/scenario/scenario.h"
-#include "sim/search/idle_stretch.h"
+#include "sim/search/bounds/idle_stretch.h"
 
 namespace stepcast {
 

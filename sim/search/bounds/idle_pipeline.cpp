@@ -1,4 +1,4 @@
-#include "sim/search/idle_pipeline.h"
+#include "sim/search/bounds/idle_pipeline.h"
 
 #include <algorithm>
 #include <limits>
