@@ -211,11 +211,9 @@ class ScenarioReader {
   }
 
   void read_step() {
-    const auto plan = fields_.child("plan");
-    if (!plan && !open_gpus_)
-      problems_.add(
-          fields_.value().problem("plan: missing; add one, or let `stepcast search FILE -o OUTPUT` "
-                                  "find and save the best"));
+    constexpr std::string_view kPlan =
+        "an object; `stepcast search FILE -o OUTPUT` finds and saves the best plan";
+    const auto plan = open_gpus_ ? fields_.child("plan") : fields_.required_child("plan", kPlan);
     if (plan) {
       scenario_.plan = read_plan(*plan, problems_);
       check_schedule(*plan);

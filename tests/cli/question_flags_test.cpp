@@ -73,7 +73,7 @@ TEST(QuestionFlags, SetReachesIntoListsAndNamesAMissingElement) {
 }
 
 TEST(QuestionFlags, SetChangesATopologyAndAnExport) {
-  EXPECT_NE(run_command({"topology", "dgx-h100", "--set", "num_nodes=3"}).out.find("24 GPUs"),
+  EXPECT_NE(run_command({"topology", "dgx-h100", "--set", "num_nodes=3"}).out.find("24 x H100"),
             std::string::npos);
   const ProgramRun run = run_command({"export", "megatron-lm", "llama3-70b-256xh100", "-o", "-",
                                       "--set", "training.seq_len=1024"});

@@ -88,7 +88,8 @@ TEST(ReadModel, WantsAPositionTableExactlyWhenPositionsAreLearned) {
   EXPECT_COMPLAINT(R"({"name": "a", "num_layers": 1, "hidden_size": 8, "num_heads": 1,
                        "vocab_size": 9})",
                    "max_positions must be at least 1");
-  EXPECT_COMPLAINT(model_text(R"("position_embedding": "rotary")"), "max_positions = 16 counts");
+  EXPECT_COMPLAINT(model_text(R"("position_embedding": "rotary")"),
+                   "max_positions = 16 applies only to learned");
 }
 
 TEST(ReadModel, WantsEvenHeadsForRotaryPositions) {

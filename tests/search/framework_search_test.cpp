@@ -2,6 +2,8 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cstdlib>
+#include <iostream>
 #include <random>
 #include <set>
 
@@ -26,7 +28,7 @@ constexpr const char* kMoeModel =
 OpenScenario question_for(const std::string& stack, const std::string& model, int gpus = 16) {
   return load_open_scenario(R"({"topology": "dgx-h100", "stack": ")" + stack + R"(", "model": )" +
                                 model +
-                                R"(, "training": {"global_batch_size": 32, "seq_len": 4096}})",
+                                R"(, "training": {"global_batch_size": 64, "seq_len": 4096}})",
                             Library{STEPCAST_SOURCE_DIR}, gpus);
 }
 
@@ -76,29 +78,49 @@ TEST(FrameworkSearch, TriesUnevenStagesDispatchersAndOverlapUnderMegatron) {
   EXPECT_TRUE(has([](const Plan& p) { return p.recompute == Recompute::kModules; }));
 }
 
-TEST(FrameworkSearch, NoSampledPlanIsBelowItsBoundsOrBeatsTheWinner) {
+/// Simulates random plans until `count` have fitted with the search's headroom, and returns the
+/// largest fraction by which one is faster than the search's winner.
+double gain_of_random_plans(const OpenScenario& question, std::size_t count) {
+  const SearchResult result = search({question}, options_of(question));
+  const FoundPlan& best = result.plans.front();
+  Scenario scenario = question.scenario;
+  for (const Problem& problem : check_framework(scenario.software.framework, scenario, best.plan))
+    EXPECT_FALSE(problem.path.starts_with("plan")) << problem.text();
+  PlanBounds bounds(question.scenario);
+  PlanTimer timer(scenario);
+  std::vector<Plan> plans = sampled_plans(scenario, 2 * count);
+  std::mt19937 random(2);
+  double gain = -1;
+  for (std::size_t left = plans.size(); count > 0 && left > 0; --left) {
+    std::swap(plans[random() % left], plans[left - 1]);
+    scenario.plan = plans[left - 1];
+    const std::string where = scenario.model.name + ": " + to_text(scenario.plan);
+    const Job job = write_programs(scenario);
+    const Report memory = predict_memory(scenario, job);
+    const double share = memory.memory[memory.fullest_stage].share();
+    const PlanBound bound = bounds.sharpened(scenario.plan, bounds.of(scenario.plan));
+    EXPECT_LE(bound.memory_share, share) << where;
+    if (share > 1 - result.headroom) continue;
+    --count;
+    const Seconds step = timer.step_time(scenario, job);
+    EXPECT_LE(bound.step_time.value(), step.value() * (1 + 1e-9)) << where;
+    gain = std::max(gain, 1 - step / best.step_time);
+  }
+  EXPECT_EQ(count, 0u) << scenario.model.name << " has too few plans that fit";
+  return gain;
+}
+
+// STEPCAST_PLANS=250 tries that many plans for each question, and adds shipped models.
+TEST(FrameworkSearch, NoRandomPlanIsBelowItsBoundsOrBeatsTheWinner) {
+  const char* const plans = std::getenv("STEPCAST_PLANS");
+  std::vector<std::pair<const char*, int>> models = {{kDenseModel, 16}, {kMoeModel, 16}};
+  if (plans) models.insert(models.end(), {{R"("llama3-8b")", 32}, {R"("qwen3-30b-a3b")", 64}});
   for (const char* const stack : {"megatron-core", "torchtitan"})
-    for (const char* const model : {kDenseModel, kMoeModel}) {
-      const OpenScenario question = question_for(stack, model);
-      const FoundPlan best = search({question}, options_of(question)).plans.front();
-      Scenario scenario = question.scenario;
-      for (const Problem& problem :
-           check_framework(scenario.software.framework, scenario, best.plan))
-        EXPECT_FALSE(problem.path.starts_with("plan")) << problem.text();
-      PlanBounds bounds(question.scenario);
-      PlanTimer timer(scenario);
-      const std::vector<Plan> plans = sampled_plans(scenario, 40);
-      for (std::size_t i = 0; i < plans.size(); i += 5) {
-        scenario.plan = plans[i];
-        const std::string where = stack + (": " + to_text(plans[i]));
-        const Job job = write_programs(scenario);
-        const Report memory = predict_memory(scenario, job);
-        const Seconds step = timer.step_time(scenario, job);
-        const PlanBound bound = bounds.sharpened(plans[i], bounds.of(plans[i]));
-        EXPECT_LE(bound.memory_share, memory.memory[memory.fullest_stage].share()) << where;
-        EXPECT_LE(bound.step_time.value(), step.value() * (1 + 1e-9)) << where;
-        EXPECT_LE(best.step_time.value(), step.value() * (1 + kSearchMargin)) << where;
-      }
+    for (const auto& [model, gpus] : models) {
+      const OpenScenario question = question_for(stack, model, gpus);
+      const double gain = gain_of_random_plans(question, plans ? std::stoul(plans) : 20);
+      EXPECT_LE(gain, kSearchMargin) << stack << ", " << question.scenario.model.name;
+      if (plans) std::cout << stack << ", " << question.scenario.model.name << ": " << gain << "\n";
     }
 }
 

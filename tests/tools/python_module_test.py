@@ -1,4 +1,5 @@
 """The Python module, on the program that was built."""
+import array
 import importlib.util
 import json
 import os
@@ -78,13 +79,19 @@ class Scenarios(unittest.TestCase):
         by_set = stepcast.predict("live-tiny-dp2", set=["topology.node.intra_bandwidth=1 MB/s"])
         self.assertEqual(slow.step_time_s, by_set.step_time_s)
 
-    @unittest.skipUnless(importlib.util.find_spec("numpy"), "numpy is not installed")
     def test_numpy_numbers_are_numbers(self) -> None:
-        import numpy
+        class Scalar:
+            """Is no int, but has tolist(), like numpy.int64."""
 
-        step = stepcast.predict("live-tiny-dp2", micro_batch_size=numpy.int64(1), tokens=numpy.float64(1e6))
+            def tolist(self) -> int:
+                return 1
+
+        numpy = importlib.import_module("numpy") if importlib.util.find_spec("numpy") else None
+        one = numpy.int64(1) if numpy else Scalar()
+        counts = numpy.array([1, 2]) if numpy else array.array("q", [1, 2])
+        step = stepcast.predict("live-tiny-dp2", micro_batch_size=one, tokens=numpy.float64(1e6) if numpy else 1e6)
         self.assertEqual(step, stepcast.predict("live-tiny-dp2", micro_batch_size=1, tokens=1e6))
-        self.assertEqual(stepcast.search("live-tiny-dp2", gpus=numpy.array([1, 2])).best.num_gpus, 2)
+        self.assertEqual(stepcast.search("live-tiny-dp2", gpus=counts).best.num_gpus, 2)
 
     def test_a_plan_that_was_found_replaces_the_old_one(self):
         best = stepcast.search("live-tiny-dp2").best

@@ -74,7 +74,8 @@ Sound check_device(const std::string& file, const Library& library) {
 
 /// All that `predict` does before its clocks start.
 Sound check_scenario(const std::string& file, const Library& library) {
-  if (!open_own_or_named(file, library, &Library::scenario_file).root().member("plan")) {
+  const JsonValue root = open_own_or_named(file, library, &Library::scenario_file).root();
+  if (root.member("num_gpus") && !root.member("plan")) {
     const Scenario question = load_open_scenario(file, library).scenario;
     return {.parameters = count_parameters(question.model).total,
             .doubts = {{.path = "plan",

@@ -198,8 +198,11 @@ const PlanBounds::InFlight& PlanBounds::in_flight(const Plan& plan, std::uint32_
   std::vector<double> kept(chunks);
   double all = 0, height = 0;
   most.of_chunk = kept;
-  for (const Action& action : schedule.actions(position_of(plan, scenario_.traits, schedule, stage,
-                                                           static_cast<std::uint32_t>(count)))) {
+  // With EP overlap, a backward pass frees memory while the forward pass beside it allocates.
+  Plan unpaired = plan;
+  unpaired.experts.overlap = false;
+  for (const Action& action : schedule.actions(position_of(
+           unpaired, scenario_.traits, schedule, stage, static_cast<std::uint32_t>(count)))) {
     if (action.pass == Pass::kForward) {
       ++kept[action.chunk];
       ++all;
