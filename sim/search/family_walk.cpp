@@ -1,6 +1,7 @@
 #include "sim/search/family_walk.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 namespace stepcast {
@@ -8,6 +9,8 @@ namespace {
 
 /// A change that was bad once is retried elsewhere, so its ratio counts only up to this.
 constexpr double kWorstRatio = 1.15;
+/// The share of its distance from the best sharding that counts against another one.
+constexpr double kWeightOfOtherShardings = 0.25;
 
 }  // namespace
 
@@ -18,8 +21,10 @@ FamilyWalk::FamilyWalk(const PlanSpace& space) : space_(space) {
 double FamilyWalk::expected_score(const Move& move) const {
   if (move.from_score == 0) return 0;
   const auto known = ratios_.find(move.change);
-  return move.from_score / best_.at(move.from_sharding) *
-         (known == ratios_.end() ? 1 : known->second);
+  const double own_best = best_.at(move.from_sharding);
+  const double best = std::ranges::min(best_ | std::views::values);
+  const double handicap = 1 + kWeightOfOtherShardings * (own_best / best - 1);
+  return move.from_score / own_best * handicap * (known == ratios_.end() ? 1 : known->second);
 }
 
 std::optional<PlanFamily> FamilyWalk::next_promising(double slack) {

@@ -137,6 +137,9 @@ PlanFamily PlanSpace::normalized(PlanFamily family) const {
   if (value(kCpAxis) == 1) family[kExchangeAxis] = 0;
   if (value(kTpAxis) == 1) family[kTpOverlapAxis] = 0;
   if (value(kTpAxis) == 1 || !scenario_.model.experts.are_used()) family[kEtpAxis] = 0;
+  const bool has_own_group = values_[kShardGroupAxis].back() < 0;
+  if (value(kShardingAxis) == 1 && !axes_.every_switch && !has_own_group)
+    family[kShardGroupAxis] = 0;
   if (value(kEpAxis) == 1) family[kDispatcherAxis] = 0;
   return family;
 }
@@ -238,10 +241,18 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
     if (const auto found = runnable(family)) families.push_back(*found);
   };
   const auto full = std::ranges::find(recomputes_, Recompute::kFull, &RecomputeChoice::recompute);
+  const auto cheap =
+      std::ranges::find(recomputes_, Recompute::kModules, &RecomputeChoice::recompute);
+  const std::int64_t node = scenario_.topology.node.installed_gpus();
   for (std::size_t tp = 0; tp < values_[kTpAxis].size(); ++tp)
     for (std::size_t cp = 0; cp < values_[kCpAxis].size(); ++cp) {
       PlanFamily family = moved(moved({}, kTpAxis, tp), kCpAxis, cp);
       add(moved(family, kEpAxis, at_most(kEpAxis, kUsualEp)));
+      // An MoE model that is short of memory: DeepEP over two nodes, and cheap recomputation.
+      if (axes_.refinements && cheap != recomputes_.end() && values_[kEpAxis].size() > 1 &&
+          !pins("dispatcher"))
+        add(moved(moved(moved(family, kEpAxis, at_most(kEpAxis, 2 * node)), kDispatcherAxis, 1),
+                  kRecomputeAxis, static_cast<std::size_t>(cheap - recomputes_.begin())));
       if (!axes_.shared_gradients) continue;
       family = moved(family, kShardingAxis, values_[kShardingAxis].size() - 1);
       add(moved(family, kEpAxis, at_most(kEpAxis, kUsualEp)));
@@ -255,7 +266,7 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
       if (full != recomputes_.end())
         family =
             moved(family, kRecomputeAxis, static_cast<std::size_t>(full - recomputes_.begin()));
-      add(moved(family, kEpAxis, at_most(kEpAxis, scenario_.topology.node.installed_gpus())));
+      add(moved(family, kEpAxis, at_most(kEpAxis, node)));
     }
   return families;
 }

@@ -76,9 +76,9 @@ Plan canonical(Plan plan, const Scenario& scenario) {
   if (plan.experts.tensor_ranks == plan.tp) plan.experts.tensor_ranks = 0;
   if (plan.cp == 1) plan.cp_exchange = ContextExchange::kAllGather;
   if (plan.cp_exchange != ContextExchange::kTwoLevel) plan.cp_heads = 1;
-  // Offloading gradients or weights needs their ZeRO stage even on one GPU.
-  if (plan.dp * plan.cp == 1 && plan.replicas.offload < Offload::kGradients) {
-    plan.zero_stage = 0;
+  if (plan.dp * plan.cp == 1) {
+    // Frameworks offload only sharded state, even on one GPU.
+    if (plan.replicas.offload == Offload::kNone) plan.zero_stage = 0;
     plan.overlap_grad_reduce = false;
   }
   if (plan.zero_stage == 1 && scenario.traits.zero_by_tensor) plan.overlap_grad_reduce = false;

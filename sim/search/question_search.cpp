@@ -19,16 +19,19 @@ constexpr double kRounding = 1 + 1e-9;
 
 // Work is counted in lowered ops. Each phase is thorough within its first budget, and follows its
 // estimates up to the second.
-constexpr std::int64_t kThoroughBounding = 250'000, kMostBounding = 800'000;
+constexpr std::int64_t kThoroughBounding = 250'000, kMostBounding = 3'000'000;
+constexpr std::int64_t kMostWithoutFit = 600'000;
+/// Bounding is also thorough for this many families, which takes longer for large MoE layers.
+constexpr double kThoroughFamilies = 300;
 constexpr std::int64_t kThoroughSimulation = 400'000, kMostSimulation = 2'500'000;
 constexpr std::int64_t kMostForSwitches = 400'000;
-constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 25, kExecutedOpsPerWork = 8;
+constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
 
 /// Families whose expected score is within this factor of the best one are bounded.
 constexpr double kFamilySlack = 1.1;
 /// After the thorough budget, a plan is simulated if its estimate is within this factor of the
 /// best.
-constexpr double kEstimateSlack = 1.01;
+constexpr double kEstimateSlack = 1.02;
 /// Memory bounds are about this much of the capacity too low.
 constexpr double kMemoryBoundGap = 0.02;
 /// After the time limit or the last budget, so many plans are tried to find one that fits.
@@ -156,19 +159,22 @@ std::optional<double> QuestionSearch::bound_family(const PlanFamily& family) {
 
 void QuestionSearch::bound_families() {
   FamilyWalk walk(space_);
-  while (!has_spent(kMostBounding)) {
-    // Without any plan there would be no answer at all.
-    if (deadline_.has_passed() && result_.counts.plans > 0) {
+  for (double families = 0; !has_spent(queue_.size() == 0 ? kMostWithoutFit : kMostBounding);) {
+    // Half of the time limit is left for simulations. Without any plan there would be no answer.
+    if (deadline_.has_passed(0.5) && result_.counts.plans > 0) {
       result_.complete = false;
       break;
     }
     std::optional<PlanFamily> family = walk.next_promising(kFamilySlack);
-    const bool is_thorough = !has_spent(kThoroughBounding) || queue_.size() == 0;
+    const bool is_thorough = !has_spent(kThoroughBounding) || queue_.size() == 0 ||
+                             families < kThoroughFamilies * options_.effort;
     if (!family && is_thorough && !options_.techniques.every_switch)
       family = walk.next_promising(kInfinity);
     if (!family && (is_thorough || options_.techniques.every_switch)) family = walk.next_of_rest();
     if (!family) break;
-    walk.record(*family, bound_family(*family));
+    const std::optional<double> score = bound_family(*family);
+    families += score ? 1 : 0;
+    walk.record(*family, score);
     if (options_.progress) options_.progress(static_cast<std::size_t>(result_.counts.plans), 0);
   }
   result_.is_exact = !walk.next_of_rest();
@@ -306,9 +312,15 @@ SearchResult QuestionSearch::run() {
 
 std::vector<FoundPlan> QuestionSearch::time_again(std::vector<FoundPlan> plans) {
   std::ranges::stable_sort(plans, {}, &FoundPlan::figure);
+  // The best plan with the other kind of sharding comes second, since its traffic differs most.
+  const auto other = std::ranges::find_if(plans, [&](const FoundPlan& found) {
+    return (found.plan.zero_stage > 1) != (plans.front().plan.zero_stage > 1);
+  });
+  if (other != plans.end()) std::rotate(plans.begin() + 1, other, other + 1);
   std::vector<FoundPlan> timed;
   for (const FoundPlan& plan : plans) {
-    if (!timed.empty() && (deadline_.has_passed() || has_spent(kMostSimulation))) break;
+    const bool is_spent = timed.size() > 1 && has_spent(kMostSimulation);
+    if (is_spent || (!timed.empty() && deadline_.has_passed())) break;
     if (std::optional<FoundPlan> found = run_trial(plan.plan, memory_limit_).found) {
       found->bound = plan.bound;
       found->order = plan.order;

@@ -23,7 +23,7 @@ class Deadline {
   double elapsed() const {
     return std::chrono::duration<double>(std::chrono::steady_clock::now() - start_).count();
   }
-  bool has_passed() const { return seconds_ && elapsed() > *seconds_; }
+  bool has_passed(double share = 1) const { return seconds_ && elapsed() > share * *seconds_; }
 
  private:
   std::chrono::steady_clock::time_point start_ = std::chrono::steady_clock::now();

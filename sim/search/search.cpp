@@ -120,8 +120,8 @@ Answer answer_with_hashed_routes(const Scenario& question, std::size_t index, Se
                                  const Deadline& deadline) {
   Scenario sprayed = question;
   sprayed.topology.fabric.uplinks = 0;
-  // When n flows hash to n uplinks, the fullest one carries about three of them.
-  sprayed.topology.fabric.oversubscription *= 3;
+  // A collective between nodes almost always has a flow that shares its uplink with another.
+  sprayed.network_profile.inter_efficiency /= 2;
   SearchResult result = answer_question(sprayed, index, options, deadline).result;
   options.headroom = result.headroom;
   auto search = std::make_unique<QuestionSearch>(question, index, options, deadline);

@@ -137,7 +137,8 @@ std::string left_out(const OptionalSearchAxes& axes) {
                 : ", with TP inside a node, at least " + count(kLeastTokensPerCpRank) +
                       " tokens per CP rank and at most " + count(kMostTokensPerMicrobatch) +
                       " per microbatch. Sequence parallelism, ZeRO-1 and data-parallel overlap "
-                      "are on where possible, and turned off only in the best plan.");
+                      "are on where possible, and turned off only in the best plan. ZeRO-1 shards "
+                      "over all replicas.");
   std::string text;
   const auto add = [&](bool is_in, const char* what) {
     if (!is_in) text += (text.empty() ? "" : ", ") + std::string(what);

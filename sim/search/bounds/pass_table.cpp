@@ -122,6 +122,7 @@ std::int64_t small_dp(const Scenario& scenario, const Plan& plan) {
   if (scenario.traits.fsdp2 && plan.zero_stage == 3)
     return plan.dp;  // Its padding grows with them.
   if (plan.zero_stage > 1) return std::max(scenario.num_gpus / plan.tp / plan.cp, plan.dp);
+  if (plan.replicas.shard_group > 0) return plan.dp;
   // One copy of the experts takes `copy` replicas.
   const ExpertGrid grid(plan);
   const std::int64_t ranks = grid.ranks * grid.tensor_ranks;
@@ -138,8 +139,9 @@ Plan small_plan(const Scenario& scenario, const Plan& plan, bool splits_backward
   small.schedule = splits_backward ? "zb_h1" : "one_f_one_b";
   small.overlap_grad_reduce = false;
   if (plan.zero_stage < 2) {
-    small.zero_stage = 0;
-    small.replicas = {};
+    // Shard groups add communicators, which renumbers the others.
+    small.replicas = {.shard_group = plan.replicas.shard_group};
+    small.zero_stage = plan.replicas.shard_group > 0 ? 1 : 0;
   }
   if (pipelines_fsdp2(plan, scenario.traits)) {
     small.replicas.defer_grad_sync = plan.replicas.defer_grad_sync.value_or(true);
@@ -234,7 +236,7 @@ PassTable::Key PassTable::key_of(const Plan& plan) const {
            find_schedule(plan).splits_backward,
            shards ? plan.zero_stage : 0,
            microbatches(plan, scenario_.training) > 1,
-           shards ? plan.replicas.shard_group : 0,
+           plan.replicas.shard_group,
            plan.replicas.reshard_after_forward + 2 * plan.replicas.reshard_root,
            number(plan.cp_exchange),
            plan.cp_heads,
