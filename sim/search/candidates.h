@@ -51,13 +51,13 @@ class CandidateQueue {
   /// A correction to a plan's estimate: the weighted mean of the errors seen on similar plans. It
   /// starts at zero with a small weight, so that plans unlike any simulated one look promising.
   struct Correction {
-    double sum = 0, weight = 0.02;
+    double sum = 0, weight = 0;
     double mean() const { return sum / weight; }
   };
   struct Entry {
     Candidate candidate;
     Features features{};
-    Correction time{}, memory{};
+    Correction time{.weight = 0.02}, memory{.weight = 0.3};
   };
   struct Lesson {
     Features features{};

@@ -24,6 +24,8 @@ constexpr std::int64_t kMostWithoutFit = 600'000;
 /// Bounding is also thorough for this many families, which takes longer for large MoE layers.
 constexpr double kThoroughFamilies = 300;
 constexpr std::int64_t kThoroughSimulation = 400'000, kMostSimulation = 2'500'000;
+/// Estimates end the simulations only after they have learned from this many plans.
+constexpr std::size_t kThoroughTrials = 8;
 constexpr std::int64_t kMostForSwitches = 400'000;
 constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
 
@@ -248,7 +250,8 @@ void QuestionSearch::simulate_candidates() {
        const std::optional<double> estimate = queue_.best_estimate(limit());) {
     const bool is_late = deadline_.has_passed();
     const bool is_over = is_late || has_spent(kMostSimulation, begin);
-    const bool is_unlikely = best_ && has_spent(kThoroughSimulation, begin) &&
+    const bool is_unlikely = best_ && done >= kThoroughTrials &&
+                             has_spent(kThoroughSimulation, begin) &&
                              *estimate > result_.plans[*best_].figure * kEstimateSlack;
     result_.complete &= !is_late;
     if (is_unlikely || (is_over && (best_ || last_tries == kLastTries))) break;
