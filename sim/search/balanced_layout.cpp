@@ -2,32 +2,11 @@
 
 #include <algorithm>
 #include <cmath>
-#include <string>
-#include <vector>
 
 #include "sim/model/parts.h"
+#include "sim/plan/layout_text.h"
 
 namespace stepcast {
-namespace {
-
-std::string layer_letters(std::int64_t layers) {
-  return layers > 2 ? "t*" + std::to_string(layers)
-                    : std::string(static_cast<std::size_t>(layers), 't');
-}
-
-/// Returns a layout such as "Et*3|(t*4|)*6t*3L".
-std::string layout_text(const std::vector<std::int64_t>& counts) {
-  std::string text = "E" + layer_letters(counts.front()) + "|";
-  for (auto at = counts.begin() + 1, last = counts.end() - 1; at != last;) {
-    const auto end = std::find_if(at, last, [&](std::int64_t count) { return count != *at; });
-    const std::string chunk = layer_letters(*at) + "|";
-    text += end - at == 1 ? chunk : "(" + chunk + ")*" + std::to_string(end - at);
-    at = end;
-  }
-  return text + layer_letters(counts.back()) + "L";
-}
-
-}  // namespace
 
 std::int64_t head_in_layers(const Model& model) {
   const auto head = static_cast<double>(model.vocab_size * model.hidden_size);
@@ -45,13 +24,14 @@ std::shared_ptr<const StagePlan> balanced_layout(const std::shared_ptr<const Sta
   const std::int64_t last = std::max<std::int64_t>(longest - head, 0);
   const std::int64_t others = chunks - 1, each = (layers - last) / others;
   const std::int64_t shorter = others - (layers - last) % others;
-  std::vector<std::int64_t> counts(static_cast<std::size_t>(chunks), each + 1);
-  std::fill_n(counts.begin(), shorter, each);
-  counts.back() = last;
-  if ((each == 0 && shorter > 1) || std::ranges::count(counts, last) == chunks) return nullptr;
+  const bool is_even = shorter == others && each == last;
+  if (is_even || (each == 0 && shorter > 1)) return nullptr;
   StagePlan result = stages ? *stages : StagePlan{};
-  result.layout = layout_text(counts);
-  result.parts = read_layout(result.layout);
+  result.parts.clear();
+  for (std::int64_t chunk = 0; chunk < others; ++chunk)
+    result.parts.push_back({.embedding = chunk == 0, .layers = chunk < shorter ? each : each + 1});
+  result.parts.push_back({.layers = last, .head = true});
+  result.layout = layout_text(result.parts, 0);
   return std::make_shared<const StagePlan>(std::move(result));
 }
 

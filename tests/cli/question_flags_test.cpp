@@ -103,6 +103,13 @@ TEST(SearchToLaunch, SavesTheWinnerAndPrintsItsScript) {
     EXPECT_LE(end - begin, 100u) << launch.err.substr(begin, end - begin);
 }
 
+TEST(SearchToLaunch, SaysWhenTheFrameworkLacksThePlanThatWhyAsksAbout) {
+  const ProgramRun run =
+      run_command({"search", "--stack", "transformers", "--why", "tp 2, pp 1"}, kLlamaQuestion);
+  EXPECT_EQ(run.exit_code, 0) << run.err;
+  EXPECT_NE(run.out.find("accelerate cannot run such a plan"), std::string::npos) << run.out;
+}
+
 TEST(SearchToLaunch, AScenarioWithoutAPlanIsValidAndPredictPointsToSearch) {
   const std::string question = R"({"model": "llama3-8b", "topology": "dgx-h100", "num_gpus": 8,
       "stack": "megatron-core", "training": {"global_batch_size": 16, "seq_len": 2048}})";

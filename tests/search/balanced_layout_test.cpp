@@ -11,7 +11,7 @@ namespace {
 TEST(BalancedLayout, ShortensTheLastChunkByTheHeadAndTheFirstOnesByTheRest) {
   EXPECT_EQ(balanced_layout(nullptr, 61, 1, 8)->layout, "Et*7|t*7|(t*8|)*5t*7L");
   EXPECT_EQ(balanced_layout(nullptr, 64, 2, 4)->layout, "Et*16|t*16|t*17|t*15L");
-  EXPECT_EQ(balanced_layout(nullptr, 4, 2, 3)->layout, "Ett|tt|L");
+  EXPECT_EQ(balanced_layout(nullptr, 4, 2, 3)->layout, "Et*2|t*2|L");
 }
 
 TEST(BalancedLayout, IsNullWhereTheEvenOneIsAsGoodOrAChunkWouldBeEmpty) {

@@ -202,6 +202,23 @@ void write_results(const SearchArguments& arguments, const ScenarioSource& sourc
   if (arguments.launch) print(launch_script(best.load(library)));
 }
 
+/// Compares the best plan like `pattern` with the winner, even if the framework has no such plan.
+std::string answer_why(const std::string& pattern, const std::vector<OpenScenario>& questions,
+                       SearchOptions options, const SearchResult& result) {
+  options.pattern = read_plan_pattern(pattern);
+  options.techniques.add(options.pattern.values);
+  options.top = 1;
+  options.within = 0;
+  try {
+    return why_text(result, search_aloud(questions, options));
+  } catch (const Error&) {
+    const Framework framework = std::exchange(options.techniques.framework, Framework::kAny);
+    if (framework == Framework::kAny) throw;
+    return why_text(result, search_aloud(questions, options)) + "  " +
+           std::string(name_of(framework)) + " cannot run such a plan.\n";
+  }
+}
+
 int search_command(const SearchArguments& arguments) {
   if (is_study(arguments.scenario.name())) return answer_study(arguments);
   if (arguments.study.any())
@@ -216,17 +233,17 @@ int search_command(const SearchArguments& arguments) {
                 "--value-per-day trades training time against cost: use it with --goal rent, "
                 "--offers or --topologies");
   const std::vector<OpenScenario> questions = questions_of(arguments, source, library);
-  SearchOptions options = search_options(arguments, questions.front().scenario);
+  const Scenario& first = questions.front().scenario;
+  if (arguments.launch && first.software.framework == Framework::kAny)
+    throw Error(ErrorKind::kUnsupported, "--launch: the stack \"" + first.stack.name +
+                                             "\" names no framework to launch; use --stack "
+                                             "megatron-core, torchtitan or transformers");
+  const SearchOptions options = search_options(arguments, first);
   const SearchResult result = search_aloud(questions, options);
   if (result.plans.empty()) refuse_all(result, options);
   write_results(arguments, source, library, result);
   if (arguments.why.empty()) return 0;
-  options.pattern = read_plan_pattern(arguments.why);
-  options.techniques.add(options.pattern.values);
-  options.techniques.framework = Framework::kAny;
-  options.top = 1;
-  options.within = 0;
-  print("\n  " + arguments.why + ": " + why_text(result, search_aloud(questions, options)));
+  print("\n  " + arguments.why + ": " + answer_why(arguments.why, questions, options, result));
   return 0;
 }
 

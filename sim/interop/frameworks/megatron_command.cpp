@@ -4,12 +4,12 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/interop/frameworks/layout_text.h"
 #include "sim/interop/frameworks/megatron_experts.h"
 #include "sim/interop/frameworks/megatron_flags.h"
 #include "sim/interop/frameworks/megatron_memory.h"
 #include "sim/interop/frameworks/megatron_stack.h"
 #include "sim/interop/frameworks/read_back.h"
+#include "sim/plan/layout_text.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/scenario/frameworks/megatron_rules.h"
 

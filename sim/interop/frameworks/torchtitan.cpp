@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/interop/frameworks/layout_text.h"
 #include "sim/interop/frameworks/settings.h"
+#include "sim/plan/layout_text.h"
 #include "sim/plan/rules/schedule_rules.h"
 
 namespace stepcast {

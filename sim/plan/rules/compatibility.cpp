@@ -1,5 +1,6 @@
 #include "sim/plan/rules/compatibility.h"
 
+#include "sim/base/fields/assignment_text.h"
 #include "sim/model/model_fields.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/exclusions.h"
@@ -11,23 +12,15 @@ using exclusions::Exclusion;
 using exclusions::Feature;
 using exclusions::Usage;
 
-template <typename Owner>
-std::string value_in(FieldTable<Owner> table, const Owner& owner, std::string_view path) {
-  const FieldRow<Owner>* const row = find_field(table, path.substr(path.rfind('.') + 1));
-  std::string value = row ? value_text(row->spec, row->get(owner)) : "";
-  if (value.empty()) return value;
-  return std::holds_alternative<std::string>(row->get(owner)) || row->spec.choices
-             ? "= \"" + value + "\""
-             : "= " + value;
-}
-
 /// Returns "= 8" for the field of a feature, or "" if that is an object.
 std::string value_of_feature(const Feature& feature, const Usage& u) {
-  if (feature.path.starts_with("plan.")) return value_in(plan_fields(), u.plan, feature.path);
+  if (feature.path.starts_with("plan."))
+    return assignment_text(plan_fields(), u.plan, feature.path);
   if (feature.path.starts_with("training."))
-    return value_in(training_fields(), u.training, feature.path);
-  if (feature.path.starts_with("stack.")) return value_in(trait_fields(), u.traits, feature.path);
-  return value_in(model_fields(), u.model, feature.path);
+    return assignment_text(training_fields(), u.training, feature.path);
+  if (feature.path.starts_with("stack."))
+    return assignment_text(trait_fields(), u.traits, feature.path);
+  return assignment_text(model_fields(), u.model, feature.path);
 }
 
 Problem problem_of(const Exclusion& exclusion, const Feature& feature, const Feature& other,

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "sim/base/fields/assignment_text.h"
 #include "sim/model/model_fields.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/smaller_weights.h"
@@ -10,30 +11,17 @@
 namespace stepcast {
 namespace {
 
-/// Returns `= 8` or `= "ring"` for a scalar field that is set, and otherwise "".
-template <typename Owner>
-std::string assigned_value(FieldTable<Owner> table, const Owner& owner, std::string_view key) {
-  const FieldRow<Owner>* const row = find_field(table, key);
-  if (!row) return "";
-  const FieldValue value = row->get(owner);
-  const std::string text = value_text(row->spec, value);
-  if (text.empty()) return "";
-  const bool quoted = std::holds_alternative<std::string>(value) || row->spec.choices;
-  return quoted ? "= \"" + text + "\"" : "= " + text;
-}
-
 constexpr std::string_view kNotExported = "cannot be configured for this; remove it";
 constexpr std::string_view kNoSuchLayers = "is not exported for models with this feature";
 
 }  // namespace
 
 void FrameworkCheck::reject(std::string_view path, std::string_view reason) {
-  const std::string_view key = path.substr(path.find('.') + 1);
   std::string message;
-  if (path.starts_with("plan.")) message = assigned_value(plan_fields(), plan_, key);
-  if (path.starts_with("model.")) message = assigned_value(model_fields(), scenario_.model, key);
+  if (path.starts_with("plan.")) message = assignment_text(plan_fields(), plan_, path);
+  if (path.starts_with("model.")) message = assignment_text(model_fields(), scenario_.model, path);
   if (path.starts_with("training."))
-    message = assigned_value(training_fields(), scenario_.training, key);
+    message = assignment_text(training_fields(), scenario_.training, path);
   message.append(": ").append(framework_).append(" ").append(reason);
   problems_.push_back(
       {.path = std::string(path), .message = std::move(message), .unsupported = true});

@@ -1,4 +1,4 @@
-#include "sim/interop/frameworks/layout_text.h"
+#include "sim/plan/layout_text.h"
 
 #include <algorithm>
 
