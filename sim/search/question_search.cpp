@@ -347,6 +347,12 @@ OwnPlan QuestionSearch::try_own_plan() {
   return own;
 }
 
+void QuestionSearch::verify_programs(const Plan& plan) {
+  Scenario& scenario = placed(plan).scenario;
+  scenario.plan = plan;
+  build_timed_programs(scenario);
+}
+
 void QuestionSearch::add_report(FoundPlan& found) {
   if (found.report) return;
   Placed& on = placed(found.plan);

@@ -175,6 +175,8 @@ SearchResult search(const std::vector<OpenScenario>& questions, const SearchOpti
   }
   if (result.counts.plans == 0) refuse(result.questions.front(), result.own.has_value(), options);
   rank_plans(result, options, [&](FoundPlan& plan) { searches[plan.question]->add_report(plan); });
+  if (!result.plans.empty())
+    searches[result.plans.front().question]->verify_programs(result.plans.front().plan);
   result.seconds = deadline.elapsed();
   return result;
 }
