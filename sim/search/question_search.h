@@ -52,6 +52,8 @@ class QuestionSearch {
   OwnPlan try_own_plan();
   /// Fills `found.report` with the plan's full prediction, unless the search has already done so.
   void add_report(FoundPlan& found);
+  /// Lowers `plan` in full, which verifies its programs.
+  void verify_programs(const Plan& plan);
 
  private:
   /// A copy of the searched scenario for one number of GPUs used per node, with its simulator and
