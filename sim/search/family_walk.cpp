@@ -1,7 +1,6 @@
 #include "sim/search/family_walk.h"
 
 #include <algorithm>
-#include <ranges>
 #include <utility>
 
 namespace stepcast {
@@ -22,7 +21,8 @@ double FamilyWalk::expected_score(const Move& move) const {
   if (move.from_score == 0) return 0;
   const auto known = ratios_.find(move.change);
   const double own_best = best_.at(move.from_sharding);
-  const double best = std::ranges::min(best_ | std::views::values);
+  const double best =
+      std::ranges::min(best_, {}, [](const auto& entry) { return entry.second; }).second;
   const double handicap = 1 + kWeightOfOtherShardings * (own_best / best - 1);
   return move.from_score / own_best * handicap * (known == ratios_.end() ? 1 : known->second);
 }
