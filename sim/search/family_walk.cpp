@@ -21,8 +21,8 @@ double FamilyWalk::expected_score(const Move& move) const {
   if (move.from_score == 0) return 0;
   const auto known = ratios_.find(move.change);
   const double own_best = best_.at(move.from_sharding);
-  const double best =
-      std::ranges::min(best_, {}, [](const auto& entry) { return entry.second; }).second;
+  double best = own_best;
+  for (const auto& [sharding, score] : best_) best = std::min(best, score);
   const double handicap = 1 + kWeightOfOtherShardings * (own_best / best - 1);
   return move.from_score / own_best * handicap * (known == ratios_.end() ? 1 : known->second);
 }

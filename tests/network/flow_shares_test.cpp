@@ -29,18 +29,18 @@ class CountingBackEnd final : public MaxminBackEnd {
 class FlowSharesTest : public testing::Test {
  protected:
   using Rates = std::map<FlowId, double>;
-  FlowSharesTest() { shares.reset(std::array{12.0, 12.0, 12.0}); }
+  FlowSharesTest() { shares_.reset(std::array{12.0, 12.0, 12.0}); }
   void start(FlowId flow, const std::vector<std::uint32_t>& path, double bound = 0) {
-    shares.start(flow, path, bound);
+    shares_.start(flow, path, bound);
   }
   Rates update() {
     Rates rates;
-    for (const FlowShares::Member& member : shares.update()) rates[member.flow] = member.rate;
+    for (const FlowShares::Member& member : shares_.update()) rates[member.flow] = member.rate;
     return rates;
   }
 
-  int calls = 0;
-  FlowShares shares{std::make_unique<CountingBackEnd>(calls)};
+  int calls_ = 0;
+  FlowShares shares_{std::make_unique<CountingBackEnd>(calls_)};
 };
 
 TEST_F(FlowSharesTest, UpdatesOnlyTheComponentThatChanged) {
@@ -50,9 +50,9 @@ TEST_F(FlowSharesTest, UpdatesOnlyTheComponentThatChanged) {
   EXPECT_EQ(update(), (Rates{{0, 12}, {1, 12}, {2, 12}}));
   start(3, {0, 1});
   EXPECT_EQ(update(), (Rates{{0, 4}, {1, 4}, {3, 4}}));
-  shares.end(3);  // The component falls apart.
+  shares_.end(3);  // The component falls apart.
   EXPECT_EQ(update(), (Rates{{0, 12}, {1, 12}}));
-  shares.end(2);
+  shares_.end(2);
   EXPECT_EQ(update(), Rates{});
 }
 
@@ -61,28 +61,28 @@ TEST_F(FlowSharesTest, SolvesARepeatedComponentOnce) {
     start(round % 2, {0, 1});
     start(1 - round % 2, {1, 1, 2});
     EXPECT_EQ(update(), (Rates{{0, 6}, {1, 6}}));
-    shares.end(0);
-    shares.end(1);
+    shares_.end(0);
+    shares_.end(1);
   }
-  EXPECT_EQ(calls, 1);
+  EXPECT_EQ(calls_, 1);
 }
 
 TEST_F(FlowSharesTest, TellsRoutesApartByWeightAndBound) {
   start(0, {0});
   update();
-  shares.end(0);
+  shares_.end(0);
   start(0, {0, 0});
   update();
-  shares.end(0);
+  shares_.end(0);
   start(0, {0}, 5);
   update();
-  EXPECT_EQ(calls, 3);
+  EXPECT_EQ(calls_, 3);
 }
 
 TEST_F(FlowSharesTest, ForgetsRatesWhenCapacitiesAreReset) {
   start(0, {0});
   update();
-  shares.reset(std::array{20.0});
+  shares_.reset(std::array{20.0});
   start(0, {0});
   EXPECT_EQ(update(), (Rates{{0, 20}}));
 }
