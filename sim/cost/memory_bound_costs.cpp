@@ -73,8 +73,8 @@ bool is_carried_over(KernelKind kind, const DeviceProfile& profile) {
          std::ranges::any_of(profile.memory_kernels, timed_by_itself);
 }
 
-/// One standard deviation of a time that what usual implementations move says, and nobody measured:
-/// they differ by half.
+/// The relative standard deviation of an unmeasured kernel's time, which is estimated from the
+/// memory traffic of typical implementations. These differ by half.
 constexpr double kUsualSigma = 0.5;
 
 /// Fails closed for kernels whose traffic does not tell their time.

@@ -117,8 +117,8 @@ Cost gemm_cost(const Kernel& kernel, const Device& device, const DeviceProfile& 
                       rate_factor(*found, kernel.kind) * efficiency;
   double work = found->waves ? tiled_work(s, *found, static_cast<double>(device.num_sms), rate)
                              : smooth_work(s, *found, rate);
-  // Tensor cores multiply two of each four weights in half the time. Nobody has measured how near
-  // libraries come to that here.
+  // With 2:4 sparsity, tensor cores take half the time. The libraries' actual speedup is assumed,
+  // not measured.
   const bool sparse = is_sparse(kernel.kind);
   if (sparse) work /= 2;
   if (condition == Condition::kShortBenchmark)

@@ -26,8 +26,8 @@ struct LoweringRows {
   /// Of the ranks that share sequences, the one whose programs stand for those of all: for timing,
   /// which takes a program less for each of them. Else every rank has its own.
   std::optional<std::int64_t> context = {};
-  /// Kernels and the collectives of layers come without operands: nobody will verify or run the
-  /// programs. Times and memory are the same.
+  /// Omits the operands of kernels and of the layers' collectives, so the programs cannot be
+  /// verified or executed. Their times and memory do not change.
   bool without_operands = false;
 };
 

@@ -258,7 +258,7 @@ auto read_changed(const std::string& name_or_path, const Library& library,
         parse_json(std::move(text), name_or_path.starts_with('{') ? "scenario" : name_or_path)
             .root());
   } catch (const Error& error) {
-    // Nobody sees the lines of the changed text.
+    // The user never sees the changed text, so its line numbers would mislead.
     std::vector<Problem> problems = error.problems();
     for (Problem& problem : problems) problem.line = problem.column = 0;
     throw Error(error.kind(), std::move(problems));

@@ -27,9 +27,9 @@ struct ModelLayout {
     /// kWeightItself for the weights, which also covers their fp32 master copy.
     std::string what;
     StoredTensor stored;
-    /// What to load if the checkpoint lacks this tensor: kMissing is an error, kWeights copies the
-    /// weights, and kZeros loads zeros. The last two let a resumed run switch to a method with more
-    /// state, such as DiLoCo.
+    /// Selects the fallback for a checkpoint without this tensor: kMissing fails, kWeights copies
+    /// the weights, and kZeros loads zeros. The last two let a resumed run switch to a method with
+    /// more state, such as DiLoCo.
     enum class Otherwise : std::uint8_t { kMissing, kWeights, kZeros } otherwise{};
   };
   std::vector<Entry> entries;

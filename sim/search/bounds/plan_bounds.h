@@ -39,8 +39,8 @@ struct PlanBound {
   BoundLine line{};
   Seconds compute{};        ///< mean kernel time over the ranks; a lower bound too
   double memory_share = 0;  ///< used fraction of GPU memory on the fuller end stage
-  /// What the simulation is expected to add to `step_time` and `memory_share`: the recomputation of
-  /// some layers, and communication that the bound counts as hidden. These are not bounds.
+  /// These two estimate how far a simulation exceeds `step_time` and `memory_share`, because of
+  /// partial recomputation and of communication that the bound counts as hidden.
   Seconds likely_delay{};
   double likely_growth = 0;
 
