@@ -3,8 +3,8 @@
 
 #include <gtest/gtest.h>
 
-#include "sim/interop/frameworks/megatron_flags.h"
-#include "sim/interop/frameworks/torchtitan_config.h"
+#include "sim/interop/frameworks/megatron/megatron_flags.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan_config.h"
 #include "tests/frameworks/exported_scenario.h"
 #include "tests/support/run_program.h"
 #include "tests/support/scratch_folder.h"

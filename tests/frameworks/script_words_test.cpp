@@ -1,4 +1,4 @@
-#include "sim/interop/frameworks/script_words.h"
+#include "sim/interop/frameworks/shell/script_words.h"
 
 #include <gtest/gtest.h>
 

@@ -5,12 +5,12 @@
 
 #include "sim/base/file_io.h"
 #include "sim/interop/frameworks/deepspeed.h"
-#include "sim/interop/frameworks/megatron_flags.h"
+#include "sim/interop/frameworks/megatron/megatron_flags.h"
 #include "sim/interop/frameworks/nanotron.h"
 #include "sim/interop/frameworks/nemo.h"
 #include "sim/interop/frameworks/recognise.h"
-#include "sim/interop/frameworks/torchtitan.h"
-#include "sim/interop/frameworks/torchtitan_config.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan_config.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

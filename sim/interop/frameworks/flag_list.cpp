@@ -4,7 +4,7 @@
 #include <charconv>
 #include <utility>
 
-#include "sim/interop/frameworks/script_words.h"
+#include "sim/interop/frameworks/shell/script_words.h"
 
 namespace stepcast {
 namespace {

@@ -1,8 +1,8 @@
 #include "sim/interop/frameworks/launch.h"
 
 #include "sim/interop/frameworks/accelerate_script.h"
-#include "sim/interop/frameworks/megatron_command.h"
-#include "sim/interop/frameworks/torchtitan_config.h"
+#include "sim/interop/frameworks/megatron/megatron_command.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan_config.h"
 
 namespace stepcast {
 

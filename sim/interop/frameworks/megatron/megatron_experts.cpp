@@ -1,4 +1,4 @@
-#include "sim/interop/frameworks/megatron_experts.h"
+#include "sim/interop/frameworks/megatron/megatron_experts.h"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "sim/interop/frameworks/megatron_memory.h"
+#include "sim/interop/frameworks/megatron/megatron_memory.h"
 
 #include <algorithm>
 

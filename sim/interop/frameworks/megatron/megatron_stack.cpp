@@ -1,4 +1,4 @@
-#include "sim/interop/frameworks/megatron_stack.h"
+#include "sim/interop/frameworks/megatron/megatron_stack.h"
 
 #include "sim/lowering/pipeline/host_in_step.h"
 

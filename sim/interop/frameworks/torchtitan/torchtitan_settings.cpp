@@ -1,4 +1,4 @@
-#include "sim/interop/frameworks/torchtitan_settings.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan_settings.h"
 
 #include <algorithm>
 
@@ -6,7 +6,7 @@
 #include "sim/interop/frameworks/job_script.h"
 #include "sim/interop/frameworks/read_back.h"
 #include "sim/interop/frameworks/settings.h"
-#include "sim/interop/frameworks/torchtitan.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan.h"
 #include "sim/plan/rules/schedule_rules.h"
 
 namespace stepcast {

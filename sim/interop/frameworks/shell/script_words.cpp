@@ -1,4 +1,4 @@
-#include "sim/interop/frameworks/script_words.h"
+#include "sim/interop/frameworks/shell/script_words.h"
 
 #include <algorithm>
 #include <cctype>
@@ -9,7 +9,7 @@
 
 #include "sim/base/error.h"
 #include "sim/base/words.h"
-#include "sim/interop/frameworks/script_branches.h"
+#include "sim/interop/frameworks/shell/script_branches.h"
 
 namespace stepcast {
 namespace {

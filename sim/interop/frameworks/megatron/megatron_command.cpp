@@ -1,13 +1,13 @@
-#include "sim/interop/frameworks/megatron_command.h"
+#include "sim/interop/frameworks/megatron/megatron_command.h"
 
 #include <algorithm>
 #include <string_view>
 #include <vector>
 
-#include "sim/interop/frameworks/megatron_experts.h"
-#include "sim/interop/frameworks/megatron_flags.h"
-#include "sim/interop/frameworks/megatron_memory.h"
-#include "sim/interop/frameworks/megatron_stack.h"
+#include "sim/interop/frameworks/megatron/megatron_experts.h"
+#include "sim/interop/frameworks/megatron/megatron_flags.h"
+#include "sim/interop/frameworks/megatron/megatron_memory.h"
+#include "sim/interop/frameworks/megatron/megatron_stack.h"
 #include "sim/interop/frameworks/read_back.h"
 #include "sim/plan/layout_text.h"
 #include "sim/plan/stage_plan.h"

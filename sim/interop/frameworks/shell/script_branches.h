@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/interop/frameworks/script_words.h"
+#include "sim/interop/frameworks/shell/script_words.h"
 
 namespace stepcast {
 

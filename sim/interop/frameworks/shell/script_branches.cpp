@@ -1,4 +1,4 @@
-#include "sim/interop/frameworks/script_branches.h"
+#include "sim/interop/frameworks/shell/script_branches.h"
 
 #include <fnmatch.h>
 

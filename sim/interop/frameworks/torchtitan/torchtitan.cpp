@@ -1,4 +1,4 @@
-#include "sim/interop/frameworks/torchtitan.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "sim/interop/frameworks/megatron_flags.h"
+#include "sim/interop/frameworks/megatron/megatron_flags.h"
 
 #include <algorithm>
 #include <array>
@@ -9,8 +9,8 @@
 #include "sim/base/file_pieces.h"
 #include "sim/interop/frameworks/fine_tuning/megatron_adapters.h"
 #include "sim/interop/frameworks/flag_list.h"
-#include "sim/interop/frameworks/megatron_experts.h"
-#include "sim/interop/frameworks/megatron_memory.h"
+#include "sim/interop/frameworks/megatron/megatron_experts.h"
+#include "sim/interop/frameworks/megatron/megatron_memory.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {

@@ -1,8 +1,8 @@
-#include "sim/interop/frameworks/torchtitan_config.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan_config.h"
 
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/read_back.h"
-#include "sim/interop/frameworks/torchtitan_settings.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan_settings.h"
 
 namespace stepcast {
 namespace {
