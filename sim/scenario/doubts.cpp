@@ -242,6 +242,10 @@ std::vector<Problem> doubts(const Scenario& scenario) {
   look_at_straddling_groups(scenario, all);
   look_at_compression(scenario, all);
   look_at_framework(scenario, all);
+  if (!scenario.ignored_settings.empty())
+    all.push_back({.path = "ignored_settings",
+                   .message = ": the imported run also has " + scenario.ignored_settings +
+                              ", whose effect is unknown and not predicted"});
   if (scenario.traits.flash_attention) look_at_head_size(scenario.model, all);
   return all;
 }

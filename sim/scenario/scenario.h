@@ -80,6 +80,8 @@ struct Scenario {
   double gpu_speed_variation = 0;
   /// The samples per second that the data loader of one node delivers; 0: it is never the limit.
   double loader_samples_per_s = 0;
+  /// The unknown settings of the run that its import ignored; empty: none.
+  std::string ignored_settings;
 };
 
 /// "Megatron-LM of 2021, attention unfused"

@@ -111,6 +111,7 @@ class ScenarioReader {
     if (const auto run = fields_.child("run")) read_run(*run);
     if (const auto published = fields_.child("published"))
       scenario_.published = read_published(*published, problems_);
+    scenario_.ignored_settings = fields_.text("ignored_settings", "");
     fields_.child("quote");  // what was predicted when it was frozen: report/quote.h
     fields_.finish();
     problems_.raise_if_any();

@@ -139,6 +139,8 @@ std::string checked_scenario(const FrameworkRun& run, FrameworkOptions options,
   parse_scenario(text, library, arguments.output == "-" ? "scenario" : arguments.output);
   say_each("assumed: ", run.assumed);
   say_each("left out: ", run.left_out);
+  if (!run.unknown.empty())
+    say_each("left out: unknown, but accepted: ", {listed_names(run.unknown)});
   return text;
 }
 
@@ -224,7 +226,8 @@ void refuse_useless_options(const Format& format, const Options& options) {
     };
     if (is_one_of(option.names, {"--with", "--samples", "--mean-length", "--length-sd"}))
       require(is_fine_tuning, "fine-tuning runs");
-    else if (is_one_of(option.names, {"--topology", "--gpus", "--set", "--model", "--seq-len"}))
+    else if (is_one_of(option.names,
+                       {"--topology", "--gpus", "--set", "--model", "--seq-len", "--accept"}))
       require(is_fine_tuning || format.about == Subject::kRun, "runs");
     else
       require(format.about == Subject::kNode, "nodes");
@@ -289,6 +292,12 @@ void add_import(Options& options, std::function<int()>& run) {
       .add("--seq-len", arguments->run.seq_len,
            "for a run: sequence length in tokens, if the file does not give it")
       .between(1, 1 << 24);
+  options
+      .add("--accept", arguments->run.accepted,
+           "for a run: unknown settings to ignore, separated by commas, or all; the scenario "
+           "records them")
+      .separated_by(',')
+      .may_repeat();
   options
       .add("--with", arguments->further_files,
            "for fine-tuning: another file of the run, such as Accelerate's or DeepSpeed's")

@@ -36,42 +36,6 @@ bool has_flag(const std::vector<Flag>& flags, std::string_view name) {
   return std::ranges::find(flags, name, &Flag::name) != flags.end();
 }
 
-/// "  tensor_model_parallel_size ...................... 8", behind what loggers put before it.
-std::optional<Flag> argument_of_log(std::string_view line, int number) {
-  const std::size_t dots = line.find(" ...");
-  if (dots == std::string_view::npos) return std::nullopt;
-  const std::size_t end = line.find_first_not_of('.', dots + 1);
-  if (end == std::string_view::npos || line[end] != ' ') return std::nullopt;
-  std::string_view name = line.substr(0, dots);
-  if (const std::size_t space = name.rfind(' '); space != std::string_view::npos)
-    name.remove_prefix(space + 1);
-  std::string_view value = line.substr(end + 1);
-  while (value.ends_with('\r') || value.ends_with(' ')) value.remove_suffix(1);
-  if (name == "add_bias_linear" && value == "False")
-    return Flag{"--disable-bias-linear", {}, number};
-  if (value == "False" || value == "None" || value == "[]") return Flag{};
-  Flag flag{.name = with_dashes(std::string(name)), .values = {}, .line = number};
-  if (value != "True") flag.values.emplace_back(value);
-  return flag;
-}
-
-std::vector<Flag> flags_of_log(std::string_view text, const std::string& file) {
-  constexpr std::size_t kMaxArguments = 200'000;
-  std::vector<Flag> flags;
-  for (int line = 1; !text.empty(); ++line) {
-    const std::size_t end = std::min(text.find('\n'), text.size());
-    if (auto flag = argument_of_log(text.substr(0, end), line); flag && !flag->name.empty())
-      flags.push_back(std::move(*flag));
-    if (flags.size() > kMaxArguments)
-      throw Error(ErrorKind::kInput, {{.file = file,
-                                       .line = line,
-                                       .message = "has more than " + std::to_string(kMaxArguments) +
-                                                  " arguments; keep the table of one run"}});
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
-  return flags;
-}
-
 bool only_prints(const ScriptCommand& command) {
   return command.words.front().text == "echo" || command.words.front().text == "printf";
 }
@@ -112,14 +76,6 @@ std::vector<std::vector<Flag>> runs_of(const ScriptCommands& script, const std::
     }
   }
   return runs;
-}
-
-std::vector<Flag> with_set_flags(std::vector<Flag> flags,
-                                 const std::map<std::string, std::string>& variables) {
-  for (const auto& [name, value] : variables)
-    if (name.find('-') != std::string::npos)
-      flags.push_back({.name = with_dashes(name), .values = {value}});
-  return flags;
 }
 
 }  // namespace
@@ -183,17 +139,16 @@ std::vector<std::string> FlagList::never_asked() const {
   return names;
 }
 
-bool logs_flag(std::string_view text, const std::string& file, std::string_view flag) {
-  return has_flag(flags_of_log(text, file), flag);
+std::vector<Flag> with_set_flags(std::vector<Flag> flags,
+                                 const std::map<std::string, std::string>& variables) {
+  for (const auto& [name, value] : variables)
+    if (name.find('-') != std::string::npos)
+      flags.push_back({.name = with_dashes(name), .values = {value}});
+  return flags;
 }
 
 FlagList read_flags(const std::string& text, const std::string& file, std::string_view marker,
                     const std::map<std::string, std::string>& variables) {
-  if (std::vector<Flag> logged = flags_of_log(text, file); has_flag(logged, marker)) {
-    FlagList flags(file, with_set_flags(std::move(logged), variables));
-    flags.from_log = true;
-    return flags;
-  }
   const ScriptCommands script = read_script(text, file, variables);
   std::vector<std::vector<Flag>> runs = runs_of(script, file, marker, /*printed=*/false);
   if (runs.empty()) runs = runs_of(script, file, marker, /*printed=*/true);

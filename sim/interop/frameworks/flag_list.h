@@ -63,11 +63,11 @@ class FlagList {
   Problems problems_;
 };
 
-/// Returns whether `text` has a table of arguments, as Megatron-LM logs it, that includes `flag`.
-/// Throws Error(kInput) for a table of more than 200,000 arguments.
-bool logs_flag(std::string_view text, const std::string& file, std::string_view flag);
+/// Appends a flag for each of the `variables` whose name has a dash ("vocab-size").
+std::vector<Flag> with_set_flags(std::vector<Flag> flags,
+                                 const std::map<std::string, std::string>& variables);
 
-/// Reads the flags of a training job from a launch script, a list or a log. `marker` is a flag that
+/// Reads the flags of a training job from a launch script or a list. `marker` is a flag that
 /// every job has, and identifies the training command in a script. Throws Error(kInput) unless
 /// exactly one command has it. A name with a dash in `variables` ("vocab-size") sets that flag
 /// instead of a shell variable.

@@ -28,6 +28,7 @@ void write_stack_of(JsonWriter& json, const FrameworkRun& run) {
 }  // namespace
 
 std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
+  require_accepted(run.unknown, options.accepted);
   Plan& plan = run.plan;
   if (options.num_gpus != 0) run.num_gpus = options.num_gpus;
   if (!options.model.empty()) run.shipped_model = options.model;
@@ -67,6 +68,7 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
     json.member("epochs", run.epochs);
     json.end_object();
   }
+  if (!run.unknown.empty()) json.member("ignored_settings", listed_names(run.unknown));
   json.end_object();
   return json.text();
 }

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/interop/frameworks/unknown_settings.h"
 #include "sim/model/model.h"
 #include "sim/plan/plan.h"
 
@@ -37,6 +38,8 @@ struct FrameworkRun {
   std::vector<std::string> assumed;
   /// The settings in the framework's config files that the prediction ignores, one sentence each.
   std::vector<std::string> left_out;
+  /// The settings that the reader neither used nor knows to be harmless.
+  std::vector<UnknownSetting> unknown;
 };
 
 /// Import options: what the user specifies in addition to a framework's config files.
@@ -49,11 +52,12 @@ struct FrameworkOptions {
   std::int64_t samples = 0;      ///< size of a fine-tuning run's data set; 0: not known
   std::int64_t mean_length = 0;  ///< mean tokens of its samples; 0: not known
   std::int64_t length_sd = -1;   ///< standard deviation of their lengths; -1: not known
+  std::vector<std::string> accepted = {};  ///< unknown settings to ignore, or "all"
 };
 
 /// Returns the scenario JSON of an imported training job, with dp derived from the number of GPUs.
 /// Throws Error(kUsage) if neither argument gives that number, Error(kInfeasible) if the parallel
-/// degrees don't divide it.
+/// degrees don't divide it, and Error(kUnsupported) for unknown settings that are not accepted.
 std::string scenario_text(FrameworkRun run, const FrameworkOptions& options);
 
 }  // namespace stepcast

@@ -9,6 +9,7 @@
 #include "sim/base/file_pieces.h"
 #include "sim/interop/frameworks/fine_tuning/megatron_adapters.h"
 #include "sim/interop/frameworks/flag_list.h"
+#include "sim/interop/frameworks/megatron/argument_table.h"
 #include "sim/interop/frameworks/megatron/megatron_experts.h"
 #include "sim/interop/frameworks/megatron/megatron_memory.h"
 #include "sim/plan/stage_plan.h"
@@ -542,8 +543,7 @@ void name_what_is_left_out(const Reading& in) {
   if (in.flags.from_log) return;
   std::string unknown;
   for (const std::string& flag : in.flags.never_asked())
-    if (std::ranges::none_of(kWithoutEffect, [&](auto begin) { return flag.starts_with(begin); }))
-      unknown += " " + flag;
+    if (!is_harmless_megatron_flag(flag)) unknown += " " + flag;
   if (!unknown.empty())
     in.run.left_out.push_back("unknown flags, assumed to have no effect:" + unknown);
 }
@@ -564,8 +564,32 @@ void refuse_open_references(FlagList& flags) {
 
 }  // namespace
 
+bool is_harmless_megatron_flag(std::string_view name) {
+  return std::ranges::any_of(kWithoutEffect, [&](auto begin) { return name.starts_with(begin); });
+}
+
+FrameworkRun read_megatron_arguments(ArgumentTable table, const std::string& file,
+                                     const std::map<std::string, std::string>& variables) {
+  if (table.is_cut)
+    throw Error(ErrorKind::kInput,
+                {{.file = file,
+                  .line = table.first_line,
+                  .message = "the table of arguments that begins here is cut off; import a log "
+                             "that has it up to \"end of arguments\""}});
+  FlagList flags(file, with_set_flags(std::move(table.flags), variables));
+  flags.from_log = true;
+  FrameworkRun run = read_megatron_flags(flags);
+  if (table.earlier_tables > 0)
+    run.assumed.push_back("the last of the log's " + std::to_string(table.earlier_tables + 1) +
+                          " runs is meant, whose arguments begin in line " +
+                          std::to_string(table.first_line));
+  return run;
+}
+
 FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
                                const std::map<std::string, std::string>& variables) {
+  if (auto table = last_argument_table(text, file))
+    return read_megatron_arguments(std::move(*table), file, variables);
   FlagList flags = read_flags(text, file, "--num-layers", variables);
   return read_megatron_flags(flags);
 }
@@ -578,7 +602,7 @@ FrameworkRun read_long_megatron_log(const std::string& file,
   std::string head(std::min<std::uint64_t>(log.size(), kSearchedBytes + kMargin), '\0');
   log.read(0, std::as_writable_bytes(std::span(head)));
   const bool is_cut = head.size() < log.size();
-  if (!logs_flag(std::string_view(head).substr(0, kSearchedBytes), file, "--num-layers"))
+  if (!last_argument_table(std::string_view(head).substr(0, kSearchedBytes), file))
     throw Error(ErrorKind::kInput,
                 {{.file = file,
                   .message = "is larger than 4 MiB, which only a Megatron-LM log may be, and has "

@@ -8,6 +8,7 @@
 
 #include "sim/interop/frameworks/flag_list.h"
 #include "sim/interop/frameworks/framework_run.h"
+#include "sim/interop/frameworks/megatron/argument_table.h"
 
 namespace stepcast {
 
@@ -26,12 +27,20 @@ inline constexpr std::pair<std::string_view, ScaleRecipe> kScaleRecipes[] = {
     {"mxfp8", ScaleRecipe::kMxfp8},
 };
 
+/// Returns whether no value of the flag `name` ("--lr") changes the imported run.
+bool is_harmless_megatron_flag(std::string_view name);
+
 /// Imports a Megatron-LM training job from its launch script, a list of flags, or the argument
 /// table in its log ("tensor_model_parallel_size ..... 8"). `variables` are the environment
 /// variables that a script uses. Throws Error: kInput with every value that can't be parsed,
 /// kUnsupported for unsupported settings that affect the step.
 FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
                                const std::map<std::string, std::string>& variables = {});
+
+/// Imports a Megatron-LM training job from a table of arguments of the log `file`. Throws as
+/// read_megatron_run() does.
+FrameworkRun read_megatron_arguments(ArgumentTable table, const std::string& file,
+                                     const std::map<std::string, std::string>& variables);
 
 /// Imports a Megatron-LM training job from the table of arguments at the head of a log of any size.
 /// Throws as read_megatron_run() does, Error(kIo) if the file cannot be read, and Error(kInput) if
