@@ -277,6 +277,8 @@ Report memory_report(const Scenario& scenario, const Job& job) {
       report.fullest_stage = s;
   report.memory_capacity = report.memory[report.fullest_stage].capacity;
   for (const StageMemory& stage : report.memory) report.fit = std::max(report.fit, stage.fit);
+  if (const auto rank = scenario.published.memory_rank; rank >= 0 && rank < std::ssize(job.ranks))
+    report.measured_stage = job.ranks[static_cast<std::size_t>(rank)].program;
   if (report.fit == Fit::kMayFit) report.memory_savings = unmodelled_savings(scenario);
   return report;
 }

@@ -99,6 +99,8 @@ struct Report {
   std::vector<OpenSwitch> open_switches = {};  ///< the most uncertain one first
   /// The share of the model FLOPs that remains without the scores that a causal mask hides.
   double causal_flops_share = 1;
+  /// The index into `memory` of the rank whose memory was measured, if the scenario names one.
+  std::optional<std::size_t> measured_stage = {};
 
   /// Return the MFU and the FLOP rate as Megatron-LM logs them, with causal attention halved.
   double causal_mfu() const { return model_flops_utilization * causal_flops_share; }

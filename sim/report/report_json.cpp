@@ -10,6 +10,7 @@
 #include "sim/plan/step_flops.h"
 #include "sim/plan/teacher.h"
 #include "sim/report/lengths_report.h"
+#include "sim/report/measured_report.h"
 #include "sim/report/rank_load.h"
 #include "sim/scenario/doubts.h"
 #include "sim/scenario/rank_placement.h"
@@ -68,6 +69,7 @@ void write_doubts(JsonWriter& json, const Scenario& scenario) {
 }
 
 void write_published(JsonWriter& json, const Published& published, const Report& report) {
+  if (published.source.empty() || published.is_own) return;
   json.key("published");
   json.begin_object();
   if (published.step_time > Seconds(0)) {
@@ -96,7 +98,8 @@ void write_speed(JsonWriter& json, const Scenario& scenario, const Report& repor
   }
   if (!report.warning.empty()) json.member("warning", report.warning);
   write_doubts(json, scenario);
-  if (!scenario.published.source.empty()) write_published(json, scenario.published, report);
+  write_published(json, scenario.published, report);
+  write_measured(json, scenario, report);
   json.member(counts_samples(scenario.model) ? "samples_per_s" : "tokens_per_s",
               report.tokens_per_s);
   json.member("model_flops_utilization", report.model_flops_utilization);

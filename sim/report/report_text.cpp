@@ -20,6 +20,7 @@
 #include "sim/plan/step_flops.h"
 #include "sim/plan/teacher.h"
 #include "sim/report/lengths_report.h"
+#include "sim/report/measured_report.h"
 #include "sim/report/rank_load.h"
 #include "sim/scenario/doubts.h"
 #include "sim/scenario/rank_placement.h"
@@ -44,15 +45,16 @@ std::string figure_label(const std::string& label) {
                                      : text + "\n" + std::string(kFigureColumn, ' ');
 }
 
-/// A line about the measured time, if there is one.
-std::string published_line(Seconds predicted, Seconds published) {
-  if (published <= Seconds(0)) return "";
-  return printed("  published       %s, predicted %+.1f %%\n", to_text(published).c_str(),
-                 100 * (predicted / published - 1));
+/// A line about the published time, if there is one.
+std::string published_line(Seconds predicted, const Published& published) {
+  if (published.is_own || published.step_time <= Seconds(0)) return "";
+  return printed("  published       %s, predicted %+.1f %%\n", to_text(published.step_time).c_str(),
+                 100 * (predicted / published.step_time - 1));
 }
 
-std::string published_memory(Bytes peak) {
-  return peak > Bytes(0) ? "; published " + to_text(peak) : "";
+std::string published_memory(const Published& published) {
+  if (published.is_own || published.peak_memory == Bytes(0)) return "";
+  return "; published " + to_text(published.peak_memory);
 }
 
 std::string shares_text(const std::vector<Share>& shares, Seconds step) {
@@ -289,9 +291,9 @@ std::string open_switch_line(const Report& report) {
                  first.key.c_str(), 100 * kSigmasOf90Percent * first.relative_sigma);
 }
 
-std::string lengths_text(const Scenario& scenario, const Report& report) {
+std::string labeled_lines(const std::vector<std::pair<std::string, std::string>>& lines) {
   std::string text;
-  for (const auto& [label, line] : lengths_lines(scenario, report))
+  for (const auto& [label, line] : lines)
     text += figure_label(label) + wrapped(line, kFigureColumn, " ");
   return text;
 }
@@ -301,7 +303,8 @@ std::string speed_text(const Scenario& scenario, const Report& report) {
       printed("  step time       %s   (90 %%: %s to %s, %s)\n", to_text(report.step_time).c_str(),
               to_text(report.step_time_low).c_str(), to_text(report.step_time_high).c_str(),
               std::string(name_of(report.grade)).c_str());
-  text += published_line(report.step_time, scenario.published.step_time);
+  text += published_line(report.step_time, scenario.published);
+  text += labeled_lines(measured_lines(scenario, report));
   text += open_switch_line(report);
   text += teacher_line(scenario, report);
   text += objective_line(scenario.training);
@@ -319,7 +322,7 @@ std::string speed_text(const Scenario& scenario, const Report& report) {
     text += "  placement       " + wrapped(placement_text(scenario), kFigureColumn, " ");
   text += printed("  %-16s%s\n", (counted_in(scenario.model) + "/s").c_str(),
                   with_thousands(report.tokens_per_s).c_str());
-  text += lengths_text(scenario, report);
+  text += labeled_lines(lengths_lines(scenario, report));
   text += printed("  utilization     MFU %.1f %%, HFU %.1f %%; %s per GPU\n",
                   100 * report.causal_mfu(), 100 * report.hardware_flops_utilization,
                   to_text(report.causal_rate_per_gpu()).c_str());
@@ -424,7 +427,7 @@ std::string report_table(const Scenario& scenario, const Report& report) {
   text += "\n  " +
           wrap_text("memory per rank: " + reserved_text(report) + " of " +
                         to_text(report.memory_capacity) + ", " + std::string(name_of(report.fit)) +
-                        published_memory(scenario.published.peak_memory),
+                        published_memory(scenario.published),
                     2);
   return text + savings_text(report) + stages_table(report);
 }
@@ -442,8 +445,8 @@ std::string memory_table(const Scenario& scenario, const Report& report) {
          printed("  reserved %s; capacity %s, %s\n", reserved_text(report).c_str(),
                  to_text(report.memory_capacity).c_str(),
                  std::string(name_of(report.fit)).c_str()) +
-         savings_text(report) + lengths_text(scenario, report) + stages_table(report) + "\n" +
-         peak_table(report);
+         savings_text(report) + labeled_lines(lengths_lines(scenario, report)) +
+         stages_table(report) + "\n" + peak_table(report);
 }
 
 }  // namespace stepcast

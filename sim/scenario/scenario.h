@@ -28,8 +28,8 @@ enum class MemoryKind : std::uint8_t {
 inline constexpr std::string_view kMemoryKindNames[] = {"unstated", "static", "allocated",
                                                         "reserved", "device"};
 
-/// What was measured for this configuration. Reports print it beside the prediction, and `validate`
-/// scores the prediction against it.
+/// What was measured for this configuration: the scenario's `published` or `measured`. Reports
+/// print it beside the prediction, and `validate` and `fit` score the prediction against it.
 struct Published {
   Seconds step_time;  ///< zero: none
   Bytes peak_memory;  ///< zero: none
@@ -37,7 +37,11 @@ struct Published {
   MemoryKind memory_kind = MemoryKind::kUnstated;  ///< of `peak_memory`
   Bytes reserved_memory{0};                        ///< held by the allocator; zero: none
   bool out_of_memory = false;
-  std::string family{};  ///< a label by which `validate` groups runs; may be empty
+  std::string family{};    ///< a label by which `validate` groups runs; may be empty
+  bool is_own = false;     ///< It is the user's own run, under the key `measured`.
+  std::int64_t steps = 0;  ///< the number of steps that `step_time` is the median of; 0: unknown
+  Seconds step_time_p10{0}, step_time_p90{0};  ///< their percentiles; zero: unknown
+  std::int64_t memory_rank = -1;  ///< the rank whose memory was measured; -1: the most loaded one
 };
 
 /// A device, and how long things take on it and between several of its kind.

@@ -19,6 +19,7 @@
 #include "sim/plan/teacher.h"
 #include "sim/scenario/cluster.h"
 #include "sim/scenario/lengths/lengths_file.h"
+#include "sim/scenario/measured/measured_json.h"
 #include "sim/scenario/rank_placement.h"
 #include "sim/scenario/recompute_to_fit.h"
 #include "sim/scenario/scenario_reader.h"
@@ -29,23 +30,6 @@
 
 namespace stepcast {
 namespace {
-
-Published read_published(const JsonValue& value, Problems& problems) {
-  Fields fields(value, problems);
-  Published published;
-  published.step_time = fields.quantity<Seconds>("step_time", Seconds(0));
-  published.peak_memory = fields.quantity<Bytes>("peak_memory", Bytes(0));
-  published.memory_kind =
-      static_cast<MemoryKind>(fields.choice("memory_kind", kMemoryKindNames, 0));
-  published.reserved_memory = fields.quantity<Bytes>("reserved_memory", Bytes(0));
-  published.out_of_memory = fields.boolean("out_of_memory", false);
-  if (published.out_of_memory && fields.has("step_time"))
-    fields.reject("step_time", "contradicts out_of_memory = true; remove one of them");
-  published.family = fields.text("family", "");
-  published.source = fields.text("source");
-  fields.finish();
-  return published;
-}
 
 /// Returns the samples per second of one node.
 double read_data_loader(const JsonValue& value, Problems& problems) {
@@ -109,8 +93,10 @@ class ScenarioReader {
     if (const auto loader = fields_.child("data_loader"))
       scenario_.loader_samples_per_s = read_data_loader(*loader, problems_);
     if (const auto run = fields_.child("run")) read_run(*run);
-    if (const auto published = fields_.child("published"))
-      scenario_.published = read_published(*published, problems_);
+    scenario_.published =
+        read_measurements(fields_, open_gpus_ ? kMaxGpus : scenario_.num_gpus, problems_);
+    // A plan that is still to be chosen, or a job that shares a cluster, is not the measured run.
+    if (scenario_.published.is_own && (open_gpus_ || placement_)) scenario_.published = {};
     scenario_.ignored_settings = fields_.text("ignored_settings", "");
     fields_.child("quote");  // what was predicted when it was frozen: report/quote.h
     fields_.finish();
@@ -240,7 +226,7 @@ class ScenarioReader {
         check_adapters(model, *scenario_.training.adapters, *training->member("adapters"),
                        problems_);
     }
-    constexpr IntegerRange kGpus = {.min = 1, .max = 1'000'000};
+    constexpr IntegerRange kGpus = {.min = 1, .max = kMaxGpus};
     scenario_.num_gpus = plan || open_gpus_.value_or(0) > 0
                              ? fields_.integer("num_gpus", kGpus, scenario_.plan.world_size())
                              : fields_.integer("num_gpus", kGpus);
@@ -333,6 +319,7 @@ class ScenarioReader {
   Problems problems_;
   References references_;
   Fields fields_;
+  static constexpr std::int64_t kMaxGpus = 1'000'000;
   static constexpr std::size_t kNoGpu = ~std::size_t{0};
   const std::optional<Placement>& placement_;
   std::optional<std::int64_t> open_gpus_;

@@ -163,7 +163,8 @@ std::string stack_warning(const Scenario& scenario) {
 std::string newer_stack(const Scenario& scenario, const Library& library) {
   const std::string& name = scenario.software.newer;
   // Only a shipped one: a stack may come from strangers, and is not to name files.
-  if (name.empty() || is_path(name) || !scenario.published.source.empty()) return "";
+  if (name.empty() || is_path(name)) return "";
+  if (!scenario.published.source.empty() && !scenario.published.is_own) return "";
   // A scenario that was written out stands alone, perhaps where nothing is shipped.
   if (!std::filesystem::exists(library.stack_file(name))) return "";
   const bool fits =

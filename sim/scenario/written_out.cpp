@@ -10,6 +10,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/words.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/scenario/lengths/lengths_file.h"
 #include "sim/scenario/references.h"
@@ -280,6 +281,36 @@ bool is_another_run(std::span<const std::string> changes) {
   return std::ranges::any_of(kOfTheRun, touch) && !touch("published");
 }
 
+/// Returns whether `change` leaves the run as it was measured. It may change the run's length and
+/// prices, and the costs with which the run is predicted.
+bool keeps_measured_run(const FieldChanges& change, const std::string& name_or_path,
+                        const Library& library) {
+  if (change.key != "stack")
+    return is_one_of(change.key,
+                     {"name", "description", "prices", "run", "device_profile", "network_profile"});
+  if (std::ranges::any_of(change.below, [](const auto& part) { return part.key != "costs"; }))
+    return false;
+  if (!change.value) return true;
+  const auto stack = change.value->as_string();
+  return stack && load_stack(*stack, library).software.framework ==
+                      load_open_scenario(name_or_path, library).scenario.software.framework;
+}
+
+/// Returns the overrides of the scenario `root`. They remove its `measured` figures if they
+/// describe another run, unless they set these figures too.
+FieldChanges changes_of_scenario(const JsonValue& root, const std::string& name_or_path,
+                                 const Library& library, std::span<const std::string> given) {
+  FieldChanges changes = read_changes(given);
+  if (!root.member("measured") ||
+      std::ranges::find(changes.below, "measured", &FieldChanges::key) != changes.below.end())
+    return changes;
+  if (!std::ranges::all_of(changes.below, [&](const FieldChanges& change) {
+        return keeps_measured_run(change, name_or_path, library);
+      }))
+    changes.at("measured").value = parse_json_or_text("null");
+  return changes;
+}
+
 /// Returns what `read` makes of the changed scenario.
 template <typename Read>
 auto read_changed(const std::string& name_or_path, const Library& library,
@@ -303,7 +334,8 @@ InlinedScenario write_out(const std::string& name_or_path, const Library& librar
                           std::span<const std::string> changes) {
   const JsonValue root = open_own_or_named(name_or_path, library, &Library::scenario_file).root();
   InlinedScenario written;
-  written.text = Copy(library, written.files).scenario(root, read_changes(changes));
+  written.text = Copy(library, written.files)
+                     .scenario(root, changes_of_scenario(root, name_or_path, library, changes));
   return written;
 }
 
@@ -311,7 +343,8 @@ std::string changed_scenario_text(const std::string& name_or_path, const Library
                                   std::span<const std::string> changes) {
   const JsonValue root = open_own_or_named(name_or_path, library, &Library::scenario_file).root();
   std::vector<UsedFile> files;
-  return Copy(library, files, true).scenario(root, read_changes(changes));
+  return Copy(library, files, true)
+      .scenario(root, changes_of_scenario(root, name_or_path, library, changes));
 }
 
 Scenario load_changed_scenario(const std::string& name_or_path, const Library& library,
@@ -320,7 +353,7 @@ Scenario load_changed_scenario(const std::string& name_or_path, const Library& l
   Scenario scenario = read_changed(name_or_path, library, changes, [&](const JsonValue& root) {
     return read_scenario(root, library);
   });
-  if (is_another_run(changes)) scenario.published = {};
+  if (!scenario.published.is_own && is_another_run(changes)) scenario.published = {};
   return scenario;
 }
 

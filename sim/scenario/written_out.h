@@ -28,8 +28,8 @@ struct InlinedScenario {
 /// applied, such as "plan.tp=4", "topology.node.nic_bandwidth=200 Gb/s", "topology.wan[0].latency=5
 /// ms", "topology=dgx-h200" or "stack.gemm_efficiency=0.9" (a key that a stack does not have refers
 /// to its `costs`). Names and values are validated only when the document is read. The scenario's
-/// "quote" is removed. Throws Error(kUsage) for a malformed change, and the errors of
-/// load_scenario() for unreadable files.
+/// "quote" is removed, and so is "measured" if the changes describe another run. Throws
+/// Error(kUsage) for a malformed change, and the errors of load_scenario() for unreadable files.
 InlinedScenario write_out(const std::string& name_or_path, const Library& library,
                           std::span<const std::string> changes = {});
 

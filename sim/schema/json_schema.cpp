@@ -207,6 +207,7 @@ std::string scenario_schema(const Library& library) {
   return observer_of<load_scenario>(library)
       .read(R"({"prices": {}, "run": {}, "published": {}, "data_loader": {}, "teacher": {},
                 "collectives": {"overrides": [{}]}, "plan": {}})")
+      .read(R"({"measured": {}})")
       .schema(named, {{"plan", "plan"}, {"training", "training"}, {"teacher", "teacher"}});
 }
 

@@ -5,6 +5,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "sim/report/measured_report.h"
 #include "sim/scenario/stack_domain.h"
 #include "sim/stepcast.h"
 
@@ -16,7 +17,8 @@ struct PredictedStep {
   double step_time_s = 0;  ///< 0: not predicted
   double relative_sigma = 0;
   double communication_share = 0;
-  Bytes resident, peak, held, reserved;  ///< each is the maximum over the stages
+  Bytes peak;                                    ///< allocated, the maximum over the stages
+  Bytes like_peak_memory, like_reserved_memory;  ///< the counterparts of the measured sizes
   Grade grade = Grade::kAssumed;
   Fit fit = Fit::kFits;
 };
@@ -32,12 +34,9 @@ std::string predicted_bytes(const Scenario& scenario) {
   step.communication_share = report.communication_share;
   step.grade = ran ? report.grade : scenario.stack.grade;
   step.fit = report.fit;
-  for (const StageMemory& stage : report.memory) {
-    step.resident = std::max(step.resident, stage.peak.resident_total);
-    step.peak = std::max(step.peak, stage.peak.total);
-    step.held = std::max(step.held, stage.held);
-    step.reserved = std::max(step.reserved, stage.reserved);
-  }
+  for (const StageMemory& stage : report.memory) step.peak = std::max(step.peak, stage.peak.total);
+  step.like_peak_memory = comparable_memory(report, scenario.published.memory_kind);
+  step.like_reserved_memory = comparable_memory(report, MemoryKind::kReserved);
   return {reinterpret_cast<const char*>(&step), sizeof step};
 }
 
@@ -50,13 +49,8 @@ PredictedStep step_of(const std::string& bytes) {
 
 double gigabytes(Bytes size) { return static_cast<double>(size.value()) / 1e9; }
 
-std::optional<MemoryPair> compare_memory(Bytes measured, MemoryKind kind,
-                                         const PredictedStep& step) {
-  if (measured == Bytes(0) || kind == MemoryKind::kUnstated) return std::nullopt;
-  const Bytes predicted = kind == MemoryKind::kStatic      ? step.resident
-                          : kind == MemoryKind::kAllocated ? step.peak
-                          : kind == MemoryKind::kReserved  ? step.held
-                                                           : step.reserved;
+std::optional<MemoryPair> compare_memory(Bytes measured, Bytes predicted) {
+  if (measured == Bytes(0)) return std::nullopt;
   return MemoryPair{.measured_gb = gigabytes(measured), .predicted_gb = gigabytes(predicted)};
 }
 
@@ -78,8 +72,9 @@ void take_prediction(const Scenario& scenario, const PredictedStep& step, RowAns
   answer.peak_memory_gb = gigabytes(step.peak);
   answer.fit = name_of(step.fit);
   answer.predicted_oom = step.fit == Fit::kDoesNotFit;
-  answer.memory = compare_memory(published.peak_memory, published.memory_kind, step);
-  answer.reserved_memory = compare_memory(published.reserved_memory, MemoryKind::kReserved, step);
+  if (published.memory_kind != MemoryKind::kUnstated)
+    answer.memory = compare_memory(published.peak_memory, step.like_peak_memory);
+  answer.reserved_memory = compare_memory(published.reserved_memory, step.like_reserved_memory);
 }
 
 }  // namespace

@@ -119,6 +119,7 @@ int predict_command(const PredictArguments& arguments) {
   if (!asked.slow.empty()) {
     SlowCluster slow = with_slow_parts(std::move(scenario), std::move(options), asked.slow);
     scenario = std::move(slow.scenario);
+    if (scenario.published.is_own) scenario.published = {};  // The measured run had no such part.
     options = std::move(slow.options);
   }
   Prediction prediction = predict_aloud(scenario, arguments, options);

@@ -17,6 +17,7 @@
 #include "sim/plan/microbatches.h"
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/report/lengths_report.h"
+#include "sim/report/measured_report.h"
 #include "sim/scenario/doubts.h"
 
 namespace stepcast {
@@ -53,13 +54,21 @@ void add_answer(Page& page, const Scenario& scenario, const Report& report) {
   cards.push_back({cost.amount, cost.ends ? duration_text(cost.time) : "never ends",
                    cost.ends ? rent + to_text(cost.energy) : ""});
   page.cards(cards);
-  if (scenario.published.step_time > Seconds(0))
+  if (!scenario.published.is_own && scenario.published.step_time > Seconds(0))
     page.paragraph(
         "Published: " + to_text(scenario.published.step_time) + ", predicted " +
         printed("%+.1f %%", 100 * (report.step_time / scenario.published.step_time - 1)) + " (" +
         scenario.published.source + ")");
   if (!report.warning.empty()) page.paragraph("Warning: " + report.warning);
   for (const Problem& doubt : doubts(scenario)) page.paragraph("Warning: " + doubt.text());
+}
+
+void add_measured(Page& page, const Scenario& scenario, const Report& report) {
+  std::vector<TableRow> rows;
+  for (const auto& [label, line] : measured_lines(scenario, report)) rows.push_back({label, line});
+  if (rows.empty()) return;
+  page.heading("Measured and predicted");
+  page.table({"figure", "value"}, rows, 1);
 }
 
 void add_lengths(Page& page, const Scenario& scenario, const Report& report) {
@@ -255,6 +264,7 @@ std::string report_page(const Scenario& scenario, const Prediction& prediction) 
   Page page(scenario.name);
   add_question(page, scenario);
   add_answer(page, scenario, report);
+  add_measured(page, scenario, report);
   add_lengths(page, scenario, report);
   add_step(page, report);
   page.heading("Pipeline timeline");

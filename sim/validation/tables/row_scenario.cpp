@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "sim/base/json_writer.h"
-#include "sim/base/quantity_text.h"
+#include "sim/scenario/measured/measured_json.h"
 
 namespace stepcast {
 
@@ -22,22 +22,9 @@ RowOutcome parse_row(std::string json, std::vector<std::string> assumptions,
   }
 }
 
-void write_published(JsonWriter& json, const Published& published, const std::string& id) {
-  const auto write_size = [&](std::string_view key, Bytes size) {
-    if (size > Bytes(0)) json.member(key, std::to_string(size.value()) + " B");
-  };
-  json.key("published");
-  json.begin_object();
-  if (published.out_of_memory)
-    json.member("out_of_memory", true);
-  else if (published.step_time > Seconds(0))
-    json.member("step_time", number_text(published.step_time.value(), 15) + " s");
-  write_size("peak_memory", published.peak_memory);
-  if (published.memory_kind != MemoryKind::kUnstated)
-    json.member("memory_kind", kMemoryKindNames[static_cast<std::size_t>(published.memory_kind)]);
-  write_size("reserved_memory", published.reserved_memory);
-  json.member("source", published.source.empty() ? "row " + id : published.source);
-  json.end_object();
+void write_published(JsonWriter& json, Published published, const std::string& id) {
+  if (published.source.empty()) published.source = "row " + id;
+  write_measurements(json, published);
 }
 
 SkipReason unknown_cluster(const std::string& cluster) {

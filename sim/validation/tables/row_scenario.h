@@ -34,7 +34,7 @@ RowOutcome parse_row(std::string json, std::vector<std::string> assumptions,
 
 /// Writes a scenario's JSON member `published`, which holds the measurements. `id` is used as the
 /// source if the measurement table gives none.
-void write_published(JsonWriter& json, const Published& published, const std::string& id);
+void write_published(JsonWriter& json, Published published, const std::string& id);
 
 /// Returns the reason to skip a measurement whose cluster has no topology file.
 SkipReason unknown_cluster(const std::string& cluster);

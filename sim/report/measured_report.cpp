@@ -1,0 +1,114 @@
+#include "sim/report/measured_report.h"
+
+#include <algorithm>
+
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+
+namespace stepcast {
+namespace {
+
+struct MemoryComparison {
+  std::string_view kind;
+  Bytes measured, predicted;
+
+  double error() const { return predicted / measured - 1; }
+};
+
+std::vector<MemoryComparison> memory_comparisons(const Published& measured, const Report& report) {
+  std::vector<MemoryComparison> comparisons;
+  const auto add = [&](Bytes size, MemoryKind kind) {
+    if (size > Bytes(0))
+      comparisons.push_back({kMemoryKindNames[static_cast<std::size_t>(kind)], size,
+                             comparable_memory(report, kind)});
+  };
+  add(measured.peak_memory, measured.memory_kind);
+  if (measured.memory_kind != MemoryKind::kReserved || measured.peak_memory == Bytes(0))
+    add(measured.reserved_memory, MemoryKind::kReserved);
+  return comparisons;
+}
+
+bool is_within_interval(Seconds measured, const Report& report) {
+  return measured >= report.step_time_low && measured <= report.step_time_high;
+}
+
+std::string time_comparison(const Published& measured, const Report& report) {
+  return to_text(measured.step_time) +
+         printed("; predicted %+.1f %%, %s the 90 %% interval",
+                 100 * (report.step_time / measured.step_time - 1),
+                 is_within_interval(measured.step_time, report) ? "inside" : "outside");
+}
+
+/// Returns "train.log: 90 steps, P10 2.1 s, P90 2.2 s; memory of rank 0".
+std::string origin_of(const Published& measured) {
+  std::string text = measured.source;
+  if (measured.steps > 0) text += ": " + counted(measured.steps, "step");
+  if (measured.step_time_p90 > Seconds(0))
+    text += ", P10 " + to_text(measured.step_time_p10) + ", P90 " + to_text(measured.step_time_p90);
+  if (measured.memory_rank >= 0) text += "; memory of rank " + std::to_string(measured.memory_rank);
+  return text;
+}
+
+}  // namespace
+
+Bytes comparable_memory(const Report& report, MemoryKind kind) {
+  const auto size_on = [&](const StageMemory& stage) {
+    if (kind == MemoryKind::kStatic) return stage.peak.resident_total;
+    if (kind == MemoryKind::kAllocated) return stage.peak.total;
+    return kind == MemoryKind::kReserved ? stage.held : stage.reserved;
+  };
+  if (report.measured_stage) return size_on(report.memory[*report.measured_stage]);
+  Bytes largest(0);
+  for (const StageMemory& stage : report.memory) largest = std::max(largest, size_on(stage));
+  return largest;
+}
+
+std::vector<std::pair<std::string, std::string>> measured_lines(const Scenario& scenario,
+                                                                const Report& report) {
+  const Published& measured = scenario.published;
+  if (!measured.is_own) return {};
+  std::vector<std::pair<std::string, std::string>> lines;
+  if (measured.step_time > Seconds(0))
+    lines.emplace_back("measured time", time_comparison(measured, report));
+  if (measured.out_of_memory)
+    lines.emplace_back("measured memory",
+                       "out of memory; predicted: " + std::string(name_of(report.fit)));
+  for (const MemoryComparison& memory : memory_comparisons(measured, report))
+    lines.emplace_back("measured memory",
+                       to_text(memory.measured) + " " + std::string(memory.kind) + "; predicted " +
+                           to_text(memory.predicted) + printed(", %+.1f %%", 100 * memory.error()));
+  lines.emplace_back("measured in", origin_of(measured));
+  return lines;
+}
+
+void write_measured(JsonWriter& json, const Scenario& scenario, const Report& report) {
+  const Published& measured = scenario.published;
+  if (!measured.is_own) return;
+  json.key("measured");
+  json.begin_object();
+  if (measured.step_time > Seconds(0)) {
+    json.member("step_time_s", measured.step_time.value());
+    json.member("error", report.step_time / measured.step_time - 1);
+    json.member("within_interval", is_within_interval(measured.step_time, report));
+  }
+  if (measured.steps > 0) json.member("steps", measured.steps);
+  if (measured.step_time_p90 > Seconds(0)) {
+    json.member("step_time_p10_s", measured.step_time_p10.value());
+    json.member("step_time_p90_s", measured.step_time_p90.value());
+  }
+  if (measured.out_of_memory) json.member("out_of_memory", true);
+  for (const MemoryComparison& memory : memory_comparisons(measured, report)) {
+    json.key(std::string(memory.kind) + "_memory");
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("measured_bytes", memory.measured.value());
+    json.member("predicted_bytes", memory.predicted.value());
+    json.member("error", memory.error());
+    json.end_object();
+  }
+  if (measured.memory_rank >= 0) json.member("memory_rank", measured.memory_rank);
+  json.member("source", measured.source);
+  json.end_object();
+}
+
+}  // namespace stepcast

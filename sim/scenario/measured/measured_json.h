@@ -1,0 +1,23 @@
+// The measurements of a scenario in JSON: `measured` for the user's own run, `published` for a run
+// from the literature. Both have the same fields.
+#pragma once
+
+#include "sim/base/json_fields.h"
+#include "sim/base/json_writer.h"
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+
+/// Returns the scenario key that holds `figures`: "measured" or "published".
+inline const char* key_of(const Published& figures) {
+  return figures.is_own ? "measured" : "published";
+}
+
+/// Reads `measured` or `published` from the fields of a scenario that has `num_gpus` ranks. Returns
+/// empty figures if it has neither.
+Published read_measurements(Fields& scenario, std::int64_t num_gpus, Problems& problems);
+
+/// Writes `figures`, with their key, as a member of a scenario.
+void write_measurements(JsonWriter& json, const Published& figures);
+
+}  // namespace stepcast
