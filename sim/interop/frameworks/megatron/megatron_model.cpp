@@ -1,0 +1,175 @@
+#include "sim/interop/frameworks/megatron/megatron_model.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+
+namespace stepcast {
+namespace {
+
+struct Vocabulary {
+  std::string_view tokenizer;
+  std::int64_t size;
+};
+/// Of tokenizers that have one vocabulary only.
+constexpr std::array kVocabularies = {
+    Vocabulary{"GPT2BPETokenizer", 50257},
+    Vocabulary{"Llama2Tokenizer", 32000},
+    Vocabulary{"BertWordPieceLowerCase", 30522},
+};
+
+/// Returns the tokenizer that the flags name, or else the default of the program.
+std::string tokenizer_of(FlagList& flags) {
+  if (flags.word(kProgramFlag).ends_with("pretrain_bert.py"))
+    return flags.word("--tokenizer-type", "BertWordPieceLowerCase");
+  return flags.word("--tokenizer-type", flags.has("--merge-file") ? "GPT2BPETokenizer" : "");
+}
+
+void read_vocabulary(FlagList& flags, FrameworkRun& run) {
+  Model& model = run.model;
+  const std::string tokenizer = tokenizer_of(flags);
+  const std::int64_t said = flags.whole("--vocab-size", 0);
+  // This tokenizer adds a token that ends documents, except in releases that can name that token.
+  const bool names_eod = flags.has("--null-tokenizer-eod-id");
+  const std::int64_t more = tokenizer == "NullTokenizer" && said != 0 && !names_eod ? 1 : 0;
+  model.vocab_size =
+      flags.whole("--padded-vocab-size", flags.whole("--pad-vocab-size-to", said + more));
+  if (model.vocab_size != 0) return;
+  const auto* const known = std::ranges::find(kVocabularies, tokenizer, &Vocabulary::tokenizer);
+  if (known == kVocabularies.end()) {
+    flags.refuse(
+        "--vocab-size",
+        flags.from_settings
+            ? ": missing, and stepcast cannot read it from the tokenizer; add --set "
+              "model.vocab_size=N"
+            : ": missing, and stepcast cannot read it from the tokenizer; add --set vocab-size=N",
+        /*unsupported=*/false);
+    return;
+  }
+  model.vocab_size = known->size;
+  run.assumed.push_back("a vocabulary of " + std::to_string(known->size) + " tokens, as " +
+                        tokenizer + " has");
+}
+
+void read_positions(FlagList& flags, FrameworkRun& run) {
+  Model& model = run.model;
+  const std::string kind = flags.word("--position-embedding-type", "learned_absolute");
+  const std::int64_t rows = flags.whole("--max-position-embeddings", run.training.seq_len);
+  if (kind == "rope" || kind == "rotary" || kind == "yarn" ||
+      flags.has("--use-rotary-position-embeddings"))
+    model.position_embedding = PositionEmbedding::kRotary;
+  else if (kind == "alibi")
+    model.position_embedding = PositionEmbedding::kAlibi;
+  else if (kind == "none")
+    model.position_embedding = PositionEmbedding::kNone;
+  else if (kind == "learned_absolute" || kind == "absolute")
+    model.max_positions = rows;
+  else
+    flags.refuse("--position-embedding-type",
+                 "= " + kind + " is not modeled; known: learned_absolute, rope, yarn, alibi, none");
+}
+
+void read_mlp(FlagList& flags, FrameworkRun& run) {
+  Model& model = run.model;
+  model.gated_mlp = flags.has("--swiglu");
+  if (model.gated_mlp) model.activation = Activation::kSwiglu;
+  if (flags.has("--squared-relu")) {
+    model.activation = Activation::kRelu;
+    run.assumed.push_back("squared ReLU takes the time of ReLU");
+  }
+  // Megatron-LM takes two thirds of it for a gated one, in steps of 64.
+  const std::int64_t whole = 4 * model.hidden_size;
+  model.ffn_hidden_size =
+      flags.whole("--ffn-hidden-size", model.gated_mlp ? whole * 2 / 3 / 64 * 64 : whole);
+  // The other flags for a gate leave the width alone.
+  const std::string gate =
+      flags.word("--glu-activation", flags.has("--quick-geglu") ? "geglu" : "");
+  if (gate.empty()) return;
+  model.gated_mlp = true;
+  if (gate == "swiglu")
+    model.activation = Activation::kSwiglu;
+  else if (gate == "geglu")
+    model.activation = Activation::kGelu;
+  else if (gate == "reglu")
+    model.activation = Activation::kRelu;
+  else
+    flags.refuse("--glu-activation", "= " + gate + "; known: swiglu, geglu, reglu");
+}
+
+void read_norms(FlagList& flags, FrameworkRun& run) {
+  Model& model = run.model;
+  const std::string norm = flags.word("--normalization", "LayerNorm");
+  if (norm == "RMSNorm" || norm == "rmsnorm") {
+    model.norm = Norm::kRmsNorm;
+    model.norm_bias = false;
+  } else if (norm != "LayerNorm" && norm != "layernorm" && norm != "layernorm1p") {
+    flags.refuse("--normalization", "= " + norm + "; known: LayerNorm, RMSNorm");
+  }
+  model.embedding_norm = flags.has("--embed-layernorm");
+}
+
+/// --window-size LEFT,RIGHT counts the tokens beside the one that attends. A log adds brackets.
+void read_window(FlagList& flags, FrameworkRun& run) {
+  const std::string text = flags.word("--window-size");
+  const std::size_t begin = text.find_first_not_of("([");
+  if (begin == std::string::npos) return;
+  int left = 0;
+  if (std::from_chars(text.data() + begin, text.data() + text.size(), left).ec != std::errc{})
+    return flags.refuse("--window-size", "= " + text + " must be two numbers, such as 127,0",
+                        /*unsupported=*/false);
+  const std::int64_t period = flags.whole("--window-attn-skip-freq", 0);
+  if (left < 0 || period == 1) return;
+  Model& model = run.model;
+  const LayerRun full{.num_heads = model.num_heads,
+                      .num_kv_heads = model.num_kv_heads,
+                      .ffn_hidden_size = model.ffn_hidden_size};
+  LayerRun windowed = full;
+  windowed.window = std::int64_t{left} + 1;
+  windowed.count = std::max<std::int64_t>(period - 1, 1);
+  model.layer_runs.push_back(windowed);
+  if (period > 1) model.layer_runs.push_back(full);
+}
+
+/// No flag says that a model is BERT. The program does, or the tokenizer where none is named.
+void read_bert_heads(FlagList& flags, FrameworkRun& run) {
+  const std::string program = flags.word(kProgramFlag);
+  if (program.empty() ? !tokenizer_of(flags).starts_with("BertWordPiece")
+                      : !program.ends_with("pretrain_bert.py"))
+    return;
+  if (program.empty()) run.assumed.emplace_back("the model is BERT, as its tokenizer suggests");
+  Model& model = run.model;
+  model.causal = false;
+  model.mlm_head = true;
+  model.pooler = model.nsp_head =
+      flags.from_log ? flags.has("--bert-binary-head") : !flags.has("--bert-no-binary-head");
+  model.token_types = model.nsp_head ? 2 : 0;
+}
+
+}  // namespace
+
+void read_megatron_model(FlagList& flags, FrameworkRun& run) {
+  Model& model = run.model;
+  model.name = "imported";
+  model.num_layers = flags.size("--num-layers");
+  model.hidden_size = flags.size("--hidden-size");
+  model.num_heads = flags.size("--num-attention-heads");
+  model.num_kv_heads = model.num_heads;
+  const std::int64_t groups = flags.whole("--num-query-groups", 1);
+  if (flags.has("--group-query-attention")) model.num_kv_heads = groups;
+  // Megatron-DeepSpeed and BigCode's fork have flags of their own for it.
+  model.num_kv_heads = flags.whole("--num-key-value-heads", model.num_kv_heads);
+  if (flags.word("--attention-head-type") == "multiquery") model.num_kv_heads = 1;
+  model.attention_sinks = flags.word("--softmax-type") == "learnable";
+  model.head_dim = flags.whole("--kv-channels", model.hidden_size / model.num_heads);
+  read_mlp(flags, run);
+  read_norms(flags, run);
+  read_window(flags, run);
+  read_bert_heads(flags, run);
+  read_positions(flags, run);
+  read_vocabulary(flags, run);
+  model.tied_embeddings = !flags.has("--untie-embeddings-and-output-weights");
+  model.linear_bias = !flags.has("--disable-bias-linear");
+  model.qkv_bias = model.linear_bias || flags.has("--add-qkv-bias");
+}
+
+}  // namespace stepcast

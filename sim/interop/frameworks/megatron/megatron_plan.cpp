@@ -1,0 +1,194 @@
+#include "sim/interop/frameworks/megatron/megatron_plan.h"
+
+#include <algorithm>
+
+#include "sim/interop/frameworks/megatron/megatron_flags.h"
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast {
+namespace {
+
+void read_virtual_stages(FlagList& flags, FrameworkRun& run) {
+  Plan& plan = run.plan;
+  std::int64_t stages = flags.whole("--num-virtual-stages-per-pipeline-rank",
+                                    flags.whole("--virtual-pipeline-model-parallel-size", 1));
+  std::int64_t to_split = run.model.num_layers;
+  if (flags.has("--account-for-embedding-in-pipeline-split")) ++to_split;
+  if (flags.has("--account-for-loss-in-pipeline-split")) ++to_split;
+  if (const std::int64_t layers = flags.whole("--num-layers-per-virtual-pipeline-stage", 0);
+      layers > 0)
+    stages = to_split / (plan.pp * layers);
+  if (stages == 1 && plan.stages) stages = std::ssize(plan.stages->parts) / plan.pp;
+  if (stages < 2 || plan.pp == 1) return;
+  plan.virtual_stages = stages;
+  plan.schedule = "interleaved";
+}
+
+/// Which layers the stages have, and how microbatches take turns in their chunks.
+void read_stages(FlagList& flags, FrameworkRun& run) {
+  StagePlan stages;
+  const auto layers = [&](const char* flag) -> std::optional<std::int64_t> {
+    if (!flags.has(flag) || flags.word(flag) == "None") return std::nullopt;
+    return flags.whole(flag, 0);
+  };
+  stages.first_stage_layers = layers("--decoder-first-pipeline-num-layers");
+  stages.last_stage_layers = layers("--decoder-last-pipeline-num-layers");
+  stages.microbatch_group_size =
+      layers("--microbatch-group-size-per-virtual-pipeline-stage").value_or(0);
+  stages.embedding_as_layer = flags.has("--account-for-embedding-in-pipeline-split");
+  stages.loss_as_layer = flags.has("--account-for-loss-in-pipeline-split");
+  if (stages.embedding_as_layer && stages.loss_as_layer) {
+    run.plan.stage_balance = StageBalance::kEndsMinusOne;
+    stages.embedding_as_layer = stages.loss_as_layer = false;
+  }
+  constexpr const char* kLayout = "--pipeline-model-parallel-layout";
+  if (std::string layout = flags.word(kLayout); !layout.empty() && layout != "None") {
+    // A plan has the multi-token prediction layers on the last stage without naming them.
+    if (const std::size_t mtp = layout.find('m');
+        mtp != std::string::npos && flags.has("--mtp-num-layers") && layout.ends_with('L') &&
+        layout.find_first_not_of("m*,0123456789", mtp) == layout.size() - 1)
+      layout = layout.substr(0, mtp) + "L";
+    try {
+      stages.parts = read_layout(layout);
+      stages.layout = layout;
+    } catch (const Error& error) {
+      flags.refuse(kLayout, error.problems().front().message,
+                   error.kind() == ErrorKind::kUnsupported);
+    }
+  }
+  if (stages.places_layers() || stages.microbatch_group_size > 0)
+    run.plan.stages = std::make_shared<const StagePlan>(std::move(stages));
+}
+
+void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
+  Plan& plan = run.plan;
+  plan.says_recompute = true;
+  const Flag* const modules = flags.find("--recompute-modules");
+  // Releases before 2022, and their forks, call it checkpointing.
+  const std::string old_method = flags.word("--activations-checkpoint-method",
+                                            flags.has("--checkpoint-activations") ? "uniform" : "");
+  const std::int64_t old_layers =
+      flags.whole("--activations-checkpoint-num-layers", flags.whole("--checkpoint-num-layers", 1));
+  const std::string method = flags.word("--recompute-method", old_method);
+  const std::int64_t layers = flags.whole("--recompute-num-layers", old_layers);
+  const char* const implied = old_method.empty() ? "" : "full";
+  const std::string granularity = flags.word(
+      "--recompute-granularity", flags.has("--recompute-activations") ? "selective" : implied);
+  if (granularity == "full" && method == "block" && layers == 0) return;
+  std::string text = granularity == "full" || granularity == "selective" ? granularity : "none";
+  if (granularity == "selective" && modules != nullptr) {
+    text.clear();
+    for (const std::string& module : modules->values) text += (text.empty() ? "" : "+") + module;
+    if (text == "core_attn") text = "selective";
+  }
+  if (granularity == "full" && (method == "block" || layers > 1))
+    text = (method == "block" ? "first " : "uniform ") + std::to_string(layers);
+  const auto choice = read_recompute(text);
+  if (choice && !choice->detail.modules.contains(LayerModule::kMlpActivation)) {
+    plan.recompute = choice->recompute;
+    plan.recompute_detail = choice->detail;
+  } else {
+    flags.refuse("--recompute-modules",
+                 "= " + text +
+                     " is not supported; known: core_attn, mlp, layernorm, moe, moe_act, "
+                     "mla_up_proj, shared_experts");
+  }
+  if (text == "none" && !granularity.empty() && granularity != "None")
+    flags.refuse("--recompute-granularity", "= " + granularity + "; known: selective, full");
+}
+
+/// How ranks that share sequences come to each other's keys and values.
+void read_context(FlagList& flags, FrameworkRun& run) {
+  Plan& plan = run.plan;
+  plan.cp = flags.whole("--context-parallel-size", 1);
+  const std::string type = flags.word("--cp-comm-type", "p2p");
+  const std::int64_t heads = flags.whole("--hierarchical-context-parallel-sizes", 1);
+  if (plan.cp == 1) return;
+  const auto* const known = std::ranges::find(kContextTypes, type);
+  if (known == std::end(kContextTypes))
+    return flags.refuse("--cp-comm-type",
+                        "= " + type + " is not supported; known: all_gather, p2p, a2a, a2a+p2p");
+  plan.cp_exchange = static_cast<ContextExchange>(known - std::begin(kContextTypes));
+  if (plan.cp_exchange == ContextExchange::kTwoLevel) plan.cp_heads = heads;
+}
+
+/// Reads the flags that Megatron-DeepSpeed adds.
+void read_deepspeed_flags(FlagList& flags, FrameworkRun& run) {
+  if (!flags.has("--deepspeed")) return;
+  Plan& plan = run.plan;
+  const bool flash = std::ranges::any_of(
+      flags.all(), [](const Flag& flag) { return flag.name.starts_with("--use-flash-attn"); });
+  run.stack = flash ? "megatron-deepspeed-2024" : "megatron-deepspeed";
+  // A log prints the default as 1.0.
+  plan.zero_stage = flags.word("--zero-stage") == "1.0" ? 1 : flags.whole("--zero-stage", 0);
+  run.assumed.push_back("DeepSpeed's own file, which is not read, has ZeRO stage " +
+                        std::to_string(plan.zero_stage) + " and no offload");
+  if (plan.zero_stage == 0 && flags.has("--bf16")) {
+    plan.zero_stage = 1;
+    run.assumed.emplace_back("DeepSpeed's bf16 optimizer shards its state like ZeRO stage 1");
+  }
+  if (plan.pp > 1 && flags.word("--pp-partition-method").find("embed") != std::string::npos)
+    plan.stage_balance = StageBalance::kEndsMinusOne;
+  if (flags.whole("--num-experts", 1) > 1)
+    flags.refuse(
+        "--num-experts",
+        ": DeepSpeed MoE settings cannot be imported; add the experts to the scenario's model");
+}
+
+/// Reads PyTorch's FSDP, as Megatron-LM and NeMo turn it on.
+void read_torch_fsdp(FlagList& flags, FrameworkRun& run) {
+  if (!flags.has("--use-torch-fsdp2") && !flags.has("--fsdp")) return;
+  Plan& plan = run.plan;
+  plan.zero_stage = 3;
+  const std::string strategy = flags.word("--fsdp-sharding-strategy", "full");
+  plan.replicas.reshard_after_forward = strategy != "grad";
+  if (strategy != "full" && strategy != "grad")
+    flags.refuse("--fsdp-sharding-strategy", "= " + strategy + "; known: full, grad");
+}
+
+/// Reads Megatron's own FSDP, and the number of groups that each shard one copy of the state.
+void read_megatron_fsdp(FlagList& flags, FrameworkRun& run) {
+  Plan& plan = run.plan;
+  constexpr const char* kStrategy = "--data-parallel-sharding-strategy";
+  const std::string strategy = flags.word(kStrategy, kShardingStrategies[3]);
+  const bool current = flags.has("--use-megatron-fsdp"), old = flags.has("--use-custom-fsdp");
+  if (current || old) {
+    const auto* const known = std::ranges::find(kShardingStrategies, strategy);
+    if (known == std::end(kShardingStrategies))
+      return flags.refuse(
+          kStrategy, "= " + strategy + "; known: no_shard, optim, optim_grads, optim_grads_params");
+    plan.zero_stage = known - std::begin(kShardingStrategies);
+  }
+  const std::int64_t groups = flags.whole("--num-distributed-optimizer-instances", 1);
+  if (plan.zero_stage > 0) run.shard_groups = groups;
+}
+
+}  // namespace
+
+void read_megatron_plan(FlagList& flags, FrameworkRun& run) {
+  Plan& plan = run.plan;
+  const auto degree = [&](const char* flag) { return flags.has(flag) ? flags.size(flag) : 1; };
+  plan.tp = degree("--tensor-model-parallel-size");
+  plan.pp = degree("--pipeline-model-parallel-size");
+  read_context(flags, run);
+  plan.micro_batch_size = flags.whole("--micro-batch-size", 1);
+  plan.sequence_parallel = flags.has("--sequence-parallel") && plan.tp > 1;
+  plan.zero_stage = flags.has("--use-distributed-optimizer") ? 1 : 0;
+  read_deepspeed_flags(flags, run);
+  read_torch_fsdp(flags, run);
+  read_megatron_fsdp(flags, run);
+  // Sharded gradients are always reduced during the backward pass.
+  plan.overlap_grad_reduce = flags.has("--overlap-grad-reduce") && plan.zero_stage < 2;
+  plan.replicas.overlap_param_gather =
+      flags.has("--overlap-param-gather") && (plan.zero_stage == 1 || plan.zero_stage == 2);
+  if (const std::int64_t elements = flags.whole("--ddp-bucket-size", 0); plan.overlap_grad_reduce)
+    plan.replicas.bucket_elements = elements;
+  if (flags.has("--tp-comm-overlap") && plan.sequence_parallel)
+    plan.tp_overlap = TensorOverlap::kRing;
+  read_stages(flags, run);
+  read_virtual_stages(flags, run);
+  if (flags.has("--use-tp-pp-dp-mapping")) plan.rank_order = "tp-cp-pp-dp";
+  read_recompute_flags(flags, run);
+}
+
+}  // namespace stepcast
