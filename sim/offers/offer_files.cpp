@@ -8,6 +8,7 @@
 #include "sim/base/csv/csv.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/file_extension.h"
 #include "sim/scenario/resolve.h"
 
 namespace stepcast {
@@ -21,7 +22,7 @@ constexpr std::array<std::string_view, 11> kNumbers = {"min_hours",    "max_hour
                                                        "upfront_share"};
 
 bool is_table(const std::string& path) {
-  return path.ends_with(".csv") || path.ends_with(".tsv") || path.ends_with(".txt");
+  return has_extension(path, ".csv") || has_extension(path, ".tsv") || has_extension(path, ".txt");
 }
 
 /// A price in a column of prices may do without its unit.

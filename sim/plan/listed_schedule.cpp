@@ -10,6 +10,7 @@
 #include "sim/base/error.h"
 #include "sim/base/file_io.h"
 #include "sim/base/json_fields.h"
+#include "sim/base/text/file_extension.h"
 
 namespace stepcast {
 namespace {
@@ -267,7 +268,7 @@ std::uint32_t ListedSchedule::stage_of(std::uint32_t part) const {
 }
 
 bool is_schedule_file(const std::string& schedule) {
-  return schedule.ends_with(".csv") || schedule.find('/') != std::string::npos;
+  return has_extension(schedule, ".csv") || schedule.find('/') != std::string::npos;
 }
 
 ListedSchedule read_schedule(const std::string& file, const std::string& text) {

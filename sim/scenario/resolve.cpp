@@ -7,6 +7,7 @@
 
 #include "sim/base/nearest_name.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/text/file_extension.h"
 #include "sim/base/text_encoding.h"
 #include "sim/scenario/box_sizes.h"
 
@@ -148,7 +149,7 @@ void require_printable(const std::string& name) {
 }  // namespace
 
 bool is_path(const std::string& name_or_path) {
-  return name_or_path.find('/') != std::string::npos || name_or_path.ends_with(".json");
+  return name_or_path.find('/') != std::string::npos || has_extension(name_or_path, ".json");
 }
 
 std::map<std::string, std::string> shipped_files(const Library& library, ShippedFile shipped) {

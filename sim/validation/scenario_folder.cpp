@@ -6,6 +6,7 @@
 #include <map>
 #include <utility>
 
+#include "sim/base/text/file_extension.h"
 #include "sim/scenario/written_out.h"
 #include "sim/validation/tables/row_library.h"
 
@@ -16,7 +17,7 @@ std::vector<std::filesystem::path> json_files_below(const std::string& folder) {
   std::vector<std::filesystem::path> files;
   try {
     for (const auto& entry : std::filesystem::recursive_directory_iterator(folder))
-      if (entry.path().extension() == ".json" && !entry.is_directory())
+      if (has_extension(entry.path().string(), ".json") && !entry.is_directory())
         files.push_back(entry.path());
   } catch (const std::filesystem::filesystem_error& error) {
     throw Error(ErrorKind::kIo,

@@ -5,6 +5,7 @@
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/text/file_extension.h"
 #include "sim/calibration/collective_calibration.h"
 #include "sim/calibration/collective_fit_text.h"
 #include "sim/calibration/collective_one_sweep.h"
@@ -28,7 +29,7 @@ struct CalibrateArguments {
   bool json = false;
 };
 
-bool is_table(const std::string& file) { return file.ends_with(".csv") || file.ends_with(".CSV"); }
+bool is_table(const std::string& file) { return has_extension(file, ".csv"); }
 
 std::string file_name(const std::string& path) {
   return std::filesystem::path(path).filename().string();

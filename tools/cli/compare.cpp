@@ -5,6 +5,7 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/file_extension.h"
 #include "sim/html/pages/compare_page.h"
 #include "sim/trace/compare_traces.h"
 #include "tools/cli/commands.h"
@@ -79,7 +80,7 @@ std::string document(const CompareArguments& arguments, const TraceComparison& c
 }
 
 void write_timeline(const std::string& text, const std::string& file) {
-  file.ends_with(".gz") ? write_gzip_file(file, text) : write_text_file_atomically(file, text);
+  has_extension(file, ".gz") ? write_gzip_file(file, text) : write_text_file_atomically(file, text);
   std::fprintf(stderr, "both timelines: %s (open it at https://ui.perfetto.dev)\n", file.c_str());
 }
 

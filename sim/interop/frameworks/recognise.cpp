@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <optional>
 
+#include "sim/base/text/file_extension.h"
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/settings.h"
 
@@ -54,9 +55,8 @@ std::optional<FlagList> settings_in(const std::string& text, const std::string& 
     // Without the library that reads them it can't be told what they are.
     if (error.kind() == ErrorKind::kUnsupported) throw;
     // The reason is more useful than "unknown format" if the name says that these are settings.
-    if (is_one_of(std::filesystem::path(file).extension().string(),
-                  {".yaml", ".yml", ".toml", ".json"}))
-      throw;
+    for (const char* extension : {".yaml", ".yml", ".toml", ".json"})
+      if (has_extension(file, extension)) throw;
     return std::nullopt;
   }
 }

@@ -2,10 +2,10 @@
 
 #include <charconv>
 #include <cmath>
-#include <filesystem>
 #include <utility>
 
 #include "sim/base/json_document.h"
+#include "sim/base/text/file_extension.h"
 #include "sim/interop/frameworks/setting_list.h"
 
 namespace stepcast {
@@ -57,7 +57,7 @@ std::vector<Flag> flags_in(const std::string& text, const std::string& file) {
   else if (text.size() > kMaxParsedBytes)
     throw Error(ErrorKind::kInput,
                 {{.file = file, .message = "is larger than 1 MiB, the limit for YAML and TOML"}});
-  else if (std::filesystem::path(file).extension() == ".toml")
+  else if (has_extension(file, ".toml"))
     read_toml(text, settings);
   else
     read_yaml(text, settings);

@@ -3,6 +3,7 @@
 #include <cstdio>
 
 #include "sim/base/file_io.h"
+#include "sim/base/text/file_extension.h"
 #include "sim/trace/chrome_trace.h"
 #include "sim/trace/compare_traces.h"
 
@@ -13,7 +14,7 @@ namespace {
 constexpr std::size_t kMostTracedOps = 700'000;
 
 void write(const std::string& text, const std::string& file) {
-  if (file.ends_with(".gz"))
+  if (has_extension(file, ".gz"))
     write_gzip_file(file, text);
   else
     write_text_file_atomically(file, text);

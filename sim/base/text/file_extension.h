@@ -1,0 +1,15 @@
+// Chooses a file's format by its name.
+#pragma once
+
+#include <string_view>
+
+#include "sim/base/text_encoding.h"
+
+namespace stepcast {
+
+/// Returns whether `path` ends with `extension` (".csv", in lower case) in any letter case.
+inline bool has_extension(std::string_view path, std::string_view extension) {
+  return lower_case(path).ends_with(extension);
+}
+
+}  // namespace stepcast
