@@ -14,7 +14,8 @@
 
 namespace stepcast {
 
-LineReader::LineReader(const std::string& file) : file_(file) {
+LineReader::LineReader(const std::string& file, std::size_t max_bytes)
+    : file_(file), max_bytes_(max_bytes) {
   note_input(file);
   // O_NONBLOCK: opening a pipe must not wait for a writer.
   const int number = ::open(file.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
@@ -32,6 +33,10 @@ LineReader::LineReader(const std::string& file) : file_(file) {
 }
 
 LineReader::~LineReader() { ::gzclose(static_cast<gzFile>(stream_)); }
+
+std::size_t LineReader::file_offset() const {
+  return static_cast<std::size_t>(::gzoffset(static_cast<gzFile>(stream_)));
+}
 
 void LineReader::fail(bool input, const std::string& message) const {
   throw Error(input ? ErrorKind::kInput : ErrorKind::kIo, {Problem{.file = file_,
@@ -54,8 +59,8 @@ bool LineReader::refill() {
                                                 : std::string("cannot read: ") + what);
   block_.resize(static_cast<std::size_t>(count));
   read_ += block_.size();
-  if (read_ > kMaxLinesBytes)
-    fail(true, "holds more than the " + std::to_string(kMaxLinesBytes >> 30) + " GiB allowed here");
+  if (read_ > max_bytes_)
+    fail(true, "holds more than the " + std::to_string(max_bytes_ >> 30) + " GiB allowed here");
   return count > 0;
 }
 

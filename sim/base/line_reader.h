@@ -16,7 +16,7 @@ class LineReader {
  public:
   /// Recognises gzip by its first bytes. Throws Error(kIo) when the file can't be opened or is no
   /// regular file.
-  explicit LineReader(const std::string& file);
+  explicit LineReader(const std::string& file, std::size_t max_bytes = kMaxLinesBytes);
   ~LineReader();
   LineReader(const LineReader&) = delete;
   LineReader& operator=(const LineReader&) = delete;
@@ -27,12 +27,15 @@ class LineReader {
   /// The next `count` bytes, whatever they are; false where fewer are left. Throws likewise.
   bool next_bytes(std::size_t count, std::string& bytes);
   std::size_t line_number() const { return line_; }  ///< of the last one, from 1
+  /// Returns how many bytes of the file have been read, before decompression.
+  std::size_t file_offset() const;
 
  private:
   bool refill();
   [[noreturn]] void fail(bool input, const std::string& message) const;
 
   std::string file_;
+  std::size_t max_bytes_;
   void* stream_ = nullptr;  // gzFile
   std::string block_;
   std::size_t at_ = 0, read_ = 0, line_ = 0;

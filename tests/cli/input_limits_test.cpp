@@ -155,7 +155,6 @@ TEST_F(InputLimits, TheArgumentsAtTheHeadOfALongLogAreRead) {
   const ProgramRun run = import_file("long.log", arguments + iterations);
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, import_file("short.log", arguments).out);
-  EXPECT_NE(run.err.find("first 16 MiB"), std::string::npos) << run.err;
   // Half of a script would import as a different run.
   expect_error(import_file("long.sh", kCommand + "\n" + iterations), "larger than 4 MiB");
 }

@@ -12,6 +12,8 @@
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/deepspeed.h"
 #include "sim/interop/frameworks/fine_tuning/fine_tuning_run.h"
+#include "sim/interop/frameworks/logs/log_measurement.h"
+#include "sim/interop/frameworks/logs/logged_configuration.h"
 #include "sim/interop/frameworks/megatron/megatron_flags.h"
 #include "sim/interop/frameworks/nanotron.h"
 #include "sim/interop/frameworks/nemo.h"
@@ -22,6 +24,7 @@
 #include "sim/model/huggingface_quantization.h"
 #include "sim/scenario/cluster.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
 namespace {
@@ -34,6 +37,12 @@ struct ImportArguments {
   FrameworkOptions run;
   std::vector<std::string> variables;  ///< "NAME=VALUE"
   std::vector<std::string> further_files;
+  std::string log_file;
+  std::optional<TrainingLog> own_log;    ///< `file`, if that is a log
+  std::optional<TrainingLog> given_log;  ///< `log_file`
+
+  /// Returns the log whose measurements the scenario gets, or null.
+  const TrainingLog* log() const { return given_log ? &*given_log : own_log ? &*own_log : nullptr; }
 };
 
 std::optional<Device> find_device(const std::string& name, const Library& library) {
@@ -95,20 +104,29 @@ void say_each(const char* before, const std::vector<std::string>& sentences) {
     std::fprintf(stderr, "%s%s\n", before, sentence.c_str());
 }
 
-/// Of all formats, only a log may be too large to read whole.
-bool is_long_log(const std::string& file) { return RegularFile(file).size() > kMaxImportBytes; }
+TrainingLog read_log_aloud(const std::string& file) {
+  Activity activity("reading " + file);
+  return read_training_log(file, [&](double share) { activity.advance(share); });
+}
+
+/// Returns the text of the file to import; of a log, the configuration in it.
+std::string configuration_text(const ImportArguments& arguments) {
+  if (arguments.own_log) return arguments.own_log->torchtitan_config;
+  return read_text_file(arguments.file, kMaxImportBytes);
+}
 
 FrameworkRun megatron_run(const ImportArguments& arguments) {
-  if (is_long_log(arguments.file))
-    return read_long_megatron_log(arguments.file, variables_of(arguments.variables));
-  return read_megatron_run(read_text_file(arguments.file, kMaxImportBytes), arguments.file,
+  if (arguments.own_log)
+    return read_megatron_arguments(*arguments.own_log->megatron_arguments, arguments.file,
+                                   variables_of(arguments.variables));
+  return read_megatron_run(configuration_text(arguments), arguments.file,
                            variables_of(arguments.variables));
 }
 
 /// A run by its file of settings.
 template <FrameworkRun (*read)(FlagList& settings, const FrameworkOptions& options)>
 FrameworkRun run_of_settings(const ImportArguments& arguments) {
-  FlagList settings = read_settings(read_text_file(arguments.file, kMaxImportBytes), arguments.file,
+  FlagList settings = read_settings(configuration_text(arguments), arguments.file,
                                     variables_of(arguments.variables));
   return read(settings, arguments.run);
 }
@@ -131,17 +149,41 @@ void require_topology(const ImportArguments& arguments) {
                 "list topologies)");
 }
 
+/// Returns the measurements of the run's log. Options may turn the configuration in a log into
+/// another run, which has none. Any other contradiction is an error.
+LogMeasurement logged_measurement(const ImportArguments& arguments, const Scenario& scenario) {
+  const TrainingLog& log = *arguments.log();
+  std::vector<Problem> problems = contradictions(log, scenario);
+  const FrameworkOptions& options = arguments.run;
+  if (!arguments.given_log &&
+      (overrides_configuration(log, variables_of(arguments.variables), options) ||
+       (log.format == LogFormat::kMegatron && !problems.empty() &&
+        (options.num_gpus != 0 || options.seq_len != 0))))
+    return {.notes = {"nothing: the options describe another run than the logged one"}};
+  if (problems.empty()) return measurement_of(log, scenario);
+  problems.back().message +=
+      "; give the log of this run, or correct the configuration with --gpus, --seq-len, --model or "
+      "--set";
+  throw Error(ErrorKind::kInput, std::move(problems));
+}
+
 /// Returns the scenario of an imported run, and prints what the import assumed and left out.
-std::string checked_scenario(const FrameworkRun& run, FrameworkOptions options,
+std::string checked_scenario(FrameworkRun run, FrameworkOptions options,
                              const ImportArguments& arguments, const Library& library) {
   options.name = arguments.options.name;
-  std::string text = scenario_text(run, options);
-  parse_scenario(text, library, arguments.output == "-" ? "scenario" : arguments.output);
+  const TrainingLog* const log = arguments.log();
+  if (log && run.num_gpus == 0) run.num_gpus = log->stated(RunFact::kGpus);
+  const Scenario scenario = parse_scenario(scenario_text(run, options), library,
+                                           arguments.output == "-" ? "scenario" : arguments.output);
+  const LogMeasurement measurement =
+      log ? logged_measurement(arguments, scenario) : LogMeasurement{};
+  run.measured = measurement.figures;
   say_each("assumed: ", run.assumed);
   say_each("left out: ", run.left_out);
   if (!run.unknown.empty())
     say_each("left out: unknown, but accepted: ", {listed_names(run.unknown)});
-  return text;
+  say_each("measured: ", measurement.notes);
+  return scenario_text(std::move(run), options);
 }
 
 /// A training run of another framework.
@@ -163,15 +205,15 @@ std::string recognized_format(const std::string& text, const std::string& file) 
 /// A fine-tuning run, which may have several files.
 std::string fine_tuning_scenario_of(const ImportArguments& arguments, const Library& library) {
   require_topology(arguments);
-  std::vector<RunFile> files = {
-      {arguments.format, arguments.file, read_text_file(arguments.file, kMaxImportBytes)}};
+  std::vector<RunFile> files = {{arguments.format, arguments.file, configuration_text(arguments)}};
   for (const std::string& file : arguments.further_files) {
     const std::string text = read_text_file(file, kMaxImportBytes);
     files.push_back({recognized_format(text, file), file, text});
   }
   FrameworkOptions options = arguments.run;
-  const FrameworkRun run =
-      read_fine_tuning_run(files, variables_of(arguments.variables), options, library);
+  std::map<std::string, std::string> settings = variables_of(arguments.variables);
+  if (arguments.log()) complete_from_trainer_log(*arguments.log(), files, settings, options);
+  const FrameworkRun run = read_fine_tuning_run(files, settings, options, library);
   options.model.clear();  // The run has the model already.
   return checked_scenario(run, options, arguments, library);
 }
@@ -202,6 +244,7 @@ constexpr std::array kFormats = {
     Format{"torchtune", Subject::kFineTuning, fine_tuning_scenario_of},
     Format{"peft", Subject::kFineTuning, fine_tuning_scenario_of},
     Format{"accelerate", Subject::kFineTuning, fine_tuning_scenario_of},
+    Format{kTrainerLogFormat, Subject::kFineTuning, fine_tuning_scenario_of},
 };
 
 const Format& find_format(const std::string& name) {
@@ -226,22 +269,57 @@ void refuse_useless_options(const Format& format, const Options& options) {
     };
     if (is_one_of(option.names, {"--with", "--samples", "--mean-length", "--length-sd"}))
       require(is_fine_tuning, "fine-tuning runs");
-    else if (is_one_of(option.names,
-                       {"--topology", "--gpus", "--set", "--model", "--seq-len", "--accept"}))
+    else if (is_one_of(option.names, {"--topology", "--gpus", "--set", "--model", "--seq-len",
+                                      "--accept", "--log"}))
       require(is_fine_tuning || format.about == Subject::kRun, "runs");
     else
       require(format.about == Subject::kNode, "nodes");
   }
 }
 
-int import_command(ImportArguments arguments, const Options& options) {
-  if (arguments.format == "auto") {
-    const std::string& file = arguments.file;
-    arguments.format = is_long_log(file)
-                           ? "megatron-lm"
-                           : recognized_format(read_text_file(file, kMaxImportBytes), file);
-    std::fprintf(stderr, "read as: %s\n", arguments.format.c_str());
+/// Reads the file to import as a log, and returns the format of the configuration in it. Returns ""
+/// if the file is no log.
+std::string read_own_log(ImportArguments& arguments) {
+  const std::string& file = arguments.file;
+  TrainingLog log = read_log_aloud(file);
+  const bool is_long = RegularFile(file).size() > kMaxImportBytes;
+  if (log.format == LogFormat::kUnknown || log.format == LogFormat::kProgressBar) {
+    if (!is_long) return "";
+    throw Error(ErrorKind::kInput,
+                {{.file = file,
+                  .message = "is larger than 4 MiB, which only a log may be, and has no lines of "
+                             "Megatron-LM, torchtitan or the Trainer in its first 256 MiB"}});
   }
+  // A file with a command line is a launch script, even if it quotes some iterations.
+  if (log.format == LogFormat::kMegatron && !log.megatron_arguments && !is_long &&
+      read_text_file(file, kMaxImportBytes).find("--num-layers") != std::string::npos)
+    return "";
+  const bool has_model = !arguments.run.model.empty() || !arguments.further_files.empty();
+  arguments.own_log = std::move(log);
+  return std::string(format_of_configuration(*arguments.own_log, has_model));
+}
+
+/// Replaces the format "auto", and reads the logs.
+void recognize_files(ImportArguments& arguments) {
+  std::string& format = arguments.format;
+  const std::string& file = arguments.file;
+  const bool may_be_log =
+      is_one_of(format, {"auto", "megatron-lm", "torchtitan", kTrainerLogFormat});
+  const std::string logged = may_be_log ? read_own_log(arguments) : "";
+  if (format == "auto") {
+    format =
+        logged.empty() ? recognized_format(read_text_file(file, kMaxImportBytes), file) : logged;
+    std::fprintf(stderr, "read as: %s\n", format.c_str());
+  } else if (logged != format && (!logged.empty() || format == kTrainerLogFormat)) {
+    throw Error(
+        ErrorKind::kInput,
+        {{.file = file, .message = "is not in the format " + format + "; use auto instead"}});
+  }
+  if (!arguments.log_file.empty()) arguments.given_log = read_log_aloud(arguments.log_file);
+}
+
+int import_command(ImportArguments arguments, const Options& options) {
+  recognize_files(arguments);
   const Format& format = find_format(arguments.format);
   refuse_useless_options(format, options);
   if (arguments.options.name.empty() && arguments.output != "-" && format.about == Subject::kNode)
@@ -261,7 +339,8 @@ void add_import(Options& options, std::function<int()>& run) {
            "nvidia-smi-topo (nvidia-smi topo -m), huggingface-config (a model's config.json), "
            "megatron-lm (a launch script, a list of flags, or the arguments in a run's log), or a "
            "run configuration of megatron-bridge, nemo, torchtitan, nanotron, deepspeed, axolotl, "
-           "llama-factory, trl, torchtune, accelerate or peft (adapter_config.json)")
+           "llama-factory, trl, torchtune, accelerate or peft (adapter_config.json), or "
+           "trainer-log (a log of the Hugging Face Trainer)")
       .required();
   options.add("file", arguments->file, "the file to import").required();
   options.add("-o,--output", arguments->output, "the file to write; - is standard output")
@@ -298,6 +377,8 @@ void add_import(Options& options, std::function<int()>& run) {
            "records them")
       .separated_by(',')
       .may_repeat();
+  options.add("--log", arguments->log_file,
+              "for a run: its log, whose step time and peak memory predict and fit then use");
   options
       .add("--with", arguments->further_files,
            "for fine-tuning: another file of the run, such as Accelerate's or DeepSpeed's")

@@ -2,6 +2,7 @@
 
 #include "sim/base/json_writer.h"
 #include "sim/plan/fields/fields.h"
+#include "sim/scenario/measured/measured_json.h"
 #include "sim/search/plan_pattern.h"
 
 namespace stepcast {
@@ -69,6 +70,7 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
     json.end_object();
   }
   if (!run.unknown.empty()) json.member("ignored_settings", listed_names(run.unknown));
+  if (!run.measured.source.empty()) write_measurements(json, run.measured);
   json.end_object();
   return json.text();
 }

@@ -9,6 +9,7 @@
 #include "sim/interop/frameworks/unknown_settings.h"
 #include "sim/model/model.h"
 #include "sim/plan/plan.h"
+#include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
@@ -40,6 +41,7 @@ struct FrameworkRun {
   std::vector<std::string> left_out;
   /// The settings that the reader neither used nor knows to be harmless.
   std::vector<UnknownSetting> unknown;
+  Published measured;  ///< from the run's log; none if its source is empty
 };
 
 /// Import options: what the user specifies in addition to a framework's config files.

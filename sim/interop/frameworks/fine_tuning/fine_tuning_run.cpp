@@ -178,7 +178,7 @@ FrameworkRun read_fine_tuning_run(std::span<const RunFile> files,
       tune.launcher = launcher_of(file, replaced);
     } else if (file.format == "deepspeed" && !tune.deepspeed) {
       tune.deepspeed = config_of(file, {});
-    } else {
+    } else if (file.format != kTrainerLogFormat) {
       throw Error(ErrorKind::kUsage, "--with " + file.path + " is a file of " + file.format +
                                          "; a run has at most one fine-tuning configuration, one "
                                          "file of Accelerate and one of DeepSpeed");

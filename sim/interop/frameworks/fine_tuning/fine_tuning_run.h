@@ -11,6 +11,9 @@
 
 namespace stepcast {
 
+/// The format of a RunFile that stands for a log of the Trainer, whose arguments are in `replaced`.
+inline constexpr std::string_view kTrainerLogFormat = "trainer-log";
+
 struct RunFile {
   std::string format;  ///< as format_of() names it
   std::string path;

@@ -5,7 +5,6 @@
 #include <string_view>
 #include <utility>
 
-#include "sim/base/file_pieces.h"
 #include "sim/interop/frameworks/fine_tuning/megatron_adapters.h"
 #include "sim/interop/frameworks/flag_list.h"
 #include "sim/interop/frameworks/megatron/argument_table.h"
@@ -184,26 +183,6 @@ FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
     return read_megatron_arguments(std::move(*table), file, variables);
   FlagList flags = read_flags(text, file, "--num-layers", variables);
   return read_megatron_flags(flags);
-}
-
-FrameworkRun read_long_megatron_log(const std::string& file,
-                                    const std::map<std::string, std::string>& variables) {
-  // A table that begins within the searched part ends within the margin.
-  constexpr std::size_t kSearchedBytes = std::size_t{15} << 20, kMargin = std::size_t{1} << 20;
-  const RegularFile log(file);
-  std::string head(std::min<std::uint64_t>(log.size(), kSearchedBytes + kMargin), '\0');
-  log.read(0, std::as_writable_bytes(std::span(head)));
-  const bool is_cut = head.size() < log.size();
-  if (!last_argument_table(std::string_view(head).substr(0, kSearchedBytes), file))
-    throw Error(ErrorKind::kInput,
-                {{.file = file,
-                  .message = "is larger than 4 MiB, which only a Megatron-LM log may be, and has "
-                             "no table of arguments in its first 15 MiB"}});
-  if (is_cut) head.resize(head.rfind('\n') + 1);
-  FrameworkRun run = read_megatron_run(head, file, variables);
-  if (is_cut)
-    run.assumed.emplace_back("the arguments do not change after the first 16 MiB of the log");
-  return run;
 }
 
 FrameworkRun read_megatron_flags(FlagList& flags) {

@@ -42,12 +42,6 @@ FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
 FrameworkRun read_megatron_arguments(ArgumentTable table, const std::string& file,
                                      const std::map<std::string, std::string>& variables);
 
-/// Imports a Megatron-LM training job from the table of arguments at the head of a log of any size.
-/// Throws as read_megatron_run() does, Error(kIo) if the file cannot be read, and Error(kInput) if
-/// its head has no such table.
-FrameworkRun read_long_megatron_log(const std::string& file,
-                                    const std::map<std::string, std::string>& variables);
-
 /// Imports a Megatron-LM training job from flags that are already parsed. Throws like
 /// read_megatron_run().
 FrameworkRun read_megatron_flags(FlagList& flags);

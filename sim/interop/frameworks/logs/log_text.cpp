@@ -1,0 +1,121 @@
+#include "sim/interop/frameworks/logs/log_text.h"
+
+#include <algorithm>
+#include <charconv>
+#include <limits>
+
+#include "sim/base/file_pieces.h"
+#include "sim/base/line_reader.h"
+#include "sim/base/text_encoding.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::string_view kDecimalDigits = "0123456789";
+
+class LineSplitter {
+ public:
+  explicit LineSplitter(const std::function<void(const PlainLine&)>& take) : take_(take) {}
+
+  void add(std::string_view block) {
+    std::size_t at = 0, feed = block.find('\n'), carriage = block.find('\r');
+    while (true) {
+      const std::size_t end = std::min({feed, carriage, block.size()});
+      line_.append(block.substr(at, std::min(end - at, kMaxLineBytes - line_.size())));
+      if (end == block.size()) return;
+      end_line(/*is_complete=*/true);
+      at = end + 1;
+      if (end == carriage) {
+        carriage = block.find('\r', at);
+      } else {
+        feed = block.find('\n', at);
+        ++number_;
+      }
+    }
+  }
+
+  void end_line(bool is_complete) {
+    if (line_.empty()) return;
+    const bool is_nested_bar = line_.ends_with("\x1b[A");
+    if (line_.find('\x1b') != std::string::npos) line_ = without_terminal_codes(line_);
+    if (is_complete) line_ += ' ';
+    take_({.text = line_, .number = number_, .is_nested_bar = is_nested_bar});
+    line_.clear();
+  }
+
+ private:
+  const std::function<void(const PlainLine&)>& take_;
+  std::string line_;
+  std::int64_t number_ = 1;
+};
+
+/// Returns whether `text` starts with a comma and exactly three digits.
+bool starts_with_thousands(std::string_view text) {
+  return text.starts_with(',') &&
+         std::min(text.find_first_not_of(kDecimalDigits, 1), text.size()) == 4;
+}
+
+}  // namespace
+
+void for_each_log_line(const std::string& file, const std::function<void(const PlainLine&)>& take,
+                       const std::function<bool(std::uint64_t bytes, double share)>& goes_on) {
+  const auto size = static_cast<double>(std::max<std::uint64_t>(RegularFile(file).size(), 1));
+  LineReader reader(file, std::numeric_limits<std::size_t>::max());
+  LineSplitter splitter(take);
+  std::string block;
+  std::uint64_t bytes = 0;
+  for (bool is_full = true; is_full;) {
+    is_full = reader.next_bytes(std::size_t{1} << 18, block);
+    splitter.add(block);
+    bytes += block.size();
+    if (!goes_on(bytes, static_cast<double>(reader.file_offset()) / size)) return;
+  }
+  splitter.end_line(/*is_complete=*/false);
+}
+
+std::optional<std::string_view> text_after(std::string_view text, std::string_view label) {
+  const std::size_t at = text.find(label);
+  if (at == std::string_view::npos) return std::nullopt;
+  return text.substr(at + label.size());
+}
+
+std::optional<double> take_number(std::string_view& text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" '\":="), text.size()));
+  double number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error != std::errc()) return std::nullopt;
+  text.remove_prefix(static_cast<std::size_t>(end - text.data()));
+  for (; starts_with_thousands(text); text.remove_prefix(4)) {
+    int group = 0;
+    std::from_chars(text.data() + 1, text.data() + 4, group);
+    number = 1000 * number + group;
+  }
+  const bool is_cut =
+      text.empty() || (text[0] == ',' && text.find_first_not_of(kDecimalDigits, 1) == text.npos);
+  if (is_cut || !(number >= 0 && number <= 1e15)) return std::nullopt;
+  return number;
+}
+
+std::optional<double> number_after(std::string_view text, std::string_view label) {
+  auto rest = text_after(text, label);
+  return rest ? take_number(*rest) : std::nullopt;
+}
+
+std::int64_t count_after(std::string_view text, std::string_view label) {
+  return static_cast<std::int64_t>(number_after(text, label).value_or(0));
+}
+
+std::string_view launcher_labels(std::string_view line) {
+  // A label is a word with a digit that ends in a colon: "3:", "[rank0]:", "node-2:".
+  std::size_t length = 0;
+  while (true) {
+    const std::size_t begin = line.find_first_not_of(' ', length);
+    const std::size_t end = line.find_first_of(" :\"'", begin);
+    if (end == std::string_view::npos || line[end] != ':' ||
+        line.substr(begin, end - begin).find_first_of(kDecimalDigits) == std::string_view::npos)
+      return line.substr(0, length);
+    length = end + 1;
+  }
+}
+
+}  // namespace stepcast
