@@ -7,6 +7,7 @@
 #include <set>
 
 #include "sim/base/plain_text.h"
+#include "sim/calibration/measured_runs.h"
 #include "sim/calibration/prepared_row_model.h"
 #include "sim/report/report.h"
 #include "sim/scenario/stack_domain.h"
@@ -41,6 +42,12 @@ std::string stem_of(const std::string& name_or_path) {
   return std::filesystem::path(name_or_path).stem().string();
 }
 
+bool is_selected(const StepRow& row, const FitOptions& options) {
+  return std::all_of(options.where.begin(), options.where.end(), [&](const auto& condition) {
+    return column_of(row, condition.first).starts_with(condition.second);
+  });
+}
+
 /// `stack` names the one that predicts the row.
 bool takes_part(const StepRow& row, const std::string& stack, const FitOptions& options) {
   if (row.out_of_memory || !row.step_time_s || row.quality == "C") return false;
@@ -48,9 +55,7 @@ bool takes_part(const StepRow& row, const std::string& stack, const FitOptions& 
   if (names.empty() ? stack != options.stack && stack != stem_of(options.stack)
                     : std::find(names.begin(), names.end(), row.framework) == names.end())
     return false;
-  return std::all_of(options.where.begin(), options.where.end(), [&](const auto& condition) {
-    return column_of(row, condition.first).starts_with(condition.second);
-  });
+  return is_selected(row, options);
 }
 
 /// The rows that take part and can be predicted, and what is published of them.
@@ -61,6 +66,19 @@ struct FitRows {
   std::vector<std::string> notes;
 };
 
+void add_row(const StepRow& row, Scenario scenario, FitRows& rows) {
+  if (!scenario.further_devices.empty()) {
+    rows.skipped.emplace_back(row.id, "a fit is for one kind of GPU, and the row has several");
+    return;
+  }
+  try {
+    rows.prepared.emplace_back(std::move(scenario));
+    rows.published.push_back(row);
+  } catch (const Error& error) {
+    rows.skipped.emplace_back(row.id, error.what());
+  }
+}
+
 /// `own` names `stack`: its traits are those of rows whose framework has no file.
 void take_row(const StepRow& row, RowLibrary& files, const std::string& own, FitRows& rows) {
   auto outcome = to_scenario(row, files, files.stack(row.framework, "") ? "" : own);
@@ -69,18 +87,17 @@ void take_row(const StepRow& row, RowLibrary& files, const std::string& own, Fit
     return;
   }
   Scenario scenario = std::move(std::get<RowScenario>(outcome).scenario);
-  if (!scenario.further_devices.empty()) {
-    rows.skipped.emplace_back(row.id, "a fit is for one kind of GPU, and the row has several");
-    return;
-  }
   // Traits stay those of the row's own framework.
   scenario.stack = files.stack(own, scenario.topology.device.generation)->profile;
-  try {
-    rows.prepared.emplace_back(std::move(scenario));
-    rows.published.push_back(row);
-  } catch (const Error& error) {
-    rows.skipped.emplace_back(row.id, error.what());
-  }
+  add_row(row, std::move(scenario), rows);
+}
+
+/// Throws Error(kUnsupported) with `message` and the first reason if no row takes part.
+void require_rows(const FitRows& rows, const std::string& message) {
+  if (!rows.prepared.empty()) return;
+  if (rows.skipped.empty()) throw Error(ErrorKind::kUnsupported, message);
+  const auto& [id, reason] = rows.skipped.front();
+  throw Error(ErrorKind::kUnsupported, message + "; " + id + ": " + reason);
 }
 
 FitRows prepare_rows(const std::string& ledger, const Library& library, const FitOptions& options) {
@@ -103,12 +120,7 @@ FitRows prepare_rows(const std::string& ledger, const Library& library, const Fi
   for (const auto& [stack, count] : of_later_releases)
     rows.notes.push_back("left out for their release: " + counted(count, "row") + " of stack \"" +
                          stack + "\"; --framework includes them");
-  if (rows.prepared.empty())
-    throw Error(ErrorKind::kUnsupported,
-                ledger + ": no row of stack \"" + options.stack + "\" can be predicted" +
-                    (rows.skipped.empty()
-                         ? ""
-                         : "; " + rows.skipped.front().first + ": " + rows.skipped.front().second));
+  require_rows(rows, ledger + ": no row of stack \"" + options.stack + "\" can be predicted");
   return rows;
 }
 
@@ -248,7 +260,9 @@ Contender contender_of(const PreparedRow& row, double share) {
 void keep_profiles(const std::vector<const FitParameter*>& parameters,
                    const std::vector<double>& values, const FitRows& rows, StackFit& fit) {
   const Scenario& reference = rows.prepared.front().scenario;
-  for (const PreparedRow& row : rows.prepared) {
+  // Scenarios may differ in their stack's switches. The first row is the last to be written.
+  for (std::size_t i = rows.prepared.size(); i-- > 0;) {
+    const PreparedRow& row = rows.prepared[i];
     FittedProfiles profiles = put_in(parameters, values, row.scenario, reference);
     set_domain(rows, profiles.stack);
     const std::string& generation = row.scenario.topology.device.generation;
@@ -256,6 +270,46 @@ void keep_profiles(const std::vector<const FitParameter*>& parameters,
     (is_first ? fit.stack : fit.further_stacks[generation]) = profiles.stack;
     fit.networks[profiles.network.name] = profiles.network;
   }
+}
+
+StackFit fit_rows(FitRows rows, const FitOptions& options) {
+  StackFit fit;
+  fit.leave_out = options.leave_out;
+  const std::vector<double> before = drop_failures(rows, options.pool);
+  std::vector<const Scenario*> scenarios;
+  for (const PreparedRow& row : rows.prepared) scenarios.push_back(&row.scenario);
+  const std::vector<const FitParameter*> parameters = options.parameters.empty()
+                                                          ? default_fit_parameters(scenarios)
+                                                          : find_fit_parameters(options.parameters);
+  const std::vector<Prior> priors = priors_of(parameters, *scenarios.front());
+  FitData data{.measured = {}, .weights = weights_of(rows.published), .noise = options.noise};
+  std::vector<std::string> groups;
+  for (const StepRow& row : rows.published) {
+    data.measured.push_back(*row.step_time_s);
+    groups.push_back(options.leave_out.empty() ? "" : column_of(row, options.leave_out));
+  }
+  PreparedRowModel model(rows.prepared, parameters, options.pool);
+  const FitResult result = fit_logs(model, priors, data);
+  const auto left_out = leave_groups_out(model, priors, data, result.at, groups);
+  const std::vector<double> shares =
+      options.leave_out.empty() ? std::vector<double>() : model.communication_shares();
+  for (std::size_t i = 0; i < rows.published.size(); ++i)
+    fit.rows.push_back(
+        {.id = rows.published[i].id,
+         .group = groups[i],
+         .measured_s = data.measured[i],
+         .before_s = before[i],
+         .fitted_s = result.at.predicted[i],
+         .left_out_s = left_out[i],
+         .choice = choice_of(rows.published[i]),
+         .tokens = tokens_of(rows.published[i]),
+         .contender = left_out[i] ? contender_of(rows.prepared[i], shares[i]) : Contender{}});
+  fit.parameters = describe(priors, result);
+  keep_profiles(parameters, result.at.values, rows, fit);
+  sum_up(fit);
+  fit.skipped = std::move(rows.skipped);
+  fit.notes = std::move(rows.notes);
+  return fit;
 }
 
 }  // namespace
@@ -316,43 +370,28 @@ RankingSummary rank_left_out(const std::vector<FittedRow>& rows) {
 }
 
 StackFit fit_stack(const std::string& ledger, const Library& library, const FitOptions& options) {
-  FitRows rows = prepare_rows(ledger, library, options);
-  StackFit fit;
-  fit.leave_out = options.leave_out;
-  const std::vector<double> before = drop_failures(rows, options.pool);
-  std::vector<const Scenario*> scenarios;
-  for (const PreparedRow& row : rows.prepared) scenarios.push_back(&row.scenario);
-  const std::vector<const FitParameter*> parameters = options.parameters.empty()
-                                                          ? default_fit_parameters(scenarios)
-                                                          : find_fit_parameters(options.parameters);
-  const std::vector<Prior> priors = priors_of(parameters, *scenarios.front());
-  FitData data{.measured = {}, .weights = weights_of(rows.published), .noise = options.noise};
-  std::vector<std::string> groups;
-  for (const StepRow& row : rows.published) {
-    data.measured.push_back(*row.step_time_s);
-    groups.push_back(options.leave_out.empty() ? "" : column_of(row, options.leave_out));
+  StackFit fit = fit_rows(prepare_rows(ledger, library, options), options);
+  fit.original = options.stack;
+  return fit;
+}
+
+StackFit fit_stack_to_scenarios(std::span<const std::string> paths, const Library& library,
+                                const FitOptions& options) {
+  MeasuredRuns measured = read_measured_runs(paths, library, options.stack);
+  FitRows rows;
+  rows.skipped = std::move(measured.skipped);
+  std::string original;
+  for (MeasuredRun& run : measured.runs) {
+    if (!is_selected(run.row, options)) continue;
+    if (rows.prepared.empty()) original = run.stack;
+    if (run.stack != original)
+      rows.notes.push_back(run.row.id + " sets other switches of the stack than " +
+                           rows.published.front().id + ", whose switches the fitted stack has");
+    add_row(run.row, std::move(run.scenario), rows);
   }
-  PreparedRowModel model(rows.prepared, parameters, options.pool);
-  const FitResult result = fit_logs(model, priors, data);
-  const auto left_out = leave_groups_out(model, priors, data, result.at, groups);
-  const std::vector<double> shares =
-      options.leave_out.empty() ? std::vector<double>() : model.communication_shares();
-  for (std::size_t i = 0; i < rows.published.size(); ++i)
-    fit.rows.push_back(
-        {.id = rows.published[i].id,
-         .group = groups[i],
-         .measured_s = data.measured[i],
-         .before_s = before[i],
-         .fitted_s = result.at.predicted[i],
-         .left_out_s = left_out[i],
-         .choice = choice_of(rows.published[i]),
-         .tokens = tokens_of(rows.published[i]),
-         .contender = left_out[i] ? contender_of(rows.prepared[i], shares[i]) : Contender{}});
-  fit.parameters = describe(priors, result);
-  keep_profiles(parameters, result.at.values, rows, fit);
-  sum_up(fit);
-  fit.skipped = std::move(rows.skipped);
-  fit.notes = std::move(rows.notes);
+  require_rows(rows, "no scenario can be fitted");
+  StackFit fit = fit_rows(std::move(rows), options);
+  fit.original = original;
   return fit;
 }
 

@@ -4,6 +4,7 @@
 
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -68,6 +69,7 @@ double sigma_after_fit(const ErrorSummary& errors, double freedom, double before
 
 struct StackFit {
   std::string leave_out;
+  std::string original = {};  ///< the stack that was fitted: a name, a path, or its JSON
   std::vector<FittedParameter> parameters;
   std::vector<FittedRow> rows;
   std::vector<std::pair<std::string, std::string>> skipped;  ///< id, reason
@@ -83,6 +85,10 @@ struct StackFit {
 /// Throws Error: for files as validate() does, kInput for unknown parameters, kUnsupported when no
 /// row can be expressed.
 StackFit fit_stack(const std::string& ledger, const Library& library, const FitOptions& options);
+/// Fits the stack of scenarios that have measured step times, as read_measured_runs() finds them in
+/// `paths`. `options.stack` may be empty. The result has the switches of the first scenario.
+StackFit fit_stack_to_scenarios(std::span<const std::string> paths, const Library& library,
+                                const FitOptions& options);
 
 /// Each group of rows predicted by a fit to the others, by row. Nothing with fewer than two groups.
 std::vector<std::optional<double>> leave_groups_out(RowModel& model,

@@ -292,8 +292,11 @@ bool keeps_measured_run(const FieldChanges& change, const std::string& name_or_p
     return false;
   if (!change.value) return true;
   const auto stack = change.value->as_string();
-  return stack && load_stack(*stack, library).software.framework ==
-                      load_open_scenario(name_or_path, library).scenario.software.framework;
+  if (!stack) return false;
+  const Framework now = load_stack(*stack, library).software.framework;
+  const Framework before = load_open_scenario(name_or_path, library).scenario.software.framework;
+  return now == before ||
+         (now == Framework::kAny && is_path(*stack));  // A fitted file may name none.
 }
 
 /// Returns the overrides of the scenario `root`. They remove its `measured` figures if they

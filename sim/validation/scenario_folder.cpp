@@ -13,25 +13,6 @@
 namespace stepcast {
 namespace {
 
-std::vector<std::filesystem::path> json_files_below(const std::string& folder) {
-  std::vector<std::filesystem::path> files;
-  try {
-    for (const auto& entry : std::filesystem::recursive_directory_iterator(folder))
-      if (has_extension(entry.path().string(), ".json") && !entry.is_directory())
-        files.push_back(entry.path());
-  } catch (const std::filesystem::filesystem_error& error) {
-    throw Error(ErrorKind::kIo,
-                {{.file = folder, .message = "cannot be listed: " + error.code().message()}});
-  }
-  if (files.empty())
-    throw Error(ErrorKind::kInput,
-                {{.file = folder,
-                  .message = "the folder has no .json file; give a folder of scenarios with "
-                             "\"published\" figures, or a table (CSV)"}});
-  std::ranges::sort(files);
-  return files;
-}
-
 void add_labels(const Scenario& scenario, const std::string& subfolder, RowAnswer& answer) {
   const Training& training = scenario.training;
   answer.labels = {
@@ -51,16 +32,17 @@ void add_labels(const Scenario& scenario, const std::string& subfolder, RowAnswe
 
 PublishedRun scenario_run(const std::filesystem::path& file, const std::string& folder,
                           const Library& library, const std::vector<std::string>& changes) {
-  const std::filesystem::path relative = file.lexically_relative(folder);
+  const std::filesystem::path relative =
+      file == folder ? file.filename() : file.lexically_relative(folder);
   PublishedRun run;
   run.answer.id = (relative.parent_path() / relative.stem()).string();
   try {
     Scenario scenario = load_changed_scenario(file.string(), library, changes);
     if (scenario.published.source.empty())
-      throw Error(ErrorKind::kInput,
-                  {{.file = file.string(),
-                    .path = "published",
-                    .message = ": missing; add the measured step_time and its source"}});
+      throw Error(ErrorKind::kInput, {{.file = file.string(),
+                                       .path = "published",
+                                       .message = ": missing; add the measured step_time and its "
+                                                  "source, or import the run with its log"}});
     add_labels(scenario, relative.parent_path().string(), run.answer);
     run.scenario = std::move(scenario);
   } catch (const Error& error) {
@@ -80,12 +62,37 @@ std::string safe_file_stem(const std::string& id) {
 
 }  // namespace
 
+bool holds_scenarios(const std::string& path) {
+  std::error_code failed;
+  return has_extension(path, ".json") || std::filesystem::is_directory(path, failed);
+}
+
+std::vector<std::filesystem::path> scenario_paths(const std::string& folder) {
+  if (std::error_code failed; !std::filesystem::is_directory(folder, failed)) return {folder};
+  std::vector<std::filesystem::path> files;
+  try {
+    for (const auto& entry : std::filesystem::recursive_directory_iterator(folder))
+      if (has_extension(entry.path().string(), ".json") && !entry.is_directory())
+        files.push_back(entry.path());
+  } catch (const std::filesystem::filesystem_error& error) {
+    throw Error(ErrorKind::kIo,
+                {{.file = folder, .message = "cannot be listed: " + error.code().message()}});
+  }
+  if (files.empty())
+    throw Error(ErrorKind::kInput,
+                {{.file = folder,
+                  .message = "the folder has no .json file; give a folder of scenarios with "
+                             "\"measured\" or \"published\" figures, or a table (CSV)"}});
+  std::ranges::sort(files);
+  return files;
+}
+
 std::vector<RowAnswer> answer_scenarios(const std::string& folder, const Library& library,
                                         const WorkerPoolOptions& pool, const std::string& stack) {
   std::vector<std::string> changes;
   if (!stack.empty()) changes.push_back("stack=" + anchored(stack));
   std::vector<PublishedRun> runs;
-  for (const std::filesystem::path& file : json_files_below(folder))
+  for (const std::filesystem::path& file : scenario_paths(folder))
     runs.push_back(scenario_run(file, folder, library, changes));
   return predict_runs(std::move(runs), pool);
 }

@@ -2,6 +2,7 @@
 // into one.
 #pragma once
 
+#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -9,11 +10,17 @@
 
 namespace stepcast {
 
-/// Predicts every scenario (.json file) below `folder`, in the order of their paths. A run's id is
+/// Returns whether `path` is a scenario file or a folder, instead of a table.
+bool holds_scenarios(const std::string& path);
+
+/// Returns the .json files below `folder` in the order of their paths, or `folder` itself if it is
+/// a file. Throws Error(kInput) if there is none, and Error(kIo) if the folder cannot be listed.
+std::vector<std::filesystem::path> scenario_paths(const std::string& folder);
+
+/// Predicts every scenario of scenario_paths(`folder`). A run's id is
 /// its relative path without the extension. A file is skipped, with the reason, if it is not a
-/// valid scenario or has no measurements under `published`. A non-empty `stack` replaces each
-/// scenario's training software. Throws Error(kInput) if there is no .json file, and Error(kIo) if
-/// the folder cannot be listed.
+/// valid scenario or has no measurements. A non-empty `stack` replaces each
+/// scenario's training software. Throws as scenario_paths() does.
 std::vector<RowAnswer> answer_scenarios(const std::string& folder, const Library& library,
                                         const WorkerPoolOptions& pool,
                                         const std::string& stack = "");

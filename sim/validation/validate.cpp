@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <filesystem>
 #include <span>
 
 #include "sim/validation/collective_validation.h"
@@ -168,7 +167,7 @@ void require_step_times(const CsvTable& table) {
 
 Validation validate(const std::string& file, const Library& library,
                     const ValidateOptions& options) {
-  if (std::error_code failed; std::filesystem::is_directory(file, failed))
+  if (holds_scenarios(file))
     return sum_up("scenarios", answer_scenarios(file, library, options.pool, options.stack),
                   options.by);
   const CsvTable table = read_csv_file(file);

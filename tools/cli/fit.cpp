@@ -1,5 +1,6 @@
 #include "sim/calibration/fit.h"
 
+#include <algorithm>
 #include <filesystem>
 #include <memory>
 
@@ -7,6 +8,7 @@
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
+#include "sim/validation/scenario_folder.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/stack_file.h"
@@ -15,7 +17,7 @@ namespace stepcast::cli {
 namespace {
 
 struct FitArguments {
-  std::string ledger;
+  std::vector<std::string> inputs;  ///< a table, or scenarios and folders of them
   std::string output, template_file;
   std::vector<std::string> where;
   bool json = false;
@@ -31,8 +33,10 @@ std::pair<std::string, std::string> condition(const std::string& text) {
 }
 
 std::string source_of(const FitArguments& arguments, const StackFit& fit) {
-  return "stepcast fit to " + counted(std::ssize(fit.rows), "row") + " of " +
-         std::filesystem::path(arguments.ledger).filename().string();
+  std::string files;
+  for (const std::string& input : arguments.inputs)
+    files += (files.empty() ? "" : ", ") + std::filesystem::path(input).filename().string();
+  return "stepcast fit to " + counted(std::ssize(fit.rows), "row") + " of " + files;
 }
 
 /// A stack file with the traits of the one that was fitted, and the fitted costs.
@@ -40,7 +44,7 @@ std::string fitted_stack_json(const FitArguments& arguments, const Library& libr
                               const StackFit& fit) {
   StackProfile profile = fit.stack;
   profile.name = std::filesystem::path(arguments.output).stem().string();
-  return stack_file_text(arguments.options.stack, profile, source_of(arguments, fit), library,
+  return stack_file_text(fit.original, profile, source_of(arguments, fit), library,
                          fit.further_stacks);
 }
 
@@ -75,16 +79,30 @@ constexpr const char* kStepTimesTemplate =
     "sharding,sequence_parallel,recompute,step_time_s\n"
     "run-1,megatron-core,dgx-h100,8,llama3-8b,2,1,1,128,8192,bf16,zero1,1,none,\n";
 
+/// Returns whether the inputs are scenarios instead of a table.
+bool check_inputs(const FitArguments& arguments) {
+  const std::vector<std::string>& inputs = arguments.inputs;
+  if (inputs.empty())
+    throw Error(ErrorKind::kUsage,
+                "ledger is required: scenarios with measured step times, or a table of step times; "
+                "--template FILE writes one to fill in");
+  if (std::ranges::all_of(inputs, holds_scenarios)) {
+    if (arguments.options.frameworks.empty()) return true;
+    throw Error(ErrorKind::kUsage, "--framework selects rows of a table; remove the option");
+  }
+  if (inputs.size() > 1)
+    throw Error(ErrorKind::kUsage, "give one table, or only scenarios (.json) and their folders");
+  if (arguments.options.stack.empty())
+    throw Error(ErrorKind::kUsage, "--stack is required; `stepcast list stacks` shows them");
+  return false;
+}
+
 int fit_command(FitArguments& arguments) {
   if (!arguments.template_file.empty()) {
     write_output(arguments.template_file, kStepTimesTemplate);
     return 0;
   }
-  if (arguments.ledger.empty())
-    throw Error(ErrorKind::kUsage,
-                "ledger is required: a table of step times; --template FILE writes one to fill in");
-  if (arguments.options.stack.empty())
-    throw Error(ErrorKind::kUsage, "--stack is required; `stepcast list stacks` shows them");
+  const bool has_scenarios = check_inputs(arguments);
   for (const std::string& text : arguments.where)
     arguments.options.where.push_back(condition(text));
   if (is_same_file(arguments.options.stack, arguments.output)) allow_update(arguments.output);
@@ -96,10 +114,11 @@ int fit_command(FitArguments& arguments) {
     arguments.options.pool.progress = [&](std::size_t done, std::size_t total) {
       progress.update(done, total);
     };
-    fit = fit_stack(arguments.ledger, library, arguments.options);
+    fit = has_scenarios ? fit_stack_to_scenarios(arguments.inputs, library, arguments.options)
+                        : fit_stack(arguments.inputs.front(), library, arguments.options);
   }
   for (const std::string& note : fit.notes)
-    std::fprintf(stderr, "%s: %s\n", arguments.ledger.c_str(), note.c_str());
+    std::fprintf(stderr, "%s: %s\n", arguments.inputs.front().c_str(), note.c_str());
   print(arguments.json ? to_json(fit) : to_table(fit));
   if (!arguments.output.empty()) write_fit(arguments, library, fit);
   return 0;
@@ -110,7 +129,9 @@ int fit_command(FitArguments& arguments) {
 void add_fit(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<FitArguments>();
   FitOptions& fit = arguments->options;
-  const Option& ledger = options.add("ledger", arguments->ledger, "table of step times (CSV)");
+  const Option& ledger = options.add(
+      "ledger", arguments->inputs,
+      "table of step times (CSV), or scenarios with measured step times, or folders of them");
   options
       .add("--template", arguments->template_file,
            "write a table of step times to fill in, instead of fitting")
@@ -118,7 +139,8 @@ void add_fit(Options& options, std::function<int()>& run) {
       .writes_file();
   options
       .add("--stack", fit.stack,
-           "the software stack profile to fit (required): a shipped name or a file")
+           "the software stack profile to fit: a shipped name or a file (required for a table; "
+           "default: that of the scenarios)")
       .named_in("stacks");
   options
       .add("--framework", fit.frameworks,

@@ -10,6 +10,7 @@
 #include "sim/report/quote.h"
 #include "sim/report/report_json.h"
 #include "sim/report/report_text.h"
+#include "sim/scenario/references.h"
 #include "sim/stepcast.h"
 #include "sim/stragglers/report.h"
 #include "tools/cli/commands.h"
@@ -106,6 +107,16 @@ Unevenness unevenness_of(const PredictArguments& arguments) {
   return asked;
 }
 
+void say_if_measurement_is_dropped(const ScenarioSource& source, const Scenario& scenario,
+                                   const Library& library) {
+  if (scenario.published.is_own ||
+      !open_own_or_named(source.scenario, library, &Library::scenario_file)
+           .root()
+           .member("measured"))
+    return;
+  std::fputs("left out: the measured figures, because the options describe another run\n", stderr);
+}
+
 int predict_command(const PredictArguments& arguments) {
   keep_freed_memory();
   const Library library = find_library();
@@ -122,6 +133,7 @@ int predict_command(const PredictArguments& arguments) {
     if (scenario.published.is_own) scenario.published = {};  // The measured run had no such part.
     options = std::move(slow.options);
   }
+  say_if_measurement_is_dropped(source, scenario, library);
   Prediction prediction = predict_aloud(scenario, arguments, options);
   const UnevenSteps uneven = uneven_steps_aloud(even, prediction, asked);
   const Report as_simulated = prediction.report;  // JSON lists idle time by where ranks wait.

@@ -92,9 +92,8 @@ void add_validate(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<ValidateArguments>();
   options
       .add("ledger", arguments->ledger,
-           "table of step times, fine-tuning runs, throughputs, collectives or kernels (CSV), or a "
-           "folder of "
-           "scenarios with published figures")
+           "table of step times, fine-tuning runs, throughputs, collectives or kernels (CSV), "
+           "or a scenario with measured or published figures, or a folder of them")
       .required();
   options.add("--json", arguments->json, "print JSON instead of the table");
   options.add("--rows", arguments->rows, "also print a line for each row");

@@ -40,7 +40,7 @@ void copy_traits(JsonWriter& json, const std::string& stack, const JsonValue& or
     json.key("traits");
     return copy_value(json, *original.member("traits"));
   }
-  if (!is_path(stack)) return json.member("like", stack);
+  if (!is_path(stack) && !stack.starts_with('{')) return json.member("like", stack);
   for (const std::string& key : original.keys())
     if (key != "costs" && key != "on" && key != "software") {
       json.key(key);
@@ -82,7 +82,9 @@ std::string text_with(const std::string& stack, const StackProfile& costs,
 std::string stack_file_text(const std::string& stack, const StackProfile& costs,
                             const std::string& source, const Library& library,
                             const std::map<std::string, StackProfile>& by_generation) {
-  const JsonDocument original = read_json_file(is_path(stack) ? stack : library.stack_file(stack));
+  const JsonDocument original =
+      stack.starts_with('{') ? parse_json(stack, "stack")
+                             : read_json_file(is_path(stack) ? stack : library.stack_file(stack));
   StackProfile printed = costs;
   printed.fitted_figures =
       figures_print(parse_json(text_with(stack, costs, source, original.root()), stack).root());

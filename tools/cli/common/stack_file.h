@@ -8,7 +8,7 @@
 
 namespace stepcast::cli {
 
-/// `stack`: a shipped name or a path. `source` says where the costs come from.
+/// `stack`: a shipped name, a path or JSON text. `source` says where the costs come from.
 /// `by_generation` replaces `costs` on some GPU generations.
 std::string stack_file_text(const std::string& stack, const StackProfile& costs,
                             const std::string& source, const Library& library,
