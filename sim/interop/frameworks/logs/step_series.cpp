@@ -9,10 +9,10 @@ namespace stepcast {
 
 bool StepSeries::restarts_at(std::int64_t step) const {
   return !empty() && step < last().step &&
-         std::ranges::find(recent_, step, &StepReport::step) == recent_.end();
+         std::ranges::find(recent_, step, &LoggedStep::step) == recent_.end();
 }
 
-void StepSeries::add(const StepReport& report) {
+void StepSeries::add(const LoggedStep& report) {
   constexpr std::size_t kRecentReports = 4, kMostIntervals = std::size_t{1} << 18;
   if (!(report.value > 0) || (!empty() && report.step <= last().step)) return;
   const Interval interval{.report = report,

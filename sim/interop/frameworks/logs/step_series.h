@@ -8,7 +8,7 @@
 namespace stepcast {
 
 /// What one line of a log reports about the steps since the previous such line.
-struct StepReport {
+struct LoggedStep {
   std::int64_t step = 0;   ///< the number of the last of these steps
   double value = 0;        ///< their mean time, or a figure proportional to it
   std::int64_t batch = 0;  ///< the global batch size of the last step; 0: not logged
@@ -27,13 +27,13 @@ class StepSeries {
   bool restarts_at(std::int64_t step) const;
   /// Adds a report, unless it repeats an earlier step. A series keeps at most 2^18 reports, evenly
   /// spaced over the run.
-  void add(const StepReport& report);
+  void add(const LoggedStep& report);
   /// Records that the next report includes something other than training steps.
   void note_pause() { has_pause_ = true; }
 
   bool empty() const { return recent_.empty(); }
   /// Returns the latest report. The series must not be empty.
-  const StepReport& last() const { return recent_.back(); }
+  const LoggedStep& last() const { return recent_.back(); }
 
   /// Returns the statistics of the reports after the warm-up that have the global batch size
   /// `batch` or none. The warm-up is the first `unusable` reports, and the others within ten steps
@@ -42,14 +42,14 @@ class StepSeries {
 
  private:
   struct Interval {
-    StepReport report;
+    LoggedStep report;
     std::int64_t steps = 0;
     bool has_pause = false;
     bool changes_batch = false;
   };
 
   std::vector<Interval> intervals_;
-  std::vector<StepReport> recent_;
+  std::vector<LoggedStep> recent_;
   std::int64_t count_ = 0;
   std::int64_t stride_ = 1;  ///< `intervals_` has every report with this distance.
   bool has_pause_ = false;
