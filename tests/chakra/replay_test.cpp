@@ -33,8 +33,9 @@ double there_and_back(const std::string& plan) {
   scenario.stack.per_step = scenario.stack.per_microbatch = Seconds(0);
   const ScratchFolder folder;
   export_chakra(scenario, folder.path("step"));
-  const Simulation replayed =
-      replay(read_chakra(folder.path("step")), load_cluster("dgx-h100", kLibrary));
+  const TracedJob traced = read_chakra(folder.path("step"));
+  EXPECT_EQ(traced.warnings, std::vector<std::string>{}) << plan;
+  const Simulation replayed = replay(traced, load_cluster("dgx-h100", kLibrary));
   return replayed.step_time / predict_step_time(scenario, build_programs(scenario));
 }
 
@@ -102,7 +103,10 @@ TEST(Chakra, NamesWhatIsWrongWithATrace) {
       {{{.type = kCollective, .comm_size = 16}}, "do not meet"},
       {{{.id = 1, .type = kSend, .comm_dst = 1},
         {.id = 2, .type = kCollective, .after = {1}, .comm_size = 8}},
-       "waits"},
+       "deadlock: node 1 of rank 0 (send of 1 B to rank 1, tag 0) waits for node 2 of rank 1"},
+      {{{.type = kSend, .comm_dst = ChakraNode::kAbsent}}, "has no comm_dst"},
+      {{{.type = kCollective, .comm_size = ChakraNode::kAbsent}}, "has no comm_size"},
+      {{{.type = kCollective, .comm_size = 8}}, "waits for rank 0, which has no matching node"},
       {{}, "no GPU work"},
   };
   for (const auto& [nodes, words] : cases) {

@@ -6,6 +6,7 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/report/report_json.h"
 #include "sim/report/report_text.h"
 #include "tools/cli/commands.h"
@@ -19,18 +20,20 @@ struct ReplayArguments {
   bool json = false;
 };
 
-TracedJob read_traces_aloud(const ReplayArguments& arguments) {
+TracedJob read_traces_aloud(const ReplayArguments& arguments, const Device& device) {
   std::string prefix = arguments.prefix;
   if (constexpr std::string_view kFirst = ".0.et"; prefix.ends_with(kFirst))
     prefix.resize(prefix.size() - kFirst.size());
   Progress progress("ranks");
-  return read_chakra(prefix, arguments.groups,
-                     [&](std::size_t done, std::size_t ranks) { progress.update(done, ranks); });
+  return read_chakra(
+      prefix, arguments.groups,
+      [&](std::size_t done, std::size_t ranks) { progress.update(done, ranks); },
+      roofline_of(device));
 }
 
 int replay_command(const ReplayArguments& arguments) {
   const Cluster cluster = load_cluster(arguments.topology, find_library());
-  const TracedJob traced = read_traces_aloud(arguments);
+  const TracedJob traced = read_traces_aloud(arguments, cluster.topology.device);
   const Simulation simulation = [&] {
     const Activity activity("simulating");
     return replay(traced, cluster);
@@ -48,6 +51,7 @@ int replay_command(const ReplayArguments& arguments) {
           "   (as traced, mean over ranks)\n  waiting     " +
           to_text(simulation.step_time - compute) + "   (network " + grade + ")\n" +
           hot_links_text(hot_links(simulation)));
+    for (const std::string& warning : traced.warnings) print("\nwarning: " + wrap_text(warning, 9));
     return 0;
   }
   JsonWriter json;
@@ -61,6 +65,10 @@ int replay_command(const ReplayArguments& arguments) {
   json.member("compute_s", compute.value());
   json.member("network_grade", grade);
   write_hot_links(json, hot_links(simulation));
+  json.key("warnings");
+  json.begin_array();
+  for (const std::string& warning : traced.warnings) json.value(warning);
+  json.end_array();
   json.end_object();
   print(json.text());
   return 0;

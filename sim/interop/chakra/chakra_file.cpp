@@ -20,9 +20,11 @@ enum NodeField : std::uint32_t {
   kId = 1,
   kNodeName = 2,
   kType = 3,
+  kCtrlDeps = 4,
   kDataDeps = 5,
   kStart = 6,
   kDuration = 7,
+  kInputs = 8,
   kAttribute = 10
 };
 enum AttributeField : std::uint32_t {
@@ -33,8 +35,10 @@ enum AttributeField : std::uint32_t {
   kSint32 = 15,
   kSint64 = 17,
   kBool = 27,
+  kBoolList = 28,
   kString = 29
 };
+constexpr std::uint32_t kValues = 1;  ///< the first field of IOInfo and BoolList
 
 /// Other readers want each attribute in the very type that stands here.
 struct NumberAttribute {
@@ -64,10 +68,13 @@ std::string message_of(const ChakraNode& node) {
   writer.add_string(kNodeName, node.name);
   writer.add_int64(kType, static_cast<std::int64_t>(node.type));
   writer.add_packed_uint64(kDataDeps, node.after.begin(), node.after.end());
+  writer.add_packed_uint64(kCtrlDeps, node.ctrl_deps.begin(), node.ctrl_deps.end());
+  if (node.start_us > 0) writer.add_uint64(kStart, node.start_us);
   if (node.duration_ns > 0)
     writer.add_int64(kDuration, std::max<std::int64_t>(1, (node.duration_ns + 500) / 1000));
   for (const NumberAttribute& row : kNumberAttributes) {
-    if (node.type < row.first || node.type > row.last) continue;
+    if (node.type < row.first || node.type > row.last || node.*row.value == ChakraNode::kAbsent)
+      continue;
     protozero::pbf_writer attribute(writer, kAttribute);
     attribute.add_string(kKey, row.key);
     attribute.add_int64(row.field, node.*row.value);
@@ -87,6 +94,12 @@ constexpr std::uint32_t bytes_field(std::uint32_t field) {
   return protozero::tag_and_type(field, protozero::pbf_wire_type::length_delimited);
 }
 
+/// Returns the bytes of the first field of an IOInfo or a BoolList.
+std::string values_of(protozero::pbf_reader reader) {
+  return reader.next(kValues, protozero::pbf_wire_type::length_delimited) ? reader.get_string()
+                                                                          : "";
+}
+
 void read_attribute(protozero::pbf_reader reader, ChakraNode& node) {
   std::string key, text;
   std::int64_t number = -1;  // What is no whole number is refused where it counts.
@@ -95,19 +108,25 @@ void read_attribute(protozero::pbf_reader reader, ChakraNode& node) {
       key = reader.get_string();
     else if (reader.tag_and_type() == bytes_field(kString))
       text = reader.get_string().substr(0, kMaxNameBytes);
+    else if (reader.tag_and_type() == bytes_field(kBoolList))
+      text = values_of(reader.get_message());
     else if (reader.wire_type() != protozero::pbf_wire_type::varint)
       reader.skip();
     else
       number = reader.tag() == kSint32 || reader.tag() == kSint64 ? reader.get_sint64()
                                                                   : reader.get_int64();
-  if (key == "pg_name") node.pg_name = number < 0 ? text : std::to_string(number);
+  if (key == "pg_name" || key == "comm_group")
+    node.pg_name = number < 0 ? text : std::to_string(number);
+  if (key == "involved_dim") node.skips_dimensions = text.find('\0') != std::string::npos;
   for (const NumberAttribute& row : kNumberAttributes)
     if (key == row.key) node.*row.value = number;
 }
 
 ChakraNode node_of(const std::string& message) {
   ChakraNode node;
+  node.comm_size = node.comm_src = node.comm_dst = node.comm_way = ChakraNode::kAbsent;
   std::uint64_t micros = 0;
+  protozero::pbf_reader inputs;
   for (protozero::pbf_reader reader(message); reader.next();) {
     switch (reader.tag_and_type()) {
       case number_field(kId):
@@ -125,6 +144,15 @@ ChakraNode node_of(const std::string& message) {
       case bytes_field(kDataDeps):
         for (const std::uint64_t id : reader.get_packed_uint64()) node.after.push_back(id);
         break;
+      case number_field(kCtrlDeps):
+        node.ctrl_deps.push_back(reader.get_uint64());
+        break;
+      case bytes_field(kCtrlDeps):
+        for (const std::uint64_t id : reader.get_packed_uint64()) node.ctrl_deps.push_back(id);
+        break;
+      case bytes_field(kInputs):
+        inputs = reader.get_message();
+        break;
       case number_field(kStart):
         node.start_us = reader.get_uint64();
         break;
@@ -138,6 +166,7 @@ ChakraNode node_of(const std::string& message) {
         reader.skip();
     }
   }
+  if (node.name == "## process_group:init ##") node.process_groups = values_of(inputs);
   if (node.duration_ns == 0)
     node.duration_ns = micros < (1ULL << 50) ? static_cast<std::int64_t>(1000 * micros) : -1;
   return node;
@@ -213,7 +242,7 @@ std::vector<ChakraNode> read_chakra_file(const std::string& file, std::int64_t m
     if (!ids.insert(node.id).second)
       throw Error(ErrorKind::kInput, file + ": node " + std::to_string(node.id) +
                                          " appears twice; ids must be unique");
-    dependencies += node.after.size();
+    dependencies += node.after.size() + node.ctrl_deps.size();
     if (dependencies > kMaxDependencies)
       throw Error(ErrorKind::kUnsupported,
                   file + ": the nodes have more than " + std::to_string(kMaxDependencies) +

@@ -23,17 +23,29 @@ struct ChakraNode {
     kCollective = 7
   };
 
+  /// The value of comm_size, comm_src, comm_dst and comm_way if the file has no such attribute.
+  static constexpr std::int64_t kAbsent = -1;
+
   std::uint64_t id = 0;
   std::string name = {};
   Type type{};
   std::vector<std::uint64_t> after = {};  ///< IDs of the nodes that must finish first (data_deps)
+  std::vector<std::uint64_t> ctrl_deps = {};
   std::uint64_t start_us = 0;
   // The remaining fields are Chakra node attributes, named as in the file.
   std::int64_t duration_ns = 0, is_cpu_op = 0, num_ops = 0, tensor_size = 0;
   std::int64_t comm_type = 0, comm_size = 0, comm_src = 0, comm_dst = 0, comm_tag = 0;
-  std::int64_t comm_way = 0;  ///< messages between two ranks with the same value stay in order
+  /// Only stepcast writes this. Messages between two ranks with the same value share a connection,
+  /// and their sends wait for the receives, as in NCCL.
+  std::int64_t comm_way = 0;
   std::string pg_name = {};
+  bool skips_dimensions = false;    ///< an entry of involved_dim is false
+  std::string process_groups = {};  ///< the inputs of PyTorch's "## process_group:init ##" node
+
+  bool needs_roofline() const { return duration_ns == 0 && (num_ops != 0 || tensor_size != 0); }
 };
+
+inline constexpr std::int64_t kChakraBarrier = 9;
 
 struct ChakraCollective {
   std::int64_t comm_type;
@@ -45,7 +57,7 @@ inline constexpr ChakraCollective kChakraCollectives[] = {
     {0, CollectiveKind::kAllReduce},     {1, CollectiveKind::kReduce},
     {2, CollectiveKind::kAllGather},     {5, CollectiveKind::kBroadcast},
     {6, CollectiveKind::kAllToAll},      {7, CollectiveKind::kReduceScatter},
-    {8, CollectiveKind::kReduceScatter}, {9, CollectiveKind::kAllReduce}};
+    {8, CollectiveKind::kReduceScatter}, {kChakraBarrier, CollectiveKind::kAllReduce}};
 
 inline std::string chakra_file_name(const std::string& prefix, std::size_t rank) {
   return prefix + "." + std::to_string(rank) + ".et";

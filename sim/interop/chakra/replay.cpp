@@ -1,6 +1,14 @@
 #include "sim/interop/chakra/replay.h"
 
+#include <algorithm>
+
 namespace stepcast {
+
+std::optional<Roofline> roofline_of(const Device& device) {
+  const FlopsPerSec peak = std::max(device.peak_bf16, device.peak_fp16);
+  if (peak == FlopsPerSec(0)) return {};
+  return Roofline{.flops = peak, .bandwidth = device.memory_bandwidth};
+}
 
 Simulation replay(const TracedJob& traced, const Cluster& cluster) {
   const Topology& topology = cluster.topology;

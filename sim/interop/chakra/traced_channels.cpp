@@ -1,14 +1,24 @@
 #include "sim/interop/chakra/traced_channels.h"
 
 #include <algorithm>
+#include <numeric>
 #include <set>
 
 #include "sim/base/json_fields.h"
 
 namespace stepcast {
+namespace {
+
+std::vector<Rank> all_ranks_of(const Job& job) {
+  std::vector<Rank> ranks(job.ranks.size());
+  std::iota(ranks.begin(), ranks.end(), 0);
+  return ranks;
+}
+
+}  // namespace
 
 TracedChannels::TracedChannels(Job& job, const std::string& groups_file) : job_(job) {
-  for (Rank rank = 0; rank < job.ranks.size(); ++rank) groups_["0"].ranks.push_back(rank);
+  groups_["0"].ranks = all_ranks_of(job);
   if (groups_file.empty()) return;
   const JsonValue root = read_json_file(groups_file).root();
   Problems problems;
@@ -26,6 +36,35 @@ TracedChannels::TracedChannels(Job& job, const std::string& groups_file) : job_(
     }
   }
   problems.raise_if_any();
+}
+
+void TracedChannels::add_pytorch_groups(const std::string& text) {
+  // The JSON list is wrapped in the text of a Python list.
+  const std::size_t begin = text.find("[{"), end = text.rfind("}]");
+  if (begin == std::string::npos || end == std::string::npos || end < begin) return;
+  std::vector<JsonValue> entries;
+  try {
+    entries = parse_json(text.substr(begin, end + 2 - begin), "").root().elements();
+  } catch (const Error&) {
+    return;
+  }
+  for (const JsonValue& entry : entries) {
+    const auto name = entry.member("pg_name"), ranks = entry.member("ranks");
+    if (!name || !name->as_string() || !ranks || !ranks->is_array()) continue;
+    if (const auto size = entry.member("group_size"))
+      recorded_ranks_ = std::max(recorded_ranks_, size->as_integer().value_or(0));
+    Group group;
+    std::set<std::int64_t> with_file;
+    for (const JsonValue& value : ranks->elements()) {
+      const std::int64_t rank = value.as_integer().value_or(-1);
+      if (rank >= 0 && rank < std::ssize(job_.ranks)) with_file.insert(rank);
+      group.ranks.push_back(static_cast<Rank>(rank));
+    }
+    if (with_file.size() < group.ranks.size()) continue;
+    // An empty list means all ranks.
+    if (group.ranks.empty()) group.ranks = all_ranks_of(job_);
+    groups_.emplace(*name->as_string(), std::move(group));
+  }
 }
 
 template <typename IsFree>
@@ -53,10 +92,10 @@ Channel TracedChannels::free_channel(ChannelKind kind, IsFree is_free) {
 const Group& TracedChannels::group(const std::string& name, Rank member) {
   const auto found = groups_.find(name.empty() ? "0" : name);
   if (found == groups_.end())
-    throw Error(ErrorKind::kInput,
-                "has pg_name \"" + name +
-                    "\", whose ranks are not known; list them in a file for --groups: {\"" + name +
-                    "\": [0, 1]}");
+    throw Error(ErrorKind::kInput, "has pg_name \"" + name +
+                                       "\", whose ranks are not known or do not all have a file; "
+                                       "list them in a file for --groups: {\"" +
+                                       name + "\": [0, 1]}");
   Group& group = found->second;
   if (group.ranks == std::vector{member}) return group;  // A rank alone needs no channel.
   const auto [place, is_new] =

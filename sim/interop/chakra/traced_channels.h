@@ -20,6 +20,12 @@ class TracedChannels {
   /// are added to it.
   TracedChannels(Job& job, const std::string& groups_file);
 
+  /// Adds the groups that PyTorch lists in `text` (ChakraNode::process_groups), unless the groups
+  /// file has them. Text that cannot be parsed adds none: PyTorch truncates long lists.
+  void add_pytorch_groups(const std::string& text);
+  /// Returns the largest number of ranks that PyTorch's groups imply, or 0 without such groups.
+  std::int64_t recorded_ranks() const { return recorded_ranks_; }
+
   /// Returns the process group `name` of rank `member`, and assigns the group a communicator
   /// (channel) on first use. Throws Error: kInput if the group is unknown or lacks the rank,
   /// kUnsupported if no channel is left. The caller must prefix the error message with the trace
@@ -39,6 +45,7 @@ class TracedChannels {
   Channel free_channel(ChannelKind kind, IsFree is_free);
 
   Job& job_;
+  std::int64_t recorded_ranks_ = 0;
   std::vector<ChannelRow> rows_;
   std::map<std::string, Group> groups_;
   std::map<std::string, std::uint32_t> placed_;  ///< index into Job::groups, by group name

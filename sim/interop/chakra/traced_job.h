@@ -7,6 +7,7 @@
 #include <string>
 
 #include "sim/cost/device_profile.h"
+#include "sim/interop/chakra/traced_graph.h"
 #include "sim/program/job.h"
 
 namespace stepcast {
@@ -15,13 +16,15 @@ struct TracedJob {
   Job job;
   MeasuredKernels kernels;
   std::int64_t nodes = 0, cpu_nodes = 0;
+  std::vector<std::string> warnings;  ///< reasons not to trust the replayed time
 };
 
 /// Builds a job from the per-rank Chakra traces PREFIX.0.et, PREFIX.1.et and so on. `groups_file`
-/// defaults to PREFIX.groups.json, if it exists. Throws Error: kIo, kInput for traces that are
-/// inconsistent or never finish, kUnsupported for trace nodes that the simulator cannot model.
-TracedJob read_chakra(
-    const std::string& prefix, std::string groups_file = {},
-    const std::function<void(std::size_t done, std::size_t ranks)>& progress = {});
+/// defaults to PREFIX.groups.json, if it exists. Without a `roofline`, kernels need a duration.
+/// Throws Error: kIo, kInput for traces that are inconsistent or never finish, kUnsupported for
+/// trace nodes that the simulator cannot model.
+TracedJob read_chakra(const std::string& prefix, std::string groups_file = {},
+                      const std::function<void(std::size_t done, std::size_t ranks)>& progress = {},
+                      const std::optional<Roofline>& roofline = {});
 
 }  // namespace stepcast

@@ -1,0 +1,52 @@
+// Reduces the nodes of one rank's Chakra trace to the facts that the simulation needs.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/base/quantity.h"
+#include "sim/interop/chakra/chakra_file.h"
+#include "sim/interop/chakra/traced_channels.h"
+
+namespace stepcast {
+
+/// The peak rates of a GPU. A kernel without a duration takes the longer of num_ops / `flops` and
+/// tensor_size / `bandwidth`, as in ASTRA-sim's roofline mode.
+struct Roofline {
+  FlopsPerSec flops;
+  BytesPerSec bandwidth;
+};
+
+struct TracedOp {
+  ChakraNode::Type type{};
+  std::int64_t amount = 0;  ///< nanoseconds or bytes
+  Channel channel{};
+  CollectiveKind kind{};
+
+  std::uint32_t stream() const {
+    return type == ChakraNode::Type::kCompute ? 0 : 1 + static_cast<std::uint32_t>(channel);
+  }
+  auto operator<=>(const TracedOp&) const = default;
+};
+
+struct TracedNode {
+  std::uint64_t id = 0;                   ///< in the file
+  std::optional<TracedOp> op = {};        ///< empty if the node only passes its dependencies on
+  std::int64_t tag = 0;                   ///< of a message
+  std::vector<std::uint32_t> after = {};  ///< indices of earlier nodes that must finish first
+
+  bool is(ChakraNode::Type type) const { return op && op->type == type; }
+  auto operator<=>(const TracedNode&) const = default;
+};
+
+/// The nodes of a rank, ordered by dependencies, then start time, then position in the file.
+using TracedGraph = std::vector<TracedNode>;
+
+/// Returns the graph of `rank`, whose trace `file` has these `nodes`, and assigns its channels.
+/// Throws Error, naming the file and the node: kInput for invalid attributes and missing or cyclic
+/// dependencies, kUnsupported for nodes that the simulator cannot model.
+TracedGraph traced_graph(const std::string& file, const std::vector<ChakraNode>& nodes, Rank rank,
+                         TracedChannels& channels, const std::optional<Roofline>& roofline);
+
+}  // namespace stepcast

@@ -1,0 +1,45 @@
+// Matches the collectives, sends and receives of all ranks' Chakra traces with each other.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/interop/chakra/traced_graph.h"
+
+namespace stepcast {
+
+/// Identifies a node in the graphs of all ranks.
+struct NodeRef {
+  Rank rank = 0;
+  std::uint32_t index = 0;
+  auto operator<=>(const NodeRef&) const = default;
+};
+
+/// A collective or a message.
+struct TracedTransfer {
+  std::vector<NodeRef> members = {};
+  std::int64_t bytes = 0;
+  /// Index of its process group or point-to-point connection, which runs one transfer at a time.
+  std::uint32_t communicator = 0;
+};
+
+/// The graphs of all ranks, joined by their transfers.
+struct MatchedGraphs {
+  std::vector<const TracedGraph*> graphs = {};  ///< by rank; not owned
+  std::vector<TracedTransfer> transfers = {};
+  std::vector<std::vector<std::uint32_t>> transfer_of = {};  ///< by rank and node; kNone for others
+  std::uint32_t communicators = 0;
+
+  const TracedNode& node(NodeRef ref) const { return (*graphs[ref.rank])[ref.index]; }
+};
+
+/// Matches the k-th collective of a group on all its ranks, and the k-th send with the k-th receive
+/// that has the same peers and tag. An all-to-all with uneven splits gets the largest size. Throws
+/// Error(kInput) that names the nodes if one has no counterpart, or one of another kind or size.
+MatchedGraphs match_transfers(std::vector<const TracedGraph*> graphs, const Job& job,
+                              const std::vector<ChannelRow>& channels);
+
+/// Describes a collective, send or receive: "node 7 of rank 0 (send of 64 B to rank 1, tag 0)".
+std::string describe_transfer(const MatchedGraphs& matched, const Job& job, NodeRef ref);
+
+}  // namespace stepcast
