@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/base/csv/csv.h"
+#include "sim/base/field_watch.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/file_extension.h"
@@ -55,6 +56,33 @@ std::string object_of(const CsvTable& table, const CsvRecord& record) {
   return json.text();
 }
 
+/// Returns the keys that read_offer() knows.
+std::vector<std::string> offer_keys() {
+  std::vector<std::string> keys = {"comment"};
+  const FieldWatch watch([&](const JsonValue& /*object*/, const FieldRequest& request) {
+    keys.emplace_back(request.key);
+  });
+  Problems missing_keys;
+  read_offer(parse_json("{}", "").root(), missing_keys);
+  return keys;
+}
+
+/// Reads a table, and removes the names of the columns that are not keys of an offer.
+CsvTable read_known_columns(const std::string& path,
+                            const std::function<void(const std::string&)>& on_ignored) {
+  CsvTable table = read_csv_file(path);
+  const std::vector<std::string> keys = offer_keys();
+  for (std::string& column : table.header) {
+    if (column.empty() || std::ranges::find(keys, column) != keys.end()) continue;
+    const std::optional<std::string> meant = nearest_name(column, keys);
+    if (on_ignored)
+      on_ignored(path + ": column \"" + column + "\" is ignored" +
+                 (meant ? ", did you mean \"" + *meant + "\"?" : ""));
+    column.clear();
+  }
+  return table;
+}
+
 /// The table as a JSON document whose objects stand on the lines of their records, so that
 /// messages name these.
 JsonDocument document_of(const CsvTable& table) {
@@ -84,10 +112,12 @@ void raise_for_table(const Problems& problems) {
 
 }  // namespace
 
-std::vector<Offer> load_offers(const std::string& path) {
+std::vector<Offer> load_offers(const std::string& path,
+                               const std::function<void(const std::string&)>& on_ignored) {
   Problems problems;
   const bool table = is_table(path);
-  const JsonDocument document = table ? document_of(read_csv_file(path)) : read_json_file(path);
+  const JsonDocument document =
+      table ? document_of(read_known_columns(path, on_ignored)) : read_json_file(path);
   std::vector<Offer> offers = read_offers(document.root(), problems);
   if (table) raise_for_table(problems);
   problems.raise_if_any();

@@ -2,6 +2,7 @@
 // columns.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -12,8 +13,9 @@ namespace stepcast {
 
 /// Returns all GPU price offers in a file; .csv and .tsv files are tables. Topology paths are
 /// relative to the file's directory. Throws Error: kInput with every error, kIo if the file can't
-/// be read.
-std::vector<Offer> load_offers(const std::string& path);
+/// be read. A table's unknown columns are skipped, and `on_ignored` gets a message for each.
+std::vector<Offer> load_offers(const std::string& path,
+                               const std::function<void(const std::string&)>& on_ignored = {});
 
 /// Returns a GPU price offer at the price that a cluster's topology file states. Throws
 /// Error(kInput) if the file has no price.

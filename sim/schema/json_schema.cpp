@@ -261,7 +261,9 @@ std::string shared_cluster_schema(const Library& library) {
 }
 
 std::string offers_schema(const Library& library) {
-  return Observer(load_offers).read(library.root + "/scenarios/offers/example.json").schema();
+  return Observer([](const std::string& file) { load_offers(file); })
+      .read(library.root + "/scenarios/offers/example.json")
+      .schema();
 }
 
 struct SchemaKind {

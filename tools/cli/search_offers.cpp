@@ -25,8 +25,9 @@ int search_offers(OfferQuestion question, const OfferArguments& arguments, bool 
                   const std::string& csv, const std::string& page) {
   const auto today = day_of(arguments.today);
   const Library library = find_library();
+  const auto warn = [](const std::string& line) { std::fprintf(stderr, "%s\n", line.c_str()); };
   for (const std::string& file : arguments.files)
-    for (Offer& offer : load_offers(file)) question.offers.push_back(std::move(offer));
+    for (Offer& offer : load_offers(file, warn)) question.offers.push_back(std::move(offer));
   for (const std::string& topology : arguments.topologies)
     question.offers.push_back(offer_of_topology(topology, library));
   OfferComparison comparison;
