@@ -22,6 +22,21 @@ TEST(NcclTopology, OfADgxA100HasTwelveNvlinksIntoSwitchesAndEightComputeNics) {
   EXPECT_EQ(sketch.notes[0], "NIC mlx5_4 is left out: slower than others");
 }
 
+TEST(NcclTopology, TasksThatSeeOnlyTheirOwnGpusGiveTheWholeNode) {
+  for (const int per_task : {1, 2}) {
+    std::string text = sample("dgx-a100.xml");
+    const std::string before = "<gpu dev=\"";
+    for (std::size_t at = text.find(before); at != std::string::npos; at = text.find(before, at)) {
+      at += before.size();
+      text[at] = static_cast<char>('0' + (text[at] - '0') % per_task);
+    }
+    const NodeSketch sketch = read_nccl_topology(text, "x");
+    EXPECT_EQ(sketch.gpus, 8);
+    EXPECT_EQ(sketch.switch_nvlinks, 12);
+    EXPECT_NE(sketch.notes.at(0).find("PCI order"), std::string::npos);
+  }
+}
+
 TEST(NcclTopology, OfADgxA100MakesTheShippedNode) {
   const Topology topology = described(read("dgx-a100.xml"), complete_options("A100-SXM-80GB"));
   EXPECT_EQ(topology.num_nodes, 2);

@@ -45,6 +45,7 @@ class NcclReader {
   NodeSketch read() {
     check_system();
     collect(xml_.root());
+    for (std::size_t host = 0; host < hosts_.size(); ++host) renumber_confined_gpus(host);
     check_numbers();
     problems_.raise_if_any();
     read_compute_capability();
@@ -123,6 +124,27 @@ class NcclReader {
       net.card = host + " " + bus.substr(0, bus.rfind(':'));
     }
     nets_.push_back(std::move(net));
+  }
+
+  /// Tasks that see only their own GPUs (Slurm's --gpus-per-task) each number them from 0. If every
+  /// number repeats equally often, on GPUs of different ranks, the PCI order numbers them instead.
+  void renumber_confined_gpus(std::size_t host) {
+    std::multimap<std::string, Gpu*> by_bus;
+    std::map<std::int64_t, std::size_t> counts;
+    std::set<std::string_view> ranks;
+    for (Gpu& gpu : gpus_) {
+      if (gpu.host != host) continue;
+      by_bus.emplace(gpu.bus, &gpu);
+      ++counts[gpu.dev];
+      ranks.insert(gpu.element.attribute("rank").value());
+    }
+    const std::size_t tasks = counts[0];
+    if (tasks < 2 || ranks.size() < by_bus.size() ||
+        std::ranges::any_of(counts, [&](const auto& count) { return count.second != tasks; }))
+      return;
+    std::int64_t next = 0;
+    for (const auto& [bus, gpu] : by_bus) gpu->dev = next++;
+    add_note("the ranks saw only their own GPUs, which are numbered in PCI order instead");
   }
 
   void check_numbers() {
