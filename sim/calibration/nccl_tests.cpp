@@ -78,11 +78,10 @@ std::string unknown_program(const std::string& program) {
 /// the operation and its ranks. All of them where the figures say nothing: they have too few
 /// digits, or are equal.
 std::vector<BenchOp> ops_with_bandwidths_of(const FoundRun& found, std::int64_t members) {
-  constexpr double kFewDigits = 2;  // GB/s, printed to hundredths
   constexpr double kTolerance = 0.01;
   const auto alike = [](double a, double b) { return std::abs(a / b - 1) < kTolerance; };
   const bool says_nothing =
-      members < 2 || found.algbw < kFewDigits || alike(found.busbw, found.algbw);
+      members < 2 || found.algbw < kLeastPreciseAlgbw || alike(found.busbw, found.algbw);
   std::vector<BenchOp> ops;
   for (const BenchOpInfo& row : bench_ops())
     if (says_nothing ||
@@ -97,6 +96,12 @@ std::string names_of(const std::vector<BenchOp>& ops) {
   return names.empty() ? "no operation" : names;
 }
 
+/// Returns the operation that the user, the log or the file name states, in this order.
+std::optional<BenchOp> stated_op(const FoundRun& found, const NcclTestsHints& hints,
+                                 std::optional<BenchOp> by_file) {
+  return hints.op ? hints.op : found.program ? found.program->op : by_file;
+}
+
 /// What ran, by whoever says so, where the figures of the log bear it out. Otherwise `why` says
 /// what is wrong.
 std::optional<BenchOp> op_of_run(const FoundRun& found, const NcclTestsHints& hints,
@@ -104,9 +109,7 @@ std::optional<BenchOp> op_of_run(const FoundRun& found, const NcclTestsHints& hi
                                  std::string& why) {
   const bool program_says = !hints.op && found.program && !found.program->is_title;
   if (program_says && !hints.ranks) return found.program->op;
-  const std::optional<BenchOp> said = hints.op        ? hints.op
-                                      : found.program ? found.program->op
-                                                      : by_file;
+  const std::optional<BenchOp> said = stated_op(found, hints, by_file);
   const std::vector<BenchOp> possible = ops_with_bandwidths_of(found, members);
   if (!said && possible.size() == 1) return possible.front();
   if (!said) {
@@ -150,13 +153,6 @@ std::vector<std::vector<std::int64_t>> groups_of(const std::vector<FoundRun::Ran
   return result;
 }
 
-std::int64_t hosts_of(const std::vector<FoundRun::Rank>& ranks) {
-  std::vector<std::string> hosts;
-  for (const FoundRun::Rank& rank : ranks) hosts.push_back(rank.host);
-  std::ranges::sort(hosts);
-  return std::unique(hosts.begin(), hosts.end()) - hosts.begin();
-}
-
 /// Why the times of a run are of no use, beyond what its reader has found.
 std::string useless(const FoundRun& found, const NcclTestsRun& run) {
   if (!found.useless.empty()) return found.useless;
@@ -166,7 +162,7 @@ std::string useless(const FoundRun& found, const NcclTestsRun& run) {
            "time for all of them";
   if (run.ranks == 1 || members == 1)
     return "every rank was alone, and sent nothing; under mpirun or srun nccl-tests must be built "
-           "with MPI=1";
+           "with MPI=1. If rank lines were removed from the log, pass --gpus and --nodes";
   return "";
 }
 
@@ -226,15 +222,16 @@ NcclTestsLog complete_log(const std::string& file, std::vector<FoundRun> runs,
         0, "contains no nccl-tests result rows; expected the table it prints, or its JSON (-J)"));
   const std::optional<BenchOp> by_file = op_by_file(file, runs);
   for (FoundRun& found : runs) {
+    const RunSize size = size_of_run(found, hints, stated_op(found, hints, by_file));
+    if (found.useless.empty()) found.useless = size.missing;
     NcclTestsRun run{.file = file,
-                     .ranks = std::ssize(found.ranks),
-                     .hosts = hosts_of(found.ranks),
+                     .ranks = size.ranks,
+                     .hosts = size.hosts,
                      .gpu = found.ranks.empty() ? "" : found.ranks.front().gpu,
                      .launch = found.launch,
                      .points = std::move(found.points),
                      .groups = groups_of(found.ranks)};
-    if (hints.ranks) run.ranks = *hints.ranks, run.groups.clear();
-    if (hints.hosts) run.hosts = *hints.hosts;
+    if (hints.ranks) run.groups.clear();
     if (!hints.op && found.program && !found.program->op) {
       Problem unknown = found.program->place;
       unknown.message = unknown_program(found.program->name);

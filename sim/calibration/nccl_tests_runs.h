@@ -28,6 +28,10 @@ std::optional<NamedProgram> title_in(std::string_view line);
 /// these limits a few lines could expand to gigabytes.
 inline constexpr std::int64_t kMostRanksOfAProcess = 256, kMostUnlistedRanks = 1'000'000;
 
+/// Below this algbw in GB/s, the printed bandwidths have too few digits for their ratio to be of
+/// use.
+inline constexpr double kLeastPreciseAlgbw = 2;
+
 /// Returns whether one process can have `threads` threads with `gpus` GPUs each.
 inline bool is_one_process(std::int64_t threads, std::int64_t gpus) {
   return threads >= 1 && gpus >= 1 && threads <= kMostRanksOfAProcess / gpus;
@@ -38,11 +42,13 @@ struct FoundRun {
   struct Rank {
     std::string host;
     std::int64_t group = 0;
-    std::string gpu = {};  ///< "NVIDIA H100 80GB HBM3"
+    std::string gpu = {};                 ///< "NVIDIA H100 80GB HBM3"
+    std::int64_t number = 0, device = 0;  ///< as its line says; 0 for JSON, which lists all ranks
   };
   int line = 0;  ///< first line of the run; 0 for JSON
   std::optional<NamedProgram> program;
   std::vector<Rank> ranks;
+  bool ranks_end_with_ellipsis = false;  ///< a line like "..." follows the last rank line
   BenchLaunch launch = BenchLaunch::kProcessPerGpu;
   std::vector<NcclTestsPoint> points;
   /// Warning about the last result line, if the benchmark was stopped while timing it.
@@ -56,6 +62,15 @@ struct FoundRun {
     if (alg > algbw) algbw = alg, busbw = bus;
   }
 };
+
+struct RunSize {
+  std::int64_t ranks = 0, hosts = 0;
+  std::string missing = {};  ///< what the user must add if the log does not determine the numbers
+};
+
+/// Returns the numbers of ranks and hosts of `run`, whose list of ranks may be abridged. `op` is
+/// its operation, if known. Defined in nccl_tests_ranks.cpp.
+RunSize size_of_run(const FoundRun& run, const NcclTestsHints& hints, std::optional<BenchOp> op);
 
 /// Builds the parsed nccl-tests log of `file` from its benchmark `runs`. Takes missing settings
 /// from `hints` and the file name, and drops runs without timings. Throws Error(kInput) that lists

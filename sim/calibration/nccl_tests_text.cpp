@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/calibration/log_lines.h"
 #include "sim/calibration/nccl_tests_runs.h"
@@ -28,6 +29,17 @@ bool is_type(std::string_view word) {
 bool is_time_stamp(std::string_view word) {
   const bool is_date = word.size() == 10 && word[4] == '-' && word[7] == '-';
   return is_date || (word.size() == 8 && word[2] == ':' && word[5] == ':');
+}
+
+/// Returns whether `line` marks omitted lines: "...", "# ...", "[...]", "<snip>".
+bool is_ellipsis(const std::string& line) {
+  const std::vector<std::string> words = split_at(line, "#[]()<> \t\r");
+  return std::ranges::all_of(words,
+                             [](const std::string& word) {
+                               return word.find_first_not_of('.') == std::string::npos ||
+                                      word == "…" || word == "snip";
+                             }) &&
+         !words.empty();
 }
 
 /// NCCL writes its messages into the middle of a row, when it has any while a size is timed:
@@ -62,6 +74,9 @@ class TaskReader {
     std::vector<std::string> words = words_of(line.text);
     const bool was_cut = cut_message(words);
     if (words.empty()) return;
+    // nccl-tests itself prints "..." for the last ranks of a process with many GPUs.
+    if (std::exchange(follows_rank_, false) && is_ellipsis(line.text))
+      run_.ranks_end_with_ellipsis = !is_inside_process();
     const std::size_t hash = line.text.find('#');
     if (!was_cut) read_program(line);
     if (!was_cut && hash != std::string::npos)
@@ -118,10 +133,12 @@ class TaskReader {
     runs_.push_back(std::move(run_));
   }
 
+  std::int64_t next_rank() const { return run_.ranks.empty() ? 0 : run_.ranks.back().number + 1; }
+  bool is_inside_process() const { return per_process_ > 0 && next_rank() % per_process_ != 0; }
+
   /// Of a process with many GPUs the first ones are listed, and then "...".
   void list_ranks_up_to(std::int64_t number) {
-    while (per_process_ > 0 && !run_.ranks.empty() && std::ssize(run_.ranks) < number &&
-           std::ssize(run_.ranks) % per_process_ != 0) {
+    while (is_inside_process() && next_rank() < number) {
       if (++unlisted_ > kMostUnlistedRanks)
         throw Error(
             ErrorKind::kInput,
@@ -129,7 +146,9 @@ class TaskReader {
               .line = run_.line,
               .message = "nThread and nGpus make more than " + std::to_string(kMostUnlistedRanks) +
                          " ranks, and the log has no list of its ranks; check nThread and nGpus"}});
-      run_.ranks.push_back(run_.ranks.back());
+      run_.ranks.push_back({.host = run_.ranks.back().host,
+                            .group = run_.ranks.back().group,
+                            .number = next_rank()});
     }
   }
 
@@ -164,18 +183,23 @@ class TaskReader {
 
   void read_rank(const std::vector<std::string>& words, int line) {
     if (!run_.points.empty()) begin_run(line);
-    const auto number = number_of<std::int64_t>(words[1]);
-    list_ranks_up_to(number.value_or(0));
-    if (number && *number < std::ssize(run_.ranks))
+    const std::int64_t number =
+        std::clamp<std::int64_t>(number_of<std::int64_t>(words[1]).value_or(next_rank()), 0,
+                                 kMostUnlistedRanks * kMostRanksOfAProcess);
+    list_ranks_up_to(number);
+    follows_rank_ = true;
+    run_.ranks_end_with_ellipsis = false;
+    if (number < next_rank())
       run_.useless = "rank " + words[1] +
                      " appears twice: several programs wrote at once, as they do when nccl-tests "
                      "was built without MPI=1 and runs under mpirun or srun";
-    FoundRun::Rank rank;
+    FoundRun::Rank rank{.host = {}, .number = number};
     for (std::size_t i = 2; i + 1 < words.size(); ++i) {
       if (words[i] == "Group") rank.group = number_of<std::int64_t>(words[i + 1]).value_or(0);
       if (words[i] != "on") continue;
       rank.host = words[i + 1];
       // "device 0 [0000:10:00] NVIDIA H100 80GB HBM3"
+      if (i + 3 < words.size()) rank.device = number_of<std::int64_t>(words[i + 3]).value_or(0);
       for (std::size_t name = i + 5; name < words.size(); ++name)
         rank.gpu += (rank.gpu.empty() ? "" : " ") + words[name];
       break;
@@ -310,6 +334,7 @@ class TaskReader {
   std::optional<Problem>
       cut_row_;                   ///< the row before, where it was cut: wrong unless it is the last
   std::int64_t per_process_ = 0;  ///< ranks of a process; 0: the parameters were not read yet
+  bool follows_rank_ = false;     ///< the previous line was a rank line
   bool says_program_ = false;     ///< and not just a command before it
   std::optional<NamedProgram> next_program_;  ///< of a command behind the table
 };

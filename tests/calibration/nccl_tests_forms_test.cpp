@@ -46,6 +46,41 @@ std::string labelled(const std::string& text, const std::string& label) {
   return result + "\n";
 }
 
+/// Returns a log of `program` on hosts of 8 GPUs that lists only `ranks`, followed by `end`.
+std::string abridged(const std::string& program, const std::vector<int>& ranks, const char* busbw,
+                     const std::string& end = "") {
+  std::string text = prolog(program, 0);
+  for (const int rank : ranks)
+    text += "# Rank " + std::to_string(rank) + " Group 0 Pid 1 on node" + std::to_string(rank / 8) +
+            " device " + std::to_string(rank % 8) + " [0x07] H100\n";
+  return text + end + kColumns + "1000000000 250000000 float sum -1 10000 100.00 " + busbw + " 0\n";
+}
+
+TEST(NcclTestsForms, AnAbridgedListOfRanksIsCompleted) {
+  // busbw / algbw is 2 (n - 1) / n for an all-reduce, and (n - 1) / n for an all-gather.
+  const std::tuple<std::string, int, int> cases[] = {
+      {abridged("all_reduce_perf", {0, 7, 8, 15}, "187.50"), 16, 2},
+      {abridged("all_reduce_perf", {0, 1, 31}, "193.75"), 32, 4},
+      {abridged("all_gather_perf", {0, 1, 2, 3, 4, 5, 6, 7, 8}, "98.44", "...\n"), 64, 8},
+      {abridged("all_reduce_perf", {0, 1}, "100.00", "...\n"), 2, 1},
+      {abridged("broadcast_perf", {0, 23}, "100.00"), 24, 3}};
+  for (const auto& [text, ranks, hosts] : cases) {
+    const NcclTestsRun run = parse(text).runs.at(0);
+    EXPECT_EQ(run.ranks, ranks) << text;
+    EXPECT_EQ(run.hosts, hosts) << text;
+  }
+}
+
+TEST(NcclTestsForms, AsksForWhatAnAbridgedListOfRanksLeavesOpen) {
+  const std::string one = abridged("all_reduce_perf", {0}, "187.50");
+  EXPECT_NE(refused(one).find("pass --gpus 16 and --nodes"), std::string::npos) << refused(one);
+  EXPECT_EQ(refused(one).find("MPI"), std::string::npos);
+  EXPECT_EQ(parse_nccl_tests(one, "run.log", {.hosts = 2}).runs.at(0).ranks, 16);
+  EXPECT_NE(
+      refused(abridged("broadcast_perf", {0, 1}, "100.00", "# ...\n")).find("pass --gpus and"),
+      std::string::npos);
+}
+
 TEST(NcclTestsForms, EachHeaderBeginsARun) {
   const NcclTestsLog log = parse(prolog("all_reduce_perf", 4) + kColumns + kRow +
                                  "\n# Collective test concluded: all_reduce_perf\n" +
