@@ -17,8 +17,9 @@ namespace {
 /// sweep, and what is left at its own sizes goes into corrections. (`calibrate-network --one-sweep`
 /// with 0.03 to 1: the same sweep wants less, a system's other sweeps 0.2 to 0.3.)
 constexpr double kSweepNoise = 0.22;
-/// Bounds of a correction: what is off by more is no residue of the closed forms.
-constexpr double kLeastFactor = 0.4, kMostFactor = 2.5;
+/// Bounds of a correction, as the profile's format has them.
+constexpr double kLeastFactor = 0.1, kMostFactor = 10;
+constexpr double kReportedError = 0.05;  ///< a larger error after the correction gets a note
 constexpr double kLeastSigma = 0.02;
 constexpr std::int64_t kMostPerHost = 16;  ///< GPUs; larger nodes are racks
 
@@ -28,12 +29,25 @@ SweepKey key_of(const CollectiveSample& sample) {
   return {sample.row.op, sample.row.ranks, sample.row.nodes};
 }
 
+/// Returns why a sample gives no correction for collectives in training, or nothing if it gives
+/// one.
+std::string_view why_uncorrected(const CollectiveSample& sample, const NetworkProfile& profile) {
+  if (sample.together != nullptr) return "their groups (NCCL_TESTS_SPLIT) shared links";
+  if (sample.row.settings.launch == BenchLaunch::kPython)
+    return "they include the time of a call from Python";
+  CollectiveSample in_training = sample;
+  in_training.row.settings.launch = BenchLaunch::kProcessPerGpu;
+  if (in_training.predicted_s(profile) < sample.predicted_s(profile))
+    return "they measure how fast one process launches on several GPUs; run nccl-tests with -g 1";
+  return {};
+}
+
 /// Measured over fitted, by sweep and size; the median where a size was timed more than once.
-std::vector<CollectiveCorrection> corrections_of(const std::vector<CalibratedSample>& samples) {
+std::vector<CollectiveCorrection> corrections_of(const std::vector<CalibratedSample>& samples,
+                                                 const NetworkProfile& profile) {
   std::map<SweepKey, std::map<std::int64_t, std::vector<double>>> ratios;
   for (const CalibratedSample& fitted : samples)
-    if (fitted.sample->row.settings.launch == BenchLaunch::kProcessPerGpu &&
-        fitted.sample->together == nullptr)
+    if (why_uncorrected(*fitted.sample, profile).empty())
       ratios[key_of(*fitted.sample)][fitted.sample->row.size].push_back(
           fitted.sample->measured_s() / fitted.fitted_s);
   std::vector<CollectiveCorrection> corrections;
@@ -50,6 +64,29 @@ std::vector<CollectiveCorrection> corrections_of(const std::vector<CalibratedSam
     corrections.push_back(std::move(correction));
   }
   return corrections;
+}
+
+/// Returns a note for each reason why the corrected `profile` misses timings.
+std::vector<std::string> notes_of(const std::vector<CalibratedSample>& samples,
+                                  const NetworkProfile& profile) {
+  std::map<std::string_view, std::int64_t> counts;
+  for (const CalibratedSample& fitted : samples) {
+    const double measured = fitted.sample->measured_s();
+    if (std::abs(fitted.corrected_s / measured - 1) <= kReportedError) continue;
+    std::string_view why = why_uncorrected(*fitted.sample, profile);
+    if (const double factor = measured / fitted.fitted_s;
+        why.empty() && (factor < kLeastFactor || factor > kMostFactor))
+      why = "a correction is at most tenfold; check --topology";
+    ++counts[why.empty()
+                 ? "repeated timings disagree, or they are faster than the fitted links allow"
+                 : why];
+  }
+  std::vector<std::string> notes;
+  notes.reserve(counts.size());
+  for (const auto& [why, count] : counts)
+    notes.push_back("the profile misses " + counted(count, "timing") +
+                    " by more than 5 %: " + std::string(why));
+  return notes;
 }
 
 CollectiveDomain domain_of(const std::vector<const CollectiveSample*>& samples) {
@@ -132,9 +169,10 @@ Calibration calibrate(const std::vector<const CollectiveSample*>& samples,
     return std::ranges::find(result.profile.domain->ops, row.op) !=
            result.profile.domain->ops.end();
   });
-  result.profile.corrections = corrections_of(result.samples);
+  result.profile.corrections = corrections_of(result.samples, result.profile);
   for (CalibratedSample& sample : result.samples)
     sample.corrected_s = sample.sample->predicted_s(result.profile);
+  result.notes = notes_of(result.samples, result.profile);
   return result;
 }
 

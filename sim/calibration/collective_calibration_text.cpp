@@ -3,6 +3,7 @@
 
 #include "sim/base/json_writer.h"
 #include "sim/base/numerics/statistics.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/calibration/collective_calibration.h"
 
 namespace stepcast {
@@ -44,6 +45,7 @@ std::string to_table(const Calibration& calibration) {
                   100 * summarize(line.corrected).median_abs);
     text += cells;
   }
+  for (const std::string& note : calibration.notes) text += "note: " + wrap_text(note, 6);
   std::snprintf(cells, sizeof cells, "\n%-32s %12s %12s %8s\n", "parameter", "shipped", "fitted",
                 "+- %");
   text += cells;
@@ -94,6 +96,10 @@ std::string to_json(const Calibration& calibration) {
     json.member("corrected_s", sample.corrected_s);
     json.end_object();
   }
+  json.end_array();
+  json.key("notes");
+  json.begin_array();
+  for (const std::string& note : calibration.notes) json.value(note);
   json.end_array();
   json.end_object();
   return json.text();

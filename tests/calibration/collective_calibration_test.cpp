@@ -91,6 +91,28 @@ TEST(Calibrate, CorrectsWhatTheClosedFormsMissWithinTheSweepAlone) {
   EXPECT_EQ(calibration.profile.corrections[0].ranks, 16);
 }
 
+TEST(Calibrate, CorrectsTimingsOfOneProcessPerNodeAboveItsLaunchFloor) {
+  CollectiveSamples set;
+  NcclTestsRun run = made_up(shipped(), cluster(2), BenchOp::kAllReduce, 2);
+  run.launch = BenchLaunch::kSingleProcess;
+  run.points[10].time_us *= 4;    // 8 MiB
+  run.points[11].time_us *= 100;  // beyond the bounds of a correction
+  add_run(run, cluster(2), set);
+  const Calibration calibration = calibrate(all(set), shipped(), "lab-network");
+  EXPECT_NEAR(calibration.samples[10].corrected_s / set.samples[10].measured_s(), 1.0, 0.01);
+  EXPECT_NE(to_table(calibration).find("misses 1 timing by more than 5 %: a correction is at most"),
+            std::string::npos);
+}
+
+TEST(Calibrate, TimingsAtTheLaunchFloorOfOneProcessGiveNoCorrection) {
+  CollectiveSamples set;
+  NcclTestsRun run = made_up(shipped(), cluster(2), BenchOp::kAllToAll, 1);
+  run.launch = BenchLaunch::kSingleProcess;
+  run.points = {{.line = 1, .size = 1024, .time_us = 100}};
+  add_run(run, cluster(2), set);
+  EXPECT_TRUE(calibrate(all(set), shipped(), "lab-network").profile.corrections.empty());
+}
+
 TEST(Calibrate, GradesByTheDomain) {
   CollectiveSamples set;
   add_run(made_up(shipped(), cluster(2), BenchOp::kAllReduce, 2), cluster(4), set);
