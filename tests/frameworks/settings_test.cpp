@@ -5,9 +5,8 @@
 
 #include "sim/base/file_io.h"
 #include "sim/interop/frameworks/deepspeed.h"
-#include "sim/interop/frameworks/megatron/megatron_flags.h"
 #include "sim/interop/frameworks/nanotron.h"
-#include "sim/interop/frameworks/nemo.h"
+#include "sim/interop/frameworks/nemo/nemo.h"
 #include "sim/interop/frameworks/recognise.h"
 #include "sim/interop/frameworks/torchtitan/torchtitan.h"
 #include "sim/interop/frameworks/torchtitan/torchtitan_config.h"
@@ -39,14 +38,14 @@ TEST(Settings, AreNamesAndValuesInAnyFormat) {
   EXPECT_EQ(yaml.find("a.c")->values, (std::vector<std::string>{"x", "2"}));
   EXPECT_EQ(yaml.find("a.c")->line, 3);
   EXPECT_FALSE(yaml.has("a.d"));
-  EXPECT_EQ(yaml.word("e.0.f"), "yes");
+  EXPECT_EQ(yaml.word("e.0.f"), "true");
   FlagList toml = read_settings("[a]\nb = 1_000\nc = \"x\"\nd = true\n", "a.toml", {});
   EXPECT_EQ(toml.whole("a.b", 0), 1000);
   EXPECT_EQ(toml.word("a.c"), "x");
-  EXPECT_TRUE(is_on(toml, "a.d"));
+  EXPECT_EQ(toml.word("a.d"), "true");
   FlagList json = read_settings(R"({"a": {"b": 2e8, "c": false}})", "a.json", {{"a.d", "4"}});
   EXPECT_EQ(json.whole("a.b", 0), 200'000'000);
-  EXPECT_FALSE(is_on(json, "a.c", true));
+  EXPECT_EQ(json.word("a.c"), "false");
   EXPECT_EQ(json.whole("a.d", 0), 4);
 }
 
@@ -193,8 +192,7 @@ TEST(DeepSpeed, AsksForWhatItsFileLacks) {
 
 TEST(Nemo, SpeaksAsMegatronDoes) {
   FlagList settings = sample("nemo-gpt.yaml");
-  FlagList flags = as_megatron_flags(settings);
-  const FrameworkRun run = read_megatron_flags(flags);
+  const FrameworkRun run = read_nemo_run(settings, {});
   EXPECT_EQ(run.num_gpus, 32);
   EXPECT_EQ(run.model.norm, Norm::kRmsNorm);
   EXPECT_TRUE(run.model.gated_mlp);
@@ -209,8 +207,7 @@ TEST(Nemo, SpeaksAsMegatronDoes) {
   const auto refused = [](const std::map<std::string, std::string>& replaced) {
     return refusal([&] {
       FlagList changed = sample("nemo-gpt.yaml", replaced);
-      FlagList as_flags = as_megatron_flags(changed);
-      read_megatron_flags(as_flags);
+      read_nemo_run(changed, {});
     });
   };
   EXPECT_EQ(refused({{"model.num_layers", "many"}}),
@@ -219,8 +216,7 @@ TEST(Nemo, SpeaksAsMegatronDoes) {
 
 TEST(MegatronBridge, ReadsARunConfig) {
   FlagList settings = sample("bridge.yaml");
-  FlagList flags = as_megatron_flags(settings);
-  const FrameworkRun run = read_megatron_flags(flags);
+  const FrameworkRun run = read_bridge_run(settings, {});
   EXPECT_EQ(count_parameters(run.model).total, 70'553'706'496);
   EXPECT_EQ(run.plan.virtual_stages, 5);
   EXPECT_EQ(run.plan.schedule, "interleaved");

@@ -95,8 +95,9 @@ class PublicConfigurations(Importing):
 
 class Keys(Importing):
     def test_unknown_keys_are_reported_and_harmless_ones_are_not(self) -> None:
-        run = self.import_text(AXOLOTL + "learning_rate: 1e-4\nsample_paking: true\n")
-        self.assertIn("assumed to have no effect: sample_paking\n", run.stderr)
+        text = AXOLOTL + "learning_rate: 1e-4\nsample_paking: true\n"
+        self.assert_rejected(self.import_text(text), 6, "add --accept sample_paking\n")
+        self.assert_fields(self.import_text(text, "--accept sample_paking"), {"ignored_settings": "sample_paking"})
 
     def test_other_methods_are_rejected_only_if_they_are_on(self) -> None:
         run = self.import_text(AXOLOTL + LORA + "peft_use_dora: yes\n")

@@ -16,7 +16,7 @@
 #include "sim/interop/frameworks/logs/logged_configuration.h"
 #include "sim/interop/frameworks/megatron/megatron_flags.h"
 #include "sim/interop/frameworks/nanotron.h"
-#include "sim/interop/frameworks/nemo.h"
+#include "sim/interop/frameworks/nemo/nemo.h"
 #include "sim/interop/frameworks/recognise.h"
 #include "sim/interop/frameworks/settings.h"
 #include "sim/interop/frameworks/torchtitan/torchtitan.h"
@@ -131,17 +131,6 @@ FrameworkRun run_of_settings(const ImportArguments& arguments) {
   return read(settings, arguments.run);
 }
 
-/// NeMo's and Megatron Bridge's settings become flags of Megatron-LM.
-template <const char* stack>
-FrameworkRun nemo_run(FlagList& settings, const FrameworkOptions& /*options*/) {
-  FlagList flags = as_megatron_flags(settings);
-  FrameworkRun run = read_megatron_flags(flags);
-  run.stack = stack;
-  return run;
-}
-constexpr char kNemo[] = "nemo";
-constexpr char kMegatronBridge[] = "megatron-bridge";
-
 void require_topology(const ImportArguments& arguments) {
   if (arguments.run.topology.empty())
     throw Error(ErrorKind::kUsage,
@@ -232,9 +221,8 @@ constexpr std::array kFormats = {
     Format{"nvidia-smi-topo", Subject::kNode, topology_of<read_nvidia_smi_topology>},
     Format{"huggingface-config", Subject::kModel, model_of},
     Format{"megatron-lm", Subject::kRun, scenario_of<megatron_run>},
-    Format{"megatron-bridge", Subject::kRun,
-           scenario_of<run_of_settings<nemo_run<kMegatronBridge>>>},
-    Format{"nemo", Subject::kRun, scenario_of<run_of_settings<nemo_run<kNemo>>>},
+    Format{"megatron-bridge", Subject::kRun, scenario_of<run_of_settings<read_bridge_run>>},
+    Format{"nemo", Subject::kRun, scenario_of<run_of_settings<read_nemo_run>>},
     Format{"torchtitan", Subject::kRun, scenario_of<run_of_settings<read_torchtitan_run>>},
     Format{"nanotron", Subject::kRun, scenario_of<run_of_settings<read_nanotron_run>>},
     Format{"deepspeed", Subject::kRun, scenario_of<run_of_settings<read_deepspeed_run>>},

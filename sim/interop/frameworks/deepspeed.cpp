@@ -1,159 +1,219 @@
+// The keys and defaults are those of deepspeed/runtime/config.py and runtime/zero/config.py.
 #include "sim/interop/frameworks/deepspeed.h"
 
-#include <algorithm>
-#include <array>
-#include <cctype>
-
-#include "sim/interop/frameworks/settings.h"
+#include "sim/interop/frameworks/recognise.h"
 
 namespace stepcast {
 namespace {
 
-class DeepspeedReader {
- public:
-  DeepspeedReader(FlagList& settings, FrameworkRun& run) : settings_(settings), run_(run) {}
-
-  void read(const FrameworkOptions& options);
-  void read_engine();
-
- private:
-  /// Of the global batch, the microbatch and their number two give the third.
-  void read_batches(std::int64_t num_gpus);
-  void read_sharding();
-  void read_offload();
-  void read_optimizer();
-  void read_precision();
-
-  FlagList& settings_;
-  FrameworkRun& run_;
+constexpr KeyRow kDeepspeedRejected[] = {
+    {"amp.enabled torch_autocast.enabled", "autocast within DeepSpeed"},
+    {"compression_training.*.enabled quantize_training.enabled weight_quantization.*",
+     "compression-aware training"},
+    {"progressive_layer_drop.enabled", "dropping layers"},
+    {"data_efficiency.data_routing.random_ltd.enabled", "dropping tokens"},
+    {"hybrid_engine.enabled", "generation during training (RLHF)"},
+    {"elasticity.enabled autotuning.enabled", "a batch size that DeepSpeed chooses"},
+    {"pipeline.stages", "a pipeline that the script defines", "auto 1"},
+    {"sequence_parallel_size", "importing Ulysses from this file", "1"},
+    {"expert_parallel.*", "importing expert parallelism from this file", "false 0 1"},
+    {"zero_optimization.zenflow.*", "ZenFlow"},
+    {"zero_optimization.zero_quantized_gradients", "quantized gradient reduction"},
+    {"zero_optimization.zero_quantized_nontrainable_weights", "quantizing frozen weights"},
+    {"zero_optimization.offload_optimizer.ratio", "offloading part of the optimizer", "1"},
 };
 
-void DeepspeedReader::read(const FrameworkOptions& options) {
-  run_.stack = "deepspeed";
-  run_.shipped_model = options.model;
-  run_.training.seq_len = options.seq_len;
-  read_engine();
-  read_batches(options.num_gpus);
-  read_precision();
-  run_.assumed.emplace_back(
-      "the script keeps all activations; write \"recompute\": \"full\" into the plan where it "
-      "checkpoints layers");
-  settings_.raise_problems();
-}
+constexpr KeyRow kDeepspeedLeftOut[] = {
+    {"sparse_attention.*", "attention is assumed to be dense"},
+    {"curriculum_learning.enabled data_efficiency.data_sampling.curriculum_learning.enabled",
+     "every step has the full sequence length"},
+    {"activation_checkpointing.partition_activations activation_checkpointing.cpu_checkpointing",
+     "checkpointed activations stay whole and on the GPU"},
+    {"communication_data_type data_types.* *master_weights_and_grads bf16.bf16_optimizer_states",
+     "the stack's number formats are used"},
+    {"compile.* graph_harvesting", "the layers run eagerly"},
+    {"sparse_gradients", "all gradients are reduced as dense tensors"},
+    {"eigenvalue.enabled", "the time of computing eigenvalues"},
+    {"tensor_parallel.tp_overlap_comm zero_optimization.offload_optimizer.super_offload",
+     "the time that this overlap saves"},
+};
 
-void DeepspeedReader::read_engine() {
-  run_.plan.tp =
-      std::max<std::int64_t>(settings_.whole("tensor_parallel.autotp_size", run_.plan.tp), 1);
-  read_sharding();
-  read_optimizer();
-  if (settings_.has("sparse_attention.mode"))
-    run_.left_out.emplace_back("sparse_attention: attention is assumed to be dense");
-}
+constexpr KeyTables kDeepspeedKeys[] = {
+    {.rejected = kDeepspeedRejected,
+     .left_out = kDeepspeedLeftOut,
+     .harmless =
+         "train_batch_size train_micro_batch_size_per_gpu gradient_accumulation_steps fp16.* "
+         "bf16.* bfloat16.* optimizer.params.* optimizer.legacy_fusion scheduler.* "
+         "gradient_clipping prescale_gradients gradient_predivide_factor gradient_allreduce_op "
+         "managed_gradient_accumulation steps_per_print wall_clock_breakdown memory_breakdown "
+         "dump_state log_level timers.* flops_profiler.* comms_logger.* tensorboard.* wandb.* "
+         "comet.* csv_monitor.* checkpoint.* nebula.* datastates.* aio.* dataloader_drop_last "
+         "disable_allgather zero_allow_untested_optimizer zero_force_ds_cpu_optimizer "
+         "vocabulary_size seq_parallel_communication_data_type activation_checkpointing.* "
+         "use_data_before_expert_parallelism pipeline.* amp.* torch_autocast.* autotuning.* "
+         "compression_training.* quantize_training.* progressive_layer_drop.* eigenvalue.* "
+         "curriculum_learning.* data_efficiency.* hybrid_engine.* elasticity.* "
+         "tensor_parallel.dtype tensor_parallel.tp.tp_grain_size tensor_parallel.preset_model "
+         "tensor_parallel.partition_config.* tensor_parallel.keep_module_on_host"},
+    // The keys below zero_optimization that tune buffers, checkpoints and checks.
+    {.harmless =
+         "*.contiguous_gradients *.allgather_partitions *.allgather_bucket_size *.sub_group_size "
+         "*.round_robin_gradients *.use_multi_rank_bucket_allreduce *prefetch_bucket_size "
+         "*_persistence_threshold *max_live_parameters *max_reuse_distance *_on_model_save "
+         "*module_granularity_threshold *.load_from_fp32_weights *.elastic_checkpoint "
+         "*.ignore_unused_parameters *.legacy_stage1 *.memory_efficient_linear *pin_memory "
+         "*.pipeline_loading_checkpoint *.override_module_apply *.log_trace_cache_warnings "
+         "*.enable_sanity_checks zero_optimization.leaf_module.* *.nvme_path *.buffer_count "
+         "*.buffer_size *.max_in_cpu *.pipeline_read *.pipeline_write *.fast_init "
+         "*.cpuadam_cores_perc *.mics_hierarchical_params_gather "
+         "zero_optimization.offload_optimizer.pipeline"}};
 
-void DeepspeedReader::read_batches(std::int64_t num_gpus) {
-  constexpr const char* kMicro = "train_micro_batch_size_per_gpu";
-  constexpr const char* kAccumulation = "gradient_accumulation_steps";
-  constexpr const char* kGlobal = "train_batch_size";
-  const std::int64_t global = settings_.word(kGlobal) == "auto" ? 0 : settings_.whole(kGlobal, 0);
-  run_.training.global_batch_size = global;
-  if (global == 0 || !settings_.has(kMicro) || settings_.word(kAccumulation) != "auto")
-    run_.microbatches = std::max<std::int64_t>(settings_.whole(kAccumulation, 1), 1);
-  const std::int64_t passes = num_gpus / run_.plan.tp * run_.microbatches;
-  if (settings_.word(kMicro, "auto") == "auto" && settings_.word(kAccumulation) != "auto" &&
-      global > 0 && passes > 0) {
-    if (global % passes != 0)
-      settings_.refuse(kGlobal,
-                       "= " + std::to_string(global) + " must be a multiple of replicas x " +
-                           kAccumulation + " = " + std::to_string(passes),
-                       /*unsupported=*/false);
-    run_.plan.micro_batch_size = global / passes;
-    return;
-  }
-  if (!settings_.has(kMicro) && global > 0)
-    return settings_.refuse(
-        kMicro,
-        ": missing, and deriving it requires the number of GPUs: add --gpus, or --set " +
-            std::string(kMicro) + "=N",
-        /*unsupported=*/false);
-  run_.plan.micro_batch_size = settings_.size(kMicro);
-}
+constexpr ValueRow<std::string_view> kDeepspeedOptimizers[] = {
+    {"adamw", "adamw"}, {"adam fusedadam", "adam"}, {"lamb", "lamb"}, {"sgd", "sgd"}};
+constexpr ValueRow<bool> kOffloadDevices[] = {{"none", false}, {"cpu", true}};
 
-void DeepspeedReader::read_offload() {
-  const auto device = [&](const char* what) {
-    const std::string name = "zero_optimization." + std::string(what) + ".device";
-    std::string value = settings_.word(name, "none");
-    if (value == "nvme")
-      settings_.refuse(name, "= \"nvme\": only the host's memory is modeled; known: none, cpu");
-    return value;
+std::string zero_key(std::string_view name) { return "zero_optimization." + std::string(name); }
+
+void read_zero_offload(Config& config, FrameworkRun& run) {
+  const auto is_offloaded = [&](const char* key, std::string_view old_keys) {
+    const bool old = config.on(config.first_of(old_keys));
+    return config.choice(zero_key(key), kOffloadDevices, "none") || old;
   };
-  ReplicaPlan& replicas = run_.plan.replicas;
+  const bool optimizer = is_offloaded("offload_optimizer.device", zero_key("cpu_offload"));
+  const bool weights = is_offloaded(
+      "offload_param.device", zero_key("cpu_offload_param ") + zero_key("cpu_offload_params"));
+  Plan& plan = run.plan;
   // From stage 2 on the sum of gradients goes to where the optimizer works.
-  if (device("offload_optimizer") == "cpu" || is_on(settings_, "zero_optimization.cpu_offload"))
-    replicas.offload = run_.plan.zero_stage > 1 ? Offload::kGradients : Offload::kOptimizer;
-  if (device("offload_param") == "cpu" && run_.plan.zero_stage == 3)
-    replicas.offload = Offload::kWeights;
+  if (optimizer && plan.zero_stage > 0)
+    plan.replicas.offload = plan.zero_stage > 1 ? Offload::kGradients : Offload::kOptimizer;
+  if (!weights || plan.zero_stage != 3) return;
+  plan.replicas.offload = Offload::kWeights;
+  if (!optimizer)
+    run.assumed.emplace_back("the optimizer state is offloaded together with the weights");
 }
 
-void DeepspeedReader::read_sharding() {
-  Plan& plan = run_.plan;
+void read_zero_buckets(Config& config, FrameworkRun& run) {
+  Plan& plan = run.plan;
+  const std::string key = zero_key("reduce_bucket_size");
+  const bool is_auto = config.word(key) == "auto";
+  const double elements = is_auto ? 0 : config.number(key, 5e8);
+  if (!config.on(zero_key("overlap_comm")) || plan.zero_stage == 0 || plan.zero_stage == 3) return;
+  // Stage 2 always reduces during the backward pass.
+  plan.overlap_grad_reduce = plan.zero_stage == 1;
+  if (is_auto)
+    run.assumed.push_back(key + ", which is \"auto\", is the default of a plan");
+  else if (elements >= 1 && elements <= 1e12)
+    plan.replicas.bucket_elements = static_cast<std::int64_t>(elements);
+  else
+    config.refuse(key, "= " + config.word(key) + " must be from 1 to 1e12", /*unsupported=*/false);
+}
+
+void read_zero(Config& config, FrameworkRun& run) {
+  Plan& plan = run.plan;
   // "zero_optimization": true is stage 1 of old files.
-  plan.zero_stage = settings_.has("zero_optimization") && is_on(settings_, "zero_optimization")
-                        ? 1
-                        : settings_.whole("zero_optimization.stage", 0);
-  if (plan.zero_stage < 3) {
-    const bool overlaps = is_on(settings_, "zero_optimization.overlap_comm");
-    // Stage 2 always reduces during the backward pass.
-    plan.overlap_grad_reduce = overlaps && plan.zero_stage < 2;
-    if (overlaps)
-      plan.replicas.bucket_elements =
-          settings_.whole("zero_optimization.reduce_bucket_size", 500'000'000);
+  plan.zero_stage = config.on("zero_optimization") ? 1 : config.whole(zero_key("stage"), 0);
+  if (plan.zero_stage > 3)
+    config.refuse(zero_key("stage"), "= " + std::to_string(plan.zero_stage) + " must be 0 to 3",
+                  /*unsupported=*/false);
+  read_zero_buckets(config, run);
+  read_zero_offload(config, run);
+  ReplicaPlan& replicas = plan.replicas;
+  if (!config.on(zero_key("reduce_scatter"), true) && plan.zero_stage > 0)
+    replicas.grad_reduction = GradReduction::kAllReduce;
+  const std::string mics = zero_key("mics_shard_size");
+  const std::int64_t shard_group = config.word(mics) == "-1" ? 0 : config.whole(mics, 0);
+  const std::int64_t secondary_group = config.whole(zero_key("zero_hpz_partition_size"), 1);
+  const bool quantizes = config.on(zero_key("zero_quantized_weights"));
+  if (plan.zero_stage != 3) return;
+  replicas.shard_group = shard_group;
+  replicas.secondary_group = secondary_group > 1 ? secondary_group : 0;
+  replicas.quantized_weights = quantizes;
+}
+
+/// Reads the global batch, the microbatch and the accumulation steps, of which DeepSpeed needs two.
+void read_deepspeed_batches(Config& config, std::int64_t num_gpus, FrameworkRun& run) {
+  const std::string micro_key = "train_micro_batch_size_per_gpu", global_key = "train_batch_size";
+  const std::string steps_key = "gradient_accumulation_steps";
+  const auto given = [&](const std::string& key) {
+    return config.word(key) == "auto" ? 0 : config.count(key, 0);
+  };
+  const std::int64_t global = given(global_key), micro = given(micro_key), steps = given(steps_key);
+  run.training.global_batch_size = global;
+  // Without the global batch, an "auto" for one of the others cannot be derived.
+  run.microbatches =
+      global > 0 && micro > 0 ? std::max<std::int64_t>(steps, 1) : config.count(steps_key, 1);
+  run.plan.micro_batch_size = global > 0 ? micro : config.size(micro_key);
+  if (global == 0) return;
+  const std::int64_t replicas = num_gpus / run.plan.tp;
+  const auto refuse_global = [&](const std::string& rule) {
+    config.refuse(global_key, "= " + std::to_string(global) + " must be " + rule,
+                  /*unsupported=*/false);
+  };
+  if (micro > 0 && steps > 0) {
+    if (global % (micro * steps) != 0 || (replicas > 0 && global / (micro * steps) != replicas))
+      refuse_global(micro_key + " x " + steps_key + " = " + std::to_string(micro * steps) +
+                    " times the number of replicas; change it or --gpus");
+    run.num_gpus = global / (micro * steps) * run.plan.tp;
+  } else if (micro > 0) {
+    if (replicas > 0 && global % (micro * replicas) != 0)
+      refuse_global("a multiple of replicas x " + micro_key + " = " +
+                    std::to_string(micro * replicas));
+  } else if (replicas == 0) {
+    config.refuse(micro_key,
+                  ": missing, and deriving it requires the number of GPUs: add --gpus, or --set " +
+                      micro_key + "=N",
+                  /*unsupported=*/false);
+  } else {
+    const std::int64_t passes = replicas * run.microbatches;
+    if (global % passes != 0)
+      refuse_global("a multiple of replicas x " + steps_key + " = " + std::to_string(passes));
+    run.plan.micro_batch_size = global / passes;
   }
-  if (plan.zero_stage > 0 && !is_on(settings_, "zero_optimization.reduce_scatter", true))
-    plan.replicas.grad_reduction = GradReduction::kAllReduce;
-  if (const std::int64_t group = settings_.whole("zero_optimization.mics_shard_size", 0); group > 0)
-    plan.replicas.shard_group = group;
-  read_offload();
-  for (const char* const name :
-       {"zero_optimization.zero_quantized_weights", "zero_optimization.zero_quantized_gradients"})
-    if (is_on(settings_, name)) settings_.refuse(name, ": quantized collectives are not modeled");
-  if (settings_.whole("zero_optimization.zero_hpz_partition_size", 1) > 1)
-    settings_.refuse("zero_optimization.zero_hpz_partition_size",
-                     ": a second copy of the weights in each node is not modeled");
 }
 
-void DeepspeedReader::read_optimizer() {
-  std::string name = settings_.word("optimizer.type", "AdamW");
-  std::ranges::transform(name, name.begin(),
-                         [](unsigned char letter) { return std::tolower(letter); });
-  constexpr std::array<std::string_view, 4> kKnown = {"adam", "adamw", "lamb", "sgd"};
-  if (std::ranges::find(kKnown, name) == kKnown.end())
-    return settings_.refuse("optimizer.type",
-                            "= \"" + settings_.word("optimizer.type") +
-                                "\" is not supported; known: Adam, AdamW, Lamb, SGD");
-  run_.training.optimizer = name;
-}
-
-void DeepspeedReader::read_precision() {
-  run_.training.precision = Dtype::kFp32;
-  if (is_on(settings_, "fp16.enabled")) run_.training.precision = Dtype::kFp16;
-  if (is_on(settings_, "bf16.enabled") || is_on(settings_, "bfloat16.enabled"))
-    run_.training.precision = Dtype::kBf16;
+void read_deepspeed_precision(Config& config, FrameworkRun& run) {
+  const bool fp16 = config.on("fp16.enabled");
+  const bool bf16 = config.on(config.first_of("bf16.enabled bfloat16.enabled"));
+  if (fp16 && bf16)
+    config.refuse("fp16.enabled", ": bf16 is enabled too; DeepSpeed allows only one of them",
+                  /*unsupported=*/false);
+  run.training.precision = bf16 ? Dtype::kBf16 : Dtype::kFp16;
+  if (fp16 || bf16) return;
+  run.training.precision = Dtype::kFp32;
+  run.assumed.emplace_back("the run is in fp32, because the file enables neither bf16 nor fp16");
 }
 
 }  // namespace
 
 FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& options) {
+  refuse_foreign_format(settings);
   if (options.model.empty() || options.seq_len == 0)
     throw Error(ErrorKind::kUsage,
                 "DeepSpeed's file does not specify the model or the sequence length; add --model "
                 "(a shipped name, a model file or a Hugging Face config.json) and --seq-len");
+  Config config(settings);
   FrameworkRun run;
-  DeepspeedReader(settings, run).read(options);
+  run.stack = "deepspeed";
+  run.shipped_model = options.model;
+  run.training.seq_len = options.seq_len;
+  read_deepspeed_engine(config, run);
+  read_deepspeed_batches(config, options.num_gpus, run);
+  read_deepspeed_precision(config, run);
+  config.raise_problems();
+  run.assumed.emplace_back(
+      "the script keeps all activations; write \"recompute\": \"full\" into the plan where it "
+      "checkpoints layers");
   return run;
 }
 
-void read_deepspeed_engine(FlagList& settings, FrameworkRun& run) {
-  DeepspeedReader(settings, run).read_engine();
+void read_deepspeed_engine(Config& config, FrameworkRun& run) {
+  config.reject_keys(kDeepspeedRejected);
+  const std::string tp_key =
+      config.first_of("tensor_parallel.autotp_size tensor_parallel.tp.tp_size");
+  run.plan.tp = std::max<std::int64_t>(config.whole(tp_key, run.plan.tp), 1);
+  read_zero(config, run);
+  run.training.optimizer = config.choice("optimizer.type", kDeepspeedOptimizers, "adamw");
+  config.report_unread_keys(kDeepspeedKeys, run);
 }
 
 }  // namespace stepcast

@@ -1,14 +1,14 @@
 // Imports a DeepSpeed run from its JSON config, which does not describe the model.
 #pragma once
 
-#include "sim/interop/frameworks/flag_list.h"
-#include "sim/interop/frameworks/framework_run.h"
+#include "sim/interop/frameworks/config.h"
 
 namespace stepcast {
 
 FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& options);
 
-/// Reads only the sharding, the offload, the tensor parallelism and the optimizer into `run`.
-void read_deepspeed_engine(FlagList& settings, FrameworkRun& run);
+/// Reads all but the batch and the precision into `run`, and reports the keys that it does not
+/// know.
+void read_deepspeed_engine(Config& config, FrameworkRun& run);
 
 }  // namespace stepcast

@@ -49,6 +49,8 @@ class FlagList {
   std::vector<std::string> never_asked() const;
   void raise_problems() const { problems_.raise_if_any(); }
 
+  /// The settings of a config file that are null or an empty list, and so have no flag.
+  std::set<std::string, std::less<>> empty_settings;
   bool from_log = false;       ///< read from a log, which lists all arguments, even defaults
   bool from_settings = false;  ///< the flags come from another framework's config file
   /// Line numbers of the launch script's `if` and `case` statements whose conditions could not be

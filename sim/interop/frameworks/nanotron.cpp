@@ -1,86 +1,148 @@
+// The keys and defaults are those of nanotron/config.
 #include "sim/interop/frameworks/nanotron.h"
 
-#include "sim/interop/frameworks/settings.h"
+#include "sim/interop/frameworks/config.h"
 
 namespace stepcast {
 namespace {
 
-/// All of its models are Llama and its kin.
-void read_llama(FlagList& settings, Model& model) {
-  const auto size = [&](const char* name) {
-    return settings.size("model.model_config." + std::string(name));
-  };
+constexpr KeyRow kNanotronRejected[] = {
+    {"parallelism.expert_parallel_size", "importing expert parallelism from nanotron", "1"},
+    {"doremi.ref_model_resume_checkpoint_path", "DoReMi with a reference model"},
+};
+
+constexpr KeyRow kNanotronLeftOut[] = {
+    {"data_stages.*.sequence_length", "every step has tokens.sequence_length"},
+    {"parallelism.moe_layer_recompute", "recomputing MoE layers"},
+};
+
+constexpr KeyTables kNanotronKeys = {
+    .rejected = kNanotronRejected,
+    .left_out = kNanotronLeftOut,
+    .harmless =
+        "general.* checkpoints.* logging.* metrics_logging.* profiler.* lighteval.* s3_upload.* "
+        "tokenizer.* data.* data_stages.* doremi.* model.init_method.* model.ddp_bucket_cap_mb "
+        "model.make_vocab_size_divisible_by tokens.train_steps tokens.val_check_interval "
+        "tokens.limit_* optimizer.learning_rate_scheduler.* optimizer.weight_decay* "
+        "optimizer.clip_grad optimizer.adam_* optimizer.optimizer_factory.adam_* "
+        "*.torch_adam_is_fused"};
+
+// The next tables have the keys below model.model_config.
+constexpr KeyRow kNanotronModelRejected[] = {
+    {"moe_config.num_experts moe_num_experts", "importing an MoE model from nanotron", "1"},
+    {"is_starcoder2_config", "importing StarCoder2 without --model"},
+    {"is_mamba_config ssm_cfg.*", "importing Mamba without --model"},
+};
+
+constexpr KeyRow kNanotronModelLeftOut[] = {
+    {"_use_doc_masking flex_attention_mask", "attention spans the whole sequence"},
+    {"_fused_rotary_emb _fused_rms_norm", "these kernels are assumed to be fused", "true"},
+};
+
+constexpr KeyTables kNanotronModelKeys = {
+    .rejected = kNanotronModelRejected,
+    .left_out = kNanotronModelLeftOut,
+    .harmless =
+        "is_llama_config is_qwen2_config is_llamoe_config *_token_id initializer_range "
+        "max_position_embeddings pretraining_tp rms_norm_eps rope_* interleaved_rotary use_cache "
+        "no_rope_layer z_loss_* _use_qkv_packed log_attn_probs ring_attn_heads_k_stride"};
+
+constexpr ValueRow<Activation> kNanotronActivations[] = {
+    {"silu swish", Activation::kSwiglu}, {"gelu*", Activation::kGelu}, {"relu", Activation::kRelu}};
+constexpr ValueRow<ContextExchange> kNanotronAttention[] = {
+    {"flash_attention_2 flex_attention sdpa llama3_ring_attention", ContextExchange::kAllGather},
+    {"ring ring_flash_triton", ContextExchange::kRing}};
+constexpr ValueRow<std::string_view> kNanotronEngines[] = {{"afab", "gpipe"},
+                                                           {"1f1b", "one_f_one_b"}};
+constexpr ValueRow<bool> kScattersSequence[] = {{"all_reduce", false}, {"reduce_scatter", true}};
+/// Files of early 2024 have these. Selective recomputation is what FlashAttention does anyway.
+constexpr ValueRow<bool> kRecomputesLayers[] = {{"none selective", false}, {"full", true}};
+constexpr ValueRow<Dtype> kNanotronDtypes[] = {
+    {"bfloat16", Dtype::kBf16}, {"float16", Dtype::kFp16}, {"float32", Dtype::kFp32}};
+constexpr ValueRow<std::string_view> kNanotronOptimizers[] = {{"adamw", "adam"}, {"sgd", "sgd"}};
+
+/// Reads a Llama or Qwen2 model from the keys below model.model_config.
+void read_llama(Config& config, FrameworkRun& run) {
+  config.reject_keys(kNanotronModelRejected);
+  config.raise_problems();
+  Model& model = run.model;
   model.name = "imported";
-  model.num_layers = size("num_hidden_layers");
-  model.hidden_size = size("hidden_size");
-  model.num_heads = size("num_attention_heads");
-  model.num_kv_heads = settings.whole("model.model_config.num_key_value_heads", model.num_heads);
+  model.num_layers = config.count("num_hidden_layers", 32);
+  model.hidden_size = config.size("hidden_size");
+  model.num_heads = config.count("num_attention_heads", 32);
+  model.num_kv_heads = config.count("num_key_value_heads", model.num_heads);
   model.head_dim = model.hidden_size / model.num_heads;
-  model.ffn_hidden_size = size("intermediate_size");
-  model.vocab_size = size("vocab_size");
+  model.ffn_hidden_size = config.count("intermediate_size", 11008);
+  model.vocab_size = config.count("vocab_size", 32000);
   model.gated_mlp = true;
-  model.activation = Activation::kSwiglu;
+  model.activation = config.choice("hidden_act", kNanotronActivations, "silu");
   model.norm = Norm::kRmsNorm;
   model.norm_bias = model.linear_bias = false;
-  model.qkv_bias = is_on(settings, "model.model_config.attention_bias");
+  model.qkv_bias = config.on("attention_bias");
   model.position_embedding = PositionEmbedding::kRotary;
-  model.tied_embeddings = is_on(settings, "model.model_config.tie_word_embeddings");
-  if (const std::int64_t window = settings.whole("model.model_config.sliding_window_size", 0);
-      window > 0)
+  model.tied_embeddings = config.on("tie_word_embeddings");
+  if (const std::int64_t window = config.whole("sliding_window_size", 0); window > 0)
     model.layer_runs.push_back({.num_heads = model.num_heads,
                                 .num_kv_heads = model.num_kv_heads,
                                 .ffn_hidden_size = model.ffn_hidden_size,
                                 .window = window});
-  if (is_on(settings, "model.model_config.is_starcoder2_config"))
-    settings.refuse("model.model_config.is_starcoder2_config",
-                    ": only Llama-like models are supported; name the model with --model");
-  if (settings.whole("model.model_config.moe_config.num_experts", 1) > 1)
-    settings.refuse("model.model_config.moe_config.num_experts",
-                    ": MoE settings cannot be imported from this file; add the experts to the "
-                    "scenario's model");
+  config.raise_problems();
+  config.report_unread_keys({&kNanotronModelKeys, 1}, run);
+}
+
+void read_nanotron_plan(Config& config, FrameworkRun& run) {
+  Plan& plan = run.plan;
+  plan.tp = config.count("parallelism.tp", 1);
+  plan.pp = config.count("parallelism.pp", 1);
+  plan.cp = config.count("parallelism.context_parallel_size", 1);
+  plan.dp = config.size("parallelism.dp");
+  run.num_gpus = config.gpus_of({plan.tp, plan.pp, plan.cp, plan.dp});
+  plan.sequence_parallel =
+      config.choice("parallelism.tp_mode", kScattersSequence, "all_reduce") && plan.tp > 1;
+  if (!config.on("parallelism.tp_linear_async_communication") && plan.tp > 1)
+    run.traits.emplace_back("tensor_overlap", false);
+  if (!config.on("parallelism.tp_recompute_allgather", true) && plan.sequence_parallel)
+    run.traits.emplace_back("gathered_inputs_kept", true);
+  plan.schedule = config.choice("parallelism.pp_engine", kNanotronEngines, "afab");
+  config.require_one_of("optimizer.zero_stage", "0 1");
+  plan.zero_stage = config.whole("optimizer.zero_stage", 0);
+  plan.micro_batch_size = config.size("tokens.micro_batch_size");
+  plan.says_recompute = true;
+  const bool old = config.choice("parallelism.recompute_granularity", kRecomputesLayers, "none");
+  plan.recompute =
+      config.on("parallelism.recompute_layer", old) ? Recompute::kFull : Recompute::kNone;
+}
+
+void read_nanotron_training(Config& config, FrameworkRun& run) {
+  Training& training = run.training;
+  training.seq_len = config.size("tokens.sequence_length");
+  run.microbatches = config.size("tokens.batch_accumulation_per_replica");
+  training.global_batch_size = 0;
+  training.precision = config.choice("model.dtype", kNanotronDtypes, "bfloat16");
+  training.optimizer =
+      config.choice("optimizer.optimizer_factory.name", kNanotronOptimizers, "adamw");
+  // The fp32 accumulator also holds the master weights.
+  if (!config.on("optimizer.accumulate_grad_in_fp32", true) && training.precision == Dtype::kBf16)
+    training.formats.master_weights = false;
 }
 
 }  // namespace
 
 FrameworkRun read_nanotron_run(FlagList& settings, const FrameworkOptions& options) {
+  Config config(settings);
+  config.reject_keys(kNanotronRejected);
   FrameworkRun run;
   run.stack = "nanotron";
   run.shipped_model = options.model;
-  if (options.model.empty()) read_llama(settings, run.model);
-
-  Plan& plan = run.plan;
-  plan.tp = settings.whole("parallelism.tp", 1);
-  plan.pp = settings.whole("parallelism.pp", 1);
-  plan.cp = settings.whole("parallelism.context_parallel_size", 1);
-  plan.dp = settings.size("parallelism.dp");
-  run.num_gpus = plan.tp * plan.pp * plan.cp * plan.dp;
-  plan.sequence_parallel =
-      plan.tp > 1 && settings.word("parallelism.tp_mode", "ALL_REDUCE") == "REDUCE_SCATTER";
-  // Without a word it runs all forward passes first.
-  const std::string schedule = settings.word("parallelism.pp_engine", "afab");
-  if (schedule != "1f1b" && schedule != "afab")
-    settings.refuse("parallelism.pp_engine", "= \"" + schedule + "\"; known: 1f1b, afab");
-  plan.schedule = schedule == "1f1b" ? "one_f_one_b" : "gpipe";
-  plan.zero_stage = settings.whole("optimizer.zero_stage", 0);
-  plan.micro_batch_size = settings.size("tokens.micro_batch_size");
-  plan.says_recompute = true;
-  // "SELECTIVE" of older files: attention alone, as FlashAttention does anyway.
-  plan.recompute =
-      is_on(settings, "parallelism.recompute_layer") ? Recompute::kFull : Recompute::kNone;
-
-  run.training.seq_len = settings.size("tokens.sequence_length");
-  run.microbatches = settings.size("tokens.batch_accumulation_per_replica");
-  run.training.global_batch_size = 0;
-  const std::string dtype = settings.word("model.dtype", "bfloat16");
-  if (dtype == "bfloat16")
-    run.training.precision = Dtype::kBf16;
-  else if (dtype == "float16")
-    run.training.precision = Dtype::kFp16;
-  else if (dtype == "float32")
-    run.training.precision = Dtype::kFp32;
-  else
-    settings.refuse("model.dtype", "= \"" + dtype + "\"; known: bfloat16, float16, float32");
-  settings.raise_problems();
+  Config model = config.below("model.model_config.");
+  const ContextExchange exchange = model.choice("_attn_implementation", kNanotronAttention, "sdpa");
+  if (options.model.empty()) read_llama(model, run);
+  model.raise_problems();
+  read_nanotron_plan(config, run);
+  if (run.plan.cp > 1) run.plan.cp_exchange = exchange;
+  read_nanotron_training(config, run);
+  config.raise_problems();
+  config.report_unread_keys({&kNanotronKeys, 1}, run);
   return run;
 }
 

@@ -24,7 +24,10 @@ class SettingList {
   void add(const std::string& name, std::string value, int line);
   /// Appends an element to a list of scalar values.
   void add_element(const std::string& name, std::string value, int line);
-  std::vector<Flag> take() && { return std::move(flags_); }
+  /// Records a setting that is null or an empty list.
+  void add_empty(const std::string& name) { empty_.insert(name); }
+  /// Returns the settings, of which `replaced` overrides or adds some.
+  FlagList take(const std::map<std::string, std::string>& replaced) &&;
   const std::string& file() const { return file_; }
 
  private:
@@ -33,6 +36,7 @@ class SettingList {
 
   std::string file_;
   std::vector<Flag> flags_;
+  std::set<std::string, std::less<>> empty_;
   std::size_t nodes_ = 0, bytes_ = 0;
 };
 
@@ -40,6 +44,10 @@ class SettingList {
 inline std::string name_below(const std::string& object, const std::string& key) {
   return object.empty() ? key : object + "." + key;
 }
+
+/// Returns a boolean or number that YAML 1.1 spells as `text` ("No", "1_024") in JSON's spelling,
+/// and any other text as it is. PyYAML and OmegaConf follow that version.
+std::string yaml_scalar(const std::string& text);
 
 /// Parses YAML into `settings`. Throws Error(kInput) with the line of an error, and
 /// Error(kUnsupported) in a build without the parser library.

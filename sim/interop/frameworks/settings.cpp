@@ -6,6 +6,7 @@
 
 #include "sim/base/json_document.h"
 #include "sim/base/text/file_extension.h"
+#include "sim/base/words.h"
 #include "sim/interop/frameworks/setting_list.h"
 
 namespace stepcast {
@@ -39,32 +40,65 @@ void read_json(const JsonValue& value, const std::string& name, int depth, Setti
       read_json(*value.member(key), name_below(name, key), depth + 1, settings);
   } else if (value.is_array()) {
     const std::vector<JsonValue> elements = value.elements();
+    if (elements.empty()) settings.add_empty(name);
     for (std::size_t i = 0; i < elements.size(); ++i)
       if (elements[i].is_object() || elements[i].is_array())
         read_json(elements[i], name_below(name, std::to_string(i)), depth + 1, settings);
       else
         settings.add_element(name, elements[i].as_string().value_or(elements[i].excerpt()), line);
-  } else if (!value.is_null()) {
+  } else if (value.is_null()) {
+    settings.add_empty(name);
+  } else {
     settings.add(name, value.as_string().value_or(value.excerpt()), line);
   }
 }
 
-std::vector<Flag> flags_in(const std::string& text, const std::string& file) {
-  SettingList settings(file);
+/// Returns whether the first line that is neither empty nor a comment opens a table of TOML.
+bool begins_as_toml(std::string_view text) {
+  for (std::size_t at = 0;
+       (at = text.find_first_not_of(" \t\r\n", at)) != std::string_view::npos;) {
+    const std::string_view line = text.substr(at, text.find('\n', at) - at);
+    if (!line.starts_with('#'))
+      return line.starts_with('[') && line.find(']') != std::string_view::npos &&
+             line.find(',') == std::string_view::npos;
+    at += line.size();
+  }
+  return false;
+}
+
+void parse_settings(const std::string& text, SettingList& settings) {
+  const std::string& file = settings.file();
+  const bool is_yaml = has_extension(file, ".yaml") || has_extension(file, ".yml");
   const std::size_t begin = text.find_first_not_of(" \t\r\n\xef\xbb\xbf");
-  if (begin != std::string::npos && text[begin] == '{')
+  // YAML may be written with braces too, and then has comments and trailing commas.
+  if (!is_yaml && begin != std::string::npos && text[begin] == '{')
     read_json(parse_json(text, file).root(), "", 0, settings);
   else if (text.size() > kMaxParsedBytes)
     throw Error(ErrorKind::kInput,
                 {{.file = file, .message = "is larger than 1 MiB, the limit for YAML and TOML"}});
-  else if (has_extension(file, ".toml"))
+  else if (has_extension(file, ".toml") || (!is_yaml && begins_as_toml(text)))
     read_toml(text, settings);
   else
     read_yaml(text, settings);
-  return std::move(settings).take();
 }
 
 }  // namespace
+
+std::string yaml_scalar(const std::string& text) {
+  if (is_one_of(text, {"True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON"})) return "true";
+  if (is_one_of(text, {"False", "FALSE", "no", "No", "NO", "off", "Off", "OFF"})) return "false";
+  std::string digits = text.substr(text.starts_with('+') ? 1 : 0);
+  if (digits.empty() || digits.front() < '0' || digits.front() > '9') return text;
+  std::erase(digits, '_');
+  const bool is_hexadecimal = digits.starts_with("0x");
+  const bool is_octal = digits.front() == '0' && digits.find_first_of(".eE") == std::string::npos;
+  if (!is_hexadecimal && !is_octal) return number_of<double>(digits) ? digits : text;
+  std::int64_t value = 0;
+  const char* const end = digits.data() + digits.size();
+  const auto read = std::from_chars(digits.data() + (is_hexadecimal ? 2 : 0), end, value,
+                                    is_hexadecimal ? 16 : 8);
+  return read.ec == std::errc{} && read.ptr == end ? std::to_string(value) : text;
+}
 
 void SettingList::add(const std::string& name, std::string value, int line) {
   count_bytes(value.size(), line);
@@ -107,28 +141,25 @@ void SettingList::reject(int line, const std::string& message) const {
   throw Error(ErrorKind::kInput, {{.file = file_, .line = line, .message = message}});
 }
 
-FlagList read_settings(const std::string& text, const std::string& file,
-                       const std::map<std::string, std::string>& replaced) {
-  std::vector<Flag> flags = flags_in(text, file);
-  for (const auto& [name, value] : replaced) {
-    Flag setting{.name = name, .values = {plainly(value)}};
-    std::erase_if(flags, [&](const Flag& flag) { return flag.name == setting.name; });
-    if (value != "null") flags.push_back(std::move(setting));
+FlagList SettingList::take(const std::map<std::string, std::string>& replaced) && {
+  for (const auto& entry : replaced) {
+    const std::string& name = entry.first;
+    std::erase_if(flags_, [&](const Flag& flag) { return flag.name == name; });
+    if (entry.second == "null")
+      add_empty(name);
+    else
+      add(name, yaml_scalar(entry.second), 0);
   }
-  return {file, std::move(flags)};
+  FlagList settings(file_, std::move(flags_));
+  settings.empty_settings = std::move(empty_);
+  return settings;
 }
 
-bool is_on(FlagList& settings, std::string_view name, bool otherwise) {
-  const std::string value = settings.word(name, otherwise ? "true" : "false");
-  const bool on = value == "true" || value == "1";
-  if (!on && value != "false" && value != "0")
-    settings.refuse(
-        name,
-        "= \"" + value + "\" must be true or false" +
-            (value == "auto" ? "; the file gives no concrete value: set it with --set NAME=VALUE"
-                             : ""),
-        /*unsupported=*/false);
-  return on;
+FlagList read_settings(const std::string& text, const std::string& file,
+                       const std::map<std::string, std::string>& replaced) {
+  SettingList settings(file);
+  parse_settings(text, settings);
+  return std::move(settings).take(replaced);
 }
 
 }  // namespace stepcast

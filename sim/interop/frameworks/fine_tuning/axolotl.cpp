@@ -25,12 +25,19 @@ constexpr KeyRow kAxolotlRejected[] = {
     {"selective_checkpointing*", "this form of selective checkpointing"},
     {"s2_attention", "shifted sparse attention"},
     {"trainer_cls", "a custom trainer"},
+    {"nonexpert_quantization *_nonexpert dsv4_*_mode", "quantizing only some kinds of layers"},
 };
 
 constexpr KeyRow kAxolotlLeftOut[] = {
     {"lora_*_kernel unsloth_* flash_attn_rms_norm flash_attn_fuse_* fused_attn_kernel use_kernels "
      "use_scattermoe use_sonicmoe experts_implementation flash_optimum sage_attention deepcompile",
      "the time and memory that these fused kernels save"},
+    {"use_dsv4_kernels use_glm_dsa_kernels dsv4_*_kernel expert_backend moe_grouped_backend "
+     "moe_bnb_fast",
+     "the time and memory that these expert kernels save"},
+    {"fp32_norms", "norms have the precision of the run"},
+    {"expert_parallel_backend expert_parallel_token_capacity",
+     "tokens are dispatched by all-to-all, and none is dropped"},
     {"tiled_mlp*", "the memory that a tiled MLP saves"},
     {"peft_trainable_token_indices*", "training some rows of the embedding"},
     {"model_quantization_config*", "the weights are counted in 16 bits"},
@@ -59,7 +66,15 @@ constexpr KeyTables kAxolotlKeys = {
         "fix_untrained_tokens embeddings_skip_upcast experimental_skip_move_to_device "
         "reinit_weights torchdistx_path use_ray dpo_label_smoothing dpo_use_weighting use_eaft "
         "eaft_* chunked_cross_entropy_num_chunks cut_cross_entropy model_config.rope_* "
-        "model_config.output_router_logits qat.fake_quant_after_n_steps quantization.*"};
+        "model_config.output_router_logits qat.fake_quant_after_n_steps quantization.* "
+        "qat.quantize_embedding lm_eval_* gradio_* ray_run_name resources_per_worker.* use_trackio "
+        "dynamic_checkpoint.* generate_samples num_generation_samples num_dataset_shards_to_save "
+        "is_preprocess preprocess_iterable axolotl_config_path capabilities.* env_capabilities.* "
+        "shrink_embeddings float32 fp32_norm_classes rope_scaling* noisy_embedding_alpha use_pose "
+        "pose_* scaling_softmax* sdpa_varlen llama4_linearized_experts moe_dequant_chunk_size "
+        "expert_parallel_num_* expert_parallel_fallback_on_unsupported merge_lora merge_method "
+        "peft_ensure_weight_tying dpo_loss_weights dpo_*_eval dpo_use_logits_to_keep dpo_norm_loss "
+        "rpo_alpha rl_beta dpo_beta relora_* lisa_* lr_groups.* lora_out_dir"};
 
 constexpr std::string_view kAxolotlPlugins =
     "*.ligerplugin *.cutcrossentropyplugin *.kernelsplugin *.swanlabplugin *.lmevalplugin "

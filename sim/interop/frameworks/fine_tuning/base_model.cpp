@@ -50,7 +50,7 @@ constexpr ValueRow<std::string_view> kSameSizes[] = {
 
 /// Returns the words of the last component of a name or path, in lower case.
 std::vector<std::string> words_of_name(const std::string& name) {
-  const std::vector<std::string> components = split_at(in_lower_case(name), "/");
+  const std::vector<std::string> components = split_at(lower_case(name), "/");
   return components.empty() ? components : split_at(components.back(), "-_");
 }
 

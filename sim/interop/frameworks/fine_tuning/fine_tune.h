@@ -3,7 +3,7 @@
 
 #include <optional>
 
-#include "sim/interop/frameworks/fine_tuning/config.h"
+#include "sim/interop/frameworks/config.h"
 #include "sim/interop/frameworks/framework_run.h"
 #include "sim/plan/adapters.h"
 #include "sim/plan/objective.h"

@@ -19,7 +19,7 @@ constexpr TrainingFormat kTrainingFormats[] = {{"axolotl", read_axolotl},
                                                {"peft", read_peft}};
 
 Config config_of(const RunFile& file, const std::map<std::string, std::string>& replaced) {
-  return {read_settings(file.text, file.path, replaced), file.text};
+  return Config(read_settings(file.text, file.path, replaced), file.text);
 }
 
 /// Reads Accelerate's file, and removes the keys that it has from `replaced`.
@@ -154,7 +154,7 @@ FrameworkRun finished_run(Config& config, FineTune& tune) {
   if (const SmallerWeights& smaller = tune.smaller_weights;
       smaller.frozen_embedding || smaller.frozen_layers > 0 || smaller.rounding.is_used())
     training.smaller_weights = std::make_shared<const SmallerWeights>(smaller);
-  config.report_unread_keys(tune.key_tables, run.left_out);
+  config.report_unread_keys(tune.key_tables, run);
   return std::move(run);
 }
 

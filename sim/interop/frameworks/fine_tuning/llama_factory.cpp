@@ -25,6 +25,7 @@ constexpr KeyRow kLlamaFactoryRejected[] = {
 
 constexpr KeyRow kLlamaFactoryLeftOut[] = {
     {"use_v1_kernels", "the time and memory that these fused kernels save"},
+    {"global_batch_size", "the batch follows from the microbatch, the accumulation and the GPUs"},
     {"upcast_layernorm upcast_lmhead_output", "the time and memory of these casts to fp32"},
 };
 
@@ -42,7 +43,10 @@ constexpr KeyTables kLlamaFactoryKeys = {
         "double_quantization pref_* dpo_label_smoothing ref_model_adapters use_dft_loss "
         "use_eaft_loss eaft_alpha compute_accuracy disable_shuffling early_stopping_steps "
         "predict_with_generate ray_* resources_per_worker.* placement_strategy master_* "
-        "galore_* apollo_* badam_*"};
+        "galore_* apollo_* badam_* oft_* kt_* asft_alpha ld_alpha simpo_gamma kto_* ppo_* "
+        "enable_torch_profiler profiler_* profile_modules new_special_tokens_config offload_folder "
+        "use_kv_cache infer_* vllm_* sglang_* export_* do_sample temperature top_* num_beams "
+        "max_new_tokens max_length *_penalty formatting messages *_tag"};
 
 constexpr ValueRow<bool> kFlashAttnIsOff[] = {{"auto sdpa fa2 fa3 true", false},
                                               {"disabled off false", true}};

@@ -1,6 +1,6 @@
 #include "sim/interop/frameworks/fine_tuning/megatron_adapters.h"
 
-#include "sim/interop/frameworks/fine_tuning/config.h"
+#include "sim/interop/frameworks/config.h"
 #include "sim/plan/adapters.h"
 
 namespace stepcast {

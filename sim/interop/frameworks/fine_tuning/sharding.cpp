@@ -26,7 +26,7 @@ constexpr KeyTables kFsdpKeys = {
     .harmless =
         "*version *state_dict_type *auto_wrap_policy *layer_cls_to_wrap *min_num_params "
         "*cpu_ram_efficient_loading *sync_module_states *use_orig_params *prefetch "
-        "*prefetch_policy *limit_all_gathers *pin_memory xla*"};
+        "*prefetch_policy *limit_all_gathers *pin_memory xla* *mixed_precision_policy"};
 
 constexpr KeyRow kLauncherRejected[] = {
     {"use_cpu", "training on CPUs"},
@@ -41,7 +41,9 @@ constexpr KeyTables kLauncherKeys = {
         "*.gradient_clipping "
         "*_communication_data_type parallelism_config.parallelism_config_sp_* "
         "*.parallelism_config_dp_shard_size "
-        "*_nvme_path *.mixed_precision fp8_config.*"};
+        "*_nvme_path *.mixed_precision fp8_config.* mpirun_config.* fsdp_config.* "
+        "*.deepspeed_exclusion_filter "
+        "*.deepspeed_inclusion_filter deepspeed_config.zero_stage deepspeed_config.offload_*"};
 
 constexpr ValueRow<Distribution> kDistributedTypes[] = {
     {"no false multi_gpu", Distribution::kDdp},
@@ -96,7 +98,7 @@ void read_fsdp(Config fsdp, const std::vector<std::string>& words, FineTune& tun
     tune.shards_within_nodes = strategy.within_nodes;
   }
   fsdp.raise_problems();
-  fsdp.report_unread_keys({&kFsdpKeys, 1}, tune.run.left_out);
+  fsdp.report_unread_keys({&kFsdpKeys, 1}, tune.run);
 }
 
 /// Reads DeepSpeed's settings, of which the Trainer fills in those that are "auto".
@@ -107,7 +109,7 @@ void read_deepspeed_settings(const FlagList& written, FineTune& tune) {
     if (flag.name.ends_with("reduce_bucket_size") && flag.values.front() == "auto")
       flag.values = {std::to_string(hidden * hidden)};
   std::erase_if(flags, [](const Flag& flag) { return flag.values.front() == "auto"; });
-  Config settings(FlagList(written.file(), std::move(flags)), "");
+  Config settings(FlagList(written.file(), std::move(flags)));
   FrameworkRun& run = tune.run;
   tune.distribution = Distribution::kDeepspeed;
   tune.has_deepspeed_optimizer = settings.has("optimizer.type");
@@ -117,10 +119,6 @@ void read_deepspeed_settings(const FlagList& written, FineTune& tune) {
   run.microbatches = settings.count("gradient_accumulation_steps", run.microbatches);
   if (settings.on("fp16.enabled") && !tune.precision) tune.precision = Dtype::kFp16;
   if (settings.on("bf16.enabled") && !tune.precision) tune.precision = Dtype::kBf16;
-  if (run.plan.replicas.offload == Offload::kWeights &&
-      settings.word("zero_optimization.offload_optimizer.device") != "cpu")
-    tune.assume("the optimizer state is offloaded together with the weights");
-  if (settings.has_below("compile.")) tune.leave_out("DeepSpeed's compile: the layers run eagerly");
   settings.raise_problems();
 }
 
@@ -179,8 +177,7 @@ void read_launcher(Config& launcher, Config& config, bool shards, FineTune& tune
   launcher.reject_keys(kLauncherKeys.rejected);
   const Distribution type = launcher.choice("distributed_type", kDistributedTypes, "no");
   tune.run.num_gpus = launcher.count("num_processes", 0);
-  if (is_listed(in_lower_case(launcher.word("distributed_type")), "no false"))
-    tune.run.num_gpus = 1;
+  if (is_listed(lower_case(launcher.word("distributed_type")), "no false")) tune.run.num_gpus = 1;
   const Dtype mixed = launcher.choice("mixed_precision", kMixedPrecisions, "no");
   if (mixed == Dtype::kFp8 || (mixed != Dtype::kFp32 && !tune.precision)) tune.precision = mixed;
   if (launcher.is_used(launcher.first_of("dynamo_config.dynamo_backend dynamo_backend")) &&
@@ -194,7 +191,7 @@ void read_launcher(Config& launcher, Config& config, bool shards, FineTune& tune
   if (shards && type == Distribution::kFsdp) read_fsdp(launcher.below("fsdp_config."), {}, tune);
   if (shards && type == Distribution::kDeepspeed) read_launcher_deepspeed(launcher, tune);
   launcher.raise_problems();
-  launcher.report_unread_keys({&kLauncherKeys, 1}, tune.run.left_out);
+  launcher.report_unread_keys({&kLauncherKeys, 1}, tune.run);
 }
 
 }  // namespace

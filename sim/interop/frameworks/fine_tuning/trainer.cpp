@@ -9,13 +9,15 @@ constexpr KeyRow kTrainerRejected[] = {
     {"use_cpu no_cuda", "training on CPUs"},
     {"auto_find_batch_size", "a batch size that the run searches for"},
     {"optim_target_modules", "a low-rank optimizer (GaLore, APOLLO)"},
+    {"accelerator_config.split_batches", "a batch size that counts all GPUs"},
     {"parallelism_config*", "parallelism outside Accelerate's own file"},
 };
 
 constexpr KeyRow kTrainerLeftOut[] = {
-    {"group_by_length train_sampling_strategy",
+    {"group_by_length sortish_sampler train_sampling_strategy",
      "batches are drawn at random; batches of similar lengths have less padding"},
     {"torch_empty_cache_steps gc_steps gc_collect_steps", "the time of emptying caches"},
+    {"full_determinism", "the time of deterministic kernels"},
     {"pad_to_multiple_of", "padding beyond the longest sample of a microbatch"},
 };
 
@@ -34,7 +36,13 @@ constexpr KeyTables kTrainerKeys = {
         "include_* average_tokens_across_devices neftune_noise_alpha use_cache trust_remote_code "
         "gradient_checkpointing_kwargs.use_reentrant torch_compile_* low_cpu_mem_usage cache_dir "
         "model_revision fsdp_transformer_layer_cls_to_wrap fsdp_min_num_params "
-        "fp8_enable_fsdp_float8_all_gather fp8_backend"};
+        "fp8_enable_fsdp_float8_all_gather fp8_backend label_smoothing_factor "
+        "enable_jit_checkpoint "
+        "restore_callback_states_from_checkpoint ddp_static_graph predict_with_generate "
+        "generation_* "
+        "accelerator_config.* gradient_checkpointing_kwargs.* half_precision_backend "
+        "fp16_opt_level "
+        "push_to_hub_* use_auth_token token liger_kernel_config.*"};
 
 constexpr ValueRow<std::string_view> kTrainerOptimizers[] = {
     {"adamw_torch_fused adamw_torch adamw_hf adamw_apex_fused paged_adamw_32bit", "adamw"},

@@ -54,7 +54,7 @@ std::string trl_trainer(Config& config, FineTune& tune) {
   // apart.
   if (trainer == "dpo" || !has_any("packing dataset_text_field max_seq_length assistant_only_loss"))
     for (const std::string& word :
-         split_at(in_lower_case(file + " " + config.word("output_dir")), " /-_.")) {
+         split_at(lower_case(file + " " + config.word("output_dir")), " /-_.")) {
       if (word == "dpo") trainer = word;
       if (!is_listed(word, "orpo cpo simpo kto grpo ppo rloo gkd reward")) continue;
       config.refuse("trainer", ": the name of the file or of its output_dir says " + word +

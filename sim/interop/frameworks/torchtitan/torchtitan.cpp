@@ -3,7 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/interop/frameworks/settings.h"
+#include "sim/interop/frameworks/config.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan_keys.h"
 #include "sim/plan/layout_text.h"
 #include "sim/plan/rules/schedule_rules.h"
 
@@ -11,26 +12,31 @@ namespace stepcast {
 namespace {
 
 /// These flavors have the sizes of a shipped model.
-constexpr TitanFlavor kSimilarFlavors[] = {{"llama4", "17bx16e", "llama4-scout"},
+constexpr TitanFlavor kSimilarFlavors[] = {{"llama3", "1B", "llama3.2-1b"},
+                                           {"llama3", "3B", "llama3.2-3b"},
+                                           {"llama3", "8B_flex", "llama3-8b"},
+                                           {"llama3", "8B_varlen", "llama3-8b"},
+                                           {"llama4", "17bx16e", "llama4-scout"},
                                            {"llama4", "17bx128e", "llama4-maverick"},
-                                           {"qwen3", "235B-A22B", "qwen3-235b-a22b"}};
+                                           {"qwen3", "0.6B", "qwen3-0.6b"},
+                                           {"qwen3", "1.7B", "qwen3-1.7b"},
+                                           {"qwen3", "4B", "qwen3-4b"},
+                                           {"qwen3", "235B-A22B", "qwen3-235b-a22b"},
+                                           {"deepseek_v3", "236B", "deepseek-v2"},
+                                           {"gpt_oss", "20b", "gpt-oss-20b"},
+                                           {"gpt_oss", "120b", "gpt-oss-120b"}};
 
-/// Files of 2024 have the settings of [parallelism] in [training] and [experimental].
-FlagList with_current_titan_names(const FlagList& settings) {
-  std::vector<Flag> flags = settings.all();
-  for (Flag& flag : flags) {
-    if (!flag.name.starts_with("training.") && !flag.name.starts_with("experimental.")) continue;
-    std::string key = flag.name.substr(flag.name.find('.') + 1);
-    if (key.find("_parallel") == std::string::npos && key != "fsdp_reshard_after_forward") continue;
-    if (key == "data_parallel_degree") key = "data_parallel_shard_degree";
-    flag.written_as = std::exchange(flag.name, "parallelism." + key);
-  }
-  return {settings.file(), std::move(flags)};
-}
+constexpr ValueRow<Dtype> kTitanDtypes[] = {{"bfloat16", Dtype::kBf16}, {"float32", Dtype::kFp32}};
+constexpr ValueRow<ContextExchange> kTitanRotations[] = {{"allgather", ContextExchange::kAllGather},
+                                                         {"alltoall", ContextExchange::kRing}};
+constexpr ValueRow<bool> kDispatchesByNode[] = {{"standard", false}, {"deepep hybridep", true}};
+constexpr ValueRow<bool> kIsForeachOptimizer[] = {{"fused*", false}, {"foreach for-loop", true}};
 
 class TorchtitanReader {
  public:
-  explicit TorchtitanReader(FlagList& settings) : settings_(settings) {}
+  explicit TorchtitanReader(const FlagList& settings)
+      : settings_(with_current_titan_names(settings)),
+        has_model_spec_(Config(settings).has_below("model_spec.")) {}
 
   FrameworkRun read(const FrameworkOptions& options);
 
@@ -44,13 +50,26 @@ class TorchtitanReader {
   /// Reads the list of modules of each virtual stage. Returns false if there is none.
   bool read_modules_of_stages();
   void read_recompute();
+  /// Returns the recomputation of a configuration that names its mode, in a plan's words.
+  std::string recompute_by_mode();
+  /// Returns the recomputation of a configuration that has an object instead of a mode.
+  std::string recompute_by_fields();
   void read_precision();
+  void read_optimizer();
+  void read_kernels();
+  /// Returns whether any key is among `keys`, a list as for is_listed(), even with an empty value.
+  bool has_any(std::string_view keys) const;
+  /// Returns the number of sequences that the tokens of `key` make.
+  std::int64_t sequences_of(const char* key, std::int64_t default_tokens);
 
-  FlagList& settings_;
+  Config settings_;
+  bool has_model_spec_;  ///< The file is a dump of a Python configuration of 2026.
   FrameworkRun run_;
 };
 
 FrameworkRun TorchtitanReader::read(const FrameworkOptions& options) {
+  settings_.reject_keys(titan_keys().rejected);
+  settings_.raise_problems();
   run_.stack = "torchtitan";
   read_degrees();
   read_model(options);
@@ -59,101 +78,132 @@ FrameworkRun TorchtitanReader::read(const FrameworkOptions& options) {
   read_schedule();
   read_recompute();
   read_precision();
+  read_optimizer();
+  read_kernels();
   settings_.raise_problems();
+  settings_.report_unread_keys({&titan_keys(), 1}, run_);
   return std::move(run_);
+}
+
+bool TorchtitanReader::has_any(std::string_view keys) const {
+  const auto is_among = [&](const std::string& name) { return is_listed(name, keys); };
+  return std::ranges::any_of(settings_.all(), is_among, &Flag::name) ||
+         std::ranges::any_of(settings_.empty_settings, is_among);
 }
 
 void TorchtitanReader::read_degrees() {
   Plan& plan = run_.plan;
-  plan.tp = settings_.whole("parallelism.tensor_parallel_degree", 1);
-  plan.pp = settings_.whole("parallelism.pipeline_parallel_degree", 1);
-  plan.cp = settings_.whole("parallelism.context_parallel_degree", 1);
-  plan.experts.ranks = settings_.whole("parallelism.expert_parallel_degree", 1);
-  if (plan.experts.ranks > 1)
-    plan.experts.tensor_ranks = settings_.whole("parallelism.expert_tensor_parallel_degree", 1);
-  if (plan.experts.ranks > 1 &&
-      settings_.word("parallelism.expert_parallel_comm_backend") == "deepep")
-    plan.experts.dispatcher = ExpertPlan::Dispatcher::kByNode;
+  plan.tp = settings_.count("parallelism.tensor_parallel_degree", 1);
+  plan.pp = settings_.count("parallelism.pipeline_parallel_degree", 1);
+  plan.cp = settings_.count("parallelism.context_parallel_degree", 1);
+  if (plan.cp > 1)
+    plan.cp_exchange = settings_.choice("parallelism.context_parallel_rotate_method",
+                                        kTitanRotations, "allgather");
+  plan.experts.ranks = settings_.count("parallelism.expert_parallel_degree", 1);
+  if (plan.experts.ranks > 1) {
+    plan.experts.tensor_ranks = settings_.count("parallelism.expert_tensor_parallel_degree", 1);
+    // A dump names no classes; only the dispatchers of DeepEP and HybridEP have these fields.
+    if (settings_.choice("parallelism.expert_parallel_comm_backend", kDispatchesByNode,
+                         "standard") ||
+        has_any("model_spec.*.cudagraphable model_spec.*.non_blocking_capacity_factor"))
+      plan.experts.dispatcher = ExpertPlan::Dispatcher::kByNode;
+  }
   plan.sequence_parallel =
-      plan.tp > 1 && is_on(settings_, "parallelism.enable_sequence_parallel", true);
-  if (plan.sequence_parallel && (is_on(settings_, "parallelism.enable_async_tensor_parallel") ||
-                                 is_on(settings_, "compile.enable_async_tensor_parallel")))
+      settings_.on("parallelism.enable_sequence_parallel", true) && plan.tp > 1;
+  if (settings_.on("parallelism.enable_async_tensor_parallel") && plan.sequence_parallel)
     plan.tp_overlap = TensorOverlap::kRing;
 }
 
 void TorchtitanReader::read_model(const FrameworkOptions& options) {
-  const std::string name = settings_.word("model.name"), flavor = settings_.word("model.flavor");
-  if (!options.model.empty()) {
-    run_.shipped_model = options.model;
-    return;
-  }
-  for (const TitanFlavor& row : kSimilarFlavors) {
-    if (row.name != name || row.flavor != flavor) continue;
-    run_.shipped_model = row.shipped;
-    run_.assumed.push_back("flavor " + flavor + " has the layers of " + run_.shipped_model);
-    return;
-  }
-  const auto* const known = std::ranges::find_if(kTitanFlavors, [&](const TitanFlavor& row) {
+  const std::string name = settings_.word("model.name", "llama3");
+  const std::string flavor = settings_.word("model.flavor", "debugmodel");
+  run_.shipped_model = options.model;
+  if (!options.model.empty()) return;
+  const auto is_it = [&](const TitanFlavor& row) {
     return row.name == name && row.flavor == flavor;
-  });
-  if (known == std::end(kTitanFlavors))
-    return settings_.refuse("model.flavor",
-                            "= \"" + flavor + "\" of model \"" + name +
-                                "\" is not known to stepcast; give the model with --model (a "
-                                "shipped name, a model file or a Hugging Face config.json)");
-  run_.shipped_model = known->shipped;
+  };
+  if (const auto* const known = std::ranges::find_if(kTitanFlavors, is_it);
+      known != std::end(kTitanFlavors)) {
+    run_.shipped_model = known->shipped;
+  } else if (const auto* const similar = std::ranges::find_if(kSimilarFlavors, is_it);
+             similar != std::end(kSimilarFlavors)) {
+    run_.shipped_model = similar->shipped;
+    run_.assumed.push_back("flavor " + flavor + " has the layers of " + run_.shipped_model);
+  } else {
+    settings_.refuse("model.flavor",
+                     "= \"" + flavor + "\" of model \"" + name +
+                         "\" is not known to stepcast; give the model with --model "
+                         "(a shipped name, a model file or a Hugging Face config.json)");
+  }
+}
+
+std::int64_t TorchtitanReader::sequences_of(const char* key, std::int64_t default_tokens) {
+  const std::int64_t tokens = settings_.count(key, default_tokens), seq_len = run_.training.seq_len;
+  if (tokens % seq_len != 0)
+    settings_.refuse(key, "= " + std::to_string(tokens) +
+                              " is not supported: it must be a multiple of max_context_length = " +
+                              std::to_string(seq_len));
+  return std::max<std::int64_t>(tokens / seq_len, 1);
 }
 
 void TorchtitanReader::read_batches() {
   Training& training = run_.training;
   Plan& plan = run_.plan;
+  training.global_batch_size = 0;
   // Batches have been counted in tokens since 2026.
-  constexpr const char* kTokens = "training.num_tokens_per_microbatch_per_dp_rank";
-  const bool in_tokens = settings_.has(kTokens);
-  training.seq_len = settings_.size(in_tokens ? "training.max_context_length" : "training.seq_len");
-  std::int64_t local = in_tokens ? settings_.size(kTokens) / training.seq_len
-                                 : settings_.size(settings_.has("training.batch_size")
-                                                      ? "training.batch_size"
-                                                      : "training.local_batch_size");
-  plan.micro_batch_size = std::max<std::int64_t>(local, 1);
-  // Tokens are counted for one microbatch of the pipeline, and sequences for all of them.
-  if (plan.pp > 1 && in_tokens)
-    local *= std::max<std::int64_t>(settings_.whole("parallelism.num_pp_microbatches", 1), 1);
-  else if (plan.pp > 1)
-    plan.micro_batch_size = settings_.whole("parallelism.pipeline_parallel_microbatch_size", 1);
-  if (plan.micro_batch_size < 1 || local % plan.micro_batch_size != 0)
+  if (has_any("training.max_context_length training.num_tokens_*")) {
+    constexpr const char* kStepTokens = "training.num_tokens_per_train_step";
+    training.seq_len = settings_.count("training.max_context_length", 2048);
+    plan.micro_batch_size = sequences_of("training.num_tokens_per_microbatch_per_dp_rank", 16384);
+    if (plan.pp > 1) run_.microbatches = settings_.count("parallelism.num_pp_microbatches", 1);
+    if (settings_.word(kStepTokens, "-1") != "-1")
+      training.global_batch_size = sequences_of(kStepTokens, 0);
+    return;
+  }
+  training.seq_len = settings_.count("training.seq_len", 2048);
+  if (settings_.word("training.global_batch_size", "-1") != "-1")
+    training.global_batch_size = settings_.size("training.global_batch_size");
+  constexpr const char* kLocal = "training.local_batch_size";
+  const std::int64_t local = settings_.count(kLocal, 8);
+  plan.micro_batch_size = local;
+  if (plan.pp == 1) return;
+  // Files of 2024 count the microbatches, and by default have one for each stage.
+  const bool is_old = settings_.find("parallelism.pipeline_parallel_degree")
+                          ->written_as.starts_with("experimental.");
+  const std::int64_t count =
+      settings_.count("parallelism.pipeline_parallel_microbatches", is_old ? plan.pp : 0);
+  const std::int64_t divisor =
+      count > 0 ? count : settings_.count("parallelism.pipeline_parallel_microbatch_size", 1);
+  if (local % divisor != 0)
     return settings_.refuse(
-        in_tokens ? kTokens : "training.local_batch_size",
+        kLocal,
         "= " + std::to_string(local) + " sequences do not divide evenly into pipeline microbatches",
         /*unsupported=*/false);
+  plan.micro_batch_size = count > 0 ? local / count : divisor;
   run_.microbatches = local / plan.micro_batch_size;
-  constexpr const char* kStepTokens = "training.num_tokens_per_train_step";
-  if (settings_.has(kStepTokens) && settings_.word(kStepTokens) != "-1")
-    training.global_batch_size = settings_.size(kStepTokens) / training.seq_len;
-  else if (settings_.word("training.global_batch_size", "-1") != "-1")
-    training.global_batch_size = settings_.size("training.global_batch_size");
-  else
-    training.global_batch_size = 0;
 }
 
 void TorchtitanReader::read_replicas() {
   Plan& plan = run_.plan;
-  const std::int64_t groups = settings_.whole("parallelism.data_parallel_replicate_degree", 1);
-  const std::string shards = settings_.word("parallelism.data_parallel_shard_degree", "-1");
-  if (shards != "-1")
-    run_.num_gpus = groups * settings_.whole("parallelism.data_parallel_shard_degree", 1) *
-                    plan.tp * plan.cp * plan.pp;
+  constexpr const char* kShards = "parallelism.data_parallel_shard_degree";
+  constexpr const char* kReshard = "parallelism.fsdp_reshard_after_forward";
+  const std::int64_t groups = settings_.count("parallelism.data_parallel_replicate_degree", 1);
+  const std::int64_t shards = settings_.word(kShards) == "-1" ? 0 : settings_.count(kShards, 0);
+  run_.num_gpus = settings_.gpus_of({groups, plan.tp, plan.cp, plan.pp, shards});
+  settings_.require_one_of("parallelism.data_parallel_type", "fsdp ddp");
+  settings_.require_one_of(kReshard, "default always never");
+  const bool offloads = settings_.on("training.enable_cpu_offload");
   // DDP reduces gradients in buckets. Context-parallel ranks always shard the weights.
-  plan.overlap_grad_reduce = shards == "1" && plan.cp == 1;
+  plan.overlap_grad_reduce =
+      (shards == 1 || settings_.word("parallelism.data_parallel_type") == "ddp") && plan.cp == 1;
   if (plan.overlap_grad_reduce) return;
   plan.zero_stage = 3;
-  if (is_on(settings_, "training.enable_cpu_offload")) plan.replicas.offload = Offload::kWeights;
+  if (offloads) plan.replicas.offload = Offload::kWeights;
   run_.shard_groups = groups;
-  const std::string reshard = settings_.word("parallelism.fsdp_reshard_after_forward", "default");
+  const std::string reshard = settings_.word(kReshard, "default");
   // In a pipeline the stack keeps the weights gathered, as torchtitan does by default.
   if (plan.pp > 1 && reshard == "always")
-    run_.left_out.emplace_back(
-        "parallelism.fsdp_reshard_after_forward: weights stay gathered in a pipeline");
+    run_.left_out.push_back(std::string(kReshard) + ": weights stay gathered in a pipeline");
   if (plan.pp > 1) return;
   plan.replicas.reshard_after_forward = reshard != "never";
   // The head is needed again at once.
@@ -165,7 +215,9 @@ void TorchtitanReader::read_schedule() {
   if (plan.pp == 1) return;
   constexpr const char* kSchedule = "parallelism.pipeline_parallel_schedule";
   const std::string name = settings_.word(kSchedule, "1F1B");
-  const auto* const known = std::ranges::find(kTitanSchedules, name, &TitanSchedule::theirs);
+  const auto* const known = std::ranges::find_if(kTitanSchedules, [&](const TitanSchedule& row) {
+    return lower_case(std::string(row.theirs)) == lower_case(name);
+  });
   if (known == std::end(kTitanSchedules))
     return settings_.refuse(
         kSchedule,
@@ -174,11 +226,12 @@ void TorchtitanReader::read_schedule() {
   plan.schedule = known->ours;
   if (takes_chunks(plan.schedule)) plan.virtual_stages = 2;
   plan.experts.overlap = plan.schedule == "dualpipe_v" && plan.experts.ranks > 1 &&
-                         is_on(settings_, "parallelism.pipeline_parallel_expert_parallel_overlap",
-                               !settings_.has("parallelism.num_pp_microbatches"));
+                         settings_.on("parallelism.pipeline_parallel_expert_parallel_overlap",
+                                      !settings_.has("parallelism.num_pp_microbatches"));
+  settings_.reject_keys(titan_pipeline_keys());
   if (read_modules_of_stages()) return;
-  if (settings_.has("parallelism.pipeline_parallel_layers_per_stage"))
-    run_.left_out.push_back(
+  if (settings_.has("parallelism.pipeline_parallel_layers_per_stage") && plan.virtual_stages > 1)
+    run_.left_out.emplace_back(
         "parallelism.pipeline_parallel_layers_per_stage: each rank has two stages when "
         "interleaved");
   plan.stage_balance = StageBalance::kEndsMinusOne;
@@ -200,59 +253,93 @@ bool TorchtitanReader::read_modules_of_stages() {
   return true;
 }
 
-void TorchtitanReader::read_recompute() {
+std::string TorchtitanReader::recompute_by_mode() {
   constexpr const char* kMode = "activation_checkpoint.mode";
   constexpr const char* kOption = "activation_checkpoint.selective_ac_option";
-  const std::string mode = settings_.word(kMode, "selective");
-  const std::string option = settings_.word(kOption, "2");
-  std::string text = mode;
-  if (mode == "selective") text = option == "op" ? "by_operator" : "every " + option;
-  if (text == "every 1") text = "full";
+  settings_.require_one_of(kMode, "none full selective");
+  std::string mode = lower_case(settings_.word(kMode, "selective"));
+  if (mode != "selective") return mode;
+  // The versions that have a model_spec have dropped the option.
+  if (settings_.word(kOption, has_model_spec_ ? "op" : "2") == "op") return "by_operator";
+  const std::int64_t period = settings_.count(kOption, 2);
+  return period == 1 ? "full" : "every " + std::to_string(period);
+}
+
+std::string TorchtitanReader::recompute_by_fields() {
+  if (settings_.is_null("activation_checkpoint")) return "none";
+  if (settings_.has("activation_checkpoint.memory_budget"))
+    settings_.refuse("activation_checkpoint.memory_budget",
+                     ": recomputation that the compiler chooses is not supported");
+  const bool is_selective = !has_any("activation_checkpoint.*") ||
+                            has_any("activation_checkpoint.force_recompute_mm_shapes_by_fqns");
+  return is_selective ? "by_operator" : "full";
+}
+
+void TorchtitanReader::read_recompute() {
+  const bool has_object =
+      (has_model_spec_ || has_any("training.max_context_length activation_checkpoint")) &&
+      !settings_.has("activation_checkpoint.mode");
   run_.plan.says_recompute = true;
-  const auto choice = stepcast::read_recompute(text);
-  if (!choice)
-    return settings_.refuse(
-        mode == "selective" ? kOption : kMode,
-        "= \"" + (mode == "selective" ? option : mode) +
-            "\" is not supported; known: none, full, selective by \"op\" or every N layers");
-  run_.plan.recompute = choice->recompute;
-  run_.plan.recompute_detail = choice->detail;
+  // A mode that is no choice has been recorded as a problem.
+  if (const auto choice =
+          stepcast::read_recompute(has_object ? recompute_by_fields() : recompute_by_mode())) {
+    run_.plan.recompute = choice->recompute;
+    run_.plan.recompute_detail = choice->detail;
+  }
 }
 
 void TorchtitanReader::read_precision() {
-  run_.training.precision = Dtype::kBf16;
-  for (const char* list : {"model.converters", "quantize.converters"})
-    if (const Flag* const converters = settings_.find(list))
-      for (const std::string& name : converters->values) {
-        if (name.ends_with(".mx")) run_.training.formats.recipe = ScaleRecipe::kMxfp8;
-        if (name.find("float8") != std::string::npos || name.ends_with(".mx"))
-          run_.training.precision = Dtype::kFp8;
-        else
-          run_.left_out.push_back(std::string(list) + ": " + name +
-                                  " is assumed to have no effect");
-      }
-  for (const char* name : {"float8.enable_float8_linear", "training.enable_float8_linear"})
-    if (is_on(settings_, name)) run_.training.precision = Dtype::kFp8;
-  run_.training.formats.low_precision_gather =
-      run_.training.precision == Dtype::kFp8 &&
-      is_on(settings_, "quantize.linear.float8.enable_fsdp_float8_all_gather");
-  if (settings_.word("training.dtype", "float32") == "bfloat16" &&
-      size_of(run_.training.precision) < 4)
-    run_.training.formats.master_weights = false;
-  for (const char* name : {"training.mixed_precision_reduce", "optimizer.state_dtype"})
-    if (settings_.word(name, "float32") != "float32")
-      run_.left_out.push_back(std::string(name) + ": the stack's number formats are used");
-  if (!settings_.word("optimizer.name", "AdamW").starts_with("Adam"))
-    run_.left_out.emplace_back("optimizer.name: the prediction assumes Adam");
-  if (!is_on(settings_, "compile.enable", is_on(settings_, "training.compile")))
-    run_.switches.emplace_back("compile", false);
+  Training& training = run_.training;
+  NumberFormats& formats = training.formats;
+  training.precision = settings_.choice("training.mixed_precision_param", kTitanDtypes, "bfloat16");
+  if (settings_.choice("training.dtype", kTitanDtypes, "float32") == Dtype::kBf16 &&
+      training.precision == Dtype::kBf16)
+    formats.master_weights = false;
+  settings_.require_one_of("model.converters", "*float8 mx *.mx");
+  const std::vector<std::string> converters = settings_.words("model.converters");
+  if (settings_.on("float8.enable_float8_linear") || !converters.empty())
+    training.precision = Dtype::kFp8;
+  if (std::ranges::any_of(converters, [](const std::string& name) { return name.ends_with("mx"); }))
+    formats.recipe = ScaleRecipe::kMxfp8;
+  if (!converters.empty() && std::ranges::all_of(converters, [](const std::string& name) {
+        return is_listed(name, "quantize.grouped_mm.* quantize.moe.*");
+      }))
+    run_.left_out.emplace_back("model.converters: all GEMMs are in FP8, not only the experts'");
+  formats.low_precision_gather =
+      settings_.on("float8.enable_fsdp_float8_all_gather") && training.precision == Dtype::kFp8;
+  if (has_model_spec_ && converters.empty())
+    run_.assumed.emplace_back("the model is not quantized; a dump does not show FP8 or FP4 layers");
+}
+
+void TorchtitanReader::read_optimizer() {
+  for (const Flag& flag : settings_.all())
+    if (is_listed(flag.name, "optimizer.name optimizer.param_groups.*.optimizer_name"))
+      settings_.require_one_of(flag.name, "adam adamw");
+  const bool was_fused = settings_.on("optimizer.fused", true);
+  if (settings_.choice("optimizer.implementation", kIsForeachOptimizer,
+                       was_fused ? "fused" : "foreach"))
+    run_.traits.emplace_back("foreach_optimizer", true);
+  if (settings_.word("optimizer.implementation") == "fused_opt_states_bf16")
+    run_.training.formats.moments = StateDtype::kBf16;
+}
+
+void TorchtitanReader::read_kernels() {
+  const bool compiles = settings_.on("compile.enable");
+  const auto compiles_part = [&](const std::string& part) {
+    return compiles && (!has_any("compile.components") ||
+                        std::ranges::count(settings_.words("compile.components"), part) > 0);
+  };
+  if (!compiles_part("model")) run_.switches.emplace_back("compile", false);
+  if (compiles_part("loss") != compiles_part("model"))
+    run_.training.loss = compiles_part("loss") ? Loss::kFused : Loss::kPlain;
+  if (settings_.count("loss.num_chunks", 1) > 1) run_.training.loss = Loss::kChunked;
+  if (!settings_.on("training.disable_cuda_graphs", true)) run_.launch = "captured";
 }
 
 }  // namespace
 
 FrameworkRun read_torchtitan_run(FlagList& settings, const FrameworkOptions& options) {
-  FlagList current = with_current_titan_names(settings);
-  return TorchtitanReader(current).read(options);
+  return TorchtitanReader(settings).read(options);
 }
 
 }  // namespace stepcast

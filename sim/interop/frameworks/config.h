@@ -1,4 +1,4 @@
-// Typed access to the keys of a fine-tuning configuration, and the tables that classify its keys.
+// Typed access to the keys of a configuration file, and the tables that classify its keys.
 #pragma once
 
 #include <algorithm>
@@ -8,11 +8,11 @@
 #include <vector>
 
 #include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
 #include "sim/interop/frameworks/flag_list.h"
+#include "sim/interop/frameworks/framework_run.h"
 
 namespace stepcast {
-
-std::string in_lower_case(std::string text);
 
 /// A row of a table that gives the meaning of a key's values.
 template <typename Meaning>
@@ -21,10 +21,13 @@ struct ValueRow {
   Meaning meaning;
 };
 
-/// A row of a table of keys that matter only if they are switched on.
+/// A row of a table of keys that matter unless they have a neutral value.
 struct KeyRow {
-  std::string_view keys;  ///< as for is_listed()
-  std::string_view what;
+  std::string_view keys = {};  ///< as for is_listed()
+  std::string_view what = {};
+  std::string_view neutral = "false no off none";  ///< in lower case, as for is_listed()
+
+  bool applies_to(const Flag& flag) const;
 };
 
 /// The keys of a framework that its reader does not convert.
@@ -32,19 +35,22 @@ struct KeyTables {
   std::span<const KeyRow> rejected = {};  ///< They change the kind of run.
   std::span<const KeyRow> left_out = {};  ///< They have an effect that the prediction lacks.
   std::string_view harmless = {};         ///< They do not change a training step.
+
+  /// Returns whether any of the three lists has `key`.
+  bool lists(std::string_view key) const;
 };
 
 /// The settings of one file. A value of the wrong type is recorded as a problem, and the function
 /// returns its default.
 class Config : public FlagList {
  public:
-  Config(FlagList settings, std::string text)
+  explicit Config(FlagList settings, std::string text = "")
       : FlagList(std::move(settings)), text_(std::move(text)) {}
 
   /// Returns the file as it was written, with its comments and null values.
   const std::string& text() const { return text_; }
-  /// Returns whether the file sets the top-level `key` to null.
-  bool is_null(std::string_view key);
+  /// Returns whether the file sets `key` to null or to an empty list.
+  bool is_null(std::string_view key) { return !has(key) && empty_settings.contains(key); }
   /// Returns whether any key begins with `prefix`.
   bool has_below(std::string_view prefix) const;
   /// Returns the settings whose keys begin with `prefix`, without it. They count as read.
@@ -52,6 +58,11 @@ class Config : public FlagList {
   /// Returns the first of `keys` (separated by spaces) that is present, or else the first one.
   std::string first_of(std::string_view keys);
 
+  /// Returns whether `key` is present with a single value. A list is recorded as a problem.
+  bool has_scalar(std::string_view key);
+  // These two also reject a list.
+  std::int64_t whole(std::string_view key, std::int64_t otherwise);
+  std::int64_t size(std::string_view key);
   /// Returns a boolean in any spelling of YAML 1.1.
   bool on(std::string_view key, bool otherwise = false);
   /// Returns whether `key` has any value but false or "none".
@@ -59,6 +70,8 @@ class Config : public FlagList {
   double number(std::string_view key, double otherwise);
   /// Returns an integer that must be at least 1.
   std::int64_t count(std::string_view key, std::int64_t otherwise);
+  /// Returns the product of parallel degrees. Throws Error(kInput) if no cluster is that large.
+  std::int64_t gpus_of(std::initializer_list<std::int64_t> degrees) const;
   /// Returns the elements of a list, or of a text in which commas or spaces separate them.
   std::vector<std::string> words(std::string_view key);
 
@@ -67,7 +80,7 @@ class Config : public FlagList {
   template <typename Meaning, std::size_t N>
   Meaning choice(std::string_view key, const ValueRow<Meaning> (&table)[N],
                  std::string_view otherwise) {
-    const std::string value = in_lower_case(word(key, otherwise));
+    const std::string value = lower_case(word(key, otherwise));
     std::string known;
     for (const auto& [values, meaning] : table) {
       if (is_listed(value, values)) return meaning;
@@ -81,9 +94,9 @@ class Config : public FlagList {
 
   /// Records every used key of `rows` as unsupported.
   void reject_keys(std::span<const KeyRow> rows);
-  /// Appends a sentence to `left_out` for each used key that the prediction ignores, and one for
-  /// the keys that nothing has read and that `tables` does not list.
-  void report_unread_keys(std::span<const KeyTables> tables, std::vector<std::string>& left_out);
+  /// Adds the keys that nothing has read to `run`: as left out or not at all if `tables` lists
+  /// them, and otherwise as unknown.
+  void report_unread_keys(std::span<const KeyTables> tables, FrameworkRun& run);
 
  private:
   void reject_value(std::string_view key, std::string_view known);

@@ -1,0 +1,154 @@
+#include "sim/interop/frameworks/config.h"
+
+#include <cmath>
+
+#include "sim/base/words.h"
+
+namespace stepcast {
+namespace {
+
+bool has_neutral_value(const Flag& flag, std::string_view neutral) {
+  return flag.values.size() == 1 &&
+         (flag.values.front().empty() || is_listed(lower_case(flag.values.front()), neutral));
+}
+
+}  // namespace
+
+bool KeyTables::lists(std::string_view key) const {
+  const auto has_key = [&](const KeyRow& row) { return is_listed(key, row.keys); };
+  return is_listed(key, harmless) || std::ranges::any_of(rejected, has_key) ||
+         std::ranges::any_of(left_out, has_key);
+}
+
+bool KeyRow::applies_to(const Flag& flag) const {
+  return is_listed(flag.name, keys) && !has_neutral_value(flag, neutral);
+}
+
+bool Config::has_below(std::string_view prefix) const {
+  return std::ranges::any_of(all(),
+                             [&](const Flag& flag) { return flag.name.starts_with(prefix); });
+}
+
+Config Config::below(const std::string& prefix) {
+  std::vector<Flag> flags;
+  for (const Flag& flag : all()) {
+    if (!flag.name.starts_with(prefix)) continue;
+    find(flag.name);
+    flags.push_back({.name = flag.name.substr(prefix.size()),
+                     .values = flag.values,
+                     .line = flag.line,
+                     .written_as = flag.name});
+  }
+  return Config(FlagList(file(), std::move(flags)));
+}
+
+std::string Config::first_of(std::string_view keys) {
+  std::vector<std::string> names = split_at(keys, " ");
+  const std::string first = names.front();
+  std::erase_if(names, [&](const std::string& name) { return !has(name); });
+  return names.empty() ? first : names.front();
+}
+
+bool Config::has_scalar(std::string_view key) {
+  const Flag* const flag = find(key);
+  if (flag == nullptr || flag->values.size() <= 1) return flag != nullptr;
+  refuse(key, ": must be a single value, not a list", /*unsupported=*/false);
+  return false;
+}
+
+std::int64_t Config::whole(std::string_view key, std::int64_t otherwise) {
+  return has_scalar(key) ? FlagList::whole(key, otherwise) : otherwise;
+}
+
+std::int64_t Config::size(std::string_view key) {
+  return has_scalar(key) || !has(key) ? FlagList::size(key) : 1;
+}
+
+bool Config::on(std::string_view key, bool otherwise) {
+  if (!has_scalar(key)) return otherwise;
+  const std::string value = lower_case(word(key));
+  if (is_one_of(value, {"true", "yes", "on", "1"})) return true;
+  const bool is_open = value == "auto" || value.find('$') != std::string::npos;
+  if (!is_one_of(value, {"false", "no", "off", "0"}))
+    refuse(key,
+           "= \"" + word(key) + "\" must be true or false" +
+               (is_open ? "; the file gives no concrete value: set it with --set NAME=VALUE" : ""),
+           /*unsupported=*/false);
+  return false;
+}
+
+bool Config::is_used(std::string_view key) {
+  const Flag* const flag = find(key);
+  return flag != nullptr && !has_neutral_value(*flag, KeyRow().neutral);
+}
+
+double Config::number(std::string_view key, double otherwise) {
+  if (!has_scalar(key)) return otherwise;
+  const auto value = number_of<double>(word(key));
+  if (value && std::isfinite(*value)) return *value;
+  refuse(key, "= \"" + word(key) + "\" must be a number", /*unsupported=*/false);
+  return otherwise;
+}
+
+std::int64_t Config::count(std::string_view key, std::int64_t otherwise) {
+  return has(key) ? size(key) : otherwise;
+}
+
+std::int64_t Config::gpus_of(std::initializer_list<std::int64_t> degrees) const {
+  constexpr std::int64_t kMostGpus = std::int64_t{1} << 24;
+  std::int64_t gpus = 1;
+  for (const std::int64_t degree : degrees) {
+    gpus *= degree;
+    if (gpus > kMostGpus)
+      throw Error(ErrorKind::kInput, {{.file = file(),
+                                       .message = "has parallel degrees for more than " +
+                                                  std::to_string(kMostGpus) + " GPUs"}});
+  }
+  return gpus;
+}
+
+std::vector<std::string> Config::words(std::string_view key) {
+  const Flag* const flag = find(key);
+  if (flag == nullptr) return {};
+  return flag->values.size() == 1 ? split_at(flag->values.front(), ", []'\"") : flag->values;
+}
+
+void Config::require_one_of(std::string_view key, std::string_view known) {
+  for (const std::string& value : words(key))
+    if (!is_listed(lower_case(value), known))
+      refuse(key, "= \"" + value + "\" is not supported; known: " + std::string(known));
+}
+
+void Config::reject_value(std::string_view key, std::string_view known) {
+  refuse(key, "= \"" + word(key) + "\" is not supported; known: " + std::string(known));
+}
+
+void Config::reject_keys(std::span<const KeyRow> rows) {
+  for (const KeyRow& row : rows) {
+    const auto used =
+        std::ranges::find_if(all(), [&](const Flag& flag) { return row.applies_to(flag); });
+    if (used != all().end()) refuse(used->name, ": " + std::string(row.what) + " is not supported");
+  }
+}
+
+void Config::report_unread_keys(std::span<const KeyTables> tables, FrameworkRun& run) {
+  std::map<std::string_view, std::string> keys_by_effect;
+  const auto is_known = [&](const Flag& flag) {
+    // JSON has no comments, so authors write them as keys.
+    if (is_listed(flag.name, "comment _comment* *._comment __comment* #* //*")) return true;
+    for (const KeyTables& table : tables)
+      for (const KeyRow& row : table.left_out)
+        if (row.applies_to(flag)) {
+          std::string& keys = keys_by_effect[row.what];
+          keys +=
+              (keys.empty() ? "" : ", ") + (flag.written_as.empty() ? flag.name : flag.written_as);
+        }
+    return std::ranges::any_of(tables,
+                               [&](const KeyTables& table) { return table.lists(flag.name); });
+  };
+  add_unknown_settings(*this, is_known, run.unknown);
+  for (const auto& [what, keys] : keys_by_effect)
+    run.left_out.push_back(keys + ": " + std::string(what));
+}
+
+}  // namespace stepcast

@@ -1,0 +1,247 @@
+// Configuration files are read as their frameworks read them, or rejected by name.
+#include <gtest/gtest.h>
+
+#include "sim/interop/frameworks/deepspeed.h"
+#include "sim/interop/frameworks/nanotron.h"
+#include "sim/interop/frameworks/nemo/nemo.h"
+#include "sim/interop/frameworks/recognise.h"
+#include "sim/interop/frameworks/settings.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan.h"
+#include "sim/plan/stage_plan.h"
+
+namespace stepcast {
+namespace {
+
+using Overrides = std::map<std::string, std::string>;
+
+/// A small configuration of one framework, which the tests vary as --set does.
+struct BaseConfig {
+  FrameworkRun (*reader)(FlagList& settings, const FrameworkOptions& options);
+  std::string file, text;
+  FrameworkOptions options = {};
+
+  FrameworkRun with(const Overrides& overrides, const std::string& more = "") const {
+    FlagList settings = read_settings(text + more, file, overrides);
+    return reader(settings, options);
+  }
+  /// Returns whether the import stops with an error that contains `words`.
+  testing::AssertionResult rejects(const Overrides& overrides, std::string_view words,
+                                   const std::string& more = "") const {
+    try {
+      require_accepted(with(overrides, more).unknown, {});
+    } catch (const Error& error) {
+      if (std::string_view(error.what()).find(words) != std::string_view::npos)
+        return testing::AssertionSuccess();
+      return testing::AssertionFailure() << error.what();
+    }
+    return testing::AssertionFailure() << "accepted";
+  }
+};
+
+const BaseConfig kNemoConfig{read_nemo_run, "nemo.yaml", R"(trainer: {devices: 4, precision: bf16}
+model:
+  num_layers: 8
+  hidden_size: 256
+  num_attention_heads: 4
+  encoder_seq_length: 128
+  override_vocab_size: 1024
+  tensor_model_parallel_size: 2
+)"};
+const BaseConfig kBridgeConfig{read_bridge_run, "run_config.yaml", R"(tokenizer: {vocab_size: 1024}
+model:
+  num_layers: 4
+  hidden_size: 256
+  num_attention_heads: 4
+  seq_length: 128
+)"};
+const BaseConfig kNanotronConfig{read_nanotron_run, "nanotron.yaml", R"(
+model: {model_config: {hidden_size: 256, num_hidden_layers: 2}}
+parallelism: {dp: 2, tp: 2, pp: 1}
+tokens: {micro_batch_size: 1, batch_accumulation_per_replica: 2, sequence_length: 128}
+)"};
+const BaseConfig kTitanToml{read_torchtitan_run, "titan.toml", "[model]\nflavor = \"8B\"\n"};
+/// A dump is JSON. The same in YAML lets a test append to it.
+const BaseConfig kTitanDump{read_torchtitan_run, "dump.yaml", R"(
+model_spec: {name: llama3, flavor: 8B}
+training: {max_context_length: 2048, num_tokens_per_microbatch_per_dp_rank: 4096}
+)"};
+const BaseConfig kDeepspeedConfig{
+    read_deepspeed_run,
+    "ds.json",
+    R"({"train_micro_batch_size_per_gpu": 2, "bf16": {"enabled": true},
+        "zero_optimization": {"stage": 1, "overlap_comm": true}})",
+    {.model = "llama3-8b", .seq_len = 128}};
+
+std::string format_or_error(const std::string& text, const std::string& file) {
+  try {
+    return std::string(format_of(text, file));
+  } catch (const Error& error) {
+    return error.what();
+  }
+}
+
+TEST(YamlSettings, ScalarsAreThoseOfPyYaml) {
+  FlagList yaml = read_settings(
+      "{a: FALSE, b: On, c: 'no', d: 1_024, e: 0x10, f: 010, g: +4, h: n,}", "a.yml", {});
+  std::string values;
+  for (const Flag& flag : yaml.all()) values += flag.values.front() + " ";
+  EXPECT_EQ(values, "false true no 1024 16 8 4 n ");
+}
+
+TEST(YamlSettings, MergedAndRepeatedKeysAreOverridden) {
+  FlagList yaml = read_settings(
+      "a: &a {x: 1, y: 1}\nb: &b {x: 2, z: 2}\nc: {y: 3, <<: [*a, *b]}\nd: 1\nd: null\n", "a.yaml",
+      {});
+  EXPECT_EQ(yaml.word("c.x") + yaml.word("c.y") + yaml.word("c.z"), "132");
+  EXPECT_FALSE(yaml.has("d"));
+  EXPECT_THROW(read_settings("a: &a {<<: *a}\n", "a.yaml", {}), Error);
+}
+
+TEST(RecognizedFormat, NamesWhyAFileIsNotRead) {
+  const auto says = [](const std::string& text, const char* file, const char* words) {
+    return format_or_error(text, file).find(words) != std::string::npos;
+  };
+  EXPECT_TRUE(says("{ # NeoX\n\"pipe-parallel-size\": 2, \"zero_optimization\": {\"stage\": 1},}",
+                   "a.yml", "a.yml:2: pipe-parallel-size: this is a configuration of GPT-NeoX"));
+  EXPECT_TRUE(says("base_model: a\nslices: [{layers: 2}]\n", "a.yml", "mergekit"));
+  EXPECT_TRUE(
+      says("name: a\ntrainer:\n  a: 1\n\tdevices: 8\n", "config", "config:4: is not valid"));
+  EXPECT_TRUE(says("---\nbase_model: a\n---\nadapter: lora\n", "a.yml", "a.yml:3: has a second"));
+  EXPECT_EQ(format_or_error("# as with --num-layers 8\n" + kNemoConfig.text, "a.yaml"), "nemo");
+  EXPECT_EQ(format_or_error(kTitanToml.text, "job_config"), "torchtitan");
+}
+
+TEST(ConfigKeys, UnknownOnesStopEveryReader) {
+  EXPECT_TRUE(kNemoConfig.rejects({{"model.looped", "false"}}, "--accept model.looped"));
+  EXPECT_TRUE(kNemoConfig.rejects({{"model.optim.rank", "4"}}, "--accept model.optim.rank"));
+  EXPECT_TRUE(kBridgeConfig.rejects({{"distill.alpha", "1"}}, "--accept distill.alpha"));
+  EXPECT_TRUE(kNanotronConfig.rejects({{"model.model_config.kv_lora_rank", "8"}},
+                                      "--accept model.model_config.kv_lora_rank"));
+  EXPECT_TRUE(kTitanToml.rejects({{"model.n_layers", "2"}}, "--accept model.n_layers"));
+  EXPECT_TRUE(
+      kDeepspeedConfig.rejects({{"zero_optimization.stag", "3"}}, "zero_optimization.stag"));
+  EXPECT_TRUE(kNemoConfig.with({{"model.optim.sched.name", "a"}, {"model.moe_router_topk", "2"}})
+                  .unknown.empty());
+}
+
+TEST(ConfigKeys, ValuesOfTheWrongTypeAreErrors) {
+  EXPECT_TRUE(kNemoConfig.rejects({{"model.sequence_parallel", "nope"}}, "true or false"));
+  EXPECT_TRUE(kNemoConfig.rejects({{"model.fp8", "None"}}, "model.fp8"));
+  EXPECT_TRUE(kNemoConfig.rejects({{"model.context_parallel_size", "no"}}, "whole number"));
+  EXPECT_TRUE(kNemoConfig.rejects({}, "not a list", "  micro_batch_size: [1, 2]\n"));
+  EXPECT_TRUE(kNanotronConfig.rejects({{"parallelism.tp_mode", "true"}}, "parallelism.tp_mode"));
+  EXPECT_TRUE(kTitanToml.rejects({{"compile.enable", "2"}}, "true or false"));
+  const FrameworkRun off = kNemoConfig.with({}, "  fp8: FALSE\n  sequence_parallel: no\n");
+  EXPECT_EQ(off.training.precision, Dtype::kBf16);
+  EXPECT_FALSE(off.plan.sequence_parallel);
+}
+
+TEST(NemoConfig, StatesOrAsksForTheNodes) {
+  const FrameworkRun one = kNemoConfig.with({});
+  EXPECT_EQ(one.num_gpus, 4);
+  ASSERT_EQ(one.assumed.size(), 1U);
+  EXPECT_NE(one.assumed.front().find("one node"), std::string::npos);
+  EXPECT_EQ(kNemoConfig.with({{"model.pipeline_model_parallel_size", "4"}}).num_gpus, 0);
+  EXPECT_EQ(kNemoConfig.with({{"trainer.devices", "-1"}, {"trainer.num_nodes", "2"}}).num_gpus, 0);
+  EXPECT_EQ(kNemoConfig.with({{"trainer.num_nodes", "2"}}).num_gpus, 8);
+}
+
+TEST(NemoConfig, RejectsOtherModelsAndMethods) {
+  for (const char* key :
+       {"model.mm_cfg.llm.freeze", "model.encoder.num_layers", "trainer.rm.max_epochs",
+        "model.freeze_language_model", "trainer.strategy.context_parallel_size"})
+    EXPECT_TRUE(kNemoConfig.rejects({{key, "true"}}, std::string(key) + ": ")) << key;
+  EXPECT_TRUE(kNemoConfig.rejects({}, "other files are not read", "defaults: [base, _self_]\n"));
+}
+
+TEST(NemoConfig, ParametersOfAFeatureThatIsOffHaveNoEffect) {
+  const auto offloads = [](const char* on) {
+    return kNemoConfig
+        .with({{"model.cpu_offloading", on}, {"model.cpu_offloading_num_layers", "7"}})
+        .plan.replicas.offload_activations;
+  };
+  EXPECT_FALSE(offloads("false"));
+  EXPECT_TRUE(offloads("true"));
+}
+
+TEST(BridgeConfig, RecipesAndOverlapOverrideTheModel) {
+  const FrameworkRun run = kBridgeConfig.with({{"mixed_precision", "bf16_with_mxfp8_mixed"},
+                                               {"model.fp8_recipe", "delayed"},
+                                               {"ddp.overlap_grad_reduce", "true"},
+                                               {"comm_overlap.overlap_grad_reduce", "false"},
+                                               {"model.gated_linear_unit", "true"}});
+  EXPECT_EQ(run.training.formats.recipe, ScaleRecipe::kMxfp8);
+  EXPECT_FALSE(run.plan.overlap_grad_reduce);
+  // Megatron-Core keeps the width of a gated MLP, unlike the flag --swiglu.
+  EXPECT_EQ(run.model.ffn_hidden_size, 4 * 256);
+}
+
+TEST(BridgeConfig, LayoutMayBeAList) {
+  const FrameworkRun run = kBridgeConfig.with({{"model.pipeline_model_parallel_size", "2"}},
+                                              "  pipeline_model_parallel_layout: [[embedding, "
+                                              "decoder], [decoder, decoder, decoder, loss]]\n");
+  ASSERT_TRUE(run.plan.stages);
+  EXPECT_EQ(run.plan.stages->layout, "Et|tttL");
+}
+
+TEST(NanotronConfig, ReadsWhatChangesTheStep) {
+  EXPECT_TRUE(kNanotronConfig.rejects({{"model.model_config.moe_num_experts", "4"}}, "MoE"));
+  EXPECT_TRUE(kNanotronConfig.rejects({{"parallelism.expert_parallel_size", "2"}}, "expert"));
+  const FrameworkRun run = kNanotronConfig.with(
+      {{"parallelism.tp_mode", "reduce_scatter"}, {"optimizer.accumulate_grad_in_fp32", "false"}});
+  EXPECT_TRUE(run.plan.sequence_parallel);
+  EXPECT_FALSE(run.training.formats.master_weights);
+}
+
+TEST(TitanConfig, FieldsOfADumpTellTheRecomputation) {
+  const auto recompute = [](const std::string& fields) {
+    return kTitanDump.with({}, "activation_checkpoint: " + fields).plan.recompute;
+  };
+  EXPECT_EQ(recompute("null"), Recompute::kNone);
+  EXPECT_EQ(recompute("{debug: false}"), Recompute::kFull);
+  EXPECT_EQ(recompute("{debug: false, force_recompute_mm_shapes_by_fqns: []}"),
+            Recompute::kByOperator);
+  EXPECT_EQ(recompute("{mode: selective}"), Recompute::kByOperator);
+  EXPECT_TRUE(
+      kTitanDump.rejects({{"activation_checkpoint.memory_budget", "0.5"}}, "memory_budget"));
+  EXPECT_TRUE(kTitanDump.rejects({{"training.max_context_length", "8192"}}, "must be a multiple"));
+  EXPECT_EQ(kTitanDump.with({}).shipped_model, "llama3-8b");
+}
+
+TEST(TitanConfig, MissingKeysHaveTheDefaultsOfTheirVersion) {
+  const FrameworkRun plain = kTitanToml.with({});
+  EXPECT_EQ(plain.training.seq_len, 2048);
+  EXPECT_EQ(plain.plan.micro_batch_size, 8);
+  EXPECT_EQ(plain.plan.recompute, Recompute::kEvery);
+  EXPECT_EQ(kTitanToml.with({{"parallelism.pipeline_parallel_degree", "2"}}).microbatches, 8);
+  EXPECT_EQ(kTitanToml.with({{"experimental.pipeline_parallel_degree", "2"}}).microbatches, 2);
+  EXPECT_EQ(kTitanToml.with({{"training.mixed_precision_param", "float32"}}).training.precision,
+            Dtype::kFp32);
+  EXPECT_TRUE(kTitanToml.rejects({{"model.converters", "lora"}}, "model.converters"));
+}
+
+TEST(DeepspeedConfig, BatchSizesMustAgree) {
+  const Overrides all = {{"train_batch_size", "64"}, {"gradient_accumulation_steps", "4"}};
+  EXPECT_EQ(kDeepspeedConfig.with(all).num_gpus, 64 / (2 * 4));
+  BaseConfig on_16 = kDeepspeedConfig;
+  on_16.options.num_gpus = 16;
+  EXPECT_TRUE(on_16.rejects(all, "train_batch_size = 64 must be"));
+  EXPECT_TRUE(kDeepspeedConfig.rejects({{"fp16.enabled", "true"}}, "only one"));
+}
+
+TEST(DeepspeedConfig, OptionsApplyToTheirZeroStage) {
+  const std::string zero = "zero_optimization.";
+  EXPECT_EQ(
+      kDeepspeedConfig.with({{zero + "reduce_bucket_size", "2e9"}}).plan.replicas.bucket_elements,
+      2'000'000'000);
+  EXPECT_FALSE(kDeepspeedConfig.with({{zero + "stage", "2"}}).plan.overlap_grad_reduce);
+  const auto secondary_group = [&](const char* stage) {
+    return kDeepspeedConfig.with({{zero + "stage", stage}, {zero + "zero_hpz_partition_size", "8"}})
+        .plan.replicas.secondary_group;
+  };
+  EXPECT_EQ(secondary_group("3"), 8);
+  EXPECT_EQ(secondary_group("2"), 0);
+}
+
+}  // namespace
+}  // namespace stepcast
