@@ -33,7 +33,8 @@ TEST(Megatron, ReadsALaunchScript) {
   EXPECT_EQ(run.plan.zero_stage, 1);
   EXPECT_EQ(run.training.global_batch_size, 256);
   EXPECT_EQ(run.training.precision, Dtype::kFp8);
-  EXPECT_EQ(joined(run.left_out), "unknown flags, assumed to have no effect: --new-idea\n");
+  EXPECT_EQ(listed_names(run.unknown), "--new-idea");
+  EXPECT_EQ(joined(run.left_out), "");
   EXPECT_EQ(joined(run.assumed), "");
   EXPECT_EQ(read_sample("llama-8b.sh", {{"SLURM_NNODES", "16"}}).num_gpus, 128);
 }

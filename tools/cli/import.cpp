@@ -156,14 +156,24 @@ LogMeasurement logged_measurement(const ImportArguments& arguments, const Scenar
   throw Error(ErrorKind::kInput, std::move(problems));
 }
 
+/// Reads the scenario as other commands will. Its errors name the settings of the imported file.
+Scenario parsed_scenario(const FrameworkRun& run, const FrameworkOptions& options,
+                         const ImportArguments& arguments, const Library& library) {
+  const std::string name = arguments.output == "-" ? "scenario" : arguments.output;
+  try {
+    return parse_scenario(scenario_text(run, options), library, name);
+  } catch (const Error& error) {
+    throw in_terms_of_settings(error, name, arguments.file, run.sources);
+  }
+}
+
 /// Returns the scenario of an imported run, and prints what the import assumed and left out.
 std::string checked_scenario(FrameworkRun run, FrameworkOptions options,
                              const ImportArguments& arguments, const Library& library) {
   options.name = arguments.options.name;
   const TrainingLog* const log = arguments.log();
   if (log && run.num_gpus == 0) run.num_gpus = log->stated(RunFact::kGpus);
-  const Scenario scenario = parse_scenario(scenario_text(run, options), library,
-                                           arguments.output == "-" ? "scenario" : arguments.output);
+  const Scenario scenario = parsed_scenario(run, options, arguments, library);
   const LogMeasurement measurement =
       log ? logged_measurement(arguments, scenario) : LogMeasurement{};
   run.measured = measurement.figures;

@@ -29,6 +29,12 @@ class FlagList {
  public:
   FlagList(std::string file, std::vector<Flag> flags);
 
+  /// Appends a flag. Pointers that find() has returned become invalid.
+  void add(Flag flag) {
+    last_[flag.name] = flags_.size();
+    flags_.push_back(std::move(flag));
+  }
+
   /// Returns the last flag with this name, which overrides earlier ones, or null.
   const Flag* find(std::string_view name);
   bool has(std::string_view name) { return find(name) != nullptr; }

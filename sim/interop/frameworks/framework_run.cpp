@@ -26,6 +26,16 @@ void write_stack_of(JsonWriter& json, const FrameworkRun& run) {
   json.end_object();
 }
 
+/// Returns ", set by A and B" for the settings of the parallel degrees above 1, if they are known.
+std::string degree_settings(const FrameworkRun& run) {
+  std::string text;
+  for (const auto& [field, setting, line] : run.sources)
+    if ((field == "plan.tp" && run.plan.tp > 1) || (field == "plan.cp" && run.plan.cp > 1) ||
+        (field == "plan.pp" && run.plan.pp > 1))
+      text += (text.empty() ? ", set by " : " and ") + setting;
+  return text;
+}
+
 }  // namespace
 
 std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
@@ -41,7 +51,8 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
   if (run.num_gpus % replica != 0)
     throw Error(ErrorKind::kInfeasible,
                 std::to_string(run.num_gpus) + " GPUs are not a multiple of the " +
-                    std::to_string(replica) + " GPUs of one model replica (tp * cp * pp)");
+                    std::to_string(replica) + " GPUs of one model replica (tp * cp * pp)" +
+                    degree_settings(run) + "; give the number of GPUs with --gpus");
   plan.dp = run.num_gpus / replica;
   if (run.shard_groups > 1) plan.replicas.shard_group = plan.dp * plan.cp / run.shard_groups;
   if (run.training.global_batch_size == 0)

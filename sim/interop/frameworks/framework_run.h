@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/interop/frameworks/field_sources.h"
 #include "sim/interop/frameworks/unknown_settings.h"
 #include "sim/model/model.h"
 #include "sim/plan/plan.h"
@@ -42,6 +43,8 @@ struct FrameworkRun {
   /// The settings that the reader neither used nor knows to be harmless.
   std::vector<UnknownSetting> unknown;
   Published measured;  ///< from the run's log; none if its source is empty
+  /// The settings that errors about the scenario's fields name.
+  std::vector<FieldSource> sources;
 };
 
 /// Import options: what the user specifies in addition to a framework's config files.

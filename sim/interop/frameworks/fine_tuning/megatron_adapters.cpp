@@ -6,15 +6,6 @@
 namespace stepcast {
 namespace {
 
-constexpr KeyRow kOtherMethodFlags[] = {
-    {"--use-dora --dora*", "DoRA"},
-    {"--lu-lora-final-layer-index", "LU-LoRA"},
-    {"--qlora --quantization-bit --load-in-4bit --load-in-8bit", "QLoRA with Megatron-LM's flags"},
-    {"--modules-to-save --lora-modules-to-save", "training further modules besides the adapters"},
-    {"--advantage-estimator --grpo-group-size --perform-rl-step", "reinforcement learning"},
-    {"--rlhf-type", "preference training with Megatron-LM's flags"},
-};
-
 /// The names of Megatron-LM before its core library.
 constexpr std::pair<std::string_view, std::string_view> kLegacyModules[] = {
     {"query_key_value", "linear_qkv"},
@@ -36,7 +27,6 @@ std::vector<std::string> megatron_targets(std::vector<std::string> modules) {
 void read_megatron_adapters(FlagList& flags, FrameworkRun& run) {
   flags.raise_problems();
   Config config(flags, "");
-  config.reject_keys(kOtherMethodFlags);
   config.require_one_of("--stage", "sft pt");
   const std::string rank_flag = config.first_of("--lora-r --lora-rank --lora-dim");
   const std::string targets_flag = config.first_of("--lora-target-modules --target-modules");

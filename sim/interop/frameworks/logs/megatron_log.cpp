@@ -39,8 +39,10 @@ class MegatronLogReader final : public LogReader {
 
   void add(const PlainLine& line) override {
     // The reader of the table numbers the lines itself.
+    const auto as_written =
+        line.text.substr(0, line.text.size() - (line.text.ends_with(' ') ? 1 : 0));
     for (; table_lines_ < line.number; ++table_lines_)
-      table_.add_line(table_lines_ + 1 == line.number ? line.text : "");
+      table_.add_line(table_lines_ + 1 == line.number ? as_written : "");
     if (line.has("iteration")) {
       if (line.has("elapsed time per iteration (")) read_iteration(line);
       if (line.has(" memory (")) read_memory(line.text);

@@ -35,11 +35,17 @@ class ArgumentTableReader {
   /// A table that was pasted without its heading ends where an argument repeats.
   enum class Place : std::uint8_t { kNoHeading, kInTable, kAfterFooter };
 
+  void add_whole_line(std::string_view line, int number);
+  void end_held_line();
   void end_table();
 
   std::string file_;
   int line_ = 0;
   Place place_ = Place::kNoHeading;
+  /// The task number that `srun --label` has put before the table's heading, if any. srun also
+  /// breaks lines, so a line of that task is held until the next one shows that it is complete.
+  std::string label_, held_;
+  int held_number_ = 0;
   ArgumentTable current_;
   std::set<std::string, std::less<>> names_;  ///< of the current table, with or without a flag
   std::optional<ArgumentTable> last_;

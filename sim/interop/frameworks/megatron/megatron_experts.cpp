@@ -14,6 +14,9 @@ namespace {
 /// By ExpertPlan::Dispatcher.
 constexpr std::array<std::string_view, 3> kDispatchers = {"alltoall", "allgather", "flex"};
 
+/// The value that turns a flag for dense layers off in MindSpeed.
+constexpr std::string_view kMindSpeedOff = "-1";
+
 struct MoeSwitch {
   const char* flag;
   const char* key;  ///< in a stack file
@@ -53,6 +56,7 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
   constexpr const char* kFlag = "--moe-layer-freq";
   Experts& experts = run.model.experts;
   const std::string text = flags.word(kFlag, "1");
+  if (text == kMindSpeedOff) return;
   if (text.find('[') == std::string::npos) {
     experts.every = std::max<std::int64_t>(flags.whole(kFlag, 1), 1);
     if (experts.every > 1)
@@ -85,12 +89,19 @@ void read_router(FlagList& flags, Experts& experts) {
   experts.score = score == "sigmoid" ? Experts::Score::kSigmoid : Experts::Score::kSoftmax;
   experts.balance_bias = flags.has("--moe-router-enable-expert-bias");
   experts.groups = std::max<std::int64_t>(flags.whole("--moe-router-num-groups", 1), 1);
-  experts.groups_per_token = flags.whole("--moe-router-group-topk", experts.groups);
+  if (experts.groups > 1)
+    experts.groups_per_token = flags.whole("--moe-router-group-topk", experts.groups);
 }
 
-void read_dispatch(FlagList& flags, ExpertPlan& plan) {
+void read_dispatch(FlagList& flags, FrameworkRun& run) {
+  ExpertPlan& plan = run.plan.experts;
   plan.ranks = flags.whole("--expert-model-parallel-size", 1);
   plan.tensor_ranks = flags.whole("--expert-tensor-parallel-size", 0);
+  // With MindSpeed's flag, tensor-parallel ranks hold different experts instead of sharding them.
+  if (flags.has("--moe-tp-extend-ep") && run.plan.tp > 1) {
+    plan.ranks *= run.plan.tp;
+    plan.tensor_ranks = 1;
+  }
   const std::string dispatcher = flags.word("--moe-token-dispatcher-type", "allgather");
   const auto* const known = std::ranges::find(kDispatchers, dispatcher);
   if (known == kDispatchers.end())
@@ -108,10 +119,20 @@ void read_dispatch(FlagList& flags, ExpertPlan& plan) {
                    /*unsupported=*/false);
     plan.pads = flags.has("--moe-pad-expert-input-to-capacity");
   }
+  // With one expert-parallel rank there is no dispatch to choose or to overlap.
+  if (plan.ranks == 1) {
+    plan.dispatcher = ExpertPlan::Dispatcher::kAllToAll;
+    return;
+  }
   plan.overlap = flags.has("--overlap-moe-expert-parallel-comm");
-  plan.shared_overlap = flags.has("--moe-shared-expert-overlap");
-  // With one expert-parallel rank a plan has no dispatcher, whereas Megatron-LM has a default one.
-  if (plan.ranks == 1) plan.dispatcher = ExpertPlan().dispatcher;
+  plan.shared_overlap =
+      flags.has("--moe-shared-expert-overlap") && run.model.experts.shared_ffn_hidden_size > 0;
+  const bool shards_experts = (plan.tensor_ranks > 0 ? plan.tensor_ranks : run.plan.tp) > 1;
+  if (!shards_experts || plan.dispatcher == ExpertPlan::Dispatcher::kAllToAll) return;
+  plan.dispatcher = ExpertPlan::Dispatcher::kAllToAll;
+  run.left_out.push_back("--moe-token-dispatcher-type " + dispatcher +
+                         (flags.has("--moe-token-dispatcher-type") ? "" : " (the default)") +
+                         ": with expert tensor parallelism, the prediction uses alltoall");
 }
 
 }  // namespace
@@ -119,36 +140,45 @@ void read_dispatch(FlagList& flags, ExpertPlan& plan) {
 void read_megatron_experts(FlagList& flags, FrameworkRun& run) {
   Model& model = run.model;
   model.more_predictions = flags.whole("--mtp-num-layers", 0);
+  const std::int64_t count = flags.whole("--num-experts", 0);
+  if (count <= 1 && flags.whole("--expert-model-parallel-size", 1) > 1)
+    flags.refuse("--expert-model-parallel-size", "above 1 requires --num-experts above 1",
+                 /*unsupported=*/false);
+  if (count == 0) return;
+  const std::int64_t width = flags.whole("--moe-ffn-hidden-size", model.ffn_hidden_size);
+  // The inner flag, and the one for dense layers, are those of the MindSpeed fork.
+  const std::int64_t shared_width = flags.whole("--moe-shared-expert-intermediate-size",
+                                                flags.whole("--n-shared-experts", 0) * width);
+  // One expert is a dense MLP. It is the default of Megatron-DeepSpeed.
+  if (count == 1) {
+    model.ffn_hidden_size = width + shared_width;
+    for (LayerRun& layers : model.layer_runs) layers.ffn_hidden_size = model.ffn_hidden_size;
+    return;
+  }
   Experts& experts = model.experts;
-  experts.count = flags.whole("--num-experts", 0);
-  if (!experts.are_used()) return;
-  // The inner flags, and the one for dense layers, are those of the MindSpeed fork.
-  experts.ffn_hidden_size = flags.whole(
-      "--moe-ffn-hidden-size", flags.whole("--moe-intermediate-size", model.ffn_hidden_size));
-  experts.shared_ffn_hidden_size =
-      flags.whole("--moe-shared-expert-intermediate-size",
-                  flags.whole("--n-shared-experts", 0) * experts.ffn_hidden_size);
-  experts.dense_layers = flags.whole("--first-k-dense-replace", 0);
-  experts.shared_gate = flags.has("--moe-shared-expert-gate");
+  experts.count = count;
+  experts.ffn_hidden_size = width;
+  experts.shared_ffn_hidden_size = shared_width;
+  if (flags.word("--first-k-dense-replace") != kMindSpeedOff)
+    experts.dense_layers = flags.whole("--first-k-dense-replace", 0);
+  experts.shared_gate = flags.has("--moe-shared-expert-gate") && shared_width > 0;
   read_layers_with_experts(flags, run);
   read_router(flags, experts);
-  read_dispatch(flags, run.plan.experts);
+  read_dispatch(flags, run);
   for (const MoeSwitch& row : kMoeSwitches) run.switches.emplace_back(row.key, flags.has(row.flag));
 }
 
 void read_megatron_latent_attention(FlagList& flags, Model& model) {
   const bool normalised = flags.has("--qk-layernorm");
-  if (!flags.has("--multi-latent-attention") && !flags.has("--multi-head-latent-attention")) {
+  if (!flags.has("--multi-latent-attention")) {
     if (normalised) model.qk_norm = QkNorm::kPerHead;
     return;
   }
-  model.latent_attention = {
-      .query_rank = flags.whole("--q-lora-rank", 0),
-      .key_value_rank = flags.whole("--kv-lora-rank", 32),
-      .head_dim = flags.whole("--qk-head-dim", flags.whole("--qk-nope-head-dim", 128)),
-      .rotary_head_dim =
-          flags.whole("--qk-pos-emb-head-dim", flags.whole("--qk-rope-head-dim", 64)),
-      .value_head_dim = flags.whole("--v-head-dim", 128)};
+  model.latent_attention = {.query_rank = flags.whole("--q-lora-rank", 0),
+                            .key_value_rank = flags.whole("--kv-lora-rank", 32),
+                            .head_dim = flags.whole("--qk-head-dim", 128),
+                            .rotary_head_dim = flags.whole("--qk-pos-emb-head-dim", 64),
+                            .value_head_dim = flags.whole("--v-head-dim", 128)};
   model.num_kv_heads = model.num_heads;
   model.head_dim = model.latent_attention.head_dim + model.latent_attention.rotary_head_dim;
 }

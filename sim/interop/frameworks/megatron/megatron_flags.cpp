@@ -1,13 +1,13 @@
 #include "sim/interop/frameworks/megatron/megatron_flags.h"
 
 #include <algorithm>
-#include <array>
 #include <string_view>
 #include <utility>
 
 #include "sim/interop/frameworks/fine_tuning/megatron_adapters.h"
 #include "sim/interop/frameworks/flag_list.h"
 #include "sim/interop/frameworks/megatron/argument_table.h"
+#include "sim/interop/frameworks/megatron/flag_synonyms.h"
 #include "sim/interop/frameworks/megatron/megatron_experts.h"
 #include "sim/interop/frameworks/megatron/megatron_memory.h"
 #include "sim/interop/frameworks/megatron/megatron_model.h"
@@ -17,127 +17,91 @@
 namespace stepcast {
 namespace {
 
-/// Marks a model that would get a wrong size if it were read as an ordinary transformer.
-struct ForeignModel {
-  std::string_view flag;
-  std::string_view part;  ///< The flag's value contains this.
-  std::string_view what;
-};
-constexpr ForeignModel kForeignModels[] = {
-    {kProgramFlag, "pretrain_mamba", "state-space layers"},
-    {kProgramFlag, "pretrain_vision", "vision models"},
-    {kProgramFlag, "pretrain_vlm", "vision models"},
-    {kProgramFlag, "pretrain_retro", "encoder-decoder models"},
-    {"--spec", "mamba", "state-space layers"},
-    {"--spec", "gemma2", "norms after attention and MLP"},
-    {"--spec", "gemma3", "norms after attention and MLP"},
-    {"--hybrid-override-pattern", "", "state-space layers"},
-    {"--hybrid-layer-pattern", "", "state-space layers"},
-    {"--is-hybrid-model", "", "state-space layers"},
-    {"--decoder-seq-length", "", "encoder-decoder models"},
-    {"--parallel-attention", "", "layers with parallel attention and MLP"},
-    {"--transformer-block-type", "normformer", "further norms in a layer"},
-    {"--attention-output-gate", "", "attention output gates"},
-    {"--experimental-attention-variant", "", "other kinds of attention"},
-    {"--linear-attention-type", "", "other kinds of attention"},
-    {"--moe-latent-size", "", "latent experts"},
-    {"--heterogeneous-block-specs", "", "layers of different sizes"},
-};
-
-void refuse_foreign_models(FlagList& flags) {
-  // A flag that is harmless here stays among those that were never asked for.
-  for (const Flag& flag : flags.all())
-    for (const auto& [name, part, what] : kForeignModels)
-      if (flag.name == name &&
-          (part.empty() ||
-           (!flag.values.empty() && flag.values.front().find(part) != std::string::npos)))
-        flags.refuse(name, ": " + std::string(what) + " can't be imported");
-}
-
 void read_gpus(FlagList& flags, FrameworkRun& run) {
   const std::int64_t per_node = flags.whole("--nproc-per-node", 0);
   const std::int64_t nodes = flags.whole("--nnodes", 1);
-  run.num_gpus = flags.whole("--world-size", per_node * nodes);
+  // DeepSpeed's launcher takes a number that it is not given from the host file.
+  const std::int64_t of_deepspeed =
+      flags.has("--num-nodes") && flags.has("--num-gpus")
+          ? flags.whole("--num-nodes", 0) * flags.whole("--num-gpus", 0)
+          : 0;
+  run.num_gpus = flags.whole("--world-size", per_node > 0 ? per_node * nodes : of_deepspeed);
 }
 
-/// Flags that change the step a little, and that the prediction leaves out.
-constexpr std::array<std::pair<std::string_view, std::string_view>, 2> kLeftOut = {{
-    {"--rampup-batch-size", "the step has the full global batch"},
-    {"--cpu-offloading", "activations are assumed to stay on the GPU"},
-}};
+constexpr std::string_view kVirtualStageFlags =
+    "--num-layers-per-virtual-pipeline-stage --num-virtual-stages-per-pipeline-rank "
+    "--pipeline-model-parallel-layout --virtual-pipeline-model-parallel-size --schedules-method";
 
-/// Beginnings of flags without an effect on a step, or with one that a stack's costs hold.
-constexpr std::string_view kWithoutEffect[] = {"--adam-",
-                                               "--attention-backend",
-                                               "--attention-dropout",
-                                               "--attention-softmax",
-                                               "--ckpt-",
-                                               "--clip-grad",
-                                               "--flash-attention-version",
-                                               "--init-model-with-meta-device",
-                                               "--moe-router-dtype",
-                                               "--moe-router-force-load-balancing",
-                                               "--moe-router-pre-softmax",
-                                               "--cross-entropy-fusion-impl",
-                                               "--apply-layernorm-1p",
-                                               "--fp8-amax",
-                                               "--data-",
-                                               "--dataloader",
-                                               "--dist-ckpt",
-                                               "--distributed-",
-                                               "--eval-",
-                                               "--exit-",
-                                               "--hidden-dropout",
-                                               "--init-method",
-                                               "--initial-loss",
-                                               "--load",
-                                               "--log-",
-                                               "--loss-scale",
-                                               "--lr",
-                                               "--make-vocab-size-divisible-by",
-                                               "--manual-gc",
-                                               "--master",
-                                               "--merge-file",
-                                               "--min-lr",
-                                               "--mock-data",
-                                               "--no-create",
-                                               "--no-load",
-                                               "--no-masked-softmax-fusion",
-                                               "--no-mmap",
-                                               "--no-save",
-                                               "--node-rank",
-                                               "--norm-epsilon",
-                                               "--num-workers",
-                                               "--override-opt",
-                                               "--profile",
-                                               "--rdzv",
-                                               "--rotary-",
-                                               "--save",
-                                               "--seed",
-                                               "--split",
-                                               "--tensorboard-",
-                                               "--tokenizer-",
-                                               "--timing",
-                                               "--train-",
-                                               "--transformer-impl",
-                                               "--use-checkpoint",
-                                               "--use-flash-attn",
-                                               "--use-mcore-models",
-                                               "--valid-",
-                                               "--vocab-file",
-                                               "--wandb",
-                                               "--weight-decay"};
-
-void name_what_is_left_out(FlagList& flags, FrameworkRun& run) {
-  for (const auto& [flag, what] : kLeftOut)
-    if (flags.has(flag)) run.left_out.push_back(std::string(flag) + ": " + std::string(what));
-  if (flags.from_log) return;
-  std::string unknown;
-  for (const std::string& flag : flags.never_asked())
-    if (!is_harmless_megatron_flag(flag)) unknown += " " + flag;
-  if (!unknown.empty())
-    run.left_out.push_back("unknown flags, assumed to have no effect:" + unknown);
-}
+constexpr FieldSettings kFlagsOfFields[] = {
+    {"model.num_layers", "--num-layers"},
+    {"model.hidden_size", "--hidden-size"},
+    {"model.num_heads", "--num-attention-heads"},
+    {"model.num_kv_heads", "--num-query-groups --num-key-value-heads"},
+    {"model.head_dim", "--kv-channels --num-attention-heads"},
+    {"model.ffn_hidden_size", "--ffn-hidden-size"},
+    {"model.vocab_size", "--vocab-size --padded-vocab-size --pad-vocab-size-to"},
+    {"model.max_positions", "--max-position-embeddings"},
+    {"model.position_embedding", "--position-embedding-type"},
+    {"model.layers", "--window-size --sliding-window"},
+    {"model.qk_norm", "--qk-layernorm"},
+    {"model.kv_lora_rank", "--kv-lora-rank --multi-latent-attention"},
+    {"model.mtp_num_layers", "--mtp-num-layers"},
+    {"model.num_experts", "--num-experts"},
+    {"model.num_experts_per_tok", "--moe-router-topk"},
+    {"model.moe_ffn_hidden_size", "--moe-ffn-hidden-size"},
+    {"model.interleave_moe_layer_step", "--moe-layer-freq"},
+    {"model.first_k_dense_replace", "--first-k-dense-replace --moe-layer-freq"},
+    {"model.moe_shared_expert_gate", "--moe-shared-expert-gate"},
+    {"model.moe_router_num_groups", "--moe-router-num-groups"},
+    {"model.moe_router_group_topk", "--moe-router-group-topk"},
+    {"num_gpus", "--gpus --world-size --nnodes --num-nodes --nproc-per-node"},
+    {"plan.tp", "--tensor-model-parallel-size"},
+    {"plan.pp", "--pipeline-model-parallel-size"},
+    {"plan.cp", "--context-parallel-size"},
+    {"plan.cp_exchange", "--cp-comm-type"},
+    {"plan.cp_heads", "--hierarchical-context-parallel-sizes"},
+    {"plan.ep", "--expert-model-parallel-size"},
+    {"plan.etp", "--expert-tensor-parallel-size"},
+    {"plan.dispatcher", "--moe-token-dispatcher-type"},
+    {"plan.capacity_factor", "--moe-expert-capacity-factor"},
+    {"plan.ep_overlap", "--overlap-moe-expert-parallel-comm"},
+    {"plan.shared_expert_overlap", "--moe-shared-expert-overlap"},
+    {"plan.micro_batch_size", "--micro-batch-size"},
+    {"plan.virtual_stages", kVirtualStageFlags},
+    {"plan.schedule", kVirtualStageFlags},
+    {"plan.microbatch_group_size", "--microbatch-group-size-per-virtual-pipeline-stage"},
+    {"plan.pipeline_layout", "--pipeline-model-parallel-layout --num-layer-list"},
+    {"plan.first_stage_layers", "--decoder-first-pipeline-num-layers"},
+    {"plan.last_stage_layers", "--decoder-last-pipeline-num-layers"},
+    {"plan.embedding_as_layer", "--account-for-embedding-in-pipeline-split"},
+    {"plan.loss_as_layer", "--account-for-loss-in-pipeline-split"},
+    {"plan.stage_balance", "--account-for-embedding-in-pipeline-split --pp-partition-method"},
+    {"plan.sequence_parallel", "--sequence-parallel"},
+    {"plan.tp_overlap", "--tp-comm-overlap"},
+    {"plan.zero_stage",
+     "--use-distributed-optimizer --use-megatron-fsdp --use-torch-fsdp2 --fsdp --zero-stage"},
+    {"plan.shard_group", "--num-distributed-optimizer-instances"},
+    {"plan.overlap_grad_reduce", "--overlap-grad-reduce"},
+    {"plan.bucket_elements", "--ddp-bucket-size"},
+    {"plan.overlap_param_gather", "--overlap-param-gather"},
+    {"plan.offload", "--optimizer-cpu-offload"},
+    {"plan.offload_activations", "--cpu-offloading-num-layers --offload-modules"},
+    {"plan.offload_modules", "--offload-modules"},
+    {"plan.recompute",
+     "--recompute-modules --recompute-num-layers --recompute-granularity --recompute-activations "
+     "--checkpoint-activations --moe-layer-recompute"},
+    {"training.global_batch_size", "--global-batch-size --step-batch-size-schedule"},
+    {"training.seq_len", "--seq-length"},
+    {"training.precision", "--fp8-format --fp8-hybrid --fp4-format --bf16 --fp16"},
+    {"training.fp8_recipe", "--fp8-recipe"},
+    {"training.full_precision_layers", "--first-last-layers-bf16"},
+    {"training.moment_dtype", "--exp-avg-dtype"},
+    {"training.optimizer", "--optimizer"},
+    {"training.loss", "--cross-entropy-loss-fusion"},
+    {"training.adapters", "--lora-r --lora-rank --lora-dim"},
+    {"training.adapters.targets", "--lora-target-modules --target-modules"},
+    {"stack.launch", "--cuda-graph-impl"},
+};
 
 /// A switch that refers to something unknown must not pass for one that is on.
 void refuse_open_references(FlagList& flags) {
@@ -154,10 +118,6 @@ void refuse_open_references(FlagList& flags) {
 }
 
 }  // namespace
-
-bool is_harmless_megatron_flag(std::string_view name) {
-  return std::ranges::any_of(kWithoutEffect, [&](auto begin) { return name.starts_with(begin); });
-}
 
 FrameworkRun read_megatron_arguments(ArgumentTable table, const std::string& file,
                                      const std::map<std::string, std::string>& variables) {
@@ -188,8 +148,9 @@ FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
 FrameworkRun read_megatron_flags(FlagList& flags) {
   FrameworkRun run;
   run.stack = "megatron-core";
-  refuse_foreign_models(flags);
+  refuse_unsupported_flags(flags);
   flags.raise_problems();
+  translate_synonyms(flags);
   read_megatron_training(flags, run);
   read_megatron_model(flags, run);
   read_megatron_plan(flags, run);
@@ -200,7 +161,9 @@ FrameworkRun read_megatron_flags(FlagList& flags) {
   read_megatron_adapters(flags, run);
   flags.raise_problems();
   if (flags.from_settings) refuse_open_references(flags);
-  name_what_is_left_out(flags, run);
+  report_unread_flags(flags, run);
+  for (const FieldSettings& row : kFlagsOfFields)
+    run.sources.push_back(source_of_field(flags, row));
   if (!flags.branches.empty()) {
     std::string lines;
     for (const int line : flags.branches) lines += " " + std::to_string(line);

@@ -9,6 +9,7 @@
 #include "sim/interop/frameworks/flag_list.h"
 #include "sim/interop/frameworks/framework_run.h"
 #include "sim/interop/frameworks/megatron/argument_table.h"
+#include "sim/interop/frameworks/megatron/flag_checks.h"
 
 namespace stepcast {
 
@@ -26,9 +27,6 @@ inline constexpr std::pair<std::string_view, ScaleRecipe> kScaleRecipes[] = {
     {"blockwise", ScaleRecipe::kBlockwise},
     {"mxfp8", ScaleRecipe::kMxfp8},
 };
-
-/// Returns whether no value of the flag `name` ("--lr") changes the imported run.
-bool is_harmless_megatron_flag(std::string_view name);
 
 /// Imports a Megatron-LM training job from its launch script, a list of flags, or the argument
 /// table in its log ("tensor_model_parallel_size ..... 8"). `variables` are the environment

@@ -55,12 +55,13 @@ void read_positions(FlagList& flags, FrameworkRun& run) {
   Model& model = run.model;
   const std::string kind = flags.word("--position-embedding-type", "learned_absolute");
   const std::int64_t rows = flags.whole("--max-position-embeddings", run.training.seq_len);
-  if (kind == "rope" || kind == "rotary" || kind == "yarn" ||
-      flags.has("--use-rotary-position-embeddings"))
+  const bool rotary = flags.has("--use-rotary-position-embeddings");
+  const bool no_table = flags.has("--no-position-embedding");
+  if (rotary || kind == "rope" || kind == "rotary" || kind == "yarn")
     model.position_embedding = PositionEmbedding::kRotary;
   else if (kind == "alibi")
     model.position_embedding = PositionEmbedding::kAlibi;
-  else if (kind == "none")
+  else if (kind == "none" || no_table)
     model.position_embedding = PositionEmbedding::kNone;
   else if (kind == "learned_absolute" || kind == "absolute")
     model.max_positions = rows;
@@ -73,10 +74,7 @@ void read_mlp(FlagList& flags, FrameworkRun& run) {
   Model& model = run.model;
   model.gated_mlp = flags.has("--swiglu");
   if (model.gated_mlp) model.activation = Activation::kSwiglu;
-  if (flags.has("--squared-relu")) {
-    model.activation = Activation::kRelu;
-    run.assumed.push_back("squared ReLU takes the time of ReLU");
-  }
+  if (flags.has("--squared-relu")) model.activation = Activation::kSquaredRelu;
   // Megatron-LM takes two thirds of it for a gated one, in steps of 64.
   const std::int64_t whole = 4 * model.hidden_size;
   model.ffn_hidden_size =
@@ -108,23 +106,30 @@ void read_norms(FlagList& flags, FrameworkRun& run) {
   model.embedding_norm = flags.has("--embed-layernorm");
 }
 
-/// --window-size LEFT,RIGHT counts the tokens beside the one that attends. A log adds brackets.
-void read_window(FlagList& flags, FrameworkRun& run) {
+/// Returns the number of tokens that a token attends to, itself included, or 0 without a window.
+std::int64_t window_of(FlagList& flags) {
+  // --window-size LEFT,RIGHT counts the tokens beside the one that attends. A log adds brackets.
   const std::string text = flags.word("--window-size");
   const std::size_t begin = text.find_first_not_of("([");
-  if (begin == std::string::npos) return;
+  if (begin == std::string::npos) return flags.whole("--sliding-window", 0);
   int left = 0;
   if (std::from_chars(text.data() + begin, text.data() + text.size(), left).ec != std::errc{})
-    return flags.refuse("--window-size", "= " + text + " must be two numbers, such as 127,0",
-                        /*unsupported=*/false);
+    flags.refuse("--window-size", "= " + text + " must be two numbers, such as 127,0",
+                 /*unsupported=*/false);
+  return std::max<std::int64_t>(std::int64_t{left} + 1, 0);
+}
+
+void read_window(FlagList& flags, FrameworkRun& run) {
+  const std::int64_t window = window_of(flags);
+  if (window == 0) return;
   const std::int64_t period = flags.whole("--window-attn-skip-freq", 0);
-  if (left < 0 || period == 1) return;
+  if (period == 1) return;
   Model& model = run.model;
   const LayerRun full{.num_heads = model.num_heads,
                       .num_kv_heads = model.num_kv_heads,
                       .ffn_hidden_size = model.ffn_hidden_size};
   LayerRun windowed = full;
-  windowed.window = std::int64_t{left} + 1;
+  windowed.window = window;
   windowed.count = std::max<std::int64_t>(period - 1, 1);
   model.layer_runs.push_back(windowed);
   if (period > 1) model.layer_runs.push_back(full);
@@ -169,7 +174,10 @@ void read_megatron_model(FlagList& flags, FrameworkRun& run) {
   read_vocabulary(flags, run);
   model.tied_embeddings = !flags.has("--untie-embeddings-and-output-weights");
   model.linear_bias = !flags.has("--disable-bias-linear");
-  model.qkv_bias = model.linear_bias || flags.has("--add-qkv-bias");
+  model.qkv_bias = flags.has("--add-qkv-bias") || model.linear_bias;
+  // MindSpeed has flags for two more biases.
+  model.attention_output_bias = flags.has("--add-dense-bias") && !model.linear_bias;
+  model.logits_bias = flags.has("--add-output-layer-bias");
 }
 
 }  // namespace stepcast

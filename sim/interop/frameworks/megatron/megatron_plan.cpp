@@ -2,62 +2,109 @@
 
 #include <algorithm>
 
+#include "sim/base/plain_text.h"
+#include "sim/base/words.h"
 #include "sim/interop/frameworks/megatron/megatron_flags.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
 namespace {
 
-void read_virtual_stages(FlagList& flags, FrameworkRun& run) {
-  Plan& plan = run.plan;
-  std::int64_t stages = flags.whole("--num-virtual-stages-per-pipeline-rank",
-                                    flags.whole("--virtual-pipeline-model-parallel-size", 1));
-  std::int64_t to_split = run.model.num_layers;
-  if (flags.has("--account-for-embedding-in-pipeline-split")) ++to_split;
-  if (flags.has("--account-for-loss-in-pipeline-split")) ++to_split;
-  if (const std::int64_t layers = flags.whole("--num-layers-per-virtual-pipeline-stage", 0);
-      layers > 0)
-    stages = to_split / (plan.pp * layers);
-  if (stages == 1 && plan.stages) stages = std::ssize(plan.stages->parts) / plan.pp;
-  if (stages < 2 || plan.pp == 1) return;
-  plan.virtual_stages = stages;
-  plan.schedule = "interleaved";
+/// Returns the number of model chunks on each pipeline rank.
+std::int64_t count_virtual_stages(FlagList& flags, const FrameworkRun& run,
+                                  const StagePlan& stages) {
+  constexpr const char* kLayers = "--num-layers-per-virtual-pipeline-stage";
+  const std::int64_t pp = run.plan.pp, layers = flags.whole(kLayers, 0);
+  const std::int64_t given = flags.whole("--num-virtual-stages-per-pipeline-rank",
+                                         flags.whole("--virtual-pipeline-model-parallel-size", 1));
+  if (pp == 1) return 1;
+  if (!stages.parts.empty()) return std::max<std::int64_t>(std::ssize(stages.parts) / pp, 1);
+  if (layers == 0) return std::max<std::int64_t>(given, 1);
+  const std::int64_t slots =
+      run.model.num_layers + (stages.embedding_as_layer ? 1 : 0) + (stages.loss_as_layer ? 1 : 0);
+  if (slots % (pp * layers) != 0)
+    flags.refuse(kLayers,
+                 "= " + std::to_string(layers) + " times the " + std::to_string(pp) +
+                     " pipeline stages must divide the " + std::to_string(slots) + " layers",
+                 /*unsupported=*/false);
+  return std::max<std::int64_t>(slots / (pp * layers), 1);
 }
 
-/// Which layers the stages have, and how microbatches take turns in their chunks.
+/// Removes the multi-token prediction layers (m), which a plan has on the last stage without
+/// naming them.
+std::string without_mtp_layers(const std::string& layout, FrameworkRun& run) {
+  if (layout.find('|', layout.find('m')) != std::string::npos)
+    run.left_out.emplace_back(
+        "--pipeline-model-parallel-layout: multi-token prediction runs on the last stage");
+  std::string kept;
+  for (std::size_t at = 0; at < layout.size();)
+    if (layout[at] == 'm')
+      at = layout.find_first_not_of("m*0123456789", at);
+    else
+      kept += layout[at++];
+  return kept;
+}
+
+/// Returns the layout that MindSpeed's --num-layer-list, such as "3,4,4,3", stands for.
+std::string layout_of_layer_list(const std::string& list) {
+  std::string layout;
+  for (const std::string& layers : split_at(list, ","))
+    layout += (layout.empty() ? "Et*" : "|t*") + layers;
+  return layout.empty() ? layout : layout + "L";
+}
+
+void read_layout_flags(FlagList& flags, FrameworkRun& run, StagePlan& stages) {
+  constexpr const char *kLayout = "--pipeline-model-parallel-layout", *kList = "--num-layer-list";
+  std::string layout = flags.word(kLayout, layout_of_layer_list(flags.word(kList)));
+  if (layout.empty() || layout == "None") return;
+  if (flags.whole("--mtp-num-layers", 0) > 0) layout = without_mtp_layers(layout, run);
+  try {
+    stages.parts = read_layout(layout);
+    stages.layout = layout;
+  } catch (const Error& error) {
+    flags.refuse(flags.has(kLayout) ? kLayout : kList, error.problems().front().message,
+                 error.kind() == ErrorKind::kUnsupported);
+  }
+}
+
+/// Reads the schedules that MindSpeed and Megatron-DeepSpeed add to 1F1B.
+void read_schedule_flag(FlagList& flags, Plan& plan) {
+  const std::string name = flags.word("--schedules-method");
+  if (name.empty() || plan.pp == 1) return;
+  if (name == "dualpipev") {
+    plan.schedule = "dualpipe_v";
+    plan.virtual_stages = 2;
+  } else if (name == "zbh1") {
+    plan.schedule = "zb_h1";
+  } else {
+    flags.refuse("--schedules-method", "= " + name + " is not supported; known: dualpipev");
+  }
+}
+
+/// Reads which layers the stages have, and the order in which microbatches pass through them.
 void read_stages(FlagList& flags, FrameworkRun& run) {
+  Plan& plan = run.plan;
   StagePlan stages;
-  const auto layers = [&](const char* flag) -> std::optional<std::int64_t> {
+  const auto count = [&](const char* flag) -> std::optional<std::int64_t> {
     if (!flags.has(flag) || flags.word(flag) == "None") return std::nullopt;
     return flags.whole(flag, 0);
   };
-  stages.first_stage_layers = layers("--decoder-first-pipeline-num-layers");
-  stages.last_stage_layers = layers("--decoder-last-pipeline-num-layers");
-  stages.microbatch_group_size =
-      layers("--microbatch-group-size-per-virtual-pipeline-stage").value_or(0);
+  stages.first_stage_layers = count("--decoder-first-pipeline-num-layers");
+  stages.last_stage_layers = count("--decoder-last-pipeline-num-layers");
   stages.embedding_as_layer = flags.has("--account-for-embedding-in-pipeline-split");
   stages.loss_as_layer = flags.has("--account-for-loss-in-pipeline-split");
+  read_layout_flags(flags, run, stages);
+  plan.virtual_stages = count_virtual_stages(flags, run, stages);
+  if (plan.virtual_stages > 1) plan.schedule = "interleaved";
+  read_schedule_flag(flags, plan);
+  const auto group = count("--microbatch-group-size-per-virtual-pipeline-stage");
+  if (plan.schedule == "interleaved") stages.microbatch_group_size = group.value_or(0);
   if (stages.embedding_as_layer && stages.loss_as_layer) {
-    run.plan.stage_balance = StageBalance::kEndsMinusOne;
+    plan.stage_balance = StageBalance::kEndsMinusOne;
     stages.embedding_as_layer = stages.loss_as_layer = false;
   }
-  constexpr const char* kLayout = "--pipeline-model-parallel-layout";
-  if (std::string layout = flags.word(kLayout); !layout.empty() && layout != "None") {
-    // A plan has the multi-token prediction layers on the last stage without naming them.
-    if (const std::size_t mtp = layout.find('m');
-        mtp != std::string::npos && flags.has("--mtp-num-layers") && layout.ends_with('L') &&
-        layout.find_first_not_of("m*,0123456789", mtp) == layout.size() - 1)
-      layout = layout.substr(0, mtp) + "L";
-    try {
-      stages.parts = read_layout(layout);
-      stages.layout = layout;
-    } catch (const Error& error) {
-      flags.refuse(kLayout, error.problems().front().message,
-                   error.kind() == ErrorKind::kUnsupported);
-    }
-  }
   if (stages.places_layers() || stages.microbatch_group_size > 0)
-    run.plan.stages = std::make_shared<const StagePlan>(std::move(stages));
+    plan.stages = std::make_shared<const StagePlan>(std::move(stages));
 }
 
 void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
@@ -74,6 +121,7 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
   const char* const implied = old_method.empty() ? "" : "full";
   const std::string granularity = flags.word(
       "--recompute-granularity", flags.has("--recompute-activations") ? "selective" : implied);
+  const bool moe_layers = flags.has("--moe-layer-recompute") && flags.whole("--num-experts", 0) > 1;
   if (granularity == "full" && method == "block" && layers == 0) return;
   std::string text = granularity == "full" || granularity == "selective" ? granularity : "none";
   if (granularity == "selective" && modules != nullptr) {
@@ -81,6 +129,9 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
     for (const std::string& module : modules->values) text += (text.empty() ? "" : "+") + module;
     if (text == "core_attn") text = "selective";
   }
+  // Megatron-LM appends this module to the others, whose default is the attention core.
+  if (moe_layers && granularity != "full" && (text + "+").find("moe+") == std::string::npos)
+    text = (text == "none" || text == "selective" ? "core_attn" : text) + "+moe";
   if (granularity == "full" && (method == "block" || layers > 1))
     text = (method == "block" ? "first " : "uniform ") + std::to_string(layers);
   const auto choice = read_recompute(text);
@@ -104,6 +155,9 @@ void read_context(FlagList& flags, FrameworkRun& run) {
   const std::string type = flags.word("--cp-comm-type", "p2p");
   const std::int64_t heads = flags.whole("--hierarchical-context-parallel-sizes", 1);
   if (plan.cp == 1) return;
+  if (const Flag* const types = flags.find("--cp-comm-type");
+      types && std::ranges::count(types->values, type) != std::ssize(types->values))
+    return flags.refuse("--cp-comm-type", ": a type for each layer is not supported; give one");
   const auto* const known = std::ranges::find(kContextTypes, type);
   if (known == std::end(kContextTypes))
     return flags.refuse("--cp-comm-type",
@@ -129,7 +183,9 @@ void read_deepspeed_flags(FlagList& flags, FrameworkRun& run) {
   }
   if (plan.pp > 1 && flags.word("--pp-partition-method").find("embed") != std::string::npos)
     plan.stage_balance = StageBalance::kEndsMinusOne;
-  if (flags.whole("--num-experts", 1) > 1)
+  // The flag may have a number for each MoE layer.
+  if (const Flag* const experts = flags.find("--num-experts");
+      experts && std::ranges::count(experts->values, "1") != std::ssize(experts->values))
     flags.refuse(
         "--num-experts",
         ": DeepSpeed MoE settings cannot be imported; add the experts to the scenario's model");
@@ -141,7 +197,8 @@ void read_torch_fsdp(FlagList& flags, FrameworkRun& run) {
   Plan& plan = run.plan;
   plan.zero_stage = 3;
   const std::string strategy = flags.word("--fsdp-sharding-strategy", "full");
-  plan.replicas.reshard_after_forward = strategy != "grad";
+  plan.replicas.reshard_after_forward =
+      !flags.has("--torch-fsdp2-no-reshard-after-forward") && strategy != "grad";
   if (strategy != "full" && strategy != "grad")
     flags.refuse("--fsdp-sharding-strategy", "= " + strategy + "; known: full, grad");
 }
@@ -151,8 +208,7 @@ void read_megatron_fsdp(FlagList& flags, FrameworkRun& run) {
   Plan& plan = run.plan;
   constexpr const char* kStrategy = "--data-parallel-sharding-strategy";
   const std::string strategy = flags.word(kStrategy, kShardingStrategies[3]);
-  const bool current = flags.has("--use-megatron-fsdp"), old = flags.has("--use-custom-fsdp");
-  if (current || old) {
+  if (flags.has("--use-megatron-fsdp")) {
     const auto* const known = std::ranges::find(kShardingStrategies, strategy);
     if (known == std::end(kShardingStrategies))
       return flags.refuse(
@@ -161,6 +217,12 @@ void read_megatron_fsdp(FlagList& flags, FrameworkRun& run) {
   }
   const std::int64_t groups = flags.whole("--num-distributed-optimizer-instances", 1);
   if (plan.zero_stage > 0) run.shard_groups = groups;
+}
+
+/// Returns --ddp-bucket-size, which large models set above the limit of FlagList::whole().
+std::int64_t bucket_elements_of(FlagList& flags) {
+  const auto elements = number_of<std::int64_t>(flags.word("--ddp-bucket-size"));
+  return elements && *elements > 0 ? *elements : flags.whole("--ddp-bucket-size", 0);
 }
 
 }  // namespace
@@ -181,12 +243,11 @@ void read_megatron_plan(FlagList& flags, FrameworkRun& run) {
   plan.overlap_grad_reduce = flags.has("--overlap-grad-reduce") && plan.zero_stage < 2;
   plan.replicas.overlap_param_gather =
       flags.has("--overlap-param-gather") && (plan.zero_stage == 1 || plan.zero_stage == 2);
-  if (const std::int64_t elements = flags.whole("--ddp-bucket-size", 0); plan.overlap_grad_reduce)
+  if (const std::int64_t elements = bucket_elements_of(flags); plan.overlap_grad_reduce)
     plan.replicas.bucket_elements = elements;
   if (flags.has("--tp-comm-overlap") && plan.sequence_parallel)
     plan.tp_overlap = TensorOverlap::kRing;
   read_stages(flags, run);
-  read_virtual_stages(flags, run);
   if (flags.has("--use-tp-pp-dp-mapping")) plan.rank_order = "tp-cp-pp-dp";
   read_recompute_flags(flags, run);
 }

@@ -2,21 +2,22 @@
 
 #include <algorithm>
 
+#include "sim/base/words.h"
 #include "sim/interop/frameworks/megatron/megatron_flags.h"
+#include "sim/model/optimizers.h"
 
 namespace stepcast {
 namespace {
 
 void read_low_precision(FlagList& flags, FrameworkRun& run) {
   Training& training = run.training;
-  const auto has_any = [&](std::string_view one, std::string_view other) {
-    const bool first = flags.has(one), second = flags.has(other);
-    return first || second;
-  };
-  const bool fp8 = has_any("--fp8-format", "--fp8");
-  const bool fp4 = has_any("--fp4-format", "--fp4");
+  // In releases of 2023 these flags turn FP8 on, whereas NeMo's settings only choose the format.
+  const bool old_fp8 =
+      !flags.from_settings && (flags.has("--fp8-hybrid") || flags.has("--fp8-e4m3"));
+  const bool fp8 = flags.has("--fp8-format") || old_fp8, fp4 = flags.has("--fp4-format");
   const std::string recipe = flags.word("--fp8-recipe", "delayed");
-  const bool gather = has_any("--fp8-param-gather", "--fp4-param-gather");
+  const bool fp8_gather = flags.has("--fp8-param-gather");
+  const bool fp4_gather = flags.has("--fp4-param-gather");
   const bool reuses = flags.has("--reuse-grad-buf-for-mxfp8-param-ag");
   const bool ends = flags.has("--first-last-layers-bf16");
   const std::int64_t at_start = flags.whole("--num-layers-at-start-in-bf16", 1);
@@ -31,7 +32,7 @@ void read_low_precision(FlagList& flags, FrameworkRun& run) {
         "--fp8-recipe",
         "= " + recipe + " is not supported; known: delayed, tensorwise, blockwise, mxfp8");
   formats.recipe = fp4 ? ScaleRecipe::kNvfp4 : known->second;
-  formats.low_precision_gather = gather || reuses;
+  formats.low_precision_gather = fp8_gather || fp4_gather || reuses;
   if (!ends) return;
   formats.full_precision_layers = std::max(at_start, at_end);
   if (at_start != at_end)
@@ -42,12 +43,41 @@ void read_low_precision(FlagList& flags, FrameworkRun& run) {
 
 /// CUDA graphs of whole steps, or of the parts of a layer.
 void read_launch(FlagList& flags, FrameworkRun& run) {
-  const std::string how =
-      flags.word("--cuda-graph-impl", flags.has("--enable-cuda-graph") ? "local" : "none");
-  const std::string scope = flags.word("--cuda-graph-scope", "");
+  const std::string how = flags.word("--cuda-graph-impl", "none");
+  // A log prints a module as "<CudaGraphScope.full_iteration: 1>".
+  const std::string modules = flags.word("--cuda-graph-modules");
   if (how == "none" || how == "None") return;
-  run.launch =
-      how == "full_iteration" || scope == "full_iteration" ? "captured" : "captured_layers";
+  const bool whole_step =
+      how == "full_iteration" || modules.find("full_iteration") != std::string::npos;
+  run.launch = whole_step ? "captured" : "captured_layers";
+}
+
+void read_batch_size(FlagList& flags, FrameworkRun& run) {
+  run.training.global_batch_size = flags.whole("--global-batch-size", 0);
+  constexpr const char* kSchedule = "--step-batch-size-schedule";
+  const Flag* const schedule = flags.find(kSchedule);
+  if (schedule == nullptr || schedule->values.empty()) return;
+  // The schedule is a list of "TOKENS:SIZE".
+  const std::string& text = schedule->values.back();
+  const auto last = number_of<std::int32_t>(text.substr(text.rfind(':') + 1));
+  if (!last || *last < 1)
+    return flags.refuse(kSchedule,
+                        "= " + text + " must end with a batch size, as in 0:768 250B:1536",
+                        /*unsupported=*/false);
+  run.training.global_batch_size = *last;
+  run.left_out.push_back(std::string(kSchedule) + ": the step has the last batch size");
+}
+
+void read_optimizer(FlagList& flags, FrameworkRun& run) {
+  const std::string name = flags.word("--optimizer", "adam");
+  if (std::ranges::find(optimizer_table(), name, &Optimizer::name) != optimizer_table().end())
+    run.training.optimizer = name;
+  else if (is_one_of(name, {"ademamix", "lion"}))
+    run.left_out.push_back("--optimizer " + name +
+                           ": the update has the state and the time of Adam's");
+  else
+    flags.refuse("--optimizer",
+                 "= " + name + " is not supported; known: adam, sgd, muon, ademamix, lion");
 }
 
 }  // namespace
@@ -55,13 +85,19 @@ void read_launch(FlagList& flags, FrameworkRun& run) {
 void read_megatron_training(FlagList& flags, FrameworkRun& run) {
   Training& training = run.training;
   training.seq_len = flags.size("--seq-length");
-  training.global_batch_size = flags.whole("--global-batch-size", 0);
+  // Pai-Megatron-Patch pads the samples of a fine-tuning run to this length.
+  if (const std::string length = std::to_string(training.seq_len);
+      flags.word("--max-padding-length", length) != length)
+    run.left_out.emplace_back("--max-padding-length: sequences have --seq-length tokens");
+  read_batch_size(flags, run);
   training.precision = Dtype::kFp32;
   if (flags.has("--fp16")) training.precision = Dtype::kFp16;
   if (flags.has("--bf16")) training.precision = Dtype::kBf16;
   read_low_precision(flags, run);
   read_launch(flags, run);
-  training.optimizer = flags.word("--optimizer", "adam");
+  read_optimizer(flags, run);
+  if (is_one_of(flags.word("--attention-backend"), {"unfused", "local"}))
+    run.choices.emplace_back("attention", "unfused");
 }
 
 }  // namespace stepcast

@@ -1,0 +1,26 @@
+// Applies the tables of flag_tables.h to the flags of a Megatron-LM run.
+#pragma once
+
+#include <string_view>
+
+#include "sim/interop/frameworks/flag_list.h"
+#include "sim/interop/frameworks/framework_run.h"
+
+namespace stepcast {
+
+/// Returns whether the flag `name` ("--lr") does not change the imported run.
+bool is_harmless_megatron_flag(std::string_view name);
+
+/// Returns whether `flag`, which is one of `flags`, needs no reader: it is harmless, or a log lists
+/// it with a value that turns nothing on.
+bool has_no_effect(const FlagList& flags, const Flag& flag);
+
+/// Records a problem for each flag, program or layer specification of a model or method that cannot
+/// be imported.
+void refuse_unsupported_flags(FlagList& flags);
+
+/// Adds the flags that no reader has asked for to `run.left_out` or `run.unknown`, unless they have
+/// no effect. Call it after all reading.
+void report_unread_flags(FlagList& flags, FrameworkRun& run);
+
+}  // namespace stepcast

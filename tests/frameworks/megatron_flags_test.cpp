@@ -1,0 +1,178 @@
+// Every flag of a Megatron-LM script or log is converted, harmless, left out, rejected or unknown.
+#include "sim/interop/frameworks/megatron/megatron_flags.h"
+
+#include <gtest/gtest.h>
+
+#include "sim/plan/stage_plan.h"
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+namespace {
+
+const std::string kSmallGpt =
+    "torchrun --nproc_per_node 8 --some-launcher-flag x pretrain_gpt.py --num-layers 8 "
+    "--hidden-size 256 --num-attention-heads 8 --seq-length 128 --vocab-size 1024 --bf16 "
+    "--disable-bias-linear --global-batch-size 32 \\\n";
+
+FrameworkRun small_gpt(const std::string& more) {
+  return read_megatron_run(kSmallGpt + more + "\n", "run.sh");
+}
+
+/// Returns the table of a log, with `more` rows.
+std::string logged_table(const std::string& more, const std::string& prefix = "") {
+  std::string log = prefix + "------------ arguments ------------\n";
+  for (const char* row :
+       {"hidden_size ..... 256", "num_attention_heads ..... 8", "num_layers ..... 8",
+        "seq_length ..... 128", "vocab_size ..... 1024", "world_size ..... 8"})
+    log += prefix + "  " + row + "\n";
+  return log + more + prefix + "-------- end of arguments --------\n";
+}
+
+Scenario scenario_of_run(const FrameworkRun& run, std::vector<std::string> accepted = {}) {
+  const std::string text =
+      scenario_text(run, {.topology = "dgx-h100", .accepted = std::move(accepted)});
+  try {
+    return parse_scenario(text, {.root = STEPCAST_SOURCE_DIR});
+  } catch (const Error& error) {
+    throw in_terms_of_settings(error, "scenario", "run.sh", run.sources);
+  }
+}
+
+/// Returns the exit code and the message of importing `text`, or an empty string.
+std::string import_error(const std::string& text, const std::vector<std::string>& accepted = {}) {
+  try {
+    scenario_of_run(read_megatron_run(text, "run.sh"), accepted);
+  } catch (const Error& error) {
+    return std::to_string(static_cast<int>(error.kind())) + " " + error.what();
+  }
+  return "";
+}
+
+TEST(MegatronFlags, UnknownFlagsStopTheImportUntilTheyAreAccepted) {
+  const std::string script = kSmallGpt + "--lr 1e-4 --wandb-project a --new-idea --depth 0";
+  EXPECT_EQ(import_error(script),
+            "6 run.sh: unknown settings that may change the run: --new-idea (line 2), --depth "
+            "(line 2); to import the run without them, add --accept new-idea,depth");
+  EXPECT_NE(import_error(script, {"new_idea"}).find("run: --depth (line 2);"), std::string::npos);
+  EXPECT_EQ(import_error(script, {"--new-idea", "depth"}), "");
+  EXPECT_EQ(scenario_of_run(read_megatron_run(script, "run.sh"), {"all"}).ignored_settings,
+            "--new-idea, --depth");
+}
+
+TEST(MegatronFlags, OtherModelsAndMethodsAreRejectedEvenIfAccepted) {
+  // The last two begin like harmless families.
+  for (const std::string flag :
+       {"--hybrid-layer-pattern M*M-", "--perform-rl-step", "--num-experts-switch 4", "--eval-only",
+        "--spec models.gemma3_spec layer", "--load-in-4bit", "--inference"})
+    EXPECT_TRUE(import_error(kSmallGpt + flag, {"all"})
+                    .starts_with("6 run.sh:2: " + flag.substr(0, flag.find(' '))))
+        << flag;
+  EXPECT_EQ(import_error("python tools/run_text_generation_server.py --num-layers 2"),
+            "6 run.sh:1: program = run_text_generation_server.py: importing a run that does not "
+            "train is not supported");
+  EXPECT_EQ(import_error(kSmallGpt + "--num-zero-experts 0 --cla-share-factor 1 --spec local"), "");
+  EXPECT_EQ(listed_names(small_gpt("--spec my.layers new_spec").unknown), "--spec");
+}
+
+TEST(MegatronFlags, FlagsThatThePredictionLacksAreNamedWithTheirEffect) {
+  EXPECT_EQ(small_gpt("--no-rope-fusion --deterministic-mode").left_out,
+            std::vector<std::string>{
+                "--no-rope-fusion, --deterministic-mode: the stack's kernels are used"});
+  EXPECT_TRUE(is_harmless_megatron_flag("--lr-warmup-iters"));
+  EXPECT_FALSE(is_harmless_megatron_flag("--data-parallel-sharding-strategy"));
+  EXPECT_FALSE(is_harmless_megatron_flag("--moe-router-topk"));
+}
+
+TEST(MegatronFlags, ForksAndOlderReleasesHaveOtherNames) {
+  for (const char* ulysses :
+       {"--deepspeed --use-flash-attn --ds-sequence-parallel-size 4",
+        "--context-parallel-size 4 --context-parallel-algo ulysses_cp_algo"}) {
+    const Plan plan = scenario_of_run(small_gpt(ulysses)).plan;
+    EXPECT_EQ(plan.cp, 4);
+    EXPECT_EQ(plan.dp, 2);
+    EXPECT_EQ(plan.cp_exchange, ContextExchange::kUlysses);
+  }
+  EXPECT_EQ(small_gpt("--fp8-hybrid").training.precision, Dtype::kFp8);
+  EXPECT_EQ(small_gpt("--step-batch-size-schedule '0:8 2B:64'").training.global_batch_size, 64);
+  const Plan plan =
+      scenario_of_run(small_gpt("--pipeline-model-parallel-size 2 --num-layer-list 5,3")).plan;
+  EXPECT_EQ(plan.stages->parts.front().layers, 5);
+}
+
+TEST(MegatronFlags, OrdinaryMoeFlagsGiveAPlanThatRuns) {
+  EXPECT_FALSE(scenario_of_run(small_gpt("--num-experts 1")).model.experts.are_used());
+  const FrameworkRun sharded = small_gpt(
+      "--num-experts 8 --expert-model-parallel-size 2 --tensor-model-parallel-size 2 "
+      "--sequence-parallel");
+  EXPECT_EQ(scenario_of_run(sharded).plan.experts.ranks, 2);
+  EXPECT_TRUE(sharded.left_out.at(0).starts_with("--moe-token-dispatcher-type allgather"));
+  EXPECT_EQ(import_error(kSmallGpt + "--num-experts 8 --moe-shared-expert-overlap "
+                                     "--overlap-moe-expert-parallel-comm --moe-layer-recompute"),
+            "");
+  for (const std::string layout : {"Ettt|tt|tt|tmL", "Ettt|tt|tt|tm*1,L", "Ettt|ttt|ttm|L"}) {
+    const FrameworkRun run = small_gpt(
+        "--pipeline-model-parallel-size 2 --position-embedding-type rope --mtp-num-layers 1 "
+        "--pipeline-model-parallel-layout '" +
+        layout + "'");
+    EXPECT_EQ(scenario_of_run(run).plan.virtual_stages, 2);
+    EXPECT_EQ(run.left_out.size(), layout.ends_with("|L") ? 1U : 0U);
+  }
+}
+
+TEST(MegatronFlags, ErrorsAboutTheScenarioNameTheFlag) {
+  const auto expect_start = [](const std::string& flags, const std::string& start) {
+    EXPECT_EQ(import_error(kSmallGpt + flags).substr(0, start.size()), start);
+  };
+  expect_start("--micro-batch-size 3", "4 run.sh:1: --global-batch-size: global_batch_size = 32");
+  expect_start("--num-experts 2 --moe-router-topk 4", "3 run.sh:2: --moe-router-topk: ");
+  expect_start("--num-experts 4 --tensor-model-parallel-size 2",
+               "4 run.sh: --sequence-parallel (not set): ");
+  expect_start("--pipeline-model-parallel-size 2 --num-layers-per-virtual-pipeline-stage 3",
+               "3 run.sh:2: --num-layers-per-virtual-pipeline-stage = 3");
+  expect_start("--optimizer soap", "6 run.sh:2: --optimizer = soap");
+}
+
+TEST(MegatronLog, OnlyArgumentsThatAreSwitchedOnCount) {
+  EXPECT_EQ(import_error(logged_table(
+                "  grpo_group_size ..... 2\n  mamba_state_dim ..... 128\n  num_experts ..... [1]\n"
+                "  hybrid_attention_ratio ..... 0.0\n  ds_sequence_parallel_size ..... 1\n"
+                "  idea_a ..... False\n  idea_b ..... 0\n  idea_c ..... []\n")),
+            "");
+  EXPECT_NE(import_error(logged_table("  idea_a ..... True\n")).find("--idea-a (line 8)"),
+            std::string::npos);
+  EXPECT_TRUE(import_error(logged_table("  perform_rl_step ..... True\n"))
+                  .starts_with("6 run.sh:8: --perform-rl-step"));
+  const FrameworkRun run = read_megatron_run(
+      logged_table("  context_parallel_size ..... 2\n  cp_comm_type ..... ['a2a']\n"), "run.log");
+  EXPECT_EQ(run.plan.cp_exchange, ContextExchange::kUlysses);
+}
+
+TEST(MegatronLog, TheLastRunIsReadAlone) {
+  const std::string first = logged_table("  bf16 ..... True\n  fp8 ..... hybrid\n");
+  const std::string after =
+      " > padded vocab (size: 1000) with 24 dummy tokens (new size: 1024)\n"
+      "  train_batch_size ..... 64\n";
+  const FrameworkRun run =
+      read_megatron_run(first + logged_table("  bf16 ..... True\n") + after, "run.log");
+  EXPECT_EQ(run.training.precision, Dtype::kBf16);
+  EXPECT_EQ(run.model.vocab_size, 1000);
+  EXPECT_TRUE(run.unknown.empty());
+  EXPECT_NE(run.assumed.at(0).find("last of the log's 2 runs"), std::string::npos);
+  EXPECT_NE(import_error(first + first.substr(0, first.find("  seq_length"))).find("is cut off"),
+            std::string::npos);
+}
+
+TEST(MegatronLog, RowsThatSrunBreaksAreJoined) {
+  const std::string prefix = "0: [default0]:";
+  const std::string row = "[default0]:  global_batch_size ..... 4096";
+  for (std::size_t at = 1; at < row.size(); ++at) {
+    const std::string broken = "0: " + row.substr(0, at) + "\n1: other\n0: " + row.substr(at) +
+                               "\n0: [default1]:a warning\n";
+    const FrameworkRun run = read_megatron_run(logged_table(broken, prefix), "run.log");
+    EXPECT_EQ(run.training.global_batch_size, 4096) << broken;
+    EXPECT_TRUE(run.unknown.empty()) << broken;
+  }
+}
+
+}  // namespace
+}  // namespace stepcast
