@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 
@@ -40,14 +39,11 @@ std::string time_comparison(const Published& measured, const Report& report) {
                  is_within_interval(measured.step_time, report) ? "inside" : "outside");
 }
 
-/// Returns "train.log: 90 steps, P10 2.1 s, P90 2.2 s; memory of rank 0".
-std::string origin_of(const Published& measured) {
-  std::string text = measured.source;
-  if (measured.steps > 0) text += ": " + counted(measured.steps, "step");
-  if (measured.step_time_p90 > Seconds(0))
-    text += ", P10 " + to_text(measured.step_time_p10) + ", P90 " + to_text(measured.step_time_p90);
-  if (measured.memory_rank >= 0) text += "; memory of rank " + std::to_string(measured.memory_rank);
-  return text;
+/// Returns "90, P10 2.1 s, P90 2.2 s".
+std::string measured_steps_text(const Published& measured) {
+  if (measured.step_time_p90 == Seconds(0)) return std::to_string(measured.steps);
+  return std::to_string(measured.steps) + ", P10 " + to_text(measured.step_time_p10) + ", P90 " +
+         to_text(measured.step_time_p90);
 }
 
 }  // namespace
@@ -69,8 +65,10 @@ std::vector<std::pair<std::string, std::string>> measured_lines(const Scenario& 
   const Published& measured = scenario.published;
   if (!measured.is_own) return {};
   std::vector<std::pair<std::string, std::string>> lines;
-  if (measured.step_time > Seconds(0))
+  if (measured.step_time > Seconds(0) && report.step_time > Seconds(0)) {
     lines.emplace_back("measured time", time_comparison(measured, report));
+    if (measured.steps > 0) lines.emplace_back("measured steps", measured_steps_text(measured));
+  }
   if (measured.out_of_memory)
     lines.emplace_back("measured memory",
                        "out of memory; predicted: " + std::string(name_of(report.fit)));
@@ -78,7 +76,9 @@ std::vector<std::pair<std::string, std::string>> measured_lines(const Scenario& 
     lines.emplace_back("measured memory",
                        to_text(memory.measured) + " " + std::string(memory.kind) + "; predicted " +
                            to_text(memory.predicted) + printed(", %+.1f %%", 100 * memory.error()));
-  lines.emplace_back("measured in", origin_of(measured));
+  const std::string rank = "; memory of rank " + std::to_string(measured.memory_rank);
+  if (!lines.empty())
+    lines.emplace_back("measured in", measured.source + (measured.memory_rank < 0 ? "" : rank));
   return lines;
 }
 

@@ -15,7 +15,7 @@ namespace stepcast {
 Bytes comparable_memory(const Report& report, MemoryKind kind);
 
 /// Returns the labels and sentences that compare `report` with the scenario's `measured` figures.
-/// Empty if it has none.
+/// Empty if it has none. A report of memory alone compares only that.
 std::vector<std::pair<std::string, std::string>> measured_lines(const Scenario& scenario,
                                                                 const Report& report);
 

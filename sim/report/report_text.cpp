@@ -445,8 +445,9 @@ std::string memory_table(const Scenario& scenario, const Report& report) {
          printed("  reserved %s; capacity %s, %s\n", reserved_text(report).c_str(),
                  to_text(report.memory_capacity).c_str(),
                  std::string(name_of(report.fit)).c_str()) +
-         savings_text(report) + labeled_lines(lengths_lines(scenario, report)) +
-         stages_table(report) + "\n" + peak_table(report);
+         labeled_lines(measured_lines(scenario, report)) + savings_text(report) +
+         labeled_lines(lengths_lines(scenario, report)) + stages_table(report) + "\n" +
+         peak_table(report);
 }
 
 }  // namespace stepcast

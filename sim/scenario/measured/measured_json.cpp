@@ -48,7 +48,7 @@ void write_measurements(JsonWriter& json, const Published& figures) {
   const auto write_size = [&](std::string_view key, Bytes size) {
     if (size > Bytes(0)) json.member(key, std::to_string(size.value()) + " B");
   };
-  json.key(key_of(figures));
+  json.key(figures.is_own ? "measured" : "published");
   json.begin_object();
   if (figures.out_of_memory)
     json.member("out_of_memory", true);

@@ -8,11 +8,6 @@
 
 namespace stepcast {
 
-/// Returns the scenario key that holds `figures`: "measured" or "published".
-inline const char* key_of(const Published& figures) {
-  return figures.is_own ? "measured" : "published";
-}
-
 /// Reads `measured` or `published` from the fields of a scenario that has `num_gpus` ranks. Returns
 /// empty figures if it has neither.
 Published read_measurements(Fields& scenario, std::int64_t num_gpus, Problems& problems);

@@ -6,6 +6,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/words.h"
+#include "sim/interop/frameworks/megatron/megatron_flags.h"
 #include "sim/plan/adapted_model.h"
 
 namespace stepcast {
@@ -47,6 +48,83 @@ bool can_write(const Scenario& scenario, LogFormat format) {
   if (framework == Framework::kTorchtitan) return format == LogFormat::kTorchtitan;
   if (framework == Framework::kMegatron) return format == LogFormat::kMegatron;
   return format != LogFormat::kTorchtitan;
+}
+
+/// Returns the settings, besides those of kFactRows, that two descriptions of a run must share.
+std::vector<std::string> main_settings(const Plan& plan, const Training& training) {
+  return {"precision " + std::string(name_of(training.precision)),
+          std::string(plan.recompute == Recompute::kFull ? "" : "no ") + "full recomputation",
+          counted(plan.virtual_stages, "virtual stage"),
+          "expert-parallel size " + std::to_string(plan.experts.ranks)};
+}
+
+Problem log_mismatch(const TrainingLog& log, std::int64_t line, const std::string& logged,
+                     const std::string& configured) {
+  return {.file = log.file,
+          .line = static_cast<int>(line),
+          .message = logged + " in the log, but " + configured + " in the configuration"};
+}
+
+void compare_logged_facts(const TrainingLog& log, const Scenario& scenario,
+                          std::vector<Problem>& problems) {
+  for (const FactRow& row : kFactRows) {
+    const std::int64_t logged = log.stated(row.fact), configured = row.of(scenario);
+    if (logged == 0 || std::abs(static_cast<double>(logged - configured)) <=
+                           row.tolerance * static_cast<double>(configured))
+      continue;
+    problems.push_back(
+        log_mismatch(log, log.facts.at(row.fact).line,
+                     "the " + std::string(row.name) + " is " + std::to_string(logged),
+                     std::to_string(configured)));
+  }
+}
+
+void compare_logged_settings(const TrainingLog& log, const Scenario& scenario,
+                             std::vector<Problem>& problems) {
+  if (!log.megatron_arguments) return;
+  FrameworkRun run;
+  try {
+    run = read_megatron_arguments(*log.megatron_arguments, log.file,
+                                  {{"vocab-size", std::to_string(scenario.model.vocab_size)}});
+  } catch (const Error&) {
+    return;  // This may be why the user imports the script instead of the log's table.
+  }
+  const std::vector<std::string> logged = main_settings(run.plan, run.training);
+  const std::vector<std::string> configured = main_settings(scenario.plan, scenario.training);
+  for (std::size_t i = 0; i < logged.size(); ++i)
+    if (logged[i] != configured[i])
+      problems.push_back(log_mismatch(log, log.megatron_arguments->first_line,
+                                      "the run has " + logged[i], configured[i]));
+}
+
+/// Notices another model, and adapters that only one side has.
+void compare_trained_parameters(const TrainingLog& log, const Scenario& scenario,
+                                std::vector<Problem>& problems) {
+  if (log.trainable_parameters == 0) return;
+  const auto logged = static_cast<double>(log.trainable_parameters);
+  const auto trained = static_cast<double>(trainable_parameters(scenario.model, scenario.training));
+  // Under FSDP the Trainer may count one rank's shard.
+  const double shards = scenario.plan.zero_stage == 3 ? static_cast<double>(scenario.num_gpus) : 1;
+  if (logged > 1.5 * trained || logged * shards < trained / 1.5)
+    problems.push_back(log_mismatch(log, 0,
+                                    "the run trains " + with_thousands(logged) + " parameters",
+                                    with_thousands(trained)));
+}
+
+/// The step time of torchtitan follows from these tokens. If the log does not state them, its
+/// throughput and time stamps imply them.
+void compare_tokens_per_gpu(const TrainingLog& log, const Scenario& scenario,
+                            std::vector<Problem>& problems) {
+  if (log.stated(RunFact::kGpus) > 0 && log.stated(RunFact::kSeqLen) > 0 &&
+      log.stated(RunFact::kGlobalBatch) > 0)
+    return;
+  const auto tokens = log.tokens_per_gpu.statistics(0);
+  const double configured = tokens_per_gpu_of(scenario);
+  if (tokens && !tokens->has_pauses && std::abs(tokens->median / configured - 1) > 0.1)
+    problems.push_back(log_mismatch(log, 0,
+                                    "a step has about " + with_thousands(tokens->median) +
+                                        " tokens per GPU by the throughput and time stamps",
+                                    with_thousands(configured)));
 }
 
 Seconds rounded_time(double seconds) {
@@ -115,44 +193,15 @@ void measure_memory(const TrainingLog& log, const Scenario& scenario, LogMeasure
 
 std::vector<Problem> contradictions(const TrainingLog& log, const Scenario& scenario) {
   std::vector<Problem> problems;
-  const auto add = [&](std::int64_t line, std::string message) {
+  if (can_write(scenario, log.format)) {
+    for (const auto compare : {compare_logged_facts, compare_logged_settings,
+                               compare_trained_parameters, compare_tokens_per_gpu})
+      compare(log, scenario, problems);
+  } else if (log.format != LogFormat::kUnknown && log.format != LogFormat::kProgressBar) {
     problems.push_back(
-        {.file = log.file, .line = static_cast<int>(line), .message = std::move(message)});
-  };
-  if (!can_write(scenario, log.format)) {
-    if (log.format != LogFormat::kUnknown && log.format != LogFormat::kProgressBar)
-      add(0, "is the log of another framework than " + scenario.software.name);
-    return problems;
+        {.file = log.file,
+         .message = "is the log of another framework than " + scenario.software.name});
   }
-  for (const FactRow& row : kFactRows) {
-    const std::int64_t logged = log.stated(row.fact), configured = row.of(scenario);
-    if (logged == 0 || std::abs(static_cast<double>(logged - configured)) <=
-                           row.tolerance * static_cast<double>(configured))
-      continue;
-    add(log.facts.at(row.fact).line, "the " + std::string(row.name) + " is " +
-                                         std::to_string(logged) + " in the log, but " +
-                                         std::to_string(configured) + " in the configuration");
-  }
-  if (log.trainable_parameters > 0) {
-    const auto logged = static_cast<double>(log.trainable_parameters);
-    const auto trained =
-        static_cast<double>(trainable_parameters(scenario.model, scenario.training));
-    // Under FSDP the Trainer may count one rank's shard.
-    const double shards =
-        scenario.plan.zero_stage == 3 ? static_cast<double>(scenario.num_gpus) : 1;
-    if (logged > 1.5 * trained || logged * shards < trained / 1.5)
-      add(0, "the run trains " + with_thousands(logged) + " parameters in the log, but " +
-                 with_thousands(trained) + " in the configuration; check the model and adapters");
-  }
-  // The step time of torchtitan follows from these tokens, so they must be the logged run's.
-  const bool states_tokens = log.stated(RunFact::kGpus) > 0 && log.stated(RunFact::kSeqLen) > 0 &&
-                             log.stated(RunFact::kGlobalBatch) > 0;
-  const auto tokens = log.tokens_per_gpu.statistics(0);
-  if (!states_tokens && tokens && !tokens->has_pauses &&
-      std::abs(tokens->median / tokens_per_gpu_of(scenario) - 1) > 0.1)
-    add(0, "a step has about " + with_thousands(tokens->median) +
-               " tokens per GPU by the log's throughput and time stamps, but " +
-               with_thousands(tokens_per_gpu_of(scenario)) + " in the configuration");
   return problems;
 }
 

@@ -50,7 +50,9 @@ bool overrides_configuration(const TrainingLog& log,
   }
   return std::ranges::any_of(settings, [&](const auto& setting) {
     const auto found = logged.find(setting.first);
-    return found != logged.end() && lower_case(found->second) != lower_case(setting.second);
+    // torchtitan logs all its settings, and the Trainer only some.
+    if (found == logged.end()) return !log.torchtitan_config.empty();
+    return lower_case(found->second) != lower_case(setting.second);
   });
 }
 

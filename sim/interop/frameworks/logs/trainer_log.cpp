@@ -48,11 +48,13 @@ class TrainerLogReader final : public LogReader {
       read_bar(*drawing);
     if (begins_arguments(line)) {
       begin_run();
-      run_.log.trainer_arguments.clear();
       is_in_arguments_ = true;
     }
-    if (is_in_arguments_) return read_arguments(line.text);
-    if (line.has("***** Running training *****")) return begin_run();
+    if (is_in_arguments_) read_arguments(line.text);
+    if (line.has("***** Running training *****")) {
+      begin_run();
+      is_in_arguments_ = false;
+    }
     if (line.has(" = ")) read_header(line);
     if (line.has("training from ")) run_.is_resumed |= line.has("global step");
     if (line.has("{'") || line.has("train_") || line.has("_mem_gpu")) read_metrics(line);
@@ -124,9 +126,12 @@ class TrainerLogReader final : public LogReader {
       }
       if (value.ends_with(',')) value.pop_back();
       if (const auto option = text_after(value, "OptimizerNames.")) value = lower_case(*option);
-      if (!is_one_of(value, {"None", "[]", "", "-1"})) run_.log.trainer_arguments[name] = value;
+      run_.log.trainer_arguments[name] = value;
+      if (is_one_of(value, {"None", "[]", "", "-1"})) run_.log.trainer_arguments.erase(name);
     }
-    is_in_arguments_ = text.ends_with(", ") || text.ends_with("( ");
+    // Lines of other ranks may come between the arguments.
+    if (text.ends_with(") ") && (words.size() == 1 || text.find("output_dir=") != text.npos))
+      is_in_arguments_ = false;
   }
 
   /// Reads the lines after "Running training".

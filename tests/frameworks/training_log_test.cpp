@@ -1,0 +1,236 @@
+// Logs are written with the format strings of Megatron-LM, torchtitan, tqdm and the Trainer.
+#include "sim/interop/frameworks/logs/training_log.h"
+
+#include <gtest/gtest.h>
+
+#include <random>
+
+#include "sim/base/file_io.h"
+#include "sim/base/printed.h"
+#include "tests/support/scratch_folder.h"
+
+namespace stepcast {
+namespace {
+
+TrainingLog log_of(const std::string& text) {
+  const ScratchFolder folder;
+  return read_training_log(folder.write("train.log", text));
+}
+
+StepStatistics steps_of(const TrainingLog& log, std::int64_t batch = 32) {
+  return log.steps.statistics(batch, log.unusable_reports).value_or(StepStatistics{});
+}
+
+std::string iteration_line(int step, double milliseconds, int batch = 32, int skipped = 0) {
+  return printed(
+      " [2026-01-02 03:04:05] iteration %8d/%8d | consumed samples: %12d | elapsed time per "
+      "iteration (ms): %.1f | global batch size: %5d | number of skipped iterations: %3d |\n",
+      step, 1000, step * batch, milliseconds, batch, skipped);
+}
+
+std::string iteration_lines(int first, int last, double milliseconds, int batch = 32) {
+  std::string text;
+  for (int step = first; step <= last; ++step) text += iteration_line(step, milliseconds, batch);
+  return text;
+}
+
+std::string memory_line(int rank, int step, int peak) {
+  return printed(
+      "[Rank %d] (after %d iterations) memory (MB) | allocated: 10.0 | max allocated: %d.0 | "
+      "reserved: 20.0 | max reserved: %d.0",
+      rank, step, peak, peak + 100);
+}
+
+const std::string kArgumentRows = "  num_layers ...... 2\n  world_size ...... 4\n";
+
+TEST(MegatronLog, TheMedianOmitsTheWarmUp) {
+  // Half of the steps are slow, so the median of all would be 3 s.
+  const StepStatistics steps =
+      steps_of(log_of(iteration_lines(1, 10, 5000) + iteration_lines(11, 20, 1000)));
+  EXPECT_EQ(steps.median, 1);
+  EXPECT_EQ(steps.steps, 10);
+  // The second line's mean includes the first step.
+  EXPECT_EQ(steps_of(log_of(iteration_lines(1, 2, 5000))).steps, 0);
+  // With an interval of 100, the two later lines cover 200 steps.
+  const StepStatistics sparse = steps_of(
+      log_of(iteration_line(100, 9000) + iteration_line(200, 1000) + iteration_line(300, 2000)));
+  EXPECT_EQ(sparse.median, 1.5);
+  EXPECT_EQ(sparse.steps, 200);
+}
+
+TEST(MegatronLog, RampUpPausesAndSkippedUpdatesDoNotCount) {
+  std::string text = iteration_lines(1, 50, 400, 16) + iteration_lines(51, 53, 1000);
+  for (int step = 54; step < 70; step += 2)
+    text += "saving checkpoint at iteration 53 to x\n" + iteration_line(step, 7000) +
+            iteration_line(step + 1, 800, 32, /*skipped=*/1);
+  const StepStatistics steps = steps_of(log_of(text));
+  EXPECT_EQ(steps.p10, 1);
+  EXPECT_EQ(steps.p90, 1);
+  EXPECT_EQ(steps.steps, 3);
+}
+
+TEST(MegatronLog, OnlyTheLastRunCounts) {
+  const std::string first =
+      kArgumentRows + iteration_lines(1, 50, 400) + memory_line(0, 2, 900) + "\n";
+  const TrainingLog resumed = log_of(first + kArgumentRows + iteration_lines(51, 60, 1000));
+  EXPECT_EQ(steps_of(resumed).p10, 1);
+  EXPECT_EQ(resumed.memory.allocated, Bytes(0));
+  EXPECT_TRUE(log_of(first + kArgumentRows).steps.empty());
+  EXPECT_EQ(steps_of(log_of(first + iteration_lines(1, 10, 1000))).p10, 1);
+}
+
+TEST(MegatronLog, LabelsColorsCopiesAndACutLineChangeNothing) {
+  std::string text;
+  for (int step = 1; step <= 20; ++step)
+    for (const char* label : {"7: [default7]:\x1b[32m", "\r15: "})
+      text += label + iteration_line(step, 1250);
+  const std::string last = iteration_line(21, 99999);
+  const ScratchFolder folder;
+  write_gzip_file(folder.path("log.gz"), text + last.substr(0, last.find("999") + 2));
+  const TrainingLog log = read_training_log(folder.path("log.gz"));
+  EXPECT_EQ(log.steps.last().step, 20);
+  EXPECT_EQ(steps_of(log).median, 1.25);
+  EXPECT_EQ(steps_of(log).steps, 10);
+}
+
+TEST(MegatronLog, MemoryIsThatOfTheMostLoadedRank) {
+  const LoggedMemory memory = log_of(kArgumentRows + memory_line(0, 1, 300) + "\n" +
+                                     memory_line(2, 2, 500) + memory_line(0, 2, 400) + "\n")
+                                  .memory;
+  EXPECT_EQ(memory.allocated, Bytes(500 << 20));
+  EXPECT_EQ(memory.reserved, Bytes(600 << 20));
+  EXPECT_EQ(memory.rank, 2);
+  EXPECT_FALSE(memory.is_of_first_step);
+}
+
+TEST(MegatronLog, ForksHaveOtherUnits) {
+  const TrainingLog log = log_of(
+      " iteration 7/ 9 | elapsed time per iteration (s): 105.22 | lm loss: 2.4 |\n"
+      "[Rank 0] (after 7 iterations) memory (GB) | mem-allocated-gigabytes: 1.0 | "
+      "mem-max-allocated-gigabytes: 19.5 | mem-max-reserved-gigabytes: 21.0 |\n");
+  EXPECT_EQ(log.steps.last().value, 105.22);
+  EXPECT_EQ(log.memory.allocated, Bytes(19'500'000'000));
+  EXPECT_EQ(log.memory.reserved, Bytes(21'000'000'000));
+}
+
+TEST(StepSeries, ALongRunIsSampledEvenly) {
+  StepSeries series;
+  for (int step = 1; step <= 600'000; ++step) series.add({.step = step, .value = 1.0 * step});
+  const StepStatistics steps = series.statistics(0).value_or(StepStatistics{});
+  EXPECT_NEAR(steps.median, 300'000, 20);
+  EXPECT_NEAR(static_cast<double>(steps.steps), 600'000, 20);
+}
+
+const std::string kTitanPrefix = "[rank1]:[titan] 2026-01-02 03:04:05,678 - root - INFO - ";
+
+std::string titan_step(int step, const char* rate) {
+  return kTitanPrefix + printed(
+                            "\x1b[31mstep: %2d  \x1b[32mloss:  6.38935  \x1b[36mmemory: "
+                            "48.50GiB(51.44%%)  \x1b[34mtps: %s  \x1b[35mmfu: 25.62%%\x1b[39m\n",
+                            step, rate);
+}
+
+TEST(TorchtitanLog, HasThroughputMemoryAndFacts) {
+  const std::string steps = titan_step(1, "583") + titan_step(10, "4,000") + kTitanPrefix +
+                            "validate step: 20  memory: 70.00GiB(9%)  tps: 19,875  \n";
+  const TrainingLog log = log_of(
+      kTitanPrefix + "Building 2-D device mesh with ['dp_shard', 'tp'], [4, 2]\n" + kTitanPrefix +
+      "Trainer is initialized with local batch size 2, global batch size 8, " +
+      "gradient accumulation steps 1, sequence length 8192, total steps 10\n" + steps);
+  EXPECT_EQ(steps_of(log).median, 1 / 4000.0);
+  EXPECT_EQ(log.memory.reserved, Bytes(std::int64_t{97} << 29));
+  EXPECT_EQ(log.memory.rank, 1);
+  EXPECT_EQ(log.stated(RunFact::kGpus), 8);
+  EXPECT_EQ(log.stated(RunFact::kGlobalBatch), 8);
+  const TrainingLog newer = log_of(
+      steps + kTitanPrefix + "Building device mesh with parallelism: pp=2, dp_replicate=1, " +
+      "dp_shard=8, cp=1, tp=1, ep=4\n" + kTitanPrefix + "Trainer is initialized with 8192 tokens " +
+      "per DP rank, 65536 tokens per train step, maximum context length 4096, total steps 10\n");
+  EXPECT_TRUE(newer.steps.empty());
+  EXPECT_EQ(newer.stated(RunFact::kGpus), 16);
+  EXPECT_EQ(newer.stated(RunFact::kGlobalBatch), 16);
+}
+
+TEST(TorchtitanLog, HasItsConfigurationAsJsonOrPython) {
+  EXPECT_EQ(
+      log_of(kTitanPrefix + "Running with configs: {\n[rank2]:  \"b\": 2\n[rank1]:  \"a\": 1\n" +
+             "[rank1]:}\n")
+          .torchtitan_config,
+      "{ \n  \"a\": 1 \n} ");
+  EXPECT_EQ(log_of(kTitanPrefix + "Running with args: {'a': None, 'b': ('None (x)',), 'c': True}\n")
+                .torchtitan_config,
+            R"json({"a": null, "b": ["None (x)"], "c": true} )json");
+}
+
+/// Draws a bar as tqdm does, whose rate is smoothed with the factor 0.3.
+std::string drawn_bar(const std::vector<double>& seconds, const char* description = "") {
+  std::string text = printed("\r%s  0%%|   | 0/%zu [00:00<?, ?it/s]", description, seconds.size());
+  double elapsed = 0, smoothed_time = 0, smoothed_count = 0;
+  for (std::size_t i = 0; i < seconds.size(); ++i) {
+    elapsed += seconds[i];
+    smoothed_time = 0.3 * seconds[i] + 0.7 * smoothed_time;
+    smoothed_count = 0.3 + 0.7 * smoothed_count;
+    const double time = smoothed_time / smoothed_count;
+    const int clock = static_cast<int>(elapsed);
+    text += printed("\r%s 50%%|## | %zu/%zu [%02d:%02d<00:10, %5.2f%s]", description, i + 1,
+                    seconds.size(), clock / 60, clock % 60, time > 1 ? time : 1 / time,
+                    time > 1 ? "s/it" : "it/s");
+  }
+  return text;
+}
+
+TEST(TrainerLog, TheBarsSmoothingIsUndone) {
+  // A slow first step and a checkpoint in every fifth step keep the shown rate above 2 s.
+  std::vector<double> seconds(30, 0.8);
+  for (std::size_t i = 0; i < seconds.size(); i += 5) seconds[i] = 30;
+  const std::string training = drawn_bar(seconds) + "\r{'loss': 1.5, 'epoch': 1.0}\n";
+  const std::string others = drawn_bar({200, 200, 200, 200}) + "\n";
+  EXPECT_NEAR(steps_of(log_of(others + training + others)).median, 0.8, 0.02);
+  const std::string loading = drawn_bar({200, 200, 200}, "Loading checkpoint shards:") + "\n";
+  const TrainingLog only_bars = log_of(loading + drawn_bar(seconds));
+  EXPECT_EQ(only_bars.format, LogFormat::kProgressBar);
+  EXPECT_NEAR(steps_of(only_bars).median, 0.8, 0.02);
+}
+
+TEST(TrainerLog, HasArgumentsBatchSizesAndTotals) {
+  const TrainingLog log = log_of(
+      "INFO - Training/evaluation parameters TrainingArguments(\nbf16=True,\nanother rank\n"
+      "deepspeed=None,\nfsdp=[<FSDPOption.FULL_SHARD: 'full_shard'>, <FSDPOption.AUTO_WRAP: "
+      "'auto_wrap'>],\noptim=OptimizerNames.ADAMW_TORCH,\n)\n***** Running training *****\n"
+      "  Instantaneous batch size per device = 4\n"
+      "  Total train batch size (w. parallel, distributed & accumulation) = 1,024\n"
+      "  Gradient Accumulation steps = 32\n  Total optimization steps = 8\n"
+      "{'train_runtime': '896', 'train_steps_per_second': '0.009'}\n"
+      "  before_init_mem_gpu = 100MB\n  init_mem_gpu_alloc_delta = 20MB\n"
+      "  train_mem_gpu_alloc_delta = -5MB\n  train_mem_gpu_peaked_delta = 300MB\n");
+  const std::map<std::string, std::string> arguments = {
+      {"bf16", "True"}, {"fsdp", "full_shard auto_wrap"}, {"optim", "adamw_torch"}};
+  EXPECT_EQ(log.trainer_arguments, arguments);
+  EXPECT_EQ(log.stated(RunFact::kDataParallel), 8);
+  EXPECT_EQ(log.whole_run_seconds_per_step, 112);
+  EXPECT_EQ(log.memory.allocated, Bytes(415 << 20));
+}
+
+TEST(TrainingLog, DamagedLogsGiveFiniteFigures) {
+  const std::string logs[] = {
+      kArgumentRows + iteration_lines(1, 4, 1000) + memory_line(0, 2, 900) + "\n",
+      kTitanPrefix + "Building 1-D device mesh with ['pp'], [4]\n" + titan_step(1, "583") +
+          titan_step(2, "4,000") + titan_step(3, "4,000"),
+      drawn_bar({1, 2, 3, 4}) + "\n{'loss': 1, 'memory/max_allocated (GiB)': '2.98'}\n"};
+  const char* const insertions[] = {"",    "\r", "\x1b", "-", "e308", "99999999999999999999",
+                                    "nan", "]"};
+  std::mt19937 random(1);
+  for (int trial = 0; trial < 300; ++trial) {
+    std::string text = logs[trial % 3];
+    for (int edit = 0; edit < 6; ++edit) {
+      const std::size_t at = random() % text.size(), count = random() % 4;
+      text.replace(at, count, insertions[random() % std::size(insertions)]);
+    }
+    const TrainingLog log = log_of(text);
+    const double median = steps_of(log).median;
+    EXPECT_TRUE(median >= 0 && median <= 1e15 && log.memory.allocated >= Bytes(0)) << text;
+  }
+}
+
+}  // namespace
+}  // namespace stepcast
