@@ -27,6 +27,24 @@ TEST(ImportCommand, MakesATopologyThatCheckAccepts) {
   EXPECT_EQ(shown.out.find("mine: 32 x A100-SXM-80GB\n"), 0u) << shown.out;
 }
 
+TEST(ImportCommand, AcceptedFlagsAreRepeatedByThePrediction) {
+  const ScratchFolder folder;
+  const std::string script = folder.write(
+      "run.sh",
+      "torchrun --nproc_per_node 1 pretrain_gpt.py --num-layers 2 --hidden-size 256 --bf16 "
+      "--num-attention-heads 4 --seq-length 128 --vocab-size 1024 --new-idea --other-idea 2\n");
+  const std::string file = folder.path("mine.json");
+  std::vector<std::string> command = {"import",   "auto", script, "--topology",
+                                      "dgx-h100", "-o",   file};
+  const ProgramRun stopped = run(command);
+  EXPECT_EQ(stopped.exit_code, 6);
+  EXPECT_NE(stopped.err.find("add --accept new-idea,other-idea\n"), std::string::npos);
+  command.insert(command.end(), {"--accept", "new-idea,other-idea"});
+  ASSERT_EQ(run(command).exit_code, 0);
+  EXPECT_NE(run({"predict", file, "--json"}).out.find("--new-idea, --other-idea"),
+            std::string::npos);
+}
+
 TEST(ImportCommand, MakesAModelOfAConfigOfHuggingFace) {
   const ScratchFolder folder;
   const std::string config = folder.write("some-1.5B.config.json", R"({"model_type": "qwen2",

@@ -95,6 +95,7 @@ TEST(Launch, MegatronScriptsCanBeImported) {
     EXPECT_EQ(run.num_gpus, 64);
     EXPECT_EQ(run.model.vocab_size, 128256);
     EXPECT_EQ(run.left_out, std::vector<std::string>());
+    EXPECT_EQ(listed_names(run.unknown), "");
   }
 }
 

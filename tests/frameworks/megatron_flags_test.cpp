@@ -129,6 +129,10 @@ TEST(MegatronFlags, ErrorsAboutTheScenarioNameTheFlag) {
                "4 run.sh: --sequence-parallel (not set): ");
   expect_start("--pipeline-model-parallel-size 2 --num-layers-per-virtual-pipeline-stage 3",
                "3 run.sh:2: --num-layers-per-virtual-pipeline-stage = 3");
+  expect_start("--context-parallel-size 0", "3 run.sh:2: --context-parallel-size = 0");
+  expect_start("--use-distributed-optimizer --num-distributed-optimizer-instances 3",
+               "4 --num-distributed-optimizer-instances: 3 shard groups");
+  expect_start("--swiglu false", "3 run.sh:2: --swiglu = false");
   expect_start("--optimizer soap", "6 run.sh:2: --optimizer = soap");
 }
 

@@ -24,7 +24,8 @@ Error in_terms_of_settings(const Error& error, const std::string& scenario, cons
     if (problem.file != scenario || problem.path == "topology") continue;
     problem.file = file;
     problem.line = problem.column = 0;
-    const auto source = std::ranges::find(sources, problem.path, &FieldSource::field);
+    const auto source = std::ranges::find(sources, problem.path.substr(0, problem.path.find('[')),
+                                          &FieldSource::field);
     if (source == sources.end()) continue;
     // The message continues the field's name, and has the value in the field's terms.
     problem.path = source->setting + ": " + problem.path.substr(problem.path.rfind('.') + 1);

@@ -1,5 +1,7 @@
 #include "sim/interop/frameworks/framework_run.h"
 
+#include <algorithm>
+
 #include "sim/base/json_writer.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/scenario/measured/measured_json.h"
@@ -24,6 +26,12 @@ void write_stack_of(JsonWriter& json, const FrameworkRun& run) {
     json.end_object();
   }
   json.end_object();
+}
+
+/// Returns the setting that `field` comes from, or the field if the reader has not recorded one.
+std::string setting_of_field(const FrameworkRun& run, const std::string& field) {
+  const auto source = std::ranges::find(run.sources, field, &FieldSource::field);
+  return source == run.sources.end() ? field : source->setting;
 }
 
 /// Returns ", set by A and B" for the settings of the parallel degrees above 1, if they are known.
@@ -54,6 +62,12 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
                     std::to_string(replica) + " GPUs of one model replica (tp * cp * pp)" +
                     degree_settings(run) + "; give the number of GPUs with --gpus");
   plan.dp = run.num_gpus / replica;
+  if (run.shard_groups > 1 && plan.dp * plan.cp % run.shard_groups != 0)
+    throw Error(
+        ErrorKind::kInfeasible,
+        {{.path = setting_of_field(run, "plan.shard_group"),
+          .message = ": " + std::to_string(run.shard_groups) + " shard groups must divide the " +
+                     std::to_string(plan.dp * plan.cp) + " data-parallel ranks (dp * cp)"}});
   if (run.shard_groups > 1) plan.replicas.shard_group = plan.dp * plan.cp / run.shard_groups;
   if (run.training.global_batch_size == 0)
     run.training.global_batch_size = plan.dp * plan.micro_batch_size * run.microbatches;

@@ -4,6 +4,7 @@
 #include <string_view>
 #include <utility>
 
+#include "sim/base/words.h"
 #include "sim/interop/frameworks/fine_tuning/megatron_adapters.h"
 #include "sim/interop/frameworks/flag_list.h"
 #include "sim/interop/frameworks/megatron/argument_table.h"
@@ -79,7 +80,7 @@ constexpr FieldSettings kFlagsOfFields[] = {
     {"plan.sequence_parallel", "--sequence-parallel"},
     {"plan.tp_overlap", "--tp-comm-overlap"},
     {"plan.zero_stage",
-     "--use-distributed-optimizer --use-megatron-fsdp --use-torch-fsdp2 --fsdp --zero-stage"},
+     "--zero-stage --use-megatron-fsdp --use-torch-fsdp2 --fsdp --use-distributed-optimizer"},
     {"plan.shard_group", "--num-distributed-optimizer-instances"},
     {"plan.overlap_grad_reduce", "--overlap-grad-reduce"},
     {"plan.bucket_elements", "--ddp-bucket-size"},
@@ -103,17 +104,26 @@ constexpr FieldSettings kFlagsOfFields[] = {
     {"stack.launch", "--cuda-graph-impl"},
 };
 
-/// A switch that refers to something unknown must not pass for one that is on.
-void refuse_open_references(FlagList& flags) {
+/// Readers take a switch that is present to be on, which is wrong if it has the value false or
+/// refers to an unknown setting.
+void refuse_switches_that_may_be_off(FlagList& flags) {
   std::vector<std::string> unused = flags.never_asked();
   std::ranges::sort(unused);
-  for (const Flag& flag : flags.all())
-    if (!flag.values.empty() && flag.values.front().starts_with("${") &&
-        !std::ranges::binary_search(unused, flag.name))
+  for (const Flag& flag : flags.all()) {
+    if (flag.values.empty() || std::ranges::binary_search(unused, flag.name) ||
+        &flag != flags.find(flag.name))
+      continue;
+    const std::string& value = flag.values.front();
+    if (flags.from_settings && value.starts_with("${"))
+      flags.refuse(
+          flag.name,
+          "= \"" + value + "\": the file gives no concrete value: set it with --set NAME=VALUE",
+          /*unsupported=*/false);
+    if (!flags.from_log && is_one_of(value, {"false", "False"}))
       flags.refuse(flag.name,
-                   "= \"" + flag.values.front() +
-                       "\": the file gives no concrete value: set it with --set NAME=VALUE",
+                   "= " + value + ": Megatron-LM's switches take no value; remove the flag",
                    /*unsupported=*/false);
+  }
   flags.raise_problems();
 }
 
@@ -158,9 +168,9 @@ FrameworkRun read_megatron_flags(FlagList& flags) {
   read_megatron_experts(flags, run);
   read_megatron_memory(flags, run);
   read_gpus(flags, run);
-  read_megatron_adapters(flags, run);
   flags.raise_problems();
-  if (flags.from_settings) refuse_open_references(flags);
+  refuse_switches_that_may_be_off(flags);
+  read_megatron_adapters(flags, run);
   report_unread_flags(flags, run);
   for (const FieldSettings& row : kFlagsOfFields)
     run.sources.push_back(source_of_field(flags, row));

@@ -10,6 +10,10 @@
 namespace stepcast {
 namespace {
 
+std::int64_t parallel_degree(FlagList& flags, const char* flag) {
+  return flags.has(flag) ? flags.size(flag) : 1;
+}
+
 /// Returns the number of model chunks on each pipeline rank.
 std::int64_t count_virtual_stages(FlagList& flags, const FrameworkRun& run,
                                   const StagePlan& stages) {
@@ -151,7 +155,7 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
 /// How ranks that share sequences come to each other's keys and values.
 void read_context(FlagList& flags, FrameworkRun& run) {
   Plan& plan = run.plan;
-  plan.cp = flags.whole("--context-parallel-size", 1);
+  plan.cp = parallel_degree(flags, "--context-parallel-size");
   const std::string type = flags.word("--cp-comm-type", "p2p");
   const std::int64_t heads = flags.whole("--hierarchical-context-parallel-sizes", 1);
   if (plan.cp == 1) return;
@@ -229,9 +233,8 @@ std::int64_t bucket_elements_of(FlagList& flags) {
 
 void read_megatron_plan(FlagList& flags, FrameworkRun& run) {
   Plan& plan = run.plan;
-  const auto degree = [&](const char* flag) { return flags.has(flag) ? flags.size(flag) : 1; };
-  plan.tp = degree("--tensor-model-parallel-size");
-  plan.pp = degree("--pipeline-model-parallel-size");
+  plan.tp = parallel_degree(flags, "--tensor-model-parallel-size");
+  plan.pp = parallel_degree(flags, "--pipeline-model-parallel-size");
   read_context(flags, run);
   plan.micro_batch_size = flags.whole("--micro-batch-size", 1);
   plan.sequence_parallel = flags.has("--sequence-parallel") && plan.tp > 1;
