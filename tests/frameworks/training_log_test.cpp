@@ -93,6 +93,16 @@ TEST(MegatronLog, LabelsColorsCopiesAndACutLineChangeNothing) {
   EXPECT_EQ(steps_of(log).steps, 10);
 }
 
+TEST(MegatronLog, NumbersThatSrunBrokeInTwoDoNotCount) {
+  const TrainingLog log =
+      log_of(iteration_lines(1, 5, 1250) +
+             "0:  iteration 6/ 9 | elapsed time per iteration (ms): 1250.0 | global batch size: "
+             "3\n0: 2 |\n"
+             "0: [Rank 0] (after 6 iterations) memory (MB) | max allocated: 20\n0: 306.2 |\n");
+  EXPECT_EQ(log.stated(RunFact::kGlobalBatch), 32);
+  EXPECT_EQ(log.memory.allocated, Bytes(0));
+}
+
 TEST(MegatronLog, MemoryIsThatOfTheMostLoadedRank) {
   const LoggedMemory memory = log_of(kArgumentRows + memory_line(0, 1, 300) + "\n" +
                                      memory_line(2, 2, 500) + memory_line(0, 2, 400) + "\n")

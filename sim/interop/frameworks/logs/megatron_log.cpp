@@ -33,6 +33,16 @@ std::int64_t iteration_in(std::string_view text) {
   return 0;
 }
 
+/// Returns the number after `label`, unless it may have lost digits: `srun --label` breaks lines
+/// anywhere. A complete number has a decimal point, or the separator after it.
+std::optional<double> logged_field(std::string_view line, std::string_view label) {
+  const std::string_view field = text_after(line, label).value_or("");
+  std::string_view rest = field;
+  const auto number = take_number(rest);
+  const bool has_point = field.find('.') < field.size() - rest.size();
+  return has_point || rest.starts_with(" |") ? number : std::nullopt;
+}
+
 class MegatronLogReader final : public LogReader {
  public:
   explicit MegatronLogReader(const std::string& file) : table_(file) {}
@@ -74,7 +84,7 @@ class MegatronLogReader final : public LogReader {
   void read_iteration(const PlainLine& line) {
     // BigScience's fork logs seconds.
     const bool in_seconds = line.has("per iteration (s)");
-    const auto time = number_after(line.text, in_seconds ? "iteration (s)" : "iteration (ms)");
+    const auto time = logged_field(line.text, in_seconds ? "iteration (s)" : "iteration (ms)");
     const std::int64_t step = iteration_in(line.text);
     if (!time || step == 0) return;
     if (log_.steps.restarts_at(step)) {
@@ -86,7 +96,8 @@ class MegatronLogReader final : public LogReader {
     if (log_.steps.empty()) log_.unusable_reports = step == 1 ? 2 : 1;
     // An iteration whose gradients overflowed has no optimizer step.
     if (count_after(line.text, "number of skipped iterations") > 0) log_.steps.note_pause();
-    const std::int64_t batch = count_after(line.text, "global batch size");
+    const auto batch =
+        static_cast<std::int64_t>(logged_field(line.text, "global batch size").value_or(0));
     // A line that was cut off before its batch size may belong to a ramp-up.
     if (batch == 0 && !log_.steps.empty() && log_.steps.last().batch != 0) return;
     log_.steps.add({.step = step, .value = in_seconds ? *time : *time / 1000, .batch = batch});
@@ -106,8 +117,8 @@ class MegatronLogReader final : public LogReader {
   void read_memory_of_rank(std::string_view report) {
     constexpr double kMebibyte = 1 << 20, kGigabyte = 1e9;
     const auto size = [&](std::string_view label, std::string_view label_of_bridge) {
-      return std::max(logged_size(number_after(report, label), kMebibyte),
-                      logged_size(number_after(report, label_of_bridge), kGigabyte));
+      return std::max(logged_size(logged_field(report, label), kMebibyte),
+                      logged_size(logged_field(report, label_of_bridge), kGigabyte));
     };
     const LoggedMemory memory{
         .allocated = size("| max allocated", "| mem-max-allocated-gigabytes"),
