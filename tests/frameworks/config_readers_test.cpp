@@ -164,6 +164,25 @@ TEST(NemoConfig, ParametersOfAFeatureThatIsOffHaveNoEffect) {
   EXPECT_TRUE(offloads("true"));
 }
 
+TEST(NemoConfig, OptimizersHaveTheirOwnDefaults) {
+  const FrameworkRun apex = kNemoConfig.with({{"model.optim.name", "distributed_fused_adam"}});
+  EXPECT_TRUE(apex.plan.overlap_grad_reduce);
+  EXPECT_EQ(apex.training.formats.gradients, StateDtype::kFp32);
+  const FrameworkRun core = kNemoConfig.with(
+      {{"model.optim.name", "mcore_distributed_optim"}, {"model.optim.grad_sync_dtype", "bf16"}});
+  EXPECT_FALSE(core.plan.overlap_grad_reduce);
+  EXPECT_NE(core.training.formats.gradients, StateDtype::kFp32);
+}
+
+TEST(BridgeConfig, ObjectsOfADumpAreKnown) {
+  const FrameworkRun run = kBridgeConfig.with(
+      {{"optimizer.exp_avg_dtype._target_", "torch.float32"}},
+      "  init_method: {_partial_: true, _target_: torch.nn.init.normal_, std: 0.02}\n"
+      "  no_sync_func: {_call_: false, _target_: DistributedDataParallel.no_sync}\n"
+      "  attention_backend: {_args_: [5], _call_: true, _target_: AttnBackend}\n");
+  EXPECT_EQ(listed_names(run.unknown), "");
+}
+
 TEST(BridgeConfig, RecipesAndOverlapOverrideTheModel) {
   const FrameworkRun run = kBridgeConfig.with({{"mixed_precision", "bf16_with_mxfp8_mixed"},
                                                {"model.fp8_recipe", "delayed"},

@@ -69,6 +69,8 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
           .message = ": " + std::to_string(run.shard_groups) + " shard groups must divide the " +
                      std::to_string(plan.dp * plan.cp) + " data-parallel ranks (dp * cp)"}});
   if (run.shard_groups > 1) plan.replicas.shard_group = plan.dp * plan.cp / run.shard_groups;
+  // A secondary partition over all ranks is the primary one.
+  if (plan.replicas.secondary_group >= plan.sharers()) plan.replicas.secondary_group = 0;
   if (run.training.global_batch_size == 0)
     run.training.global_batch_size = plan.dp * plan.micro_batch_size * run.microbatches;
 

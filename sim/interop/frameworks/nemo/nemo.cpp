@@ -80,7 +80,6 @@ constexpr SwitchSetting kSwitchSettings[] = {
     {"model.ub_tp_comm_overlap", true, "--tp-comm-overlap"},
     {"model.fp8_params", true, "--fp8-param-gather"},
     {"model.external_cuda_graph", true, "--enable-cuda-graph"},
-    {"model.optim.overlap_grad_sync", true, "--overlap-grad-reduce"},
     {"model.optim.overlap_param_sync model.optim.overlap_param_gather", true,
      "--overlap-param-gather"},
 };
@@ -269,6 +268,9 @@ void NemoReader::add_combined(const FrameworkOptions& options) {
     // The model that the user names replaces the file's, so any size will do.
     if (!options.model.empty()) add_flags("--model", "--vocab-size=1");
   }
+  const char* const overlaps = "model.optim.overlap_grad_sync";
+  if (config_.on(overlaps, config_.word("model.optim.name") == "distributed_fused_adam"))
+    add_flags(overlaps, "--overlap-grad-reduce");
   if (config_.on("model.cpu_offloading") && config_.on("model.cpu_offloading_activations", true))
     add_value("model.cpu_offloading_num_layers", "--cpu-offloading-num-layers");
   const char* const group = "model.microbatch_group_size_per_vp_stage";
@@ -311,9 +313,13 @@ void NemoReader::read_gpus(const FrameworkOptions& options, FrameworkRun& run) {
 }
 
 void NemoReader::read_gradients(FrameworkRun& run) {
+  // NeMo's optimizers and Megatron Bridge's recipes default to fp32.
   std::optional<StateDtype> dtype;
-  if (config_.has("model.optim.grad_sync_dtype"))
-    dtype = config_.choice("model.optim.grad_sync_dtype", kGradientDtypes, "");
+  if (config_.has("model.optim.name") || config_.is_used("mixed_precision"))
+    dtype = config_.choice(
+        config_.first_of(run.plan.zero_stage > 1 ? "model.fsdp_grad_reduce_dtype"
+                                                 : "model.optim.grad_sync_dtype model.optim.dtype"),
+        kGradientDtypes, "fp32");
   for (const char* key : {"ddp.grad_reduce_in_fp32", "mixed_precision.grad_reduce_in_fp32"})
     if (config_.has(key)) dtype = config_.on(key) ? StateDtype::kFp32 : StateDtype::kBf16;
   // The stacks have gradients in 16 bits.
@@ -380,6 +386,10 @@ FrameworkRun read_nemo_run(FlagList& settings, const FrameworkOptions& options) 
 FrameworkRun read_bridge_run(FlagList& settings, const FrameworkOptions& options) {
   FrameworkRun run = NemoReader(settings).read(options);
   run.stack = "megatron-bridge";
+  // A run_config.yaml has every field. A shorter file overrides a recipe, which is not known.
+  if (!settings.has("model.normalization") || !settings.has("model.gated_linear_unit"))
+    run.assumed.emplace_back(
+        "keys that the file lacks have the defaults of GPTModelProvider, not those of a recipe");
   return run;
 }
 

@@ -3,14 +3,17 @@
 namespace stepcast {
 namespace {
 
+/// No value is neutral: only another kind of model has such a key.
+constexpr std::string_view kAnyValue;
+
 constexpr KeyRow kNemoRejected[] = {
     {"model.mm_cfg.* model.vision.* model.vision_* model.img_h model.patch_dim",
-     "importing a vision model"},
+     "importing a vision model", kAnyValue},
     {"model.unet* model.first_stage_config.* model.noise_scheduler.* model.nerf.* model.renderer.*",
-     "importing an image generator"},
-    {"model.preprocessor.* model.sample_rate", "importing a speech model"},
+     "importing an image generator", kAnyValue},
+    {"model.preprocessor.* model.sample_rate", "importing a speech model", kAnyValue},
     {"model.encoder.* model.decoder.* model.retro.* model.chunk_size",
-     "importing an encoder-decoder model"},
+     "importing an encoder-decoder model", kAnyValue},
     {"model.hybrid_* model.is_hybrid_model model.hyena.* model.block_types",
      "importing state-space or convolution layers", "false 0"},
     {"peft._target_ model.peft.peft_scheme", "importing adapters"},
@@ -57,7 +60,7 @@ constexpr KeyTables kNemoKeys = {
     "model.optim.weight_decay model.optim.sched.* model.optim.contiguous_* "
     "model.optim.lock_timeout model.optim.nccl_ub model.optim.average_in_collective "
     "model.optim.align_* model.optim.check_for_nan_in_grad model.optim.capturable "
-    "model.optim.store_param* model.optim.param_sync_dtype model.nsys_profile.* "
+    "model.optim.store_param* model.optim.*_sync_dtype model.nsys_profile.* "
     "model.memory_profile.* model.ub_tp_comm_overlap_cfg* model.peft.* model.dist_ckpt_* "
     "model.restore_from_* model.resume_from_checkpoint model.save_nemo_* model.reset_lr* "
     "model.precision model.target model.nemo_version model.seed model.gc_interval "
@@ -125,10 +128,11 @@ constexpr KeyTables kCoreKeys = {
     .left_out = kCoreLeftOut,
     .harmless =
         // Objects of the running job, and how a dump spells objects and enumerators.
-    "_* *._call_ *._args_ *._name_ *._partial_ *_func *_func.* timers* "
+    "_* *._call_ *._args_ *._name_ *._partial_ *_func *_func._target_ timers* "
     "transformer_layer_spec.* generation_config.* hf_* test_mode "
     // Initialization, numerics and losses.
-    "*init_method *init_method.* *init_method_std perform_initialization use_cpu_initialization "
+    "*init_method init_method.* embedding_init_method.* output_layer_init_method.* "
+    "*init_method_std perform_initialization use_cpu_initialization "
     "init_model_with_meta_device use_mup mup_* *_dropout layernorm_* "
     "apply_query_key_layer_scaling attention_softmax_in_fp32 softmax_scale glu_linear_offset "
     "activation_func_clamp_value apply_residual_connection_post_layernorm qk_clip_* "
