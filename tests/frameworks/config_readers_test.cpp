@@ -8,6 +8,7 @@
 #include "sim/interop/frameworks/settings.h"
 #include "sim/interop/frameworks/torchtitan/torchtitan.h"
 #include "sim/plan/stage_plan.h"
+#include "sim/scenario/scenario.h"
 
 namespace stepcast {
 namespace {
@@ -237,6 +238,27 @@ TEST(TitanConfig, MissingKeysHaveTheDefaultsOfTheirVersion) {
   EXPECT_EQ(kTitanToml.with({{"training.mixed_precision_param", "float32"}}).training.precision,
             Dtype::kFp32);
   EXPECT_TRUE(kTitanToml.rejects({{"model.converters", "lora"}}, "model.converters"));
+}
+
+TEST(TitanConfig, LayersAreSplitAsTorchtitanDoes) {
+  const Library library{.root = STEPCAST_SOURCE_DIR};
+  BaseConfig config = kTitanToml;
+  config.options.library = &library;
+  config.text +=
+      "[parallelism]\npipeline_parallel_degree = 2\npipeline_parallel_schedule = "
+      "'Interleaved1F1B'\n";
+  const auto layers = [&](const std::string& more) {
+    const FrameworkRun run = config.with({}, more);
+    std::string text;
+    for (const PartLayers& part : run.plan.stages->parts) text += std::to_string(part.layers) + " ";
+    return text;
+  };
+  // 32 layers, the embedding and the head are 9 + 9 + 8 + 8, or 6 + 6 + 6 + 6 + 5 + 5.
+  EXPECT_EQ(layers(""), "8 9 8 7 ");
+  EXPECT_EQ(layers("pipeline_parallel_layers_per_stage = 6"), "5 6 6 6 5 4 ");
+  EXPECT_EQ(layers("pipeline_parallel_split_points = ['layers.4', 'layers.10', 'layers.30']"),
+            "4 6 20 2 ");
+  EXPECT_TRUE(config.rejects({{"model_spec.model.layers.0.dim", "4096"}}, "the 32 layers of"));
 }
 
 TEST(DeepspeedConfig, BatchSizesMustAgree) {

@@ -322,7 +322,9 @@ int import_command(ImportArguments arguments, const Options& options) {
   refuse_useless_options(format, options);
   if (arguments.options.name.empty() && arguments.output != "-" && format.about == Subject::kNode)
     arguments.options.name = std::filesystem::path(arguments.output).stem();
-  write_output(arguments.output, format.text(arguments, find_library()));
+  const Library library = find_library();
+  arguments.run.library = &library;
+  write_output(arguments.output, format.text(arguments, library));
   return 0;
 }
 

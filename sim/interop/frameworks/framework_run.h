@@ -14,6 +14,8 @@
 
 namespace stepcast {
 
+struct Library;
+
 struct FrameworkRun {
   Model model;
   std::string shipped_model;  ///< name of a shipped model, used instead of `model`
@@ -58,6 +60,8 @@ struct FrameworkOptions {
   std::int64_t mean_length = 0;  ///< mean tokens of its samples; 0: not known
   std::int64_t length_sd = -1;   ///< standard deviation of their lengths; -1: not known
   std::vector<std::string> accepted = {};  ///< unknown settings to ignore, or "all"
+  /// Where models are found by name. If it is null, a reader skips what needs the model's sizes.
+  const Library* library = nullptr;
 };
 
 /// Returns the scenario JSON of an imported training job, with dp derived from the number of GPUs.

@@ -5,8 +5,9 @@
 
 #include "sim/interop/frameworks/config.h"
 #include "sim/interop/frameworks/torchtitan/torchtitan_keys.h"
-#include "sim/plan/layout_text.h"
+#include "sim/interop/frameworks/torchtitan/torchtitan_stages.h"
 #include "sim/plan/rules/schedule_rules.h"
+#include "sim/scenario/scenario.h"
 
 namespace stepcast {
 namespace {
@@ -43,12 +44,12 @@ class TorchtitanReader {
  private:
   void read_degrees();
   void read_model(const FrameworkOptions& options);
+  /// Looks up the number of layers, and compares it with the layers that a dump lists.
+  void read_num_layers(const FrameworkOptions& options);
   /// Sequences of a replica and step, and of one pass through the pipeline.
   void read_batches();
   void read_replicas();
   void read_schedule();
-  /// Reads the list of modules of each virtual stage. Returns false if there is none.
-  bool read_modules_of_stages();
   void read_recompute();
   /// Returns the recomputation of a configuration that names its mode, in a plan's words.
   std::string recompute_by_mode();
@@ -65,6 +66,7 @@ class TorchtitanReader {
   Config settings_;
   bool has_model_spec_;  ///< The file is a dump of a Python configuration of 2026.
   FrameworkRun run_;
+  std::int64_t num_layers_ = 0;  ///< 0: not known
 };
 
 FrameworkRun TorchtitanReader::read(const FrameworkOptions& options) {
@@ -73,6 +75,7 @@ FrameworkRun TorchtitanReader::read(const FrameworkOptions& options) {
   run_.stack = "torchtitan";
   read_degrees();
   read_model(options);
+  read_num_layers(options);
   read_batches();
   read_replicas();
   read_schedule();
@@ -135,6 +138,19 @@ void TorchtitanReader::read_model(const FrameworkOptions& options) {
                          "\" is not known to stepcast; give the model with --model "
                          "(a shipped name, a model file or a Hugging Face config.json)");
   }
+}
+
+void TorchtitanReader::read_num_layers(const FrameworkOptions& options) {
+  if (options.library == nullptr || run_.shipped_model.empty()) return;
+  num_layers_ = load_model(run_.shipped_model, *options.library).num_layers;
+  const auto lists_layer = [&](std::int64_t index) {
+    return settings_.has_below("model_spec.model.layers." + std::to_string(index) + ".");
+  };
+  if (options.model.empty() && lists_layer(0) &&
+      (!lists_layer(num_layers_ - 1) || lists_layer(num_layers_)))
+    settings_.refuse("model_spec.model.layers",
+                     ": the list does not have the " + std::to_string(num_layers_) + " layers of " +
+                         run_.shipped_model + "; give the model with --model");
 }
 
 std::int64_t TorchtitanReader::sequences_of(const char* key, std::int64_t default_tokens) {
@@ -228,29 +244,10 @@ void TorchtitanReader::read_schedule() {
   plan.experts.overlap = plan.schedule == "dualpipe_v" && plan.experts.ranks > 1 &&
                          settings_.on("parallelism.pipeline_parallel_expert_parallel_overlap",
                                       !settings_.has("parallelism.num_pp_microbatches"));
-  settings_.reject_keys(titan_pipeline_keys());
-  if (read_modules_of_stages()) return;
-  if (settings_.has("parallelism.pipeline_parallel_layers_per_stage") && plan.virtual_stages > 1)
-    run_.left_out.emplace_back(
-        "parallelism.pipeline_parallel_layers_per_stage: each rank has two stages when "
-        "interleaved");
-  plan.stage_balance = StageBalance::kEndsMinusOne;
-}
-
-bool TorchtitanReader::read_modules_of_stages() {
-  const std::string list = "parallelism.module_fqns_per_model_part.";
-  StagePlan stages;
-  while (const Flag* const modules = settings_.find(list + std::to_string(stages.parts.size()))) {
-    const std::int64_t layers = std::ranges::count_if(
-        modules->values, [](const std::string& name) { return name.starts_with("layers."); });
-    stages.parts.push_back({.layers = layers});
-  }
-  if (stages.parts.empty()) return false;
-  stages.parts.front().embedding = stages.parts.back().head = true;
-  stages.layout = layout_text(stages.parts);
-  run_.plan.virtual_stages = std::max<std::int64_t>(std::ssize(stages.parts) / run_.plan.pp, 1);
-  run_.plan.stages = std::make_shared<const StagePlan>(std::move(stages));
-  return true;
+  if (settings_.is_used("parallelism.pipeline_parallel_schedule_csv"))
+    settings_.refuse("parallelism.pipeline_parallel_schedule_csv",
+                     ": a schedule from a CSV file is not supported");
+  read_titan_stages(settings_, num_layers_, plan);
 }
 
 std::string TorchtitanReader::recompute_by_mode() {

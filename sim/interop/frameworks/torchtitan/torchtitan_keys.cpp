@@ -38,12 +38,6 @@ constexpr KeyRow kTitanRejected[] = {
     {"checkpoint.create_seed_checkpoint memory_estimation.enable*", "a job that does not train"},
 };
 
-constexpr KeyRow kTitanPipelineRejected[] = {
-    {"parallelism.pipeline_parallel_schedule_csv", "a schedule from a CSV file"},
-    {"parallelism.pipeline_parallel_split_points", "splitting the model at named layers"},
-    {"parallelism.*_stage_less_layers", "another weight of the embedding or the head", "1"},
-};
-
 constexpr KeyRow kTitanLeftOut[] = {
     {"training.mixed_precision_reduce optimizer.state_dtype", "the stack's number formats are used",
      "float32"},
@@ -103,7 +97,5 @@ FlagList with_current_titan_names(const FlagList& settings) {
 }
 
 const KeyTables& titan_keys() { return kTitanKeys; }
-
-std::span<const KeyRow> titan_pipeline_keys() { return kTitanPipelineRejected; }
 
 }  // namespace stepcast

@@ -11,7 +11,4 @@ FlagList with_current_titan_names(const FlagList& settings);
 
 const KeyTables& titan_keys();
 
-/// Returns the keys that are not supported if the run has a pipeline, and harmless otherwise.
-std::span<const KeyRow> titan_pipeline_keys();
-
 }  // namespace stepcast
