@@ -151,4 +151,8 @@ void Config::report_unread_keys(std::span<const KeyTables> tables, FrameworkRun&
     run.left_out.push_back(keys + ": " + std::string(what));
 }
 
+void Config::name_sources(std::span<const FieldSettings> rows, FrameworkRun& run) {
+  for (const FieldSettings& row : rows) run.sources.push_back(source_of_field(*this, row));
+}
+
 }  // namespace stepcast

@@ -97,6 +97,8 @@ class Config : public FlagList {
   /// Adds the keys that nothing has read to `run`: as left out or not at all if `tables` lists
   /// them, and otherwise as unknown.
   void report_unread_keys(std::span<const KeyTables> tables, FrameworkRun& run);
+  /// Tells `run` which keys its fields come from, so that errors about a field name the key.
+  void name_sources(std::span<const FieldSettings> rows, FrameworkRun& run);
 
  private:
   void reject_value(std::string_view key, std::string_view known);

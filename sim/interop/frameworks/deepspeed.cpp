@@ -68,6 +68,10 @@ constexpr KeyTables kDeepspeedKeys[] = {
          "*.cpuadam_cores_perc *.mics_hierarchical_params_gather "
          "zero_optimization.offload_optimizer.pipeline"}};
 
+constexpr FieldSettings kDeepspeedSources[] = {
+    {"plan.shard_group", "zero_optimization.mics_shard_size"},
+    {"plan.secondary_group", "zero_optimization.zero_hpz_partition_size"}};
+
 constexpr ValueRow<std::string_view> kDeepspeedOptimizers[] = {
     {"adamw", "adamw"}, {"adam fusedadam", "adam"}, {"lamb", "lamb"}, {"sgd", "sgd"}};
 constexpr ValueRow<bool> kOffloadDevices[] = {{"none", false}, {"cpu", true}};
@@ -200,6 +204,7 @@ FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& opti
   read_deepspeed_batches(config, options.num_gpus, run);
   read_deepspeed_precision(config, run);
   config.raise_problems();
+  config.name_sources(kDeepspeedSources, run);
   run.assumed.emplace_back(
       "the script keeps all activations; write \"recompute\": \"full\" into the plan where it "
       "checkpoints layers");

@@ -14,8 +14,6 @@
 
 namespace stepcast {
 
-struct Library;
-
 struct FrameworkRun {
   Model model;
   std::string shipped_model;  ///< name of a shipped model, used instead of `model`

@@ -47,6 +47,14 @@ constexpr KeyTables kNanotronModelKeys = {
         "max_position_embeddings pretraining_tp rms_norm_eps rope_* interleaved_rotary use_cache "
         "no_rope_layer z_loss_* _use_qkv_packed log_attn_probs ring_attn_heads_k_stride"};
 
+constexpr FieldSettings kNanotronSources[] = {
+    {"plan.tp", "parallelism.tp"},
+    {"plan.pp", "parallelism.pp"},
+    {"plan.cp", "parallelism.context_parallel_size"},
+    {"model.num_heads", "model.model_config.num_attention_heads"},
+    {"model.num_kv_heads", "model.model_config.num_key_value_heads"},
+    {"training.seq_len", "tokens.sequence_length"}};
+
 constexpr ValueRow<Activation> kNanotronActivations[] = {
     {"silu swish", Activation::kSwiglu}, {"gelu*", Activation::kGelu}, {"relu", Activation::kRelu}};
 constexpr ValueRow<ContextExchange> kNanotronAttention[] = {
@@ -143,6 +151,7 @@ FrameworkRun read_nanotron_run(FlagList& settings, const FrameworkOptions& optio
   read_nanotron_training(config, run);
   config.raise_problems();
   config.report_unread_keys({&kNanotronKeys, 1}, run);
+  config.name_sources(kNanotronSources, run);
   return run;
 }
 

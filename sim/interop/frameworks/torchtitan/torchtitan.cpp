@@ -27,6 +27,20 @@ constexpr TitanFlavor kSimilarFlavors[] = {{"llama3", "1B", "llama3.2-1b"},
                                            {"gpt_oss", "20b", "gpt-oss-20b"},
                                            {"gpt_oss", "120b", "gpt-oss-120b"}};
 
+constexpr FieldSettings kTitanSources[] = {
+    {"plan.tp", "parallelism.tensor_parallel_degree"},
+    {"plan.pp", "parallelism.pipeline_parallel_degree"},
+    {"plan.cp", "parallelism.context_parallel_degree"},
+    {"plan.ep", "parallelism.expert_parallel_degree"},
+    {"plan.etp", "parallelism.expert_tensor_parallel_degree"},
+    {"plan.shard_group", "parallelism.data_parallel_replicate_degree"},
+    {"plan.schedule", "parallelism.pipeline_parallel_schedule"},
+    {"plan.offload", "training.enable_cpu_offload"},
+    {"training.precision", "model.converters training.mixed_precision_param"},
+    {"training.seq_len", "training.seq_len training.max_context_length"},
+    {"training.global_batch_size",
+     "training.global_batch_size training.num_tokens_per_train_step training.local_batch_size"}};
+
 constexpr ValueRow<Dtype> kTitanDtypes[] = {{"bfloat16", Dtype::kBf16}, {"float32", Dtype::kFp32}};
 constexpr ValueRow<ContextExchange> kTitanRotations[] = {{"allgather", ContextExchange::kAllGather},
                                                          {"alltoall", ContextExchange::kRing}};
@@ -85,6 +99,7 @@ FrameworkRun TorchtitanReader::read(const FrameworkOptions& options) {
   read_kernels();
   settings_.raise_problems();
   settings_.report_unread_keys({&titan_keys(), 1}, run_);
+  settings_.name_sources(kTitanSources, run_);
   return std::move(run_);
 }
 
