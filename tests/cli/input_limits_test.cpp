@@ -127,7 +127,7 @@ TEST_F(InputLimits, AScriptHasOneLimitForAllOfItsVariables) {
                "128 MiB");
   expect_error(import_file("inner.sh", large + repeated("sh -c true\n", 5'000) + kCommand),
                "128 MiB");
-  expect_error(import_file("arrays.sh", repeated("X=(", 500'000) + kCommand), "nested too deeply");
+  expect_error(import_file("arrays.sh", repeated("X=$(", 500'000) + kCommand), "nested too deeply");
 }
 
 TEST_F(InputLimits, ManyFlagsAndKeysAreRead) {

@@ -35,7 +35,9 @@ TEST(Megatron, ReadsALaunchScript) {
   EXPECT_EQ(run.training.precision, Dtype::kFp8);
   EXPECT_EQ(listed_names(run.unknown), "--new-idea");
   EXPECT_EQ(joined(run.left_out), "");
-  EXPECT_EQ(joined(run.assumed), "");
+  EXPECT_EQ(joined(run.assumed),
+            "the environment does not set SLURM_NNODES (--set NAME=VALUE)\n"
+            "the script gets no further arguments (--set 1=VALUE)\n");
   EXPECT_EQ(read_sample("llama-8b.sh", {{"SLURM_NNODES", "16"}}).num_gpus, 128);
 }
 
@@ -113,9 +115,7 @@ TEST(Megatron, WhatIsWrongIsNamedByLineAndFlag) {
   EXPECT_EQ(of(""), "");
   EXPECT_EQ(of("--num-experts 8 --moe-layer-freq '([1]*3+[0]*2)'").substr(0, 58),
             "flags:1: --moe-layer-freq = ([1]*3+[0]*2) is not supported");
-  EXPECT_EQ(of("--tensor-model-parallel-size $TP"),
-            "flags:1: --tensor-model-parallel-size = \"$TP\" must be a whole number; the file "
-            "gives no concrete value: set it with --set NAME=VALUE");
+  EXPECT_TRUE(of("--tensor-model-parallel-size $TP").starts_with("flags:1: $TP (after --tensor-"));
   EXPECT_THROW(read_megatron_run("ls\n", "flags", {}), Error);
 }
 

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdio>
+#include <cstdlib>
 #include <filesystem>
 #include <map>
 #include <memory>
@@ -15,6 +16,7 @@
 #include "sim/interop/frameworks/logs/log_measurement.h"
 #include "sim/interop/frameworks/logs/logged_configuration.h"
 #include "sim/interop/frameworks/megatron/megatron_flags.h"
+#include "sim/interop/frameworks/megatron/megatron_script.h"
 #include "sim/interop/frameworks/nanotron.h"
 #include "sim/interop/frameworks/nemo/nemo.h"
 #include "sim/interop/frameworks/recognise.h"
@@ -32,6 +34,7 @@ namespace {
 struct ImportArguments {
   std::string format;
   std::string file;
+  std::vector<std::string> command;  ///< the training command after `--`, instead of `file`
   std::string output;
   ImportOptions options;
   FrameworkOptions run;
@@ -115,7 +118,28 @@ std::string configuration_text(const ImportArguments& arguments) {
   return read_text_file(arguments.file, kMaxImportBytes);
 }
 
+/// Returns the words of the training command, with the sizes that torchrun would take from its
+/// environment if the command lacks them.
+std::vector<std::string> command_words(const ImportArguments& arguments) {
+  std::vector<std::string> words = arguments.command;
+  const auto options =
+      std::ranges::find_if(
+          words,
+          [](const std::string& word) { return word.starts_with("--") || word.ends_with(".py"); }) -
+      words.begin();
+  for (const auto& [variable, option] :
+       {std::pair("PET_NNODES", "--nnodes="), std::pair("PET_NPROC_PER_NODE", "--nproc-per-node=")})
+    if (const char* const value = std::getenv(variable))
+      words.insert(words.begin() + options, option + std::string(value));
+  return words;
+}
+
 FrameworkRun megatron_run(const ImportArguments& arguments) {
+  if (!arguments.command.empty()) {
+    FlagList flags =
+        megatron_command_flags(command_words(arguments), variables_of(arguments.variables));
+    return read_megatron_flags(flags);
+  }
   if (arguments.own_log)
     return read_megatron_arguments(*arguments.own_log->megatron_arguments, arguments.file,
                                    variables_of(arguments.variables));
@@ -301,7 +325,15 @@ std::string read_own_log(ImportArguments& arguments) {
 void recognize_files(ImportArguments& arguments) {
   std::string& format = arguments.format;
   const std::string& file = arguments.file;
+  if (!arguments.command.empty()) {
+    if (!file.empty() || !is_one_of(format, {"auto", "megatron-lm"}))
+      throw Error(ErrorKind::kUsage,
+                  "arguments after -- take the place of the file, and only for megatron-lm: "
+                  "stepcast import megatron-lm --topology NAME -o FILE -- ARGS...");
+    format = "megatron-lm";
+  }
   const bool may_be_log =
+      arguments.command.empty() &&
       is_one_of(format, {"auto", "megatron-lm", "torchtitan", kTrainerLogFormat});
   const std::string logged = may_be_log ? read_own_log(arguments) : "";
   if (format == "auto") {
@@ -342,7 +374,12 @@ void add_import(Options& options, std::function<int()>& run) {
            "llama-factory, trl, torchtune, accelerate or peft (adapter_config.json), or "
            "trainer-log (a log of the Hugging Face Trainer)")
       .required();
-  options.add("file", arguments->file, "the file to import").required();
+  options
+      .add(
+          "file", arguments->file,
+          "the file to import; for megatron-lm, -- ARGS... gives the arguments of torchrun instead")
+      .required()
+      .or_command(arguments->command);
   options.add("-o,--output", arguments->output, "the file to write; - is standard output")
       .writes_file()
       .required();
@@ -359,8 +396,8 @@ void add_import(Options& options, std::function<int()>& run) {
       .between(1, 1 << 24);
   options
       .add("--set", arguments->variables,
-           "for a run: set an external variable of its script, such as NNODES=16, or a "
-           "configuration setting")
+           "for a run: set a variable or argument of its script (NNODES=16, 1=7B), a flag "
+           "(seq-length=4096) or a configuration setting")
       .may_repeat();
   options
       .add(

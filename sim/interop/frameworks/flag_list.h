@@ -57,11 +57,11 @@ class FlagList {
 
   /// The settings of a config file that are null or an empty list, and so have no flag.
   std::set<std::string, std::less<>> empty_settings;
-  bool from_log = false;       ///< read from a log, which lists all arguments, even defaults
-  bool from_settings = false;  ///< the flags come from another framework's config file
-  /// Line numbers of the launch script's `if` and `case` statements whose conditions could not be
-  /// evaluated. Flags were read from all their branches.
-  std::vector<int> branches;
+  bool from_log = false;              ///< read from a log, which lists all arguments, even defaults
+  bool from_settings = false;         ///< the flags come from another framework's config file
+  std::vector<std::string> assumed;   ///< what the reader of a script assumed, one sentence each
+  std::vector<std::string> left_out;  ///< the options that did not change the flags
+  std::vector<Problem> gpu_problems;  ///< why a command's number of GPUs is unknown, if it is
 
  private:
   std::string file_;
@@ -74,12 +74,5 @@ class FlagList {
 /// Appends a flag for each of the `variables` whose name has a dash ("vocab-size").
 std::vector<Flag> with_set_flags(std::vector<Flag> flags,
                                  const std::map<std::string, std::string>& variables);
-
-/// Reads the flags of a training job from a launch script or a list. `marker` is a flag that
-/// every job has, and identifies the training command in a script. Throws Error(kInput) unless
-/// exactly one command has it. A name with a dash in `variables` ("vocab-size") sets that flag
-/// instead of a shell variable.
-FlagList read_flags(const std::string& text, const std::string& file, std::string_view marker,
-                    const std::map<std::string, std::string>& variables);
 
 }  // namespace stepcast

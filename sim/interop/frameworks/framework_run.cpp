@@ -52,9 +52,11 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
   if (options.num_gpus != 0) run.num_gpus = options.num_gpus;
   if (!options.model.empty()) run.shipped_model = options.model;
   if (options.seq_len != 0) run.training.seq_len = options.seq_len;
-  if (run.num_gpus == 0)
-    throw Error(ErrorKind::kUsage,
-                "the file does not say on how many GPUs it runs; add it with --gpus");
+  if (run.num_gpus == 0) {
+    run.gpu_problems.push_back(
+        {.message = "the file does not say on how many GPUs it runs; add it with --gpus"});
+    throw Error(ErrorKind::kUsage, std::move(run.gpu_problems));
+  }
   const std::int64_t replica = plan.tp * plan.cp * plan.pp;
   if (run.num_gpus % replica != 0)
     throw Error(ErrorKind::kInfeasible,

@@ -30,7 +30,8 @@ struct FrameworkRun {
   std::vector<std::pair<std::string, bool>> traits;
   double samples = 0;  ///< of one epoch; 0 if the length of the run is not known
   double epochs = 1;
-  std::int64_t num_gpus = 0;  ///< 0 if the files do not specify it
+  std::int64_t num_gpus = 0;          ///< 0 if the files do not specify it
+  std::vector<Problem> gpu_problems;  ///< why it is 0, if a launch script has a reason
   /// Microbatches per replica. If training.global_batch_size is 0, it is derived from this and the
   /// number of GPUs.
   std::int64_t microbatches = 1;

@@ -52,6 +52,9 @@ class Option {
   Option& writes_file() { return output = Output::kFile, *this; }
   /// Declares that the option's value is the path of an output folder, which need not exist yet.
   Option& writes_folder() { return output = Output::kFolder, *this; }
+  /// Lets a command line after `--` take the place of this positional argument. `words` receives
+  /// it, without the parser reading its options.
+  Option& or_command(std::vector<std::string>& words) { return command = &words, *this; }
   Option& needs(const Option& other) { return needed.push_back(&other), *this; }
   Option& excludes(const Option& other) { return excluded.push_back(&other), *this; }
 
@@ -74,6 +77,7 @@ class Option {
   std::optional<char> delimiter;
   std::optional<std::string> bare_value;
   std::vector<const Option*> needed, excluded;
+  std::vector<std::string>* command = nullptr;
   enum class Output : std::uint8_t { kNone, kFile, kFolder };
   Output output = Output::kNone;
 

@@ -73,6 +73,27 @@ std::string one_line(std::string text) {
   return text;
 }
 
+/// Moves the words after `--` to the option that takes a command line, if the subcommand has one,
+/// and returns the number of arguments that remain. Up to two plain words after `--` remain
+/// positional arguments.
+int take_command_line(std::deque<Command>& commands, int argc, char** argv) {
+  const std::vector<std::string> words(argv, argv + argc);
+  const auto dashes = std::ranges::find(words, "--");
+  if (dashes == words.end() ||
+      (words.end() - dashes <= 3 && std::none_of(dashes + 1, words.end(), [](const auto& word) {
+         return word.starts_with("--");
+       })))
+    return argc;
+  for (Command& command : commands)
+    for (Option& option : command.options.all())
+      if (command.name == words[1] && option.command != nullptr) {
+        option.command->assign(dashes + 1, words.end());
+        option.is_required = false;
+        return static_cast<int>(dashes - words.begin());
+      }
+  return argc;
+}
+
 }  // namespace
 
 Parsed parse(const About& about, std::deque<Command>& commands, int argc, char** argv) {
@@ -80,6 +101,7 @@ Parsed parse(const About& about, std::deque<Command>& commands, int argc, char**
   app.require_subcommand(1);
   app.set_version_flag("--version", about.version);
   app.footer(about.footer);
+  argc = take_command_line(commands, argc, argv);
   Parsed parsed;
   for (Command& command : commands) {
     CLI::App* subcommand = app.add_subcommand(command.name, command.description);

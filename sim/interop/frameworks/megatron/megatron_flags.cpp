@@ -13,7 +13,9 @@
 #include "sim/interop/frameworks/megatron/megatron_memory.h"
 #include "sim/interop/frameworks/megatron/megatron_model.h"
 #include "sim/interop/frameworks/megatron/megatron_plan.h"
+#include "sim/interop/frameworks/megatron/megatron_script.h"
 #include "sim/interop/frameworks/megatron/megatron_training.h"
+#include "sim/interop/frameworks/shell/script_flags.h"
 
 namespace stepcast {
 namespace {
@@ -21,12 +23,8 @@ namespace {
 void read_gpus(FlagList& flags, FrameworkRun& run) {
   const std::int64_t per_node = flags.whole("--nproc-per-node", 0);
   const std::int64_t nodes = flags.whole("--nnodes", 1);
-  // DeepSpeed's launcher takes a number that it is not given from the host file.
-  const std::int64_t of_deepspeed =
-      flags.has("--num-nodes") && flags.has("--num-gpus")
-          ? flags.whole("--num-nodes", 0) * flags.whole("--num-gpus", 0)
-          : 0;
-  run.num_gpus = flags.whole("--world-size", per_node > 0 ? per_node * nodes : of_deepspeed);
+  run.gpu_problems = flags.gpu_problems;
+  run.num_gpus = flags.whole("--world-size", run.gpu_problems.empty() ? per_node * nodes : 0);
 }
 
 constexpr std::string_view kVirtualStageFlags =
@@ -137,6 +135,7 @@ FrameworkRun read_megatron_arguments(ArgumentTable table, const std::string& fil
                   .line = table.first_line,
                   .message = "the table of arguments that begins here is cut off; import a log "
                              "that has it up to \"end of arguments\""}});
+  require_only_flags(variables);
   FlagList flags(file, with_set_flags(std::move(table.flags), variables));
   flags.from_log = true;
   FrameworkRun run = read_megatron_flags(flags);
@@ -151,7 +150,7 @@ FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
                                const std::map<std::string, std::string>& variables) {
   if (auto table = last_argument_table(text, file))
     return read_megatron_arguments(std::move(*table), file, variables);
-  FlagList flags = read_flags(text, file, "--num-layers", variables);
+  FlagList flags = megatron_script_flags(text, file, variables);
   return read_megatron_flags(flags);
 }
 
@@ -174,11 +173,8 @@ FrameworkRun read_megatron_flags(FlagList& flags) {
   report_unread_flags(flags, run);
   for (const FieldSettings& row : kFlagsOfFields)
     run.sources.push_back(source_of_field(flags, row));
-  if (!flags.branches.empty()) {
-    std::string lines;
-    for (const int line : flags.branches) lines += " " + std::to_string(line);
-    run.assumed.push_back("every branch of the script is taken; conditions are in lines" + lines);
-  }
+  run.assumed.insert(run.assumed.end(), flags.assumed.begin(), flags.assumed.end());
+  run.left_out.insert(run.left_out.end(), flags.left_out.begin(), flags.left_out.end());
   return run;
 }
 

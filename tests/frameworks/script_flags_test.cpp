@@ -1,0 +1,160 @@
+// What the reader of launch scripts assumes and rejects. generated_scripts_test.cpp compares the
+// shell that it understands with bash.
+#include "sim/interop/frameworks/shell/script_flags.h"
+
+#include <gtest/gtest.h>
+
+#include "sim/interop/frameworks/megatron/megatron_script.h"
+#include "tests/support/scratch_folder.h"
+
+namespace stepcast {
+namespace {
+
+using Settings = std::map<std::string, std::string>;
+
+const std::string kTrain = "\ntorchrun t.py --num-layers 2 ";
+
+/// Returns the flags of a script, its assumptions and its problems with GPUs, or else the error.
+std::string script_result(const std::string& text, const Settings& settings = {},
+                          const std::string& file = "run.sh") {
+  try {
+    const FlagList flags = megatron_script_flags(text, file, settings);
+    std::string all;
+    for (const Flag& flag : flags.all()) {
+      if (flag.name == kProgramFlag) continue;
+      all += (all.empty() ? "" : " ") + flag.name;
+      for (const std::string& value : flag.values) all += " " + value;
+    }
+    for (const std::string& sentence : flags.assumed) all += "\nassumed: " + sentence;
+    for (const std::string& sentence : flags.left_out) all += "\nleft out: " + sentence;
+    for (const Problem& problem : flags.gpu_problems) all += "\ngpus: " + problem.text();
+    return all;
+  } catch (const Error& error) {
+    return std::string("error: ") + error.what();
+  }
+}
+
+void expect_result(const std::string& text, const std::string& part,
+                   const Settings& settings = {}) {
+  const std::string result = script_result(text, settings);
+  EXPECT_NE(result.find(part), std::string::npos) << text << "\n" << result;
+}
+
+TEST(ScriptFlags, AnUnknownWordIsNamedWithItsLineAndCause) {
+  expect_result("source ./site.sh" + kTrain + "$PLAN \\\n\"${NUMBERS[@]}\"",
+                "run.sh:2: $PLAN (among the flags) is unknown: line 1 sources ./site.sh, which may "
+                "set it and cannot be read; add --set PLAN=VALUE\nrun.sh:3: $NUMBERS");
+  expect_result("TP=$(nproc)" + kTrain + "--tensor-model-parallel-size $TP",
+                "$TP (after --tensor-model-parallel-size) is unknown: it comes from the output of "
+                "nproc in line 1");
+  expect_result("if [ -f x ]; then P=--bf16; else P=--fp16; fi" + kTrain + "$P",
+                "it depends on the condition in line 1");
+  expect_result(
+      "N=1\nwhile read -r host; do N=$((N + 1)); done < hosts" + kTrain + "--seq-length $N",
+      "read sets it in line 2; add --set N=VALUE");
+  expect_result(kTrain + "--log-throughput $MORE", "MORE is not set by the script");
+  expect_result(kTrain + "--save $DIR $MORE", "$MORE (among the flags)");
+  expect_result(kTrain + "$MORE",
+                "`stepcast import megatron-lm --topology NAME -o FILE -- ARGS...`");
+}
+
+TEST(ScriptFlags, AnUnknownWordThatCannotChangeTheRunIsAccepted) {
+  EXPECT_EQ(script_result("srun $OPTIONS torchrun --master_addr $(hostname) $ROOT/t.py "
+                          "--num-layers 2 --save $DIR --data-path 1 $A/x 2 $B/y --lr=$LR"),
+            "--num-layers 2 --save $DIR --data-path 1 $A/x 2 $B/y --lr $LR");
+  EXPECT_EQ(
+      script_result("A='--seq-length 8'\nif [ -d x ]; then A=\"$A --load $X\"; fi" + kTrain + "$A"),
+      "--num-layers 2 --seq-length 8");
+  EXPECT_EQ(script_result(kTrain + "--seq-length $S", {{"seq-length", "8"}}),
+            "--num-layers 2 --seq-length $S --seq-length 8");
+}
+
+TEST(ScriptFlags, CodeThatIsNotReadMayChangeAnyVariable) {
+  const std::string use = kTrain + "--seq-length ${S:-8}";
+  for (const char* text : {"S=4; . ./site.sh", "eval \"$(setup)\"", ". ./site.sh; S=4; configure"})
+    expect_result(text + use, "error: run.sh:2: $S ");
+  expect_result("source $HOME/venv/bin/activate; S=4" + use,
+                "--seq-length 4\nassumed: $HOME/venv/bin/activate, which is not read");
+  expect_result("C='t.py --num-layers 2'; echo $C; . ./site.sh; $C", "$C (among the");
+  expect_result("bash wrapper.sh --num-layers 2", "wrapper.sh may add flags");
+}
+
+TEST(ScriptFlags, FilesBesideTheScriptAreRead) {
+  const ScratchFolder folder;
+  folder.write("conf/sizes.sh", "export S=16\n");
+  folder.write("train.sh", kTrain + "--seq-length $S \"$@\"");
+  EXPECT_EQ(
+      script_result("HERE=$(cd \"$(dirname \"${BASH_SOURCE[0]}\")\" && pwd)\n"
+                    "source $HERE/conf/sizes.sh\nbash train.sh --bf16",
+                    {}, folder.path("run.sh")),
+      "--num-layers 2 --seq-length 16 --bf16\nassumed: train.sh is the file beside the script");
+}
+
+TEST(ScriptFlags, TestsForUnsetVariablesAreDecidedAndReported) {
+  EXPECT_EQ(script_result("[ -z $V ] || M=--bf16" + kTrain + "--seq-length ${S:-8} $M \"$@\""),
+            "--num-layers 2 --seq-length 8\n"
+            "assumed: the environment does not set M, S, V (--set NAME=VALUE)\n"
+            "assumed: the script gets no further arguments (--set 1=VALUE)");
+  // The script cannot run without these.
+  EXPECT_EQ(
+      script_result("D=$1; [ $# -lt 1 ] && exit 1; [ -z \"$K\" ] && exit 1" + kTrain + "--save $D"),
+      "--num-layers 2 --save $D");
+  expect_result("S=x\n[ $S = y ] || exit 1" + kTrain, "run.sh:2: the script exits here");
+}
+
+TEST(ScriptFlags, TheUsersValuesWinOrAreAnError) {
+  const std::string use = kTrain + "--seq-length $S";
+  expect_result("S=4" + use, "--seq-length 8\nassumed: --set S replaces the value of line 1",
+                {{"S", "8"}});
+  expect_result("S=$((S * 2))" + use, "--seq-length 16", {{"S", "8"}});
+  expect_result("shift; S=$1" + use, "--seq-length 8", {{"2", "8"}});
+  expect_result("for S in 4 8; do" + use + "; done", "--seq-length 8", {{"S", "8"}});
+  expect_result("S=4; echo $T" + use, "left out: --set T: the run is the same", {{"T", "8"}});
+  expect_result(kTrain + "\"${A[@]}\"", "2 --bf16 --swiglu", {{"A", "--bf16 --swiglu"}});
+  expect_result("S=4; T=2" + use, "error: --set T has no effect", {{"T", "8"}});
+}
+
+TEST(ScriptFlags, TheTrainingCommandsMustAgree) {
+  expect_result(kTrain + "--seed 1" + kTrain + "--seed 2", "--num-layers 2 --seed 2");
+  expect_result(kTrain + kTrain + "--bf16", "run.sh:3: several commands have --num-layers");
+  expect_result(kTrain + "\n  --bf16", "run.sh:3: bash runs --bf16 as a command");
+  expect_result("A='--bf16 --swiglu'" + kTrain + "\"$A\"", "as one argument");
+}
+
+TEST(ScriptFlags, TheNumberOfNodesIsNeverGuessed) {
+  const std::string rest = " --nproc_per_node 8 t.py --num-layers 2";
+  EXPECT_EQ(
+      script_result("#SBATCH -N 4 # not --nodes 2\ntorchrun --nnodes ${SLURM_NNODES:-1}" + rest),
+      "--nnodes 4 --nproc-per-node 8 --num-layers 2");
+  for (const char* launcher : {"torchrun --nnodes $N", "torchrun --nnodes 1:4", "torchrun $OPTIONS",
+                               "torchrun --node_rank $R", "#SBATCH --nodes=2\nsrun torchrun",
+                               "#SBATCH --exclusive\ntorchrun --nnodes ${SLURM_NNODES:-1}"})
+    expect_result(launcher + rest, "\ngpus: run.sh:");
+}
+
+TEST(ScriptFlags, FlagsNeedNoCommand) {
+  EXPECT_EQ(script_result("--num-layers 2\n--bf16\n"), "--num-layers 2 --bf16");
+  expect_result("A=(\n--num-layers 2\n)\nA+=(--bf16)",
+                "--num-layers 2 --bf16\nassumed: A, which no");
+  expect_result("A=(--num-layers 2)\nB=(--bf16)", "no command uses the flags in A and B");
+  expect_result("echo torchrun t.py --num-layers 2",
+                "--num-layers 2\nassumed: the command that line 1");
+  expect_result("DIR=<Specify path>" + kTrain + "--save $DIR", "--num-layers 2 --save $DIR");
+}
+
+TEST(ScriptFlags, WhatIsNeverClosedIsNamedByItsLine) {
+  for (const char* text : {"a\nb 'c", "a\nb \"c", "a\nb `c", "a\nb $(c", "a\nB=(c", "a\nb ${c",
+                           "a\nif b; then\nc", "a\ncase b in\nc) d;;"})
+    expect_result(text, "error: run.sh:2: this ");
+  EXPECT_EQ(script_result(kTrain + "\nexit\nnotes ) that ' bash never parses"), "--num-layers 2");
+}
+
+TEST(ScriptFlags, EndlessScriptsEnd) {
+  expect_result("A=a; while :; do A=$A$A; done", "1 MiB");
+  expect_result("f() { f; }; f", "nested too deeply");
+  expect_result("A=A; echo $((A))", "nested too deeply");
+  EXPECT_EQ(script_result("while true; do" + kTrain + "; sleep 1; done"), "--num-layers 2");
+}
+
+}  // namespace
+}  // namespace stepcast
