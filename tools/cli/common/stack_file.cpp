@@ -1,50 +1,24 @@
 #include "tools/cli/common/stack_file.h"
 
-#include "sim/base/json_writer.h"
+#include "sim/base/copy_json.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/stack_reader.h"
 
 namespace stepcast::cli {
 namespace {
 
-/// Writes a value as it stands in its file.
-void copy_value(JsonWriter& json, const JsonValue& value) {
-  if (value.is_object()) {
-    json.begin_object();
-    for (const std::string& key : value.keys()) {
-      json.key(key);
-      copy_value(json, *value.member(key));
-    }
-    json.end_object();
-  } else if (value.is_array()) {
-    json.begin_array();
-    for (const JsonValue& element : value.elements()) copy_value(json, element);
-    json.end_array();
-  } else if (value.is_string()) {
-    json.value(*value.as_string());
-  } else if (value.is_boolean()) {
-    json.value(*value.as_boolean());
-  } else if (const auto whole = value.as_integer()) {
-    json.value(*whole);
-  } else if (const auto number = value.as_number()) {
-    json.value(*number);
-  } else {
-    json.null();
-  }
-}
-
 /// The traits of the file that was fitted. Of one that is like another, what makes it so: costs by
 /// generation of GPU give way to the fitted ones.
 void copy_traits(JsonWriter& json, const std::string& stack, const JsonValue& original) {
   if (!original.member("like") && !original.member("on")) {
     json.key("traits");
-    return copy_value(json, *original.member("traits"));
+    return copy_json(json, *original.member("traits"));
   }
   if (!is_path(stack) && !stack.starts_with('{')) return json.member("like", stack);
   for (const std::string& key : original.keys())
     if (key != "costs" && key != "on" && key != "software") {
       json.key(key);
-      copy_value(json, *original.member(key));
+      copy_json(json, *original.member(key));
     }
 }
 
