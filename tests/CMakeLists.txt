@@ -61,7 +61,7 @@ endfunction()
 
 foreach(module base compute collective topology drawing topologies model plan program lowering memory cost trace
              network engine run scenario report calibration search offers schema frameworks
-             pages study stragglers chakra)
+             pages study stragglers chakra diagnosis)
   stepcast_tests(${module} stepcast_${module})
 endforeach()
 # Quotations are predicted again.
@@ -71,8 +71,8 @@ target_link_libraries(test_frameworks PRIVATE stepcast_test_support)
 # Tests say what a layer keeps.
 target_link_libraries(test_lowering PRIVATE stepcast_memory)
 # Fuzz targets, a short seeded run of each: libFuzzer's function has a name for every parser here.
-stepcast_tests(fuzz stepcast_topologies stepcast_calibration)
-foreach(parser json quantity table log matrix xml)
+stepcast_tests(fuzz stepcast_kineto stepcast_topologies stepcast_calibration)
+foreach(parser json quantity table log matrix xml trace)
   target_sources(test_fuzz PRIVATE fuzz/${parser}_fuzz.cpp)
   set_source_files_properties(fuzz/${parser}_fuzz.cpp
                               PROPERTIES COMPILE_DEFINITIONS LLVMFuzzerTestOneInput=fuzz_${parser})

@@ -158,9 +158,9 @@ MeasuredKernels read_measured_kernels(const JsonValue& list, Problems& problems)
   return points;
 }
 
-void write_measured_kernels(JsonWriter& json, const MeasuredKernels& points) {
+void write_measured_kernels(JsonWriter& json, const std::vector<MeasuredKernel>& points) {
   json.begin_array();
-  for (const MeasuredKernel& point : points.all()) {
+  for (const MeasuredKernel& point : points) {
     const KernelInfo& row = info(point.kernel.kind);
     json.begin_object(JsonWriter::Layout::kOneLine);
     json.member("kernel", row.name);

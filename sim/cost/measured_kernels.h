@@ -43,6 +43,10 @@ class MeasuredKernels {
 /// with the dimensions of the catalogue in its order, and "causal" where attention is. Mistakes go
 /// to `problems`; a kernel that stands twice is one.
 MeasuredKernels read_measured_kernels(const JsonValue& list, Problems& problems);
-void write_measured_kernels(JsonWriter& json, const MeasuredKernels& points);
+/// Writes the points in the given order.
+void write_measured_kernels(JsonWriter& json, const std::vector<MeasuredKernel>& points);
+inline void write_measured_kernels(JsonWriter& json, const MeasuredKernels& points) {
+  write_measured_kernels(json, points.all());
+}
 
 }  // namespace stepcast

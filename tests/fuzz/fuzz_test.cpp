@@ -12,7 +12,7 @@
 
 using Target = int(const std::uint8_t* data, std::size_t size);
 extern "C" {
-Target fuzz_json, fuzz_quantity, fuzz_table, fuzz_log, fuzz_matrix, fuzz_xml;
+Target fuzz_json, fuzz_quantity, fuzz_table, fuzz_log, fuzz_matrix, fuzz_xml, fuzz_trace;
 }
 
 namespace stepcast {
@@ -107,7 +107,8 @@ INSTANTIATE_TEST_SUITE_P(Parsers, Fuzz,
                          testing::Values(Parser{"json", fuzz_json},
                                          Parser{"quantity", fuzz_quantity},
                                          Parser{"table", fuzz_table}, Parser{"log", fuzz_log},
-                                         Parser{"matrix", fuzz_matrix}, Parser{"xml", fuzz_xml}),
+                                         Parser{"matrix", fuzz_matrix}, Parser{"xml", fuzz_xml},
+                                         Parser{"trace", fuzz_trace}),
                          [](const auto& of) { return of.param.name; });
 
 }  // namespace

@@ -1,0 +1,68 @@
+// The causes of a slow step. Each function finds one in a traced run, and prices it by simulating
+// the run again without it (what_if.h). A cause that is absent has no cost.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/diagnosis/hardware.h"
+#include "sim/diagnosis/what_if.h"
+
+namespace stepcast {
+
+struct Cause {
+  std::string key;    ///< for programs: "slow_rank"
+  std::string title;  ///< for people: "slow rank"
+  std::string advice;
+  Seconds cost = {};  ///< what a step gains if only this cause is removed
+  /// The cost is an upper bound, because what would be normal is unknown.
+  bool is_upper_bound = false;
+  std::vector<std::int64_t> ranks = {};    ///< on which it occurs
+  std::vector<std::string> evidence = {};  ///< one sentence each
+};
+
+/// A collective or GEMM is slow if it takes this many times as long as expected, which is about
+/// twice the error of the network and device profiles.
+inline constexpr double kSlowFactor = 1.25;
+/// The limit on the items that a cause lists as evidence.
+inline constexpr std::size_t kMostEvidence = 3;
+
+/// The time per step, by the name of a kernel or of an event on the CPU.
+using TimeByName = std::map<std::string_view, Micros>;
+Micros total_of(const TimeByName& times);
+/// Returns the name of the event that covers `span`, or a description if there is none.
+std::string_view name_of(const RankTimeline& trace, const HostSpan& span);
+TimeByName host_time(const TracedRun& run, const RankTimeline& trace, HostActivity activity);
+/// Returns the largest entries as a text such as "aten::item 3.2 ms, cudaFree 1 ms".
+std::string largest_text(const TimeByName& times);
+
+/// By trace and name, the share of a rank's time that exceeds what its peers need. Peers are the
+/// ranks that run the same collectives, and in a pipeline also the same kernels.
+struct RankExcess {
+  std::vector<TimeByName> kernels, stalls;
+  Cause cause;
+};
+RankExcess find_slow_ranks(const TracedRun& run);
+Cause untraced_ranks(const TracedRun& run);
+
+Cause data_loading(const TracedRun& run);
+Cause launch_bound(const TracedRun& run);
+/// Leaves out the stalls that `excess` charges to a slow rank.
+Cause host_stalls(const TracedRun& run, const RankExcess& excess);
+/// Leaves out the time of the three causes above, which synchronization only exposes.
+Cause host_synchronization(const TracedRun& run);
+/// Finds kernels that begin late although the CPU has launched them.
+Cause unexplained_gaps(const TracedRun& run);
+
+/// Returns the time that each meeting should take: on `hardware` or, without it, in the fastest
+/// other group that runs the same collective. It is negative where neither tells.
+std::vector<Micros> expected_transfers(const TracedRun& run, Hardware* hardware);
+Cause slow_collectives(const TracedRun& run, const std::vector<Micros>& expected,
+                       const Hardware* hardware);
+/// Finds the exposed communication that has no expected time.
+Cause unjudged_communication(const TracedRun& run, const std::vector<Micros>& expected,
+                             const Hardware* hardware);
+
+Cause slow_gemms(const TracedRun& run, const Hardware& hardware);
+
+}  // namespace stepcast

@@ -1,0 +1,182 @@
+// The causes of idle time: data loading, launches, stalls, synchronization and unexplained gaps.
+#include <algorithm>
+
+#include "sim/base/printed.h"
+#include "sim/diagnosis/causes.h"
+
+namespace stepcast {
+namespace {
+
+/// Adds the ranks that spend at least half as much time as the worst one, and returns that one.
+std::size_t add_worst_ranks(const TracedRun& run, const std::vector<Micros>& times, Cause& cause) {
+  const auto worst = std::ranges::max_element(times);
+  for (std::size_t t = 0; t < times.size(); ++t)
+    if (times[t] > *worst / 2) cause.ranks.push_back(run.traces[t].process.rank);
+  return static_cast<std::size_t>(worst - times.begin());
+}
+
+/// Prices the removal of a kind of span, and returns the trace that has the most of it.
+const RankTimeline& price_activity(const TracedRun& run, HostActivity activity, Cause& cause,
+                                   const std::vector<TimeByName>& kept = {}) {
+  const auto share = [&](std::size_t t, const HostSpan& span) {
+    if (span.activity != activity) return 0.0;
+    if (kept.empty()) return 1.0;
+    const auto found = kept[t].find(name_of(run.traces[t], span));
+    return found == kept[t].end() ? 1.0 : 1 - found->second;
+  };
+  std::vector<Micros> times(run.traces.size());
+  for (std::size_t t = 0; t < times.size(); ++t)
+    for (const HostSpan& span : run.traces[t].spans)
+      times[t] += (span.end - span.begin) * share(t, span);
+  const std::size_t worst = add_worst_ranks(run, times, cause);
+  if (times[worst] > 0) cause.cost = time_saved(run, {.host = share});
+  return run.traces[worst];
+}
+
+double all_spans(std::size_t /*trace*/, const HostSpan& /*span*/) { return 1; }
+
+std::string rank_text(const RankTimeline& trace) { return ranks_text({trace.process.rank}); }
+
+}  // namespace
+
+Micros total_of(const TimeByName& times) {
+  Micros total = 0;
+  for (const auto& [name, time] : times) total += time;
+  return total;
+}
+
+std::string_view name_of(const RankTimeline& trace, const HostSpan& span) {
+  if (span.name == kNoIndex) return "code outside any traced event";
+  return trace.names[span.name].text;
+}
+
+TimeByName host_time(const TracedRun& run, const RankTimeline& trace, HostActivity activity) {
+  TimeByName times;
+  for (const HostSpan& span : trace.spans)
+    if (span.activity == activity)
+      times[name_of(trace, span)] += (span.end - span.begin) / run.steps(trace);
+  return times;
+}
+
+std::string largest_text(const TimeByName& times) {
+  constexpr std::size_t kLongestName = 70;
+  std::vector<std::pair<std::string_view, Micros>> largest(times.begin(), times.end());
+  std::ranges::stable_sort(largest, std::greater(), [](const auto& entry) { return entry.second; });
+  std::string text;
+  for (std::size_t i = 0; i < std::min(largest.size(), kMostEvidence); ++i) {
+    const auto& [name, time] = largest[i];
+    if (time < largest[0].second / 20) break;
+    text.append(i > 0 ? ", " : "").append(name.substr(0, kLongestName));
+    text += (name.size() > kLongestName ? "... (" : " (") + to_text(from_micros(time)) + ")";
+  }
+  return text;
+}
+
+Cause data_loading(const TracedRun& run) {
+  Cause cause{
+      .key = "data_loading",
+      .title = "data loading",
+      .advice = "Add loader workers, prefetch more batches, or preprocess the data offline."};
+  const RankTimeline& worst = price_activity(run, HostActivity::kDataLoading, cause);
+  cause.evidence = {"In each step, " + rank_text(worst) + " waits in " +
+                    largest_text(host_time(run, worst, HostActivity::kDataLoading)) + "."};
+  return cause;
+}
+
+Cause launch_bound(const TracedRun& run) {
+  Cause cause{.key = "launch_bound",
+              .title = "launch-bound stretches",
+              .advice =
+                  "Use CUDA graphs, torch.compile, fused operators or larger microbatches. The "
+                  "profiler slows launches down itself, most of all with stacks and shapes."};
+  const RankTimeline& worst = price_activity(run, HostActivity::kLaunchBound, cause);
+  // Launches that the GPU's work hides now may hold it up once the others are gone. They count
+  // only as far as they do so without data loading and stalls.
+  const auto pauses = [](std::size_t, const HostSpan& span) {
+    return span.activity == HostActivity::kDataLoading || span.activity == HostActivity::kStall
+               ? 1.0
+               : 0.0;
+  };
+  cause.cost = std::max(cause.cost,
+                        time_saved(run, {.host = all_spans}) - time_saved(run, {.host = pauses}));
+  double kernels = 0;
+  Micros busy = 0;
+  for (const DeviceOp& op : worst.ops)
+    if (op.launch_bound && !op.communicates()) {
+      ++kernels;
+      busy += op.duration();
+    }
+  if (kernels == 0) return cause;
+  const double per_step = kernels / run.steps(worst);
+  const Micros launching = total_of(host_time(run, worst, HostActivity::kLaunchBound));
+  cause.evidence = {printed("In each step, %s starts %.0f %s of %s on average, one every %s.",
+                            rank_text(worst).c_str(), per_step,
+                            worst.on_cpu ? "operators" : "kernels",
+                            to_text(from_micros(busy / kernels)).c_str(),
+                            to_text(from_micros(launching / per_step)).c_str())};
+  return cause;
+}
+
+Cause host_stalls(const TracedRun& run, const RankExcess& excess) {
+  Cause cause{.key = "host_stall",
+              .title = "stalls on the CPU",
+              .advice =
+                  "Look for logging, garbage collection, checkpoints or a data loader without an "
+                  "annotation. A trace with with_stack=True names the Python function."};
+  const RankTimeline& worst = price_activity(run, HostActivity::kStall, cause, excess.stalls);
+  cause.evidence = {"In each step, " + rank_text(worst) + " launches nothing during " +
+                    largest_text(host_time(run, worst, HostActivity::kStall)) + "."};
+  return cause;
+}
+
+Cause host_synchronization(const TracedRun& run) {
+  Cause cause{.key = "host_synchronization",
+              .title = "host synchronization",
+              .advice =
+                  "Keep values on the GPU instead of calling item() or cpu(), and copy from pinned "
+                  "memory with non_blocking=True."};
+  std::vector<TimeByName> blocked(run.traces.size());
+  std::vector<Micros> counts(run.traces.size());
+  for (std::size_t t = 0; t < run.traces.size(); ++t) {
+    const RankTimeline& trace = run.traces[t];
+    for (const DeviceWait& wait : trace.waits)
+      if (wait.name != kNoIndex) {
+        blocked[t][trace.names[wait.name].text] += (wait.end - wait.begin) / run.steps(trace);
+        counts[t] += 1 / run.steps(trace);
+      }
+  }
+  const std::size_t worst = add_worst_ranks(run, counts, cause);
+  if (counts[worst] == 0) return cause;
+
+  cause.cost = time_saved(run, {.host = all_spans, .removes_synchronization = true}) -
+               time_saved(run, {.host = all_spans});
+  cause.evidence = {"In each step, " + rank_text(run.traces[worst]) + " has " +
+                    number_text(counts[worst], 4) + " waits for the GPU, in " +
+                    largest_text(blocked[worst]) + "."};
+  return cause;
+}
+
+Cause unexplained_gaps(const TracedRun& run) {
+  Cause cause{.key = "unexplained_gaps",
+              .title = "gaps on the GPU that the trace does not explain",
+              .advice =
+                  "The profiler may have missed kernels of a CUDA graph, or another process "
+                  "uses the GPU."};
+  std::vector<TimeByName> delays(run.traces.size());
+  std::vector<Micros> totals(run.traces.size());
+  for (std::size_t t = 0; t < run.traces.size(); ++t) {
+    const RankTimeline& trace = run.traces[t];
+    for (const DeviceOp& op : trace.ops)
+      if (const Micros delay = unexplained_delay(trace, op); delay > 0)
+        delays[t][trace.names[op.name].text] += delay / run.steps(trace);
+    totals[t] = total_of(delays[t]);
+  }
+  const std::size_t worst = add_worst_ranks(run, totals, cause);
+  if (totals[worst] == 0) return cause;
+  cause.cost = time_saved(run, {.removes_unexplained_delays = true});
+  cause.evidence = {"In each step, launched kernels of " + rank_text(run.traces[worst]) +
+                    " begin late: " + largest_text(delays[worst]) + "."};
+  return cause;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,74 @@
+// Judges the GEMMs by the device profile. The fastest rank counts, since a rank that is slower than
+// the others is a cause of its own.
+#include <algorithm>
+
+#include "sim/base/numerics/statistics.h"
+#include "sim/diagnosis/causes.h"
+
+namespace stepcast {
+namespace {
+
+/// The profiler adds about this much to a kernel's time, so it says nothing about a tiny GEMM.
+constexpr Seconds kTimingError(5e-6);
+
+struct GemmTimes {
+  Kernel kernel;
+  Seconds measured, expected;
+  double calls = 0;  ///< timed ones, on all ranks
+
+  bool is_slow() const { return measured > expected * kSlowFactor + kTimingError; }
+};
+
+std::string evidence_of(const GemmTimes& gemm, const Hardware& hardware) {
+  return to_text(gemm.kernel) + " takes " + to_text(gemm.measured) + " (" +
+         to_text(flops_of(gemm.kernel) / gemm.measured) + "); the profile " +
+         hardware.device_profile().name + " gives " + to_text(gemm.expected) + ".";
+}
+
+}  // namespace
+
+Cause slow_gemms(const TracedRun& run, const Hardware& hardware) {
+  Cause cause{.key = "slow_gemm",
+              .title = "GEMMs below the device profile",
+              .advice =
+                  "Check the GPUs' power limit and clocks, and pad the sizes to multiples of "
+                  "64. Collectives that run at the same time slow GEMMs down, too."};
+  std::map<std::string, GemmTimes> gemms;
+  for (const RankTimeline& trace : run.traces)
+    for (const auto& [kernel, times] : trace.kernels) {
+      if (info(kernel.kind).family != KernelFamily::kGemm || times.empty()) continue;
+      const std::optional<Seconds> expected = hardware.kernel_time(kernel);
+      if (!expected) continue;
+      const Seconds measured = from_micros(median(times));
+      GemmTimes& gemm =
+          gemms.try_emplace(to_text(kernel), GemmTimes{kernel, measured, *expected}).first->second;
+      gemm.measured = std::min(gemm.measured, measured);
+      gemm.calls += static_cast<double>(times.size());
+    }
+  std::erase_if(gemms, [](const auto& entry) { return !entry.second.is_slow(); });
+  if (gemms.empty()) return cause;
+
+  std::multimap<Seconds, const GemmTimes*, std::greater<>> by_loss;
+  for (const auto& [name, gemm] : gemms)
+    by_loss.emplace((gemm.measured - gemm.expected) * gemm.calls, &gemm);
+  for (const auto& [loss, gemm] : by_loss)
+    if (cause.evidence.size() < kMostEvidence)
+      cause.evidence.push_back(evidence_of(*gemm, hardware));
+
+  std::vector<std::vector<double>> shares;  // by trace and kernel
+  for (const RankTimeline& trace : run.traces) {
+    cause.ranks.push_back(trace.process.rank);
+    std::vector<double>& own = shares.emplace_back();
+    for (const TimedKernel& timed : trace.kernels) {
+      const auto slow = gemms.find(to_text(timed.kernel));
+      own.push_back(slow == gemms.end() ? 0 : 1 - slow->second.expected / slow->second.measured);
+    }
+  }
+  const auto share = [&](std::size_t t, const DeviceOp& op) {
+    return op.detail == kNoIndex ? 0 : shares[t][op.detail];
+  };
+  cause.cost = time_saved(run, {.kernel = share});
+  return cause;
+}
+
+}  // namespace stepcast

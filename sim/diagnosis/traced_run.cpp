@@ -1,0 +1,217 @@
+#include "sim/diagnosis/traced_run.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <tuple>
+
+#include "sim/base/error.h"
+#include "sim/base/numerics/statistics.h"
+#include "sim/base/plain_text.h"
+
+namespace stepcast {
+namespace {
+
+/// Sends and receives of different ranks that end within this time belong together.
+constexpr Micros kMessageTolerance = 100;
+/// A collective that takes this many times as long as at its fastest has waited for another rank.
+constexpr double kWaitingFactor = 2;
+
+const DeviceOp& op_of(const TracedRun& run, const Meeting::Member& member) {
+  return run.traces[member.trace].ops[member.op];
+}
+
+void require_one_run(const std::vector<RankTimeline>& traces) {
+  for (std::size_t i = 1; i < traces.size(); ++i) {
+    const TracedProcess &a = traces[i - 1].process, &b = traces[i].process;
+    std::string why;
+    if (a.rank == b.rank)
+      why = "is of rank " + std::to_string(b.rank) + ", as is " + a.file;
+    else if (a.world_size != b.world_size)
+      why = "has a world size of " + std::to_string(b.world_size) + ", but " + a.file + " has " +
+            std::to_string(a.world_size);
+    else if (traces[i - 1].on_cpu != traces[i].on_cpu)
+      why = std::string(traces[i].on_cpu ? "has no" : "has") + " GPU kernels, unlike " + a.file;
+    if (!why.empty())
+      throw Error(ErrorKind::kInput,
+                  {{.file = b.file, .message = why + "; give one trace for each rank of one run"}});
+  }
+}
+
+/// Identifies a process group by its name, which disjoint groups may share, and its first rank.
+using GroupId = std::pair<std::string_view, std::uint32_t>;
+GroupId group_of(const TracedCollective& what) {
+  return {what.group, what.ranks.empty() ? 0 : what.ranks.front()};
+}
+
+std::int64_t step_of(const RankTimeline& trace, Micros launch) {
+  const auto later = std::ranges::upper_bound(trace.steps, launch, {}, &TracedStep::begin);
+  return later == trace.steps.begin() ? -1 : std::prev(later)->number;
+}
+
+/// Matches the k-th collective of a kind, group and step on each rank, provided that the ranks have
+/// equally many. Returns the sends and receives, whose order differs from rank to rank.
+std::vector<Meeting::Member> match_collectives(TracedRun& run) {
+  using Series = std::tuple<std::int64_t, GroupId, std::string_view>;
+  std::map<std::pair<Series, std::size_t>, std::size_t> first_meeting;
+  std::vector<Meeting::Member> messages;
+  for (std::uint32_t t = 0; t < run.traces.size(); ++t) {
+    const RankTimeline& trace = run.traces[t];
+    std::map<Series, std::vector<std::uint32_t>> own;
+    for (std::uint32_t i = 0; i < trace.ops.size(); ++i) {
+      if (!trace.ops[i].communicates()) continue;
+      const TracedCollective& what = trace.collectives[trace.ops[i].detail];
+      if (what.operation == "sendrecv")
+        messages.push_back({t, i});
+      else
+        own[{step_of(trace, trace.ops[i].launch), group_of(what), what.operation}].push_back(i);
+    }
+    for (const auto& [series, ops] : own) {
+      const auto [first, is_new] =
+          first_meeting.try_emplace({series, ops.size()}, run.meetings.size());
+      if (is_new) run.meetings.resize(run.meetings.size() + ops.size());
+      for (std::size_t k = 0; k < ops.size(); ++k)
+        run.meetings[first->second + k].members.push_back({t, ops[k]});
+    }
+  }
+  return messages;
+}
+
+/// Returns what to add to each trace's times to get those of the first. A collective ends on all
+/// its ranks at about the same time; ranks that share none keep their hosts' clocks.
+std::vector<Micros> clock_offsets(const TracedRun& run) {
+  std::vector<std::optional<Micros>> known(run.traces.size());
+  known[0] = 0;
+  for (bool found = true; found;) {
+    std::map<std::uint32_t, std::vector<double>> differences;
+    for (const Meeting& meeting : run.meetings) {
+      const auto anchor = std::ranges::find_if(
+          meeting.members, [&](const Meeting::Member& m) { return known[m.trace].has_value(); });
+      if (anchor == meeting.members.end()) continue;
+      for (const Meeting::Member& member : meeting.members)
+        if (!known[member.trace])
+          differences[member.trace].push_back(op_of(run, *anchor).end - op_of(run, member).end +
+                                              *known[anchor->trace]);
+    }
+    for (const auto& [trace, values] : differences) known[trace] = median(values);
+    found = !differences.empty();
+  }
+  std::vector<Micros> offsets(known.size());
+  for (std::size_t t = 0; t < known.size(); ++t)
+    offsets[t] =
+        known[t].value_or(run.traces[t].process.base_time - run.traces[0].process.base_time);
+  return offsets;
+}
+
+/// Matches the sends and receives of a group that end together on different ranks.
+void match_messages(TracedRun& run, std::vector<Meeting::Member> messages) {
+  if (messages.empty()) return;
+  const std::vector<Micros> offsets = clock_offsets(run);
+  const auto place = [&](const Meeting::Member& member) {
+    const DeviceOp& op = op_of(run, member);
+    return std::pair(group_of(run.traces[member.trace].collectives[op.detail]),
+                     op.end + offsets[member.trace]);
+  };
+  std::ranges::stable_sort(messages, {}, place);
+  const auto belongs = [&](const std::vector<Meeting::Member>& open, const Meeting::Member& next) {
+    return place(next).first == place(open.front()).first &&
+           place(next).second - place(open.front()).second <= kMessageTolerance &&
+           std::ranges::find(open, next.trace, &Meeting::Member::trace) == open.end();
+  };
+  for (std::size_t i = 0; i < messages.size(); ++i) {
+    if (i == 0 || !belongs(run.meetings.back().members, messages[i])) run.meetings.emplace_back();
+    run.meetings.back().members.push_back(messages[i]);
+  }
+}
+
+void measure_meetings(TracedRun& run) {
+  run.meetings_of.resize(run.traces.size());
+  std::map<const TracedCollective*, Micros> fastest;
+  for (std::uint32_t m = 0; m < run.meetings.size(); ++m) {
+    Meeting& meeting = run.meetings[m];
+    meeting.shortest = op_of(run, meeting.members.front()).duration();
+    for (const Meeting::Member& member : meeting.members) {
+      meeting.shortest = std::min(meeting.shortest, op_of(run, member).duration());
+      run.meetings_of[member.trace].emplace_back(member.op, m);
+    }
+    Micros& best = fastest.try_emplace(&run.collective(meeting), meeting.shortest).first->second;
+    best = std::min(best, meeting.shortest);
+  }
+  for (auto& meetings : run.meetings_of) std::ranges::sort(meetings);
+  for (Meeting& meeting : run.meetings) {
+    const TracedCollective& what = run.collective(meeting);
+    if (what.bytes > 0 && what.operation != "sendrecv" && !run.is_complete(meeting) &&
+        meeting.shortest > kWaitingFactor * fastest[&what])
+      meeting.untraced_wait = meeting.shortest - fastest[&what];
+  }
+}
+
+void add_warnings(TracedRun& run) {
+  for (const RankTimeline& trace : run.traces)
+    for (const std::string& warning : trace.process.warnings)
+      run.warnings.push_back(trace.process.file + ": " + warning);
+  const RankTimeline& first = run.traces.front();
+  if (first.steps.empty() && run.stated_steps == 0)
+    run.warnings.push_back("the trace has no ProfilerStep annotations, so it is taken for " +
+                           counted(std::max<std::int64_t>(first.optimizer_steps, 1), "step") +
+                           (first.optimizer_steps > 0 ? ", one for each optimizer step" : "") +
+                           "; --steps corrects that");
+  const auto is_of_other_steps = [&](const RankTimeline& trace) {
+    return !std::ranges::equal(trace.steps, first.steps, {}, &TracedStep::number,
+                               &TracedStep::number);
+  };
+  if (const auto other = std::ranges::find_if(run.traces, is_of_other_steps);
+      other != run.traces.end())
+    run.warnings.push_back(other->process.file + " is of other steps than " + first.process.file +
+                           "; collectives are matched only in the steps that both have");
+}
+
+}  // namespace
+
+double TracedRun::steps(const RankTimeline& trace) const {
+  if (stated_steps > 0) return static_cast<double>(stated_steps);
+  return static_cast<double>(trace.steps.empty() ? std::max<std::int64_t>(trace.optimizer_steps, 1)
+                                                 : std::ssize(trace.steps));
+}
+
+const TracedCollective& TracedRun::collective(const Meeting& meeting) const {
+  const Meeting::Member& first = meeting.members.front();
+  return traces[first.trace].collectives[op_of(*this, first).detail];
+}
+
+bool TracedRun::is_complete(const Meeting& meeting) const {
+  const TracedCollective& what = collective(meeting);
+  if (what.operation == "sendrecv") return meeting.members.size() >= 2;
+  return !what.ranks.empty() && meeting.members.size() >= what.ranks.size();
+}
+
+TracedRun join_traces(std::vector<RankTimeline> traces, std::int64_t steps) {
+  for (std::size_t i = 0; i < traces.size(); ++i)
+    if (traces[i].process.rank < 0) traces[i].process.rank = static_cast<std::int64_t>(i);
+  std::ranges::stable_sort(traces, {}, [](const RankTimeline& t) { return t.process.rank; });
+  require_one_run(traces);
+  TracedRun run;
+  run.traces = std::move(traces);
+  run.stated_steps = steps;
+  match_messages(run, match_collectives(run));
+  measure_meetings(run);
+  add_warnings(run);
+  return run;
+}
+
+std::string ranks_text(std::vector<std::int64_t> ranks) {
+  constexpr int kMostRanges = 4;
+  std::ranges::sort(ranks);
+  std::string text = ranks.size() == 1 ? "rank " : "ranks ";
+  int ranges = 0;
+  for (std::size_t first = 0, last = 0; first < ranks.size(); first = ++last) {
+    if (++ranges > kMostRanges)
+      return text + " and " + std::to_string(ranks.size() - first) + " more";
+    while (last + 1 < ranks.size() && ranks[last + 1] == ranks[last] + 1) ++last;
+    text += (first > 0 ? ", " : "") + std::to_string(ranks[first]);
+    if (last > first) text += "-" + std::to_string(ranks[last]);
+  }
+  return text;
+}
+
+}  // namespace stepcast

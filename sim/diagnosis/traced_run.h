@@ -1,0 +1,50 @@
+// The traces of the ranks of one run, with each collective matched across the ranks.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/interop/kineto/rank_timeline.h"
+
+namespace stepcast {
+
+/// One collective, or one exchange of messages, on all traced ranks that take part.
+struct Meeting {
+  struct Member {
+    std::uint32_t trace = 0;  ///< index into TracedRun::traces
+    std::uint32_t op = 0;
+  };
+  std::vector<Member> members;
+  /// The shortest duration among the members. The others spend the rest waiting for that one.
+  Micros shortest = 0;
+  /// The part of `shortest` that is taken for waiting for ranks without a trace, because the same
+  /// collective is much faster at other times.
+  Micros untraced_wait = 0;
+
+  Micros transfer() const { return shortest - untraced_wait; }
+};
+
+struct TracedRun {
+  std::vector<RankTimeline> traces;  ///< ordered by rank
+  std::vector<Meeting> meetings;     ///< Every op that communicates is in one.
+  /// By trace, the ops that communicate, in order, each with its meeting.
+  std::vector<std::vector<std::pair<std::uint32_t, std::uint32_t>>> meetings_of;
+  std::int64_t stated_steps = 0;  ///< 0: the traces tell
+  std::vector<std::string> warnings;
+
+  /// Returns the number of training steps in a trace.
+  double steps(const RankTimeline& trace) const;
+  const TracedCollective& collective(const Meeting& meeting) const;
+  /// Returns whether all ranks that take part in `meeting` have a trace.
+  bool is_complete(const Meeting& meeting) const;
+};
+
+/// Joins the traces of a run. `steps`, unless it is 0, is the number of steps in each. Traces that
+/// state no rank are numbered in the given order. Throws Error(kInput) if two have the same rank,
+/// or differ in world size or in whether they have GPU kernels.
+TracedRun join_traces(std::vector<RankTimeline> traces, std::int64_t steps = 0);
+
+/// Returns a text such as "rank 3" or "ranks 0-7, 16".
+std::string ranks_text(std::vector<std::int64_t> ranks);
+
+}  // namespace stepcast

@@ -1,0 +1,170 @@
+#include "sim/interop/kineto/dependencies.h"
+
+#include <algorithm>
+#include <cmath>
+#include <map>
+#include <optional>
+#include <span>
+
+namespace stepcast {
+namespace {
+
+/// The amount by which the recorded end of an op may follow the start of what waited for it.
+constexpr Micros kClockTolerance = 2;
+/// CUDA graphs use hundreds of streams. Only those that were used last are searched.
+constexpr std::size_t kStreamsSearched = 16;
+/// A shorter pause of the CPU is not taken for a wait that the trace does not record. A trace with
+/// stream waits is not filtered, and lacks only rare waits.
+constexpr Micros kShortestInferredWait = 20, kShortestWaitIfUnfiltered = 1000;
+/// The longest time that the CPU needs to notice the end of a wait.
+constexpr Micros kLatestWakeUp = 200;
+
+class DependencyFinder {
+ public:
+  DependencyFinder(RankTimeline& timeline, const HostCalls& calls)
+      : timeline_(timeline), ops_(timeline.ops), calls_(calls), host_(timeline.host_begin) {}
+
+  void run(const std::vector<DeviceWait>& blocked) {
+    auto wait = blocked.begin();
+    const auto advance = [&](Micros until) {
+      for (; wait != blocked.end() && wait->begin < until; ++wait) add_wait(*wait, until);
+      infer_wait(until);
+      host_ = std::max(host_, until);
+    };
+    for (; next_ < ops_.size(); ++next_) {
+      DeviceOp& op = ops_[next_];
+      advance(op.launch);
+      add_op(op);
+      if (timeline_.on_cpu && !op.communicates()) host_ = std::max(host_, op.end);
+    }
+    advance(timeline_.host_end);
+  }
+
+ private:
+  using Stream = std::vector<std::uint32_t>;
+
+  /// Returns the last op of `stream` that has ended at `time`.
+  std::uint32_t last_ended(std::span<const std::uint32_t> stream, Micros time) const {
+    const auto later = std::ranges::partition_point(
+        stream, [&](std::uint32_t op) { return ops_[op].end <= time + kClockTolerance; });
+    return later == stream.begin() ? kNoIndex : *std::prev(later);
+  }
+
+  void keep_later(std::uint32_t& kept, std::uint32_t op) const {
+    if (op != kNoIndex && (kept == kNoIndex || ops_[op].end > ops_[kept].end)) kept = op;
+  }
+
+  void add_wait(DeviceWait wait, Micros next_launch) {
+    wait.begin = std::max(wait.begin, host_);
+    wait.end = std::min(wait.end, next_launch);
+    if (wait.end <= wait.begin) return;
+    infer_wait(wait.begin);
+    for (const Stream* stream : recent_) keep_later(wait.awaited, last_ended(*stream, wait.end));
+    // A call that lasts longer than the GPU's work, as cudaFree may, is slow in itself.
+    if (wait.awaited != kNoIndex)
+      wait.end = std::min(wait.end, std::max(wait.begin, ops_[wait.awaited].end) + kLatestWakeUp);
+    wait.next_op = next_;
+    timeline_.waits.push_back(wait);
+    host_ = wait.end;
+  }
+
+  bool loads_data(Micros from, Micros to) const {
+    const auto span = std::ranges::partition_point(
+        calls_.data_loading, [&](const HostSpan& loading) { return loading.end <= from; });
+    return span != calls_.data_loading.end() && span->begin < to;
+  }
+
+  /// Returns whether the CPU, pausing until `resumed`, waited for `op`. Gloo's waits are not
+  /// recorded at all. With a GPU, a CPU that resumes just when a stream runs empty has polled it.
+  bool ends_pause(const DeviceOp& op, Micros resumed) const {
+    if (op.end - host_ < kShortestInferredWait) return false;
+    const bool fits = timeline_.on_cpu ? op.end <= resumed + kClockTolerance
+                                       : std::abs(op.end - resumed) <=
+                                             std::min((resumed - host_) / 4, kLatestWakeUp);
+    return fits && !loads_data(host_, op.end);
+  }
+
+  void infer_wait(Micros resumed) {
+    const bool is_filtered = calls_.stream_waits.empty();
+    if (resumed - host_ < (is_filtered ? kShortestInferredWait : kShortestWaitIfUnfiltered)) return;
+    std::uint32_t awaited = kNoIndex;
+    for (const Stream* stream : recent_) {
+      const std::uint32_t op = timeline_.on_cpu ? last_ended(*stream, resumed) : stream->back();
+      if (op != kNoIndex && ends_pause(ops_[op], resumed)) keep_later(awaited, op);
+    }
+    if (awaited == kNoIndex) return;
+    const Micros end = std::min(ops_[awaited].end, resumed);
+    timeline_.waits.push_back({host_, end, awaited, next_});
+    host_ = end;
+  }
+
+  /// Returns when the stream of `op` was last told to wait, if that was since the previous kernel.
+  /// A collective uses up one such call, that of its own stream.
+  std::optional<Micros> last_stream_wait(const DeviceOp& op) {
+    const std::vector<Micros>& times = calls_.stream_waits;
+    for (; stream_wait_ < times.size() && times[stream_wait_] <= op.launch; ++stream_wait_)
+      unused_stream_waits_.push_back(times[stream_wait_]);
+    if (unused_stream_waits_.empty()) return {};
+    const Micros last = unused_stream_waits_.back();
+    op.communicates() ? unused_stream_waits_.pop_back() : unused_stream_waits_.clear();
+    return last;
+  }
+
+  /// Returns the last op of `stream` that was launched before `told` and has ended at `time`.
+  std::uint32_t last_awaited(const Stream& stream, Micros told, Micros time) const {
+    const auto later = std::ranges::partition_point(
+        stream, [&](std::uint32_t op) { return ops_[op].launch <= told; });
+    return last_ended({stream.begin(), later}, time);
+  }
+
+  void add_op(DeviceOp& op) {
+    Stream& own = streams_[op.after[0]];
+    op.after[0] = own.empty() ? kNoIndex : own.back();
+    if (!timeline_.on_cpu) find_other_streams(op, own);
+    own.push_back(next_);
+    std::erase(recent_, &own);
+    recent_.push_back(&own);
+    if (recent_.size() > kStreamsSearched) recent_.erase(recent_.begin());
+  }
+
+  /// Of the ops that were launched before `op` and ended before it began, it waited for those that
+  /// held it up, and for those before a stream wait. A collective waits for the kernels that
+  /// produce its input. In a trace without stream waits, a kernel waits for a collective that
+  /// nothing overlapped.
+  void find_other_streams(DeviceOp& op, const Stream& own) {
+    const std::optional<Micros> told = last_stream_wait(op);
+    const Micros ready = own.empty() ? op.launch : std::max(op.launch, ops_[own.back()].end);
+    for (const Stream* stream : recent_) {
+      const std::uint32_t index = stream == &own ? kNoIndex : last_ended(*stream, op.begin);
+      if (index == kNoIndex) continue;
+      const DeviceOp& other = ops_[index];
+      const bool is_blocking = calls_.stream_waits.empty() && (own.empty() || own.back() < index);
+      const bool exchanges_data =
+          op.communicates() ? !other.communicates() : other.communicates() && is_blocking;
+      std::uint32_t& after = op.after[other.communicates() ? 2 : 1];
+      if (exchanges_data || other.end > ready + kClockTolerance)
+        keep_later(after, index);
+      else if (told && !op.communicates())
+        keep_later(after, last_awaited(*stream, *told, op.begin));
+    }
+  }
+
+  RankTimeline& timeline_;
+  std::deque<DeviceOp>& ops_;
+  const HostCalls& calls_;
+  Micros host_;  ///< the time up to which the CPU is accounted for
+  std::uint32_t next_ = 0;
+  std::map<std::uint32_t, Stream> streams_;
+  std::vector<const Stream*> recent_;
+  std::size_t stream_wait_ = 0;
+  std::vector<Micros> unused_stream_waits_;
+};
+
+}  // namespace
+
+void infer_dependencies(RankTimeline& timeline, const HostCalls& calls,
+                        const std::vector<DeviceWait>& blocked) {
+  DependencyFinder(timeline, calls).run(blocked);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,65 @@
+// Works out what the ops of a trace are: the size and group of a collective, and the catalog's
+// kernel of an operator.
+#pragma once
+
+#include <map>
+#include <tuple>
+#include <vector>
+
+#include "sim/interop/kineto/host_calls.h"
+
+namespace stepcast {
+
+/// Fills RankTimeline::collectives.
+class CollectiveTable {
+ public:
+  CollectiveTable(const TraceEvents& trace, RankTimeline& timeline)
+      : trace_(trace), timeline_(timeline) {}
+
+  /// Returns the index of the collective that `transfer` runs. `call` is the CPU's event for it, or
+  /// null.
+  std::uint32_t add(const TraceEvent& transfer, const TraceEvent* call);
+
+ private:
+  TracedCollective describe(const TraceEvent& transfer, const TraceEvent& call) const;
+  std::vector<std::uint32_t> members(const EventArguments& arguments) const;
+
+  const TraceEvents& trace_;
+  RankTimeline& timeline_;
+  std::map<std::array<std::uint32_t, 4>, std::uint32_t> by_events_;
+  std::map<TracedCollective, std::uint32_t> indices_;
+};
+
+/// Adds up the kernels of each call of a cataloged operator, and fills RankTimeline::kernels.
+class OperatorTimes {
+ public:
+  OperatorTimes(const TraceEvents& trace, const HostCalls& calls);
+
+  /// Counts `kernel` toward the operator of `context`, or else toward the one that its External id
+  /// names. Returns the operator's event, or kNoIndex.
+  std::uint32_t add(const TraceEvent& kernel, const CallContext& context);
+
+  /// Writes the times, and turns the operator events in the ops' `detail` into indices of
+  /// `timeline.kernels`. Calls that begin before `warm_until` are not timed.
+  void finish(RankTimeline& timeline, Micros warm_until);
+
+ private:
+  struct Call {
+    std::uint32_t event = 0;
+    std::uint32_t kernel = kNoIndex;
+    Micros time = 0;
+    std::array<Micros, 2> gradients = {};  ///< of the kernels with "dgrad" and "wgrad" in the name
+    bool on_tensor_cores = false;
+  };
+  Call& call_of(std::uint32_t event);
+  std::string_view record(Call& call, std::vector<Kernel> kernels, bool is_timed,
+                          RankTimeline& timeline);
+
+  const TraceEvents& trace_;
+  const HostCalls& host_;
+  std::vector<Call> calls_;  ///< ordered by event
+  std::vector<std::pair<std::uint32_t, std::uint32_t>> by_external_id_;
+  std::map<std::tuple<KernelKind, Dtype, bool, KernelDims>, std::uint32_t> indices_;
+};
+
+}  // namespace stepcast

@@ -1,0 +1,118 @@
+// One rank's trace as a dependency graph: the work of its device in launch order, what each piece
+// waited for, and what the CPU did between the launches.
+//
+// In a trace without GPU kernels, the device is the CPU itself. Its kernels are then the outermost
+// ATen operators of the training thread, and its collectives are Gloo's or MPI's.
+#pragma once
+
+#include <array>
+#include <deque>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "sim/compute/kernels.h"
+#include "sim/interop/kineto/trace_events.h"
+
+namespace stepcast {
+
+/// The usual delays of a kernel's start after its launch, and after the end of another kernel.
+inline constexpr Micros kLaunchDelay = 10, kKernelDelay = 1;
+
+/// A kernel, collective or memory copy.
+struct DeviceOp {
+  Micros launch = 0, begin = 0, end = 0;
+  /// The earlier ops that it waited for: the previous one of its stream, and of other streams one
+  /// that computes and one that communicates.
+  std::array<std::uint32_t, 3> after = {kNoIndex, kNoIndex, kNoIndex};
+  std::uint32_t name = 0;  ///< index into RankTimeline::names
+  /// An index into RankTimeline::collectives if it communicates, else into RankTimeline::kernels.
+  std::uint32_t detail = kNoIndex;
+  KernelClass kernel_class{};
+  bool launch_bound = false;  ///< It lies in a stretch in which the device waits for launches.
+
+  Micros duration() const { return end - begin; }
+  bool communicates() const { return kernel_class == KernelClass::kCommunication; }
+  bool computes() const { return kernel_class < KernelClass::kCommunication; }
+};
+
+/// A time in which the CPU waited for the device.
+struct DeviceWait {
+  Micros begin = 0, end = 0;
+  std::uint32_t awaited = kNoIndex;  ///< the last op that it waited for
+  std::uint32_t next_op = 0;         ///< the first op that was launched after it
+  /// The call that synchronized. It is kNoIndex for a wait that the program did not ask for, such
+  /// as that for a full launch queue, and for one that is only inferred.
+  std::uint32_t name = kNoIndex;
+};
+
+enum class HostActivity : std::uint8_t {
+  kDataLoading,
+  kStall,           ///< a long time without a launch or a wait
+  kLaunchBound,     ///< launching, while the device has nothing to do
+  kLaunchingAhead,  ///< launching, while the GPU still has work
+};
+
+struct HostSpan {
+  Micros begin = 0, end = 0;
+  HostActivity activity{};
+  std::uint32_t name = kNoIndex;  ///< the event that covers it, if there is one
+};
+
+struct TracedCollective {
+  std::string_view operation;  ///< as collective_in_name() returns it
+  std::int64_t bytes = 0;      ///< the size as nccl-tests defines it; 0 if it is unknown
+  std::string group;           ///< the process group's name; empty if it is unknown
+  /// The members of the group; empty if they are unknown.
+  std::vector<std::uint32_t> ranks;
+
+  auto operator<=>(const TracedCollective&) const = default;
+};
+
+/// The durations of the calls of one operator with one shape.
+struct TimedKernel {
+  Kernel kernel;
+  std::vector<double> times;  ///< in microseconds; without the first step if there are several
+};
+
+struct TracedStep {
+  std::int64_t number = 0;
+  Micros begin = 0, end = 0;  ///< on the CPU
+};
+
+/// The time from a rank's first kernel to its last, with every moment counted once.
+struct TimeSplit {
+  Micros begin = 0, end = 0;
+  std::array<Micros, kNumComputeClasses> by_class = {};
+  Micros compute = 0;
+  Micros exposed_communication = 0;  ///< A collective runs, but no other kernel.
+  Micros idle = 0;                   ///< No kernel runs.
+  Micros copying = 0;                ///< the part of `idle` in which memory copies run
+};
+
+struct RankTimeline {
+  TracedProcess process;
+  bool on_cpu = false;
+  std::vector<EventName> names;
+  TimeSplit split;
+
+  std::vector<TracedStep> steps;  ///< the annotated steps that launch kernels; may be empty
+  std::int64_t optimizer_steps = 0;
+  /// The time that the steps take together. It excludes kernels that were launched before them.
+  Micros begin = 0, end = 0;
+  Micros host_begin = 0, host_end = 0;  ///< the same on the CPU, which may run ahead
+
+  std::deque<DeviceOp> ops;       ///< of the steps, in launch order
+  std::vector<DeviceWait> waits;  ///< in order, and disjoint
+  std::vector<HostSpan> spans;    ///< likewise
+  Micros launching = 0;           ///< the CPU's time apart from waits, stalls and data loading
+  std::vector<TracedCollective> collectives;
+  std::vector<TimedKernel> kernels;
+  /// The number of cataloged operators that are not in `kernels`, by reason.
+  std::map<std::string_view, std::int64_t> left_out;
+};
+
+/// Builds the timeline of a trace. Throws Error(kInput) if it has neither kernels nor operators.
+RankTimeline timeline_of(TraceEvents trace);
+
+}  // namespace stepcast

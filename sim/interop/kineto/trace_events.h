@@ -1,0 +1,79 @@
+// The events of one PyTorch profiler trace, at 40 bytes each. The file is streamed, and events and
+// arguments that no analysis uses are dropped on the way.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "sim/interop/kineto/event_names.h"
+#include "sim/interop/kineto/json_scanner.h"
+
+namespace stepcast {
+
+/// A time or duration in microseconds, the unit of the traces.
+using Micros = double;
+
+/// The value of an index that refers to nothing.
+inline constexpr std::uint32_t kNoIndex = 0xffffffffU;
+
+/// The limit on the events that are kept of one trace, which fill about 10 GB of JSON.
+inline constexpr std::size_t kMostTraceEvents = 30'000'000;
+
+enum class EventKind : std::uint8_t { kOperator, kAnnotation, kRuntimeCall, kKernel, kMemoryCopy };
+
+struct TraceEvent {
+  Micros begin = 0, end = 0;
+  std::uint32_t name = 0;                ///< index into TraceEvents::names
+  std::uint32_t arguments = kNoIndex;    ///< index into TraceEvents::arguments
+  std::uint32_t correlation = kNoIndex;  ///< shared by a kernel and the call that launched it
+  std::uint32_t external_id = kNoIndex;  ///< of an operator; newer traces repeat it in its kernels
+  std::uint32_t track = 0;               ///< numbers the CPU threads and GPU streams
+  EventKind kind{};
+
+  Micros duration() const { return end - begin; }
+};
+
+struct EventName {
+  std::string text;
+  EventRole role{};
+  KernelClass kernel_class{};
+  bool is_cataloged = false;  ///< It is an operator that operator_kernels.h knows.
+};
+
+/// The arguments of an operator or collective, as JsonScanner::value() reads them. Those that the
+/// trace lacks are empty.
+struct EventArguments {
+  std::string input_dims, input_types, input_strides, concrete_inputs;
+  std::string collective, dtype, in_elements, out_elements, group, group_size, group_ranks;
+
+  auto operator<=>(const EventArguments&) const = default;
+};
+
+/// What a trace says of the process that recorded it.
+struct TracedProcess {
+  std::string file;
+  std::int64_t rank = -1, world_size = 0;  ///< -1 and 0 if the trace does not state them
+  std::string device;                      ///< the GPU's name, if the trace states it
+  std::map<std::string, std::vector<std::uint32_t>> groups;  ///< ranks by process group name
+  Micros base_time = 0;                                      ///< when the events' time is zero
+  std::vector<std::string> warnings;
+};
+
+struct TraceEvents {
+  TracedProcess process;
+  std::vector<EventName> names;
+  std::vector<EventArguments> arguments;  ///< each distinct set once
+  std::deque<TraceEvent> host, device;    ///< in the order of the file
+};
+
+/// Reads a trace. If it has several GPUs, only the busiest one is kept. Throws Error(kInput) for
+/// text that is not a trace, and for a trace that exceeds the limits on its events and names.
+TraceEvents read_trace_events(TextSource source, const std::string& file);
+
+/// Returns the non-negative integers in the text of a list, such as "[0, 8]".
+std::vector<std::int64_t> integers_in(std::string_view text);
+
+}  // namespace stepcast

@@ -1,0 +1,136 @@
+#include <gtest/gtest.h>
+
+#include "sim/base/printed.h"
+#include "sim/diagnosis/diagnosis.h"
+#include "tests/diagnosis/traced_text.h"
+
+namespace stepcast {
+namespace {
+
+std::string complete_event(const char* category, const std::string& name, int thread, double begin,
+                           double time, const std::string& arguments = "") {
+  return printed(R"({"ph": "X", "cat": "%s", "name": "%s", "tid": %d, "ts": %.3f, "dur": %.3f, )"
+                 R"("args": {%s}},)",
+                 category, name.c_str(), thread, begin, time, arguments.c_str());
+}
+
+std::string trace_with(const std::string& events, int rank = 0) {
+  return printed(R"({"distributedInfo": {"rank": %d, "world_size": 2}, "traceEvents": [%s]})", rank,
+                 events.c_str());
+}
+
+std::string error_of_trace(const std::string& text) {
+  try {
+    timeline_of_text(text);
+  } catch (const Error& error) {
+    EXPECT_EQ(error.kind(), ErrorKind::kInput);
+    return error.what();
+  }
+  return "";
+}
+
+// Of 100 us, kernels compute in 0-30 and 90-100. A collective runs in 20-50 and a copy in 60-70.
+TEST(TraceReading, EveryMomentCountsOnce) {
+  const std::string text =
+      trace_with(complete_event("kernel", "Cijk_Ailk_Bljk", 7, 0, 20) +
+                 complete_event("kernel", "flash_fwd_kernel", 8, 10, 20) +
+                 complete_event("kernel", "ncclDevKernel_AllReduce(ncclWork*)", 9, 20, 30) +
+                 complete_event("gpu_memcpy", "Memcpy HtoD", 7, 60, 10, R"("GB/s": inf)") +
+                 complete_event("Kernel", R"(a \"quoted\" \\)", 7, 90, 10));
+  for (const std::size_t piece_bytes : {1, 2, 7, 4096}) {
+    const TimeSplit split = timeline_of_text(text, piece_bytes).split;
+    EXPECT_EQ(split.compute, 40);
+    EXPECT_EQ(split.by_class, (std::array<Micros, kNumComputeClasses>{20, 10, 0, 0, 0, 10}));
+    EXPECT_EQ(split.exposed_communication, 20);
+    EXPECT_EQ(split.idle, 40);
+    EXPECT_EQ(split.copying, 10);
+  }
+}
+
+// The kernel's External id repeats its correlation, and happens to be that of another operator.
+TEST(TraceReading, AKernelBelongsToTheOperatorThatLaunchedIt) {
+  const auto product = [](double begin, int rows, int id) {
+    return complete_event("cpu_op", "aten::mm", 1, begin, 10,
+                          printed(R"("External id": %d, "Input Dims": [[%d, 8], [8, 16]], )"
+                                  R"("Input type": ["c10::Half"], "Input Strides": [[1, 4], []])",
+                                  id, rows));
+  };
+  const std::string ids = R"("External id": 5, "correlation": 5)";
+  const RankTimeline trace = timeline_of_text(trace_with(
+      product(0, 2, 5) +
+      complete_event("cpu_op", "autograd::engine::evaluate_function: Mm", 1, 19, 12) +
+      product(20, 4, 6) + complete_event("cuda_runtime", "cudaLaunchKernel", 1, 22, 2, ids) +
+      complete_event("kernel", "unnamed", 7, 40, 9, ids)));
+  ASSERT_EQ(trace.kernels.size(), 1U);
+  EXPECT_EQ(to_text(trace.kernels[0].kernel), "gemm_wgrad(m=4, n=16, k=8, fp16)");
+  EXPECT_EQ(trace.kernels[0].times, std::vector<double>{9});
+  EXPECT_EQ(trace.split.by_class[0], 9);
+}
+
+// The annotation has a rank's shard of 1,000 bf16 elements, and the kernel only says SendRecv.
+TEST(TraceReading, AnOlderTraceHasItsCollectivesInAnnotations) {
+  const std::string id = R"("correlation": 1)";
+  const RankTimeline trace = timeline_of_text(
+      trace_with(complete_event("user_annotation", "nccl:_all_gather_base", 1, 0, 10,
+                                R"("Input Dims": [[10, 100]], "Input type": ["c10::BFloat16"])") +
+                 complete_event("cuda_runtime", "cudaLaunchKernel", 1, 2, 2, id) +
+                 complete_event("kernel", "ncclKernel_SendRecv", 7, 20, 9, id)));
+  EXPECT_EQ(trace.collectives.at(0), (TracedCollective{"all_gather", 4000, "", {0, 1}}));
+}
+
+// The GPU still works on an earlier step until 150, and ends two steps at 350.
+TEST(TraceReading, KernelsOfEarlierStepsDoNotLengthenTheStep) {
+  std::string events = complete_event("kernel", "gemm", 7, 50, 100);
+  for (const int step : {0, 1}) {
+    const std::string id = printed(R"("correlation": %d)", step);
+    events +=
+        complete_event("user_annotation", printed("ProfilerStep#%d", step), 1, 60 + 10 * step, 10) +
+        complete_event("cuda_runtime", "cudaLaunchKernel", 1, 62 + 10 * step, 2, id) +
+        complete_event("kernel", "gemm", 7, 150 + 100 * step, 100, id);
+  }
+  const Diagnosis diagnosis = diagnose(join_traces({timeline_of_text(trace_with(events))}));
+  EXPECT_DOUBLE_EQ(diagnosis.measured.step_time.value(), 100e-6);
+  EXPECT_DOUBLE_EQ(diagnosis.measured.compute.value(), 100e-6);
+}
+
+// Rank 0 computes for 10 ms and rank 1 for 16. Gloo then takes 2 ms, and the optimizer 1 ms.
+TEST(TraceReading, OnACpuOperatorsComputeAndGlooCommunicates) {
+  std::vector<RankTimeline> traces;
+  for (const int rank : {0, 1}) {
+    const double compute = 10000 + 6000 * rank;
+    traces.push_back(timeline_of_text(trace_with(
+        complete_event("cpu_op", "aten::linear", 1, 0, compute) +
+            complete_event("cpu_op", "aten::addmm", 1, 5, compute - 10) +
+            complete_event("cpu_op", "c10d::allreduce_", 1, compute, 10) +
+            complete_event("user_annotation", "gloo:all_reduce", 2, compute, 18000 - compute) +
+            complete_event("user_annotation", "Optimizer.step#SGD.step", 1, 18000, 1000) +
+            complete_event("cpu_op", "aten::add_", 1, 18000, 1000),
+        rank)));
+  }
+  const Diagnosis diagnosis = diagnose(join_traces(std::move(traces)));
+  EXPECT_DOUBLE_EQ(diagnosis.measured.compute.value(), 11e-3);
+  EXPECT_DOUBLE_EQ(diagnosis.measured.exposed_communication.value(), 8e-3);
+  ASSERT_EQ(diagnosis.causes.size(), 2U);
+  EXPECT_EQ(diagnosis.causes[0].key, "slow_rank");
+  EXPECT_NEAR(diagnosis.causes[0].cost.value(), 6e-3, 1e-5);
+  EXPECT_NEAR(diagnosis.causes[1].cost.value(), 2e-3, 1e-5);
+}
+
+TEST(TraceReading, ErrorsNameTheFileAndThePlace) {
+  EXPECT_TRUE(error_of_trace(R"({"traceEvents": [{"ph" "X"}]})")
+                  .starts_with("trace.json: is not JSON at byte 24"));
+  EXPECT_NE(error_of_trace(R"({"traceEvents": [{"ph": "X)").find("ends in the middle"),
+            std::string::npos);
+  EXPECT_NE(error_of_trace(R"({"nodes": []})").find("no list \"traceEvents\""), std::string::npos);
+  EXPECT_NE(error_of_trace(R"([{"ph": "X", "cat": "kernel", "ts": NaN}])").find("ts = \"NaN\""),
+            std::string::npos);
+}
+
+TEST(TraceReading, TwoTracesOfOneRankAreRejected) {
+  const RankTimeline trace =
+      timeline_of_text(trace_with(complete_event("kernel", "gemm", 7, 0, 1)));
+  EXPECT_THROW(join_traces({trace, trace}), Error);
+}
+
+}  // namespace
+}  // namespace stepcast
