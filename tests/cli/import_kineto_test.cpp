@@ -20,6 +20,7 @@ class ImportKineto : public testing::Test {
   void SetUp() override {
     if (run_program({"/usr/bin/env", "python3", "--version"}).exit_code != 0)
       GTEST_SKIP() << "no python3 here";
+    ::setenv("STEPCAST_PROGRAM", STEPCAST_BINARY, 1);
     folder_ = fs::temp_directory_path() / ("stepcast-kineto-" + std::to_string(::getpid()));
     fs::create_directory(folder_);
   }
@@ -263,8 +264,7 @@ TEST_F(ImportKineto, WhatHasNoIdIsNobodys) {
   EXPECT_NE(ran.err.find("no operator with shapes and GPU time"), std::string::npos) << ran.err;
 }
 
-// 60 MB of trace in 150 MB of address space: the interpreter alone takes some 30 of them, and the
-// trace as one document would take over 300.
+// 60 MB of trace in 150 MB of address space: the trace as one document would take over 300.
 TEST_F(ImportKineto, ALargeTraceIsReadPieceByPiece) {
   const std::string noise = R"({"ph": "X", "cat": "python_function", "name": ")" +
                             std::string(960, 'n') + R"(", "ts": 1, "dur": 1, "args": {}},)" + "\n";
@@ -300,10 +300,10 @@ TEST_F(ImportKineto, BrokenTracesAreSaidAndLeaveWhatWasThere) {
   expect_refused("{}", "traceEvents");
   expect_refused(R"({"traceEvents": 5})", "traceEvents");
   expect_refused(R"({"traceEvents": [{"ph": "X")", "ends in the middle");
-  expect_refused(R"({"traceEvents": [{"ph" "X"}]})", "no JSON at character 18");
+  expect_refused(R"({"traceEvents": [{"ph" "X"}]})", "is not JSON at byte 24");
   expect_refused(R"({"traceEvents": []})", "record_shapes");
   expect_refused(R"({"traceEvents": [{"ph": "X", "cat": "kernel", "args": {"External id": 1}}]})",
-                 "event \"None\" without what every event has");
+                 "must be a number of microseconds");
   expect_refused(R"({"traceEvents": [)" + std::string(5000, '[') + "]}", "nested too deeply");
   // Shapes that no operator has are no shapes.
   expect_refused(trace_of({op(1, "aten::mm", 1, R"([5, "x"])"), gpu(1, 1)}), "no operator");

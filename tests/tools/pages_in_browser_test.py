@@ -200,7 +200,8 @@ class BrowserTest(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder, Server(SCENARIO) as server, browser.Browser() as page:
             for words in (("predict", "gpt-22b-8xa100-full", "--tokens", "1e11"), SEARCH,
                           ("explain", "gpt-22b-8xa100-full"), ("topology", "dgx-h100", "--gpus", "64"),
-                          ("live", str(SCENARIO), "--steps", "5"), ("compare", *self.two_traces(folder))):
+                          ("live", str(SCENARIO), "--steps", "5"), ("compare", *self.two_traces(folder)),
+                          ("diagnose", str(ROOT / "tests/fuzz/seeds/trace/gpu.json"))):
                 show(page, pathlib.Path(folder) / (words[0] + ".html"), *words)
                 check(words[0])
             page.open(server.address)

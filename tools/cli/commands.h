@@ -38,6 +38,7 @@ int refuse_live(const Failure& failure, bool local);
 void add_methods(Options& options, std::function<int()>& run);
 void add_tune(Options& options, std::function<int()>& run);
 void add_compare(Options& options, std::function<int()>& run);
+void add_diagnose(Options& options, std::function<int()>& run);
 void add_serve(Options& options, std::function<int()>& run);
 void add_worker(Options& options, std::function<int()>& run);
 

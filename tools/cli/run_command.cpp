@@ -45,6 +45,7 @@ constexpr Row kCommands[] = {
      "import a scenario from a framework's configuration, or a topology from a node's dump"},
     {"export", add_export,
      "export a topology as a SimGrid platform, or a training step for other tools"},
+    {"diagnose", add_diagnose, "explain from PyTorch profiler traces where a real step loses time"},
     {"replay", add_replay, "replay Chakra traces on a cluster's network and predict the step time"},
     {"prune", add_prune, "write a model file with fewer layers or heads, or smaller hidden sizes"},
     {"validate", add_validate, "predict the rows of a table of measurements and print the errors"},

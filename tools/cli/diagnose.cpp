@@ -1,0 +1,182 @@
+// stepcast diagnose: explains a real step from its PyTorch profiler traces.
+#include <cstdio>
+#include <filesystem>
+#include <memory>
+
+#include "sim/base/copy_json.h"
+#include "sim/base/plain_text.h"
+#include "sim/diagnosis/diagnosis_report.h"
+#include "sim/diagnosis/measured_costs.h"
+#include "sim/html/pages/diagnosis_page.h"
+#include "sim/interop/kineto/trace_files.h"
+#include "sim/scenario/written_out.h"
+#include "tools/cli/commands.h"
+#include "tools/cli/common/progress.h"
+
+namespace stepcast::cli {
+namespace {
+
+struct DiagnoseArguments {
+  std::vector<std::string> traces;
+  std::string scenario, topology, page, points_file, profile_file, stack_file;
+  std::int64_t rank = -1, steps = 0;
+  bool json = false;
+};
+
+TracedRun read_run(const DiagnoseArguments& arguments, Activity& activity) {
+  std::vector<RankTimeline> traces;
+  const auto take = [&](TraceEvents events) {
+    activity.now("analyzing " + events.process.file);
+    traces.push_back(timeline_of(std::move(events)));
+  };
+  const auto progress = [&](const std::string& file, std::uint64_t bytes) {
+    activity.now("reading " + file + ", " + to_text(Bytes(static_cast<std::int64_t>(bytes))));
+  };
+  for (const std::string& path : arguments.traces) read_traces(path, take, progress);
+  return join_traces(std::move(traces), arguments.steps);
+}
+
+/// Returns the points of a run, and reports which operators are not among them.
+std::vector<MeasuredKernel> reported_points(const TracedRun& run, bool needs_gpu) {
+  std::map<std::string_view, std::int64_t> left_out;
+  std::size_t launches = 0;
+  for (const RankTimeline& trace : run.traces) {
+    for (const auto& [why, count] : trace.left_out) left_out[why] += count;
+    for (const TimedKernel& kernel : trace.kernels) launches += kernel.times.size();
+  }
+  for (const auto& [why, count] : left_out)
+    std::fprintf(stderr, "left out, %s: %s\n", std::string(why).c_str(),
+                 std::to_string(count).c_str());
+  std::vector<MeasuredKernel> points = measured_points(run);
+  if (points.empty() || (needs_gpu && run.traces.front().on_cpu))
+    throw Error(ErrorKind::kInput,
+                {{.file = run.traces.front().process.file,
+                  .message = "has no operator with shapes and GPU time; profile with "
+                             "record_shapes=True and CUDA activities"}});
+  std::fprintf(stderr, "%zu kernels from %zu launches\n", points.size(), launches);
+  return points;
+}
+
+void write_points(const TracedRun& run, const std::string& file) {
+  JsonWriter json;
+  write_measured_kernels(json, reported_points(run, true));
+  write_output(file, json.text());
+}
+
+void require_traced_device(const TracedRun& run, const Hardware& hardware) {
+  if (!hardware.has_device_of(run.traces.front()))
+    throw Error(ErrorKind::kUsage, "the times of " + run.traces.front().process.file +
+                                       " cannot calibrate another device, " +
+                                       hardware.device().name +
+                                       "; give the cluster of the traced run");
+}
+
+DeviceProfile write_profile(const TracedRun& run, const Hardware& hardware,
+                            const std::string& file) {
+  const RankTimeline& first = run.traces.front();
+  DeviceProfile profile = with_points(hardware.device_profile(), reported_points(run, false));
+  const std::string source = profile.name + ", with the kernel times of the trace " +
+                             std::filesystem::path(first.process.file).filename().string();
+  profile.name = std::filesystem::path(file).stem().string();
+  JsonWriter json;
+  write_device_profile(json, profile, source);
+  write_output(file, json.text());
+  return profile;
+}
+
+void write_stack(const DiagnoseArguments& arguments, const TracedRun& run, const Scenario& scenario,
+                 const Library& library) {
+  const std::string text = changed_scenario_text(
+      arguments.scenario, library,
+      measured_stack_costs(run, trace_of_rank(run, arguments.rank), scenario));
+  Scenario changed = parse_scenario(text, library, arguments.stack_file);
+  changed.device_profile = scenario.device_profile;
+  const Seconds step_time = predict(changed).report.step_time;
+  JsonWriter json;
+  copy_json(json, *parse_json(text, arguments.stack_file).root().member("stack"));
+  write_output(arguments.stack_file, json.text());
+  std::fprintf(stderr, "with the measured costs, the predicted step is %s\n",
+               to_text(step_time).c_str());
+}
+
+int diagnose_command(const DiagnoseArguments& arguments) {
+  if (!arguments.profile_file.empty() && arguments.scenario.empty() && arguments.topology.empty())
+    throw Error(ErrorKind::kUsage,
+                "--write-profile adds to the device profile of a cluster; name it with --topology "
+                "or --scenario");
+  std::optional<Scenario> scenario;
+  std::optional<Cluster> cluster;
+  if (!arguments.scenario.empty()) scenario = load_scenario(arguments.scenario, find_library());
+  if (!arguments.topology.empty()) cluster = load_cluster(arguments.topology, find_library());
+
+  std::optional<Activity> activity(std::in_place, "reading");
+  const TracedRun run = read_run(arguments, *activity);
+  activity->now("simulating");
+  std::optional<Hardware> hardware;
+  std::optional<Prediction> prediction;
+  if (cluster) hardware.emplace(*cluster, run.traces.front().process.world_size);
+  if (scenario) hardware.emplace(*scenario);
+  if (!arguments.profile_file.empty() || !arguments.stack_file.empty())
+    require_traced_device(run, *hardware);
+  if (scenario) prediction = predict(*scenario);
+  const Diagnosis diagnosis = diagnose(run, {.rank = arguments.rank,
+                                             .hardware = hardware ? &*hardware : nullptr,
+                                             .prediction = prediction ? &*prediction : nullptr});
+  activity.reset();
+
+  if (!arguments.points_file.empty()) write_points(run, arguments.points_file);
+  if (!arguments.profile_file.empty()) {
+    const DeviceProfile profile = write_profile(run, *hardware, arguments.profile_file);
+    if (scenario) scenario->device_profile = profile;
+  }
+  if (!arguments.stack_file.empty()) write_stack(arguments, run, *scenario, find_library());
+  if (!arguments.page.empty()) write_output(arguments.page, diagnosis_page(diagnosis));
+  print(arguments.json ? diagnosis_json(diagnosis) : diagnosis_text(diagnosis));
+  return 0;
+}
+
+}  // namespace
+
+void add_diagnose(Options& options, std::function<int()>& run) {
+  const auto arguments = std::make_shared<DiagnoseArguments>();
+  options
+      .add("traces", arguments->traces,
+           "traces of torch.profiler (.json or .json.gz), one for each rank, or a folder or tar "
+           "archive of them")
+      .required();
+  const Option& scenario =
+      options
+          .add("--scenario", arguments->scenario,
+               "the scenario of the run, to compare with its prediction: a shipped name or a file")
+          .named_in("scenarios");
+  options
+      .add("--topology", arguments->topology,
+           "without a scenario: the cluster by which collectives and GEMMs are judged")
+      .named_in("topologies")
+      .excludes(scenario);
+  options.add("--rank", arguments->rank, "the rank whose step is split (default: the lowest)")
+      .between(0, 1 << 24);
+  options
+      .add("--steps", arguments->steps,
+           "the training steps in each trace (default: its ProfilerStep annotations)")
+      .between(1, 1 << 24);
+  options.add("--json", arguments->json, "print JSON instead of the tables");
+  options.add("--report", arguments->page, "write a self-contained HTML report with charts")
+      .writes_file();
+  options
+      .add("--write-points", arguments->points_file,
+           "write the kernel times as points, for a device profile or profile --anchors")
+      .writes_file();
+  options
+      .add("--write-profile", arguments->profile_file,
+           "write the cluster's device profile with the traced kernel times")
+      .writes_file();
+  options
+      .add("--write-stack", arguments->stack_file,
+           "write the scenario's stack with the traced efficiencies and CPU times")
+      .writes_file()
+      .needs(scenario);
+  run = [arguments] { return diagnose_command(*arguments); };
+}
+
+}  // namespace stepcast::cli
