@@ -52,6 +52,8 @@ TEST(ScriptFlags, AnUnknownWordIsNamedWithItsLineAndCause) {
   expect_result(
       "N=1\nwhile read -r host; do N=$((N + 1)); done < hosts" + kTrain + "--seq-length $N",
       "read sets it in line 2; add --set N=VALUE");
+  expect_result("[ -d x ] && A='--save x'" + kTrain + "--recompute-modules mlp $A moe",
+                "$A (among");
   expect_result(kTrain + "--log-throughput $MORE", "MORE is not set by the script");
   expect_result(kTrain + "--save $DIR $MORE", "$MORE (among the flags)");
   expect_result(kTrain + "$MORE",
@@ -76,6 +78,10 @@ TEST(ScriptFlags, CodeThatIsNotReadMayChangeAnyVariable) {
   expect_result("source $HOME/venv/bin/activate; S=4" + use,
                 "--seq-length 4\nassumed: $HOME/venv/bin/activate, which is not read");
   expect_result("C='t.py --num-layers 2'; echo $C; . ./site.sh; $C", "$C (among the");
+  expect_result("S=$(< file)" + use, "it is read from a file in line 1");
+  expect_result("trap S=4 DEBUG" + use, "run.sh:1: trap DEBUG is not supported");
+  expect_result("cat more | xargs torchrun t.py --num-layers 2", "xargs adds arguments");
+  expect_result("#SBATCH -N 1\n#SBATCH --array=1-4\nS=$SLURM_ARRAY_TASK_ID" + use, "set by Slurm");
   expect_result("bash wrapper.sh --num-layers 2", "wrapper.sh may add flags");
 }
 

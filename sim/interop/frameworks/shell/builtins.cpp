@@ -19,6 +19,15 @@ bool has_letter(const std::string& letters, std::string_view any) {
   return letters.find_first_of(any) != std::string::npos;
 }
 
+/// Returns whether the command makes bash evaluate the commands after it differently.
+bool changes_evaluation(const Fields& words) {
+  const std::string& last = words.back().text;
+  if (words[0].text == "trap") return is_one_of(last, {"DEBUG", "RETURN"});
+  return words[0].text == "shopt" && std::ranges::any_of(words, [](const Field& word) {
+           return is_one_of(word.text, {"expand_aliases", "lastpipe", "nocasematch"});
+         });
+}
+
 }  // namespace
 
 void Interpreter::assign_text(const std::string& name, std::string text) {
@@ -105,7 +114,12 @@ void Interpreter::run_simple(const Command& command) {
     for (const Assignment& assignment : command.assignments) assign(assignment);
     // The status is that of the last command substitution, if there was one.
     if (serial_ == outputs) set_status(true);
-    return with_redirections(command, [] {});
+    // $(< file) is the file's text.
+    return with_redirections(command, [&] {
+      if (command.assignments.empty() && !command.redirections.empty() &&
+          command.redirections[0].operation == "<")
+        print(input_);
+    });
   }
   with_redirections(command, [&] {
     // Assignments before a command apply to that command alone.
@@ -201,9 +215,8 @@ bool Interpreter::run_builtin(const Fields& words) {
     if (!is_name(words[2].text)) budget_.fail("printf -v is supported only for a plain variable");
     const std::optional<std::string> text = output_of_utility(rest, "", budget_);
     assign_text(words[2].text, text ? *text : unsupported("printf", joined(rest)));
-  } else if (name == "shopt" && joined(words).find("glob") == std::string::npos &&
-             words.size() > 2) {
-    budget_.fail("shopt " + environment_.unknowns.shown(joined(words, 1)) + " is not supported");
+  } else if (changes_evaluation(words)) {
+    budget_.fail(name + " " + environment_.unknowns.shown(words.back().text) + " is not supported");
   } else {
     return is_one_of(name,
                      {":", "true", "false", "exec", "trap", "alias", "shopt", "ulimit", "umask"});

@@ -47,8 +47,9 @@ std::size_t program_index(const Fields& words, const std::string& marker) {
 
 class CommandReader {
  public:
-  CommandReader(const Fields& words, const Unknowns& unknowns, const FlagRules& rules)
-      : words_(words), unknowns_(unknowns), rules_(rules) {}
+  CommandReader(const Fields& words, const Unknowns& unknowns, const FlagRules& rules,
+                std::size_t set_flags)
+      : words_(words), unknowns_(unknowns), rules_(rules), first_set_(words.size() - set_flags) {}
 
   CommandFlags read() && {
     const std::size_t program = program_index(words_, rules_.marker);
@@ -187,7 +188,7 @@ class CommandReader {
   void read_arguments(std::size_t first) {
     std::vector<Flag>& flags = result_.flags;
     const std::size_t first_flag = flags.size();
-    // The problems with the first value of a flag, which do not count if the flag comes again.
+    // The problems with the first value of a flag, which do not count if the user sets the flag.
     std::map<std::string, std::vector<Problem>> of_values;
     Place place = Place::kRelevant;
     const bool has_unknowns = !is_known(joined(words_));
@@ -195,20 +196,25 @@ class CommandReader {
       const Field& word = words_[i];
       const std::string name = flag_name(word.text);
       const std::size_t equals = word.text.find('=');
-      if (name.find_first_of(kBlanks) != std::string::npos)
+      if (name.find_first_of(kBlanks) != std::string::npos ||
+          word.text.find(" " + rules_.marker + " ") != std::string::npos)
         result_.problems.push_back(
             {.line = word.line,
              .message = "\"" + unknowns_.shown(word.text).substr(0, 60) +
                         "\" is quoted, so the program gets it as one argument; remove the quotes"});
       if (!name.empty()) {
         flags.push_back({.name = unknowns_.shown(name), .line = word.line});
-        if (equals != std::string::npos || (i + 1 < words_.size() && is_plain_value(words_[i + 1])))
-          of_values.erase(name);
+        if (i >= first_set_) of_values.erase(name);
       }
       const bool has_flag = flags.size() > first_flag;
       const bool may_be_flags = name.empty() ? unknowns_.has_flags(word.text) : !is_known(name);
       const bool is_first_value = has_flag && flags.back().values.empty() && !may_be_flags;
-      if (has_unknowns && !is_safe(word.text, /*is_optional=*/false, place))
+      const bool is_safe_alone = !has_unknowns || is_safe(word.text, /*is_optional=*/false, place);
+      // A value after flags that only some branches have may belong to the flag before them.
+      const bool splits_values = name.empty() && may_be_flags && place == Place::kRelevant &&
+                                 i + 1 < words_.size() && is_known(words_[i + 1].text) &&
+                                 flag_name(words_[i + 1].text).empty();
+      if (!is_safe_alone || splits_values)
         explain(is_first_value ? of_values[flags.back().name] : result_.problems, word,
                 !is_first_value ? "among the flags" : "after " + flags.back().name);
       // Words that only some branches have are no values.
@@ -223,13 +229,10 @@ class CommandReader {
     std::ranges::stable_sort(result_.problems, {}, &Problem::line);
   }
 
-  static bool is_plain_value(const Field& word) {
-    return is_known(word.text) && flag_name(word.text).empty();
-  }
-
   const Fields& words_;
   const Unknowns& unknowns_;
   const FlagRules& rules_;
+  std::size_t first_set_;
   CommandFlags result_;
   int steps_ = 0;
 };
@@ -243,8 +246,9 @@ std::string flag_name(std::string_view word) {
   return name;
 }
 
-CommandFlags read_command(const Fields& words, const Unknowns& unknowns, const FlagRules& rules) {
-  return CommandReader(words, unknowns, rules).read();
+CommandFlags read_command(const Fields& words, const Unknowns& unknowns, const FlagRules& rules,
+                          std::size_t set_flags) {
+  return CommandReader(words, unknowns, rules, set_flags).read();
 }
 
 }  // namespace stepcast::shell

@@ -30,8 +30,10 @@ struct CommandFlags {
 };
 
 /// Reads "LAUNCHER... PROGRAM.py FLAG...", of which the first two parts may be missing. Flags may
-/// be spelled with _ or -, and with = before the value. The problems have no file.
-CommandFlags read_command(const Fields& words, const Unknowns& unknowns, const FlagRules& rules);
+/// be spelled with _ or -, and with = before the value. The last `set_flags` words are the user's,
+/// which replace unknown values. The problems have no file.
+CommandFlags read_command(const Fields& words, const Unknowns& unknowns, const FlagRules& rules,
+                          std::size_t set_flags = 0);
 
 /// Returns the name of the flag that `word` is, with dashes ("--num-layers"), or "" for a value.
 std::string flag_name(std::string_view word);

@@ -118,7 +118,8 @@ bool Parser::read_compound(Command& command) {
     read_if(command);
   } else if (const bool until = take_keyword("until"); until || take_keyword("while")) {
     command.kind = Kind::kWhile;
-    command.children.push_back(until ? around(Kind::kNot, list()) : list());
+    if (until) command.name = "until";
+    command.children.push_back(list());
     read_loop_body(command);
   } else if (take_keyword("for")) {
     read_for(command);

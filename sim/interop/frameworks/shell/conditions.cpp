@@ -186,11 +186,15 @@ void Interpreter::run_test(const Command& command) {
 void Interpreter::run_test(const Fields& words) {
   const bool has_bracket = words[0].text == "[";
   // bash reports a missing bracket or operand, and goes on as after a false test.
-  if (has_bracket && words.back().text != "]" && is_known(words.back().text))
-    return set_status(false);
+  if (has_bracket && words.back().text != "]" && is_known(words.back().text)) {
+    state().status = "2";
+    return;
+  }
   Fields tokens(words.begin() + 1, words.end() - (has_bracket ? 1 : 0));
-  if (tokens.size() == 2 && is_comparison(tokens[0].text) && is_known(tokens[1].text))
-    return set_status(false);
+  if (tokens.size() == 2 && is_comparison(tokens[0].text) && is_known(tokens[1].text)) {
+    state().status = "2";
+    return;
+  }
   state().status = Test(*this, nullptr, std::move(tokens)).status();
 }
 

@@ -72,8 +72,8 @@ std::string Environment::either(const std::string& one, const std::string& other
 }
 
 std::string Environment::outside_value(const std::string& name) {
-  const bool is_set_by_slurm =
-      caller.is_slurm && name.starts_with("SLURM_") && !name.starts_with("SLURM_ARRAY_");
+  const bool is_set_by_slurm = caller.is_slurm && name.starts_with("SLURM_") &&
+                               (caller.is_job_array || !name.starts_with("SLURM_ARRAY_"));
   const bool is_set = is_set_by_slurm || caller.required.contains(name) ||
                       is_one_of(name, {"HOME", "HOSTNAME", "OSTYPE", "PATH", "PWD", "RANDOM",
                                        "USER", "UID", "EUID", "SECONDS", "LINENO", "BASH_VERSION"});

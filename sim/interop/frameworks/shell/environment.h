@@ -25,6 +25,7 @@ struct Caller {
   std::map<std::string, std::string> given = {};
   /// The names that must be set, since the script stops without them. Their values are unknown.
   std::set<std::string> required = {};
+  bool is_job_array = false;
   bool is_slurm = false;  ///< sbatch runs the script, so Slurm's variables are set.
 };
 

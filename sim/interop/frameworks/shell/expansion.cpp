@@ -112,7 +112,8 @@ Variable Interpreter::element(const std::string& name, const std::string& subscr
 Variable Interpreter::parameter(const WordPart& part) {
   std::string name = part.text;
   if (part.prefix == '!' && !part.index) name = environment_.text(name);
-  if (name == "?") return string_value(state().status);
+  if (name == "?")
+    return string_value(state().status == kSomeFailure ? unsupported("$?") : state().status);
   if (is_one_of(name, {"#", "@", "*"})) {
     Variable all = environment_.get(kArguments);
     if (state().variables.contains(kShifted)) {

@@ -100,7 +100,7 @@ void Interpreter::branch(const Action& yes, const Action& no) {
   set_status(true);
   yes();
   std::swap(other, state());
-  set_status(false);
+  state().status = kSomeFailure;
   no();
   environment_.merge(std::move(other), cause);
   condition_ = outer;
@@ -183,19 +183,20 @@ void Interpreter::run_while(const Command& command) {
   Loop loop;
   scope_.loops.push_back(&loop);
   std::string status = "0";
+  const Action body = [&] {
+    run(command.children[1]);
+    land(loop.continued);
+    status = state().status;
+    if (command.children.size() > 2) run(command.children[2]);
+  };
+  const Action leave = [&] {
+    state().status = status;
+    jump(loop.broken);
+  };
+  const bool is_until = command.name == "until";
   const Action iteration = [&] {
     run(command.children[0]);
-    branch(
-        [&] {
-          run(command.children[1]);
-          land(loop.continued);
-          status = state().status;
-          if (command.children.size() > 2) run(command.children[2]);
-        },
-        [&] {
-          state().status = status;
-          jump(loop.broken);
-        });
+    branch(is_until ? leave : body, is_until ? body : leave);
   };
   for (int i = 0; i < kMaxIterations && state().is_reached && !loop.broken; ++i) iteration();
   budget_.line = command.line;

@@ -181,6 +181,7 @@ bool Interpreter::run_inner_script(const Fields& words) {
   const auto shell = std::ranges::find_if(words, [](const Field& word) {
     return is_shell(word.text) || word.text == "sbatch" || word.text.ends_with(".py");
   });
+  if (is_one_of(words[0].text, {"xargs", "parallel"})) return false;
   if (words[0].text.ends_with(".sh")) {
     Fields with_shell = words;
     with_shell.insert(with_shell.begin(), {.text = "bash"});
@@ -199,7 +200,7 @@ bool Interpreter::run_inner_script(const Fields& words) {
   return false;
 }
 
-/// If `words` run shell code that is not read, accounts for the variables that it may set, and
+/// If `words` run code that is not read, accounts for the variables that it may set, and
 /// returns why it may add flags. Otherwise returns "".
 std::string Interpreter::unread_code(const Fields& words) {
   const std::string& name = words[0].text;
@@ -215,6 +216,7 @@ std::string Interpreter::unread_code(const Fields& words) {
         {.text = environment_.unknowns.shown(script->text), .line = budget_.line});
     return result_.unread.back().text + " may add flags, and cannot be read";
   }
+  if (is_one_of(name, {"xargs", "parallel"})) return name + " adds arguments";
   const std::vector<const Unknown*> pieces = environment_.unknowns.in(name);
   bool may_be_code = state().has_unread_functions && !is_listed(name, kCommonPrograms);
   // An unknown name may be that of a function, and in `eval` it may be any code.

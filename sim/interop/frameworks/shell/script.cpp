@@ -134,7 +134,8 @@ EvaluatedScript evaluate_script(const std::string& text, const std::string& file
                                 const std::map<std::string, std::string>& given,
                                 const std::string& wanted) {
   const std::string script = plain_script(text);
-  Caller caller{.is_slurm = is_slurm_script(script)};
+  Caller caller{.is_job_array = script.find("\n#SBATCH --array") != std::string::npos,
+                .is_slurm = is_slurm_script(script)};
   for (const auto& [name, value] : given) caller.given[name] = plain_script(value);
   Budget budget(file);
   while (true) {

@@ -56,8 +56,8 @@ class TrainingCommandFinder {
     return {};
   }
 
-  CommandFlags read(const Invocation& call) const {
-    return shell::read_command(call.words, script_.unknowns, rules_);
+  CommandFlags read(const Invocation& call, std::size_t set_flags = 0) const {
+    return shell::read_command(call.words, script_.unknowns, rules_, set_flags);
   }
 
  private:
@@ -187,10 +187,9 @@ ScriptReading read_script(const std::string& text, const std::string& file, cons
   TrainingCommandFinder finder(reading.script, rules);
   std::vector<Invocation> calls = finder.find(reading.problems);
   for (std::size_t i = 0; i < calls.size() && reading.problems.empty(); ++i) {
-    // The user's flags come last, so they replace unknown values.
     for (const Flag& flag : with_set_flags({}, variables))
       calls[i].words.push_back({.text = flag.name + "=" + shell::plain_script(flag.values[0])});
-    CommandFlags command = finder.read(calls[i]);
+    CommandFlags command = finder.read(calls[i], variables.size() - given.size());
     reading.problems = command.problems;
     if (i > 0 && run_identity(command, rules) != run_identity(reading.command, rules))
       reading.problems.push_back(second_command(calls[0], calls[i], reading.script, rules));

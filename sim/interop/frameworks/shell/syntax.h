@@ -62,7 +62,7 @@ struct Command {
     kPipeline,    ///< `children`
     kSubshell,    ///< one child
     kIf,          ///< pairs of condition and body, and then the `else` body, if any
-    kWhile,       ///< condition, body and, for `for ((...))`, the step
+    kWhile,       ///< condition, body and, for `for ((...))`, the step; `name` may be "until"
     kFor,         ///< variable `name`, `words` and one child
     kCase,        ///< one word; each child has its patterns as `words` and its terminator as `name`
     kFunction,    ///< `name` and one child

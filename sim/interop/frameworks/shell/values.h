@@ -115,6 +115,9 @@ struct Variable {
   bool operator==(const Variable&) const = default;
 };
 
+/// The status of a command that failed with an unknown number.
+inline constexpr const char* kSomeFailure = "failure";
+
 struct Command;
 
 /// Everything that a command can change. The interpreter's own data is stored under names that no
