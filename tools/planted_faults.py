@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
 """planted_faults STEPCAST: checks `stepcast diagnose` on real PyTorch runs with known faults.
 
-Two CPU processes train with DDP over Gloo, under torch.profiler, without a fault and with one at a time. A fault's
-true cost is the difference of the mean step times. The table compares it with the first cause of the diagnosis, and
-the exit code is 1 if that is another cause or more than 20 % off. The slow link is a token bucket on the loopback
-interface of a new network namespace, which needs `unshare` and `tc`. Run this on an otherwise idle machine, with a
-Python that has PyTorch.
+Two CPU processes train with DDP over Gloo, under torch.profiler. Rounds of a few steps alternate without and with a
+fault, so that the machine's drift cancels. The fault's true cost is the median difference of their step times. The
+table compares it with the median price of the first cause, and the exit code is 1 if most rounds name another cause or
+the price is more than 20 % off. The slow link is a token bucket on the loopback interface of a new network namespace,
+which needs `unshare`, `ip` and `tc`. Run this on an otherwise idle machine, with a Python that has PyTorch.
 """
 import argparse
 import json
 import os
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -20,12 +21,12 @@ import torch
 import torch.distributed as dist
 from torch.utils.data import DataLoader, Dataset
 
-WIDTH, BATCH, WARMUP, STEPS = 512, 2048, 5, 12
+WIDTH, BATCH, STEPS, ROUNDS = 512, 1024, 4, 9
+PAUSE, TINY_OPERATORS, SLOW_LINK = 0.06, 30000, 'tbf rate 400mbit burst 128kb latency 1s'
 TOLERANCE = 0.2
-SLOW_LINK = 'tbf rate 300mbit burst 128kb latency 1s'
 # The cause to be named for each fault. Without a topology, a slow link shows as an upper bound on the communication.
 FAULTS = {
-    'more compute on one rank': 'slow_rank',
+    'one rank computes more': 'slow_rank',
     'one rank sleeps': 'slow_rank',
     'slow link': 'communication',
     'both loaders stall': 'data_loading',
@@ -39,11 +40,39 @@ class Batches(Dataset):
         self.batch, self.stall = torch.randn(BATCH, WIDTH), stall
 
     def __len__(self) -> int:
-        return WARMUP + STEPS
+        return STEPS + 1
 
     def __getitem__(self, index: int) -> torch.Tensor:
         time.sleep(self.stall)
         return self.batch
+
+
+def profile_round(model: torch.nn.Module, fault: str, trace: Path) -> float:
+    """Trains for one round, writes this rank's trace, and returns the mean step time."""
+    is_second = dist.get_rank() == 1
+    stalls = fault == 'both loaders stall' or (fault == 'one loader stalls' and is_second)
+    batches = iter(DataLoader(Batches(PAUSE if stalls else 0), batch_size=None))
+    optimizer = torch.optim.SGD(model.parameters(), lr=1e-3)
+    counter, times = torch.zeros(4), []
+    schedule = torch.profiler.schedule(wait=0, warmup=1, active=STEPS, repeat=1)
+    with torch.profiler.profile(schedule=schedule, record_shapes=True) as profiler:
+        for _ in range(STEPS + 1):
+            began = time.perf_counter()
+            batch = next(batches)
+            if fault == 'one rank computes more' and is_second:
+                batch = torch.cat([batch, batch])
+            if fault == 'one rank sleeps' and is_second:
+                time.sleep(PAUSE)
+            for _ in range(TINY_OPERATORS if fault == 'loop of tiny operators' else 0):
+                counter = counter + counter
+            model(batch).square().mean().backward()
+            optimizer.step()
+            optimizer.zero_grad()
+            times.append(time.perf_counter() - began)
+            profiler.step()
+    profiler.export_chrome_trace(str(trace))
+    dist.barrier()
+    return statistics.mean(times[1:])
 
 
 def train(rank: int, fault: str, folder: Path) -> None:
@@ -51,55 +80,40 @@ def train(rank: int, fault: str, folder: Path) -> None:
     dist.init_process_group('gloo', store=dist.FileStore(str(folder / 'store'), 2), rank=rank, world_size=2)
     layers = [module for _ in range(4) for module in (torch.nn.Linear(WIDTH, WIDTH), torch.nn.GELU())]
     model = torch.nn.parallel.DistributedDataParallel(torch.nn.Sequential(*layers), bucket_cap_mb=1)
-    optimizer = torch.optim.SGD(model.parameters(), lr=1e-3)
-    stalls = fault == 'both loaders stall' or (fault == 'one loader stalls' and rank == 1)
-    batches = iter(DataLoader(Batches(0.06 if stalls else 0), batch_size=None))
-    counter, times = torch.zeros(4), []
-    schedule = torch.profiler.schedule(wait=WARMUP - 1, warmup=1, active=STEPS)
-    with torch.profiler.profile(schedule=schedule, record_shapes=True) as profiler:
-        for _ in range(WARMUP + STEPS):
-            began = time.perf_counter()
-            batch = next(batches)
-            if fault == 'more compute on one rank' and rank == 1:
-                batch = torch.cat([batch, batch])
-            if fault == 'one rank sleeps' and rank == 1:
-                time.sleep(0.06)
-            if fault == 'loop of tiny operators':
-                for _ in range(8000):
-                    counter = counter + counter
-            model(batch).square().mean().backward()
-            optimizer.step()
-            optimizer.zero_grad()
-            times.append(time.perf_counter() - began)
-            profiler.step()
-    profiler.export_chrome_trace(str(folder / f'rank{rank}.json'))
-    (folder / f'rank{rank}.time').write_text(str(sum(times[WARMUP:]) / STEPS))
+    throttles = fault == 'slow link' and rank == 0
+    costs = []
+    for number in range(ROUNDS):
+        trace = folder / str(number) / f'rank{rank}.json'
+        trace.parent.mkdir(exist_ok=True)
+        healthy = profile_round(model, 'none', trace)
+        if throttles:
+            subprocess.run(f'tc qdisc add dev lo root {SLOW_LINK}'.split(), check=True)
+        costs.append(profile_round(model, fault, trace) - healthy)
+        if throttles:
+            subprocess.run('tc qdisc del dev lo root'.split(), check=True)
+    (folder / f'cost{rank}').write_text(str(statistics.median(costs)))
     dist.destroy_process_group()
 
 
-def mean_step(fault: str, folder: Path) -> float:
+def true_cost(fault: str, folder: Path) -> float:
     folder.mkdir()
     command = [sys.executable, '-W', 'ignore', __file__, '--train', fault, str(folder)]
     if fault == 'slow link':
-        throttle = f'ip link set lo up && tc qdisc add dev lo root {SLOW_LINK} && exec "$@"'
-        command = ['unshare', '--user', '--map-root-user', '--net', 'sh', '-c', throttle, 'sh', *command]
+        namespace = ['unshare', '--user', '--map-root-user', '--net']
+        command = [*namespace, 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', *command]
     subprocess.run(command, check=True, stdout=subprocess.DEVNULL, env={**os.environ, 'GLOO_SOCKET_IFNAME': 'lo'})
-    return float((folder / 'rank0.time').read_text())
+    return float((folder / 'cost0').read_text())
 
 
-def check(program: str, folder: Path) -> bool:
-    passed = True
-    print(f'{"fault":26}{"cost":>9}   {"first cause":16}{"price":>9}{"error":>9}')
-    for number, (fault, expected) in enumerate(FAULTS.items()):
-        healthy = mean_step('none', folder / f'{number}-healthy')
-        cost = mean_step(fault, folder / str(number)) - healthy
-        output = subprocess.check_output([program, 'diagnose', str(folder / str(number)), '--json'])
-        first = json.loads(output)['causes'][0]
-        error = first['cost_s'] / cost - 1
-        passed &= first['kind'] == expected and abs(error) <= TOLERANCE
-        price = f'{first["kind"]:16}{first["cost_s"] * 1e3:6.1f} ms'
-        print(f'{fault:26}{cost * 1e3:6.1f} ms   {price}{error:+9.1%}', flush=True)
-    return passed
+def check(program: str, fault: str, folder: Path) -> bool:
+    cost = true_cost(fault, folder)
+    outputs = [subprocess.check_output([program, 'diagnose', folder / str(n), '--json']) for n in range(ROUNDS)]
+    firsts = [json.loads(output)['causes'][0] for output in outputs]
+    named = sum(first['kind'] == FAULTS[fault] for first in firsts)
+    price = statistics.median(first['cost_s'] for first in firsts)
+    error = price / cost - 1
+    print(f'{fault:24}{named:9} of {ROUNDS}{cost * 1e3:8.1f} ms{price * 1e3:8.1f} ms{error:+9.1%}', flush=True)
+    return named > ROUNDS / 2 and abs(error) <= TOLERANCE
 
 
 def main() -> int:
@@ -112,8 +126,11 @@ def main() -> int:
         fault, traces = arguments.train
         torch.multiprocessing.start_processes(train, (fault, Path(traces)), nprocs=2, start_method='fork')
         return 0
-    with tempfile.TemporaryDirectory() as folder:
-        return 0 if check(arguments.program, arguments.keep or Path(folder)) else 1
+    print(f'{"fault":24}{"named first":>14}{"cost":>11}{"price":>11}{"error":>9}')
+    with tempfile.TemporaryDirectory() as scratch:
+        folder = arguments.keep or Path(scratch)
+        passed = [check(arguments.program, fault, folder / str(number)) for number, fault in enumerate(FAULTS)]
+    return 0 if all(passed) else 1
 
 
 if __name__ == '__main__':
