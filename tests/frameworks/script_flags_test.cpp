@@ -132,6 +132,7 @@ TEST(ScriptFlags, TheNumberOfNodesIsNeverGuessed) {
   EXPECT_EQ(
       script_result("#SBATCH -N 4 # not --nodes 2\ntorchrun --nnodes ${SLURM_NNODES:-1}" + rest),
       "--nnodes 4 --nproc-per-node 8 --num-layers 2");
+  expect_result("#SBATCH -N4\n. ./site.sh\ntorchrun --nnodes $SLURM_NNODES" + rest, "--nnodes 4 ");
   for (const char* launcher : {"torchrun --nnodes $N", "torchrun --nnodes 1:4", "torchrun $OPTIONS",
                                "torchrun --node_rank $R", "#SBATCH --nodes=2\nsrun torchrun",
                                "#SBATCH --exclusive\ntorchrun --nnodes ${SLURM_NNODES:-1}"})

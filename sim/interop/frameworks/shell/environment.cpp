@@ -181,7 +181,7 @@ void Environment::forget_variables(const std::string& reason) {
   budget.spend(Budget::kEntry * state.variables.size());
   std::erase_if(state.variables, [&](const auto& entry) {
     return belongs_to_script(entry.first) && !caller.given.contains(entry.first) &&
-           !is_one_of(entry.first, {"BASH_SOURCE", "PWD"});
+           !is_one_of(entry.first, {"BASH_SOURCE", "PWD"}) && !entry.first.starts_with("SLURM_");
   });
   state.unread = unknown("", "", reason);
 }

@@ -63,7 +63,7 @@ class Environment {
   /// Returns whether `text` is empty, if that is known.
   std::optional<bool> is_empty(std::string_view text) const;
 
-  /// Makes all variables unknown, because code that is not read may have set them.
+  /// Makes all variables but Slurm's unknown, because code that is not read may have set them.
   void forget_variables(const std::string& reason);
   /// Returns a copy of the state, and counts the work.
   State snapshot();
