@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <tuple>
+#include <utility>
 
 #include "sim/diagnosis/traced_run.h"
 #include "sim/network/bench/concurrent_bench.h"

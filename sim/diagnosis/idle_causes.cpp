@@ -1,5 +1,6 @@
 // The causes of idle time: data loading, launches, stalls, synchronization and unexplained gaps.
 #include <algorithm>
+#include <utility>
 
 #include "sim/base/printed.h"
 #include "sim/diagnosis/causes.h"

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
 #include "sim/base/numerics/statistics.h"
 #include "sim/diagnosis/causes.h"

@@ -1,6 +1,7 @@
 // Judges the collectives by their transfer times, which exclude the wait for the last rank.
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/printed.h"

@@ -1,5 +1,6 @@
 // Finds the ranks that need more time for their own work than their peers.
 #include <algorithm>
+#include <utility>
 
 #include "sim/base/printed.h"
 #include "sim/diagnosis/causes.h"

@@ -4,6 +4,7 @@
 #include <map>
 #include <optional>
 #include <tuple>
+#include <utility>
 
 #include "sim/base/error.h"
 #include "sim/base/numerics/statistics.h"

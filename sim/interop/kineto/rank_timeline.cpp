@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 #include <tuple>
+#include <utility>
 
 #include "sim/base/error.h"
 #include "sim/interop/kineto/dependencies.h"

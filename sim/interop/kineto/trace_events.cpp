@@ -4,6 +4,7 @@
 #include <cmath>
 #include <optional>
 #include <unordered_map>
+#include <utility>
 
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"

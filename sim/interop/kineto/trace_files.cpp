@@ -4,6 +4,7 @@
 #include <charconv>
 #include <filesystem>
 #include <limits>
+#include <utility>
 
 #include "sim/base/error.h"
 #include "sim/base/line_reader.h"
