@@ -79,7 +79,7 @@ Diagnosis diagnose(const TracedRun& run, const DiagnoseOptions& options) {
   Diagnosis diagnosis;
   diagnosis.device = shown.on_cpu ? "CPU" : shown.process.device;
   diagnosis.world_size = std::max<std::int64_t>(shown.process.world_size, 0);
-  diagnosis.steps = run.steps(shown);
+  diagnosis.steps = run.all_steps(shown);
   diagnosis.measured = measured_split(run, shown);
   for (const RankTimeline& trace : run.traces)
     diagnosis.ranks.push_back(measured_split(run, trace));

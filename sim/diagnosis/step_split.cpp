@@ -9,10 +9,10 @@ namespace stepcast {
 
 StepSplit measured_split(const TracedRun& run, const RankTimeline& trace) {
   const TimeSplit& split = trace.split;
-  const Micros step_time = (trace.end - trace.begin) / run.steps(trace);
+  const Micros step_time = (trace.steps_end - trace.begin) / run.all_steps(trace);
   // Kernels that were launched before the first annotated step, or after the last, are further
   // steps.
-  const Micros whole = std::max(split.end, trace.end) - std::min(split.begin, trace.begin);
+  const Micros whole = std::max(split.end, trace.steps_end) - std::min(split.begin, trace.begin);
   const auto per_step = [&](Micros time) {
     return from_micros(whole > 0 ? time / whole * step_time : 0);
   };

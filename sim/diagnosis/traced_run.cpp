@@ -169,7 +169,7 @@ void add_warnings(TracedRun& run) {
 
 }  // namespace
 
-double TracedRun::steps(const RankTimeline& trace) const {
+double TracedRun::all_steps(const RankTimeline& trace) const {
   if (stated_steps > 0) return static_cast<double>(stated_steps);
   return static_cast<double>(trace.steps.empty() ? std::max<std::int64_t>(trace.optimizer_steps, 1)
                                                  : std::ssize(trace.steps));

@@ -34,7 +34,9 @@ struct TracedRun {
   std::vector<std::string> warnings;
 
   /// Returns the number of training steps in a trace.
-  double steps(const RankTimeline& trace) const;
+  double all_steps(const RankTimeline& trace) const;
+  /// Returns how many of them its graph covers.
+  double steps(const RankTimeline& trace) const { return all_steps(trace) * trace.graph_share; }
   const TracedCollective& collective(const Meeting& meeting) const;
   /// Returns whether all ranks that take part in `meeting` have a trace.
   bool is_complete(const Meeting& meeting) const;

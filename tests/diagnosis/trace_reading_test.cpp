@@ -116,6 +116,33 @@ TEST(TraceReading, OnACpuOperatorsComputeAndGlooCommunicates) {
   EXPECT_NEAR(diagnosis.causes[1].cost.value(), 2e-3, 1e-5);
 }
 
+// Each of five steps loads data for 1 s and then runs 120,000 kernels. Four steps fit into the
+// graph.
+TEST(TraceReading, ALongTraceIsPricedOnItsFirstSteps) {
+  TraceEvents events{.process = {.file = "long.json", .device = {}, .groups = {}, .warnings = {}},
+                     .names = {{"gemm"}, {"load", EventRole::kDataLoading}},
+                     .arguments = {},
+                     .host = {},
+                     .device = {}};
+  for (std::uint32_t step = 0; step < 5; ++step) {
+    const Micros begin = 2.2e6 * step;
+    events.names.push_back({"ProfilerStep#" + std::to_string(step), EventRole::kStep});
+    events.host.push_back({.begin = begin, .end = begin + 2.2e6, .name = 2 + step});
+    events.host.push_back({.begin = begin, .end = begin + 1e6, .name = 1});
+    for (int i = 0; i < 120'000; ++i)
+      events.device.push_back({.begin = begin + 1e6 + 10 * i,
+                               .end = begin + 1e6 + 10 * (i + 1),
+                               .track = 1,
+                               .kind = EventKind::kKernel});
+  }
+  std::vector<RankTimeline> traces;
+  traces.push_back(timeline_of(std::move(events)));
+  const TracedRun run = join_traces(std::move(traces));
+  EXPECT_EQ(run.traces[0].ops.size(), 480'000U);
+  EXPECT_DOUBLE_EQ(measured_split(run, run.traces[0]).step_time.value(), 2.2);
+  EXPECT_NEAR(data_loading(run).cost.value(), 1, 1e-4);
+}
+
 TEST(TraceReading, ErrorsNameTheFileAndThePlace) {
   EXPECT_TRUE(error_of_trace(R"({"traceEvents": [{"ph" "X"}]})")
                   .starts_with("trace.json: is not JSON at byte 24"));

@@ -2,6 +2,7 @@
 // kernel of an operator.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <tuple>
 #include <utility>
@@ -58,8 +59,8 @@ class OperatorTimes {
 
   const TraceEvents& trace_;
   const HostCalls& host_;
-  std::vector<Call> calls_;  ///< ordered by event
-  std::vector<std::pair<std::uint32_t, std::uint32_t>> by_external_id_;
+  std::deque<Call> calls_;  ///< ordered by event
+  std::deque<std::pair<std::uint32_t, std::uint32_t>> by_external_id_;
   std::map<std::tuple<KernelKind, Dtype, bool, KernelDims>, std::uint32_t> indices_;
 };
 

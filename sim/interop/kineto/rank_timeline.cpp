@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/base/error.h"
+#include "sim/base/quantity_text.h"
 #include "sim/interop/kineto/dependencies.h"
 #include "sim/interop/kineto/host_activities.h"
 #include "sim/interop/kineto/op_details.h"
@@ -78,6 +79,7 @@ class TimelineBuilder {
     timeline_.split = split_of(ops_);
     order_by_launch();
     keep_steps();
+    limit_graph();
     std::ranges::stable_sort(blocked_, {}, &DeviceWait::begin);
     infer_dependencies(timeline_, calls_, blocked_);
     classify_host_time(timeline_, calls_);
@@ -191,7 +193,8 @@ class TimelineBuilder {
                       [](const DeviceOp& op) { return op.computes(); }))
         timeline_.steps.push_back(step);
     if (timeline_.steps.empty()) {
-      timeline_.host_begin = std::min(first_launched_from(-1e18)->launch, timeline_.split.end);
+      timeline_.host_begin = std::min(
+          first_launched_from(std::numeric_limits<Micros>::lowest())->launch, timeline_.split.end);
       if (!calls_.data_loading.empty())
         timeline_.host_begin = std::min(timeline_.host_begin, calls_.data_loading.front().begin);
       timeline_.host_end = ops_.back().launch;
@@ -203,11 +206,35 @@ class TimelineBuilder {
     for (; ops_.front().launch < timeline_.host_begin; ops_.pop_front())
       timeline_.begin = std::max(timeline_.begin, ops_.front().end);
     while (ops_.back().launch > timeline_.host_end) ops_.pop_back();
-    timeline_.end = timeline_.host_end;
-    for (const DeviceOp& op : ops_) {
+    for (const DeviceOp& op : ops_)
       timeline_.begin = std::min(timeline_.begin, std::max(op.begin, timeline_.host_begin));
-      timeline_.end = std::max(timeline_.end, op.end);
-    }
+    timeline_.steps_end = timeline_.end = last_end();
+  }
+
+  Micros last_end() const {
+    return std::max(timeline_.host_end, std::ranges::max_element(ops_, {}, &DeviceOp::end)->end);
+  }
+
+  /// Cuts the graph to kMostGraphOps, at the end of a step if one fits.
+  void limit_graph() {
+    if (ops_.size() <= kMostGraphOps) return;
+    const std::vector<TracedStep>& steps = timeline_.steps;
+    const auto cut_step = std::ranges::partition_point(
+        steps, [&](const TracedStep& step) { return step.end <= ops_[kMostGraphOps].launch; });
+    const auto whole_steps = static_cast<double>(cut_step - steps.begin());
+    timeline_.host_end = whole_steps > 0 ? std::prev(cut_step)->end : ops_[kMostGraphOps].launch;
+    while (ops_.size() > kMostGraphOps ||
+           (ops_.size() > 1 && ops_.back().launch > timeline_.host_end))
+      ops_.pop_back();
+    timeline_.end = last_end();
+    if (whole_steps > 0)
+      timeline_.graph_share = whole_steps / static_cast<double>(steps.size());
+    else if (timeline_.end > timeline_.begin)
+      timeline_.graph_share =
+          (timeline_.end - timeline_.begin) / (timeline_.steps_end - timeline_.begin);
+    timeline_.process.warnings.push_back("its causes are priced on the first " +
+                                         with_thousands(static_cast<double>(ops_.size())) +
+                                         " kernels");
   }
 
   TraceEvents& trace_;

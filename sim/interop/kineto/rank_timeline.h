@@ -19,6 +19,9 @@ namespace stepcast {
 /// The usual delays of a kernel's start after its launch, and after the end of another kernel.
 inline constexpr Micros kLaunchDelay = 10, kKernelDelay = 1;
 
+/// The limit on the ops of a graph. Of a longer trace, it holds the first steps.
+inline constexpr std::size_t kMostGraphOps = 500'000;
+
 /// A kernel, collective or memory copy.
 struct DeviceOp {
   Micros launch = 0, begin = 0, end = 0;
@@ -99,13 +102,16 @@ struct RankTimeline {
   std::vector<TracedStep> steps;  ///< the annotated steps that launch kernels; may be empty
   std::int64_t optimizer_steps = 0;
   /// The time that the steps take together. It excludes kernels that were launched before them.
-  Micros begin = 0, end = 0;
-  Micros host_begin = 0, host_end = 0;  ///< the same on the CPU, which may run ahead
+  Micros begin = 0, steps_end = 0;
 
-  std::deque<DeviceOp> ops;       ///< of the steps, in launch order
-  std::vector<DeviceWait> waits;  ///< in order, and disjoint
-  std::vector<HostSpan> spans;    ///< likewise
-  Micros launching = 0;           ///< the CPU's time apart from waits, stalls and data loading
+  /// The share of the steps that the graph below covers, which kMostGraphOps may limit.
+  double graph_share = 1;
+  Micros end = 0;                       ///< of the graph
+  Micros host_begin = 0, host_end = 0;  ///< its window on the CPU, which may run ahead
+  std::deque<DeviceOp> ops;             ///< in launch order
+  std::vector<DeviceWait> waits;        ///< in order, and disjoint
+  std::vector<HostSpan> spans;          ///< likewise
+  Micros launching = 0;  ///< the CPU's time apart from waits, stalls and data loading
   std::vector<TracedCollective> collectives;
   std::vector<TimedKernel> kernels;
   /// The number of cataloged operators that are not in `kernels`, by reason.
