@@ -78,9 +78,11 @@ class DependencyFinder {
   /// recorded at all. With a GPU, a CPU that resumes just when a stream runs empty has polled it.
   bool ends_pause(const DeviceOp& op, Micros resumed) const {
     if (op.end - host_ < kShortestInferredWait) return false;
-    const bool fits = timeline_.on_cpu ? op.end <= resumed + kClockTolerance
-                                       : std::abs(op.end - resumed) <=
-                                             std::min((resumed - host_) / 4, kLatestWakeUp);
+    const Micros pause = resumed - host_;
+    const bool fits = timeline_.on_cpu
+                          ? op.end <= resumed + kClockTolerance
+                          : op.duration() > pause / 2 &&
+                                std::abs(op.end - resumed) <= std::min(pause / 4, kLatestWakeUp);
     return fits && !loads_data(host_, op.end);
   }
 

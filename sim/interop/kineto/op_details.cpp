@@ -114,9 +114,10 @@ std::uint32_t OperatorTimes::add(const TraceEvent& kernel, const CallContext& co
   if (event == kNoIndex) return event;
   Call& call = call_of(event);
   const std::string& name = trace_.names[kernel.name].text;
-  call.time += kernel.duration();
-  if (has_part(name, "dgrad")) call.gradients[0] += kernel.duration();
-  if (has_part(name, "wgrad")) call.gradients[1] += kernel.duration();
+  const auto time = static_cast<float>(kernel.duration());
+  call.time += time;
+  if (has_part(name, "dgrad")) call.gradients[0] += time;
+  if (has_part(name, "wgrad")) call.gradients[1] += time;
   call.on_tensor_cores |= has_part(name, "tf32") || has_part(name, "s1688gemm");
   return event;
 }
@@ -127,7 +128,7 @@ std::string_view OperatorTimes::record(Call& call, std::vector<Kernel> kernels, 
   if (call.time <= 0) return "no GPU time";
   const bool is_pair = kernels.size() == 2;
   if (is_pair && (std::min(call.gradients[0], call.gradients[1]) <= 0 ||
-                  call.gradients[0] + call.gradients[1] < call.time * (1 - 1e-6)))
+                  call.gradients[0] + call.gradients[1] < call.time * (1 - 1e-5)))
     return "both gradients of a convolution in kernels that do not say which";
   for (std::size_t i = 0; i < kernels.size(); ++i) {
     Kernel& kernel = kernels[i];
@@ -143,6 +144,7 @@ std::string_view OperatorTimes::record(Call& call, std::vector<Kernel> kernels, 
 }
 
 void OperatorTimes::finish(RankTimeline& timeline, Micros warm_until) {
+  by_external_id_ = {};
   std::map<std::tuple<std::uint32_t, std::uint32_t, bool>, OperatorKernels> translated;
   for (Call& call : calls_) {
     const TraceEvent& event = trace_.host[call.event];

@@ -49,8 +49,8 @@ class OperatorTimes {
   struct Call {
     std::uint32_t event = 0;
     std::uint32_t kernel = kNoIndex;
-    Micros time = 0;
-    std::array<Micros, 2> gradients = {};  ///< of the kernels with "dgrad" and "wgrad" in the name
+    float time = 0;                       ///< in microseconds
+    std::array<float, 2> gradients = {};  ///< of the kernels with "dgrad" and "wgrad" in the name
     bool on_tensor_cores = false;
   };
   Call& call_of(std::uint32_t event);

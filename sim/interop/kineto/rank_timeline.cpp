@@ -73,9 +73,9 @@ class TimelineBuilder {
                     .message = "has no kernels and no operators; profile with the CPU and CUDA "
                                "activities, and record_shapes=True"}});
     timeline_.optimizer_steps = calls_.optimizer_steps;
+    calls_.launches = {};
     operators_.finish(timeline_, calls_.steps.size() > 1 ? calls_.steps.front().end : -kNever);
     trace_.host = {};
-    calls_.launches = {};
     timeline_.split = split_of(ops_);
     order_by_launch();
     keep_steps();
