@@ -21,8 +21,8 @@ struct Diagnosis {
   StepSplit measured;            ///< of the rank that was asked for
   std::vector<StepSplit> ranks;  ///< of all traces
   std::optional<StepSplit> predicted;
-  std::vector<ComparedPart> parts;  ///< without a prediction, the largest part first
-  std::vector<Cause> causes;        ///< the most costly one first
+  std::vector<SplitPart> parts;  ///< without a prediction, the largest part first
+  std::vector<Cause> causes;     ///< the most costly one first
   std::vector<std::string> warnings;
 };
 

@@ -74,7 +74,7 @@ void write_prediction(JsonWriter& json, const Diagnosis& diagnosis) {
   write_split(json, *diagnosis.predicted);
   json.key("differences");
   json.begin_array();
-  for (const ComparedPart& part : diagnosis.parts) {
+  for (const SplitPart& part : diagnosis.parts) {
     json.begin_object(JsonWriter::Layout::kOneLine);
     json.member("name", part.name);
     json.member("measured_s", part.measured.value());
@@ -101,11 +101,11 @@ void write_cause(JsonWriter& json, const Cause& cause) {
 
 TextTable parts_table(const Diagnosis& diagnosis) {
   const Seconds step_time = diagnosis.measured.step_time;
-  std::vector<ComparedPart> parts = diagnosis.parts;
+  std::vector<SplitPart> parts = diagnosis.parts;
   parts.push_back({"step", step_time, diagnosis.predicted.value_or(StepSplit{}).step_time});
   TextTable table = {{"part", "measured", "share"}};
   if (diagnosis.predicted) table[0].insert(table[0].end(), {"predicted", "difference"});
-  for (const ComparedPart& part : parts) {
+  for (const SplitPart& part : parts) {
     table.push_back({part.name, to_text(part.measured), percent_text(part.measured, step_time)});
     if (diagnosis.predicted)
       table.back().insert(table.back().end(),

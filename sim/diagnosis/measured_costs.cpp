@@ -92,10 +92,11 @@ void add_network(const TracedRun& run, const Scenario& scenario, StackOverrides&
 }  // namespace
 
 std::vector<MeasuredKernel> measured_points(const TracedRun& run) {
-  std::map<std::tuple<std::string_view, KernelDims, Dtype, bool>, TimedKernel> all;
+  std::map<std::tuple<std::string_view, KernelDims, Dtype, bool>, OperatorSamples> all;
   for (const RankTimeline& trace : run.traces)
     for (const auto& [kernel, times] : trace.kernels) {
-      TimedKernel& timed = all[{info(kernel.kind).name, kernel.dims, kernel.dtype, kernel.causal}];
+      OperatorSamples& timed =
+          all[{info(kernel.kind).name, kernel.dims, kernel.dtype, kernel.causal}];
       timed.kernel = kernel;
       timed.times.insert(timed.times.end(), times.begin(), times.end());
     }

@@ -13,7 +13,7 @@ namespace {
 constexpr Micros kNoExpectation = -1;
 
 /// Returns the ranks among which a meeting's bytes move; empty if they are unknown.
-std::vector<std::uint32_t> participants(const TracedRun& run, const Meeting& meeting) {
+std::vector<std::uint32_t> participants(const TracedRun& run, const MatchedTransfer& meeting) {
   const TracedCollective& what = run.collective(meeting);
   if (what.operation != "sendrecv") return what.ranks;
   if (meeting.members.size() != 2) return {};
@@ -77,7 +77,7 @@ std::vector<CollectiveSeries> series_of(const TracedRun& run, const std::vector<
   std::vector<CollectiveSeries> all;
   for (std::size_t m = 0; m < run.meetings.size(); ++m) {
     if ((expected[m] >= 0) != judged) continue;
-    const Meeting& meeting = run.meetings[m];
+    const MatchedTransfer& meeting = run.meetings[m];
     const TracedCollective& what = run.collective(meeting);
     const auto [entry, is_new] =
         indices.try_emplace({what.operation, participants(run, meeting)}, all.size());
@@ -117,7 +117,7 @@ void price_series(const TracedRun& run, const std::vector<CollectiveSeries>& all
 std::vector<Micros> expected_transfers(const TracedRun& run, Hardware* hardware) {
   if (hardware == nullptr) return fastest_other_groups(run);
   std::vector<Micros> expected;
-  for (const Meeting& meeting : run.meetings) {
+  for (const MatchedTransfer& meeting : run.meetings) {
     const TracedCollective& what = run.collective(meeting);
     const auto time =
         hardware->collective_time(what.operation, what.bytes, participants(run, meeting));

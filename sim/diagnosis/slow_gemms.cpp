@@ -59,7 +59,7 @@ Cause slow_gemms(const TracedRun& run, const Hardware& hardware) {
   for (const RankTimeline& trace : run.traces) {
     cause.ranks.push_back(trace.process.rank);
     std::vector<double>& own = shares.emplace_back();
-    for (const TimedKernel& timed : trace.kernels) {
+    for (const OperatorSamples& timed : trace.kernels) {
       const auto slow = gemms.find(to_text(timed.kernel));
       own.push_back(slow == gemms.end() ? 0 : 1 - slow->second.expected / slow->second.measured);
     }

@@ -1,7 +1,10 @@
 // Finds the ranks that need more time for their own work than their peers.
 #include <algorithm>
+#include <numeric>
+#include <set>
 #include <utility>
 
+#include "sim/base/numerics/statistics.h"
 #include "sim/base/printed.h"
 #include "sim/diagnosis/causes.h"
 
@@ -10,6 +13,8 @@ namespace {
 
 /// A rank is slow if its excess is at least this share of its peers' own work.
 constexpr double kLeastExcess = 0.03;
+/// The comparison of different stages is less exact.
+constexpr double kLeastStageSlowdown = 1.05;
 
 /// Returns whether an op counts as a rank's compute. Tiny operators on a CPU are launch overhead.
 bool is_work(const RankTimeline& trace, const DeviceOp& op) {
@@ -62,9 +67,36 @@ TimeByName as_shares(TimeByName parts, const TimeByName& whole) {
   return parts;
 }
 
-double share_of(const TimeByName& shares, std::string_view name) {
-  const auto found = shares.find(name);
-  return found == shares.end() ? 0 : found->second;
+double entry_of(const TimeByName& table, std::string_view name) {
+  const auto found = table.find(name);
+  return found == table.end() ? 0 : found->second;
+}
+
+/// Returns the median duration of each kernel.
+TimeByName usual_durations(const RankTimeline& trace) {
+  std::map<std::string_view, std::vector<double>> durations;
+  for (const DeviceOp& op : trace.ops)
+    if (is_work(trace, op)) durations[trace.names[op.name].text].push_back(op.duration());
+  TimeByName usual;
+  for (const auto& [name, times] : durations) usual[name] = median(times);
+  return usual;
+}
+
+/// Returns how many times as long as in `other` the kernels of `own` take: the median over their
+/// names, weighted by `times`. It is 1 unless the two have most of their kernels in common.
+double slowdown(const TimeByName& own, const TimeByName& other, const TimeByName& times) {
+  std::multimap<double, Micros> ratios;
+  Micros common = 0;
+  for (const auto& [name, duration] : own)
+    if (const Micros there = entry_of(other, name); there > 0) {
+      ratios.emplace(duration / there, times.at(name));
+      common += times.at(name);
+    }
+  if (common < total_of(times) / 2) return 1;
+  Micros below = 0;
+  for (const auto& [ratio, weight] : ratios)
+    if ((below += weight) >= common / 2) return ratio;
+  return 1;
 }
 
 std::string excess_text(std::int64_t rank, std::int64_t peer, const OwnWork& own,
@@ -80,6 +112,90 @@ std::string excess_text(std::int64_t rank, std::int64_t peer, const OwnWork& own
                  largest_text(computes ? kernels : stalls).c_str());
 }
 
+class SlowRankFinder {
+ public:
+  SlowRankFinder(const TracedRun& run, RankExcess& excess) : run_(run), excess_(excess) {
+    std::map<std::map<std::string_view, std::size_t>, std::vector<std::size_t>> by_role;
+    for (const RankTimeline& trace : run.traces) {
+      work_.push_back(own_work(run, trace));
+      by_role[work_.back().role].push_back(work_.size() - 1);
+    }
+    for (auto& [role, traces] : by_role) {
+      std::ranges::stable_sort(traces, {}, [&](std::size_t t) { return work_[t].total; });
+      peers_.push_back(std::move(traces));
+    }
+  }
+
+  void find() {
+    for (const std::vector<std::size_t>& traces : peers_) compare_peers(traces);
+    if (peers_.size() > 1) compare_stages();
+    excess_.cause.ranks.assign(ranks_.begin(), ranks_.end());
+    for (const auto& [time, text] : evidence_)
+      if (excess_.cause.evidence.size() < kMostEvidence) excess_.cause.evidence.push_back(text);
+  }
+
+ private:
+  static std::size_t typical(const std::vector<std::size_t>& traces) {
+    return traces[(traces.size() - 1) / 2];
+  }
+  std::int64_t rank(std::size_t t) const { return run_.traces[t].process.rank; }
+
+  void compare_peers(const std::vector<std::size_t>& traces) {
+    const OwnWork& usual = work_[typical(traces)];
+    for (const std::size_t t : traces) {
+      const OwnWork& own = work_[t];
+      if (own.total <= usual.total * (1 + kLeastExcess)) continue;
+      excess_.kernels[t] = as_shares(excess_over(own.kernels, usual.kernels), own.kernels);
+      excess_.stalls[t] = as_shares(excess_over(own.stalls, usual.stalls), own.stalls);
+      ranks_.insert(rank(t));
+      evidence_.emplace(own.total - usual.total,
+                        excess_text(rank(t), rank(typical(traces)), own, usual));
+    }
+  }
+
+  /// A slow node may hold all peers of a pipeline stage. Stages differ in their work, but run the
+  /// same kernels, so their speeds can be compared.
+  void compare_stages() {
+    std::vector<TimeByName> durations;
+    for (const auto& traces : peers_)
+      durations.push_back(usual_durations(run_.traces[typical(traces)]));
+    const auto factor = [&](std::size_t stage, std::size_t other) {
+      return slowdown(durations[stage], durations[other], work_[typical(peers_[stage])].kernels);
+    };
+    std::vector<std::size_t> by_speed(peers_.size());
+    std::iota(by_speed.begin(), by_speed.end(), 0);
+    std::vector<double> speeds(peers_.size());
+    for (const std::size_t stage : by_speed) speeds[stage] = factor(stage, 0);
+    std::ranges::stable_sort(by_speed, {}, [&](std::size_t stage) { return speeds[stage]; });
+    const std::size_t usual = typical(by_speed);
+    for (const std::size_t stage : by_speed)
+      if (const double slower = factor(stage, usual); slower > kLeastStageSlowdown)
+        add_slow_stage(peers_[stage], slower, typical(peers_[usual]));
+  }
+
+  void add_slow_stage(const std::vector<std::size_t>& traces, double factor, std::size_t usual) {
+    std::vector<std::int64_t> ranks;
+    for (const std::size_t t : traces) {
+      ranks.push_back(rank(t));
+      for (const auto& [name, time] : work_[t].kernels) {
+        double& share = excess_.kernels[t][name];
+        share = 1 - (1 - share) / factor;
+      }
+    }
+    ranks_.insert(ranks.begin(), ranks.end());
+    evidence_.emplace(total_of(work_[typical(traces)].kernels) * (1 - 1 / factor),
+                      "The same kernels take " + number_text(factor, 3) + " times as long on " +
+                          ranks_text(ranks) + " as on " + ranks_text({rank(usual)}) + ".");
+  }
+
+  const TracedRun& run_;
+  RankExcess& excess_;
+  std::vector<OwnWork> work_;
+  std::vector<std::vector<std::size_t>> peers_;  ///< each ordered by the ranks' own work
+  std::set<std::int64_t> ranks_;
+  std::multimap<Micros, std::string, std::greater<>> evidence_;
+};
+
 }  // namespace
 
 RankExcess find_slow_ranks(const TracedRun& run) {
@@ -91,38 +207,15 @@ RankExcess find_slow_ranks(const TracedRun& run) {
                 .advice =
                     "If the rank is slow in every run, check its clocks, temperature and "
                     "power limit, and other processes on its host. If not, balance the data."}};
-  std::vector<OwnWork> work;
-  std::map<std::map<std::string_view, std::size_t>, std::vector<std::size_t>> peers;
-  for (const RankTimeline& trace : run.traces) {
-    work.push_back(own_work(run, trace));
-    peers[work.back().role].push_back(work.size() - 1);
-  }
-  std::multimap<Micros, std::string, std::greater<>> evidence;
-  for (auto& [role, traces] : peers) {
-    std::ranges::stable_sort(traces, {}, [&](std::size_t t) { return work[t].total; });
-    const std::size_t typical = traces[(traces.size() - 1) / 2];
-    const OwnWork& usual = work[typical];
-    for (const std::size_t t : traces) {
-      if (work[t].total <= usual.total * (1 + kLeastExcess)) continue;
-      excess.kernels[t] = as_shares(excess_over(work[t].kernels, usual.kernels), work[t].kernels);
-      excess.stalls[t] = as_shares(excess_over(work[t].stalls, usual.stalls), work[t].stalls);
-      excess.cause.ranks.push_back(run.traces[t].process.rank);
-      evidence.emplace(work[t].total - usual.total,
-                       excess_text(run.traces[t].process.rank, run.traces[typical].process.rank,
-                                   work[t], usual));
-    }
-  }
-  if (evidence.empty()) return excess;
-  std::ranges::sort(excess.cause.ranks);
-  for (const auto& [time, text] : evidence)
-    if (excess.cause.evidence.size() < kMostEvidence) excess.cause.evidence.push_back(text);
+  SlowRankFinder(run, excess).find();
+  if (excess.cause.ranks.empty()) return excess;
   const auto host = [&](std::size_t t, const HostSpan& span) {
     const bool stalls = span.activity == HostActivity::kStall;
-    return stalls ? share_of(excess.stalls[t], name_of(run.traces[t], span)) : 0;
+    return stalls ? entry_of(excess.stalls[t], name_of(run.traces[t], span)) : 0;
   };
   const auto kernel = [&](std::size_t t, const DeviceOp& op) {
     const RankTimeline& trace = run.traces[t];
-    return is_work(trace, op) ? share_of(excess.kernels[t], trace.names[op.name].text) : 0;
+    return is_work(trace, op) ? entry_of(excess.kernels[t], trace.names[op.name].text) : 0;
   };
   excess.cause.cost = time_saved(run, {.host = host, .kernel = kernel});
   return excess;
@@ -132,7 +225,7 @@ Cause untraced_ranks(const TracedRun& run) {
   Cause cause{.key = "untraced_ranks",
               .title = "waiting for ranks without a trace",
               .advice = "Profile all ranks, to find the one that comes late."};
-  const auto worst = std::ranges::max_element(run.meetings, {}, &Meeting::untraced_wait);
+  const auto worst = std::ranges::max_element(run.meetings, {}, &MatchedTransfer::untraced_wait);
   if (worst == run.meetings.end() || worst->untraced_wait == 0) return cause;
   const TracedCollective& what = run.collective(*worst);
   cause.cost =

@@ -45,17 +45,17 @@ StepSplit predicted_split(const Prediction& prediction, std::int64_t rank) {
   return split;
 }
 
-std::vector<ComparedPart> compare_parts(const StepSplit& measured, const StepSplit& predicted) {
-  std::vector<ComparedPart> parts = {
+std::vector<SplitPart> compare_parts(const StepSplit& measured, const StepSplit& predicted) {
+  std::vector<SplitPart> parts = {
       {"exposed communication", measured.exposed_communication, predicted.exposed_communication},
       {"idle", measured.idle + measured.outside_kernels, predicted.idle}};
   for (std::size_t c = 0; c < kNumComputeClasses; ++c)
     parts.push_back({"compute: " + std::string(kComputeClassNames[c]), measured.by_class[c],
                      predicted.by_class[c]});
-  std::erase_if(parts, [](const ComparedPart& part) {
+  std::erase_if(parts, [](const SplitPart& part) {
     return part.measured <= Seconds(0) && part.predicted <= Seconds(0);
   });
-  std::ranges::stable_sort(parts, std::greater(), [](const ComparedPart& part) {
+  std::ranges::stable_sort(parts, std::greater(), [](const SplitPart& part) {
     return std::abs(part.difference().value());
   });
   return parts;

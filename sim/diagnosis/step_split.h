@@ -27,7 +27,7 @@ StepSplit measured_split(const TracedRun& run, const RankTimeline& trace);
 /// exposed communication, because a real rank spends them in NCCL's kernels.
 StepSplit predicted_split(const Prediction& prediction, std::int64_t rank);
 
-struct ComparedPart {
+struct SplitPart {
   std::string name;
   Seconds measured, predicted;
 
@@ -36,6 +36,6 @@ struct ComparedPart {
 
 /// Returns the kernel classes, the exposed communication and the idle time, with the largest
 /// difference first. Parts that neither step has are omitted.
-std::vector<ComparedPart> compare_parts(const StepSplit& measured, const StepSplit& predicted);
+std::vector<SplitPart> compare_parts(const StepSplit& measured, const StepSplit& predicted);
 
 }  // namespace stepcast

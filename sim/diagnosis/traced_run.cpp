@@ -18,7 +18,7 @@ constexpr Micros kMessageTolerance = 100;
 /// A collective that takes this many times as long as at its fastest has waited for another rank.
 constexpr double kWaitingFactor = 2;
 
-const DeviceOp& op_of(const TracedRun& run, const Meeting::Member& member) {
+const DeviceOp& op_of(const TracedRun& run, const MatchedTransfer::Member& member) {
   return run.traces[member.trace].ops[member.op];
 }
 
@@ -52,10 +52,10 @@ std::int64_t step_of(const RankTimeline& trace, Micros launch) {
 
 /// Matches the k-th collective of a kind, group and step on each rank, provided that the ranks have
 /// equally many. Returns the sends and receives, whose order differs from rank to rank.
-std::vector<Meeting::Member> match_collectives(TracedRun& run) {
+std::vector<MatchedTransfer::Member> match_collectives(TracedRun& run) {
   using Series = std::tuple<std::int64_t, GroupId, std::string_view>;
   std::map<std::pair<Series, std::size_t>, std::size_t> first_meeting;
-  std::vector<Meeting::Member> messages;
+  std::vector<MatchedTransfer::Member> messages;
   for (std::uint32_t t = 0; t < run.traces.size(); ++t) {
     const RankTimeline& trace = run.traces[t];
     std::map<Series, std::vector<std::uint32_t>> own;
@@ -85,11 +85,12 @@ std::vector<Micros> clock_offsets(const TracedRun& run) {
   known[0] = 0;
   for (bool found = true; found;) {
     std::map<std::uint32_t, std::vector<double>> differences;
-    for (const Meeting& meeting : run.meetings) {
+    for (const MatchedTransfer& meeting : run.meetings) {
       const auto anchor = std::ranges::find_if(
-          meeting.members, [&](const Meeting::Member& m) { return known[m.trace].has_value(); });
+          meeting.members,
+          [&](const MatchedTransfer::Member& m) { return known[m.trace].has_value(); });
       if (anchor == meeting.members.end()) continue;
-      for (const Meeting::Member& member : meeting.members)
+      for (const MatchedTransfer::Member& member : meeting.members)
         if (!known[member.trace])
           differences[member.trace].push_back(op_of(run, *anchor).end - op_of(run, member).end +
                                               *known[anchor->trace]);
@@ -105,19 +106,20 @@ std::vector<Micros> clock_offsets(const TracedRun& run) {
 }
 
 /// Matches the sends and receives of a group that end together on different ranks.
-void match_messages(TracedRun& run, std::vector<Meeting::Member> messages) {
+void match_messages(TracedRun& run, std::vector<MatchedTransfer::Member> messages) {
   if (messages.empty()) return;
   const std::vector<Micros> offsets = clock_offsets(run);
-  const auto place = [&](const Meeting::Member& member) {
+  const auto place = [&](const MatchedTransfer::Member& member) {
     const DeviceOp& op = op_of(run, member);
     return std::pair(group_of(run.traces[member.trace].collectives[op.detail]),
                      op.end + offsets[member.trace]);
   };
   std::ranges::stable_sort(messages, {}, place);
-  const auto belongs = [&](const std::vector<Meeting::Member>& open, const Meeting::Member& next) {
+  const auto belongs = [&](const std::vector<MatchedTransfer::Member>& open,
+                           const MatchedTransfer::Member& next) {
     return place(next).first == place(open.front()).first &&
            place(next).second - place(open.front()).second <= kMessageTolerance &&
-           std::ranges::find(open, next.trace, &Meeting::Member::trace) == open.end();
+           std::ranges::find(open, next.trace, &MatchedTransfer::Member::trace) == open.end();
   };
   for (std::size_t i = 0; i < messages.size(); ++i) {
     if (i == 0 || !belongs(run.meetings.back().members, messages[i])) run.meetings.emplace_back();
@@ -129,9 +131,9 @@ void measure_meetings(TracedRun& run) {
   run.meetings_of.resize(run.traces.size());
   std::map<const TracedCollective*, Micros> fastest;
   for (std::uint32_t m = 0; m < run.meetings.size(); ++m) {
-    Meeting& meeting = run.meetings[m];
+    MatchedTransfer& meeting = run.meetings[m];
     meeting.shortest = op_of(run, meeting.members.front()).duration();
-    for (const Meeting::Member& member : meeting.members) {
+    for (const MatchedTransfer::Member& member : meeting.members) {
       meeting.shortest = std::min(meeting.shortest, op_of(run, member).duration());
       run.meetings_of[member.trace].emplace_back(member.op, m);
     }
@@ -139,7 +141,7 @@ void measure_meetings(TracedRun& run) {
     best = std::min(best, meeting.shortest);
   }
   for (auto& meetings : run.meetings_of) std::ranges::sort(meetings);
-  for (Meeting& meeting : run.meetings) {
+  for (MatchedTransfer& meeting : run.meetings) {
     const TracedCollective& what = run.collective(meeting);
     if (what.bytes > 0 && what.operation != "sendrecv" && !run.is_complete(meeting) &&
         meeting.shortest > kWaitingFactor * fastest[&what])
@@ -157,6 +159,14 @@ void add_warnings(TracedRun& run) {
                            counted(std::max<std::int64_t>(first.optimizer_steps, 1), "step") +
                            (first.optimizer_steps > 0 ? ", one for each optimizer step" : "") +
                            "; --steps corrects that");
+  std::int64_t paired = 0, unpaired = 0;
+  for (const MatchedTransfer& meeting : run.meetings)
+    if (run.collective(meeting).operation == "sendrecv")
+      ++(run.is_complete(meeting) ? paired : unpaired);
+  if (unpaired > paired)
+    run.warnings.emplace_back(
+        "most sends and receives have no partner in the traces, so the costs leave out how the "
+        "pipeline's other stages would follow");
   const auto is_of_other_steps = [&](const RankTimeline& trace) {
     return !std::ranges::equal(trace.steps, first.steps, {}, &TracedStep::number,
                                &TracedStep::number);
@@ -175,12 +185,12 @@ double TracedRun::all_steps(const RankTimeline& trace) const {
                                                  : std::ssize(trace.steps));
 }
 
-const TracedCollective& TracedRun::collective(const Meeting& meeting) const {
-  const Meeting::Member& first = meeting.members.front();
+const TracedCollective& TracedRun::collective(const MatchedTransfer& meeting) const {
+  const MatchedTransfer::Member& first = meeting.members.front();
   return traces[first.trace].collectives[op_of(*this, first).detail];
 }
 
-bool TracedRun::is_complete(const Meeting& meeting) const {
+bool TracedRun::is_complete(const MatchedTransfer& meeting) const {
   const TracedCollective& what = collective(meeting);
   if (what.operation == "sendrecv") return meeting.members.size() >= 2;
   return !what.ranks.empty() && meeting.members.size() >= what.ranks.size();

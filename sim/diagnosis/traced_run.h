@@ -10,7 +10,7 @@
 namespace stepcast {
 
 /// One collective, or one exchange of messages, on all traced ranks that take part.
-struct Meeting {
+struct MatchedTransfer {
   struct Member {
     std::uint32_t trace = 0;  ///< index into TracedRun::traces
     std::uint32_t op = 0;
@@ -26,8 +26,8 @@ struct Meeting {
 };
 
 struct TracedRun {
-  std::vector<RankTimeline> traces;  ///< ordered by rank
-  std::vector<Meeting> meetings;     ///< Every op that communicates is in one.
+  std::vector<RankTimeline> traces;       ///< ordered by rank
+  std::vector<MatchedTransfer> meetings;  ///< Every op that communicates is in one.
   /// By trace, the ops that communicate, in order, each with its meeting.
   std::vector<std::vector<std::pair<std::uint32_t, std::uint32_t>>> meetings_of;
   std::int64_t stated_steps = 0;  ///< 0: the traces tell
@@ -37,9 +37,9 @@ struct TracedRun {
   double all_steps(const RankTimeline& trace) const;
   /// Returns how many of them its graph covers.
   double steps(const RankTimeline& trace) const { return all_steps(trace) * trace.graph_share; }
-  const TracedCollective& collective(const Meeting& meeting) const;
+  const TracedCollective& collective(const MatchedTransfer& meeting) const;
   /// Returns whether all ranks that take part in `meeting` have a trace.
-  bool is_complete(const Meeting& meeting) const;
+  bool is_complete(const MatchedTransfer& meeting) const;
 };
 
 /// Joins the traces of a run. `steps`, unless it is 0, is the number of steps in each. Traces that

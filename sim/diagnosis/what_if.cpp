@@ -158,7 +158,7 @@ class WhatIf {
   void arrive(RankState& rank, const DeviceOp& op, std::uint32_t index) {
     MeetingState& state = meetings_[index];
     if (state.has_ended) return;
-    const Meeting& meeting = run_.meetings[index];
+    const MatchedTransfer& meeting = run_.meetings[index];
     const Micros waited = op.duration() - meeting.shortest;
     state.shift =
         std::max(state.shift, std::exchange(rank.end_shift.back(), kUnknownShift) - waited);
@@ -170,7 +170,7 @@ class WhatIf {
     state.has_ended = true;
     const bool is_whole = state.arrived == run_.meetings[index].members.size();
     const Micros shift = state.shift - (remedy_.transfer ? remedy_.transfer(index) : 0);
-    for (const Meeting::Member& member : run_.meetings[index].members)
+    for (const MatchedTransfer::Member& member : run_.meetings[index].members)
       if (std::vector<Micros>& shifts = ranks_[member.trace].end_shift; member.op < shifts.size())
         shifts[member.op] = is_whole ? shift : ranks_[member.trace].host_shift;
     ++progress_;

@@ -135,6 +135,8 @@ TEST_F(Diagnose, MistakesAreNamed) {
     EXPECT_EQ(run.exit_code, code) << run.err;
     EXPECT_NE(run.err.find(words), std::string::npos) << run.err;
   };
+  run_program({STEPCAST_BINARY, "predict", "live-tiny-dp2", "--trace", folder.path("own.json")});
+  expect_error({"own.json"}, 3, "use stepcast compare");
   expect_error({"absent.json"}, 5, "absent.json: cannot open");
   expect_error({"run.json"}, 3, "run.json: has no list \"traceEvents\"");
   expect_error({"traces", "plain/rank0.json"}, 3, "is of rank 0, as is traces/rank0.json");

@@ -219,6 +219,25 @@ TEST(Causes, OneRankShowsThatItWaitsForOthers) {
   EXPECT_NEAR(first.cost.value(), 9e-3, 1.5e-3);
 }
 
+// The second stage has another kernel, so the two ranks are no peers. Its GEMMs take 1.5 ms, not 1.
+TEST(Causes, ASlowStageIsFoundByTheSpeedOfItsKernels) {
+  SimulatedTrace trace(2);
+  for (int microbatch = 0; microbatch < 10; ++microbatch) {
+    trace.kernel(0, "gemm", 1000);
+    trace.collective({0, 1}, "send", 1e6, 10);
+    trace.wait_for(1, SimulatedTrace::kCompute, SimulatedTrace::kNccl);
+    trace.kernel(1, "gemm", 1500);
+    trace.kernel(1, "cross_entropy", 30);
+  }
+  trace.collective({0, 1}, "allreduce", 4, 10);  // It shows how the ranks' clocks differ.
+  const Cause first =
+      diagnose(join_traces({timeline_of_text(trace.text(0)), timeline_of_text(trace.text(1))}))
+          .causes.at(0);
+  EXPECT_EQ(first.key, "slow_rank");
+  EXPECT_EQ(first.ranks, std::vector<std::int64_t>{1});
+  EXPECT_NEAR(first.cost.value(), 10 * 510e-6, 1e-4);
+}
+
 // Without launches in the trace, the CPU's pauses show only as gaps between kernels.
 TEST(Causes, ASlowRankIsPricedInATraceOfKernelsAlone) {
   SimulatedTrace trace(2);

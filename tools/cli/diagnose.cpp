@@ -42,7 +42,7 @@ std::vector<MeasuredKernel> reported_points(const TracedRun& run, bool needs_gpu
   std::size_t launches = 0;
   for (const RankTimeline& trace : run.traces) {
     for (const auto& [why, count] : trace.left_out) left_out[why] += count;
-    for (const TimedKernel& kernel : trace.kernels) launches += kernel.times.size();
+    for (const OperatorSamples& kernel : trace.kernels) launches += kernel.times.size();
   }
   for (const auto& [why, count] : left_out)
     std::fprintf(stderr, "left out, %s: %s\n", std::string(why).c_str(),

@@ -74,26 +74,27 @@ class DependencyFinder {
     return span != calls_.data_loading.end() && span->begin < to;
   }
 
-  /// Returns whether the CPU, pausing until `resumed`, waited for `op`. Gloo's waits are not
-  /// recorded at all. With a GPU, a CPU that resumes just when a stream runs empty has polled it.
-  bool ends_pause(const DeviceOp& op, Micros resumed) const {
-    if (op.end - host_ < kShortestInferredWait) return false;
+  /// Returns the op of `stream` for which the CPU waited in a pause that ends at `resumed`. With
+  /// launches in the trace, that is one that fills the pause and empties its stream. Without them,
+  /// and for Gloo, whose waits are not recorded, it is any that ends in the pause.
+  std::uint32_t awaited_in_pause(const Stream& stream, Micros resumed) const {
+    const std::uint32_t index =
+        timeline_.has_launches ? stream.back() : last_ended(stream, resumed);
+    if (index == kNoIndex) return index;
+    const DeviceOp& op = ops_[index];
     const Micros pause = resumed - host_;
-    const bool fits = timeline_.on_cpu
-                          ? op.end <= resumed + kClockTolerance
-                          : op.duration() > pause / 2 &&
-                                std::abs(op.end - resumed) <= std::min(pause / 4, kLatestWakeUp);
-    return fits && !loads_data(host_, op.end);
+    const bool fills_pause = op.duration() > pause / 2 &&
+                             std::abs(op.end - resumed) <= std::min(pause / 4, kLatestWakeUp);
+    const bool fits = op.end - host_ >= kShortestInferredWait &&
+                      (fills_pause || !timeline_.has_launches) && !loads_data(host_, op.end);
+    return fits ? index : kNoIndex;
   }
 
   void infer_wait(Micros resumed) {
     const bool is_filtered = calls_.stream_waits.empty();
     if (resumed - host_ < (is_filtered ? kShortestInferredWait : kShortestWaitIfUnfiltered)) return;
     std::uint32_t awaited = kNoIndex;
-    for (const Stream* stream : recent_) {
-      const std::uint32_t op = timeline_.on_cpu ? last_ended(*stream, resumed) : stream->back();
-      if (op != kNoIndex && ends_pause(ops_[op], resumed)) keep_later(awaited, op);
-    }
+    for (const Stream* stream : recent_) keep_later(awaited, awaited_in_pause(*stream, resumed));
     if (awaited == kNoIndex) return;
     const Micros end = std::min(ops_[awaited].end, resumed);
     timeline_.waits.push_back({host_, end, awaited, next_});

@@ -135,7 +135,7 @@ class TimelineBuilder {
 
   void add_launch(DeviceOp& op, const TraceEvent& call) {
     op.launch = call.begin;
-    has_launches_ = true;
+    timeline_.has_launches = true;
     if (op.kernel_class == KernelClass::kMemoryCopy && op.end <= call.end)
       blocked_.push_back({.begin = call.begin, .end = call.end, .name = op.name});
     else if (call.duration() >= kBlockedLaunch && op.begin - call.end >= kQueueDelay)
@@ -161,19 +161,17 @@ class TimelineBuilder {
           all_called ? std::min(trace_.host[calls_.collective_calls[i]].begin, op.begin) : op.begin;
       op.detail = collectives_.add(transfer, nullptr);
     }
-    has_launches_ = true;
     std::ranges::stable_sort(ops_, {}, &DeviceOp::begin);
   }
 
-  /// An op whose launch is not in the trace counts as launched with the previous one. In a trace
-  /// without any launches, each op is launched when it begins.
+  /// An op whose launch is not in the trace counts as launched with the previous one.
   void order_by_launch() {
     std::map<std::uint32_t, Micros> last_of_stream;
     Micros last = -kNever;
     std::uint32_t position = 0;
     for (DeviceOp& op : ops_) {
       Micros& earlier = last_of_stream.try_emplace(op.after[0], -kNever).first->second;
-      if (op.launch == -kNever) op.launch = has_launches_ ? last : op.begin;
+      if (op.launch == -kNever) op.launch = timeline_.has_launches ? last : op.begin;
       last = earlier = op.launch = std::max(op.launch, earlier);
       op.after[1] = position++;  // It makes the sort stable without the memory of stable_sort().
     }
@@ -244,7 +242,6 @@ class TimelineBuilder {
   CollectiveTable collectives_;
   OperatorTimes operators_;
   std::vector<DeviceWait> blocked_;
-  bool has_launches_ = false;
 };
 
 }  // namespace

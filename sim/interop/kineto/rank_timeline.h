@@ -73,7 +73,7 @@ struct TracedCollective {
 };
 
 /// The durations of the calls of one operator with one shape.
-struct TimedKernel {
+struct OperatorSamples {
   Kernel kernel;
   std::vector<double> times;  ///< in microseconds; without the first step if there are several
 };
@@ -96,6 +96,8 @@ struct TimeSplit {
 struct RankTimeline {
   TracedProcess process;
   bool on_cpu = false;
+  /// It has the GPU's launches. In a trace without them, each op counts as launched when it begins.
+  bool has_launches = false;
   std::vector<EventName> names;
   TimeSplit split;
 
@@ -113,7 +115,7 @@ struct RankTimeline {
   std::vector<HostSpan> spans;          ///< likewise
   Micros launching = 0;  ///< the CPU's time apart from waits, stalls and data loading
   std::vector<TracedCollective> collectives;
-  std::vector<TimedKernel> kernels;
+  std::vector<OperatorSamples> kernels;
   /// The number of cataloged operators that are not in `kernels`, by reason.
   std::map<std::string_view, std::int64_t> left_out;
 };

@@ -190,6 +190,8 @@ class EventReader {
     if (key == "External id" || key == "external id") return &event_.external_id;
     if (key == "correlation") return &event_.correlation;
     if (key == "stream") return &event_.stream;
+    if (key == "microbatch" && event_.category == "kernel")
+      json_.fail("is a trace of stepcast, not of torch.profiler; use stepcast compare for it");
     for (const auto& [name, member] : kArgumentKeys)
       if (key == name) return &(event_.arguments.*member);
     return nullptr;
