@@ -109,14 +109,6 @@ void refuse_foreign_name(FlagList& flags, const Flag& flag) {
       return flags.refuse(flag.name, "= " + name + not_supported(family.what));
 }
 
-/// Returns the flags after the program, since those before it belong to its launchers.
-std::span<const Flag> flags_of_program(const FlagList& flags) {
-  const std::vector<Flag>& all = flags.all();
-  const auto program = std::ranges::find(all, std::string_view(kProgramFlag), &Flag::name);
-  const auto layers = std::ranges::find(all, std::string_view("--num-layers"), &Flag::name);
-  return {program < layers ? program : all.begin(), all.end()};
-}
-
 /// Returns the class of a flag with its value, which may turn it off.
 FlagClass class_in(const FlagList& flags, const Flag& flag) {
   const FlagClass listed = class_of_flag(flag);
@@ -139,7 +131,7 @@ bool has_no_effect(const FlagList& flags, const Flag& flag) {
 
 void refuse_unsupported_flags(FlagList& flags) {
   std::set<std::string_view> reported;  // One flag of each family names the cause.
-  for (const Flag& flag : flags_of_program(flags)) {
+  for (const Flag& flag : flags.all()) {
     if (flag.name == kProgramFlag || flag.name == "--spec") refuse_foreign_name(flags, flag);
     if (class_of_flag(flag).effect != FlagEffect::kUnsupported) continue;
     const auto [effect, what] = class_in(flags, *flags.find(flag.name));
@@ -149,11 +141,8 @@ void refuse_unsupported_flags(FlagList& flags) {
 }
 
 void report_unread_flags(FlagList& flags, FrameworkRun& run) {
-  std::set<std::string_view> of_program;
-  for (const Flag& flag : flags_of_program(flags)) of_program.insert(flag.name);
   std::map<std::string_view, std::string> left_out;
   const auto is_known = [&](const Flag& flag) {
-    if (!of_program.contains(flag.name)) return true;
     if (flag.name == "--spec" && is_listed(last_component(flag, '.'), kOrdinarySpecs)) return true;
     const auto [effect, what] = class_in(flags, flag);
     if (effect == FlagEffect::kLeftOut) {
