@@ -166,6 +166,46 @@ TEST(MegatronLog, TheLastRunIsReadAlone) {
             std::string::npos);
 }
 
+const std::string kBareGpt =
+    "torchrun --nproc_per_node 8 t.py --num-layers 2 --hidden-size 6144 --num-attention-heads 48 "
+    "--seq-length 128 ";
+
+TEST(MegatronScript, AnotherVocabularyFileNeedsItsSize) {
+  const std::string bpe = kBareGpt + "--merge-file m.txt --vocab-file ";
+  for (const char* file : {"vocab.json", "$D/gpt2-vocab.json", "my_tokenizer/gpt2-vocab.json",
+                           "tokenizers/vocab.json", "$V"})
+    EXPECT_EQ(read_megatron_run(bpe + file, "run.sh").model.vocab_size, 50257) << file;
+  const std::string llama = kBareGpt + "--tokenizer-type Llama2Tokenizer --tokenizer-model ";
+  EXPECT_EQ(import_error(llama + "Llama-2-7b-hf/tokenizer.model"), "");
+  for (const std::string& text : {bpe + "finnish_tokenizer/vocab.json", bpe + "code-vocab.json",
+                                  llama + "korean-64k.model"}) {
+    EXPECT_NE(import_error(text).find("may not have the usual"), std::string::npos) << text;
+    EXPECT_EQ(read_megatron_run(text, "run.sh", {{"vocab-size", "640"}}).model.vocab_size, 640);
+  }
+}
+
+TEST(MegatronScript, FlagScalesFlagsGiveTheModel) {
+  // Aquila2-34B has these flags, and an MLP of width 24576.
+  const FrameworkRun run = read_megatron_run(
+      kBareGpt +
+          "--vocab-size 8 --swiglu --multiple-of 4096 --hidden-dim-multiplier 1.3 "
+          "--apply-layernorm-rms",
+      "run.sh");
+  EXPECT_EQ(run.model.ffn_hidden_size, 24576);
+  EXPECT_EQ(run.model.norm, Norm::kRmsNorm);
+  EXPECT_TRUE(run.unknown.empty());
+}
+
+TEST(MegatronScript, WhatChangesAStepBesideTheFlagsIsReported) {
+  const std::string train = kBareGpt + "--vocab-size 8";
+  const auto run_of = [](const std::string& text) { return read_megatron_run(text, "run.sh"); };
+  EXPECT_EQ(run_of("export XLA_USE_BF16=1\n" + train).training.precision, Dtype::kBf16);
+  EXPECT_EQ(run_of("XLA_USE_BF16=1\n" + train).training.precision, Dtype::kFp32);
+  EXPECT_TRUE(run_of("CUDA_LAUNCH_BLOCKING=1 " + train).left_out.at(0).starts_with("CUDA_LAUNCH"));
+  EXPECT_TRUE(run_of(train + " --fp16").left_out.at(0).starts_with("--fp16: gradients"));
+  EXPECT_TRUE(run_of(train + " --fp16 --accumulate-allreduce-grads-in-fp32").left_out.empty());
+}
+
 TEST(MegatronLog, RowsThatSrunBreaksAreJoined) {
   const std::string prefix = "0: [default0]:";
   const std::string row = "[default0]:  global_batch_size ..... 4096";

@@ -156,6 +156,43 @@ TEST(ScriptFlags, WhatIsNeverClosedIsNamedByItsLine) {
   EXPECT_EQ(script_result(kTrain + "\nexit\nnotes ) that ' bash never parses"), "--num-layers 2");
 }
 
+TEST(ScriptFlags, MpirunSrunAndHostListsGiveTheGpus) {
+  const std::string train = " python t.py --num-layers 2";
+  EXPECT_EQ(script_result("N=4\nmpirun -np $((N * 8)) -x ADDR=$(hostname)" + train),
+            "--world-size 32 --num-layers 2");
+  EXPECT_EQ(script_result("mpirun -np 4 wrap.sh" + train), "--num-layers 2");
+  expect_result("mpirun -np $N" + train, "gpus: run.sh:1: $N (the number of processes)");
+  EXPECT_EQ(script_result("deepspeed --include a:0,1@b:2,3,4 t.py --num-layers 2"),
+            "--world-size 5 --num-layers 2");
+  EXPECT_EQ(script_result("deepspeed --include a:0,1@b t.py --num-layers 2"), "--num-layers 2");
+  const std::string job =
+      "#SBATCH --nodes=4\n#SBATCH --gres=gpu:h100:8\n#SBATCH --ntasks-per-node=";
+  expect_result(job + "8\nsrun singularity exec -B $PWD image" + train, "--world-size 32");
+  for (const char* rest : {"1\nsrun wrap.sh", "8\nsrun -n 2", "8\n"})
+    expect_result(job + rest + train, "gpus: run.sh: the #SBATCH lines allocate 32 GPUs");
+  expect_result(kTrain + "--world-size $W", "--num-layers 2\ngpus: run.sh:2: $W");
+}
+
+TEST(ScriptFlags, ErrorsNameTheCauseThatMatters) {
+  expect_result("python evaluate.py --num-layers $N", "a run that does not train");
+  expect_result("torchrun t.py --model-name llama", "--model-name makes the program look up");
+  expect_result("if [ 2 != 1 ]; then\necho TP must be 1\nexit 1\nfi" + kTrain,
+                "run.sh:3: the script exits here, before any training, with \"TP must be 1\"");
+  expect_result("P=$1\nif [ $P = a ]; then" + kTrain + "\nelse" + kTrain + "--bf16\nfi",
+                "; add --set P=VALUE");
+}
+
+TEST(ScriptFlags, TheScriptsOwnListsNeedNoSetting) {
+  expect_result("# MORE=\"--bf16\"" + kTrain + "$MORE", "the environment does not set MORE");
+  expect_result("# MORE=2 bash run.sh --fast" + kTrain + "$MORE", "MORE is not set by the script");
+  EXPECT_EQ(script_result("[ -f x ] || exit 1\n[ -f y ] || exit 1\nA=--bf16" + kTrain + "$A"),
+            "--num-layers 2 --bf16");
+  const std::string search = "A=--bf16; echo \"$A\" | grep -q -- ";
+  EXPECT_EQ(script_result(search + "--bf && A=--fp16" + kTrain + "$A"), "--num-layers 2 --fp16");
+  EXPECT_EQ(script_result(search + "--fp && A=--fp16" + kTrain + "$A"), "--num-layers 2 --bf16");
+  expect_result(search + "b.1 && A=--fp16" + kTrain + "$A", "grep in line 1 is not run");
+}
+
 TEST(ScriptFlags, EndlessScriptsEnd) {
   expect_result("A=a; while :; do A=$A$A; done", "1 MiB");
   expect_result("f() { f; }; f", "nested too deeply");

@@ -61,6 +61,7 @@ class FlagList {
   bool from_settings = false;         ///< the flags come from another framework's config file
   std::vector<std::string> assumed;   ///< what the reader of a script assumed, one sentence each
   std::vector<std::string> left_out;  ///< the options that did not change the flags
+  std::map<std::string, std::string> environment;  ///< the variables that a script exports
   std::vector<Problem> gpu_problems;  ///< why a command's number of GPUs is unknown, if it is
 
  private:

@@ -54,7 +54,9 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
   if (options.seq_len != 0) run.training.seq_len = options.seq_len;
   if (run.num_gpus == 0) {
     run.gpu_problems.push_back(
-        {.message = "the file does not say on how many GPUs it runs; add it with --gpus"});
+        {.message = run.gpu_problems.empty()
+                        ? "the file does not say on how many GPUs it runs; add it with --gpus"
+                        : "so it is unknown on how many GPUs the file runs; add that with --gpus"});
     throw Error(ErrorKind::kUsage, std::move(run.gpu_problems));
   }
   const std::int64_t replica = plan.tp * plan.cp * plan.pp;

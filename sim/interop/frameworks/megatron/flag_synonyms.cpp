@@ -46,6 +46,12 @@ constexpr FlagSynonym kFlagSynonyms[] = {
     {"--use-alibi-mask", "--position-embedding-type alibi"},
     {"--num-shared-experts", "--n-shared-experts"},
     {"--shared-moe-ffn-hidden-size", "--moe-shared-expert-intermediate-size"},
+    // Megatron-LLaMA, FlagScale and Intel's forks.
+    {"--RMSNorm", "--normalization RMSNorm"},
+    {"--apply-layernorm-rms", "--normalization RMSNorm"},
+    {"--overlapped-distributed-optimizer", "--use-distributed-optimizer"},
+    {"--overlapped-distributed-optimizer", "--overlap-grad-reduce"},
+    {"--optimizer fusedadamw", "--optimizer adam"},
     // MindSpeed.
     {"--geglu", "--glu-activation geglu"},
     {"--multi-head-latent-attention", "--multi-latent-attention"},

@@ -7,7 +7,8 @@ std::span<const std::string_view> harmless_megatron_flags() {
       // Launchers: torchrun, deepspeed and their logs.
       "master-addr master-port node-rank local-rank rdzv-* max-restarts monitor-interval "
       "standalone tee redirects role start-method local-addr local-ranks-filter hostfile launcher "
-      "no-local-rank no-python use-env deepspeed-mpi deepspeed-config deepscale-config",
+      "no-local-rank no-python use-env deepspeed-mpi deepspeed-config deepscale-config use-mpi "
+      "rank dist-url",
       // Logging, profiling and tracing.
       "log-* no-log-* disable-log-* logging-level tensorboard-* use-tensorboard wandb-* use-wandb "
       "one-logger-* no-one-logger enable-one-logger app-tag-* otel-* timing-log-* "
@@ -16,7 +17,9 @@ std::span<const std::string_view> harmless_megatron_flags() {
       "moe-per-layer-logging moe-routing-trace-* straggler-* disable-straggler-on-startup "
       "codecarbon-dir run-workload-inspector-server flight-recorder-* no-flight-recorder-* "
       "disable-flight-recorder-* dump-param-to-param-group-map transformer-timers "
-      "print-expert-load op-cal-tflops async-log-allreduce",
+      "print-expert-load op-cal-tflops async-log-allreduce structured-logs structured-logs-dir "
+      "trace trace-* do-trace continuous-trace-iterations job-name exp-name experiment-name "
+      "experiment-run-id experiment-root-dir",
       // Checkpoints.
       "save save-* no-save-* disable-save-* persistent-save-interval non-persistent-* load load-* "
       "no-load-* ckpt-* no-ckpt-* disable-ckpt-* dist-ckpt-* async-save async-strategy "
@@ -28,7 +31,7 @@ std::span<const std::string_view> harmless_megatron_flags() {
       "reset-iteration reset-progress moe-use-upcycling moe-upcycling-granularity enable-msc "
       "disable-msc keep-last no-shared-storage model-type-hf enable-hf2mg-convert "
       "enable-mg2hf-convert only-convert-last-checkpoint mg-save-dir hf-save-dir hf-cfg-dir "
-      "lora-load lora-ckpt-filter dataloader-save",
+      "lora-load lora-ckpt-filter dataloader-save keep-last-checkpoint-only no-shared-fs",
       // The length of the run, restarts and health checks.
       "train-iters train-samples train-tokens train-data-exact-num-epochs train-sync-interval "
       "epochs exit-* iterations-to-skip skip-train-iteration-range kill-switch-* trigger-path "
@@ -60,12 +63,12 @@ std::span<const std::string_view> harmless_megatron_flags() {
       "cache-dir overwrite-cache max-samples mix-strategy interleave-probs append-eod no-shuffle "
       "full-shuffle-instruction-dataset is-instruction-dataset padded-samples pad-to-multiple-of "
       "no-cut-token enable-share-memory enable-thinking prompt-type prompt-type-path "
-      "finetune-data-split finetune-hf-dataset",
+      "finetune-data-split finetune-hf-dataset data-file-list use-cached-dataset",
       // Tokenizers, and a few rows more in the vocabulary.
       "tokenizer-* no-tokenizer-* disable-tokenizer-* patch-tokenizer-type legacy-tokenizer "
       "tiktoken-* null-tokenizer-pad-id vocab-file merge-file trust-remote-code chat-template "
       "use-gigatoken sft-tokenizer-prompt-format make-vocab-size-divisible-by no-pad-vocab-size "
-      "disable-pad-vocab-size vocab-extra-ids extra-vocab-size",
+      "disable-pad-vocab-size vocab-extra-ids extra-vocab-size special-tokens-file",
       // The optimizer's hyperparameters, loss scaling and initialization.
       "lr lr-* min-lr warmup decoupled-lr decoupled-min-lr override-opt-param-scheduler "
       "override-lr-scheduler use-checkpoint-opt-param-scheduler use-checkpoint-lr-scheduler "
@@ -73,6 +76,7 @@ std::span<const std::string_view> harmless_megatron_flags() {
       "no-weight-decay-cond-type apply-wd-to-qk-layernorm clip-grad adam-* sgd-momentum muon-* "
       "lion-* ademamix-* loss-scale loss-scale-window initial-loss-scale min-loss-scale "
       "hysteresis seed te-rng-tracker init-method-* embedding-init-method-std layernorm-init "
+      "layernorm-init-weight "
       "init-model-with-meta-device use-cpu-initialization no-initialization lazy-mpu-init use-mup "
       "mup-*",
       // Constants of the model's functions.
@@ -85,7 +89,8 @@ std::span<const std::string_view> harmless_megatron_flags() {
       "short-factor long-mscale short-mscale longrope-freqs-type dynamic-factor "
       "original-max-position-embeddings partial-rotary-factor use-glm-rope "
       "input-embeddings-multiplier embedding-multiplier-scale output-multiplier-scale scale-emb "
-      "scale-depth dim-model-base query-pre-attn-scalar z-loss-weight mtp-loss-scaling-factor "
+      "scale-depth dim-model-base query-pre-attn-scalar use-z-loss z-loss-weight "
+      "mtp-loss-scaling-factor "
       "mtp-detach-heads qk-clip-alpha qk-clip-threshold fp8-amax-* fp8-margin fp8-interval "
       "fp4-recipe=nvfp4",
       // The router's losses and scores. The load of the experts is a field of the scenario.
@@ -171,7 +176,7 @@ std::string_view dependent_megatron_flags() {
 }
 
 std::string_view always_logged_megatron_arguments() {
-  return "rank data-parallel-size transformer-pipeline-model-parallel-size params-dtype "
+  return "data-parallel-size transformer-pipeline-model-parallel-size params-dtype "
          "consumed-train-* consumed-valid-samples skipped-train-samples gigaflos-no-embeds "
          "exit-trigger ds-pipeline-enabled dynamic-loss-scale min-scale "
          "is-global-batch-size-explicitly-specified gtp-weight-remat-size=1 "

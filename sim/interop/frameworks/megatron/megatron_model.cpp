@@ -2,7 +2,12 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 #include <charconv>
+#include <cmath>
+
+#include "sim/base/plain_text.h"
+#include "sim/base/words.h"
 
 namespace stepcast {
 namespace {
@@ -10,13 +15,38 @@ namespace {
 struct Vocabulary {
   std::string_view tokenizer;
   std::int64_t size;
+  std::string_view file_flag;  ///< names the file that decides the true size
+  std::string_view words;      ///< patterns of the words in the usual names of that file
 };
-/// Of tokenizers that have one vocabulary only.
+/// The vocabularies with which tokenizers were published.
 constexpr std::array kVocabularies = {
-    Vocabulary{"GPT2BPETokenizer", 50257},
-    Vocabulary{"Llama2Tokenizer", 32000},
-    Vocabulary{"BertWordPieceLowerCase", 30522},
+    Vocabulary{"GPT2BPETokenizer", 50257, "--vocab-file", "gpt* bpe encoder"},
+    Vocabulary{"Llama2Tokenizer", 32000, "--tokenizer-model", "llama llama2 meta hf"},
+    Vocabulary{"Llama3Tokenizer", 128256, "--tokenizer-model", "llama llama3 meta hf"},
+    Vocabulary{"BertWordPieceLowerCase", 30522, "--vocab-file", "bert base large uncased"},
 };
+
+/// Returns whether the file `path`, or the tokenizer's folder that it is in, is named after another
+/// vocabulary than `usual`, as in "bert-base-chinese-vocab.txt" and "nordic_tokenizer/vocab.json".
+bool names_other_vocabulary(std::string path, const Vocabulary& usual) {
+  for (char& letter : path)
+    letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  const std::vector<std::string> parts = split_at(path, "/");
+  const auto has_other_word = [&](const std::string& name) {
+    if (name.find_first_of("$< ") != std::string::npos) return false;
+    return std::ranges::any_of(split_at(name, "_-."), [&](const std::string& word) {
+      return word.size() > 3 && !is_listed(word, usual.words) &&
+             !is_listed(word, "vocab* tokenizer* model* json file* path your");
+    });
+  };
+  if (parts.empty()) return false;
+  if (has_other_word(parts.back())) return true;
+  const bool is_named = std::ranges::any_of(split_at(parts.back(), "_-."), [&](const auto& word) {
+    return is_listed(word, usual.words);
+  });
+  const std::string folder = parts.size() > 1 ? parts[parts.size() - 2] : "";
+  return !is_named && folder.find("tokenizer") != std::string::npos && has_other_word(folder);
+}
 
 /// Returns the tokenizer that the flags name, or else the default of the program.
 std::string tokenizer_of(FlagList& flags) {
@@ -36,19 +66,20 @@ void read_vocabulary(FlagList& flags, FrameworkRun& run) {
       flags.whole("--padded-vocab-size", flags.whole("--pad-vocab-size-to", said + more));
   if (model.vocab_size != 0) return;
   const auto* const known = std::ranges::find(kVocabularies, tokenizer, &Vocabulary::tokenizer);
-  if (known == kVocabularies.end()) {
-    flags.refuse(
-        "--vocab-size",
-        flags.from_settings
-            ? ": missing, and stepcast cannot read it from the tokenizer; add --set "
-              "model.vocab_size=N"
-            : ": missing, and stepcast cannot read it from the tokenizer; add --set vocab-size=N",
-        /*unsupported=*/false);
-    return;
-  }
+  const std::string fix = flags.from_settings ? "--set model.vocab_size=N" : "--set vocab-size=N";
+  if (known == kVocabularies.end())
+    return flags.refuse("--vocab-size",
+                        ": missing, and stepcast cannot read it from the tokenizer; add " + fix,
+                        /*unsupported=*/false);
+  const std::string size = std::to_string(known->size);
+  if (const std::string file = flags.word(known->file_flag); names_other_vocabulary(file, *known))
+    return flags.refuse(known->file_flag,
+                        "= " + file + " may not have the usual " + size + " tokens of " +
+                            tokenizer + ", and stepcast does not read it; add " + fix,
+                        /*unsupported=*/false);
   model.vocab_size = known->size;
-  run.assumed.push_back("a vocabulary of " + std::to_string(known->size) + " tokens, as " +
-                        tokenizer + " has");
+  run.assumed.push_back("a vocabulary of " + size + " tokens, as " + tokenizer +
+                        " has with its original files (" + fix + ")");
 }
 
 void read_positions(FlagList& flags, FrameworkRun& run) {
@@ -70,15 +101,31 @@ void read_positions(FlagList& flags, FrameworkRun& run) {
                  "= " + kind + " is not modeled; known: learned_absolute, rope, yarn, alibi, none");
 }
 
+/// Returns the width of the MLP without --ffn-hidden-size.
+std::int64_t default_mlp_width(FlagList& flags, const Model& model) {
+  const std::int64_t whole = 4 * model.hidden_size, gated = whole * 2 / 3;
+  const std::int64_t multiple = flags.whole("--multiple-of", 0);
+  const std::string text = flags.word("--hidden-dim-multiplier", "1");
+  if (!model.gated_mlp) return whole;
+  // Megatron-LM takes two thirds for a gated MLP, in steps of 64.
+  if (multiple == 0) return gated / 64 * 64;
+  // FlagScale scales that and rounds it up, as Llama's code does.
+  const double factor = number_of<double>(text).value_or(0);
+  if (!std::isfinite(factor) || factor <= 0 || factor > 100) {
+    flags.refuse("--hidden-dim-multiplier", "= " + text + " must be above 0 and at most 100",
+                 /*unsupported=*/false);
+    return gated;
+  }
+  const auto scaled = static_cast<std::int64_t>(static_cast<double>(gated) * factor);
+  return (scaled + multiple - 1) / multiple * multiple;
+}
+
 void read_mlp(FlagList& flags, FrameworkRun& run) {
   Model& model = run.model;
   model.gated_mlp = flags.has("--swiglu");
   if (model.gated_mlp) model.activation = Activation::kSwiglu;
   if (flags.has("--squared-relu")) model.activation = Activation::kSquaredRelu;
-  // Megatron-LM takes two thirds of it for a gated one, in steps of 64.
-  const std::int64_t whole = 4 * model.hidden_size;
-  model.ffn_hidden_size =
-      flags.whole("--ffn-hidden-size", model.gated_mlp ? whole * 2 / 3 / 64 * 64 : whole);
+  model.ffn_hidden_size = flags.whole("--ffn-hidden-size", default_mlp_width(flags, model));
   // The other flags for a gate leave the width alone.
   const std::string gate =
       flags.word("--glu-activation", flags.has("--quick-geglu") ? "geglu" : "");

@@ -180,7 +180,9 @@ void read_deepspeed_flags(FlagList& flags, FrameworkRun& run) {
   // A log prints the default as 1.0.
   plan.zero_stage = flags.word("--zero-stage") == "1.0" ? 1 : flags.whole("--zero-stage", 0);
   run.assumed.push_back("DeepSpeed's own file, which is not read, has ZeRO stage " +
-                        std::to_string(plan.zero_stage) + " and no offload");
+                        std::to_string(plan.zero_stage) +
+                        (flags.has("--optimizer-cpu-offload") ? " and offloads only the optimizer"
+                                                              : " and no offload"));
   if (plan.zero_stage == 0 && flags.has("--bf16")) {
     plan.zero_stage = 1;
     run.assumed.emplace_back("DeepSpeed's bf16 optimizer shards its state like ZeRO stage 1");

@@ -24,7 +24,7 @@ constexpr std::string_view kFlagsWithValues =
     "--*-ranks --*-step-start --*-step-end --*-beta1 --*-beta2 --*-loss-scale --*-factor --*-lr "
     "--*-dropout --*-epochs --*-impl --*-dtype --*-percent --*-weighted-split-paths --lr --epochs "
     "--lr-warmup-init --seed --split --weight-decay --clip-grad --loss-scale --hysteresis "
-    "--train-data --valid-data --dataset --make-vocab-size-divisible-by";
+    "--rank --dist-url --train-data --valid-data --dataset --make-vocab-size-divisible-by";
 
 /// Switches that the patterns above would match. An unknown word after a switch may be a flag.
 constexpr std::string_view kSwitches =
@@ -45,10 +45,16 @@ bool takes_any_value(std::string_view flag) {
           (is_listed(flag, kFlagsWithValues) && is_always_harmless(flag)));
 }
 
+void reject_other_runs(FlagList& flags) {
+  refuse_unsupported_flags(flags);
+  flags.raise_problems();
+}
+
 FlagRules megatron_rules() {
   return {.marker = "--num-layers",
           .is_harmless = is_always_harmless,
-          .takes_any_value = takes_any_value};
+          .takes_any_value = takes_any_value,
+          .reject_other_runs = reject_other_runs};
 }
 
 /// Returns a YAML value as words for the shell, which expands its variables.

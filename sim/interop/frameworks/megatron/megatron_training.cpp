@@ -80,6 +80,21 @@ void read_optimizer(FlagList& flags, FrameworkRun& run) {
                  "= " + name + " is not supported; known: adam, sgd, muon, ademamix, lion");
 }
 
+/// Reads the variables that a script exports, where they change a step.
+void read_environment(const FlagList& flags, FrameworkRun& run) {
+  for (const auto& [name, value] : flags.environment) {
+    const std::string entry = name + "=" + value;
+    if (entry == "XLA_USE_BF16=1" && run.training.precision == Dtype::kFp32) {
+      run.training.precision = Dtype::kBf16;
+      run.assumed.push_back(entry + " stands for --bf16");
+    } else if (is_one_of(entry, {"CUDA_LAUNCH_BLOCKING=1", "TORCH_DISTRIBUTED_DEBUG=DETAIL"})) {
+      run.left_out.push_back(entry + ": the host does not wait for kernels and collectives");
+    } else if (is_one_of(entry, {"NCCL_P2P_DISABLE=1", "NCCL_IB_DISABLE=1"})) {
+      run.left_out.push_back(entry + ": collectives use all links of the topology");
+    }
+  }
+}
+
 }  // namespace
 
 void read_megatron_training(FlagList& flags, FrameworkRun& run) {
@@ -93,6 +108,7 @@ void read_megatron_training(FlagList& flags, FrameworkRun& run) {
   training.precision = Dtype::kFp32;
   if (flags.has("--fp16")) training.precision = Dtype::kFp16;
   if (flags.has("--bf16")) training.precision = Dtype::kBf16;
+  read_environment(flags, run);
   read_low_precision(flags, run);
   read_launch(flags, run);
   read_optimizer(flags, run);

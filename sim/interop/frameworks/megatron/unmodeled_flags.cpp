@@ -95,7 +95,7 @@ std::span<const FlagFamily> unsupported_megatron_flags() {
       {"heterogeneous-* interleave-sliding-window noop-layers num-unique-layers",
        "a model whose layers differ"},
       {"moe-latent-size num-zero-experts n-hash-layers num-experts-switch moe moe-model-type "
-       "mlp-type moe-extended-tp moe-input-feature-slicing",
+       "mlp-type moe-extended-tp moe-input-feature-slicing moe-num-experts",
        "this kind of MoE layer"},
       {"decoder-num-layers decoder-seq-length encoder-tensor-model-parallel-size "
        "encoder-pipeline-model-parallel-size pipeline-model-parallel-split-rank "

@@ -236,8 +236,17 @@ void Interpreter::run_jump(const Fields& words) {
   }
   if (words.size() > 1) state().status = words[1].text;
   if (name == "return" && scope_.returned == nullptr) return set_status(false);
-  if (name == "exit" && condition_.empty()) result_.exit_line = budget_.line;
-  jump(name == "exit" ? *scope_.exited : *scope_.returned);
+  if (name == "return") return jump(*scope_.returned);
+  if (condition_.empty()) {
+    constexpr int kNearLines = 2;
+    const int distance = budget_.line - last_printed_.line;
+    result_.exit_line = budget_.line;
+    result_.exit_message = distance >= 0 && distance <= kNearLines ? last_printed_.text : "";
+  }
+  // Merging with the other exits assumes nothing about the commands that go on.
+  std::set<std::string> assumed_unset = environment_.assumed_unset;
+  jump(*scope_.exited);
+  environment_.assumed_unset = std::move(assumed_unset);
 }
 
 void Interpreter::run_declare(const Command& command, const Fields& words) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <span>
 #include <utility>
 
 #include "sim/base/plain_text.h"
@@ -19,6 +20,11 @@ constexpr std::string_view kLauncherOptions =
     "--max-restarts --monitor-interval --start-method --role --log-dir --redirects --tee "
     "--local-ranks-filter --logs-specs --hostfile --include --exclude --launcher --launcher-args "
     "--ssh-port";
+
+/// The options of mpirun, srun and containers whose value cannot be a launcher.
+constexpr std::string_view kOuterOptions =
+    "-x -H -B -v -e -np -hostfile -machinefile -npernode --np --npernode --machinefile --host "
+    "--bind --jobid";
 
 bool is_launcher_option(const std::string& flag) {
   return is_listed(flag, kLauncherOptions) || is_listed(flag, kLauncherSwitches);
@@ -98,10 +104,17 @@ class CommandReader {
     // The options of srun and the like do not reach the launcher.
     std::size_t at = end;
     while (at > 0 && !is_launcher(words_[at - 1])) --at;
+    const bool has_launcher = at > 0, has_program = !result_.flags.empty();
     std::map<std::string, Field> sizes;
+    Field included;
     for (; at < end; ++at) {
       const std::string flag = flag_name(words_[at].text);
       Field value = words_[at];
+      if (has_program && !has_launcher && is_listed(value.text, kOuterOptions) && at + 1 < end &&
+          !unknowns_.has_flags(words_[at + 1].text)) {
+        ++at;
+        continue;
+      }
       if (!is_listed(flag, kLauncherOptions)) {
         if (!is_known(base_name(value.text)) || unknowns_.has_flags(unknown_part(value.text)))
           explain(problems, value, "among the launcher's words");
@@ -112,6 +125,7 @@ class CommandReader {
       else if (at + 1 < end)
         value = words_[++at];
       if (unknowns_.has_flags(value.text)) explain(problems, value, "the value of " + flag);
+      if (flag == "--include") included = value;
       if (flag == "--node-rank") result_.may_have_nodes = value.text != "0";
       if (is_one_of(flag, {"--nnodes", "--num-nodes"})) sizes["--nnodes"] = value;
       if (is_one_of(flag, {"--nproc-per-node", "--num-gpus"})) sizes["--nproc-per-node"] = value;
@@ -121,6 +135,33 @@ class CommandReader {
         std::any_of(words_.data(), words_.data() + end,
                     [](const Field& word) { return flag_name(word.text) == "--num-gpus"; });
     for (const auto& [flag, value] : sizes) add_size(flag, value);
+    if (sizes.empty() && has_launcher) read_included_gpus(included);
+    if (sizes.empty() && !has_launcher) read_process_count(end);
+  }
+
+  /// Reads DeepSpeed's --include HOST:0,1@HOST:0,1. A host without a list has all its GPUs.
+  void read_included_gpus(Field hosts) {
+    if (hosts.text.empty() || !is_known(hosts.text) ||
+        std::ranges::count(hosts.text, ':') != std::ranges::count(hosts.text, '@') + 1)
+      return;
+    hosts.text = std::to_string(split_at(hosts.text, ",@").size());
+    add_size("--world-size", hosts);
+  }
+
+  /// Reads how many processes mpirun or srun starts, each of which uses one GPU.
+  void read_process_count(std::size_t end) {
+    const std::span<const Field> words(words_.data(), end);
+    const auto find = [&](std::string_view names) {
+      return std::ranges::find_if(
+          words, [&](const Field& word) { return is_listed(base_name(word.text), names); });
+    };
+    if (find("srun") != words.end())
+      result_.runs_slurm_tasks = find("-n* -N* --ntasks* --nodes*") == words.end();
+    // A wrapper may start several processes, and a colon adds another group of them.
+    const auto option = find("-np --np -n");
+    if (find("mpirun mpiexec") < option && words.end() - option > 1 &&
+        find("*.sh *.py -m") == words.end() && std::ranges::count(words_, ":", &Field::text) == 0)
+      add_size("--world-size", option[1]);
   }
 
   void add_size(const std::string& flag, Field value) {
@@ -129,7 +170,8 @@ class CommandReader {
         value.text == least + ":" + least)
       value.text = least;
     if (!is_known(value.text))
-      explain(result_.gpu_problems, value, "the value of " + flag);
+      explain(result_.gpu_problems, value,
+              flag == "--world-size" ? "the number of processes" : "the value of " + flag);
     else if (!number_of<unsigned>(value.text))
       result_.gpu_problems.push_back(
           {.line = value.line,
@@ -224,8 +266,13 @@ class CommandReader {
       flags.back().values.push_back(
           unknowns_.shown(name.empty() ? word.text : word.text.substr(equals + 1)));
     }
-    for (auto& entry : of_values)
-      std::ranges::move(entry.second, std::back_inserter(result_.problems));
+    for (auto& [name, problems] : of_values) {
+      const bool is_gpus = name == "--world-size";
+      if (is_gpus)
+        std::erase_if(flags, [](const Flag& flag) { return flag.name == "--world-size"; });
+      std::ranges::move(problems,
+                        std::back_inserter(is_gpus ? result_.gpu_problems : result_.problems));
+    }
     std::ranges::stable_sort(result_.problems, {}, &Problem::line);
   }
 

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/shell/parser.h"
 
@@ -282,6 +283,15 @@ ParsedScript parse_script(std::string_view text, int line, Budget& budget) {
   ParsedScript parsed;
   budget.spend(text.size());
   parsed.commands = Parser(text, line, budget, parsed.flag_variables).script();
+  // A list of flags that is commented out is the script's own too.
+  for (const std::string& row : split_at(text, "\n")) {
+    const std::size_t begin = row.find_first_not_of("# \t"), equals = row.find('=');
+    if (row.find('#') > begin || equals == std::string::npos) continue;
+    const std::string name = row.substr(begin, equals - begin);
+    const std::size_t value = row.find_first_not_of("=\"'( ", equals);
+    if (is_name(name) && value != std::string::npos && row.compare(value, 2, "--") == 0)
+      parsed.flag_variables.insert(name);
+  }
   return parsed;
 }
 

@@ -327,6 +327,9 @@ std::string Interpreter::captured(const Action& action) {
 
 void Interpreter::print(const std::string& text) {
   budget_.spend(text.size());
+  constexpr std::size_t kMaxShown = 200;
+  if (const std::string line = text.substr(0, text.find('\n')); line.size() <= kMaxShown)
+    last_printed_ = {.text = line, .line = budget_.line};
   if (text.find(wanted_) != std::string::npos)
     printed_.push_back({.text = text, .line = budget_.line});
   if (!output_.empty()) environment_.store(output_, environment_.text(output_) + text);

@@ -38,6 +38,9 @@ std::vector<Word> expand_braces(const Word& word, Budget& budget);
 std::optional<std::string> output_of_utility(const Fields& words, const std::string& input,
                                              Budget& budget);
 
+/// Returns whether `grep -q TEXT` finds a plain text in `input`, if `words` are that command.
+std::optional<bool> quiet_grep_result(const Fields& words, const std::string& input);
+
 class Interpreter {
  public:
   Interpreter(const Caller& caller, const std::string& file, std::string wanted, Budget& budget,
@@ -150,6 +153,7 @@ class Interpreter {
   std::string output_;          ///< the name under which standard output is stored, if it is
   std::string input_;           ///< standard input
   Fields printed_;              ///< the texts with the wanted flag that were printed
+  Field last_printed_;          ///< the beginning of the latest output
   int serial_ = 0;              ///< makes the names of outputs and shadowed variables unique
   std::set<std::string> exported_;  ///< the names that `export` has met
   int eval_depth_ = 0;

@@ -243,6 +243,8 @@ void Interpreter::run_program(const Fields& words) {
     print(*output);
     return set_status(name != "expr" || *output != "0\n");
   }
+  if (const std::optional<bool> is_found = quiet_grep_result(words, input_))
+    return set_status(*is_found);
   const bool handles_text = is_listed(name, "echo printf grep sed awk tee");
   if (!handles_text && run_inner_script(words)) return;
 
@@ -250,6 +252,13 @@ void Interpreter::run_program(const Fields& words) {
   if (const std::string reason = unread_code(words); !reason.empty())
     call.words.push_back(
         {.text = environment_.unknown("", "", reason), .line = call.line, .is_spread = true});
+  if (has_flag(environment_.unknowns, joined(words), wanted_))
+    for (const auto& [variable_name, variable] : state().variables) {
+      std::string value = joined(variable.values);
+      budget_.spend(Budget::kEntry + value.size());
+      if (variable.is_exported && is_known(value))
+        call.environment[variable_name] = std::move(value);
+    }
   const std::string program = shown.substr(0, 40) + " in " + environment_.here();
   // A program may rewrite a file that it is given.
   for (const Field& word : words)

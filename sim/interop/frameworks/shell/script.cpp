@@ -28,7 +28,13 @@ std::map<std::string, std::string> slurm_variables(const std::string& text) {
         option = "-N";
         value.erase(0, 2);
       }
+      // A number of GPUs may follow their type, as in --gres=gpu:h100:8.
+      if (const std::string count = value.substr(value.rfind(':') + 1);
+          number_of<unsigned>(count) &&
+          (option == "--gpus-per-node" || (option == "--gres" && value.starts_with("gpu:"))))
+        variables["SLURM_GPUS_ON_NODE"] = count;
       if (!number_of<unsigned>(value)) continue;
+      if (option == "--ntasks" || option == "-n") variables["SLURM_NTASKS"] = value;
       if (option == "--gpus-per-node") variables["SLURM_GPUS_PER_NODE"] = value;
       if (option == "--ntasks-per-node") variables["SLURM_NTASKS_PER_NODE"] = value;
       if (option == "--nodes" || option == "-N")
@@ -89,7 +95,10 @@ void Interpreter::run_main(const std::string& text) {
   scope_.exited = &exited;
   run_text(text, 0);
   if (state().is_reached) result_.exit_line = 0;
+  // What the branches that exit early have not set yet is no assumption about the environment.
+  std::set<std::string> assumed_unset = environment_.assumed_unset;
   land(exited);
+  environment_.assumed_unset = std::move(assumed_unset);
   for (const std::string& name : environment_.flag_variables) {
     const auto found = state().variables.find(name);
     if (found == state().variables.end()) continue;

@@ -19,6 +19,8 @@ struct Invocation {
   Fields words = {};
   int line = 0;
   std::string condition = {};  ///< the marker of an undecided condition that it depends on, if any
+  /// The exported variables with known values, if the call has the wanted flag.
+  std::map<std::string, std::string> environment = {};
 };
 
 struct EvaluatedScript {
@@ -31,6 +33,7 @@ struct EvaluatedScript {
   Fields unread = {};  ///< the files that the script sources or starts, and that cannot be read
   bool may_have_nodes = false;  ///< Slurm or torchrun's variables may ask for several nodes.
   int exit_line = 0;  ///< the line of an `exit` that is certain to end the script; 0 if none is
+  std::string exit_message = {};               ///< what the script prints just before that line
   std::vector<std::string> assumed = {};       ///< one sentence each
   std::vector<std::string> unread_names = {};  ///< the names in `given` that the script never reads
 };

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sim/base/plain_text.h"
+#include "sim/base/words.h"
 #include "sim/interop/frameworks/shell/script.h"
 
 namespace stepcast {
@@ -47,10 +48,22 @@ class TrainingCommandFinder {
         found = defined_flags(problems);
     }
     if (!found.empty() || !problems.empty()) return found;
-    if (script_.exit_line != 0)
-      problems.push_back(
-          {.line = script_.exit_line, .message = "the script exits here, before any training"});
+    if (script_.exit_line != 0) {
+      const std::string printed = script_.unknowns.shown(script_.exit_message);
+      problems.push_back({.line = script_.exit_line,
+                          .message = "the script exits here, before any training" +
+                                     (printed.empty() ? "" : ", with \"" + printed + '"')});
+    }
     problems.push_back({.message = "no command here has " + rules_.marker});
+    for (const Invocation& call : script_.invocations)
+      for (const Field& word : call.words)
+        if (const std::string flag = shell::flag_name(word.text);
+            is_listed(flag, "--model-name --model-name-or-path --model-config --yaml-cfg"))
+          problems.push_back(
+              {.line = word.line,
+               .message =
+                   flag +
+                   " makes the program look up the model's sizes, so the script lacks them"});
     for (const Field& file : script_.unread)
       problems.push_back({.line = file.line, .message = file.text + " cannot be read"});
     return {};
@@ -156,11 +169,48 @@ FlagList flag_list_of(CommandFlags command, const std::string& file, bool may_ha
   return flags;
 }
 
+FlagList flags_with_known_values(const CommandFlags& command, const std::string& file) {
+  std::vector<Flag> flags = command.flags;
+  std::erase_if(flags, [](const Flag& flag) {
+    return std::ranges::any_of(flag.values, [&](const std::string& value) {
+      return (flag.name == kProgramFlag ? shell::base_name(value) : std::string_view(value))
+                 .find('$') != std::string_view::npos;
+    });
+  });
+  return {file, std::move(flags)};
+}
+
+/// Takes the number of GPUs from the #SBATCH lines, if the command does not give it.
+void add_slurm_gpus(bool runs_slurm_tasks, FlagList& flags) {
+  const auto count = [&](const char* name) -> std::int64_t {
+    const auto found = flags.environment.find(name);
+    return found == flags.environment.end() ? 0 : number_of<int>(found->second).value_or(0);
+  };
+  const std::int64_t nodes = count("SLURM_NNODES"), allocated = nodes * count("SLURM_GPUS_ON_NODE");
+  const std::int64_t tasks =
+      count("SLURM_NTASKS") > 0 ? count("SLURM_NTASKS") : nodes * count("SLURM_NTASKS_PER_NODE");
+  const bool has_count = std::ranges::any_of(flags.all(), [](const Flag& flag) {
+    return is_listed(flag.name, "--world-size --nproc-per-node");
+  });
+  if (allocated <= 0 || (has_count && flags.gpu_problems.empty())) return;
+  const std::string gpus = std::to_string(allocated);
+  if (runs_slurm_tasks && tasks == allocated && flags.gpu_problems.empty()) {
+    flags.add({.name = "--world-size", .values = {gpus}});
+    flags.assumed.push_back("srun starts one process on each of the job's " + gpus + " GPUs");
+  } else {
+    flags.gpu_problems.push_back(
+        {.file = flags.file(),
+         .message = "the #SBATCH lines allocate " + gpus + " GPUs, but the run may use fewer"});
+  }
+}
+
 /// A script with its one training command, or with the problems that prevent its import.
 struct ScriptReading {
   EvaluatedScript script = {};
   CommandFlags command = {};
   std::vector<Problem> problems = {};
+  std::map<std::string, std::string> environment = {};  ///< that of the command
+  bool has_one_command = false;
 };
 
 Problem second_command(const Invocation& first, const Invocation& second,
@@ -171,7 +221,10 @@ Problem second_command(const Invocation& first, const Invocation& second,
                      (second.line == first.line ? "its earlier call"
                                                 : "that of line " + std::to_string(first.line)) +
                      (causes.empty() ? "; keep only the one to import"
-                                     : ". Which one runs is unknown: " + causes[0]->reason)};
+                                     : ". Which one runs is unknown: " + causes[0]->reason) +
+                     (causes.empty() || causes[0]->setting.empty()
+                          ? ""
+                          : "; add --set " + causes[0]->setting + "=VALUE")};
 }
 
 ScriptReading read_script(const std::string& text, const std::string& file, const FlagRules& rules,
@@ -186,6 +239,7 @@ ScriptReading read_script(const std::string& text, const std::string& file, cons
   }
   TrainingCommandFinder finder(reading.script, rules);
   std::vector<Invocation> calls = finder.find(reading.problems);
+  reading.has_one_command = calls.size() == 1;
   for (std::size_t i = 0; i < calls.size() && reading.problems.empty(); ++i) {
     for (const Flag& flag : with_set_flags({}, variables))
       calls[i].words.push_back({.text = flag.name + "=" + shell::plain_script(flag.values[0])});
@@ -194,6 +248,7 @@ ScriptReading read_script(const std::string& text, const std::string& file, cons
     if (i > 0 && run_identity(command, rules) != run_identity(reading.command, rules))
       reading.problems.push_back(second_command(calls[0], calls[i], reading.script, rules));
     reading.command = std::move(command);
+    reading.environment = std::move(calls[i].environment);
   }
   return reading;
 }
@@ -203,8 +258,14 @@ ScriptReading read_script(const std::string& text, const std::string& file, cons
 FlagList read_script_flags(const std::string& text, const std::string& file, const FlagRules& rules,
                            const std::map<std::string, std::string>& variables,
                            const std::string& advice) {
-  auto [script, command, problems] = read_script(text, file, rules, variables);
+  auto [script, command, problems, environment, has_one_command] =
+      read_script(text, file, rules, variables);
   if (!problems.empty()) {
+    // The user should not have to supply values only to learn that the run is of another kind.
+    if (rules.reject_other_runs != nullptr && has_one_command) {
+      FlagList known = flags_with_known_values(command, file);
+      rules.reject_other_runs(known);
+    }
     constexpr std::size_t kMaxProblems = 19;  // An error shows 20 lines.
     if (problems.size() > kMaxProblems) problems.resize(kMaxProblems);
     for (Problem& problem : problems)
@@ -216,6 +277,8 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
     reject_setting(script.unread_names.front(), file + " never reads it");
   FlagList flags = flag_list_of(command, file, script.may_have_nodes, {});
   flags.assumed = std::move(script.assumed);
+  flags.environment = std::move(environment);
+  add_slurm_gpus(command.runs_slurm_tasks, flags);
   for (const auto& entry : variables) {
     if (sets_flag(entry.first)) continue;
     std::map<std::string, std::string> others = variables;

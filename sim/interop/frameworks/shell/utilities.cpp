@@ -94,6 +94,17 @@ Output path_output(const std::string& program, const std::string& path) {
 
 }  // namespace
 
+std::optional<bool> quiet_grep_result(const Fields& words, const std::string& input) {
+  const std::string& pattern = words.back().text;
+  const bool has_pattern =
+      words.size() == 3 ? !pattern.starts_with('-') : words.size() == 4 && words[2].text == "--";
+  if (words[0].text != "grep" || !has_pattern || words[1].text != "-q" || pattern.empty() ||
+      !is_known(input) || !is_known(pattern) ||
+      pattern.find_first_of(".*[^$\\\n") != std::string::npos)
+    return std::nullopt;
+  return input.find(pattern) != std::string::npos;
+}
+
 std::optional<std::string> output_of_utility(const Fields& words, const std::string& input,
                                              Budget& budget) {
   const std::string& program = words[0].text;
