@@ -54,6 +54,12 @@ std::optional<Seconds> Hardware::kernel_time(const Kernel& kernel) const {
   }
 }
 
+double Hardware::loss_beside_collective(KernelClass kernel_class) const {
+  const bool is_compute_bound = kernel_class <= KernelClass::kConvolution;
+  return 1 - costs_.rate_beside_collective(is_compute_bound ? KernelFamily::kGemm
+                                                            : KernelFamily::kMemoryBound);
+}
+
 bool Hardware::spans_nodes(const std::vector<std::uint32_t>& ranks) const {
   const auto [first, last] = std::ranges::minmax(ranks);
   return fabric_.node_of(first) != fabric_.node_of(last);

@@ -34,6 +34,8 @@ class Hardware {
   /// same. Returns nothing if its operation, size or ranks are unknown or not on this cluster.
   std::optional<Seconds> collective_time(std::string_view operation, std::int64_t bytes,
                                          const std::vector<std::uint32_t>& ranks);
+  /// Returns the share of a kernel's speed that a collective takes away while it runs.
+  double loss_beside_collective(KernelClass kernel_class) const;
   bool spans_nodes(const std::vector<std::uint32_t>& ranks) const;
 
  private:

@@ -94,9 +94,44 @@ std::vector<CollectiveSeries> series_of(const TracedRun& run, const std::vector<
   return all;
 }
 
+/// By trace, the periods in which shortened collectives move bytes, with the share that is saved.
+class SavedTransfers {
+ public:
+  SavedTransfers(const TracedRun& run, const std::vector<Micros>& saved)
+      : periods_(run.traces.size()) {
+    for (std::size_t m = 0; m < saved.size(); ++m) {
+      if (saved[m] <= 0) continue;
+      const Micros transfer = run.meetings[m].transfer();
+      for (const MatchedTransfer::Member& member : run.meetings[m].members) {
+        const Micros end = run.traces[member.trace].ops[member.op].end;
+        periods_[member.trace].push_back({end - transfer, end, saved[m] / transfer});
+      }
+    }
+    for (std::vector<Period>& periods : periods_)
+      std::ranges::stable_sort(periods, {}, &Period::end);
+  }
+
+  /// Returns the share of a kernel's time that no longer runs beside a collective.
+  double share_of(std::size_t trace, const DeviceOp& op) const {
+    const std::vector<Period>& periods = periods_[trace];
+    Micros freed = 0;
+    for (auto period = std::ranges::upper_bound(periods, op.begin, {}, &Period::end);
+         period != periods.end() && period->begin < op.end; ++period)
+      freed += (std::min(period->end, op.end) - std::max(period->begin, op.begin)) * period->share;
+    return freed > 0 ? std::min(freed / op.duration(), 1.0) : 0;
+  }
+
+ private:
+  struct Period {
+    Micros begin, end;
+    double share;
+  };
+  std::vector<std::vector<Period>> periods_;
+};
+
 /// Adds what all series say alike, and prices the transfers at their expected times.
 void price_series(const TracedRun& run, const std::vector<CollectiveSeries>& all,
-                  const std::vector<Micros>& expected, Cause& cause) {
+                  const std::vector<Micros>& expected, const Hardware* hardware, Cause& cause) {
   if (all.empty()) return;
   std::vector<Micros> saved(run.meetings.size());
   std::set<std::int64_t> ranks;
@@ -109,7 +144,15 @@ void price_series(const TracedRun& run, const std::vector<CollectiveSeries>& all
   cause.evidence.resize(std::min(cause.evidence.size(), kMostEvidence));
   if (!all.front().is_complete)
     cause.evidence.emplace_back("These times may include waiting for ranks without a trace.");
-  cause.cost = time_saved(run, {.transfer = [&](std::size_t m) { return saved[m]; }});
+  // A collective that ends sooner also holds its SMs and memory bandwidth for less time.
+  const SavedTransfers transfers(run, saved);
+  const auto kernel = [&](std::size_t t, const DeviceOp& op) {
+    return hardware != nullptr
+               ? transfers.share_of(t, op) * hardware->loss_beside_collective(op.kernel_class)
+               : 0;
+  };
+  cause.cost =
+      time_saved(run, {.kernel = kernel, .transfer = [&](std::size_t m) { return saved[m]; }});
 }
 
 }  // namespace
@@ -143,7 +186,7 @@ Cause slow_collectives(const TracedRun& run, const std::vector<Micros>& expected
         series.bus_bandwidth(series.measured) + "; " +
         (hardware ? hardware->name() + " should give " : "another group has ") +
         series.bus_bandwidth(series.expected) + ".");
-  price_series(run, slow, expected, cause);
+  price_series(run, slow, expected, hardware, cause);
   return cause;
 }
 
@@ -166,7 +209,7 @@ Cause unjudged_communication(const TracedRun& run, const std::vector<Micros>& ex
         to_text(from_micros(series.measured / steps)) +
         (has_rate ? ", at a bus bandwidth of " + series.bus_bandwidth(series.measured) : "") + ".");
   }
-  price_series(run, all, expected, cause);
+  price_series(run, all, expected, hardware, cause);
   return cause;
 }
 

@@ -72,30 +72,41 @@ double entry_of(const TimeByName& table, std::string_view name) {
   return found == table.end() ? 0 : found->second;
 }
 
-/// Returns the median duration of each kernel.
-TimeByName usual_durations(const RankTimeline& trace) {
+/// One kernel serves several shapes, of which a stage may have one more. That moves a percentile of
+/// its durations only where it lies between two shapes, whereas a slow GPU moves all of them.
+constexpr std::array kDurationPercentiles = {0.1, 0.3, 0.55, 0.8};
+using DurationsByName = std::map<std::string_view, std::array<Micros, kDurationPercentiles.size()>>;
+
+DurationsByName usual_durations(const RankTimeline& trace) {
   std::map<std::string_view, std::vector<double>> durations;
   for (const DeviceOp& op : trace.ops)
-    if (is_work(trace, op)) durations[trace.names[op.name].text].push_back(op.duration());
-  TimeByName usual;
-  for (const auto& [name, times] : durations) usual[name] = median(times);
+    if (is_work(trace, op) && op.duration() > 0)
+      durations[trace.names[op.name].text].push_back(op.duration());
+  DurationsByName usual;
+  for (const auto& [name, times] : durations)
+    for (std::size_t i = 0; i < kDurationPercentiles.size(); ++i)
+      usual[name][i] = percentile(times, kDurationPercentiles[i]);
   return usual;
 }
 
 /// Returns how many times as long as in `other` the kernels of `own` take: the median over their
-/// names, weighted by `times`. It is 1 unless the two have most of their kernels in common.
-double slowdown(const TimeByName& own, const TimeByName& other, const TimeByName& times) {
+/// names and percentiles, weighted by `times`. It is 1 unless most kernels are common to both.
+double slowdown(const DurationsByName& own, const DurationsByName& other, const TimeByName& times) {
   std::multimap<double, Micros> ratios;
   Micros common = 0;
-  for (const auto& [name, duration] : own)
-    if (const Micros there = entry_of(other, name); there > 0) {
-      ratios.emplace(duration / there, times.at(name));
-      common += times.at(name);
-    }
+  for (const auto& [name, durations] : own) {
+    if (!other.contains(name)) continue;
+    common += times.at(name);
+    for (std::size_t i = 0; i < durations.size(); ++i)
+      ratios.emplace(durations[i] / other.at(name)[i],
+                     times.at(name) / kDurationPercentiles.size());
+  }
   if (common < total_of(times) / 2) return 1;
   Micros below = 0;
-  for (const auto& [ratio, weight] : ratios)
-    if ((below += weight) >= common / 2) return ratio;
+  for (const auto& [ratio, weight] : ratios) {
+    below += weight;
+    if (below >= common / 2) return ratio;
+  }
   return 1;
 }
 
@@ -156,7 +167,7 @@ class SlowRankFinder {
   /// A slow node may hold all peers of a pipeline stage. Stages differ in their work, but run the
   /// same kernels, so their speeds can be compared.
   void compare_stages() {
-    std::vector<TimeByName> durations;
+    std::vector<DurationsByName> durations;
     for (const auto& traces : peers_)
       durations.push_back(usual_durations(run_.traces[typical(traces)]));
     const auto factor = [&](std::size_t stage, std::size_t other) {
