@@ -1,6 +1,5 @@
 // stepcast import: files of ours from what other programs write.
 #include <algorithm>
-#include <array>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -8,20 +7,9 @@
 #include <memory>
 
 #include "sim/base/file_io.h"
-#include "sim/base/file_pieces.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/words.h"
-#include "sim/interop/frameworks/deepspeed.h"
-#include "sim/interop/frameworks/fine_tuning/fine_tuning_run.h"
-#include "sim/interop/frameworks/logs/log_measurement.h"
-#include "sim/interop/frameworks/logs/logged_configuration.h"
-#include "sim/interop/frameworks/megatron/megatron_flags.h"
-#include "sim/interop/frameworks/megatron/megatron_script.h"
-#include "sim/interop/frameworks/nanotron.h"
-#include "sim/interop/frameworks/nemo/nemo.h"
-#include "sim/interop/frameworks/recognise.h"
-#include "sim/interop/frameworks/settings.h"
-#include "sim/interop/frameworks/torchtitan/torchtitan.h"
+#include "sim/interop/frameworks/run_import.h"
 #include "sim/interop/topologies/node_sketch.h"
 #include "sim/model/huggingface_quantization.h"
 #include "sim/scenario/cluster.h"
@@ -32,20 +20,11 @@ namespace stepcast::cli {
 namespace {
 
 struct ImportArguments {
-  std::string format;
-  std::string file;
-  std::vector<std::string> command;  ///< the training command after `--`, instead of `file`
+  RunInput input;  ///< Its format and file may also be those of a node or a model.
   std::string output;
   ImportOptions options;
-  FrameworkOptions run;
   std::vector<std::string> variables;  ///< "NAME=VALUE"
-  std::vector<std::string> further_files;
   std::string log_file;
-  std::optional<TrainingLog> own_log;    ///< `file`, if that is a log
-  std::optional<TrainingLog> given_log;  ///< `log_file`
-
-  /// Returns the log whose measurements the scenario gets, or null.
-  const TrainingLog* log() const { return given_log ? &*given_log : own_log ? &*own_log : nullptr; }
 };
 
 std::optional<Device> find_device(const std::string& name, const Library& library) {
@@ -56,7 +35,8 @@ std::optional<Device> find_device(const std::string& name, const Library& librar
 /// A cluster of such nodes.
 template <NodeSketch (*read)(const std::string& text, const std::string& file)>
 std::string topology_of(const ImportArguments& arguments, const Library& library) {
-  const NodeSketch sketch = read(read_text_file(arguments.file, kMaxImportBytes), arguments.file);
+  const std::string& file = arguments.input.file;
+  const NodeSketch sketch = read(read_text_file(file, kMaxImportBytes), file);
   std::string text =
       topology_text(sketch, arguments.options, find_device(arguments.options.device, library));
   // What is written must be what `check` and all other commands accept.
@@ -66,7 +46,7 @@ std::string topology_of(const ImportArguments& arguments, const Library& library
 
 /// The config.json beside a model's weights, with every field that follows from it written out.
 std::string model_of(const ImportArguments& arguments, const Library& library) {
-  const std::string& file = arguments.file;
+  const std::string& file = arguments.input.file;
   Model model = load_model(file.find('/') == std::string::npos ? "./" + file : file, library);
   if (!arguments.options.name.empty()) model.name = arguments.options.name;
   for (const Problem& warning : model.warnings)
@@ -102,26 +82,14 @@ std::map<std::string, std::string> variables_of(const std::vector<std::string>& 
   return variables;
 }
 
-void say_each(const char* before, const std::vector<std::string>& sentences) {
-  for (const std::string& sentence : sentences)
-    std::fprintf(stderr, "%s%s\n", before, sentence.c_str());
-}
-
 TrainingLog read_log_aloud(const std::string& file) {
   Activity activity("reading " + file);
   return read_training_log(file, [&](double share) { activity.advance(share); });
 }
 
-/// Returns the text of the file to import; of a log, the configuration in it.
-std::string configuration_text(const ImportArguments& arguments) {
-  if (arguments.own_log) return arguments.own_log->torchtitan_config;
-  return read_text_file(arguments.file, kMaxImportBytes);
-}
-
 /// Returns the words of the training command, with the sizes that torchrun would take from its
 /// environment if the command lacks them.
-std::vector<std::string> command_words(const ImportArguments& arguments) {
-  std::vector<std::string> words = arguments.command;
+std::vector<std::string> with_launcher_environment(std::vector<std::string> words) {
   const auto options =
       std::ranges::find_if(
           words,
@@ -134,144 +102,44 @@ std::vector<std::string> command_words(const ImportArguments& arguments) {
   return words;
 }
 
-FrameworkRun megatron_run(const ImportArguments& arguments) {
-  if (!arguments.command.empty()) {
-    FlagList flags =
-        megatron_command_flags(command_words(arguments), variables_of(arguments.variables));
-    return read_megatron_flags(flags);
-  }
-  if (arguments.own_log)
-    return read_megatron_arguments(*arguments.own_log->megatron_arguments, arguments.file,
-                                   variables_of(arguments.variables));
-  return read_megatron_run(configuration_text(arguments), arguments.file,
-                           variables_of(arguments.variables));
-}
-
-/// A run by its file of settings.
-template <FrameworkRun (*read)(FlagList& settings, const FrameworkOptions& options)>
-FrameworkRun run_of_settings(const ImportArguments& arguments) {
-  FlagList settings = read_settings(configuration_text(arguments), arguments.file,
-                                    variables_of(arguments.variables));
-  return read(settings, arguments.run);
-}
-
-void require_topology(const ImportArguments& arguments) {
-  if (arguments.run.topology.empty())
+/// Returns the scenario of a training run, and prints what the import assumed and left out.
+std::string scenario_of(const ImportArguments& arguments, const Library& library) {
+  RunInput input = arguments.input;
+  if (input.options.topology.empty())
     throw Error(ErrorKind::kUsage,
                 "a run's configuration does not name its cluster; add it with --topology (stepcast "
                 "list topologies)");
-}
-
-/// Returns the measurements of the run's log. Options may turn the configuration in a log into
-/// another run, which has none. Any other contradiction is an error.
-LogMeasurement logged_measurement(const ImportArguments& arguments, const Scenario& scenario) {
-  const TrainingLog& log = *arguments.log();
-  std::vector<Problem> problems = contradictions(log, scenario);
-  const FrameworkOptions& options = arguments.run;
-  if (!arguments.given_log &&
-      (overrides_configuration(log, variables_of(arguments.variables), options) ||
-       (log.format == LogFormat::kMegatron && !problems.empty() &&
-        (options.num_gpus != 0 || options.seq_len != 0))))
-    return {.notes = {"nothing: the options describe another run than the logged one"}};
-  if (problems.empty()) return measurement_of(log, scenario);
-  problems.back().message +=
-      "; give the log of this run, or correct the configuration with --gpus, --seq-len, --model or "
-      "--set";
-  throw Error(ErrorKind::kInput, std::move(problems));
-}
-
-/// Reads the scenario as other commands will. Its errors name the settings of the imported file.
-Scenario parsed_scenario(const FrameworkRun& run, const FrameworkOptions& options,
-                         const ImportArguments& arguments, const Library& library) {
-  const std::string name = arguments.output == "-" ? "scenario" : arguments.output;
-  try {
-    return parse_scenario(scenario_text(run, options), library, name);
-  } catch (const Error& error) {
-    throw in_terms_of_settings(error, name, arguments.file, run.sources);
-  }
-}
-
-/// Returns the scenario of an imported run, and prints what the import assumed and left out.
-std::string checked_scenario(FrameworkRun run, FrameworkOptions options,
-                             const ImportArguments& arguments, const Library& library) {
-  options.name = arguments.options.name;
-  const TrainingLog* const log = arguments.log();
-  if (log && run.num_gpus == 0) run.num_gpus = log->stated(RunFact::kGpus);
-  const Scenario scenario = parsed_scenario(run, options, arguments, library);
-  const LogMeasurement measurement =
-      log ? logged_measurement(arguments, scenario) : LogMeasurement{};
-  run.measured = measurement.figures;
-  say_each("assumed: ", run.assumed);
-  say_each("left out: ", run.left_out);
-  if (!run.unknown.empty())
-    say_each("left out: unknown, but accepted: ", {listed_names(run.unknown)});
-  say_each("measured: ", measurement.notes);
-  return scenario_text(std::move(run), options);
-}
-
-/// A training run of another framework.
-template <FrameworkRun (*read)(const ImportArguments& arguments)>
-std::string scenario_of(const ImportArguments& arguments, const Library& library) {
-  require_topology(arguments);
-  return checked_scenario(read(arguments), arguments.run, arguments, library);
-}
-
-std::string recognized_format(const std::string& text, const std::string& file) {
-  const std::string_view format = format_of(text, file);
-  if (format.empty())
-    throw Error(ErrorKind::kInput, {{.file = file,
-                                     .message = "has an unrecognized format; specify the format "
-                                                "instead of auto (stepcast import --help)"}});
-  return std::string(format);
-}
-
-/// A fine-tuning run, which may have several files.
-std::string fine_tuning_scenario_of(const ImportArguments& arguments, const Library& library) {
-  require_topology(arguments);
-  std::vector<RunFile> files = {{arguments.format, arguments.file, configuration_text(arguments)}};
-  for (const std::string& file : arguments.further_files) {
-    const std::string text = read_text_file(file, kMaxImportBytes);
-    files.push_back({recognized_format(text, file), file, text});
-  }
-  FrameworkOptions options = arguments.run;
-  std::map<std::string, std::string> settings = variables_of(arguments.variables);
-  if (arguments.log()) complete_from_trainer_log(*arguments.log(), files, settings, options);
-  const FrameworkRun run = read_fine_tuning_run(files, settings, options, library);
-  options.model.clear();  // The run has the model already.
-  return checked_scenario(run, options, arguments, library);
+  input.options.name = arguments.options.name;
+  input.settings = variables_of(arguments.variables);
+  const ImportedRun run = import_run(std::move(input), library,
+                                     arguments.output == "-" ? "scenario" : arguments.output);
+  for (const std::string& note : run.notes) std::fprintf(stderr, "%s\n", note.c_str());
+  return run.scenario;
 }
 
 enum class Subject : std::uint8_t { kNode, kModel, kRun, kFineTuning };
 
-/// What other programs write, and the file of ours that it becomes. To add one: a row.
+/// What other programs write, and the file of ours that it becomes.
 struct Format {
   std::string_view name;
   Subject about;  ///< which options are of use
   std::string (*text)(const ImportArguments& arguments, const Library& library);
 };
 
-constexpr std::array kFormats = {
-    Format{"nccl-topology", Subject::kNode, topology_of<read_nccl_topology>},
-    Format{"nvidia-smi-topo", Subject::kNode, topology_of<read_nvidia_smi_topology>},
-    Format{"huggingface-config", Subject::kModel, model_of},
-    Format{"megatron-lm", Subject::kRun, scenario_of<megatron_run>},
-    Format{"megatron-bridge", Subject::kRun, scenario_of<run_of_settings<read_bridge_run>>},
-    Format{"nemo", Subject::kRun, scenario_of<run_of_settings<read_nemo_run>>},
-    Format{"torchtitan", Subject::kRun, scenario_of<run_of_settings<read_torchtitan_run>>},
-    Format{"nanotron", Subject::kRun, scenario_of<run_of_settings<read_nanotron_run>>},
-    Format{"deepspeed", Subject::kRun, scenario_of<run_of_settings<read_deepspeed_run>>},
-    Format{"axolotl", Subject::kFineTuning, fine_tuning_scenario_of},
-    Format{"llama-factory", Subject::kFineTuning, fine_tuning_scenario_of},
-    Format{"trl", Subject::kFineTuning, fine_tuning_scenario_of},
-    Format{"torchtune", Subject::kFineTuning, fine_tuning_scenario_of},
-    Format{"peft", Subject::kFineTuning, fine_tuning_scenario_of},
-    Format{"accelerate", Subject::kFineTuning, fine_tuning_scenario_of},
-    Format{kTrainerLogFormat, Subject::kFineTuning, fine_tuning_scenario_of},
-};
+std::vector<Format> import_formats() {
+  std::vector<Format> formats = {
+      {"nccl-topology", Subject::kNode, topology_of<read_nccl_topology>},
+      {"nvidia-smi-topo", Subject::kNode, topology_of<read_nvidia_smi_topology>},
+      {"huggingface-config", Subject::kModel, model_of}};
+  for (const std::string_view name : run_formats())
+    formats.push_back(
+        {name, is_fine_tuning_format(name) ? Subject::kFineTuning : Subject::kRun, scenario_of});
+  return formats;
+}
 
-const Format& find_format(const std::string& name) {
+Format find_format(const std::string& name) {
   std::string known;
-  for (const Format& format : kFormats) {
+  for (const Format& format : import_formats()) {
     if (format.name == name) return format;
     known += (known.empty() ? "" : ", ") + std::string(format.name);
   }
@@ -299,64 +167,30 @@ void refuse_useless_options(const Format& format, const Options& options) {
   }
 }
 
-/// Reads the file to import as a log, and returns the format of the configuration in it. Returns ""
-/// if the file is no log.
-std::string read_own_log(ImportArguments& arguments) {
-  const std::string& file = arguments.file;
-  TrainingLog log = read_log_aloud(file);
-  const bool is_long = RegularFile(file).size() > kMaxImportBytes;
-  if (log.format == LogFormat::kUnknown || log.format == LogFormat::kProgressBar) {
-    if (!is_long) return "";
-    throw Error(ErrorKind::kInput,
-                {{.file = file,
-                  .message = "is larger than 4 MiB, which only a log may be, and has no lines of "
-                             "Megatron-LM, torchtitan or the Trainer in its first 256 MiB"}});
-  }
-  // A file with a command line is a launch script, even if it quotes some iterations.
-  if (log.format == LogFormat::kMegatron && !log.megatron_arguments && !is_long &&
-      read_text_file(file, kMaxImportBytes).find("--num-layers") != std::string::npos)
-    return "";
-  const bool has_model = !arguments.run.model.empty() || !arguments.further_files.empty();
-  arguments.own_log = std::move(log);
-  return std::string(format_of_configuration(*arguments.own_log, has_model));
-}
-
 /// Replaces the format "auto", and reads the logs.
 void recognize_files(ImportArguments& arguments) {
-  std::string& format = arguments.format;
-  const std::string& file = arguments.file;
-  if (!arguments.command.empty()) {
-    if (!file.empty() || !is_one_of(format, {"auto", "megatron-lm"}))
+  RunInput& input = arguments.input;
+  if (!input.command.empty()) {
+    if (!input.file.empty() || !is_one_of(input.format, {"auto", "megatron-lm"}))
       throw Error(ErrorKind::kUsage,
                   "arguments after -- take the place of the file, and only for megatron-lm: "
                   "stepcast import megatron-lm --topology NAME -o FILE -- ARGS...");
-    format = "megatron-lm";
+    input.format = "megatron-lm";
+    input.command = with_launcher_environment(std::move(input.command));
   }
-  const bool may_be_log =
-      arguments.command.empty() &&
-      is_one_of(format, {"auto", "megatron-lm", "torchtitan", kTrainerLogFormat});
-  const std::string logged = may_be_log ? read_own_log(arguments) : "";
-  if (format == "auto") {
-    format =
-        logged.empty() ? recognized_format(read_text_file(file, kMaxImportBytes), file) : logged;
-    std::fprintf(stderr, "read as: %s\n", format.c_str());
-  } else if (logged != format && (!logged.empty() || format == kTrainerLogFormat)) {
-    throw Error(
-        ErrorKind::kInput,
-        {{.file = file, .message = "is not in the format " + format + "; use auto instead"}});
-  }
-  if (!arguments.log_file.empty()) arguments.given_log = read_log_aloud(arguments.log_file);
+  const bool detects = input.format == "auto";
+  recognize_input(input, read_log_aloud);
+  if (detects) std::fprintf(stderr, "read as: %s\n", input.format.c_str());
+  if (!arguments.log_file.empty()) input.given_log = read_log_aloud(arguments.log_file);
 }
 
 int import_command(ImportArguments arguments, const Options& options) {
   recognize_files(arguments);
-  const Format& format = find_format(arguments.format);
+  const Format format = find_format(arguments.input.format);
   refuse_useless_options(format, options);
   if (arguments.options.name.empty() && arguments.output != "-" && format.about == Subject::kNode)
     arguments.options.name = std::filesystem::path(arguments.output).stem();
-  const Library library = find_library();
-  arguments.run.library = &library;
-  write_output(arguments.output, format.text(arguments, library));
+  write_output(arguments.output, format.text(arguments, find_library()));
   return 0;
 }
 
@@ -365,8 +199,9 @@ int import_command(ImportArguments arguments, const Options& options) {
 void add_import(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<ImportArguments>();
   ImportOptions& import = arguments->options;
+  RunInput& input = arguments->input;
   options
-      .add("format", arguments->format,
+      .add("format", input.format,
            "auto (detect the format), nccl-topology (XML from NCCL_TOPO_DUMP_FILE), "
            "nvidia-smi-topo (nvidia-smi topo -m), huggingface-config (a model's config.json), "
            "megatron-lm (a launch script, a list of flags, or the arguments in a run's log), or a "
@@ -376,10 +211,10 @@ void add_import(Options& options, std::function<int()>& run) {
       .required();
   options
       .add(
-          "file", arguments->file,
+          "file", input.file,
           "the file to import; for megatron-lm, -- ARGS... gives the arguments of torchrun instead")
       .required()
-      .or_command(arguments->command);
+      .or_command(input.command);
   options.add("-o,--output", arguments->output, "the file to write; - is standard output")
       .writes_file()
       .required();
@@ -387,11 +222,10 @@ void add_import(Options& options, std::function<int()>& run) {
       "--name", import.name,
       "name of the topology, model or scenario (default: that of the output file or the weights)");
   options
-      .add("--topology", arguments->run.topology,
-           "for a run: the cluster, a shipped name or a file")
+      .add("--topology", input.options.topology, "for a run: the cluster, a shipped name or a file")
       .named_in("topologies");
   options
-      .add("--gpus", arguments->run.num_gpus,
+      .add("--gpus", input.options.num_gpus,
            "for a run: number of GPUs, if the file does not give it")
       .between(1, 1 << 24);
   options
@@ -401,15 +235,15 @@ void add_import(Options& options, std::function<int()>& run) {
       .may_repeat();
   options
       .add(
-          "--model", arguments->run.model,
+          "--model", input.options.model,
           "for a run: the model, a shipped name or a file, if the configuration has no model sizes")
       .named_in("models");
   options
-      .add("--seq-len", arguments->run.seq_len,
+      .add("--seq-len", input.options.seq_len,
            "for a run: sequence length in tokens, if the file does not give it")
       .between(1, 1 << 24);
   options
-      .add("--accept", arguments->run.accepted,
+      .add("--accept", input.options.accepted,
            "for a run: unknown settings to ignore, separated by commas, or all; the scenario "
            "records them")
       .separated_by(',')
@@ -417,17 +251,17 @@ void add_import(Options& options, std::function<int()>& run) {
   options.add("--log", arguments->log_file,
               "for a run: its log, whose step time and peak memory predict and fit then use");
   options
-      .add("--with", arguments->further_files,
+      .add("--with", input.further_files,
            "for fine-tuning: another file of the run, such as Accelerate's or DeepSpeed's")
       .may_repeat();
-  options.add("--samples", arguments->run.samples, "for fine-tuning: samples in the training set")
+  options.add("--samples", input.options.samples, "for fine-tuning: samples in the training set")
       .between(1, std::int64_t{1} << 40);
   options
-      .add("--mean-length", arguments->run.mean_length,
+      .add("--mean-length", input.options.mean_length,
            "for fine-tuning: mean tokens of a sample (default: every sample has the limit)")
       .between(1, 1 << 24);
   options
-      .add("--length-sd", arguments->run.length_sd,
+      .add("--length-sd", input.options.length_sd,
            "for fine-tuning: standard deviation of the lengths (default: half of their mean)")
       .between(0, 1 << 24);
   options.add("--device", import.device, "a shipped device or a file").named_in("devices");
