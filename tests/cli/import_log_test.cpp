@@ -126,6 +126,22 @@ TEST_F(ImportLog, AScriptTakesItsLogUnlessTheyContradict) {
   expect_error(import({"table.log"}), 0, "logs no iteration");
 }
 
+TEST_F(ImportLog, AttentionIsFusedOnlyIfTheLoggedRunHadSuchAKernel) {
+  const auto is_unfused = [&](const std::string& arguments, const std::string& bf16) {
+    std::string table = read_text_file(folder_.path("table.log"), 1 << 20);
+    folder_.write("run.log", table.replace(table.find("True"), 4, bf16) + arguments);
+    EXPECT_EQ(import({"run.log"}).exit_code, 0);
+    return read_text_file(folder_.path("mine.json"), 1 << 20).find("unfused") != std::string::npos;
+  };
+  const std::string engine = "  transformer_impl ........ transformer_engine\n";
+  const std::string old = "  DDP_impl ........ local\n";
+  EXPECT_FALSE(is_unfused(old + engine, "True"));
+  EXPECT_FALSE(is_unfused(old + "  use_flash_attn ........ True\n", "True"));
+  EXPECT_TRUE(is_unfused(old, "True"));
+  EXPECT_TRUE(is_unfused(engine, "False"));
+  EXPECT_EQ(stepcast({"predict", "mine.json"}).exit_code, 0);
+}
+
 TEST_F(ImportLog, TorchtitansThroughputBecomesAStepTime) {
   const auto steps = [](int seconds_apart) {
     std::string text;

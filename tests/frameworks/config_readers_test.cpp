@@ -125,6 +125,15 @@ TEST(ConfigKeys, UnknownOnesStopEveryReader) {
                   .unknown.empty());
 }
 
+TEST(ConfigKeys, LoggingAndDisabledFeaturesOfForksAreHarmless) {
+  EXPECT_TRUE(
+      kTitanToml.with({{"infra.set_gpu_affinity", "true"}, {"training.enable_fork", "false"}})
+          .unknown.empty());
+  EXPECT_TRUE(kDeepspeedConfig.with({{"logging.level", "info"}}).unknown.empty());
+  EXPECT_TRUE(kBridgeConfig.with({{"model.hysteresis", "2"}}).unknown.empty());
+  EXPECT_TRUE(kTitanToml.rejects({{"training.enable_fork", "true"}}, "--accept"));
+}
+
 TEST(ConfigKeys, ValuesOfTheWrongTypeAreErrors) {
   EXPECT_TRUE(kNemoConfig.rejects({{"model.sequence_parallel", "nope"}}, "true or false"));
   EXPECT_TRUE(kNemoConfig.rejects({{"model.fp8", "None"}}, "model.fp8"));
@@ -153,6 +162,25 @@ TEST(NemoConfig, RejectsOtherModelsAndMethods) {
         "model.freeze_language_model", "trainer.strategy.context_parallel_size"})
     EXPECT_TRUE(kNemoConfig.rejects({{key, "true"}}, std::string(key) + ": ")) << key;
   EXPECT_TRUE(kNemoConfig.rejects({}, "other files are not read", "defaults: [base, _self_]\n"));
+}
+
+TEST(NemoConfig, RejectionsNameTheTrueCause) {
+  EXPECT_TRUE(kNemoConfig.rejects({{"model.fp8", "${oc.env:FP8}"}}, "no concrete value"));
+  EXPECT_TRUE(kNemoConfig.rejects(
+      {{"model.language_model.pretrained_model_name", "bert"}, {"model.encoder.dropout", "0.1"}},
+      "downstream task"));
+  Overrides data = {{"model.data.train_ds.file_names", "a.jsonl"}};
+  EXPECT_TRUE(kNemoConfig.rejects(data, "fine-tuning"));
+  data["model.data.fine_tuning"] = "false";
+  EXPECT_TRUE(kNemoConfig.with(data).unknown.empty());
+}
+
+TEST(NemoConfig, KeysOfBertTellTheModel) {
+  const Model bert = kNemoConfig.with({{"model.bert_binary_head", "false"}}).model;
+  EXPECT_FALSE(bert.causal);
+  EXPECT_TRUE(bert.mlm_head);
+  EXPECT_FALSE(bert.nsp_head);
+  EXPECT_TRUE(kNemoConfig.rejects({{"model.data.hard_negatives_to_train", "4"}}, "embedding"));
 }
 
 TEST(NemoConfig, ParametersOfAFeatureThatIsOffHaveNoEffect) {
@@ -240,6 +268,29 @@ TEST(TitanConfig, MissingKeysHaveTheDefaultsOfTheirVersion) {
   EXPECT_TRUE(kTitanToml.rejects({{"model.converters", "lora"}}, "model.converters"));
 }
 
+TEST(TitanConfig, MixedPrecisionNeedsFsdpIfTheModelIsSplit) {
+  const auto precision = [](BaseConfig config, std::int64_t gpus, Overrides overrides) {
+    config.options.num_gpus = gpus;
+    overrides["parallelism.tensor_parallel_degree"] = "4";
+    return config.with(overrides).training.precision;
+  };
+  EXPECT_EQ(precision(kTitanToml, 0, {{"parallelism.data_parallel_shard_degree", "1"}}),
+            Dtype::kFp32);
+  EXPECT_EQ(precision(kTitanToml, 4, {}), Dtype::kFp32);
+  EXPECT_EQ(precision(kTitanToml, 8, {}), Dtype::kBf16);
+  EXPECT_EQ(precision(kTitanToml, 4, {{"training.dtype", "bfloat16"}}), Dtype::kBf16);
+  // The releases of 2026 always apply fully_shard.
+  EXPECT_EQ(precision(kTitanDump, 4, {}), Dtype::kBf16);
+}
+
+TEST(TitanConfig, OtherBackendsAndNormsAreNamed) {
+  EXPECT_TRUE(kTitanToml.with({{"comm.init_timeout_seconds", "600"}}).unknown.empty());
+  EXPECT_TRUE(kTitanToml.rejects({{"comm.backend", "gloo"}}, "other than NCCL"));
+  EXPECT_TRUE(kTitanToml.with({{"comm.backend", "nccl"}, {"model.norm_type", "fused_rmsnorm"}})
+                  .left_out.empty());
+  EXPECT_EQ(kTitanToml.with({{"model.norm_type", "layernorm"}}).left_out.size(), 1U);
+}
+
 TEST(TitanConfig, LayersAreSplitAsTorchtitanDoes) {
   const Library library{.root = STEPCAST_SOURCE_DIR};
   BaseConfig config = kTitanToml;
@@ -268,6 +319,16 @@ TEST(DeepspeedConfig, BatchSizesMustAgree) {
   on_16.options.num_gpus = 16;
   EXPECT_TRUE(on_16.rejects(all, "train_batch_size = 64 must be"));
   EXPECT_TRUE(kDeepspeedConfig.rejects({{"fp16.enabled", "true"}}, "only one"));
+}
+
+TEST(DeepspeedConfig, BlockingCommunicationIsLeftOutByName) {
+  const auto notes = [](const char* stage, const char* overlaps) {
+    return kDeepspeedConfig
+        .with({{"zero_optimization.stage", stage}, {"zero_optimization.overlap_comm", overlaps}})
+        .left_out.size();
+  };
+  EXPECT_EQ(notes("1", "false") + notes("2", "true") + notes("3", "true"), 0U);
+  EXPECT_EQ(notes("2", "false") + notes("3", "false"), 2U);
 }
 
 TEST(DeepspeedConfig, OptionsApplyToTheirZeroStage) {

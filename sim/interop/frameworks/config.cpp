@@ -12,6 +12,23 @@ bool has_neutral_value(const Flag& flag, std::string_view neutral) {
          (flag.values.front().empty() || is_listed(lower_case(flag.values.front()), neutral));
 }
 
+/// Returns whether a key does not change a step, whichever framework or fork has it.
+bool is_harmless_everywhere(const Flag& flag) {
+  // JSON has no comments, so authors write them as keys.
+  if (is_listed(flag.name, "comment _comment* *._comment __comment* #* //* logging.* wandb.*"))
+    return true;
+  const std::string name = flag.name.substr(flag.name.rfind('.') + 1);
+  return is_listed(name,
+                   "log_* wandb_* tensorboard_* output_dir cache_dir run_name experiment_name "
+                   "*pu_affinity") ||
+         (name.starts_with("enable_") && has_neutral_value(flag, "false"));
+}
+
+bool is_interpolation(const std::string& value) { return value.find('$') != std::string::npos; }
+
+constexpr const char* kOpenValueAdvice =
+    "; the file gives no concrete value: set it with --set NAME=VALUE";
+
 }  // namespace
 
 bool KeyTables::lists(std::string_view key) const {
@@ -68,11 +85,10 @@ bool Config::on(std::string_view key, bool otherwise) {
   if (!has_scalar(key)) return otherwise;
   const std::string value = lower_case(word(key));
   if (is_one_of(value, {"true", "yes", "on", "1"})) return true;
-  const bool is_open = value == "auto" || value.find('$') != std::string::npos;
   if (!is_one_of(value, {"false", "no", "off", "0"}))
     refuse(key,
            "= \"" + word(key) + "\" must be true or false" +
-               (is_open ? "; the file gives no concrete value: set it with --set NAME=VALUE" : ""),
+               (value == "auto" || is_interpolation(value) ? kOpenValueAdvice : ""),
            /*unsupported=*/false);
   return false;
 }
@@ -120,6 +136,10 @@ void Config::require_one_of(std::string_view key, std::string_view known) {
 }
 
 void Config::reject_value(std::string_view key, std::string_view known) {
+  if (is_interpolation(word(key)))
+    return refuse(
+        key, "= \"" + word(key) + "\" must be one of: " + std::string(known) + kOpenValueAdvice,
+        /*unsupported=*/false);
   refuse(key, "= \"" + word(key) + "\" is not supported; known: " + std::string(known));
 }
 
@@ -134,8 +154,6 @@ void Config::reject_keys(std::span<const KeyRow> rows) {
 void Config::report_unread_keys(std::span<const KeyTables> tables, FrameworkRun& run) {
   std::map<std::string_view, std::string> keys_by_effect;
   const auto is_known = [&](const Flag& flag) {
-    // JSON has no comments, so authors write them as keys.
-    if (is_listed(flag.name, "comment _comment* *._comment __comment* #* //*")) return true;
     for (const KeyTables& table : tables)
       for (const KeyRow& row : table.left_out)
         if (row.applies_to(flag)) {
@@ -143,8 +161,9 @@ void Config::report_unread_keys(std::span<const KeyTables> tables, FrameworkRun&
           keys +=
               (keys.empty() ? "" : ", ") + (flag.written_as.empty() ? flag.name : flag.written_as);
         }
-    return std::ranges::any_of(tables,
-                               [&](const KeyTables& table) { return table.lists(flag.name); });
+    return is_harmless_everywhere(flag) || std::ranges::any_of(tables, [&](const KeyTables& table) {
+             return table.lists(flag.name);
+           });
   };
   add_unknown_settings(*this, is_known, run.unknown);
   for (const auto& [what, keys] : keys_by_effect)

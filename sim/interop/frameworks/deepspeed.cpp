@@ -54,7 +54,9 @@ constexpr KeyTables kDeepspeedKeys[] = {
          "compression_training.* quantize_training.* progressive_layer_drop.* eigenvalue.* "
          "curriculum_learning.* data_efficiency.* hybrid_engine.* elasticity.* "
          "tensor_parallel.dtype tensor_parallel.tp.tp_grain_size tensor_parallel.preset_model "
-         "tensor_parallel.partition_config.* tensor_parallel.keep_module_on_host"},
+         "tensor_parallel.partition_config.* tensor_parallel.keep_module_on_host "
+         // DeepSpeed does not read these keys, which authors copy from their scripts.
+         "deepspeed dtype gradient_accumulation_fusion cuda_visible_devices"},
     // The keys below zero_optimization that tune buffers, checkpoints and checks.
     {.harmless =
          "*.contiguous_gradients *.allgather_partitions *.allgather_bucket_size *.sub_group_size "
@@ -101,7 +103,11 @@ void read_zero_buckets(Config& config, FrameworkRun& run) {
   const std::string key = zero_key("reduce_bucket_size");
   const bool is_auto = config.word(key) == "auto";
   const double elements = is_auto ? 0 : config.number(key, 5e8);
-  if (!config.on(zero_key("overlap_comm")) || plan.zero_stage == 0 || plan.zero_stage == 3) return;
+  const bool overlaps = config.on(zero_key("overlap_comm"), plan.zero_stage == 3);
+  if (!overlaps && plan.zero_stage >= 2)
+    run.left_out.push_back(zero_key("overlap_comm") +
+                           ": it is off, but the prediction overlaps communication with compute");
+  if (!overlaps || plan.zero_stage == 0 || plan.zero_stage == 3) return;
   // Stage 2 always reduces during the backward pass.
   plan.overlap_grad_reduce = plan.zero_stage == 1;
   if (is_auto)
@@ -161,7 +167,7 @@ void read_deepspeed_batches(Config& config, std::int64_t num_gpus, FrameworkRun&
   } else if (micro > 0) {
     if (replicas > 0 && global % (micro * replicas) != 0)
       refuse_global("a multiple of replicas x " + micro_key + " = " +
-                    std::to_string(micro * replicas));
+                    std::to_string(micro * replicas) + "; change it or --gpus");
   } else if (replicas == 0) {
     config.refuse(micro_key,
                   ": missing, and deriving it requires the number of GPUs: add --gpus, or --set " +
@@ -170,7 +176,8 @@ void read_deepspeed_batches(Config& config, std::int64_t num_gpus, FrameworkRun&
   } else {
     const std::int64_t passes = replicas * run.microbatches;
     if (global % passes != 0)
-      refuse_global("a multiple of replicas x " + steps_key + " = " + std::to_string(passes));
+      refuse_global("a multiple of replicas x " + steps_key + " = " + std::to_string(passes) +
+                    "; change it or --gpus");
     run.plan.micro_batch_size = global / passes;
   }
 }
@@ -194,7 +201,8 @@ FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& opti
   if (options.model.empty() || options.seq_len == 0)
     throw Error(ErrorKind::kUsage,
                 "DeepSpeed's file does not specify the model or the sequence length; add --model "
-                "(a shipped name, a model file or a Hugging Face config.json) and --seq-len");
+                "(a shipped name, a model file or a Hugging Face config.json) and --seq-len, and "
+                "--gpus unless the file has all three batch settings");
   Config config(settings);
   FrameworkRun run;
   run.stack = "deepspeed";

@@ -46,6 +46,16 @@ std::string degree_settings(const FrameworkRun& run) {
 
 }  // namespace
 
+void choose_attention_for_precision(FrameworkRun& run) {
+  // Context parallelism exists only with fused attention.
+  if (size_of(run.training.precision) < 4 || run.plan.cp > 1 ||
+      std::ranges::any_of(run.choices, [](const auto& pair) { return pair.first == "attention"; }))
+    return;
+  run.choices.emplace_back("attention", "unfused");
+  run.assumed.emplace_back(
+      "attention writes its scores to memory, because FlashAttention needs 16 bits");
+}
+
 std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
   require_accepted(run.unknown, options.accepted);
   Plan& plan = run.plan;
@@ -67,11 +77,11 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
                     degree_settings(run) + "; give the number of GPUs with --gpus");
   plan.dp = run.num_gpus / replica;
   if (run.shard_groups > 1 && plan.dp * plan.cp % run.shard_groups != 0)
-    throw Error(
-        ErrorKind::kInfeasible,
-        {{.path = setting_of_field(run, "plan.shard_group"),
-          .message = ": " + std::to_string(run.shard_groups) + " shard groups must divide the " +
-                     std::to_string(plan.dp * plan.cp) + " data-parallel ranks (dp * cp)"}});
+    throw Error(ErrorKind::kInfeasible,
+                {{.path = setting_of_field(run, "plan.shard_group"),
+                  .message = ": " + std::to_string(run.shard_groups) +
+                             " shard groups must divide the " + std::to_string(plan.dp * plan.cp) +
+                             " data-parallel ranks (dp * cp); change it or --gpus"}});
   if (run.shard_groups > 1) plan.replicas.shard_group = plan.dp * plan.cp / run.shard_groups;
   // A secondary partition over all ranks is the primary one.
   if (plan.replicas.secondary_group >= plan.sharers()) plan.replicas.secondary_group = 0;

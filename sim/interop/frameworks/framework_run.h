@@ -63,6 +63,9 @@ struct FrameworkOptions {
   const Library* library = nullptr;
 };
 
+/// Selects unfused attention for a run in 32 bits whose files have not chosen the kernel.
+void choose_attention_for_precision(FrameworkRun& run);
+
 /// Returns the scenario JSON of an imported training job, with dp derived from the number of GPUs.
 /// Throws Error(kUsage) if neither argument gives that number, Error(kInfeasible) if the parallel
 /// degrees don't divide it, and Error(kUnsupported) for unknown settings that are not accepted.

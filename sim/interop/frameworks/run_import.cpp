@@ -51,6 +51,10 @@ FrameworkRun read_megatron_input(RunInput& input) {
 template <FrameworkRun (*read)(FlagList& settings, const FrameworkOptions& options)>
 FrameworkRun read_settings_input(RunInput& input) {
   FlagList settings = read_settings(configuration_text(input), input.file, input.settings);
+  FrameworkRun run = read(settings, input.options);
+  if (run.num_gpus != 0 || input.options.num_gpus != 0 || !input.log()) return run;
+  // The meaning of a setting may depend on the number of GPUs, which only the log gives.
+  input.options.num_gpus = input.log()->stated(RunFact::kGpus);
   return read(settings, input.options);
 }
 
@@ -184,6 +188,7 @@ ImportedRun import_run(RunInput input, const Library& library, const std::string
   input.options.library = &library;
   const FrameworkOptions given_options = input.options;
   FrameworkRun run = format->read(input);
+  choose_attention_for_precision(run);
   const TrainingLog* const log = input.log();
   if (log && run.num_gpus == 0) run.num_gpus = log->stated(RunFact::kGpus);
   const Scenario scenario = parsed_scenario(run, input, scenario_file);

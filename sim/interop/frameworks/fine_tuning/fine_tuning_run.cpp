@@ -51,13 +51,7 @@ void finish_numbers(FineTune& tune) {
   Training& training = tune.run.training;
   training.precision = tune.precision.value_or(Dtype::kFp32);
   if (!tune.precision) tune.assume("the run is in fp32, because no key selects bf16 or fp16");
-  auto& choices = tune.run.choices;
-  if (size_of(training.precision) == 4 && std::ranges::none_of(choices, [](const auto& choice) {
-        return choice.first == "attention";
-      })) {
-    choices.emplace_back("attention", "unfused");
-    tune.assume("attention writes its scores to memory, because FlashAttention needs 16 bits");
-  }
+  choose_attention_for_precision(tune.run);
   // Under Accelerate, FSDP and DeepSpeed keep fp32 master weights however the model was loaded.
   if (tune.loads_16_bits && tune.distribution == Distribution::kDdp && !tune.has_adapters() &&
       training.precision != Dtype::kFp16 && size_of(training.precision) <= 2)

@@ -1,6 +1,7 @@
 #include "sim/interop/frameworks/nemo/nemo.h"
 
 #include "sim/base/words.h"
+#include "sim/interop/frameworks/megatron/flag_checks.h"
 #include "sim/interop/frameworks/megatron/megatron_flags.h"
 #include "sim/interop/frameworks/nemo/nemo_keys.h"
 #include "sim/interop/frameworks/nemo/references.h"
@@ -128,6 +129,17 @@ constexpr ValueRow<StateDtype> kGradientDtypes[] = {{"fp32 32", StateDtype::kFp3
 constexpr std::string_view kForeignClassNames[] = {
     "mamba", "hybrid", "hyena", "griffin", "gemma2", "gemma3", "gemma4", "t5", "_vl", "llama4"};
 
+constexpr KeyRow kDownstreamTasks[] = {
+    {"model.language_model.pretrained_model_name model.language_model.nemo_file",
+     "importing a downstream task of a pretrained model"}};
+constexpr KeyRow kFineTuningData[] = {
+    {"model.data.train_ds.* model.data.test_ds.*", "importing NeMo's fine-tuning or evaluation"}};
+
+std::string flag_of_field(std::string field) {
+  std::ranges::replace(field, '_', '-');
+  return "--" + field;
+}
+
 class NemoReader {
  public:
   explicit NemoReader(const FlagList& settings) : config_(with_references_resolved(settings)) {}
@@ -159,7 +171,12 @@ class NemoReader {
 
 void NemoReader::reject_other_runs() {
   refuse_foreign_format(config_);
+  // Such a file has sections for every kind of model, which would be misleading causes.
+  config_.reject_keys(kDownstreamTasks);
+  config_.raise_problems();
   config_.reject_keys(nemo_keys().rejected);
+  // Some files have the data sets of both kinds of training, and a switch.
+  if (config_.on("model.data.fine_tuning", true)) config_.reject_keys(kFineTuningData);
   config_.raise_problems();
   for (const char* key :
        {"model.name", "model._target_", "model.transformer_layer_spec._target_"}) {
@@ -198,8 +215,7 @@ void NemoReader::add_core_field(const Flag& setting, std::string_view section) {
   std::string field = setting.name.substr(section.size());
   // A dump writes a dtype as an object.
   if (field.ends_with("_dtype._target_")) field.erase(field.find('.'));
-  std::string flag = "--" + field;
-  std::ranges::replace(flag, '_', '-');
+  const std::string flag = flag_of_field(field);
   if (is_listed(field, kCoreSwitches)) {
     if (config_.on(setting.name))
       add_flags(setting.name, flag);
@@ -255,6 +271,10 @@ void NemoReader::add_layout() {
 }
 
 void NemoReader::add_combined(const FrameworkOptions& options) {
+  // Only BERT's files have these keys, whatever their tokenizer.
+  if (const std::string key = config_.first_of("model.mcore_bert model.bert_binary_head");
+      config_.has(key))
+    add_flags(key, std::string(kProgramFlag) + "=pretrain_bert.py");
   if (config_.has("model.num_query_groups"))
     add_flags("model.num_query_groups", "--group-query-attention");
   const std::string function =
@@ -340,10 +360,10 @@ Config NemoReader::unread_core_fields() {
         kCoreSections, [&](std::string_view name) { return key.starts_with(name); });
     if (section == std::end(kCoreSections) || nemo_keys().lists(key)) continue;
     const Flag& flag = *config_.find(key);
-    fields.push_back({.name = key.substr(section->size()),
-                      .values = flag.values,
-                      .line = flag.line,
-                      .written_as = key});
+    const std::string field = key.substr(section->size());
+    if (!megatron_core_keys().lists(field) && is_harmless_megatron_flag(flag_of_field(field)))
+      continue;
+    fields.push_back({.name = field, .values = flag.values, .line = flag.line, .written_as = key});
   }
   return Config(FlagList(config_.file(), std::move(fields)));
 }

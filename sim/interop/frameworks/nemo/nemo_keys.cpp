@@ -21,15 +21,17 @@ constexpr KeyRow kNemoRejected[] = {
     {"model.ppo.* model.dpo.* model.reward_* trainer.ppo.* trainer.dpo.* trainer.rm.*",
      "importing RLHF or preference training"},
     {"model.teacher.* model.kd_*", "importing distillation"},
-    {"model.data.train_ds.* model.data.test_ds.*", "importing NeMo's fine-tuning or evaluation"},
+    {"model.data.hard_negatives_to_train", "training an embedding model", kAnyValue},
     {"trainer.strategy.* model.config.*", "the recipe format of NeMo 2"},
     {"trainer.accelerator", "training without GPUs", "gpu cuda auto"},
     {"trainer.accumulate_grad_batches", "gradient accumulation by Lightning", "1"},
     {"model.mcore_customization_config.parallel_attention "
      "model.mcore_customization_config.new_decoder_architecture",
      "importing parallel attention and MLP"},
-    {"model.transformer_block_type", "a further norm in each layer", "pre_ln post_ln"},
-    {"model.pre_process model.post_process", "a model without its embedding or head", "true"},
+    {"model.transformer_block_type",
+     "a layer with further norms, or with parallel attention and MLP", "pre_ln post_ln"},
+    {"model.pre_process model.post_process model.add_lm_head",
+     "a model without its embedding or head", "true"},
 };
 
 constexpr KeyRow kNemoLeftOut[] = {
@@ -72,7 +74,7 @@ constexpr KeyTables kNemoKeys = {
     "model.grad_allreduce_chunk_size_mb model.gradient_as_bucket_view model.async_grad_* "
     "model.validation_* model.scale_positional_embedding model.reduce_amax model.fp8_e4m3 "
     "model.fp8_hybrid model.fsdp_sharded_checkpoint model.fsdp_use_orig_params "
-    "model.fsdp_grad_reduce_dtype model.sharp model.add_pooler model.add_lm_head "
+    "model.fsdp_grad_reduce_dtype model.sharp model.add_pooler "
     "model.deteministic_mode "
     // Megatron Bridge
     "_target_ _checkpoint_* checkpoint.* dataset.* logger.* scheduler.* tokenizer.* rng.* "
@@ -123,66 +125,53 @@ constexpr KeyRow kCoreLeftOut[] = {
     {"moe_token_dropping moe_expert_rank_capacity_factor", "no token is dropped"},
 };
 
+/// A field is also harmless if Megatron-LM's flag of that name is (megatron/flag_tables.h).
 constexpr KeyTables kCoreKeys = {
     .rejected = kCoreRejected,
     .left_out = kCoreLeftOut,
     .harmless =
         // Objects of the running job, and how a dump spells objects and enumerators.
     "_* *._call_ *._args_ *._name_ *._partial_ *_func *_func._target_ timers* "
-    "transformer_layer_spec.* generation_config.* hf_* test_mode "
+    "transformer_layer_spec.* generation_config.* hf_* "
     // Initialization, numerics and losses.
     "*init_method init_method.* embedding_init_method.* output_layer_init_method.* "
-    "*init_method_std perform_initialization use_cpu_initialization "
-    "init_model_with_meta_device use_mup mup_* *_dropout layernorm_* "
-    "apply_query_key_layer_scaling attention_softmax_in_fp32 softmax_scale glu_linear_offset "
-    "activation_func_clamp_value apply_residual_connection_post_layernorm qk_clip_* "
-    "disable_bf16_reduced_precision_matmul fp16_lm_cross_entropy calculate_per_token_loss "
-    "parallel_output make_vocab_size_divisible_by should_pad_vocab mtp_loss_scaling_factor "
-    "mtp_enabled mtp_detach_heads mtp_hsm "
+    "*init_method_std perform_initialization *_dropout layernorm_* softmax_scale qk_clip_* "
+    "fp16_lm_cross_entropy parallel_output should_pad_vocab mtp_enabled mtp_hsm "
     // Positions.
-    "rotary_* rope_* yarn_* no_rope_freq seq_len_interpolation_factor *_freq_factor "
-    "scale_factor old_context_len original_max_position_embeddings beta_fast beta_slow mscale* "
+    "no_rope_freq seq_len_interpolation_factor *_freq_factor scale_factor old_context_len mscale* "
     // Number formats that follow from the precision.
-    "fp32 params_dtype* pipeline_dtype* autocast_* enable_autocast logit_dtype* "
-    "main_params_dtype* store_param_remainders *loss_scale loss_scale_window hysteresis "
-    "fp8_margin fp8_interval fp8_amax_* fp8_param fp4_param fp4_recipe tp_only_amax_red "
+    "fp32 params_dtype* pipeline_dtype* autocast_* enable_autocast logit_dtype* main_params_dtype* "
+    "store_param_remainders *loss_scale fp8_param fp4_param fp4_recipe tp_only_amax_red "
     "keep_fp8_transpose_cache* disable_parameter_transpose_cache kitchen_attention_backend "
     // Kernels and their tuning, which the stack's costs include.
     "*_fusion *_fusion_impl fused_* use_fused_* persist_layer_norm attention_backend* "
-    "flash_attention_version transformer_impl use_transformer_engine_* use_te_* "
-    "*_grouped_gemm use_grouped_gemm_* disable_jit_fuser use_arbitrary_attention_mask "
-    "cuda_graph_* tp_comm_* *_p2p deallocate_pipeline_outputs wgrad_deferral_limit "
-    "*scatter_output_in_embedding scatter_embedding_sequence_parallel symmetric_ar_type "
-    "async_tensor_model_parallel_allreduce high_priority_* ep_overlap_early_attn_memory_release "
-    "overlap_p2p_comm* batch_p2p_* pipeline_model_parallel_comm_backend "
+    "use_transformer_engine_* use_te_* *_grouped_gemm use_grouped_gemm_* disable_jit_fuser "
+    "use_arbitrary_attention_mask cuda_graph_* tp_comm_* *_p2p deallocate_pipeline_outputs "
+    "wgrad_deferral_limit *scatter_output_in_embedding scatter_embedding_sequence_parallel "
+    "symmetric_ar_type async_tensor_model_parallel_allreduce high_priority_* "
+    "ep_overlap_early_attn_memory_release overlap_p2p_comm* batch_p2p_* "
     "pipeline_model_parallel_split_rank max_seqlen_per_dp_cp_rank "
     // Experts.
-    "moe_router_* moe_aux_loss_coeff moe_z_loss_coeff moe_input_jitter_eps moe_per_layer_logging "
-    "moe_token_drop_policy moe_enable_* moe_flex_* moe_deepep_* moe_hybridep_* moe_ncclep_* "
-    "moe_permute_fusion_into_hybridep moe_apply_probs_on_input moe_single_grouped_* moe_use_* "
-    "*_glu_interleave_size moe_pad_experts_for_cuda_graph_inference moe_paged_stash_* "
+    "moe_router_* moe_enable_* moe_flex_* moe_deepep_* moe_ncclep_* "
+    "moe_permute_fusion_into_hybridep moe_use_* *_glu_interleave_size moe_paged_stash_* "
     "moe_extended_tp "
     // Parameters of features that another key turns on.
     "mamba_* use_mamba_* gdp_* dsa_* linear_* mhc_* mrope_section gtp_remat_opt_in_modules "
     "cpu_offloading_* *_offloaded_tensor_size delay_offload_* delta_offload_* "
     "fine_grained_offloading_* batch_invariant_backend "
     // Inference.
-    "inference_* use_inference_* flash_decode cache_mla_latents *_for_prefill "
+    "use_inference_* *_for_prefill "
     // The optimizer and data parallelism.
-    "*lr weight_decay decoupled_weight_decay apply_wd_to_qk_layernorm adam_* sgd_* muon_* lion_* "
-    "soap_* adaptive_muon_* clip_grad grad_norm_skip_threshold pin_cpu_* "
+    "*lr decoupled_weight_decay sgd_* soap_* adaptive_muon_* grad_norm_skip_threshold pin_cpu_* "
     "use_torch_optimizer_for_cpu_offload overlap_cpu_optimizer_d2h_h2d align_* check_* "
     "pad_buckets_for_high_nccl_busbw average_in_collective num_buckets nccl_* "
-    "reduce_scatter_with_fp32_accumulation param_name_patterns_* suggested_communication_* "
-    "fsdp_* megatron_fsdp_* preserve_fp32_weights disable_symmetric_registration "
-    "data_parallel_size "
+    "reduce_scatter_with_fp32_accumulation param_name_patterns_* suggested_communication_* fsdp_* "
+    "megatron_fsdp_* preserve_fp32_weights data_parallel_size "
     // The job around the steps.
-    "log_* barrier_with_L1_time config_logger_dir hetereogenous_dist_checkpoint train_* eval_* "
-    "exit_* num_epochs manual_gc* iterations_to_skip empty_unused_memory_level "
-    "decrease_batch_size_if_needed gpu_sniff_test_interval skip_sync_grad_norm_across_mp "
-    "distributed_* local_rank lazy_* flight_recorder_* use_gloo_process_groups "
-    "sharp_enabled_group external_gpu_device_mapping enable_megatron_core_experimental "
-    "use_decentralized_pg"};
+    "barrier_with_L1_time hetereogenous_dist_checkpoint train_* eval_* num_epochs manual_gc* "
+    "empty_unused_memory_level skip_sync_grad_norm_across_mp distributed_* lazy_* "
+    "use_gloo_process_groups sharp_enabled_group external_gpu_device_mapping "
+    "enable_megatron_core_experimental use_decentralized_pg"};
 
 }  // namespace
 

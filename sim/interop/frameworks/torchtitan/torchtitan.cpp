@@ -41,6 +41,9 @@ constexpr FieldSettings kTitanSources[] = {
     {"training.global_batch_size",
      "training.global_batch_size training.num_tokens_per_train_step training.local_batch_size"}};
 
+/// Batches have been counted in tokens since 2026.
+constexpr std::string_view kTokenBatchKeys = "training.max_context_length training.num_tokens_*";
+
 constexpr ValueRow<Dtype> kTitanDtypes[] = {{"bfloat16", Dtype::kBf16}, {"float32", Dtype::kFp32}};
 constexpr ValueRow<ContextExchange> kTitanRotations[] = {{"allgather", ContextExchange::kAllGather},
                                                          {"alltoall", ContextExchange::kRing}};
@@ -69,7 +72,10 @@ class TorchtitanReader {
   std::string recompute_by_mode();
   /// Returns the recomputation of a configuration that has an object instead of a mode.
   std::string recompute_by_fields();
-  void read_precision();
+  /// Returns whether a release before April 2026 splits the model without FSDP, which turns mixed
+  /// precision off (maybe_enable_amp in torchtitan/distributed/utils.py).
+  bool lacks_mixed_precision(const FrameworkOptions& options);
+  void read_precision(const FrameworkOptions& options);
   void read_optimizer();
   void read_kernels();
   /// Returns whether any key is among `keys`, a list as for is_listed(), even with an empty value.
@@ -94,7 +100,7 @@ FrameworkRun TorchtitanReader::read(const FrameworkOptions& options) {
   read_replicas();
   read_schedule();
   read_recompute();
-  read_precision();
+  read_precision(options);
   read_optimizer();
   read_kernels();
   settings_.raise_problems();
@@ -157,7 +163,10 @@ void TorchtitanReader::read_model(const FrameworkOptions& options) {
 
 void TorchtitanReader::read_num_layers(const FrameworkOptions& options) {
   if (options.library == nullptr || run_.shipped_model.empty()) return;
-  num_layers_ = load_model(run_.shipped_model, *options.library).num_layers;
+  const Model model = load_model(run_.shipped_model, *options.library);
+  num_layers_ = model.num_layers;
+  if (!model.vision && is_listed(settings_.word("model.name"), "*_vl *_vl_moe *vlm *_multimodal"))
+    run_.left_out.push_back("model.name: the vision tower, which " + run_.shipped_model + " lacks");
   const auto lists_layer = [&](std::int64_t index) {
     return settings_.has_below("model_spec.model.layers." + std::to_string(index) + ".");
   };
@@ -181,8 +190,7 @@ void TorchtitanReader::read_batches() {
   Training& training = run_.training;
   Plan& plan = run_.plan;
   training.global_batch_size = 0;
-  // Batches have been counted in tokens since 2026.
-  if (has_any("training.max_context_length training.num_tokens_*")) {
+  if (has_any(kTokenBatchKeys)) {
     constexpr const char* kStepTokens = "training.num_tokens_per_train_step";
     training.seq_len = settings_.count("training.max_context_length", 2048);
     plan.micro_batch_size = sequences_of("training.num_tokens_per_microbatch_per_dp_rank", 16384);
@@ -300,17 +308,29 @@ void TorchtitanReader::read_recompute() {
   }
 }
 
-void TorchtitanReader::read_precision() {
+bool TorchtitanReader::lacks_mixed_precision(const FrameworkOptions& options) {
+  const Plan& plan = run_.plan;
+  const std::int64_t gpus = options.num_gpus != 0 ? options.num_gpus : run_.num_gpus;
+  const std::int64_t replica = settings_.gpus_of({plan.tp, plan.pp});
+  return !has_model_spec_ && !has_any(kTokenBatchKeys) && replica > 1 && gpus == replica;
+}
+
+void TorchtitanReader::read_precision(const FrameworkOptions& options) {
   Training& training = run_.training;
   NumberFormats& formats = training.formats;
+  const Dtype stored = settings_.choice("training.dtype", kTitanDtypes, "float32");
   training.precision = settings_.choice("training.mixed_precision_param", kTitanDtypes, "bfloat16");
-  if (settings_.choice("training.dtype", kTitanDtypes, "float32") == Dtype::kBf16 &&
-      training.precision == Dtype::kBf16)
-    formats.master_weights = false;
+  const bool is_unmixed = training.precision != stored && lacks_mixed_precision(options);
+  if (is_unmixed) training.precision = stored;
+  if (stored == Dtype::kBf16 && training.precision == Dtype::kBf16) formats.master_weights = false;
   settings_.require_one_of("model.converters", "*float8 mx *.mx");
   const std::vector<std::string> converters = settings_.words("model.converters");
   if (settings_.on("float8.enable_float8_linear") || !converters.empty())
     training.precision = Dtype::kFp8;
+  if (is_unmixed && training.precision == Dtype::kFp32)
+    run_.assumed.emplace_back(
+        "the run is in fp32, because torchtitan 0.2 turns mixed precision off for tp or pp without "
+        "FSDP; for a run in bf16, add --set training.dtype=bfloat16");
   if (std::ranges::any_of(converters, [](const std::string& name) { return name.ends_with("mx"); }))
     formats.recipe = ScaleRecipe::kMxfp8;
   if (!converters.empty() && std::ranges::all_of(converters, [](const std::string& name) {

@@ -34,6 +34,7 @@ constexpr KeyRow kTitanRejected[] = {
     {"training.fp8_linear", "FP8 of early 2024"},
     {"fault_tolerance.semi_sync_method", "importing DiLoCo or local SGD"},
     {"comm.mode", "a run without real communication", "default torchcomms"},
+    {"comm.backend", "a collective library other than NCCL and its ports", "*ccl ncclx rcclx"},
     {"override.imports", "replacing components with custom code"},
     {"checkpoint.create_seed_checkpoint memory_estimation.enable*", "a job that does not train"},
 };
@@ -49,6 +50,7 @@ constexpr KeyRow kTitanLeftOut[] = {
      "the time that this saves"},
     {"*float8.recipe_name", "FP8 scales are per tensor", "tensorwise"},
     {"*float8.emulate", "FP8 runs on tensor cores"},
+    {"model.norm_type", "the model has RMSNorm", "*rmsnorm"},
     {"model.attn_mask_type", "attention spans the whole sequence", "causal"},
     {"training.deterministic debug.deterministic debug.detect_anomaly debug.spmd_typechecking",
      "the time of deterministic kernels and of checks"},
@@ -61,11 +63,12 @@ constexpr KeyTables kTitanKeys = {
     .rejected = kTitanRejected,
     .left_out = kTitanLeftOut,
     .harmless =
-        "job.* dump_folder hf_assets_path profiling.* profiler.* metrics.* checkpoint.* comm.* "
+        "job.* dump_folder hf_assets_path profiling.* profiler.* metrics.* checkpoint.* "
+        "comm.*_seconds comm.trace_* comm.save_traces_* "
         "debug.* validation.* validator.* lr_scheduler.* tokenizer.* dataloader.* "
         "memory_estimation.* fault_tolerance.* model_spec.model.* model.tokenizer_path "
         "model.hf_assets_path model.print_after_conversion model_converters.print_after_conversion "
-        "model.norm_type model.use_flex_attn optimizer.lr optimizer.beta* optimizer.eps "
+        "model.use_flex_attn optimizer.lr optimizer.beta* optimizer.eps "
         "optimizer.weight_decay optimizer.param_groups.* training.dataset* training.dataloader.* "
         "training.steps training.warmup_steps training.max_norm training.gc_* training.seed "
         "training.debug_moe_force_load_balance training.precompute_float8_* training.float8_* "
