@@ -15,6 +15,7 @@ namespace {
 
 /// Sends and receives of different ranks that end within this time belong together.
 constexpr Micros kMessageTolerance = 100;
+constexpr std::size_t kMostOpenMessages = 256;
 /// A collective that takes this many times as long as at its fastest has waited for another rank.
 constexpr double kWaitingFactor = 2;
 
@@ -115,15 +116,27 @@ void match_messages(TracedRun& run, std::vector<MatchedTransfer::Member> message
                      op.end + offsets[member.trace]);
   };
   std::ranges::stable_sort(messages, {}, place);
-  const auto belongs = [&](const std::vector<MatchedTransfer::Member>& open,
-                           const MatchedTransfer::Member& next) {
-    return place(next).first == place(open.front()).first &&
-           place(next).second - place(open.front()).second <= kMessageTolerance &&
-           std::ranges::find(open, next.trace, &MatchedTransfer::Member::trace) == open.end();
+  const auto direction = [&](const MatchedTransfer::Member& member) {
+    return run.traces[member.trace].collectives[op_of(run, member).detail].direction;
   };
-  for (std::size_t i = 0; i < messages.size(); ++i) {
-    if (i == 0 || !belongs(run.meetings.back().members, messages[i])) run.meetings.emplace_back();
-    run.meetings.back().members.push_back(messages[i]);
+  std::size_t oldest = run.meetings.size();  // the first meeting that a message may still join
+  for (const MatchedTransfer::Member& next : messages) {
+    const auto [group, end] = place(next);
+    for (; oldest < run.meetings.size(); ++oldest) {
+      const auto first = place(run.meetings[oldest].members.front());
+      if (first.first == group && end - first.second <= kMessageTolerance &&
+          run.meetings.size() - oldest <= kMostOpenMessages)
+        break;
+    }
+    const auto is_partner = [&](const MatchedTransfer::Member& member) {
+      return member.trace != next.trace &&
+             (direction(next) == 0 || direction(member) != direction(next));
+    };
+    std::size_t m = oldest;
+    while (m < run.meetings.size() && !std::ranges::all_of(run.meetings[m].members, is_partner))
+      ++m;
+    if (m == run.meetings.size()) run.meetings.emplace_back();
+    run.meetings[m].members.push_back(next);
   }
 }
 

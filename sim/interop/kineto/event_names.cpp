@@ -106,6 +106,11 @@ std::string_view collective_in_name(std::string_view name) {
   return meaning_of(joined_words(name), kCollectiveRules, std::string_view());
 }
 
+int direction_in_name(std::string_view name) {
+  const std::string words = joined_words(name);
+  return static_cast<int>(has_any_of(words, "send")) - static_cast<int>(has_any_of(words, "recv"));
+}
+
 int element_bytes(std::string_view type) {
   return meaning_of(lower_case(std::string(type)), kElementSizes, 0);
 }

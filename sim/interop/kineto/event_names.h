@@ -45,6 +45,9 @@ KernelClass class_named(std::string_view report_class);
 /// annotation or a "Collective name" stands for, or an empty string.
 std::string_view collective_in_name(std::string_view name);
 
+/// Returns 1 for the name of a send, -1 for that of a receive, and 0 for both or neither.
+int direction_in_name(std::string_view name);
+
 /// Returns the bytes of an element whose type the profiler calls `type`, or 0 if that is unknown.
 int element_bytes(std::string_view type);
 

@@ -77,7 +77,10 @@ TracedCollective CollectiveTable::describe(const TraceEvent& transfer,
   // NCCL runs an all-to-all as a SendRecv kernel, so the kernel's name counts last.
   for (const std::string* name :
        {&arguments.collective, &trace_.names[call.name].text, &trace_.names[transfer.name].text})
-    if (result.operation.empty()) result.operation = collective_in_name(*name);
+    if (result.operation.empty()) {
+      result.operation = collective_in_name(*name);
+      result.direction = direction_in_name(*name);
+    }
   const double gathered =
       result.operation == "all_gather" ? static_cast<double>(result.ranks.size()) : 1;
   const double bytes =

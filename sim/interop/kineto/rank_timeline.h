@@ -68,6 +68,7 @@ struct TracedCollective {
   std::string group;           ///< the process group's name; empty if it is unknown
   /// The members of the group; empty if they are unknown.
   std::vector<std::uint32_t> ranks;
+  int direction = 0;  ///< as direction_in_name() returns it
 
   auto operator<=>(const TracedCollective&) const = default;
 };
