@@ -146,7 +146,7 @@ class WhatIf {
     }
     LatestMoment start;
     start.add(local(t, trace(t).begin), 0);
-    start.add(local(t, op.launch) + kLaunchDelay, rank.host_shift);
+    if (!op.only_queued) start.add(local(t, op.launch) + kLaunchDelay, rank.host_shift);
     for (const std::uint32_t before : op.after)
       if (before != kNoIndex)
         start.add(local(t, trace(t).ops[before].end) + kKernelDelay, rank.end_shift[before]);

@@ -256,5 +256,28 @@ TEST(Causes, ASlowRankIsPricedInATraceOfKernelsAlone) {
   EXPECT_NEAR(first.cost.value(), 5e-3, 1e-4);
 }
 
+TEST(Causes, QueuedBucketsFollowASlowRankInATraceOfKernelsAlone) {
+  const auto run_backward = [](double slow_layer) {
+    SimulatedTrace trace(2);
+    trace.records_launches = trace.records_stream_waits = false;
+    for (int layer = 0; layer < 20; ++layer) {
+      trace.kernel(0, "gemm", 1000);
+      trace.kernel(1, "gemm", slow_layer);
+      trace.collective({0, 1}, "allreduce", 1e8, 730);
+    }
+    for (const int rank : trace.all()) {
+      trace.wait_for(rank, SimulatedTrace::kCompute, SimulatedTrace::kNccl);
+      trace.kernel(rank, "adam", 100);
+    }
+    return trace;
+  };
+  const SimulatedTrace slow = run_backward(1410);
+  const Cause first =
+      diagnose(join_traces({timeline_of_text(slow.text(0)), timeline_of_text(slow.text(1))}))
+          .causes.at(0);
+  EXPECT_EQ(first.key, "slow_rank");
+  EXPECT_NEAR(first.cost.value(), 20 * 410e-6, 2e-4);
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -120,7 +120,7 @@ class Manual(unittest.TestCase):
             lines = "\n".join(scripts).replace("\\\n", "")
             for command, rest in re.findall(r"\bstepcast ([a-z][a-z-]*)\b([^|#;&\n]*)", lines):
                 known = re.findall(r"--[\w-]+", stepcast(command, "--help")) if command in commands() else None
-                flags = re.findall(r"(?<!\S)--[\w-]+", re.sub(r'"[^"]*"', "", rest))
+                flags = re.findall(r"(?<!\S)--[\w-]+", re.sub(r'"[^"]*"| -- .*', "", rest))
                 if known is None or set(flags) - set(known):
                     unknown.append(f"{page.name}: stepcast {command}{rest}")
         self.assertEqual(unknown, [])

@@ -123,9 +123,7 @@ class DependencyFinder {
   void add_op(DeviceOp& op) {
     Stream& own = streams_[op.after[0]];
     op.after[0] = own.empty() ? kNoIndex : own.back();
-    // Without launches, nothing shows which kernel produced the input of a queued collective.
-    const bool is_queued = !timeline_.has_launches && op.launch < op.begin;
-    if (!timeline_.on_cpu && !is_queued) find_other_streams(op, own);
+    if (!timeline_.on_cpu && !op.only_queued) find_other_streams(op, own);
     own.push_back(next_);
     std::erase(recent_, &own);
     recent_.push_back(&own);

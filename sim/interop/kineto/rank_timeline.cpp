@@ -164,17 +164,18 @@ class TimelineBuilder {
     std::ranges::stable_sort(ops_, {}, &DeviceOp::begin);
   }
 
-  /// An op whose launch is not in the trace counts as launched with the previous one. So does, in a
-  /// trace without launches, a collective that was queued behind another.
+  /// An op whose launch is not in the trace counts as launched with the previous one.
   void order_by_launch() {
     std::map<std::uint32_t, const DeviceOp*> last_of_stream;
     Micros last = -kNever;
     std::uint32_t position = 0;
     for (DeviceOp& op : ops_) {
       const DeviceOp* const earlier = std::exchange(last_of_stream[op.after[0]], &op);
-      const bool was_queued =
-          op.communicates() && earlier != nullptr && op.begin - earlier->end < kLaunchDelay;
-      if (op.launch == -kNever) op.launch = timeline_.has_launches || was_queued ? last : op.begin;
+      if (op.launch == -kNever) {
+        op.only_queued = !timeline_.has_launches && op.communicates() && earlier != nullptr &&
+                         op.begin - earlier->end < kLaunchDelay;
+        op.launch = timeline_.has_launches || op.only_queued ? last : op.begin;
+      }
       if (earlier != nullptr) op.launch = std::max(op.launch, earlier->launch);
       last = op.launch;
       op.after[1] = position++;  // It makes the sort stable without the memory of stable_sort().

@@ -32,6 +32,9 @@ struct DeviceOp {
   /// An index into RankTimeline::collectives if it communicates, else into RankTimeline::kernels.
   std::uint32_t detail = kNoIndex;
   KernelClass kernel_class{};
+  /// It is a collective that was queued behind another, in a trace without launches. Nothing shows
+  /// when it was launched or which kernel produced its input, so only its stream holds it up.
+  bool only_queued = false;
   bool launch_bound = false;  ///< It lies in a stretch in which the device waits for launches.
 
   Micros duration() const { return end - begin; }
