@@ -224,7 +224,7 @@ TEST(Causes, ASlowStageIsFoundByTheSpeedOfItsKernels) {
   SimulatedTrace trace(2);
   for (int microbatch = 0; microbatch < 10; ++microbatch) {
     trace.kernel(0, "gemm", 1000);
-    trace.collective({0, 1}, "send", 1e6, 10);
+    trace.collective({0, 1}, "sendrecv", 1e6, 10);
     trace.wait_for(1, SimulatedTrace::kCompute, SimulatedTrace::kNccl);
     trace.kernel(1, "gemm", 1500);
     trace.kernel(1, "cross_entropy", 30);
