@@ -32,11 +32,11 @@ class Diagnose : public testing::Test {
       }
       trace.end_step();
     }
-    folder.write("traces/rank0.json", trace.text(0));
-    write_gzip_file(folder.path("traces/rank1.json.gz"), trace.text(1));
-    folder.write("plain/rank0.json", trace.text(0));
-    folder.write("plain/" + std::string(120, 'r') + "1.json", trace.text(1));
-    folder.write("run.json", scenario_with(R"("stack": "torchtitan")"));
+    folder_.write("traces/rank0.json", trace.text(0));
+    write_gzip_file(folder_.path("traces/rank1.json.gz"), trace.text(1));
+    folder_.write("plain/rank0.json", trace.text(0));
+    folder_.write("plain/" + std::string(120, 'r') + "1.json", trace.text(1));
+    folder_.write("run.json", scenario_with(R"("stack": "torchtitan")"));
   }
 
   static std::string scenario_with(const std::string& fields) {
@@ -47,7 +47,7 @@ class Diagnose : public testing::Test {
 
   ProgramRun diagnose(std::vector<std::string> arguments) const {
     arguments.insert(arguments.begin(), {STEPCAST_BINARY, "diagnose"});
-    return run_program(arguments, {.folder = folder.root().string()});
+    return run_program(arguments, {.folder = folder_.root().string()});
   }
 
   JsonValue document(std::vector<std::string> arguments) const {
@@ -61,7 +61,7 @@ class Diagnose : public testing::Test {
     return root.member(split).value().member(key).value().as_number().value();
   }
 
-  ScratchFolder folder;
+  ScratchFolder folder_;
 };
 
 TEST_F(Diagnose, SplitsTheStepOfARankAndNamesTheCause) {
@@ -81,9 +81,10 @@ TEST_F(Diagnose, SplitsTheStepOfARankAndNamesTheCause) {
 }
 
 TEST_F(Diagnose, FilesFoldersAndArchivesGiveTheSameText) {
-  ASSERT_EQ(run_program({"/bin/tar", "czf", "all.tgz", "plain"}, {.folder = folder.root().string()})
-                .exit_code,
-            0);
+  ASSERT_EQ(
+      run_program({"/bin/tar", "czf", "all.tgz", "plain"}, {.folder = folder_.root().string()})
+          .exit_code,
+      0);
   const std::string text = diagnose({"traces"}).out;
   EXPECT_NE(text.find("1. data loading (rank 1): 100 ms per step, 17 %"), std::string::npos)
       << text;
@@ -94,7 +95,7 @@ TEST_F(Diagnose, FilesFoldersAndArchivesGiveTheSameText) {
 TEST_F(Diagnose, PutsThePredictionBesideItWithTheLargestDifferenceFirst) {
   const JsonValue root = document({"traces", "--scenario", "run.json"});
   const ProgramRun predicted = run_program(
-      {STEPCAST_BINARY, "predict", folder.path("run.json"), "--json", "--ignore-memory"});
+      {STEPCAST_BINARY, "predict", folder_.path("run.json"), "--json", "--ignore-memory"});
   const double step = *parse_json(predicted.out, "").root().member("step_time_s")->as_number();
   EXPECT_EQ(figure(root, "predicted", "step_time_s"), step);
   double sum = 0, previous = HUGE_VAL;
@@ -112,18 +113,18 @@ TEST_F(Diagnose, TheWrittenProfileAndStackPredictTheTracedCompute) {
                       "--write-stack", "stack.json"})
                 .exit_code,
             0);
-  EXPECT_NE(read_text_file(folder.path("profile.json"), 1 << 20)
+  EXPECT_NE(read_text_file(folder_.path("profile.json"), 1 << 20)
                 .find(R"([8192, 8192, 8192], "time": "3000 us")"),
             std::string::npos);
-  folder.write("again.json",
-               scenario_with(R"("stack": "stack.json", "device_profile": "profile.json")"));
+  folder_.write("again.json",
+                scenario_with(R"("stack": "stack.json", "device_profile": "profile.json")"));
   const JsonValue root = document({"traces", "--scenario", "again.json"});
   EXPECT_NEAR(figure(root, "predicted", "compute_s"), 0.5, 0.015);
 }
 
 TEST_F(Diagnose, ThePageKeepsTheTracesNamesAsText) {
   ASSERT_EQ(diagnose({"traces", "--report", "page.html"}).exit_code, 0);
-  const std::string page = read_text_file(folder.path("page.html"), 1 << 20);
+  const std::string page = read_text_file(folder_.path("page.html"), 1 << 20);
   EXPECT_NE(page.find("&lt;b&gt;load_batch"), std::string::npos);
   EXPECT_EQ(page.find("<b>load_batch"), std::string::npos);
 }
@@ -135,7 +136,7 @@ TEST_F(Diagnose, MistakesAreNamed) {
     EXPECT_EQ(run.exit_code, code) << run.err;
     EXPECT_NE(run.err.find(words), std::string::npos) << run.err;
   };
-  run_program({STEPCAST_BINARY, "predict", "live-tiny-dp2", "--trace", folder.path("own.json")});
+  run_program({STEPCAST_BINARY, "predict", "live-tiny-dp2", "--trace", folder_.path("own.json")});
   expect_error({"own.json"}, 3, "use stepcast compare");
   expect_error({"absent.json"}, 5, "absent.json: cannot open");
   expect_error({"run.json"}, 3, "run.json: has no list \"traceEvents\"");
