@@ -132,6 +132,8 @@ TEST(ConfigKeys, LoggingAndDisabledFeaturesOfForksAreHarmless) {
   EXPECT_TRUE(kDeepspeedConfig.with({{"logging.level", "info"}}).unknown.empty());
   EXPECT_TRUE(kBridgeConfig.with({{"model.hysteresis", "2"}}).unknown.empty());
   EXPECT_TRUE(kTitanToml.rejects({{"training.enable_fork", "true"}}, "--accept"));
+  EXPECT_TRUE(kTitanToml.with({{"model.use_triton_moe", "false"}}).unknown.empty());
+  EXPECT_TRUE(kTitanToml.rejects({{"model.use_flash_kernel", "false"}}, "--accept"));
 }
 
 TEST(ConfigKeys, ValuesOfTheWrongTypeAreErrors) {

@@ -202,8 +202,70 @@ TEST(MegatronScript, WhatChangesAStepBesideTheFlagsIsReported) {
   EXPECT_EQ(run_of("export XLA_USE_BF16=1\n" + train).training.precision, Dtype::kBf16);
   EXPECT_EQ(run_of("XLA_USE_BF16=1\n" + train).training.precision, Dtype::kFp32);
   EXPECT_TRUE(run_of("CUDA_LAUNCH_BLOCKING=1 " + train).left_out.at(0).starts_with("CUDA_LAUNCH"));
-  EXPECT_TRUE(run_of(train + " --fp16").left_out.at(0).starts_with("--fp16: gradients"));
-  EXPECT_TRUE(run_of(train + " --fp16 --accumulate-allreduce-grads-in-fp32").left_out.empty());
+}
+
+/// Returns a script with `before` in front of a command in fp16 that ends with `flags`.
+std::string fp16_script(const std::string& flags, const std::string& before = "") {
+  return before +
+         "\ntorchrun --nproc_per_node 8 pretrain_gpt.py --num-layers 8 --hidden-size 256 "
+         "--num-attention-heads 8 --seq-length 128 --vocab-size 1024 --fp16 " +
+         flags;
+}
+
+Scenario fp16_scenario(const std::string& flags, const std::string& before = "") {
+  return scenario_of_run(read_megatron_run(fp16_script(flags, before), "run.sh"));
+}
+
+TEST(MegatronScript, Fp16GradientsStayInFp16UnlessAFlagWidensThem) {
+  const Traits plain = fp16_scenario("").traits;
+  EXPECT_FALSE(plain.fp32_gradients || plain.fp32_grad_reduce);
+  const Traits widened = fp16_scenario("--accumulate-allreduce-grads-in-fp32").traits;
+  EXPECT_TRUE(widened.fp32_gradients && widened.fp32_grad_reduce);
+}
+
+TEST(MegatronScript, FlagsOfOldReleasesImplyUnfusedAttention) {
+  for (const std::string old :
+       {"--data-impl mmap", "--checkpoint-activations", "--train-tokens 9", "--deepspeed"}) {
+    const Traits traits = fp16_scenario(old).traits;
+    EXPECT_TRUE(!traits.flash_attention && traits.attention_dropout) << old;
+    EXPECT_FALSE(fp16_scenario(old + " --attention-dropout 0.0").traits.attention_dropout) << old;
+    for (const char* fused : {" --use-flash-attn", " --transformer-impl transformer_engine"})
+      EXPECT_TRUE(fp16_scenario(old + fused).traits.flash_attention) << old << fused;
+  }
+  EXPECT_TRUE(fp16_scenario("").traits.flash_attention);
+  EXPECT_TRUE(
+      read_megatron_run(fp16_script(""), "run.sh").assumed.at(0).starts_with("attention is fused"));
+}
+
+TEST(MegatronScript, TransformerEnginesVariablesChooseTheAttentionKernel) {
+  EXPECT_EQ(fp16_scenario("", "export NVTE_FUSED_ATTN=0").stack.attention_implementation, "FA2");
+  EXPECT_FALSE(
+      fp16_scenario("", "export NVTE_FUSED_ATTN=0 NVTE_FLASH_ATTN=0").traits.flash_attention);
+}
+
+TEST(MegatronScript, TheDeepspeedFileThatAScriptWritesDecidesZero) {
+  const auto writing = [](const std::string& zero) {
+    return "S=2; F=$OUT/ds.json\ncat <<EOT > $F\n{\"zero_optimization\": {" + zero + "}}\nEOT";
+  };
+  for (const char* flags :
+       {"--deepspeed --deepspeed_config $F", "--deepspeed --zero-stage 1 --deepspeed_config=$F"}) {
+    const Plan plan = fp16_scenario(flags, writing("\"stage\": $S, \"cpu_offload\": true")).plan;
+    EXPECT_EQ(plan.zero_stage, 2);
+    EXPECT_EQ(plan.replicas.offload, Offload::kGradients);
+  }
+  const FrameworkRun run = read_megatron_run(
+      fp16_script("--deepspeed --deepspeed_config $F", writing("\"stage\": $(stage)")), "run.sh");
+  EXPECT_TRUE(run.assumed.at(0).starts_with("DeepSpeed's own file, which is not read"));
+}
+
+TEST(MegatronScript, AnInvalidPipelineNamesAFixAndTheUnknownFlagsAboutLayers) {
+  EXPECT_NE(import_error(kSmallGpt + "--num-layers 7 --pipeline-model-parallel-size 2")
+                .find("(1, 7); change the number of stages or layers"),
+            std::string::npos);
+  EXPECT_NE(import_error(kSmallGpt + "--pipeline-model-parallel-size 2 --pad-num-layers "
+                                     "--num-layers-per-virtual-pipeline-stage 3")
+                .find("valid only with --pad-num-layers"),
+            std::string::npos);
 }
 
 TEST(MegatronLog, RowsThatSrunBreaksAreJoined) {

@@ -51,9 +51,7 @@ TEST(Megatron, ReadsTheArgumentsInALog) {
   EXPECT_EQ(run.plan.schedule, "interleaved");
   EXPECT_EQ(run.plan.recompute, Recompute::kSelective);
   EXPECT_EQ(run.training.precision, Dtype::kFp16);
-  EXPECT_EQ(joined(run.left_out),
-            "--fp16: gradients are counted and reduced in fp32, as with "
-            "--accumulate-allreduce-grads-in-fp32\n");
+  EXPECT_EQ(joined(run.left_out), "");
 }
 
 TEST(Megatron, ReadsExpertsAndLatentAttention) {

@@ -148,10 +148,11 @@ class Variations(Importing):
                   "if [ 1 -ne 1 ]; then B=8; else B=2; fi\nelse B=4\nfi")
         for size, batch in (("a", 1), ("b", 2), ("c", 4)):
             self.assert_fields(self.script("S=" + size + choice, "--micro-batch-size $B"), {"micro_batch_size": batch})
-        for unknown in ("[ $OPEN = a ]", "[ a = b ] || [ $OPEN = a ]", "[[ ab == a* ]]"):
+        run = self.script("if [[ ab == a* ]]; then B=2; fi", "--micro-batch-size $B")
+        self.assert_fields(run, {"micro_batch_size": 2})
+        for unknown in ("[ $OPEN = a ]", "[ a = b ] || [ $OPEN = a ]"):
             run = self.script(f"if {unknown}; then B=2; fi", "--micro-batch-size $B")
-            self.assert_fields(run, {"micro_batch_size": 2})
-            self.assertIn("every branch", run.stderr)
+            self.assert_refused(run, "add --set OPEN=VALUE")
 
     def test_virtual_stages_follow_from_the_split(self):
         for flags in ("--num-layers-per-virtual-pipeline-stage 2 --account-for-embedding-in-pipeline-split "

@@ -1,5 +1,6 @@
 #include "sim/interop/frameworks/config.h"
 
+#include <algorithm>
 #include <cmath>
 
 #include "sim/base/words.h"
@@ -12,6 +13,18 @@ bool has_neutral_value(const Flag& flag, std::string_view neutral) {
          (flag.values.front().empty() || is_listed(lower_case(flag.values.front()), neutral));
 }
 
+/// Returns whether the key `name` switches off a feature that a run lacks by default. A key that
+/// names a usual part of a model or a run may switch that part off.
+bool is_unused_extension(const std::string& name, const Flag& flag) {
+  constexpr std::string_view kUsualParts =
+      "bias* *norm rope rotary pos position* embed* *glu gate* gqa causal dropout flash* sdpa fus* "
+      "grouped amp mixed autocast *16 fsdp* shard* zero* overlap* checkpointing recompute* master";
+  return is_listed(name, "enable_* use_*") && has_neutral_value(flag, "false") &&
+         std::ranges::none_of(split_at(name, "_"), [&](const std::string& word) {
+           return is_listed(word, kUsualParts);
+         });
+}
+
 /// Returns whether a key does not change a step, whichever framework or fork has it.
 bool is_harmless_everywhere(const Flag& flag) {
   // JSON has no comments, so authors write them as keys.
@@ -21,7 +34,7 @@ bool is_harmless_everywhere(const Flag& flag) {
   return is_listed(name,
                    "log_* wandb_* tensorboard_* output_dir cache_dir run_name experiment_name "
                    "*pu_affinity") ||
-         (name.starts_with("enable_") && has_neutral_value(flag, "false"));
+         is_unused_extension(name, flag);
 }
 
 bool is_interpolation(const std::string& value) { return value.find('$') != std::string::npos; }

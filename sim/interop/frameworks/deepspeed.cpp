@@ -56,7 +56,7 @@ constexpr KeyTables kDeepspeedKeys[] = {
          "tensor_parallel.dtype tensor_parallel.tp.tp_grain_size tensor_parallel.preset_model "
          "tensor_parallel.partition_config.* tensor_parallel.keep_module_on_host "
          // DeepSpeed does not read these keys, which authors copy from their scripts.
-         "deepspeed dtype gradient_accumulation_fusion cuda_visible_devices"},
+         "deepspeed dtype gradient_accumulation_fusion cuda_visible_devices elastic_checkpoint"},
     // The keys below zero_optimization that tune buffers, checkpoints and checks.
     {.harmless =
          "*.contiguous_gradients *.allgather_partitions *.allgather_bucket_size *.sub_group_size "

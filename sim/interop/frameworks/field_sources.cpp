@@ -24,6 +24,10 @@ Error in_terms_of_settings(const Error& error, const std::string& scenario, cons
     if (problem.file != scenario || problem.path == "topology") continue;
     problem.file = file;
     problem.line = problem.column = 0;
+    // An import has no option for plan.stage_balance.
+    if (problem.path == "plan.pp" && problem.message.ends_with("\"balanced\""))
+      problem.message = problem.message.substr(0, problem.message.rfind("; or ")) +
+                        "; change the number of stages or layers, in the file or with --set";
     const auto source = std::ranges::find(sources, problem.path.substr(0, problem.path.find('[')),
                                           &FieldSource::field);
     if (source == sources.end()) continue;

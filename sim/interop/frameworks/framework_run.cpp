@@ -53,7 +53,8 @@ void choose_attention_for_precision(FrameworkRun& run) {
     return;
   run.choices.emplace_back("attention", "unfused");
   run.assumed.emplace_back(
-      "attention writes its scores to memory, because FlashAttention needs 16 bits");
+      "attention writes its scores to memory, because FlashAttention needs 16 bits; the "
+      "memory-efficient kernel of PyTorch's SDPA does not, but is not modeled in fp32");
 }
 
 std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {

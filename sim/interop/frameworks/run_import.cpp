@@ -137,7 +137,9 @@ Scenario parsed_scenario(const FrameworkRun& run, const RunInput& input, const s
   try {
     return parse_scenario(scenario_text(run, input.options), *input.options.library, name);
   } catch (const Error& error) {
-    throw in_terms_of_settings(error, name, input.file, run.sources);
+    const bool is_infeasible = error.kind() == ErrorKind::kInfeasible;
+    throw with_unknown_causes(in_terms_of_settings(error, name, input.file, run.sources),
+                              is_infeasible ? run.unknown : std::vector<UnknownSetting>());
   }
 }
 

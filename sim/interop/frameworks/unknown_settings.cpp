@@ -60,6 +60,15 @@ void require_accepted(std::span<const UnknownSetting> unknown,
   throw Error(ErrorKind::kUnsupported, std::move(problems));
 }
 
+Error with_unknown_causes(const Error& error, std::span<const UnknownSetting> unknown) {
+  std::vector<Problem> problems = error.problems();
+  if (!unknown.empty())
+    problems.push_back({.file = unknown.front().file,
+                        .message = "the run may be valid only with " + listed_names(unknown) +
+                                   ", which stepcast does not know and cannot apply"});
+  return {error.kind(), std::move(problems)};
+}
+
 std::string listed_names(std::span<const UnknownSetting> unknown) {
   std::string names;
   for (const UnknownSetting& setting : unknown) names += (names.empty() ? "" : ", ") + setting.name;

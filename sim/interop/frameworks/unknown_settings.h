@@ -30,4 +30,7 @@ void require_accepted(std::span<const UnknownSetting> unknown,
 /// Returns the names, separated by commas.
 std::string listed_names(std::span<const UnknownSetting> unknown);
 
+/// Returns `error` with a line that names the `unknown` settings, if any, as a possible cause.
+Error with_unknown_causes(const Error& error, std::span<const UnknownSetting> unknown);
+
 }  // namespace stepcast

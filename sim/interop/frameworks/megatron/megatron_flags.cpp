@@ -4,11 +4,14 @@
 #include <string_view>
 #include <utility>
 
+#include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/fine_tuning/megatron_adapters.h"
 #include "sim/interop/frameworks/flag_list.h"
 #include "sim/interop/frameworks/megatron/argument_table.h"
 #include "sim/interop/frameworks/megatron/flag_synonyms.h"
+#include "sim/interop/frameworks/megatron/megatron_attention.h"
+#include "sim/interop/frameworks/megatron/megatron_deepspeed.h"
 #include "sim/interop/frameworks/megatron/megatron_experts.h"
 #include "sim/interop/frameworks/megatron/megatron_memory.h"
 #include "sim/interop/frameworks/megatron/megatron_model.h"
@@ -125,6 +128,24 @@ void refuse_switches_that_may_be_off(FlagList& flags) {
   flags.raise_problems();
 }
 
+/// Raises the problems of `flags`. A fork may allow what Megatron-LM does not, so the error also
+/// names the unknown flags that are about layers or stages.
+void raise_with_unknown_plan_flags(FlagList& flags) {
+  try {
+    flags.raise_problems();
+  } catch (const Error& error) {
+    if (flags.from_log || flags.from_settings) throw;
+    FrameworkRun run;
+    report_unread_flags(flags, run);
+    std::erase_if(run.unknown, [](const UnknownSetting& flag) {
+      return std::ranges::none_of(split_at(flag.name, "-"), [](const std::string& word) {
+        return is_listed(word, "layers pipeline stage stages");
+      });
+    });
+    throw with_unknown_causes(error, run.unknown);
+  }
+}
+
 }  // namespace
 
 FrameworkRun read_megatron_arguments(ArgumentTable table, const std::string& file,
@@ -167,7 +188,9 @@ FrameworkRun read_megatron_flags(FlagList& flags) {
   read_megatron_experts(flags, run);
   read_megatron_memory(flags, run);
   read_gpus(flags, run);
-  flags.raise_problems();
+  raise_with_unknown_plan_flags(flags);
+  read_megatron_deepspeed_file(flags, run);
+  read_megatron_attention(flags, run);
   refuse_switches_that_may_be_off(flags);
   read_megatron_adapters(flags, run);
   report_unread_flags(flags, run);

@@ -19,11 +19,10 @@ void read_state_dtypes(FlagList& flags, FrameworkRun& run) {
   const bool bf16 = flags.has("--bf16");
   NumberFormats& formats = run.training.formats;
   if (bf16 && (reduces_in_bf16 || (aware && main_gradients))) formats.gradients = StateDtype::kBf16;
-  if (run.training.precision == Dtype::kFp16 && !flags.from_settings && !flags.has("--deepspeed") &&
+  // Only --bf16 implies --accumulate-allreduce-grads-in-fp32.
+  if (flags.has("--fp16") && !bf16 && !flags.from_settings && !flags.has("--deepspeed") &&
       !flags.has("--accumulate-allreduce-grads-in-fp32"))
-    run.left_out.emplace_back(
-        "--fp16: gradients are counted and reduced in fp32, as with "
-        "--accumulate-allreduce-grads-in-fp32");
+    run.choices.emplace_back("gradients", "as_weights");
   if (!bf16 || !aware) return;
   if (first && second) formats.moments = StateDtype::kBf16;
   run.left_out.emplace_back(std::string("--use-precision-aware-optimizer: master weights ") +

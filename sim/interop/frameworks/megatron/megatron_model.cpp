@@ -64,8 +64,13 @@ void read_vocabulary(FlagList& flags, FrameworkRun& run) {
   const std::int64_t more = tokenizer == "NullTokenizer" && said != 0 && !names_eod ? 1 : 0;
   model.vocab_size =
       flags.whole("--padded-vocab-size", flags.whole("--pad-vocab-size-to", said + more));
-  if (model.vocab_size != 0) return;
   const auto* const known = std::ranges::find(kVocabularies, tokenizer, &Vocabulary::tokenizer);
+  // Megatron-LM ignores --vocab-size if the tokenizer has a vocabulary. Line 0 is --set.
+  if (known != kVocabularies.end() && said != 0 && said == model.vocab_size &&
+      said != known->size && !flags.from_settings && flags.find("--vocab-size")->line > 0)
+    run.assumed.push_back("the files of " + tokenizer + ", which decide the vocabulary, have the " +
+                          std::to_string(said) + " tokens of --vocab-size");
+  if (model.vocab_size != 0) return;
   const std::string fix = flags.from_settings ? "--set model.vocab_size=N" : "--set vocab-size=N";
   if (known == kVocabularies.end())
     return flags.refuse("--vocab-size",

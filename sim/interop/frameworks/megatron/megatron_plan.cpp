@@ -174,19 +174,14 @@ void read_context(FlagList& flags, FrameworkRun& run) {
 void read_deepspeed_flags(FlagList& flags, FrameworkRun& run) {
   if (!flags.has("--deepspeed")) return;
   Plan& plan = run.plan;
-  const bool flash = std::ranges::any_of(
-      flags.all(), [](const Flag& flag) { return flag.name.starts_with("--use-flash-attn"); });
+  const bool flash = std::ranges::any_of(flags.all(), [](const Flag& flag) {
+    return flag.name.starts_with("--use-flash-attn") ||
+           (flag.name == "--transformer-impl" &&
+            std::ranges::count(flag.values, "transformer_engine") > 0);
+  });
   run.stack = flash ? "megatron-deepspeed-2024" : "megatron-deepspeed";
   // A log prints the default as 1.0.
   plan.zero_stage = flags.word("--zero-stage") == "1.0" ? 1 : flags.whole("--zero-stage", 0);
-  run.assumed.push_back("DeepSpeed's own file, which is not read, has ZeRO stage " +
-                        std::to_string(plan.zero_stage) +
-                        (flags.has("--optimizer-cpu-offload") ? " and offloads only the optimizer"
-                                                              : " and no offload"));
-  if (plan.zero_stage == 0 && flags.has("--bf16")) {
-    plan.zero_stage = 1;
-    run.assumed.emplace_back("DeepSpeed's bf16 optimizer shards its state like ZeRO stage 1");
-  }
   if (plan.pp > 1 && flags.word("--pp-partition-method").find("embed") != std::string::npos)
     plan.stage_balance = StageBalance::kEndsMinusOne;
   // The flag may have a number for each MoE layer.

@@ -1,8 +1,10 @@
 #include "sim/interop/frameworks/megatron/megatron_script.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <optional>
 
+#include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"
 #include "sim/interop/frameworks/megatron/flag_checks.h"
 #include "sim/interop/frameworks/settings.h"
@@ -119,7 +121,12 @@ FlagList megatron_script_flags(const std::string& text, const std::string& file,
 
 FlagList megatron_command_flags(const std::vector<std::string>& words,
                                 const std::map<std::string, std::string>& variables) {
-  return read_command_flags(words, "the arguments", megatron_rules(), variables);
+  FlagList flags = read_command_flags(words, "the arguments", megatron_rules(), variables);
+  std::error_code ignored;
+  if (const std::string path = flags.word("--deepspeed-config");
+      std::filesystem::is_regular_file(path, ignored))
+    flags.config_files[path] = read_text_file(path, std::size_t{1} << 20);
+  return flags;
 }
 
 }  // namespace stepcast

@@ -96,22 +96,6 @@ void read_environment(const FlagList& flags, FrameworkRun& run) {
   }
 }
 
-/// Without Transformer Engine, attention is fused only on request. Releases that log DDP_impl use
-/// their local layers by default. Megatron-DeepSpeed has a stack for each case.
-bool has_unfused_attention(FlagList& flags) {
-  if (is_one_of(flags.word("--attention-backend"), {"unfused", "local"})) return true;
-  // These flags are not looked up, since that would remove them from what is left out.
-  bool is_old_log = false;
-  std::string layers;
-  for (const Flag& flag : flags.all()) {
-    if (is_listed(flag.name, "--deepspeed --use-flash-* --flash-att*")) return false;
-    if (flag.name == "--transformer-impl" && !flag.values.empty()) layers = flag.values.front();
-    is_old_log |= flags.from_log && flag.name == "--DDP-impl";
-  }
-  return (layers.empty() ? is_old_log : layers == "local") &&
-         flags.whole("--context-parallel-size", 1) == 1;
-}
-
 }  // namespace
 
 void read_megatron_training(FlagList& flags, FrameworkRun& run) {
@@ -129,7 +113,6 @@ void read_megatron_training(FlagList& flags, FrameworkRun& run) {
   read_low_precision(flags, run);
   read_launch(flags, run);
   read_optimizer(flags, run);
-  if (has_unfused_attention(flags)) run.choices.emplace_back("attention", "unfused");
 }
 
 }  // namespace stepcast

@@ -34,6 +34,21 @@ bool sets_up_software(std::string_view path) {
 
 bool is_shell(std::string_view word) { return is_one_of(base_name(word), {"bash", "sh"}); }
 
+/// Returns the value of the last --deepspeed-config among `words`, or "".
+std::string deepspeed_config_path(const Fields& words) {
+  std::string path;
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::string& word = words[i].text;
+    const std::size_t equals = word.find('=');
+    if (!is_one_of(word.substr(0, equals), {"--deepspeed_config", "--deepspeed-config"})) continue;
+    if (equals != std::string::npos)
+      path = word.substr(equals + 1);
+    else if (i + 1 < words.size())
+      path = words[i + 1].text;
+  }
+  return path;
+}
+
 }  // namespace
 
 void Interpreter::assume(const std::string& sentence) {
@@ -252,13 +267,17 @@ void Interpreter::run_program(const Fields& words) {
   if (const std::string reason = unread_code(words); !reason.empty())
     call.words.push_back(
         {.text = environment_.unknown("", "", reason), .line = call.line, .is_spread = true});
-  if (has_flag(environment_.unknowns, joined(words), wanted_))
+  if (has_flag(environment_.unknowns, joined(words), wanted_)) {
     for (const auto& [variable_name, variable] : state().variables) {
       std::string value = joined(variable.values);
       budget_.spend(Budget::kEntry + value.size());
       if (variable.is_exported && is_known(value))
         call.environment[variable_name] = std::move(value);
     }
+    if (const std::string path = deepspeed_config_path(words); !handles_text && !path.empty())
+      if (const std::optional<std::string> text = file_text(path); text && is_known(*text))
+        call.config_files[environment_.unknowns.shown(path)] = *text;
+  }
   const std::string program = shown.substr(0, 40) + " in " + environment_.here();
   // A program may rewrite a file that it is given.
   for (const Field& word : words)

@@ -21,6 +21,8 @@ struct Invocation {
   std::string condition = {};  ///< the marker of an undecided condition that it depends on, if any
   /// The exported variables with known values, if the call has the wanted flag.
   std::map<std::string, std::string> environment = {};
+  /// The text of the file after --deepspeed-config, by its path, if that is available.
+  std::map<std::string, std::string> config_files = {};
 };
 
 struct EvaluatedScript {

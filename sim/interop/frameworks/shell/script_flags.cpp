@@ -209,7 +209,7 @@ struct ScriptReading {
   EvaluatedScript script = {};
   CommandFlags command = {};
   std::vector<Problem> problems = {};
-  std::map<std::string, std::string> environment = {};  ///< that of the command
+  Invocation call = {};  ///< that of the command
   bool has_one_command = false;
 };
 
@@ -248,7 +248,7 @@ ScriptReading read_script(const std::string& text, const std::string& file, cons
     if (i > 0 && run_identity(command, rules) != run_identity(reading.command, rules))
       reading.problems.push_back(second_command(calls[0], calls[i], reading.script, rules));
     reading.command = std::move(command);
-    reading.environment = std::move(calls[i].environment);
+    reading.call = calls[i];
   }
   return reading;
 }
@@ -258,7 +258,7 @@ ScriptReading read_script(const std::string& text, const std::string& file, cons
 FlagList read_script_flags(const std::string& text, const std::string& file, const FlagRules& rules,
                            const std::map<std::string, std::string>& variables,
                            const std::string& advice) {
-  auto [script, command, problems, environment, has_one_command] =
+  auto [script, command, problems, call, has_one_command] =
       read_script(text, file, rules, variables);
   if (!problems.empty()) {
     // The user should not have to supply values only to learn that the run is of another kind.
@@ -277,7 +277,8 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
     reject_setting(script.unread_names.front(), file + " never reads it");
   FlagList flags = flag_list_of(command, file, script.may_have_nodes, {});
   flags.assumed = std::move(script.assumed);
-  flags.environment = std::move(environment);
+  flags.environment = std::move(call.environment);
+  flags.config_files = std::move(call.config_files);
   add_slurm_gpus(command.runs_slurm_tasks, flags);
   for (const auto& entry : variables) {
     if (sets_flag(entry.first)) continue;

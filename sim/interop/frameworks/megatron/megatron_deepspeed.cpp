@@ -1,0 +1,62 @@
+#include "sim/interop/frameworks/megatron/megatron_deepspeed.h"
+
+#include <optional>
+
+#include "sim/base/words.h"
+#include "sim/interop/frameworks/deepspeed.h"
+#include "sim/interop/frameworks/settings.h"
+
+namespace stepcast {
+namespace {
+
+/// Returns nothing for text that is not JSON, as when a script writes unknown values into it.
+std::optional<Config> deepspeed_file(FlagList& flags) {
+  const auto file = flags.config_files.find(flags.word("--deepspeed-config"));
+  if (file == flags.config_files.end() || file->second.find('{') == std::string::npos)
+    return std::nullopt;
+  try {
+    return Config(read_settings(file->second, file->first, {}));
+  } catch (const Error&) {
+    return std::nullopt;
+  }
+}
+
+void apply_deepspeed_file(Config& config, FrameworkRun& run) {
+  // Megatron-DeepSpeed passes its own optimizer to DeepSpeed.
+  const std::string optimizer = run.training.optimizer;
+  read_deepspeed_engine(config, run);
+  run.training.optimizer = optimizer;
+  if (run.training.precision == Dtype::kFp32) {
+    if (config.on("fp16.enabled")) run.training.precision = Dtype::kFp16;
+    if (config.on("bf16.enabled")) run.training.precision = Dtype::kBf16;
+  }
+  config.raise_problems();
+  const auto compare = [&](const std::string& key, const char* flag, std::int64_t value) {
+    if (value > 0 && number_of<std::int64_t>(config.word(key)).value_or(value) != value)
+      run.assumed.push_back(std::string(flag) + " applies, although " + config.file() + " has " +
+                            key + " = " + config.word(key));
+  };
+  compare("train_batch_size", "--global-batch-size", run.training.global_batch_size);
+  compare("train_micro_batch_size_per_gpu", "--micro-batch-size", run.plan.micro_batch_size);
+}
+
+}  // namespace
+
+void read_megatron_deepspeed_file(FlagList& flags, FrameworkRun& run) {
+  if (!flags.has("--deepspeed")) return;
+  Plan& plan = run.plan;
+  if (std::optional<Config> config = deepspeed_file(flags))
+    apply_deepspeed_file(*config, run);
+  else
+    run.assumed.push_back("DeepSpeed's own file, which is not read, has ZeRO stage " +
+                          std::to_string(plan.zero_stage) +
+                          (flags.has("--optimizer-cpu-offload") ? " and offloads only the optimizer"
+                                                                : " and no offload") +
+                          " (--set zero-stage=N)");
+  if (plan.zero_stage == 0 && run.training.precision == Dtype::kBf16) {
+    plan.zero_stage = 1;
+    run.assumed.emplace_back("DeepSpeed's bf16 optimizer shards its state like ZeRO stage 1");
+  }
+}
+
+}  // namespace stepcast

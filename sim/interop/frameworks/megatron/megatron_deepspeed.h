@@ -1,0 +1,14 @@
+// Reads the DeepSpeed file of a Megatron-DeepSpeed run.
+#pragma once
+
+#include "sim/interop/frameworks/flag_list.h"
+#include "sim/interop/frameworks/framework_run.h"
+
+namespace stepcast {
+
+/// Applies the file that --deepspeed-config names to a run whose flags have been read. DeepSpeed
+/// takes the ZeRO stage and offload from that file, whatever the flags say. If the file is not
+/// available, the flags stand for it, and `run` records that.
+void read_megatron_deepspeed_file(FlagList& flags, FrameworkRun& run);
+
+}  // namespace stepcast
