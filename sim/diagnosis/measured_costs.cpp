@@ -67,7 +67,7 @@ class StackOverrides {
     set(key, number_text(time.value() * 1e6, 4) + " us");
   }
 
-  std::vector<std::string> changes;
+  std::vector<std::string> changes = {"stack.source=measured by stepcast diagnose"};
 
  private:
   void set(const char* key, const std::string& value) {
@@ -87,6 +87,28 @@ void add_network(const TracedRun& run, const Scenario& scenario, StackOverrides&
   }
   overrides.scale_efficiency("network_efficiency", scenario.stack.network_efficiency,
                              from_micros(expected), from_micros(measured));
+}
+
+void add_host(const TracedRun& run, const RankTimeline& trace, const Scenario& scenario,
+              const Prediction& prediction, StackOverrides& overrides) {
+  const Job& job = prediction.job;
+  const StackProfile& stack = scenario.stack;
+  const Program& program =
+      job.programs[job.ranks[static_cast<std::size_t>(trace.process.rank)].program];
+  const Seconds launching = launch_time(program, cost_models(scenario)[program.device]);
+  if (launching > Seconds(0)) {
+    const double factor = from_micros(trace.launching / run.steps(trace)) / launching;
+    overrides.set_time("issue_forward", stack.issue_forward * factor);
+    overrides.set_time("issue_backward", stack.issue_backward * factor);
+    overrides.set_time("issue_update", stack.issue_update * factor);
+    overrides.set_time("issue_expert", stack.issue_expert * factor);
+    overrides.set_time("issue_routing", stack.issue_routing * factor);
+    overrides.set_time("issue_collective", stack.issue_collective * factor);
+    overrides.set_time("issue_p2p", stack.issue_p2p * factor);
+  }
+  overrides.set_time("per_microbatch", Seconds(0));
+  overrides.set_time("per_step",
+                     from_micros(total_of(host_time(run, trace, HostActivity::kStall))));
 }
 
 }  // namespace
@@ -133,22 +155,7 @@ std::vector<std::string> measured_stack_costs(const TracedRun& run, const RankTi
   scale("memory_efficiency", stack.memory_efficiency, {kNorm, kOptimizer, kOther});
   add_network(run, scenario, overrides);
 
-  const Job& job = prediction.job;
-  const Program& program = job.programs[job.ranks[static_cast<std::size_t>(measured.rank)].program];
-  const Seconds launching = launch_time(program, cost_models(scenario)[program.device]);
-  if (launching > Seconds(0)) {
-    const double factor = from_micros(trace.launching / run.steps(trace)) / launching;
-    overrides.set_time("issue_forward", stack.issue_forward * factor);
-    overrides.set_time("issue_backward", stack.issue_backward * factor);
-    overrides.set_time("issue_update", stack.issue_update * factor);
-    overrides.set_time("issue_expert", stack.issue_expert * factor);
-    overrides.set_time("issue_routing", stack.issue_routing * factor);
-    overrides.set_time("issue_collective", stack.issue_collective * factor);
-    overrides.set_time("issue_p2p", stack.issue_p2p * factor);
-  }
-  overrides.set_time("per_microbatch", Seconds(0));
-  overrides.set_time("per_step",
-                     from_micros(total_of(host_time(run, trace, HostActivity::kStall))));
+  if (trace.has_launches || trace.on_cpu) add_host(run, trace, scenario, prediction, overrides);
   return std::move(overrides.changes);
 }
 

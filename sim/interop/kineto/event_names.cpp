@@ -47,8 +47,10 @@ constexpr NameRule<KernelClass> kKernelRules[] = {
     {KernelClass::kNorm,
      "layer_norm layernorm rms_norm rmsnorm batch_norm batchnorm group_norm groupnorm ::bn_ "
      "ln_fwd ln_bwd gammabeta"},
+    {KernelClass::kConvolution, "implicit_gemm"},
+    {KernelClass::kGemm, "gemm_dgrad gemm_wgrad wgrad_gemm"},
     {KernelClass::kConvolution,
-     "convol conv1d conv2d conv3d conv_ miopen fprop dgrad wgrad winograd implicit_gemm igemm_"},
+     "convol conv1d conv2d conv3d conv_ miopen fprop dgrad wgrad winograd igemm_"},
     {KernelClass::kGemm,
      "gemm gemv cutlass nvjet xmma cijk cublas matmul splitk ::mm ::addmm ::bmm ::baddbmm "
      "::linear _scaled_mm _grouped_mm"},
