@@ -234,6 +234,11 @@ TEST(BridgeConfig, LayoutMayBeAList) {
   EXPECT_EQ(run.plan.stages->layout, "Et|tttL");
 }
 
+TEST(NanotronConfig, AGptModelIsNotTakenForLlama) {
+  EXPECT_TRUE(kNanotronConfig.rejects({{"model.model_config.activation_function", "gelu"}},
+                                      "GPT-style model"));
+}
+
 TEST(NanotronConfig, ReadsWhatChangesTheStep) {
   EXPECT_TRUE(kNanotronConfig.rejects({{"model.model_config.moe_num_experts", "4"}}, "MoE"));
   EXPECT_TRUE(kNanotronConfig.rejects({{"parallelism.expert_parallel_size", "2"}}, "expert"));
@@ -331,6 +336,32 @@ TEST(DeepspeedConfig, BlockingCommunicationIsLeftOutByName) {
   };
   EXPECT_EQ(notes("1", "false") + notes("2", "true") + notes("3", "true"), 0U);
   EXPECT_EQ(notes("2", "false") + notes("3", "false"), 2U);
+}
+
+TEST(DeepspeedConfig, ALimitOfZeroTurnsPrefetchingOff) {
+  const auto prefetch = [](const char* stage, const std::string& key, const char* limit) {
+    return kDeepspeedConfig
+        .with({{"zero_optimization.stage", stage}, {"zero_optimization." + key, limit}})
+        .plan.replicas.prefetch;
+  };
+  EXPECT_EQ(prefetch("3", "stage3_prefetch_bucket_size", "0"), 0);
+  EXPECT_EQ(prefetch("3", "max_live_parameters", "0.0"), 0);
+  EXPECT_EQ(prefetch("3", "stage3_prefetch_bucket_size", "auto"), 1);
+  EXPECT_EQ(prefetch("3", "stage3_max_live_parameters", "1e9"), 1);
+  EXPECT_EQ(prefetch("2", "stage3_prefetch_bucket_size", "0"), 1);
+}
+
+TEST(DeepspeedConfig, ReportsWhatTheScriptDecides) {
+  const auto assumes = [](const Overrides& overrides, std::string_view words) {
+    return std::ranges::any_of(
+        kDeepspeedConfig.with(overrides).assumed,
+        [&](const std::string& note) { return note.find(words) != std::string::npos; });
+  };
+  EXPECT_TRUE(assumes({}, "data parallelism only"));
+  EXPECT_FALSE(assumes({{"tensor_parallel.autotp_size", "2"}}, "data parallelism only"));
+  EXPECT_TRUE(assumes({{"train_batch_size", "auto"}}, "one microbatch"));
+  EXPECT_FALSE(assumes({{"train_batch_size", "auto"}, {"gradient_accumulation_steps", "4"}},
+                       "one microbatch"));
 }
 
 TEST(DeepspeedConfig, OptionsApplyToTheirZeroStage) {

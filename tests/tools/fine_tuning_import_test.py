@@ -115,6 +115,21 @@ class Keys(Importing):
         self.assert_rejected(self.import_text(text), 6, "says orpo")
         self.assert_fields(self.import_text(text, "--set trainer=dpo"), {"objective": "dpo", "dpo_beta": 0.2})
 
+    def test_trl_defaults_that_depend_on_the_version_are_named(self) -> None:
+        text = "model_name_or_path: Qwen/Qwen2.5-0.5B\nbf16: true\n"
+        self.assertIn("apply: gradient_checkpointing=true, loss_type=chunked_nll", self.import_text(text).stderr)
+        run = self.import_text(text, "--set gradient_checkpointing=false --set loss_type=nll")
+        self.assert_fields(run, {"recompute": "none", "objective": "next_token"})
+        self.assertNotIn("defaults of TRL", run.stderr)
+
+    def test_ddp_is_named_as_an_assumption_without_a_launcher(self) -> None:
+        self.assertIn("uses DDP", self.import_text(AXOLOTL).stderr)
+        launcher = self.write("accelerate.yaml", "distributed_type: MULTI_GPU\nnum_processes: 2\n")
+        for options in ("--gpus 1", f"--with {launcher}"):
+            run = self.import_text(AXOLOTL, options)
+            self.assert_fields(run, {"zero_stage": 0})
+            self.assertNotIn("uses DDP", run.stderr)
+
     def test_missing_limit_on_the_length_asks_for_one(self) -> None:
         run = self.import_text("model_name_or_path: Qwen/Qwen2.5-0.5B\nmax_length: null\n")
         self.assert_rejected(run, 2, "--seq-len")

@@ -1,6 +1,7 @@
 // The keys and defaults are those of deepspeed/runtime/config.py and runtime/zero/config.py.
 #include "sim/interop/frameworks/deepspeed.h"
 
+#include "sim/base/words.h"
 #include "sim/interop/frameworks/recognise.h"
 
 namespace stepcast {
@@ -118,6 +119,16 @@ void read_zero_buckets(Config& config, FrameworkRun& run) {
     config.refuse(key, "= " + config.word(key) + " must be from 1 to 1e12", /*unsupported=*/false);
 }
 
+/// Returns whether ZeRO-3 gathers weights ahead of their use. Two limits bound how many
+/// (fetch_sub_module in deepspeed/runtime/zero/partitioned_param_coordinator.py).
+bool prefetches_weights(Config& config) {
+  const auto is_zero = [&](const std::string& name) {
+    const std::string key = config.first_of(zero_key("stage3_" + name) + " " + zero_key(name));
+    return number_of<double>(config.word(key)) == 0.0;
+  };
+  return !is_zero("prefetch_bucket_size") && !is_zero("max_live_parameters");
+}
+
 void read_zero(Config& config, FrameworkRun& run) {
   Plan& plan = run.plan;
   // "zero_optimization": true is stage 1 of old files.
@@ -138,6 +149,7 @@ void read_zero(Config& config, FrameworkRun& run) {
   replicas.shard_group = shard_group;
   replicas.secondary_group = secondary_group > 1 ? secondary_group : 0;
   replicas.quantized_weights = quantizes;
+  if (!prefetches_weights(config)) replicas.prefetch = 0;
 }
 
 /// Reads the global batch, the microbatch and the accumulation steps, of which DeepSpeed needs two.
@@ -153,6 +165,9 @@ void read_deepspeed_batches(Config& config, std::int64_t num_gpus, FrameworkRun&
   run.microbatches =
       global > 0 && micro > 0 ? std::max<std::int64_t>(steps, 1) : config.count(steps_key, 1);
   run.plan.micro_batch_size = global > 0 ? micro : config.size(micro_key);
+  if (config.word(global_key) == "auto" && !config.has(steps_key))
+    run.assumed.push_back("a step has one microbatch per GPU, because " + global_key +
+                          " is \"auto\"; --set " + steps_key + "=N changes that");
   if (global == 0) return;
   const std::int64_t replicas = num_gpus / run.plan.tp;
   const auto refuse_global = [&](const std::string& rule) {
@@ -216,6 +231,10 @@ FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& opti
   run.assumed.emplace_back(
       "the script keeps all activations; write \"recompute\": \"full\" into the plan where it "
       "checkpoints layers");
+  if (run.plan.tp == 1)
+    run.assumed.emplace_back(
+        "the script uses data parallelism only; for a run of Megatron-DeepSpeed, import its launch "
+        "script or its log instead");
   return run;
 }
 

@@ -211,6 +211,9 @@ void read_trainer_sharding(Config& config, FineTune& tune) {
     read_deepspeed_settings(config.below("deepspeed."), tune);
   else if (has_deepspeed || (tune.deepspeed && tune.distribution == Distribution::kDdp))
     read_named_deepspeed_file(config, "deepspeed", tune);
+  const std::int64_t gpus = tune.options.num_gpus != 0 ? tune.options.num_gpus : tune.gpus_per_node;
+  if (tune.distribution == Distribution::kDdp && !tune.launcher && gpus > 1)
+    tune.assume("the run uses DDP; if Accelerate's file selects FSDP or ZeRO, add it with --with");
 
   Plan& plan = tune.run.plan;
   const std::int64_t bucket_mebibytes = config.count("ddp_bucket_cap_mb", 25);

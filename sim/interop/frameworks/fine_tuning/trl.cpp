@@ -102,6 +102,21 @@ void read_trl_dtype(Config& config, FineTune& tune) {
         "prediction has them in 16 bits, at half the memory");
 }
 
+/// Reports the defaults that the file relies on and that older versions and other scripts lack.
+void assume_recent_defaults(Config& config, bool is_dpo, FineTune& tune) {
+  std::string defaults;
+  const auto add = [&](std::string_view key, const char* setting) {
+    if (!config.has(key)) defaults += (defaults.empty() ? "" : ", ") + std::string(setting);
+  };
+  add("gradient_checkpointing", "gradient_checkpointing=true");
+  if (!config.on("fp16")) add("bf16", "bf16=true");
+  if (!is_dpo && !config.on("use_liger_kernel") && !config.on("use_liger"))
+    add("loss_type", "loss_type=chunked_nll (nll before 1.7)");
+  if (!defaults.empty())
+    tune.assume("the defaults of TRL 1.7 apply: " + defaults +
+                "; for an older version or another script, give these keys with --set");
+}
+
 }  // namespace
 
 void read_trl(Config& config, FineTune& tune) {
@@ -109,7 +124,10 @@ void read_trl(Config& config, FineTune& tune) {
   const bool is_dpo = trl_trainer(config, tune) == "dpo";
   // TRL 0.20 removed max_seq_length. The other defaults below changed in later versions.
   const bool is_old = config.has("max_seq_length");
-  if (is_old) tune.assume("the defaults are those of TRL before 0.20, which had max_seq_length");
+  if (is_old)
+    tune.assume("the defaults are those of TRL before 0.20, which had max_seq_length");
+  else
+    assume_recent_defaults(config, is_dpo, tune);
   const std::string model_key = config.first_of("model_name_or_path model_id");
   read_base_model(config, model_key, config.word(model_key), tune);
   read_trl_adapters(config, tune);
