@@ -268,6 +268,48 @@ TEST(MegatronScript, AnInvalidPipelineNamesAFixAndTheUnknownFlagsAboutLayers) {
             std::string::npos);
 }
 
+TEST(MegatronScript, AMissingVocabularyIsNotBlamedOnUnknownFlags) {
+  EXPECT_EQ(import_error(kBareGpt + "--sft-stage").find("valid only"), std::string::npos);
+}
+
+TEST(MegatronScript, AVocabularyOfAnotherLanguageNeedsItsSize) {
+  EXPECT_NE(import_error(kBareGpt + "--merge-file m --vocab-file web-ja.vocab")
+                .find("may not have the usual 50257"),
+            std::string::npos);
+}
+
+TEST(MegatronScript, EarlyExitLayersAreNotAWayToEndTheJob) {
+  EXPECT_EQ(import_error(kSmallGpt + "--exit-interval 5 --exit-signal-handler"), "");
+  EXPECT_TRUE(import_error(kSmallGpt + "--exit-layer-nums 2").starts_with("6 run.sh: unknown"));
+}
+
+TEST(MegatronScript, AnotherProgramMayBuildAnotherModel) {
+  const auto running = [](const std::string& program, const std::string& more = "") {
+    std::string script = fp16_script(more);
+    return script.replace(script.find("pretrain_gpt.py"), 15, program);
+  };
+  EXPECT_NE(import_error(running("pretrain_llama.py")).find("seems to build its own layers"),
+            std::string::npos);
+  const Model llama = read_megatron_run(running("pretrain_llama.py"), "run.sh",
+                                        {{"--swiglu", "true"}, {"--normalization", "RMSNorm"}})
+                          .model;
+  EXPECT_TRUE(llama.gated_mlp);
+  EXPECT_EQ(llama.norm, Norm::kRmsNorm);
+  EXPECT_EQ(read_megatron_run(running("x/own.py"), "run.sh").assumed.at(0),
+            "own.py builds the model that pretrain_gpt.py builds from these flags, with an MLP "
+            "width of 1024 (--set ffn-hidden-size=N)");
+  EXPECT_NE(import_error("python resnet.py --num-layers 50").find("may not be a program of"),
+            std::string::npos);
+}
+
+TEST(MegatronScript, WithoutTransformerEngineTheFlagCallsFlashAttention) {
+  for (const std::string flags : {"--data-impl mmap", "--transformer-impl local"})
+    EXPECT_EQ(fp16_scenario("--use-flash-attn " + flags).stack.attention_implementation, "FA2");
+  EXPECT_NE(fp16_scenario("--use-flash-attn --data-impl mmap --transformer-impl transformer_engine")
+                .stack.attention_implementation,
+            "FA2");
+}
+
 TEST(MegatronLog, RowsThatSrunBreaksAreJoined) {
   const std::string prefix = "0: [default0]:";
   const std::string row = "[default0]:  global_batch_size ..... 4096";

@@ -40,6 +40,21 @@ void expect_result(const std::string& text, const std::string& part,
   EXPECT_NE(result.find(part), std::string::npos) << text << "\n" << result;
 }
 
+TEST(ScriptFlags, FlagsThatNoCommandUsesKeepTheExportedVariables) {
+  EXPECT_EQ(megatron_script_flags("A=(--num-layers 2)\nexport NVTE_FUSED_ATTN=0", "run.sh", {})
+                .environment.at("NVTE_FUSED_ATTN"),
+            "0");
+}
+
+TEST(ScriptFlags, ExportingAValueAssumesNothingAboutTheOldOne) {
+  EXPECT_EQ(script_result("export A='--bf16'" + kTrain + "$A"), "--num-layers 2 --bf16");
+}
+
+TEST(ScriptFlags, AQuotedWildcardForEvalMatchesNoFile) {
+  expect_result("C=\"X=\\$(ip a | sed 's/^.*a *//'); t.py --num-layers 2 --bf16\"\neval $C",
+                "--num-layers 2 --bf16");
+}
+
 TEST(ScriptFlags, AnUnknownWordIsNamedWithItsLineAndCause) {
   expect_result("source ./site.sh" + kTrain + "$PLAN \\\n\"${NUMBERS[@]}\"",
                 "run.sh:2: $PLAN (among the flags) is unknown: line 1 sources ./site.sh, which may "

@@ -77,7 +77,8 @@ std::vector<Flag> with_set_flags(std::vector<Flag> flags,
                                  const std::map<std::string, std::string>& variables) {
   for (const auto& [name, value] : variables)
     if (name.find('-') != std::string::npos)
-      flags.push_back({.name = with_dashes(name), .values = {value}});
+      flags.push_back(
+          {.name = with_dashes(name.substr(name.starts_with("--") ? 2 : 0)), .values = {value}});
   return flags;
 }
 

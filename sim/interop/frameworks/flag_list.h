@@ -74,7 +74,7 @@ class FlagList {
   Problems problems_;
 };
 
-/// Appends a flag for each of the `variables` whose name has a dash ("vocab-size").
+/// Appends a flag for each of the `variables` whose name has a dash ("vocab-size", "--bf16").
 std::vector<Flag> with_set_flags(std::vector<Flag> flags,
                                  const std::map<std::string, std::string>& variables);
 

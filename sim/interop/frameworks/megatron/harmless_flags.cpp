@@ -34,7 +34,8 @@ std::span<const std::string_view> harmless_megatron_flags() {
       "lora-load lora-ckpt-filter dataloader-save keep-last-checkpoint-only no-shared-fs",
       // The length of the run, restarts and health checks.
       "train-iters train-samples train-tokens train-data-exact-num-epochs train-sync-interval "
-      "epochs exit-* iterations-to-skip skip-train-iteration-range kill-switch-* trigger-path "
+      "exit-interval exit-duration-in-mins exit-signal exit-signal-* exit-on-missing-checkpoint "
+      "epochs iterations-to-skip skip-train-iteration-range kill-switch-* trigger-path "
       "adlr-autoresume adlr-autoresume-interval inprocess-* enable-ft-package calc-ft-timeouts "
       "ft-num-warmup-iters rerun-mode error-injection-* fault-injector-* "
       "result-rejected-tracker-filename check-for-* no-check-for-nan-in-loss-and-grad "

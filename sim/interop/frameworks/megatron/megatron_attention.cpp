@@ -58,6 +58,19 @@ bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
   return legacy != nullptr;
 }
 
+/// Returns whether the run calls FlashAttention, where the stack would let Transformer Engine
+/// choose the kernel.
+bool calls_flash_attention(FlagList& flags, const FrameworkRun& run) {
+  if (flags.word("--attention-backend") == "flash" || is_turned_off(flags, "NVTE_FUSED_ATTN"))
+    return true;
+  if (run.stack != "megatron-core" || flags.from_log || !peek(flags, "--use-flash-attn*"))
+    return false;
+  if (const Flag* const layers = peek(flags, "--transformer-impl");
+      layers && !layers->values.empty())
+    return layers->values.front() == "local";
+  return peek(flags, kLegacyFlags) && !peek(flags, kCoreFlags);
+}
+
 }  // namespace
 
 void read_megatron_attention(FlagList& flags, FrameworkRun& run) {
@@ -69,8 +82,7 @@ void read_megatron_attention(FlagList& flags, FrameworkRun& run) {
     if (drops != is_unfused_stack && !flags.from_settings)
       run.traits.emplace_back("attention_dropout", drops);
   } else if (!flags.from_settings && size_of(run.training.precision) < 4 &&
-             (flags.word("--attention-backend") == "flash" ||
-              is_turned_off(flags, "NVTE_FUSED_ATTN"))) {
+             calls_flash_attention(flags, run)) {
     const std::string version = flags.word("--flash-attention-version");
     run.choices.emplace_back("attention", version == "3" ? "flash3" : "flash2");
     if (!is_one_of(version, {"2", "3"}))

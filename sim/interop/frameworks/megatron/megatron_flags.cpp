@@ -128,13 +128,19 @@ void refuse_switches_that_may_be_off(FlagList& flags) {
   flags.raise_problems();
 }
 
-/// Raises the problems of `flags`. A fork may allow what Megatron-LM does not, so the error also
-/// names the unknown flags that are about layers or stages.
+/// Raises the problems of `flags`. A fork may allow what Megatron-LM does not, so an error about
+/// layers also names the unknown flags that are about layers or stages.
 void raise_with_unknown_plan_flags(FlagList& flags) {
   try {
     flags.raise_problems();
   } catch (const Error& error) {
-    if (flags.from_log || flags.from_settings) throw;
+    const auto is_about_layers = [](const Problem& problem) {
+      return problem.path.find("layer") != std::string::npos ||
+             problem.path.find("pipeline") != std::string::npos;
+    };
+    if (flags.from_log || flags.from_settings ||
+        std::ranges::none_of(error.problems(), is_about_layers))
+      throw;
     FrameworkRun run;
     report_unread_flags(flags, run);
     std::erase_if(run.unknown, [](const UnknownSetting& flag) {

@@ -26,6 +26,9 @@ constexpr std::array kVocabularies = {
     Vocabulary{"BertWordPieceLowerCase", 30522, "--vocab-file", "bert base large uncased"},
 };
 
+/// Codes of languages in the names of vocabularies.
+constexpr std::string_view kLanguages = "ar cn de es fi fr ja jp ko kr pt ru sv th vi zh";
+
 /// Returns whether the file `path`, or the tokenizer's folder that it is in, is named after another
 /// vocabulary than `usual`, as in "bert-base-chinese-vocab.txt" and "nordic_tokenizer/vocab.json".
 bool names_other_vocabulary(std::string path, const Vocabulary& usual) {
@@ -35,6 +38,7 @@ bool names_other_vocabulary(std::string path, const Vocabulary& usual) {
   const auto has_other_word = [&](const std::string& name) {
     if (name.find_first_of("$< ") != std::string::npos) return false;
     return std::ranges::any_of(split_at(name, "_-."), [&](const std::string& word) {
+      if (is_listed(word, kLanguages)) return true;
       return word.size() > 3 && !is_listed(word, usual.words) &&
              !is_listed(word, "vocab* tokenizer* model* json file* path your");
     });
@@ -202,6 +206,35 @@ void read_bert_heads(FlagList& flags, FrameworkRun& run) {
   model.token_types = model.nsp_head ? 2 : 0;
 }
 
+/// Words in the names of programs whose models have a gated MLP, RMSNorm and no position table.
+constexpr std::string_view kLlamaLikeNames =
+    "llama* *llama mistral mixtral qwen* baichuan* internlm* aquila* chatglm* deepseek* gemma*";
+
+/// A fork's own program may build layers that its flags do not describe.
+void check_program(FlagList& flags, FrameworkRun& run) {
+  const std::string path = flags.word(kProgramFlag), name = path.substr(path.rfind('/') + 1);
+  if (name.empty() || is_listed(name, "pretrain_gpt.py pretrain_gpt2.py *pretrain_bert.py")) return;
+  if (!flags.has("--hidden-size") || !flags.has("--num-attention-heads"))
+    return flags.refuse(kProgramFlag, "= " + name + " may not be a program of Megatron-LM",
+                        /*unsupported=*/false);
+  const bool is_llama_like = std::ranges::any_of(
+      split_at(name, "_-."), [](const auto& word) { return is_listed(word, kLlamaLikeNames); });
+  if (is_llama_like && !run.model.gated_mlp && !flags.has("--normalization"))
+    return flags.refuse(kProgramFlag,
+                        "= " + name +
+                            " seems to build its own layers, since the flags describe GPT's; for "
+                            "Llama's, add --set --swiglu=true --set --normalization=RMSNorm --set "
+                            "position-embedding-type=rope --set disable-bias-linear=true --set "
+                            "untie-embeddings-and-output-weights=true",
+                        /*unsupported=*/false);
+  run.assumed.push_back(name + " builds the model that pretrain_gpt.py builds from these flags" +
+                        (flags.has("--ffn-hidden-size")
+                             ? ""
+                             : ", with an MLP width of " +
+                                   std::to_string(run.model.ffn_hidden_size) +
+                                   " (--set ffn-hidden-size=N)"));
+}
+
 }  // namespace
 
 void read_megatron_model(FlagList& flags, FrameworkRun& run) {
@@ -223,6 +256,7 @@ void read_megatron_model(FlagList& flags, FrameworkRun& run) {
   read_window(flags, run);
   read_bert_heads(flags, run);
   read_positions(flags, run);
+  check_program(flags, run);
   read_vocabulary(flags, run);
   model.tied_embeddings = !flags.has("--untie-embeddings-and-output-weights");
   model.linear_bias = !flags.has("--disable-bias-linear");

@@ -78,7 +78,7 @@ void read_optimizer(FlagList& flags, FrameworkRun& run) {
                            ": the update has the state and the time of Adam's");
   else
     flags.refuse("--optimizer",
-                 "= " + name + " is not supported; known: adam, sgd, muon, ademamix, lion");
+                 "= " + name + " is not supported; known: adam, sgd, lamb, muon, ademamix, lion");
 }
 
 /// Reads the variables that a script exports, where they change a step.

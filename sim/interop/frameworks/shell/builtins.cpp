@@ -259,7 +259,7 @@ void Interpreter::run_declare(const Command& command, const Fields& words) {
   const bool is_local =
       !scope_.locals.empty() && verb != "export" && verb != "readonly" && !has_letter(letters, "g");
   auto& variables = state().variables;
-  const auto declare = [&](const std::string& name) {
+  const auto declare = [&](const std::string& name, bool is_replaced) {
     const bool is_absent = !variables.contains(name);
     if (is_local && !variables.contains(scope_.locals + name) &&
         !variables.contains(scope_.locals + "-" + name)) {
@@ -268,7 +268,8 @@ void Interpreter::run_declare(const Command& command, const Fields& words) {
       if (!environment_.caller.given.contains(name))
         variables[name] = {.is_exported = variables[name].is_exported};
     } else if (is_absent) {
-      variables[name] = has_letter(letters, "aA") ? Variable{} : environment_.get(name);
+      variables[name] =
+          is_replaced || has_letter(letters, "aA") ? Variable{} : environment_.get(name);
     }
     Variable& variable = variables[name];
     variable.is_array |= has_letter(letters, "aA");
@@ -290,7 +291,7 @@ void Interpreter::run_declare(const Command& command, const Fields& words) {
   auto next = expanded.begin();
   for (const Assignment& assignment : command.declared) {
     assign(expanded.empty() || assignment.is_array ? assignment : *next++,
-           [&] { declare(assignment.name); });
+           [&] { declare(assignment.name, !assignment.appends && assignment.index.empty()); });
     names.push_back(assignment.name);
   }
   for (std::size_t i = options.second; i < words.size(); ++i) {
@@ -299,7 +300,7 @@ void Interpreter::run_declare(const Command& command, const Fields& words) {
     if (!is_known(name) || name.find_first_of("[+") != std::string::npos)
       environment_.forget_variables(verb + " in " + environment_.here() + " may set it");
     if (!is_name(name)) continue;
-    declare(name);
+    declare(name, /*is_replaced=*/name != text);
     if (name != text) assign_text(name, text.substr(name.size() + 1));
     names.push_back(name);
   }

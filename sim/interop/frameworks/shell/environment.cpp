@@ -177,6 +177,16 @@ std::optional<bool> Environment::is_empty(std::string_view text) const {
   return std::nullopt;
 }
 
+std::map<std::string, std::string> Environment::known_exports() {
+  std::map<std::string, std::string> exports;
+  for (const auto& [name, variable] : state.variables) {
+    std::string value = joined(variable.values);
+    budget.spend(Budget::kEntry + value.size());
+    if (variable.is_exported && is_known(value)) exports[name] = std::move(value);
+  }
+  return exports;
+}
+
 void Environment::forget_variables(const std::string& reason) {
   budget.spend(Budget::kEntry * state.variables.size());
   std::erase_if(state.variables, [&](const auto& entry) {

@@ -63,6 +63,8 @@ class Environment {
   /// Returns whether `text` is empty, if that is known.
   std::optional<bool> is_empty(std::string_view text) const;
 
+  /// Returns the exported variables whose values are known.
+  std::map<std::string, std::string> known_exports();
   /// Makes all variables but Slurm's unknown, because code that is not read may have set them.
   void forget_variables(const std::string& reason);
   /// Returns a copy of the state, and counts the work.

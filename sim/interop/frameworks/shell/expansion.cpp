@@ -329,7 +329,8 @@ void Interpreter::split(const Pieces& pieces, int line, Fields& fields) {
   bool is_glob = false;
   const auto finish = [&] {
     if (!current) return;
-    // Other wildcards, as in [0]*3+[1]*58, are not meant to match files.
+    // Other wildcards, as in [0]*3+[1]*58, are not meant to match files, nor is code for `eval`.
+    is_glob &= current->text.find_first_of("'\"") == std::string::npos;
     if (is_glob && (current->text.find_first_of("/.") != std::string::npos || current->text == "*"))
       *current = {
           .text = environment_.unknown(environment_.unknowns.shown(current->text), "",

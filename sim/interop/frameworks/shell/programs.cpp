@@ -240,7 +240,8 @@ std::string Interpreter::unread_code(const Fields& words) {
                   !is_listed(pieces[0]->written, "$(conda* $(mamba* $(micromamba*") &&
                   (may_be_code || eval_depth_ > 0 || !state().functions.empty());
   if (!may_be_code || name.find('/') != std::string::npos || name.starts_with("--")) return "";
-  const std::string reason = '"' + environment_.unknowns.shown(name) + "\" in " +
+  const std::string shown = environment_.unknowns.shown(name);
+  const std::string reason = (shown.empty() ? "generated text" : '"' + shown + '"') + " in " +
                              environment_.here() + " may run shell code that sets it";
   environment_.forget_variables(reason);
   return pieces.empty() ? reason : "";
@@ -268,12 +269,7 @@ void Interpreter::run_program(const Fields& words) {
     call.words.push_back(
         {.text = environment_.unknown("", "", reason), .line = call.line, .is_spread = true});
   if (has_flag(environment_.unknowns, joined(words), wanted_)) {
-    for (const auto& [variable_name, variable] : state().variables) {
-      std::string value = joined(variable.values);
-      budget_.spend(Budget::kEntry + value.size());
-      if (variable.is_exported && is_known(value))
-        call.environment[variable_name] = std::move(value);
-    }
+    call.environment = environment_.known_exports();
     if (const std::string path = deepspeed_config_path(words); !handles_text && !path.empty())
       if (const std::optional<std::string> text = file_text(path); text && is_known(*text))
         call.config_files[environment_.unknowns.shown(path)] = *text;

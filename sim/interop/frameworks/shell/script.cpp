@@ -107,6 +107,7 @@ void Interpreter::run_main(const std::string& text) {
       split({{.kind = Piece::Kind::kExpanded, .text = field.text}}, field.line, words);
     if (result_.unknowns.has_flags(joined(words))) result_.flag_variables[name] = std::move(words);
   }
+  result_.exports = environment_.known_exports();
   std::ranges::move(assumptions(environment_), std::back_inserter(result_.assumed));
   for (const auto& entry : environment_.caller.given)
     if (!environment_.given_and_read.contains(entry.first))

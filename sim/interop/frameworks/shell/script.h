@@ -32,6 +32,7 @@ struct EvaluatedScript {
   std::vector<Invocation> printed = {};
   /// The variables that hold flags at the end, as the words that they expand to.
   std::map<std::string, Fields> flag_variables = {};
+  std::map<std::string, std::string> exports = {};  ///< the known exported variables at the end
   Fields unread = {};  ///< the files that the script sources or starts, and that cannot be read
   bool may_have_nodes = false;  ///< Slurm or torchrun's variables may ask for several nodes.
   int exit_line = 0;  ///< the line of an `exit` that is certain to end the script; 0 if none is

@@ -65,7 +65,9 @@ class TrainingCommandFinder {
                    flag +
                    " makes the program look up the model's sizes, so the script lacks them"});
     for (const Field& file : script_.unread)
-      problems.push_back({.line = file.line, .message = file.text + " cannot be read"});
+      problems.push_back({.line = file.line,
+                          .message = file.text + " cannot be read; it may have the command, or "
+                                                 "replace the flags that are set before it"});
     return {};
   }
 
@@ -134,7 +136,7 @@ class TrainingCommandFinder {
         problems.push_back({.message = "no command uses the flags in " + largest->first + " and " +
                                        name + ", so it is unknown which of them apply"});
     script_.assumed.push_back(largest->first + ", which no command uses, has all flags of the run");
-    return {{.words = largest->second}};
+    return {{.words = largest->second, .environment = script_.exports}};
   }
 
   EvaluatedScript& script_;
