@@ -112,12 +112,14 @@ class Interpreter {
   void run_test(const Command& command);
   void run_test(const Fields& words);
 
-  // Simple commands: builtins.cpp.
-  void run_simple(const Command& command);
-  void dispatch(const Command& command, Fields words);
+  // Assignments: assignments.cpp.
   void assign(const Assignment& assignment, const Action& before_store = {});
   void assign_text(const std::string& name, std::string text);
   void assign_element(const std::string& name, const std::string& subscript, std::string text);
+
+  // Simple commands: builtins.cpp.
+  void run_simple(const Command& command);
+  void dispatch(const Command& command, Fields words);
   bool run_builtin(const Fields& words);
   void run_jump(const Fields& words);
   void run_declare(const Command& command, const Fields& words);
