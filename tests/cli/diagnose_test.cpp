@@ -42,7 +42,7 @@ class Diagnose : public testing::Test {
   static std::string scenario_with(const std::string& fields) {
     return R"({"model": "llama3-8b", "topology": "dgx-h100", "num_gpus": 2, )" + fields +
            R"(, "plan": {"dp": 2, "zero_stage": 3, "micro_batch_size": 1},
-               "training": {"global_batch_size": 2, "seq_len": 8192, "precision": "bf16"}})";
+               "training": {"global_batch_size": 2, "seq_len": 2048, "precision": "bf16"}})";
   }
 
   ProgramRun diagnose(std::vector<std::string> arguments) const {

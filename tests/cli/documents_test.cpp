@@ -150,7 +150,7 @@ const std::vector<Table> kTables = {
     {kScenarios, "## prices", scenario_part("prices")},
     {kScenarios, "## run",
      [](const JsonValue& value, Problems& problems) { read_run_settings(value, problems); }},
-    {kScenarios, "## published", scenario_part("published")},
+    {kScenarios, "## measured and published", scenario_part("published")},
     {kScenarios, "## Shared clusters", shared_cluster(false)},
     {kScenarios, "### jobs", shared_cluster(true)},
     {"stacks.md", "## Stack fields", scenario_part("stack")},
@@ -213,6 +213,7 @@ TEST(Documents, TheKeysOfTheResultAreThoseOfTheManual) {
   for (const char* of_partial_nodes : {"gpus_per_node", "idle_gpus"})
     EXPECT_EQ(documented.erase(of_partial_nodes), 1u) << "the job fills its node";
   EXPECT_EQ(documented.erase("open_switch_sigmas"), 1u) << "its stack has no open switches";
+  EXPECT_EQ(documented.erase("measured"), 1u) << "its figures are published ones";
   EXPECT_EQ(documented.erase("teacher"), 1u) << "the model learns from data alone";
   EXPECT_EQ(documented.erase("dpo"), 1u) << "the objective is next-token prediction";
   EXPECT_EQ(documented, std::set<std::string>(written.begin(), written.end()));
