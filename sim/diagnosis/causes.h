@@ -30,6 +30,8 @@ inline constexpr std::size_t kMostEvidence = 3;
 /// The time per step, by the name of a kernel or of an event on the CPU.
 using TimeByName = std::map<std::string_view, Micros>;
 Micros total_of(const TimeByName& times);
+/// Returns 0 for a name that `table` lacks.
+double entry_of(const TimeByName& table, std::string_view name);
 /// Returns the name of the event that covers `span`, or a description if there is none.
 std::string_view name_of(const RankTimeline& trace, const HostSpan& span);
 TimeByName host_time(const TracedRun& run, const RankTimeline& trace, HostActivity activity);

@@ -16,22 +16,27 @@ std::size_t add_worst_ranks(const TracedRun& run, const std::vector<Micros>& tim
   return static_cast<std::size_t>(worst - times.begin());
 }
 
-/// Prices the removal of a kind of span, and returns the trace that has the most of it.
-const RankTimeline& price_activity(const TracedRun& run, HostActivity activity, Cause& cause,
-                                   const std::vector<TimeByName>& kept = {}) {
-  const auto share = [&](std::size_t t, const HostSpan& span) {
-    if (span.activity != activity) return 0.0;
-    if (kept.empty()) return 1.0;
-    const auto found = kept[t].find(name_of(run.traces[t], span));
-    return found == kept[t].end() ? 1.0 : 1 - found->second;
+/// Prices the removal of a kind of span, without the shares that are `kept`. Returns the trace that
+/// has the most of it, and its times.
+std::pair<const RankTimeline&, TimeByName> price_activity(
+    const TracedRun& run, HostActivity activity, Cause& cause,
+    const std::vector<TimeByName>& kept = {}) {
+  const auto removed = [&](std::size_t t, std::string_view name) {
+    return kept.empty() ? 1 : 1 - entry_of(kept[t], name);
   };
-  std::vector<Micros> times(run.traces.size());
-  for (std::size_t t = 0; t < times.size(); ++t)
-    for (const HostSpan& span : run.traces[t].spans)
-      times[t] += (span.end - span.begin) * share(t, span);
-  const std::size_t worst = add_worst_ranks(run, times, cause);
-  if (times[worst] > 0) cause.cost = time_saved(run, {.host = share});
-  return run.traces[worst];
+  std::vector<TimeByName> times;
+  std::vector<Micros> totals;
+  for (std::size_t t = 0; t < run.traces.size(); ++t) {
+    for (auto& [name, time] : times.emplace_back(host_time(run, run.traces[t], activity)))
+      time *= removed(t, name);
+    totals.push_back(total_of(times.back()));
+  }
+  const auto share = [&](std::size_t t, const HostSpan& span) {
+    return span.activity == activity ? removed(t, name_of(run.traces[t], span)) : 0;
+  };
+  const std::size_t worst = add_worst_ranks(run, totals, cause);
+  if (totals[worst] > 0) cause.cost = time_saved(run, {.host = share});
+  return {run.traces[worst], times[worst]};
 }
 
 double all_spans(std::size_t /*trace*/, const HostSpan& /*span*/) { return 1; }
@@ -44,6 +49,11 @@ Micros total_of(const TimeByName& times) {
   Micros total = 0;
   for (const auto& [name, time] : times) total += time;
   return total;
+}
+
+double entry_of(const TimeByName& table, std::string_view name) {
+  const auto found = table.find(name);
+  return found == table.end() ? 0 : found->second;
 }
 
 std::string_view name_of(const RankTimeline& trace, const HostSpan& span) {
@@ -78,9 +88,8 @@ Cause data_loading(const TracedRun& run) {
       .key = "data_loading",
       .title = "data loading",
       .advice = "Add loader workers, prefetch more batches, or preprocess the data offline."};
-  const RankTimeline& worst = price_activity(run, HostActivity::kDataLoading, cause);
-  cause.evidence = {"In each step, " + rank_text(worst) + " waits in " +
-                    largest_text(host_time(run, worst, HostActivity::kDataLoading)) + "."};
+  const auto [worst, times] = price_activity(run, HostActivity::kDataLoading, cause);
+  cause.evidence = {"In each step, " + rank_text(worst) + " waits in " + largest_text(times) + "."};
   return cause;
 }
 
@@ -90,7 +99,7 @@ Cause launch_bound(const TracedRun& run) {
               .advice =
                   "Use CUDA graphs, torch.compile, fused operators or larger microbatches. The "
                   "profiler slows launches down itself, most of all with stacks and shapes."};
-  const RankTimeline& worst = price_activity(run, HostActivity::kLaunchBound, cause);
+  const auto [worst, times] = price_activity(run, HostActivity::kLaunchBound, cause);
   // Launches that the GPU's work hides now may hold it up once the others are gone. They count
   // only as far as they do so without data loading and stalls.
   const auto pauses = [](std::size_t, const HostSpan& span) {
@@ -109,7 +118,7 @@ Cause launch_bound(const TracedRun& run) {
     }
   if (kernels == 0) return cause;
   const double per_step = kernels / run.steps(worst);
-  const Micros launching = total_of(host_time(run, worst, HostActivity::kLaunchBound));
+  const Micros launching = total_of(times);
   cause.evidence = {printed("In each step, %s starts %.0f %s of %s on average, one every %s.",
                             rank_text(worst).c_str(), per_step,
                             worst.on_cpu ? "operators" : "kernels",
@@ -124,9 +133,9 @@ Cause host_stalls(const TracedRun& run, const RankExcess& excess) {
               .advice =
                   "Look for logging, garbage collection, checkpoints or a data loader without an "
                   "annotation. A trace with with_stack=True names the Python function."};
-  const RankTimeline& worst = price_activity(run, HostActivity::kStall, cause, excess.stalls);
+  const auto [worst, times] = price_activity(run, HostActivity::kStall, cause, excess.stalls);
   cause.evidence = {"In each step, " + rank_text(worst) + " launches nothing during " +
-                    largest_text(host_time(run, worst, HostActivity::kStall)) + "."};
+                    largest_text(times) + "."};
   return cause;
 }
 

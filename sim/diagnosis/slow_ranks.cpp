@@ -67,11 +67,6 @@ TimeByName as_shares(TimeByName parts, const TimeByName& whole) {
   return parts;
 }
 
-double entry_of(const TimeByName& table, std::string_view name) {
-  const auto found = table.find(name);
-  return found == table.end() ? 0 : found->second;
-}
-
 /// One kernel serves several shapes, of which a stage may have one more. That moves a percentile of
 /// its durations only where it lies between two shapes, whereas a slow GPU moves all of them.
 constexpr std::array kDurationPercentiles = {0.1, 0.3, 0.55, 0.8};

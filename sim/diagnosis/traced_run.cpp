@@ -13,8 +13,9 @@
 namespace stepcast {
 namespace {
 
-/// Sends and receives of different ranks that end within this time belong together.
-constexpr Micros kMessageTolerance = 100;
+/// Sends and receives of different ranks that end within this time belong together. Gloo's end only
+/// when the operating system wakes their threads.
+constexpr Micros kMessageTolerance = 100, kCpuMessageTolerance = 10'000;
 constexpr std::size_t kMostOpenMessages = 256;
 /// A collective that takes this many times as long as at its fastest has waited for another rank.
 constexpr double kWaitingFactor = 2;
@@ -119,12 +120,13 @@ void match_messages(TracedRun& run, std::vector<MatchedTransfer::Member> message
   const auto direction = [&](const MatchedTransfer::Member& member) {
     return run.traces[member.trace].collectives[op_of(run, member).detail].direction;
   };
+  const Micros tolerance = run.traces.front().on_cpu ? kCpuMessageTolerance : kMessageTolerance;
   std::size_t oldest = run.meetings.size();  // the first meeting that a message may still join
   for (const MatchedTransfer::Member& next : messages) {
     const auto [group, end] = place(next);
     for (; oldest < run.meetings.size(); ++oldest) {
       const auto first = place(run.meetings[oldest].members.front());
-      if (first.first == group && end - first.second <= kMessageTolerance &&
+      if (first.first == group && end - first.second <= tolerance &&
           run.meetings.size() - oldest <= kMostOpenMessages)
         break;
     }
