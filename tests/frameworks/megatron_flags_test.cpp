@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
 #include "sim/plan/stage_plan.h"
 #include "sim/scenario/scenario.h"
 
@@ -253,9 +255,50 @@ TEST(MegatronScript, TheDeepspeedFileThatAScriptWritesDecidesZero) {
     EXPECT_EQ(plan.zero_stage, 2);
     EXPECT_EQ(plan.replicas.offload, Offload::kGradients);
   }
-  const FrameworkRun run = read_megatron_run(
-      fp16_script("--deepspeed --deepspeed_config $F", writing("\"stage\": $(stage)")), "run.sh");
-  EXPECT_TRUE(run.assumed.at(0).starts_with("DeepSpeed's own file, which is not read"));
+}
+
+TEST(MegatronScript, AZeroStageThatCannotBeReadIsAskedFor) {
+  for (const char* writing : {"sed s/STAGE/2/ template.json > ds.json",
+                              "cat <<EOT > ds.json\n{\"zero_optimization\": $(zero)}\nEOT"}) {
+    const std::string script = fp16_script("--deepspeed --deepspeed_config ds.json", writing);
+    EXPECT_NE(import_error(script).find("add --set zero-stage=N"), std::string::npos) << writing;
+    for (const int stage : {0, 2}) {
+      const FrameworkRun run =
+          read_megatron_run(script, "run.sh", {{"zero-stage", std::to_string(stage)}});
+      EXPECT_EQ(run.plan.zero_stage, stage);
+      EXPECT_TRUE(run.assumed.at(0).starts_with("DeepSpeed's own file, which is not read"));
+    }
+  }
+}
+
+TEST(MegatronScript, TheDefaultNumberOfExpertsPerTokenIsAnAssumption) {
+  const auto is_about_routing = [](const std::string& line) {
+    return line.starts_with("each token goes to 2 experts");
+  };
+  EXPECT_TRUE(std::ranges::any_of(small_gpt("--num-experts 8").assumed, is_about_routing));
+  EXPECT_TRUE(std::ranges::none_of(small_gpt("--num-experts 8 --moe-router-topk 2").assumed,
+                                   is_about_routing));
+}
+
+TEST(MegatronScript, AnotherProgramMayBuildLatentAttentionWithoutTheSwitch) {
+  std::string script = fp16_script("--kv-lora-rank 64");
+  EXPECT_EQ(import_error(script), "");
+  script.replace(script.find("pretrain_gpt.py"), 15, "own.py");
+  EXPECT_NE(import_error(script).find("add --set multi-latent-attention=true"), std::string::npos);
+  EXPECT_EQ(read_megatron_run(script, "run.sh", {{"multi-latent-attention", "true"}})
+                .model.latent_attention.key_value_rank,
+            64);
+}
+
+TEST(MegatronScript, AnEstimatorIsNotATrainingRun) {
+  EXPECT_NE(import_error("python memory_estimator.py --num-layers 8").find("does not train"),
+            std::string::npos);
+}
+
+TEST(MegatronScript, AnExportedSwitchIsNamed) {
+  EXPECT_TRUE(read_megatron_run(fp16_script("", "export REMAT_ENABLE=1"), "run.sh")
+                  .assumed.at(0)
+                  .starts_with("the exported REMAT_ENABLE=1"));
 }
 
 TEST(MegatronScript, AnInvalidPipelineNamesAFixAndTheUnknownFlagsAboutLayers) {

@@ -40,19 +40,31 @@ void apply_deepspeed_file(Config& config, FrameworkRun& run) {
   compare("train_micro_batch_size_per_gpu", "--micro-batch-size", run.plan.micro_batch_size);
 }
 
+/// Raises an error if only a file that cannot be read has the ZeRO stage.
+void require_zero_stage(FlagList& flags) {
+  if (!flags.has("--deepspeed-config") || flags.has("--zero-stage")) return;
+  flags.refuse("--deepspeed-config",
+               ": the ZeRO stage is unknown, because stepcast cannot read this file; add --set "
+               "zero-stage=N with the file's zero_optimization.stage, or 0 if it has none",
+               /*unsupported=*/false);
+  flags.raise_problems();
+}
+
 }  // namespace
 
 void read_megatron_deepspeed_file(FlagList& flags, FrameworkRun& run) {
   if (!flags.has("--deepspeed")) return;
   Plan& plan = run.plan;
-  if (std::optional<Config> config = deepspeed_file(flags))
+  if (std::optional<Config> config = deepspeed_file(flags)) {
     apply_deepspeed_file(*config, run);
-  else
+  } else {
+    require_zero_stage(flags);
     run.assumed.push_back("DeepSpeed's own file, which is not read, has ZeRO stage " +
                           std::to_string(plan.zero_stage) +
                           (flags.has("--optimizer-cpu-offload") ? " and offloads only the optimizer"
                                                                 : " and no offload") +
                           " (--set zero-stage=N)");
+  }
   if (plan.zero_stage == 0 && run.training.precision == Dtype::kBf16) {
     plan.zero_stage = 1;
     run.assumed.emplace_back("DeepSpeed's bf16 optimizer shards its state like ZeRO stage 1");

@@ -164,6 +164,10 @@ void read_megatron_experts(FlagList& flags, FrameworkRun& run) {
   experts.shared_gate = flags.has("--moe-shared-expert-gate") && shared_width > 0;
   read_layers_with_experts(flags, run);
   read_router(flags, experts);
+  if (!flags.has("--moe-router-topk") && !flags.from_settings)
+    run.assumed.emplace_back(
+        "each token goes to 2 experts, as by default in Megatron-LM since 2024 (for the SwitchMLP "
+        "of an older release, --set moe-router-topk=1)");
   read_dispatch(flags, run);
   for (const MoeSwitch& row : kMoeSwitches) run.switches.emplace_back(row.key, flags.has(row.flag));
 }
@@ -172,6 +176,15 @@ void read_megatron_latent_attention(FlagList& flags, Model& model) {
   const bool normalised = flags.has("--qk-layernorm");
   if (!flags.has("--multi-latent-attention")) {
     if (normalised) model.qk_norm = QkNorm::kPerHead;
+    // pretrain_gpt.py ignores the rank then, but a fork's own program may need no switch.
+    const std::string program = flags.word(kProgramFlag);
+    if (!program.empty() && !program.ends_with("pretrain_gpt.py") && flags.has("--kv-lora-rank"))
+      flags.refuse("--kv-lora-rank",
+                   "is set without --multi-latent-attention; if " + program +
+                       " builds latent attention, add --set multi-latent-attention=true, and "
+                       "--set first-k-dense-replace=N if it begins with dense layers; otherwise "
+                       "remove the flag",
+                   /*unsupported=*/false);
     return;
   }
   model.latent_attention = {.query_rank = flags.whole("--q-lora-rank", 0),

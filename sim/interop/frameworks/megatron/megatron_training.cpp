@@ -92,6 +92,8 @@ void read_environment(const FlagList& flags, FrameworkRun& run) {
       run.left_out.push_back(entry + ": the host does not wait for kernels and collectives");
     } else if (is_one_of(entry, {"NCCL_P2P_DISABLE=1", "NCCL_IB_DISABLE=1"})) {
       run.left_out.push_back(entry + ": collectives use all links of the topology");
+    } else if (is_listed(entry, "*_ENABLE=1 ENABLE_*=1")) {
+      run.assumed.push_back("the exported " + entry + " changes nothing that the flags do not say");
     }
   }
 }
