@@ -167,6 +167,7 @@ TEST(NemoConfig, RejectsOtherModelsAndMethods) {
 }
 
 TEST(NemoConfig, RejectionsNameTheTrueCause) {
+  EXPECT_TRUE(kNemoConfig.rejects({{"model.model_config", "config.json"}}, "in another file"));
   EXPECT_TRUE(kNemoConfig.rejects({{"model.fp8", "${oc.env:FP8}"}}, "no concrete value"));
   EXPECT_TRUE(kNemoConfig.rejects(
       {{"model.language_model.pretrained_model_name", "bert"}, {"model.encoder.dropout", "0.1"}},
@@ -237,6 +238,20 @@ TEST(BridgeConfig, LayoutMayBeAList) {
 TEST(NanotronConfig, AGptModelIsNotTakenForLlama) {
   EXPECT_TRUE(kNanotronConfig.rejects({{"model.model_config.activation_function", "gelu"}},
                                       "GPT-style model"));
+}
+
+TEST(NanotronConfig, TheEarlyFormatIsNamed) {
+  EXPECT_TRUE(kNanotronConfig.rejects({{"model.hidden_size", "256"}}, "the early format"));
+}
+
+TEST(TorchtitanConfig, ReplicasOnAllGpusLeaveNothingToShard) {
+  const auto zero_stage = [](std::int64_t gpus) {
+    FlagList settings = read_settings(kTitanToml.text, kTitanToml.file,
+                                      {{"parallelism.data_parallel_replicate_degree", "8"}});
+    return read_torchtitan_run(settings, {.num_gpus = gpus}).plan.zero_stage;
+  };
+  EXPECT_EQ(zero_stage(8), 0);
+  EXPECT_EQ(zero_stage(16), 3);
 }
 
 TEST(NanotronConfig, ReadsWhatChangesTheStep) {

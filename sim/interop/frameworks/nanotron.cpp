@@ -11,6 +11,10 @@ constexpr KeyRow kNanotronRejected[] = {
     {"doremi.ref_model_resume_checkpoint_path", "DoReMi with a reference model"},
 };
 
+constexpr KeyRow kNanotronEarlyModel[] = {
+    {"model.hidden_size", "importing the early format (no model.model_config) without --model"},
+};
+
 constexpr KeyRow kNanotronLeftOut[] = {
     {"data_stages.*.sequence_length", "every step has tokens.sequence_length"},
     {"parallelism.moe_layer_recompute", "recomputing MoE layers"},
@@ -145,7 +149,11 @@ FrameworkRun read_nanotron_run(FlagList& settings, const FrameworkOptions& optio
   run.shipped_model = options.model;
   Config model = config.below("model.model_config.");
   const ContextExchange exchange = model.choice("_attn_implementation", kNanotronAttention, "sdpa");
-  if (options.model.empty()) read_llama(model, run);
+  if (options.model.empty()) {
+    config.reject_keys(kNanotronEarlyModel);
+    config.raise_problems();
+    read_llama(model, run);
+  }
   model.raise_problems();
   read_nanotron_plan(config, run);
   if (run.plan.cp > 1) run.plan.cp_exchange = exchange;

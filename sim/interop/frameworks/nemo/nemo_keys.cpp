@@ -16,6 +16,7 @@ constexpr KeyRow kNemoRejected[] = {
      "importing an encoder-decoder model", kAnyValue},
     {"model.hybrid_* model.is_hybrid_model model.hyena.* model.block_types",
      "importing state-space or convolution layers", "false 0"},
+    {"model.model_config", "importing a model whose sizes are in another file"},
     {"peft._target_ model.peft.peft_scheme", "importing adapters"},
     {"model.virtual_prompt_style model.language_model_path", "prompt tuning"},
     {"model.ppo.* model.dpo.* model.reward_* trainer.ppo.* trainer.dpo.* trainer.rm.*",

@@ -14,13 +14,10 @@ namespace {
 /// Names that are taken for programs even after code that was not read has defined functions.
 constexpr std::string_view kCommonPrograms =
     "awk basename bash bc cat chmod clear conda cp cut date deepspeed df dirname docker echo env "
-    "expr find "
-    "free git grep head hostname ifconfig ip kill ln ls mkdir module mpiexec mpirun msrun mv nohup "
-    "nproc "
-    "numactl nvidia-smi pdsh pip* pkill printenv printf ps pwd python* ray readlink realpath rm "
-    "rsync sbatch scontrol sed seq sh sleep sort srun ssh tail tee torchrun touch tr uname wait wc "
-    "wget "
-    "which";
+    "expr find free git grep head hostname ifconfig ip jq kill ln ls mkdir module mpiexec mpirun "
+    "msrun mv nohup nproc numactl nvidia-smi pdsh pip* pkill printenv printf ps pwd pyenv python* "
+    "ray readlink realpath rm rsync sbatch scontrol sed seq sh sleep sort srun ssh tail tee "
+    "torchrun touch tr uname wait wc wget which";
 
 /// Programs that start a command with their own environment.
 constexpr std::string_view kLocalLaunchers = "srun nohup time timeout numactl stdbuf setsid";

@@ -65,7 +65,7 @@ class TorchtitanReader {
   void read_num_layers(const FrameworkOptions& options);
   /// Sequences of a replica and step, and of one pass through the pipeline.
   void read_batches();
-  void read_replicas();
+  void read_replicas(const FrameworkOptions& options);
   void read_schedule();
   void read_recompute();
   /// Returns the recomputation of a configuration that names its mode, in a plan's words.
@@ -97,7 +97,7 @@ FrameworkRun TorchtitanReader::read(const FrameworkOptions& options) {
   read_model(options);
   read_num_layers(options);
   read_batches();
-  read_replicas();
+  read_replicas(options);
   read_schedule();
   read_recompute();
   read_precision(options);
@@ -222,7 +222,7 @@ void TorchtitanReader::read_batches() {
   run_.microbatches = local / plan.micro_batch_size;
 }
 
-void TorchtitanReader::read_replicas() {
+void TorchtitanReader::read_replicas(const FrameworkOptions& options) {
   Plan& plan = run_.plan;
   constexpr const char* kShards = "parallelism.data_parallel_shard_degree";
   constexpr const char* kReshard = "parallelism.fsdp_reshard_after_forward";
@@ -232,9 +232,13 @@ void TorchtitanReader::read_replicas() {
   settings_.require_one_of("parallelism.data_parallel_type", "fsdp ddp");
   settings_.require_one_of(kReshard, "default always never");
   const bool offloads = settings_.on("training.enable_cpu_offload");
+  // A shard degree of -1 takes the ranks that the other degrees leave, which may be one.
+  const bool has_one_shard =
+      shards == 1 || (shards == 0 && groups > 1 &&
+                      options.num_gpus == settings_.gpus_of({groups, plan.tp, plan.cp, plan.pp}));
   // DDP reduces gradients in buckets. Context-parallel ranks always shard the weights.
   plan.overlap_grad_reduce =
-      (shards == 1 || settings_.word("parallelism.data_parallel_type") == "ddp") && plan.cp == 1;
+      (has_one_shard || settings_.word("parallelism.data_parallel_type") == "ddp") && plan.cp == 1;
   if (plan.overlap_grad_reduce) return;
   plan.zero_stage = 3;
   if (offloads) plan.replicas.offload = Offload::kWeights;
