@@ -91,7 +91,8 @@ std::optional<double> take_number(std::string_view& text) {
     number = 1000 * number + group;
   }
   const bool is_cut =
-      text.empty() || (text[0] == ',' && text.find_first_not_of(kDecimalDigits, 1) == text.npos);
+      text.empty() ||
+      (text[0] == ',' && text.find_first_not_of(kDecimalDigits, 1) == std::string_view::npos);
   if (is_cut || !(number >= 0 && number <= 1e15)) return std::nullopt;
   return number;
 }

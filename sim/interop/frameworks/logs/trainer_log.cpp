@@ -112,13 +112,13 @@ class TrainerLogReader final : public LogReader {
   void read_arguments(std::string_view text) {
     text.remove_prefix(launcher_labels(text).size());
     const std::vector<std::string> words = split_at(text, " (");
-    for (std::size_t i = 0; i < words.size(); ++i) {
-      const std::size_t equals = words[i].find('=');
-      const std::string name = words[i].substr(0, equals);
+    for (const std::string& word : words) {
+      const std::size_t equals = word.find('=');
+      const std::string name = word.substr(0, equals);
       if (equals == std::string::npos || !is_listed(name, kStepArguments)) continue;
-      std::string value = words[i].substr(equals + 1);
+      std::string value = word.substr(equals + 1);
       if (value.starts_with("[<")) {  // [<FSDPOption.FULL_SHARD: 'full_shard'>, ...]
-        const std::string_view list = text.substr(text.find(words[i]));
+        const std::string_view list = text.substr(text.find(word));
         value.clear();
         for (const std::string& part : split_at(list.substr(0, list.find(']')), "'"))
           if (part.find_first_of("<>") == std::string::npos)
@@ -130,7 +130,8 @@ class TrainerLogReader final : public LogReader {
       if (is_one_of(value, {"None", "[]", "", "-1"})) run_.log.trainer_arguments.erase(name);
     }
     // Lines of other ranks may come between the arguments.
-    if (text.ends_with(") ") && (words.size() == 1 || text.find("output_dir=") != text.npos))
+    if (text.ends_with(") ") &&
+        (words.size() == 1 || text.find("output_dir=") != std::string_view::npos))
       is_in_arguments_ = false;
   }
 

@@ -3,6 +3,7 @@
 namespace stepcast {
 
 std::span<const std::string_view> harmless_megatron_flags() {
+  // NOLINTBEGIN(bugprone-suspicious-missing-comma): each list is one text of several lines
   static constexpr std::string_view kLists[] = {
       // Launchers: torchrun, deepspeed and their logs.
       "master-addr master-port node-rank local-rank rdzv-* max-restarts monitor-interval "
@@ -153,6 +154,7 @@ std::span<const std::string_view> harmless_megatron_flags() {
       "moe-model-type=megatron_moe optimizer-selection=fused_adamw transformer-block-type=pre_ln "
       "transformer-block-type=post_ln export-model-type=GPTModel",
   };
+  // NOLINTEND(bugprone-suspicious-missing-comma)
   return kLists;
 }
 

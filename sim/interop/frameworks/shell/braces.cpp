@@ -55,10 +55,10 @@ std::vector<Word> expand_braces(const Word& word, Budget& budget) {
   const Budget::Level level(budget);
   for (std::size_t i = 0; i < word.parts.size(); ++i) {
     const std::string& text = word.parts[i].text;
-    const std::size_t open = is_bare_text(word.parts[i]) ? text.find('{') : text.npos;
-    if (open == text.npos) continue;
+    const std::size_t open = is_bare_text(word.parts[i]) ? text.find('{') : std::string_view::npos;
+    if (open == std::string_view::npos) continue;
     const std::size_t close = text.find_first_of("{}", open + 1);
-    const bool is_simple = close != text.npos && text[close] == '}';
+    const bool is_simple = close != std::string_view::npos && text[close] == '}';
     const auto items = is_simple ? brace_items(text.substr(open + 1, close - open - 1), budget)
                                  : std::vector<std::string>();
     if (!items) return unmodeled(word);

@@ -14,7 +14,7 @@ bool belongs_to_script(std::string_view name) { return is_name(name.substr(0, na
 /// Returns the size of the longest common prefix that ends between two words in both texts.
 std::size_t common_words(std::string_view one, std::string_view other) {
   const auto is_blank = [](std::string_view text, std::size_t at) {
-    return at == text.size() || kBlanks.find(text[at]) != text.npos;
+    return at == text.size() || kBlanks.find(text[at]) != std::string_view::npos;
   };
   std::size_t size = std::ranges::mismatch(one, other).in1 - one.begin();
   while (size > 0 && !is_blank(one, size - 1) && !(is_blank(one, size) && is_blank(other, size)))
@@ -48,10 +48,11 @@ Environment::Environment(const Caller& caller, Unknowns& unknowns, Budget& budge
   store(kShifted, "0");
 }
 
-std::string Environment::unknown(std::string written, std::string_view inputs, std::string reason) {
+std::string Environment::unknown(std::string written, std::string_view inputs,
+                                 const std::string& reason) {
   const std::vector<const Unknown*> causes = unknowns.in(inputs);
   return unknowns.marker({.written = std::move(written),
-                          .reason = causes.empty() ? std::move(reason) : causes.front()->reason,
+                          .reason = causes.empty() ? reason : causes.front()->reason,
                           .setting = causes.empty() ? "" : causes.front()->setting,
                           .has_flags = unknowns.has_flags(inputs)},
                          budget);

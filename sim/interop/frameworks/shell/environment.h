@@ -37,7 +37,7 @@ class Environment {
   std::string here() const { return "line " + std::to_string(budget.line); }
   /// Returns the marker of a value that stepcast cannot compute from `inputs`. If they have an
   /// unknown piece, the marker has its reason; otherwise it has `reason`.
-  std::string unknown(std::string written, std::string_view inputs, std::string reason);
+  std::string unknown(std::string written, std::string_view inputs, const std::string& reason);
   /// Returns a value that is `one` or `other`, depending on the unknown value `cause`.
   std::string either(const std::string& one, const std::string& other, const std::string& cause);
 

@@ -91,7 +91,7 @@ std::string Interpreter::arithmetic(const std::string& expression, const std::st
 }
 
 Variable Interpreter::element(const std::string& name, const std::string& subscript) {
-  const Variable array = environment_.get(name);
+  Variable array = environment_.get(name);
   const std::string written = "${" + name + "[...]}";
   if (array.is_map) {
     if (!is_known(subscript + joined(array.values)))
@@ -168,7 +168,7 @@ Pieces Interpreter::as_pieces(const WordPart& part, const Variable& value) {
     // A message should name the variable that the user can set.
     const std::size_t last = text.rfind(kMarkerBegin);
     if (const Unknown* const unknown =
-            environment_.unknowns.whole(last == text.npos ? "" : text.substr(last));
+            environment_.unknowns.whole(last == std::string_view::npos ? "" : text.substr(last));
         unknown != nullptr && is_name(part.text) && (last == 0 || unknown->written.empty())) {
       Unknown renamed = *unknown;
       renamed.written = "$" + part.text;
@@ -233,7 +233,8 @@ std::string Interpreter::edited(const WordPart& part, const std::string& text) {
     return unsupported(part.written, text + " " + replacement);
   budget_.spend(text.size() * literal->size() / 16);
   std::size_t begin = 0;
-  for (std::size_t at = text.find(*literal); at != text.npos && (begin == 0 || how == "//");
+  for (std::size_t at = text.find(*literal);
+       at != std::string_view::npos && (begin == 0 || how == "//");
        at = text.find(*literal, begin)) {
     result += text.substr(begin, at - begin) + replacement;
     budget_.check_size(result.size());
@@ -357,7 +358,7 @@ void Interpreter::split(const Pieces& pieces, int line, Fields& fields) {
       bool follows_blank = false, is_in_marker = false;
       for (const char letter : piece.text) {
         is_in_marker = letter == kMarkerBegin || (is_in_marker && letter != kMarkerEnd);
-        const bool is_blank = kBlanks.find(letter) != kBlanks.npos;
+        const bool is_blank = kBlanks.find(letter) != std::string_view::npos;
         if (piece.kind == Piece::Kind::kExpanded && !is_in_marker &&
             separators.find(letter) != std::string::npos) {
           // A separator other than a blank ends a field even if that is empty.

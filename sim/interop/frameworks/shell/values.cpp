@@ -100,8 +100,8 @@ std::string Unknowns::shown(std::string_view text) const {
 }
 
 bool Unknowns::has_flags(std::string_view text) const {
-  for (std::size_t at = text.find("--"); at != text.npos; at = text.find("--", at + 1))
-    if (at == 0 || kBlanks.find(text[at - 1]) != text.npos) return true;
+  for (std::size_t at = text.find("--"); at != std::string_view::npos; at = text.find("--", at + 1))
+    if (at == 0 || kBlanks.find(text[at - 1]) != std::string_view::npos) return true;
   return std::ranges::any_of(in(text), &Unknown::has_flags);
 }
 

@@ -17,7 +17,9 @@ namespace stepcast::shell {
 inline constexpr char kMarkerBegin = '\x01', kMarkerEnd = '\x02';
 inline constexpr std::string_view kBlanks = " \t\n";
 
-inline bool is_known(std::string_view text) { return text.find(kMarkerBegin) == text.npos; }
+inline bool is_known(std::string_view text) {
+  return text.find(kMarkerBegin) == std::string_view::npos;
+}
 bool is_name_letter(char letter);
 /// Returns whether `text` is a valid name of a variable.
 bool is_name(std::string_view text);

@@ -7,7 +7,7 @@ namespace stepcast::shell {
 namespace {
 
 bool is_among(char letter, std::string_view letters) {
-  return letters.find(letter) != letters.npos;
+  return letters.find(letter) != std::string_view::npos;
 }
 
 void add_text(Word& word, std::string_view text, bool is_quoted) {
@@ -65,7 +65,7 @@ std::size_t Parser::placeholder_size() const {
   if (peek() != '<' || !is_name_letter(peek(1))) return 0;
   const std::string_view rest = text_.substr(at_, 200);
   const std::size_t end = rest.find_first_of(">\n;|&$<", 1);
-  if (end == rest.npos || rest[end] != '>' || rest[end - 1] == ' ') return 0;
+  if (end == std::string_view::npos || rest[end] != '>' || rest[end - 1] == ' ') return 0;
   return rest.substr(end - 2, 2) == " 2" ? 0 : end + 1;
 }
 
@@ -251,7 +251,7 @@ std::optional<Assignment> Parser::assignment() {
   if (has_index) {
     const std::string_view rest = text_.substr(at_, 200);
     size = std::min(rest.find("]="), rest.find("]+="));
-    if (size == rest.npos || rest.find('\n') < size) return std::nullopt;
+    if (size == std::string_view::npos || rest.find('\n') < size) return std::nullopt;
     ++size;
   }
   if (!is_name(result.name) || (peek(size) != '=' && (peek(size) != '+' || peek(size + 1) != '=')))
