@@ -78,9 +78,10 @@ TEST(CheckExperts, SaysWhatDoesNotFitAndWhatDoes) {
   c.plan.experts.ranks = 3;
   EXPECT_EQ(c.first(), "plan.ep = 3 must divide num_experts = 16 (1, 2, 4, 8, 16)");
   c.plan.experts.ranks = 16;
-  EXPECT_EQ(c.first(),
-            "plan.ep = 16 * etp = 16 must divide the 8 ranks of a stage (tp * dp); use ep = 1, 2, "
-            "4, 8");
+  EXPECT_EQ(
+      c.first(),
+      "plan.ep = 16 times etp = 1 must divide the 8 ranks of a stage (tp * dp); use ep = 1, 2, "
+      "4, 8");
   c.plan.experts = {.ranks = 2, .tensor_ranks = 3};
   EXPECT_EQ(c.first(), "plan.etp = 3 must divide the 8 ranks of a stage (tp * dp): 1, 2, 4, 8");
   c.plan.experts = {.capacity_factor = 9};

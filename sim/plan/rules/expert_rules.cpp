@@ -65,7 +65,7 @@ class ExpertCheck {
       add("etp", "= " + whole_text(grid_.tensor_ranks) + " must divide " + whole + ": " +
                      divisors_text(stage, grid_.tensor_ranks));
     else
-      add("ep", "= " + whole_text(ranks) + " * etp = " + whole_text(ranks * grid_.tensor_ranks) +
+      add("ep", "= " + whole_text(ranks) + " times etp = " + whole_text(grid_.tensor_ranks) +
                     " must divide " + whole + "; use ep = " +
                     divisors_text(std::gcd(stage / grid_.tensor_ranks, experts), ranks));
   }
