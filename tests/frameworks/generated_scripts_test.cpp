@@ -32,7 +32,7 @@ const Grammar kKnownShell = {
      {"~n", "$~v", "${~v}", "\"$~v\"", "$((~E))", "${~v:-~N}", "${E:-~N}", "${E-~n}", "${U:=~n}",
       "$(echo ~N)", "`expr $~v + ~n`", "$(echo \"$~v * ~n\" | bc)", "${#~a[@]}", "${#~v}", "$[~E]",
       "${1:-~n}", "$#", "${~v:+~n}", "${W%%b*}", "${W:0:1}", "${W/b/~n}", "${M[k~n]:-~n}",
-      "$(printf %d ~n)", "${L[~n]}", "${L[-1]}", "${!R}", "$(~C && echo ~n || echo ~n)", "$?"}},
+      "$(printf %d ~n)", "$(printf %q \"$S\")", "${L[~n]}", "${L[-1]}", "${!R}", "$(~C && echo ~n || echo ~n)", "$?"}},
     {'E',
      {"~n", "~v", "$~v", "~E + ~E", "(~E) * ~E", "~E % 3", "~E < ~E", "~v++", "--~v", "(~v += ~n)",
       "(~E ? ~E : ~E)", "~E && ~E", "~E || ~E", "!~v", "2 ** ~n", "(~E) / 2", "L[1]", "~E == ~E"}},
@@ -168,7 +168,7 @@ TEST(GeneratedScripts, GiveWhatBashGivesOrAnError) {
   const ProgramRun bash = run_program({"/usr/bin/env", "-i", "PATH=/usr/bin:/bin", "bash", "-c",
                                        kOracle, "oracle", std::to_string(count)},
                                       {.folder = for_bash.root()});
-  const FlagRules rules{"--num-layers", is_free_flag, is_free_flag};
+  const FlagRules rules{"--num-layers", is_free_flag, is_free_flag, [](FlagList&, bool) {}};
   int compared = 0, launches = 0;
   for (std::string call : split_at(bash.out, "\036")) {
     std::vector<std::string> words;

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "sim/model/parts.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/scenario/scenario.h"
 
@@ -119,6 +120,49 @@ TEST(MegatronFlags, OrdinaryMoeFlagsGiveAPlanThatRuns) {
     EXPECT_EQ(scenario_of_run(run).plan.virtual_stages, 2);
     EXPECT_EQ(run.left_out.size(), layout.ends_with("|L") ? 1U : 0U);
   }
+}
+
+/// Returns a letter for each layer: E with experts, D without, and in lower case with a window.
+std::string layer_letters(const std::string& flags) {
+  const Model model = scenario_of_run(small_gpt("--num-experts 4 " + flags)).model;
+  const std::vector<LayerKind> kinds = layer_kinds(model);
+  std::string letters;
+  // Parts count the embedding as kind 0, and the head as the last.
+  for (const std::uint32_t part : parts_of(model).in_order())
+    if (part > 0 && part <= kinds.size())
+      letters += (kinds[part - 1].dense ? "Dd" : "Ee")[kinds[part - 1].window > 0 ? 1 : 0];
+  return letters;
+}
+
+TEST(MegatronFlags, AnyPatternOfMoeLayersIsImported) {
+  EXPECT_EQ(layer_letters("--moe-layer-freq '([0]*2+[1]*6)'"), "DDEEEEEE");
+  EXPECT_EQ(layer_letters("--moe-layer-freq '([1]*3+[0]*4+[1])'"), "EEEDDDDE");
+  // Megatron-LM gives experts to layer i if i % 3 == 0.
+  EXPECT_EQ(layer_letters("--moe-layer-freq 3"), "EDDEDDED");
+  EXPECT_EQ(layer_letters("--moe-layer-freq 3 --window-size 15,0 --window-attn-skip-freq 4"),
+            "eddEddeD");
+}
+
+TEST(MegatronFlags, TheVocabularyIsPaddedAsTheFlagsSay) {
+  const auto divisor = [](const std::string& flags) {
+    return scenario_of_run(small_gpt("--vocab-size 1001 " + flags)).traits.vocab_divisor;
+  };
+  EXPECT_EQ(divisor("--make-vocab-size-divisible-by 1"), 1);
+  EXPECT_EQ(divisor("--make-vocab-size-divisible-by 2048"), 2048);
+  EXPECT_EQ(divisor("--padded-vocab-size 1008"), 1);
+  // 64 and 128 both pad to 1024, so the stack needs no override.
+  EXPECT_EQ(divisor("--make-vocab-size-divisible-by 64"), 128);
+}
+
+TEST(MegatronFlags, RecomputeActivationsOverridesTheGranularity) {
+  EXPECT_EQ(small_gpt("--recompute-activations --recompute-granularity full").plan.recompute,
+            Recompute::kSelective);
+}
+
+TEST(MegatronFlags, LatentAttentionHasRotaryPositionsWithoutTheFlag) {
+  const FrameworkRun run = small_gpt("--multi-latent-attention");
+  EXPECT_EQ(scenario_of_run(run).model.position_embedding, PositionEmbedding::kRotary);
+  EXPECT_EQ(run.left_out.at(0), "--position-embedding-type: the table of learned positions");
 }
 
 TEST(MegatronFlags, ErrorsAboutTheScenarioNameTheFlag) {
@@ -278,6 +322,9 @@ TEST(MegatronScript, TheDefaultNumberOfExpertsPerTokenIsAnAssumption) {
   EXPECT_TRUE(std::ranges::any_of(small_gpt("--num-experts 8").assumed, is_about_routing));
   EXPECT_TRUE(std::ranges::none_of(small_gpt("--num-experts 8 --moe-router-topk 2").assumed,
                                    is_about_routing));
+  EXPECT_EQ(small_gpt("--num-experts 8 --data-impl mmap").model.experts.per_token, 1);
+  EXPECT_EQ(
+      small_gpt("--num-experts 8 --data-impl mmap --moe-grouped-gemm").model.experts.per_token, 2);
 }
 
 TEST(MegatronScript, AnotherProgramMayBuildLatentAttentionWithoutTheSwitch) {
@@ -341,6 +388,14 @@ TEST(MegatronScript, AnotherProgramMayBuildAnotherModel) {
   EXPECT_EQ(read_megatron_run(running("x/own.py"), "run.sh").assumed.at(0),
             "own.py builds the model that pretrain_gpt.py builds from these flags, with an MLP "
             "width of 1024 (--set ffn-hidden-size=N)");
+  for (const char* program : {"pretrain_msa.py", "finetune_pulse_7b.py", "train_qwen.py"}) {
+    const std::string script = running(program, "--swiglu"),
+                      name = "program=" + std::string(program);
+    EXPECT_TRUE(import_error(script).ends_with("add --accept " + name)) << import_error(script);
+    EXPECT_EQ(import_error(script, {name}), "");
+    EXPECT_EQ(import_error(script + " --normalization RMSNorm --position-embedding-type rope"), "");
+  }
+  EXPECT_EQ(import_error(running("pretrain_gpt_site.py")), "");
   EXPECT_NE(import_error("python resnet.py --num-layers 50").find("may not be a program of"),
             std::string::npos);
 }

@@ -113,8 +113,8 @@ TEST(Megatron, WhatIsWrongIsNamedByLineAndFlag) {
     return "";
   };
   EXPECT_EQ(of(""), "");
-  EXPECT_EQ(of("--num-experts 8 --moe-layer-freq '([1]*3+[0]*2)'").substr(0, 58),
-            "flags:1: --moe-layer-freq = ([1]*3+[0]*2) is not supported");
+  EXPECT_EQ(of("--num-experts 8 --moe-layer-freq '([1]*3+[0]*9)'").substr(0, 58),
+            "flags:1: --moe-layer-freq = ([1]*3+[0]*9) is not supported");
   EXPECT_TRUE(of("--tensor-model-parallel-size $TP").starts_with("flags:1: $TP (after --tensor-"));
   EXPECT_THROW(read_megatron_run("ls\n", "flags", {}), Error);
 }

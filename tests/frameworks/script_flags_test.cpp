@@ -12,7 +12,7 @@ namespace {
 
 using Settings = std::map<std::string, std::string>;
 
-const std::string kTrain = "\ntorchrun t.py --num-layers 2 ";
+const std::string kTrain = "\ntorchrun gpt.py --num-layers 2 ";
 
 /// Returns the flags of a script, its assumptions and its problems with GPUs, or else the error.
 std::string script_result(const std::string& text, const Settings& settings = {},
@@ -51,7 +51,7 @@ TEST(ScriptFlags, ExportingAValueAssumesNothingAboutTheOldOne) {
 }
 
 TEST(ScriptFlags, AQuotedWildcardForEvalMatchesNoFile) {
-  expect_result("C=\"X=\\$(ip a | sed 's/^.*a *//'); t.py --num-layers 2 --bf16\"\neval $C",
+  expect_result("C=\"X=\\$(ip a | sed 's/^.*a *//'); gpt.py --num-layers 2 --bf16\"\neval $C",
                 "--num-layers 2 --bf16");
 }
 
@@ -76,7 +76,7 @@ TEST(ScriptFlags, AnUnknownWordIsNamedWithItsLineAndCause) {
 }
 
 TEST(ScriptFlags, AnUnknownWordThatCannotChangeTheRunIsAccepted) {
-  EXPECT_EQ(script_result("srun $OPTIONS torchrun --master_addr $(hostname) $ROOT/t.py "
+  EXPECT_EQ(script_result("srun $OPTIONS torchrun --master_addr $(hostname) $ROOT/gpt.py "
                           "--num-layers 2 --save $DIR --data-path 1 $A/x 2 $B/y --lr=$LR"),
             "--num-layers 2 --save $DIR --data-path 1 $A/x 2 $B/y --lr $LR");
   EXPECT_EQ(
@@ -92,10 +92,10 @@ TEST(ScriptFlags, CodeThatIsNotReadMayChangeAnyVariable) {
     expect_result(text + use, "error: run.sh:2: $S ");
   expect_result("source $HOME/venv/bin/activate; S=4" + use,
                 "--seq-length 4\nassumed: $HOME/venv/bin/activate, which is not read");
-  expect_result("C='t.py --num-layers 2'; echo $C; . ./site.sh; $C", "$C (among the");
+  expect_result("C='gpt.py --num-layers 2'; echo $C; . ./site.sh; $C", "$C (among the");
   expect_result("S=$(< file)" + use, "it is read from a file in line 1");
   expect_result("trap S=4 DEBUG" + use, "run.sh:1: trap DEBUG is not supported");
-  expect_result("cat more | xargs torchrun t.py --num-layers 2", "xargs adds arguments");
+  expect_result("cat more | xargs torchrun gpt.py --num-layers 2", "xargs adds arguments");
   expect_result("#SBATCH -N 1\n#SBATCH --array=1-4\nS=$SLURM_ARRAY_TASK_ID" + use, "set by Slurm");
   expect_result("bash wrapper.sh --num-layers 2", "wrapper.sh may add flags");
 }
@@ -143,7 +143,7 @@ TEST(ScriptFlags, TheTrainingCommandsMustAgree) {
 }
 
 TEST(ScriptFlags, TheNumberOfNodesIsNeverGuessed) {
-  const std::string rest = " --nproc_per_node 8 t.py --num-layers 2";
+  const std::string rest = " --nproc_per_node 8 gpt.py --num-layers 2";
   EXPECT_EQ(
       script_result("#SBATCH -N 4 # not --nodes 2\ntorchrun --nnodes ${SLURM_NNODES:-1}" + rest),
       "--nnodes 4 --nproc-per-node 8 --num-layers 2");
@@ -154,12 +154,32 @@ TEST(ScriptFlags, TheNumberOfNodesIsNeverGuessed) {
     expect_result(launcher + rest, "\ngpus: run.sh:");
 }
 
+TEST(ScriptFlags, AJobStepHasTheNodesThatSrunNames) {
+  const std::string step = " bash -c 'torchrun --nnodes $SLURM_NNODES gpt.py --num-layers 2'";
+  for (const char* srun : {"srun -N 2", "srun -l -N2", "srun --nodes=2"})
+    expect_result("#SBATCH -N 4\n" + (srun + step), "--nnodes 2 ");
+  expect_result("#SBATCH -N 4\nsrun numactl -N 0" + step, "--nnodes 4 ");
+}
+
+TEST(ScriptFlags, ACommandThatPrintfQuotesIsRead) {
+  EXPECT_EQ(script_result("C=(torchrun gpt.py --num-layers 2 --layout 'Et|t*2 L' --save $D '')\n"
+                          "S=$(printf ' %q' \"${C[@]}\")\nbash -c \"$S\"",
+                          {{"D", "a"}}),
+            "--num-layers 2 --layout Et|t*2 L --save a ");
+}
+
+TEST(ScriptFlags, TheHookOfCondaSetsNoVariableOfTheRun) {
+  EXPECT_EQ(script_result("S=4\neval \"$(/opt/miniconda3/bin/conda shell.zsh hook)\"" + kTrain +
+                          "--seq-length $S"),
+            "--num-layers 2 --seq-length 4");
+}
+
 TEST(ScriptFlags, FlagsNeedNoCommand) {
   EXPECT_EQ(script_result("--num-layers 2\n--bf16\n"), "--num-layers 2 --bf16");
   expect_result("A=(\n--num-layers 2\n)\nA+=(--bf16)",
                 "--num-layers 2 --bf16\nassumed: A, which no");
   expect_result("A=(--num-layers 2)\nB=(--bf16)", "no command uses the flags in A and B");
-  expect_result("echo torchrun t.py --num-layers 2",
+  expect_result("echo torchrun gpt.py --num-layers 2",
                 "--num-layers 2\nassumed: the command that line 1");
   expect_result("DIR=<Specify path>" + kTrain + "--save $DIR", "--num-layers 2 --save $DIR");
 }
@@ -172,25 +192,34 @@ TEST(ScriptFlags, WhatIsNeverClosedIsNamedByItsLine) {
 }
 
 TEST(ScriptFlags, MpirunSrunAndHostListsGiveTheGpus) {
-  const std::string train = " python t.py --num-layers 2";
+  const std::string train = " python gpt.py --num-layers 2";
   EXPECT_EQ(script_result("N=4\nmpirun -np $((N * 8)) -x ADDR=$(hostname)" + train),
             "--world-size 32 --num-layers 2");
   EXPECT_EQ(script_result("mpirun -np 4 wrap.sh" + train), "--num-layers 2");
   expect_result("mpirun -np $N" + train, "gpus: run.sh:1: $N (the number of processes)");
-  EXPECT_EQ(script_result("deepspeed --include a:0,1@b:2,3,4 t.py --num-layers 2"),
+  EXPECT_EQ(script_result("deepspeed --include a:0,1@b:2,3,4 gpt.py --num-layers 2"),
             "--world-size 5 --num-layers 2");
-  EXPECT_EQ(script_result("deepspeed --include a:0,1@b t.py --num-layers 2"), "--num-layers 2");
+  EXPECT_EQ(script_result("deepspeed --include a:0,1@b gpt.py --num-layers 2"), "--num-layers 2");
   const std::string job =
       "#SBATCH --nodes=4\n#SBATCH --gres=gpu:h100:8\n#SBATCH --ntasks-per-node=";
   expect_result(job + "8\nsrun singularity exec -B $PWD image" + train, "--world-size 32");
   for (const char* rest : {"1\nsrun wrap.sh", "8\nsrun -n 2", "8\n"})
     expect_result(job + rest + train, "gpus: run.sh: the #SBATCH lines allocate 32 GPUs");
+  expect_result("#SBATCH -N 2 --ntasks-per-node=8\nsrun" + train, "ask for 16 tasks, but name no");
   expect_result(kTrain + "--world-size $W", "--num-layers 2\ngpus: run.sh:2: $W");
 }
 
 TEST(ScriptFlags, ErrorsNameTheCauseThatMatters) {
   expect_result("python evaluate.py --num-layers $N", "a run that does not train");
-  expect_result("torchrun t.py --model-name llama", "--model-name makes the program look up");
+  expect_result("python plan.py --num-layers $N; python search.py --num-layers 3", "not train");
+  expect_result("python evaluate.py --num-layers $N" + kTrain, "$N (after --num-layers)");
+  expect_result("python resnet.py --num-layers 50 --gpus $G", "resnet.py may not be a program of");
+  expect_result("python -m nets.res --num-layers $N", "nets.res may not be a program of");
+  expect_result("python own.py --num-layers 50 $SIZES",
+                "error: run.sh:1: $SIZES (among the flags)");
+  expect_result("S=4\nif [ -f x ]; then . ./site.sh; fi" + kTrain + "--seq-length $S",
+                "$S (after --seq-length) is unknown: line 2 sources ./site.sh");
+  expect_result("torchrun gpt.py --model-name llama", "--model-name makes the program look up");
   expect_result("if [ 2 != 1 ]; then\necho TP must be 1\nexit 1\nfi" + kTrain,
                 "run.sh:3: the script exits here, before any training, with \"TP must be 1\"");
   expect_result("P=$1\nif [ $P = a ]; then" + kTrain + "\nelse" + kTrain + "--bf16\nfi",

@@ -4,6 +4,8 @@
 #include <charconv>
 #include <utility>
 
+#include "sim/base/plain_text.h"
+
 namespace stepcast {
 namespace {
 
@@ -23,6 +25,12 @@ const Flag* FlagList::find(std::string_view name) {
   asked_.emplace(name);
   const auto found = last_.find(name);
   return found == last_.end() ? nullptr : &flags_[found->second];
+}
+
+const Flag* FlagList::peek(std::string_view names) const {
+  const auto found = std::find_if(flags_.rbegin(), flags_.rend(),
+                                  [&](const Flag& flag) { return is_listed(flag.name, names); });
+  return found == flags_.rend() ? nullptr : &*found;
 }
 
 std::string FlagList::word(std::string_view name, std::string_view otherwise) {

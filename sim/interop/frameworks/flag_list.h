@@ -38,6 +38,9 @@ class FlagList {
   /// Returns the last flag with this name, which overrides earlier ones, or null.
   const Flag* find(std::string_view name);
   bool has(std::string_view name) { return find(name) != nullptr; }
+  /// Returns the last flag among `names`, a list as for is_listed(), or null. The flag does not
+  /// count as queried.
+  const Flag* peek(std::string_view names) const;
   /// Returns the first value of the flag, or `otherwise`.
   std::string word(std::string_view name, std::string_view otherwise = "");
   /// Returns the flag's value as an integer, or `otherwise` if the flag is absent. Records an error

@@ -11,7 +11,8 @@ namespace stepcast {
 namespace {
 
 void write_stack_of(JsonWriter& json, const FrameworkRun& run) {
-  if (run.launch.empty() && run.switches.empty() && run.choices.empty() && run.traits.empty())
+  const bool has_traits = !run.traits.empty() || run.vocab_divisor > 0;
+  if (run.launch.empty() && run.switches.empty() && run.choices.empty() && !has_traits)
     return json.member("stack", run.stack);
   json.key("stack");
   json.begin_object(JsonWriter::Layout::kOneLine);
@@ -19,10 +20,11 @@ void write_stack_of(JsonWriter& json, const FrameworkRun& run) {
   if (!run.launch.empty()) json.member("launch", run.launch);
   for (const auto& [key, is_on] : run.switches) json.member(key, is_on);
   for (const auto& [key, value] : run.choices) json.member(key, value);
-  if (!run.traits.empty()) {
+  if (has_traits) {
     json.key("traits");
     json.begin_object();
     for (const auto& [key, is_on] : run.traits) json.member(key, is_on);
+    if (run.vocab_divisor > 0) json.member("vocab_divisor", run.vocab_divisor);
     json.end_object();
   }
   json.end_object();

@@ -28,7 +28,8 @@ struct FrameworkRun {
   /// Its options that have named values, and overrides of its traits, in the same form.
   std::vector<std::pair<std::string, std::string>> choices;
   std::vector<std::pair<std::string, bool>> traits;
-  double samples = 0;  ///< of one epoch; 0 if the length of the run is not known
+  std::int64_t vocab_divisor = 0;  ///< overrides the trait of this name, unless it is 0
+  double samples = 0;              ///< of one epoch; 0 if the length of the run is not known
   double epochs = 1;
   std::int64_t num_gpus = 0;          ///< 0 if the files do not specify it
   std::vector<Problem> gpu_problems;  ///< why it is 0, if a launch script has a reason

@@ -8,6 +8,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/megatron/flag_tables.h"
+#include "sim/interop/frameworks/megatron/megatron_program.h"
 
 namespace stepcast {
 namespace {
@@ -73,7 +74,8 @@ bool has_off_value(const Flag& flag) {
 
 /// Words in the name of a program or of a layer specification (--spec) that tell the kind of run.
 constexpr FlagFamily kForeignNames[] = {
-    {"generat* inference eval* server convert* hf2* export quantize preprocess* estimator",
+    {"generat* inference eval* server convert* hf2* export quantize preprocess* estimator "
+     "search plan",
      "a run that does not train"},
     {"mamba* hybrid", "a model with state-space layers"},
     {"next", "linear attention"},
@@ -129,7 +131,7 @@ bool has_no_effect(const FlagList& flags, const Flag& flag) {
   return class_in(flags, flag).effect == FlagEffect::kHarmless;
 }
 
-void refuse_unsupported_flags(FlagList& flags) {
+void reject_other_runs(FlagList& flags, bool has_all_flags) {
   std::set<std::string_view> reported;  // One flag of each family names the cause.
   for (const Flag& flag : flags.all()) {
     if (flag.name == kProgramFlag || flag.name == "--spec") refuse_foreign_name(flags, flag);
@@ -138,6 +140,9 @@ void refuse_unsupported_flags(FlagList& flags) {
     if (effect == FlagEffect::kUnsupported && reported.insert(what).second)
       flags.refuse(flag.name, not_supported(what));
   }
+  flags.raise_problems();
+  if (has_all_flags) refuse_program_without_sizes(flags);
+  flags.raise_problems();
 }
 
 void report_unread_flags(FlagList& flags, FrameworkRun& run) {

@@ -15,9 +15,10 @@ bool is_harmless_megatron_flag(std::string_view name);
 /// it with a value that turns nothing on.
 bool has_no_effect(const FlagList& flags, const Flag& flag);
 
-/// Records a problem for each flag, program or layer specification of a model or method that cannot
-/// be imported.
-void refuse_unsupported_flags(FlagList& flags);
+/// Throws Error(kUnsupported) for the flags, program or layer specification of a model or method
+/// that cannot be imported. If the list `has_all_flags` of the command, also throws Error(kInput)
+/// for a program that does not seem to be Megatron-LM's.
+void reject_other_runs(FlagList& flags, bool has_all_flags);
 
 /// Adds the flags that no reader has asked for to `run.left_out` or `run.unknown`, unless they have
 /// no effect. Call it after all reading.

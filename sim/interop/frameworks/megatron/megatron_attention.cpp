@@ -1,35 +1,11 @@
 #include "sim/interop/frameworks/megatron/megatron_attention.h"
 
-#include <algorithm>
-
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
+#include "sim/interop/frameworks/megatron/megatron_release.h"
 
 namespace stepcast {
 namespace {
-
-/// Flags that Megatron-LM removed before Transformer Engine became its default, and flags of
-/// Megatron-DeepSpeed and BigCode, which forked before that.
-constexpr std::string_view kLegacyFlags =
-    "--DDP-impl --data-impl --checkpoint-activations --activations-checkpoint-* "
-    "--model-parallel-size --batch-size --warmup --layernorm-epsilon --no-query-key-layer-scaling "
-    "--use-contiguous-buffers-in-ddp --no-contiguous-buffers-in-local-ddp --deepspeed* "
-    "--zero-stage --no-pipeline-parallel --train-tokens --lr-decay-tokens --lr-warmup-tokens "
-    "--attention-head-type";
-
-/// Flags that need Megatron Core's models or Transformer Engine.
-constexpr std::string_view kCoreFlags =
-    "--use-mcore-models --spec --attention-backend --fp8-format --fp4-format --tp-comm-overlap "
-    "--moe-grouped-gemm --moe-token-dispatcher-type --multi-latent-attention --use-te";
-
-/// Returns the last flag among `names`, or null. It does not count as read, so it is still reported
-/// if it is left out.
-const Flag* peek(const FlagList& flags, std::string_view names) {
-  const Flag* found = nullptr;
-  for (const Flag& flag : flags.all())
-    if (is_listed(flag.name, names)) found = &flag;
-  return found;
-}
 
 bool is_turned_off(const FlagList& flags, const char* variable) {
   const auto found = flags.environment.find(variable);
@@ -42,14 +18,14 @@ bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
   if (run.plan.cp > 1) return false;
   if (is_turned_off(flags, "NVTE_FUSED_ATTN") && is_turned_off(flags, "NVTE_FLASH_ATTN"))
     return true;
-  if (peek(flags, "--use-flash-* --flash-att*")) return false;
-  if (const Flag* const layers = peek(flags, "--transformer-impl");
+  if (flags.peek("--use-flash-* --flash-att*")) return false;
+  if (const Flag* const layers = flags.peek("--transformer-impl");
       layers && !layers->values.empty())
     return layers->values.front() == "local";
-  if (flags.from_log) return peek(flags, "--DDP-impl") != nullptr;
-  if (flags.from_settings || peek(flags, kCoreFlags) || size_of(run.training.precision) == 4)
+  if (flags.from_log) return legacy_release_flag(flags) != nullptr;
+  if (flags.from_settings || needs_megatron_core(flags) || size_of(run.training.precision) == 4)
     return false;
-  const Flag* const legacy = peek(flags, kLegacyFlags);
+  const Flag* const legacy = legacy_release_flag(flags);
   run.assumed.push_back(
       legacy ? "attention is unfused, as in the releases and forks that have " + legacy->name +
                    " (--set transformer-impl=transformer_engine)"
@@ -63,12 +39,12 @@ bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
 bool calls_flash_attention(FlagList& flags, const FrameworkRun& run) {
   if (flags.word("--attention-backend") == "flash" || is_turned_off(flags, "NVTE_FUSED_ATTN"))
     return true;
-  if (run.stack != "megatron-core" || flags.from_log || !peek(flags, "--use-flash-attn*"))
+  if (run.stack != "megatron-core" || flags.from_log || !flags.peek("--use-flash-attn*"))
     return false;
-  if (const Flag* const layers = peek(flags, "--transformer-impl");
+  if (const Flag* const layers = flags.peek("--transformer-impl");
       layers && !layers->values.empty())
     return layers->values.front() == "local";
-  return peek(flags, kLegacyFlags) && !peek(flags, kCoreFlags);
+  return legacy_release_flag(flags) != nullptr;
 }
 
 }  // namespace

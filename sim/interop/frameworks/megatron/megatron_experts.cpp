@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "sim/base/printed.h"
+#include "sim/interop/frameworks/megatron/megatron_release.h"
 
 namespace stepcast {
 namespace {
@@ -28,9 +29,10 @@ constexpr MoeSwitch kMoeSwitches[] = {
     {"--moe-router-fusion", "router_fusion", &StackProfile::router_fusion},
 };
 
+constexpr std::int64_t kMostListedLayers = 100'000;
+
 /// Which layers have experts, as "([0]*3+[1]*58)" says it; empty where it is no such list.
 std::vector<bool> listed_layers(std::string_view text) {
-  constexpr std::int64_t kMostListedLayers = 100'000;
   std::vector<bool> layers;
   std::vector<bool> part;
   while (!text.empty()) {
@@ -51,38 +53,87 @@ std::vector<bool> listed_layers(std::string_view text) {
   return layers;
 }
 
-/// --moe-layer-freq is a list, or N: the first of every N layers has experts.
-void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
-  constexpr const char* kFlag = "--moe-layer-freq";
-  Experts& experts = run.model.experts;
-  const std::string text = flags.word(kFlag, "1");
-  if (text == kMindSpeedOff) return;
-  if (text.find('[') == std::string::npos) {
-    experts.every = std::max<std::int64_t>(flags.whole(kFlag, 1), 1);
-    if (experts.every > 1)
-      run.assumed.push_back("the last of every " + std::to_string(experts.every) +
-                            " layers has experts, not the first");
-    return;
-  }
-  const std::vector<bool> layers = listed_layers(text);
-  const auto first = std::ranges::find(layers, true);
-  const auto second = first == layers.end() ? first : std::find(first + 1, layers.end(), true);
-  experts.every = second == layers.end() ? 1 : second - first;
-  experts.dense_layers = first - layers.begin() - (experts.every - 1);
-  for (std::int64_t layer = 0; layer < std::ssize(layers); ++layer) {
-    const std::int64_t behind = layer - experts.dense_layers;
-    if (experts.dense_layers < 0 || std::ssize(layers) != run.model.num_layers ||
-        layers[static_cast<std::size_t>(layer)] !=
-            (behind >= 0 && (behind + 1) % experts.every == 0))
-      return flags.refuse(kFlag, "= " + text +
-                                     " is not supported: the pattern must be leading dense layers, "
-                                     "then an MoE layer at a fixed interval, with a length of " +
-                                     std::to_string(run.model.num_layers));
+/// Returns whether the MoE layers are leading dense layers and then every n-th layer, and if so
+/// stores that pattern.
+bool fit_moe_interval(const std::vector<bool>& has_experts, Experts& experts) {
+  const auto first = std::ranges::find(has_experts, true);
+  if (first == has_experts.end()) return false;
+  const auto second = std::find(first + 1, has_experts.end(), true);
+  const std::int64_t every = second == has_experts.end() ? 1 : second - first;
+  const std::int64_t dense_layers = first - has_experts.begin() - (every - 1);
+  if (dense_layers < 0) return false;
+  for (std::int64_t layer = dense_layers; layer < std::ssize(has_experts); ++layer)
+    if (has_experts[static_cast<std::size_t>(layer)] != ((layer - dense_layers + 1) % every == 0))
+      return false;
+  experts.every = every;
+  experts.dense_layers = dense_layers;
+  return true;
+}
+
+/// Lists the layers of `model` one by one, and makes those without experts dense.
+void list_moe_layers(const std::vector<bool>& has_experts, Model& model) {
+  std::vector<LayerRun> period = std::exchange(model.layer_runs, {});
+  if (period.empty())
+    period.push_back({.num_heads = model.num_heads,
+                      .num_kv_heads = model.num_kv_heads,
+                      .ffn_hidden_size = model.ffn_hidden_size});
+  std::size_t index = 0;
+  std::int64_t taken = 0;
+  for (const bool is_moe : has_experts) {
+    LayerRun layer = period[index];
+    if (++taken == layer.count) {
+      index = (index + 1) % period.size();
+      taken = 0;
+    }
+    layer.count = 1;
+    layer.experts = is_moe;
+    if (!model.layer_runs.empty() && model.layer_runs.back().is_like(layer))
+      ++model.layer_runs.back().count;
+    else
+      model.layer_runs.push_back(layer);
   }
 }
 
+/// --moe-layer-freq is a list, or N: the first of every N layers has experts.
+void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
+  constexpr const char* kFlag = "--moe-layer-freq";
+  Model& model = run.model;
+  const std::string text = flags.word(kFlag, "1");
+  if (text == kMindSpeedOff) return;
+  std::vector<bool> has_experts = listed_layers(text);
+  if (text.find('[') == std::string::npos) {
+    const std::int64_t every = std::max<std::int64_t>(flags.whole(kFlag, 1), 1);
+    if (every == 1) return;
+    if (model.num_layers % every == 0 || model.experts.dense_layers > 0) {
+      model.experts.every = every;
+      return run.assumed.push_back("the last of every " + std::to_string(every) +
+                                   " layers has experts, not the first");
+    }
+    // The incomplete period at the end has an MoE layer too.
+    for (std::int64_t layer = 0; layer < std::min(model.num_layers, kMostListedLayers); ++layer)
+      has_experts.push_back(layer % every == 0);
+  }
+  if (std::ssize(has_experts) != model.num_layers || std::ranges::count(has_experts, true) == 0)
+    return flags.refuse(kFlag, "= " + text + " is not supported: it must be a list of " +
+                                   std::to_string(model.num_layers) +
+                                   " zeros and ones, such as ([0]*3+[1]*5), with at least one 1");
+  if (!fit_moe_interval(has_experts, model.experts)) list_moe_layers(has_experts, model);
+}
+
+/// Returns the number of experts of a token. Before 2024, SwitchMLP had no flag for it.
+std::int64_t experts_per_token(FlagList& flags, FrameworkRun& run) {
+  if (flags.has("--moe-router-topk") || flags.from_settings)
+    return flags.whole("--moe-router-topk", 2);
+  const Flag* const legacy = legacy_release_flag(flags);
+  run.assumed.push_back(
+      legacy ? "each token goes to 1 expert, as in the releases that have " + legacy->name +
+                   " (--set moe-router-topk=N)"
+             : "each token goes to 2 experts, as by default in Megatron-LM since 2024 (for the "
+               "SwitchMLP of an older release, --set moe-router-topk=1)");
+  return legacy ? 1 : 2;
+}
+
 void read_router(FlagList& flags, Experts& experts) {
-  experts.per_token = flags.whole("--moe-router-topk", 2);
   const std::string score = flags.word("--moe-router-score-function", "softmax");
   if (score != "softmax" && score != "sigmoid")
     flags.refuse("--moe-router-score-function", "= " + score + "; known: softmax, sigmoid");
@@ -164,27 +215,16 @@ void read_megatron_experts(FlagList& flags, FrameworkRun& run) {
   experts.shared_gate = flags.has("--moe-shared-expert-gate") && shared_width > 0;
   read_layers_with_experts(flags, run);
   read_router(flags, experts);
-  if (!flags.has("--moe-router-topk") && !flags.from_settings)
-    run.assumed.emplace_back(
-        "each token goes to 2 experts, as by default in Megatron-LM since 2024 (for the SwitchMLP "
-        "of an older release, --set moe-router-topk=1)");
+  experts.per_token = experts_per_token(flags, run);
   read_dispatch(flags, run);
   for (const MoeSwitch& row : kMoeSwitches) run.switches.emplace_back(row.key, flags.has(row.flag));
 }
 
-void read_megatron_latent_attention(FlagList& flags, Model& model) {
+void read_megatron_latent_attention(FlagList& flags, FrameworkRun& run) {
+  Model& model = run.model;
   const bool normalised = flags.has("--qk-layernorm");
   if (!flags.has("--multi-latent-attention")) {
     if (normalised) model.qk_norm = QkNorm::kPerHead;
-    // pretrain_gpt.py ignores the rank then, but a fork's own program may need no switch.
-    const std::string program = flags.word(kProgramFlag);
-    if (!program.empty() && !program.ends_with("pretrain_gpt.py") && flags.has("--kv-lora-rank"))
-      flags.refuse("--kv-lora-rank",
-                   "is set without --multi-latent-attention; if " + program +
-                       " builds latent attention, add --set multi-latent-attention=true, and "
-                       "--set first-k-dense-replace=N if it begins with dense layers; otherwise "
-                       "remove the flag",
-                   /*unsupported=*/false);
     return;
   }
   model.latent_attention = {.query_rank = flags.whole("--q-lora-rank", 0),
@@ -194,6 +234,11 @@ void read_megatron_latent_attention(FlagList& flags, Model& model) {
                             .value_head_dim = flags.whole("--v-head-dim", 128)};
   model.num_kv_heads = model.num_heads;
   model.head_dim = model.latent_attention.head_dim + model.latent_attention.rotary_head_dim;
+  // Latent attention rotates its own part of the heads, whatever --position-embedding-type says.
+  if (model.position_embedding == PositionEmbedding::kLearned)
+    run.left_out.emplace_back("--position-embedding-type: the table of learned positions");
+  model.position_embedding = PositionEmbedding::kRotary;
+  model.max_positions = 0;
 }
 
 std::vector<std::string> megatron_expert_flags(const Scenario& scenario) {

@@ -13,7 +13,7 @@ namespace stepcast {
 /// Reads Megatron-LM's MoE flags into `run`, whose other model fields must already be set.
 void read_megatron_experts(FlagList& flags, FrameworkRun& run);
 /// Reads Megatron-LM's MLA flags into `model`, whose other fields must already be set.
-void read_megatron_latent_attention(FlagList& flags, Model& model);
+void read_megatron_latent_attention(FlagList& flags, FrameworkRun& run);
 
 /// Returns Megatron-LM's command-line arguments for MoE and MLA, in order.
 std::vector<std::string> megatron_expert_flags(const Scenario& scenario);

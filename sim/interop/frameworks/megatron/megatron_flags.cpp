@@ -16,6 +16,7 @@
 #include "sim/interop/frameworks/megatron/megatron_memory.h"
 #include "sim/interop/frameworks/megatron/megatron_model.h"
 #include "sim/interop/frameworks/megatron/megatron_plan.h"
+#include "sim/interop/frameworks/megatron/megatron_program.h"
 #include "sim/interop/frameworks/megatron/megatron_script.h"
 #include "sim/interop/frameworks/megatron/megatron_training.h"
 #include "sim/interop/frameworks/shell/script_flags.h"
@@ -102,6 +103,7 @@ constexpr FieldSettings kFlagsOfFields[] = {
     {"training.loss", "--cross-entropy-loss-fusion"},
     {"training.adapters", "--lora-r --lora-rank --lora-dim"},
     {"training.adapters.targets", "--lora-target-modules --target-modules"},
+    {"stack.traits.vocab_divisor", "--make-vocab-size-divisible-by"},
     {"stack.launch", "--cuda-graph-impl"},
 };
 
@@ -184,13 +186,13 @@ FrameworkRun read_megatron_run(const std::string& text, const std::string& file,
 FrameworkRun read_megatron_flags(FlagList& flags) {
   FrameworkRun run;
   run.stack = "megatron-core";
-  refuse_unsupported_flags(flags);
-  flags.raise_problems();
+  reject_other_runs(flags, /*has_all_flags=*/true);
   translate_synonyms(flags);
   read_megatron_training(flags, run);
   read_megatron_model(flags, run);
   read_megatron_plan(flags, run);
-  read_megatron_latent_attention(flags, run.model);
+  read_megatron_latent_attention(flags, run);
+  check_megatron_program(flags, run);
   read_megatron_experts(flags, run);
   read_megatron_memory(flags, run);
   read_gpus(flags, run);

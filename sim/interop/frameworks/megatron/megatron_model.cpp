@@ -206,35 +206,6 @@ void read_bert_heads(FlagList& flags, FrameworkRun& run) {
   model.token_types = model.nsp_head ? 2 : 0;
 }
 
-/// Words in the names of programs whose models have a gated MLP, RMSNorm and no position table.
-constexpr std::string_view kLlamaLikeNames =
-    "llama* *llama mistral mixtral qwen* baichuan* internlm* aquila* chatglm* deepseek* gemma*";
-
-/// A fork's own program may build layers that its flags do not describe.
-void check_program(FlagList& flags, FrameworkRun& run) {
-  const std::string path = flags.word(kProgramFlag), name = path.substr(path.rfind('/') + 1);
-  if (name.empty() || is_listed(name, "pretrain_gpt.py pretrain_gpt2.py *pretrain_bert.py")) return;
-  if (!flags.has("--hidden-size") || !flags.has("--num-attention-heads"))
-    return flags.refuse(kProgramFlag, "= " + name + " may not be a program of Megatron-LM",
-                        /*unsupported=*/false);
-  const bool is_llama_like = std::ranges::any_of(
-      split_at(name, "_-."), [](const auto& word) { return is_listed(word, kLlamaLikeNames); });
-  if (is_llama_like && !run.model.gated_mlp && !flags.has("--normalization"))
-    return flags.refuse(kProgramFlag,
-                        "= " + name +
-                            " seems to build its own layers, since the flags describe GPT's; for "
-                            "Llama's, add --set --swiglu=true --set --normalization=RMSNorm --set "
-                            "position-embedding-type=rope --set disable-bias-linear=true --set "
-                            "untie-embeddings-and-output-weights=true",
-                        /*unsupported=*/false);
-  run.assumed.push_back(name + " builds the model that pretrain_gpt.py builds from these flags" +
-                        (flags.has("--ffn-hidden-size")
-                             ? ""
-                             : ", with an MLP width of " +
-                                   std::to_string(run.model.ffn_hidden_size) +
-                                   " (--set ffn-hidden-size=N)"));
-}
-
 }  // namespace
 
 void read_megatron_model(FlagList& flags, FrameworkRun& run) {
@@ -256,7 +227,6 @@ void read_megatron_model(FlagList& flags, FrameworkRun& run) {
   read_window(flags, run);
   read_bert_heads(flags, run);
   read_positions(flags, run);
-  check_program(flags, run);
   read_vocabulary(flags, run);
   model.tied_embeddings = !flags.has("--untie-embeddings-and-output-weights");
   model.linear_bias = !flags.has("--disable-bias-linear");

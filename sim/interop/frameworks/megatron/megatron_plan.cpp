@@ -5,6 +5,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/megatron/megatron_flags.h"
+#include "sim/model/operators.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
@@ -123,8 +124,9 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
   const std::string method = flags.word("--recompute-method", old_method);
   const std::int64_t layers = flags.whole("--recompute-num-layers", old_layers);
   const char* const implied = old_method.empty() ? "" : "full";
-  const std::string granularity = flags.word(
-      "--recompute-granularity", flags.has("--recompute-activations") ? "selective" : implied);
+  std::string granularity = flags.word("--recompute-granularity", implied);
+  // Megatron-LM lets this switch override the granularity.
+  if (flags.has("--recompute-activations")) granularity = "selective";
   const bool moe_layers = flags.has("--moe-layer-recompute") && flags.whole("--num-experts", 0) > 1;
   if (granularity == "full" && method == "block" && layers == 0) return;
   std::string text = granularity == "full" || granularity == "selective" ? granularity : "none";
@@ -226,6 +228,21 @@ std::int64_t bucket_elements_of(FlagList& flags) {
   return elements && *elements > 0 ? *elements : flags.whole("--ddp-bucket-size", 0);
 }
 
+/// Overrides the stack's padding of the vocabulary, if the run's padding gives another size.
+void read_vocabulary_padding(FlagList& flags, FrameworkRun& run) {
+  const std::int64_t usual = Traits().vocab_divisor;
+  // A script may leave the value unknown, since it changes only a few rows.
+  std::int64_t divisor =
+      number_of<std::int32_t>(flags.word("--make-vocab-size-divisible-by")).value_or(usual);
+  if (flags.has("--no-pad-vocab-size") || flags.has("--disable-pad-vocab-size") ||
+      (!flags.from_log && (flags.has("--padded-vocab-size") || flags.has("--pad-vocab-size-to"))))
+    divisor = 1;
+  const auto padded = [&](std::int64_t by) {
+    return padded_vocabulary(run.model.vocab_size, by, std::max<std::int64_t>(run.plan.tp, 1));
+  };
+  if (divisor > 0 && padded(divisor) != padded(usual)) run.vocab_divisor = divisor;
+}
+
 }  // namespace
 
 void read_megatron_plan(FlagList& flags, FrameworkRun& run) {
@@ -250,6 +267,7 @@ void read_megatron_plan(FlagList& flags, FrameworkRun& run) {
   read_stages(flags, run);
   if (flags.has("--use-tp-pp-dp-mapping")) plan.rank_order = "tp-cp-pp-dp";
   read_recompute_flags(flags, run);
+  read_vocabulary_padding(flags, run);
 }
 
 }  // namespace stepcast

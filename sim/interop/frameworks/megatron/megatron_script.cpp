@@ -47,11 +47,6 @@ bool takes_any_value(std::string_view flag) {
           (is_listed(flag, kFlagsWithValues) && is_always_harmless(flag)));
 }
 
-void reject_other_runs(FlagList& flags) {
-  refuse_unsupported_flags(flags);
-  flags.raise_problems();
-}
-
 FlagRules megatron_rules() {
   return {.marker = "--num-layers",
           .is_harmless = is_always_harmless,

@@ -36,7 +36,7 @@ constexpr std::string_view kCoreValues =
     "moe_shared_expert_intermediate_size moe_router_topk moe_router_score_function "
     "moe_router_num_groups moe_router_group_topk moe_token_dispatcher_type "
     "moe_expert_capacity_factor q_lora_rank kv_lora_rank qk_head_dim qk_pos_emb_head_dim "
-    "v_head_dim "
+    "v_head_dim make_vocab_size_divisible_by "
     "exp_avg_dtype exp_avg_sq_dtype main_grads_dtype optimizer_offload_fraction";
 constexpr std::string_view kCoreLists =
     "window_size window_attn_skip_freq rampup_batch_size hierarchical_context_parallel_sizes "

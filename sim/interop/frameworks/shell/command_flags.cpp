@@ -36,19 +36,23 @@ bool is_launcher(const Field& word) {
 
 /// Returns the index of the Python program, or the number of words if the command names none.
 std::size_t program_index(const Fields& words, const std::string& marker) {
-  std::size_t found = words.size();
+  std::size_t found = words.size(), python_module = words.size();
   const bool is_bare_list = words[0].text.starts_with("--");
   for (std::size_t i = 0; i < words.size(); ++i) {
     const std::string flag = flag_name(words[i].text);
     if (flag == marker || (is_bare_list && !flag.empty() && !is_launcher_option(flag))) break;
-    const bool is_module = i > 0 && words[i - 1].text == "-m" && !is_launcher(words[i]) &&
-                           std::any_of(words.data(), &words[i], is_launcher);
+    const bool is_module = i > 0 && words[i - 1].text == "-m" && !is_launcher(words[i]);
+    // Without a launcher, the module may be one that starts the program.
+    if (is_module && std::none_of(words.data(), &words[i], is_launcher)) {
+      if (i > 1 && base_name(words[i - 2].text).starts_with("python")) python_module = i;
+      continue;
+    }
     if (!flag.empty() || (!words[i].text.ends_with(".py") && !is_module)) continue;
     // An earlier program is a launcher.
     if (base_name(words[i].text).starts_with("pretrain")) return i;
     found = std::min(found, i);
   }
-  return found;
+  return found < words.size() || std::ranges::any_of(words, is_launcher) ? found : python_module;
 }
 
 class CommandReader {
@@ -256,6 +260,7 @@ class CommandReader {
       const bool splits_values = name.empty() && may_be_flags && place == Place::kRelevant &&
                                  i + 1 < words_.size() && is_known(words_[i + 1].text) &&
                                  flag_name(words_[i + 1].text).empty();
+      result_.may_hide_flags |= !is_safe_alone && !is_first_value;
       if (!is_safe_alone || splits_values)
         explain(is_first_value ? of_values[flags.back().name] : result_.problems, word,
                 !is_first_value ? "among the flags" : "after " + flags.back().name);

@@ -17,8 +17,9 @@ struct FlagRules {
   bool (*is_harmless)(std::string_view flag);
   /// Returns whether the flag needs a value, and the run is the same with any value.
   bool (*takes_any_value)(std::string_view flag);
-  /// If it is set, throws Error(kUnsupported) for a kind of run that no further value can mend.
-  void (*reject_other_runs)(FlagList& flags) = nullptr;
+  /// Throws Error for a kind of run that no further value can mend. Unless the list
+  /// `has_all_flags`, an unknown word of the command may hold more of them.
+  void (*reject_other_runs)(FlagList& flags, bool has_all_flags);
 };
 
 namespace shell {
@@ -29,9 +30,9 @@ struct CommandFlags {
   std::vector<Flag> flags = {};
   std::vector<Problem> problems = {};      ///< the unknown words that may change the run
   std::vector<Problem> gpu_problems = {};  ///< those that may change only the number of GPUs
-  bool may_have_nodes = false;  ///< Without --nnodes, the launcher may still span several nodes.
-  bool runs_slurm_tasks =
-      false;  ///< srun starts the program itself, once for each task of the job.
+  bool may_hide_flags = false;             ///< An unknown word may hold further flags.
+  bool may_have_nodes = false;    ///< Without --nnodes, the launcher may still span several nodes.
+  bool runs_slurm_tasks = false;  ///< srun starts the program itself, once for each task.
 };
 
 /// Reads "LAUNCHER... PROGRAM.py FLAG...", of which the first two parts may be missing. Flags may

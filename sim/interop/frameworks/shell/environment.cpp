@@ -233,16 +233,20 @@ void Environment::merge(State other, const std::string& cause) {
     state = std::move(other);
     return;
   }
-  for (const auto& entry : other.variables)
-    if (!state.variables.contains(entry.first))
-      state.variables.emplace(entry.first, absent(entry.first, state));
+  // If only one side has run unread code, that code is why its variables are unknown.
+  const auto cause_of_absence = [&](const State& side) -> const std::string& {
+    return side.unread.empty() || state.unread == other.unread ? cause : side.unread;
+  };
   for (auto& [name, variable] : state.variables) {
     const auto found = other.variables.find(name);
     if (found == other.variables.end())
-      variable = merged(variable, absent(name, other), cause);
+      variable = merged(variable, absent(name, other), cause_of_absence(other));
     else if (variable != found->second)
       variable = merged(variable, found->second, cause);
   }
+  for (const auto& [name, variable] : other.variables)
+    if (!state.variables.contains(name))
+      state.variables.emplace(name, merged(absent(name, state), variable, cause_of_absence(state)));
   // A function that only one side defines cannot be called on the other.
   for (const auto& [name, body] : other.functions)
     if (const auto [entry, is_new] = state.functions.emplace(name, body); entry->second != body)

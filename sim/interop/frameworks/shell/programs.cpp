@@ -13,11 +13,11 @@ namespace {
 
 /// Names that are taken for programs even after code that was not read has defined functions.
 constexpr std::string_view kCommonPrograms =
-    "awk basename bash bc cat chmod clear conda cp cut date deepspeed df dirname docker echo env "
-    "expr find free git grep head hostname ifconfig ip jq kill ln ls mkdir module mpiexec mpirun "
-    "msrun mv nohup nproc numactl nvidia-smi pdsh pip* pkill printenv printf ps pwd pyenv python* "
-    "ray readlink realpath rm rsync sbatch scontrol sed seq sh sleep sort srun ssh tail tee "
-    "torchrun touch tr uname wait wc wget which";
+    "awk basename bash bc cat chmod clear conda cp cut date deepspeed df dirname docker ds_report "
+    "ds_ssh echo env expr find free git grep head hostname ifconfig ip jq kill ln ls mkdir module "
+    "mpiexec mpirun msrun mv nohup nproc numactl nvidia-smi pdsh pip* pkill printenv printf ps pwd "
+    "pyenv python* ray readlink realpath rm rsync sbatch scontrol sed seq sh sleep sort srun ssh "
+    "tail tee torchrun touch tr uname wait wc wget which";
 
 /// Programs that start a command with their own environment.
 constexpr std::string_view kLocalLaunchers = "srun nohup time timeout numactl stdbuf setsid";
@@ -27,6 +27,26 @@ bool sets_up_software(std::string_view path) {
   return is_listed(base_name(path),
                    "activate conda.sh mamba.sh .bashrc .bash_profile .profile setvars.sh") ||
          is_listed(path, "/etc/profile* /usr/local/Ascend/* */init/bash");
+}
+
+/// Returns whether `words` print the code that sets up a shell, as `conda shell.bash hook` does.
+bool prints_shell_hook(const Fields& words) {
+  return words.size() > 1 &&
+         is_one_of(base_name(words[0].text), {"conda", "mamba", "micromamba", "pyenv"}) &&
+         is_listed(words[1].text, "shell shell.* init virtualenv-init");
+}
+
+/// Returns the value of srun's -N or --nodes, if `words` begin with srun and have that option.
+std::optional<std::string> srun_nodes(const Fields& words) {
+  if (words.empty() || base_name(words[0].text) != "srun") return std::nullopt;
+  // numactl has a -N of its own.
+  for (std::size_t i = 1; i < words.size() && base_name(words[i].text) != "numactl"; ++i) {
+    const std::string& word = words[i].text;
+    if (is_one_of(word, {"-N", "--nodes"}) && i + 1 < words.size()) return words[i + 1].text;
+    if (word.starts_with("--nodes=")) return word.substr(word.find('=') + 1);
+    if (word.starts_with("-N")) return word.substr(2);
+  }
+  return std::nullopt;
 }
 
 bool is_shell(std::string_view word) { return is_one_of(base_name(word), {"bash", "sh"}); }
@@ -143,6 +163,9 @@ void Interpreter::run_child(const Fields& launcher, const std::string& text,
                               options.find("env ") != std::string::npos))
       environment_.forget_variables(environment_.unknowns.shown(launcher[0].text) + " in " +
                                     environment_.here() + " may change the environment");
+    // A job step may have fewer nodes than its job.
+    if (const std::optional<std::string> nodes = srun_nodes(launcher))
+      variables["SLURM_NNODES"] = {.values = {{.text = *nodes}}, .is_exported = true};
     environment_.store("0", arguments.empty() ? "bash" : arguments[0].text);
     environment_.store("BASH_SOURCE", environment_.text("0"));
     variables[kArguments] = {.is_array = true};
@@ -233,9 +256,7 @@ std::string Interpreter::unread_code(const Fields& words) {
   bool may_be_code = state().has_unread_functions && !is_listed(name, kCommonPrograms);
   // An unknown name may be that of a function, and in `eval` it may be any code.
   if (!pieces.empty())
-    may_be_code = !runs_python &&
-                  !is_listed(pieces[0]->written, "$(conda* $(mamba* $(micromamba*") &&
-                  (may_be_code || eval_depth_ > 0 || !state().functions.empty());
+    may_be_code = !runs_python && (may_be_code || eval_depth_ > 0 || !state().functions.empty());
   if (!may_be_code || name.find('/') != std::string::npos || name.starts_with("--")) return "";
   const std::string shown = environment_.unknowns.shown(name);
   const std::string reason = (shown.empty() ? "generated text" : '"' + shown + '"') + " in " +
@@ -248,6 +269,7 @@ void Interpreter::run_program(const Fields& words) {
   const std::string& name = words[0].text;
   const std::string shown = environment_.unknowns.shown(name);
   std::optional<std::string> output = output_of_utility(words, input_, budget_);
+  if (prints_shell_hook(words)) output = "";
   if (name == "pwd") output = environment_.text("PWD") + "\n";
   if (is_one_of(name, {"realpath", "readlink"}) && words.back().text.starts_with('/') &&
       is_known(words.back().text))

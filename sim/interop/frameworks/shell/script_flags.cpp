@@ -1,6 +1,7 @@
 #include "sim/interop/frameworks/shell/script_flags.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "sim/base/plain_text.h"
@@ -171,15 +172,38 @@ FlagList flag_list_of(CommandFlags command, const std::string& file, bool may_ha
   return flags;
 }
 
+/// Returns the flags of a command with problems. An unknown value counts as 0, which turns nothing
+/// on, and an unknown program is left out.
 FlagList flags_with_known_values(const CommandFlags& command, const std::string& file) {
-  std::vector<Flag> flags = command.flags;
-  std::erase_if(flags, [](const Flag& flag) {
-    return std::ranges::any_of(flag.values, [&](const std::string& value) {
-      return (flag.name == kProgramFlag ? shell::base_name(value) : std::string_view(value))
-                 .find('$') != std::string_view::npos;
-    });
-  });
+  const auto is_unknown = [](std::string_view value) { return value.find('$') != value.npos; };
+  std::vector<Flag> flags;
+  for (Flag flag : command.flags) {
+    if (flag.name == kProgramFlag) {
+      if (is_unknown(shell::base_name(flag.values.front()))) continue;
+    } else if (std::ranges::any_of(flag.values, is_unknown)) {
+      flag.values = {"0"};
+    }
+    flags.push_back(std::move(flag));
+  }
   return {file, std::move(flags)};
+}
+
+/// Returns the error of the first of `calls` if all of them are runs of another kind.
+std::optional<Error> error_of_other_runs(const std::vector<Invocation>& calls,
+                                         const EvaluatedScript& script, const FlagRules& rules,
+                                         const std::string& file) {
+  std::optional<Error> first;
+  for (const Invocation& call : calls) {
+    const CommandFlags command = shell::read_command(call.words, script.unknowns, rules);
+    FlagList known = flags_with_known_values(command, file);
+    try {
+      rules.reject_other_runs(known, !command.may_hide_flags);
+      return std::nullopt;
+    } catch (const Error& error) {
+      if (!first) first = error;
+    }
+  }
+  return first;
 }
 
 /// Takes the number of GPUs from the #SBATCH lines, if the command does not give it.
@@ -194,7 +218,14 @@ void add_slurm_gpus(bool runs_slurm_tasks, FlagList& flags) {
   const bool has_count = std::ranges::any_of(flags.all(), [](const Flag& flag) {
     return is_listed(flag.name, "--world-size --nproc-per-node");
   });
-  if (allocated <= 0 || (has_count && flags.gpu_problems.empty())) return;
+  if (has_count && flags.gpu_problems.empty()) return;
+  if (allocated <= 0) {
+    if (tasks > 0 && flags.gpu_problems.empty())
+      flags.gpu_problems.push_back({.file = flags.file(),
+                                    .message = "the #SBATCH lines ask for " +
+                                               counted(tasks, "task") + ", but name no GPUs"});
+    return;
+  }
   const std::string gpus = std::to_string(allocated);
   if (runs_slurm_tasks && tasks == allocated && flags.gpu_problems.empty()) {
     flags.add({.name = "--world-size", .values = {gpus}});
@@ -211,8 +242,7 @@ struct ScriptReading {
   EvaluatedScript script = {};
   CommandFlags command = {};
   std::vector<Problem> problems = {};
-  Invocation call = {};  ///< that of the command
-  bool has_one_command = false;
+  std::vector<Invocation> calls = {};  ///< Without problems, the last is that of the command.
 };
 
 Problem second_command(const Invocation& first, const Invocation& second,
@@ -240,17 +270,16 @@ ScriptReading read_script(const std::string& text, const std::string& file, cons
     return {.problems = error.problems()};
   }
   TrainingCommandFinder finder(reading.script, rules);
-  std::vector<Invocation> calls = finder.find(reading.problems);
-  reading.has_one_command = calls.size() == 1;
-  for (std::size_t i = 0; i < calls.size() && reading.problems.empty(); ++i) {
+  std::vector<Invocation>& calls = reading.calls = finder.find(reading.problems);
+  for (Invocation& call : calls)
     for (const Flag& flag : with_set_flags({}, variables))
-      calls[i].words.push_back({.text = flag.name + "=" + shell::plain_script(flag.values[0])});
+      call.words.push_back({.text = flag.name + "=" + shell::plain_script(flag.values[0])});
+  for (std::size_t i = 0; i < calls.size() && reading.problems.empty(); ++i) {
     CommandFlags command = finder.read(calls[i], variables.size() - given.size());
     reading.problems = command.problems;
     if (i > 0 && run_identity(command, rules) != run_identity(reading.command, rules))
       reading.problems.push_back(second_command(calls[0], calls[i], reading.script, rules));
     reading.command = std::move(command);
-    reading.call = calls[i];
   }
   return reading;
 }
@@ -260,13 +289,12 @@ ScriptReading read_script(const std::string& text, const std::string& file, cons
 FlagList read_script_flags(const std::string& text, const std::string& file, const FlagRules& rules,
                            const std::map<std::string, std::string>& variables,
                            const std::string& advice) {
-  auto [script, command, problems, call, has_one_command] =
-      read_script(text, file, rules, variables);
+  auto [script, command, problems, calls] = read_script(text, file, rules, variables);
   if (!problems.empty()) {
     // The user should not have to supply values only to learn that the run is of another kind.
-    if (rules.reject_other_runs != nullptr && has_one_command) {
-      FlagList known = flags_with_known_values(command, file);
-      rules.reject_other_runs(known);
+    if (const std::optional<Error> other = error_of_other_runs(calls, script, rules, file)) {
+      if (other->kind() == ErrorKind::kUnsupported) throw Error(*other);
+      problems.insert(problems.begin(), other->problems().begin(), other->problems().end());
     }
     constexpr std::size_t kMaxProblems = 19;  // An error shows 20 lines.
     if (problems.size() > kMaxProblems) problems.resize(kMaxProblems);
@@ -279,8 +307,8 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
     reject_setting(script.unread_names.front(), file + " never reads it");
   FlagList flags = flag_list_of(command, file, script.may_have_nodes, {});
   flags.assumed = std::move(script.assumed);
-  flags.environment = std::move(call.environment);
-  flags.config_files = std::move(call.config_files);
+  flags.environment = std::move(calls.back().environment);
+  flags.config_files = std::move(calls.back().config_files);
   add_slurm_gpus(command.runs_slurm_tasks, flags);
   for (const auto& entry : variables) {
     if (sets_flag(entry.first)) continue;

@@ -20,7 +20,22 @@ Output echo_output(const Fields& words) {
   return has_option && option.find('n') != std::string::npos ? text : text + "\n";
 }
 
-/// Supports %s, %d, %% and \n.
+/// Returns `text` as printf's %q writes it, if it is printable ASCII.
+Output quoted_for_shell(const std::string& text) {
+  if (text.empty()) return "''";
+  constexpr std::string_view kSpecial = " !\"$&'()*,;<>?[\\]^`{|}";
+  std::string quoted;
+  for (const char letter : text) {
+    const bool is_marker = letter == kMarkerBegin || letter == kMarkerEnd;
+    // Whether bash escapes ~ and # depends on their place.
+    if (!is_marker && (letter < ' ' || letter >= '~' || letter == '#')) return std::nullopt;
+    if (kSpecial.find(letter) != std::string_view::npos) quoted += '\\';
+    quoted += letter;
+  }
+  return quoted;
+}
+
+/// Supports %s, %q, %d, %% and \n.
 Output printf_output(const Fields& words, Budget& budget) {
   if (words.size() < 2 || !is_known(words[1].text) || words[1].text.starts_with('-'))
     return std::nullopt;
@@ -42,9 +57,12 @@ Output printf_output(const Fields& words, Budget& budget) {
       const Field argument = next < words.size() ? words[next++] : Field{};
       const bool is_integer =
           std::to_string(number_of<std::int64_t>(argument.text).value_or(0)) == argument.text;
-      if (argument.is_spread || (directive != "%s" && (directive != "%d" || !is_integer)))
-        return std::nullopt;
-      text += argument.text;
+      const Output converted = directive == "%q" ? quoted_for_shell(argument.text)
+                               : directive == "%s" || (directive == "%d" && is_integer)
+                                   ? Output(argument.text)
+                                   : std::nullopt;
+      if (argument.is_spread || !converted) return std::nullopt;
+      text += *converted;
     }
   } while (next > 2 && next < words.size());
   return text;

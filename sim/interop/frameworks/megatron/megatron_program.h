@@ -1,0 +1,18 @@
+// Checks the Python program of a Megatron-LM run. A fork's own program may build layers that its
+// flags do not describe, and other programs have a --num-layers too.
+#pragma once
+
+#include "sim/interop/frameworks/flag_list.h"
+#include "sim/interop/frameworks/framework_run.h"
+
+namespace stepcast {
+
+/// Records a problem if an unknown program lacks the sizes that Megatron-LM requires. `flags` must
+/// have all flags of the command.
+void refuse_program_without_sizes(FlagList& flags);
+
+/// Compares an unknown program with `run.model`, which the flags describe. Depending on its name,
+/// this adds an assumption or an unknown setting to `run`, or records a problem.
+void check_megatron_program(FlagList& flags, FrameworkRun& run);
+
+}  // namespace stepcast
