@@ -2,27 +2,18 @@
 
 #include <algorithm>
 #include <map>
-#include <optional>
 #include <tuple>
 #include <utility>
 
 #include "sim/base/error.h"
-#include "sim/base/numerics/statistics.h"
 #include "sim/base/plain_text.h"
+#include "sim/diagnosis/message_matching.h"
 
 namespace stepcast {
 namespace {
 
-/// Sends and receives of different ranks that end within this time belong together. Gloo's end only
-/// when the operating system wakes their threads.
-constexpr Micros kMessageTolerance = 100, kCpuMessageTolerance = 10'000;
-constexpr std::size_t kMostOpenMessages = 256;
 /// A collective that takes this many times as long as at its fastest has waited for another rank.
 constexpr double kWaitingFactor = 2;
-
-const DeviceOp& op_of(const TracedRun& run, const MatchedTransfer::Member& member) {
-  return run.traces[member.trace].ops[member.op];
-}
 
 void require_one_run(const std::vector<RankTimeline>& traces) {
   for (std::size_t i = 1; i < traces.size(); ++i) {
@@ -41,12 +32,6 @@ void require_one_run(const std::vector<RankTimeline>& traces) {
   }
 }
 
-/// Identifies a process group by its name, which disjoint groups may share, and its first rank.
-using GroupId = std::pair<std::string_view, std::uint32_t>;
-GroupId group_of(const TracedCollective& what) {
-  return {what.group, what.ranks.empty() ? 0 : what.ranks.front()};
-}
-
 std::int64_t step_of(const RankTimeline& trace, Micros launch) {
   const auto later = std::ranges::upper_bound(trace.steps, launch, {}, &TracedStep::begin);
   return later == trace.steps.begin() ? -1 : std::prev(later)->number;
@@ -55,7 +40,7 @@ std::int64_t step_of(const RankTimeline& trace, Micros launch) {
 /// Matches the k-th collective of a kind, group and step on each rank, provided that the ranks have
 /// equally many. Returns the sends and receives, whose order differs from rank to rank.
 std::vector<MatchedTransfer::Member> match_collectives(TracedRun& run) {
-  using Series = std::tuple<std::int64_t, GroupId, std::string_view>;
+  using Series = std::tuple<std::int64_t, TracedCollective::GroupId, std::string_view>;
   std::map<std::pair<Series, std::size_t>, std::size_t> first_meeting;
   std::vector<MatchedTransfer::Member> messages;
   for (std::uint32_t t = 0; t < run.traces.size(); ++t) {
@@ -67,7 +52,7 @@ std::vector<MatchedTransfer::Member> match_collectives(TracedRun& run) {
       if (what.operation == "sendrecv")
         messages.push_back({t, i});
       else
-        own[{step_of(trace, trace.ops[i].launch), group_of(what), what.operation}].push_back(i);
+        own[{step_of(trace, trace.ops[i].launch), what.group_id(), what.operation}].push_back(i);
     }
     for (const auto& [series, ops] : own) {
       const auto [first, is_new] =
@@ -80,76 +65,14 @@ std::vector<MatchedTransfer::Member> match_collectives(TracedRun& run) {
   return messages;
 }
 
-/// Returns what to add to each trace's times to get those of the first. A collective ends on all
-/// its ranks at about the same time; ranks that share none keep their hosts' clocks.
-std::vector<Micros> clock_offsets(const TracedRun& run) {
-  std::vector<std::optional<Micros>> known(run.traces.size());
-  known[0] = 0;
-  for (bool found = true; found;) {
-    std::map<std::uint32_t, std::vector<double>> differences;
-    for (const MatchedTransfer& meeting : run.meetings) {
-      const auto anchor = std::ranges::find_if(
-          meeting.members,
-          [&](const MatchedTransfer::Member& m) { return known[m.trace].has_value(); });
-      if (anchor == meeting.members.end()) continue;
-      for (const MatchedTransfer::Member& member : meeting.members)
-        if (!known[member.trace])
-          differences[member.trace].push_back(op_of(run, *anchor).end - op_of(run, member).end +
-                                              *known[anchor->trace]);
-    }
-    for (const auto& [trace, values] : differences) known[trace] = median(values);
-    found = !differences.empty();
-  }
-  std::vector<Micros> offsets(known.size());
-  for (std::size_t t = 0; t < known.size(); ++t)
-    offsets[t] =
-        known[t].value_or(run.traces[t].process.base_time - run.traces[0].process.base_time);
-  return offsets;
-}
-
-/// Matches the sends and receives of a group that end together on different ranks.
-void match_messages(TracedRun& run, std::vector<MatchedTransfer::Member> messages) {
-  if (messages.empty()) return;
-  const std::vector<Micros> offsets = clock_offsets(run);
-  const auto place = [&](const MatchedTransfer::Member& member) {
-    const DeviceOp& op = op_of(run, member);
-    return std::pair(group_of(run.traces[member.trace].collectives[op.detail]),
-                     op.end + offsets[member.trace]);
-  };
-  std::ranges::stable_sort(messages, {}, place);
-  const auto direction = [&](const MatchedTransfer::Member& member) {
-    return run.traces[member.trace].collectives[op_of(run, member).detail].direction;
-  };
-  const Micros tolerance = run.traces.front().on_cpu ? kCpuMessageTolerance : kMessageTolerance;
-  std::size_t oldest = run.meetings.size();  // the first meeting that a message may still join
-  for (const MatchedTransfer::Member& next : messages) {
-    const auto [group, end] = place(next);
-    for (; oldest < run.meetings.size(); ++oldest) {
-      const auto first = place(run.meetings[oldest].members.front());
-      if (first.first == group && end - first.second <= tolerance &&
-          run.meetings.size() - oldest <= kMostOpenMessages)
-        break;
-    }
-    const auto is_partner = [&](const MatchedTransfer::Member& member) {
-      return member.trace != next.trace &&
-             (direction(next) == 0 || direction(member) != direction(next));
-    };
-    std::size_t m = oldest;
-    while (m < run.meetings.size() && !std::ranges::all_of(run.meetings[m].members, is_partner))
-      ++m;
-    if (m == run.meetings.size()) run.meetings.emplace_back();
-    run.meetings[m].members.push_back(next);
-  }
-}
-
 void measure_meetings(TracedRun& run) {
   run.meetings_of.resize(run.traces.size());
   std::map<const TracedCollective*, Micros> fastest;
   for (std::uint32_t m = 0; m < run.meetings.size(); ++m) {
     MatchedTransfer& meeting = run.meetings[m];
-    meeting.shortest = op_of(run, meeting.members.front()).duration();
+    meeting.shortest = run.op(meeting.members.front()).duration();
     for (const MatchedTransfer::Member& member : meeting.members) {
-      meeting.shortest = std::min(meeting.shortest, op_of(run, member).duration());
+      meeting.shortest = std::min(meeting.shortest, run.op(member).duration());
       run.meetings_of[member.trace].emplace_back(member.op, m);
     }
     Micros& best = fastest.try_emplace(&run.collective(meeting), meeting.shortest).first->second;
@@ -202,7 +125,7 @@ double TracedRun::all_steps(const RankTimeline& trace) const {
 
 const TracedCollective& TracedRun::collective(const MatchedTransfer& meeting) const {
   const MatchedTransfer::Member& first = meeting.members.front();
-  return traces[first.trace].collectives[op_of(*this, first).detail];
+  return traces[first.trace].collectives[op(first).detail];
 }
 
 bool TracedRun::is_complete(const MatchedTransfer& meeting) const {

@@ -37,6 +37,9 @@ struct TracedRun {
   double all_steps(const RankTimeline& trace) const;
   /// Returns how many of them its graph covers.
   double steps(const RankTimeline& trace) const { return all_steps(trace) * trace.graph_share; }
+  const DeviceOp& op(const MatchedTransfer::Member& member) const {
+    return traces[member.trace].ops[member.op];
+  }
   const TracedCollective& collective(const MatchedTransfer& meeting) const;
   /// Returns whether all ranks that take part in `meeting` have a trace.
   bool is_complete(const MatchedTransfer& meeting) const;

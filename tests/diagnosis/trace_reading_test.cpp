@@ -1,5 +1,7 @@
 #include <gtest/gtest.h>
 
+#include <set>
+
 #include "sim/base/printed.h"
 #include "sim/diagnosis/diagnosis.h"
 #include "tests/diagnosis/traced_text.h"
@@ -45,6 +47,37 @@ TEST(TraceReading, EveryMomentCountsOnce) {
     EXPECT_EQ(split.idle, 40);
     EXPECT_EQ(split.copying, 10);
   }
+}
+
+/// Returns the pairs of ranks that are matched in a ring of four stages. Each stage sends to the
+/// next at the same three moments, or if `is_staggered`, one moment later than the stage before it.
+std::set<std::pair<std::uint32_t, std::uint32_t>> matched_stages(bool is_staggered,
+                                                                 bool names_peers) {
+  std::vector<RankTimeline> traces;
+  for (int rank = 0; rank < 4; ++rank) {
+    std::string events;
+    const auto add = [&](const char* name, const char* key, int sender, int peer) {
+      const std::string arguments =
+          printed(R"("Collective name": "%s", "%s": %d)", name, names_peers ? key : "Other", peer);
+      for (int round = 0; round < 3; ++round)
+        events += complete_event("kernel", "ncclDevKernel_SendRecv", 7 + peer,
+                                 1000 * (round + (is_staggered ? sender : 0)), 10, arguments);
+    };
+    add("send", "Dst Rank", rank, (rank + 1) % 4);
+    add("recv", "Src Rank", (rank + 3) % 4, (rank + 3) % 4);
+    traces.push_back(timeline_of_text(trace_with(events, rank)));
+  }
+  std::set<std::pair<std::uint32_t, std::uint32_t>> pairs;
+  const TracedRun run = join_traces(std::move(traces));
+  for (const MatchedTransfer& meeting : run.meetings)
+    pairs.insert(std::minmax(meeting.members.front().trace, meeting.members.back().trace));
+  return pairs;
+}
+
+TEST(TraceReading, MessagesThatEndTogetherFindTheirPartners) {
+  const std::set<std::pair<std::uint32_t, std::uint32_t>> ring = {{0, 1}, {1, 2}, {2, 3}, {0, 3}};
+  EXPECT_EQ(matched_stages(/*is_staggered=*/false, /*names_peers=*/true), ring);
+  EXPECT_EQ(matched_stages(/*is_staggered=*/true, /*names_peers=*/false), ring);
 }
 
 // The kernel's External id repeats its correlation, and happens to be that of another operator.

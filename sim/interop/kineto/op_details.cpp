@@ -81,6 +81,7 @@ TracedCollective CollectiveTable::describe(const TraceEvent& transfer,
       result.operation = collective_in_name(*name);
       result.direction = direction_in_name(*name);
     }
+  result.peer = number_of<std::int64_t>(arguments.peer).value_or(-1);
   const double gathered =
       result.operation == "all_gather" ? static_cast<double>(result.ranks.size()) : 1;
   const double bytes =

@@ -71,7 +71,12 @@ struct TracedCollective {
   std::string group;           ///< the process group's name; empty if it is unknown
   /// The members of the group; empty if they are unknown.
   std::vector<std::uint32_t> ranks;
-  int direction = 0;  ///< as direction_in_name() returns it
+  int direction = 0;       ///< as direction_in_name() returns it
+  std::int64_t peer = -1;  ///< the other rank of a send or receive; -1 if it is unknown
+
+  /// Identifies a process group by its name, which disjoint groups may share, and its first rank.
+  using GroupId = std::pair<std::string_view, std::uint32_t>;
+  GroupId group_id() const { return {group, ranks.empty() ? 0 : ranks.front()}; }
 
   auto operator<=>(const TracedCollective&) const = default;
 };

@@ -51,6 +51,8 @@ constexpr std::pair<std::string_view, std::string EventArguments::*> kArgumentKe
     {"Process Group Name", &EventArguments::group},
     {"Group size", &EventArguments::group_size},
     {"Process Group Ranks", &EventArguments::group_ranks},
+    {"Src Rank", &EventArguments::peer},
+    {"Dst Rank", &EventArguments::peer},
 };
 
 /// The members of the current event, as text. The strings are reused from event to event.

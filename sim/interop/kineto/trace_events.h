@@ -47,7 +47,7 @@ struct EventName {
 /// trace lacks are empty.
 struct EventArguments {
   std::string input_dims, input_types, input_strides, concrete_inputs;
-  std::string collective, dtype, in_elements, out_elements, group, group_size, group_ranks;
+  std::string collective, dtype, in_elements, out_elements, group, group_size, group_ranks, peer;
 
   auto operator<=>(const EventArguments&) const = default;
 };
