@@ -159,6 +159,12 @@ TEST(MegatronFlags, RecomputeActivationsOverridesTheGranularity) {
             Recompute::kSelective);
 }
 
+TEST(MegatronFlags, MoeLayerRecomputeAddsToTheListedModules) {
+  const Plan plan =
+      small_gpt("--num-experts 4 --moe-layer-recompute --recompute-modules layernorm").plan;
+  EXPECT_EQ(recompute_text(plan.recompute, plan.recompute_detail), "layernorm+moe");
+}
+
 TEST(MegatronFlags, LatentAttentionHasRotaryPositionsWithoutTheFlag) {
   const FrameworkRun run = small_gpt("--multi-latent-attention");
   EXPECT_EQ(scenario_of_run(run).model.position_embedding, PositionEmbedding::kRotary);

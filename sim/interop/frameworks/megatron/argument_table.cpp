@@ -62,7 +62,6 @@ constexpr std::pair<std::string_view, std::string_view> kNegatedArguments[] = {
     {"mlp_layernorm", "--no-mlp-layernorm"},
     {"final_layernorm", "--no-final-layernorm"},
     {"fp8_wgrad", "--no-fp8-wgrad"},
-    {"pad_vocab_size", "--no-pad-vocab-size"},
     {"gradient_accumulation_fusion", "--no-gradient-accumulation-fusion"},
     {"torch_fsdp2_reshard_after_forward", "--torch-fsdp2-no-reshard-after-forward"},
 };

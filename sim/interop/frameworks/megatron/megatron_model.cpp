@@ -136,8 +136,8 @@ void read_mlp(FlagList& flags, FrameworkRun& run) {
   if (flags.has("--squared-relu")) model.activation = Activation::kSquaredRelu;
   model.ffn_hidden_size = flags.whole("--ffn-hidden-size", default_mlp_width(flags, model));
   // The other flags for a gate leave the width alone.
-  const std::string gate =
-      flags.word("--glu-activation", flags.has("--quick-geglu") ? "geglu" : "");
+  const bool has_quick_gate = flags.has("--quick-geglu") && !flags.has("--squared-relu");
+  const std::string gate = flags.word("--glu-activation", has_quick_gate ? "geglu" : "");
   if (gate.empty()) return;
   model.gated_mlp = true;
   if (gate == "swiglu")

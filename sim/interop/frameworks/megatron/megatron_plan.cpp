@@ -128,6 +128,7 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
   // Megatron-LM lets this switch override the granularity.
   if (flags.has("--recompute-activations")) granularity = "selective";
   const bool moe_layers = flags.has("--moe-layer-recompute") && flags.whole("--num-experts", 0) > 1;
+  if (moe_layers && granularity != "full") granularity = "selective";
   if (granularity == "full" && method == "block" && layers == 0) return;
   std::string text = granularity == "full" || granularity == "selective" ? granularity : "none";
   if (granularity == "selective" && modules != nullptr) {
@@ -137,7 +138,7 @@ void read_recompute_flags(FlagList& flags, FrameworkRun& run) {
   }
   // Megatron-LM appends this module to the others, whose default is the attention core.
   if (moe_layers && granularity != "full" && (text + "+").find("moe+") == std::string::npos)
-    text = (text == "none" || text == "selective" ? "core_attn" : text) + "+moe";
+    text = (text == "selective" ? "core_attn" : text) + "+moe";
   if (granularity == "full" && (method == "block" || layers > 1))
     text = (method == "block" ? "first " : "uniform ") + std::to_string(layers);
   const auto choice = read_recompute(text);
@@ -234,8 +235,8 @@ void read_vocabulary_padding(FlagList& flags, FrameworkRun& run) {
   // A script may leave the value unknown, since it changes only a few rows.
   std::int64_t divisor =
       number_of<std::int32_t>(flags.word("--make-vocab-size-divisible-by")).value_or(usual);
-  if (flags.has("--no-pad-vocab-size") || flags.has("--disable-pad-vocab-size") ||
-      (!flags.from_log && (flags.has("--padded-vocab-size") || flags.has("--pad-vocab-size-to"))))
+  // These flags give the final size. --no-pad-vocab-size only leaves the padding to the model.
+  if (!flags.from_log && (flags.has("--padded-vocab-size") || flags.has("--pad-vocab-size-to")))
     divisor = 1;
   const auto padded = [&](std::int64_t by) {
     return padded_vocabulary(run.model.vocab_size, by, std::max<std::int64_t>(run.plan.tp, 1));
