@@ -204,8 +204,17 @@ TEST(ScriptFlags, MpirunSrunAndHostListsGiveTheGpus) {
       "#SBATCH --nodes=4\n#SBATCH --gres=gpu:h100:8\n#SBATCH --ntasks-per-node=";
   expect_result(job + "8\nsrun singularity exec -B $PWD image" + train, "--world-size 32");
   for (const char* rest : {"1\nsrun wrap.sh", "8\nsrun -n 2", "8\n"})
-    expect_result(job + rest + train, "gpus: run.sh: the #SBATCH lines allocate 32 GPUs");
-  expect_result("#SBATCH -N 2 --ntasks-per-node=8\nsrun" + train, "ask for 16 tasks, but name no");
+    expect_result(job + rest + train, "gpus: run.sh: Slurm allocates 32 GPUs");
+  expect_result("#SBATCH -N 2 --ntasks-per-node=8\nsrun -l sh -c '" + train + "'",
+                "--world-size 16");
+  expect_result("#SBATCH -N 2\nT=16\ntime srun -u -n$T --gpus-per-node=8" + train,
+                "--world-size 16");
+  expect_result("#SBATCH -N 2 --ntasks-per-node=1\nsrun" + train, "Slurm allocates 2 tasks, but");
+  for (const std::string& unknown :
+       {"srun -n $T" + train, "srun -n $T sh -c '" + train + "'",
+        "srun $OPTIONS sh -c '" + train + "'", "srun torchrun" + train})
+    EXPECT_EQ(script_result(job + "8\n" + unknown).find("--world-size"), std::string::npos)
+        << unknown;
   expect_result(kTrain + "--world-size $W", "--num-layers 2\ngpus: run.sh:2: $W");
 }
 

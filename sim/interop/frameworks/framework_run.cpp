@@ -68,7 +68,7 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
   if (run.num_gpus == 0) {
     run.gpu_problems.push_back(
         {.message = run.gpu_problems.empty()
-                        ? "the file does not say on how many GPUs it runs; add it with --gpus"
+                        ? "stepcast finds no number of GPUs in the file; add it with --gpus"
                         : "so it is unknown on how many GPUs the file runs; add that with --gpus"});
     throw Error(ErrorKind::kUsage, std::move(run.gpu_problems));
   }

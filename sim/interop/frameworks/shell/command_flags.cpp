@@ -152,15 +152,14 @@ class CommandReader {
     add_size("--world-size", hosts);
   }
 
-  /// Reads how many processes mpirun or srun starts, each of which uses one GPU.
+  /// Reads how many processes mpirun starts, each of which uses one GPU.
   void read_process_count(std::size_t end) {
     const std::span<const Field> words(words_.data(), end);
     const auto find = [&](std::string_view names) {
       return std::ranges::find_if(
           words, [&](const Field& word) { return is_listed(base_name(word.text), names); });
     };
-    if (find("srun") != words.end())
-      result_.runs_slurm_tasks = find("-n* -N* --ntasks* --nodes*") == words.end();
+    result_.is_one_process = find("mpirun mpiexec") == words.end();
     // A wrapper may start several processes, and a colon adds another group of them.
     const auto option = find("-np --np -n");
     if (find("mpirun mpiexec") < option && words.end() - option > 1 &&

@@ -31,8 +31,8 @@ struct CommandFlags {
   std::vector<Problem> problems = {};      ///< the unknown words that may change the run
   std::vector<Problem> gpu_problems = {};  ///< those that may change only the number of GPUs
   bool may_hide_flags = false;             ///< An unknown word may hold further flags.
-  bool may_have_nodes = false;    ///< Without --nnodes, the launcher may still span several nodes.
-  bool runs_slurm_tasks = false;  ///< srun starts the program itself, once for each task.
+  bool may_have_nodes = false;  ///< Without --nnodes, the launcher may still span several nodes.
+  bool is_one_process = false;  ///< The command has no launcher, and no mpirun.
 };
 
 /// Reads "LAUNCHER... PROGRAM.py FLAG...", of which the first two parts may be missing. Flags may

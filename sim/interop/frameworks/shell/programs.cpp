@@ -7,6 +7,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/shell/interpreter.h"
+#include "sim/interop/frameworks/shell/slurm.h"
 
 namespace stepcast::shell {
 namespace {
@@ -34,19 +35,6 @@ bool prints_shell_hook(const Fields& words) {
   return words.size() > 1 &&
          is_one_of(base_name(words[0].text), {"conda", "mamba", "micromamba", "pyenv"}) &&
          is_listed(words[1].text, "shell shell.* init virtualenv-init");
-}
-
-/// Returns the value of srun's -N or --nodes, if `words` begin with srun and have that option.
-std::optional<std::string> srun_nodes(const Fields& words) {
-  if (words.empty() || base_name(words[0].text) != "srun") return std::nullopt;
-  // numactl has a -N of its own.
-  for (std::size_t i = 1; i < words.size() && base_name(words[i].text) != "numactl"; ++i) {
-    const std::string& word = words[i].text;
-    if (is_one_of(word, {"-N", "--nodes"}) && i + 1 < words.size()) return words[i + 1].text;
-    if (word.starts_with("--nodes=")) return word.substr(word.find('=') + 1);
-    if (word.starts_with("-N")) return word.substr(2);
-  }
-  return std::nullopt;
 }
 
 bool is_shell(std::string_view word) { return is_one_of(base_name(word), {"bash", "sh"}); }
@@ -163,9 +151,8 @@ void Interpreter::run_child(const Fields& launcher, const std::string& text,
                               options.find("env ") != std::string::npos))
       environment_.forget_variables(environment_.unknowns.shown(launcher[0].text) + " in " +
                                     environment_.here() + " may change the environment");
-    // A job step may have fewer nodes than its job.
-    if (const std::optional<std::string> nodes = srun_nodes(launcher))
-      variables["SLURM_NNODES"] = {.values = {{.text = *nodes}}, .is_exported = true};
+    for (const auto& [name, value] : step_variables(launcher))
+      variables[name] = {.values = {{.text = value}}, .is_exported = true};
     environment_.store("0", arguments.empty() ? "bash" : arguments[0].text);
     environment_.store("BASH_SOURCE", environment_.text("0"));
     variables[kArguments] = {.is_array = true};
@@ -289,6 +276,7 @@ void Interpreter::run_program(const Fields& words) {
         {.text = environment_.unknown("", "", reason), .line = call.line, .is_spread = true});
   if (has_flag(environment_.unknowns, joined(words), wanted_)) {
     call.environment = environment_.known_exports();
+    for (const auto& [variable, value] : step_variables(words)) call.environment[variable] = value;
     if (const std::string path = deepspeed_config_path(words); !handles_text && !path.empty())
       if (const std::optional<std::string> text = file_text(path); text && is_known(*text))
         call.config_files[environment_.unknowns.shown(path)] = *text;

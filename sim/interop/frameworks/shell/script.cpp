@@ -1,48 +1,15 @@
 #include "sim/interop/frameworks/shell/script.h"
 
 #include <algorithm>
-#include <sstream>
 #include <utility>
 
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/shell/interpreter.h"
+#include "sim/interop/frameworks/shell/slurm.h"
 
 namespace stepcast::shell {
 namespace {
-
-bool is_slurm_script(const std::string& text) {
-  return text.starts_with("#SBATCH") || text.find("\n#SBATCH") != std::string::npos;
-}
-
-/// Returns the variables that Slurm derives from the #SBATCH lines of a script.
-std::map<std::string, std::string> slurm_variables(const std::string& text) {
-  std::map<std::string, std::string> variables;
-  std::istringstream lines(text);
-  for (std::string line; std::getline(lines, line);) {
-    if (!line.starts_with("#SBATCH")) continue;
-    std::ranges::replace(line, '=', ' ');
-    std::istringstream words(line.substr(line.find('H') + 1));
-    for (std::string option, value; words >> value && value[0] != '#'; option = value) {
-      if (value.starts_with("-N") && value.size() > 2) {
-        option = "-N";
-        value.erase(0, 2);
-      }
-      // A number of GPUs may follow their type, as in --gres=gpu:h100:8.
-      if (const std::string count = value.substr(value.rfind(':') + 1);
-          number_of<unsigned>(count) &&
-          (option == "--gpus-per-node" || (option == "--gres" && value.starts_with("gpu:"))))
-        variables["SLURM_GPUS_ON_NODE"] = count;
-      if (!number_of<unsigned>(value)) continue;
-      if (option == "--ntasks" || option == "-n") variables["SLURM_NTASKS"] = value;
-      if (option == "--gpus-per-node") variables["SLURM_GPUS_PER_NODE"] = value;
-      if (option == "--ntasks-per-node") variables["SLURM_NTASKS_PER_NODE"] = value;
-      if (option == "--nodes" || option == "-N")
-        variables["SLURM_NNODES"] = variables["SLURM_JOB_NUM_NODES"] = value;
-    }
-  }
-  return variables;
-}
 
 bool has_wanted_flag(const EvaluatedScript& script, const std::string& wanted) {
   return std::ranges::any_of(script.invocations, [&](const Invocation& invocation) {
@@ -78,7 +45,7 @@ std::string plain_script(std::string_view text) {
 }
 
 void Interpreter::set_slurm_variables(const std::string& text) {
-  std::map<std::string, std::string> slurm = slurm_variables(text);
+  std::map<std::string, std::string> slurm = job_variables(text);
   result_.may_have_nodes |= (slurm.contains("SLURM_NNODES") && slurm.at("SLURM_NNODES") != "1") ||
                             text.find("PET_NNODES") != std::string::npos;
   if (is_slurm_script(text))

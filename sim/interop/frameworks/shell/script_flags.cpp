@@ -7,6 +7,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/shell/script.h"
+#include "sim/interop/frameworks/shell/slurm.h"
 
 namespace stepcast {
 namespace {
@@ -206,37 +207,6 @@ std::optional<Error> error_of_other_runs(const std::vector<Invocation>& calls,
   return first;
 }
 
-/// Takes the number of GPUs from the #SBATCH lines, if the command does not give it.
-void add_slurm_gpus(bool runs_slurm_tasks, FlagList& flags) {
-  const auto count = [&](const char* name) -> std::int64_t {
-    const auto found = flags.environment.find(name);
-    return found == flags.environment.end() ? 0 : number_of<int>(found->second).value_or(0);
-  };
-  const std::int64_t nodes = count("SLURM_NNODES"), allocated = nodes * count("SLURM_GPUS_ON_NODE");
-  const std::int64_t tasks =
-      count("SLURM_NTASKS") > 0 ? count("SLURM_NTASKS") : nodes * count("SLURM_NTASKS_PER_NODE");
-  const bool has_count = std::ranges::any_of(flags.all(), [](const Flag& flag) {
-    return is_listed(flag.name, "--world-size --nproc-per-node");
-  });
-  if (has_count && flags.gpu_problems.empty()) return;
-  if (allocated <= 0) {
-    if (tasks > 0 && flags.gpu_problems.empty())
-      flags.gpu_problems.push_back({.file = flags.file(),
-                                    .message = "the #SBATCH lines ask for " +
-                                               counted(tasks, "task") + ", but name no GPUs"});
-    return;
-  }
-  const std::string gpus = std::to_string(allocated);
-  if (runs_slurm_tasks && tasks == allocated && flags.gpu_problems.empty()) {
-    flags.add({.name = "--world-size", .values = {gpus}});
-    flags.assumed.push_back("srun starts one process on each of the job's " + gpus + " GPUs");
-  } else {
-    flags.gpu_problems.push_back(
-        {.file = flags.file(),
-         .message = "the #SBATCH lines allocate " + gpus + " GPUs, but the run may use fewer"});
-  }
-}
-
 /// A script with its one training command, or with the problems that prevent its import.
 struct ScriptReading {
   EvaluatedScript script = {};
@@ -309,7 +279,7 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
   flags.assumed = std::move(script.assumed);
   flags.environment = std::move(calls.back().environment);
   flags.config_files = std::move(calls.back().config_files);
-  add_slurm_gpus(command.runs_slurm_tasks, flags);
+  shell::add_slurm_gpus(command.is_one_process, flags);
   for (const auto& entry : variables) {
     if (sets_flag(entry.first)) continue;
     std::map<std::string, std::string> others = variables;
