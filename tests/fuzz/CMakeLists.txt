@@ -19,7 +19,9 @@ fuzzed_library(calibration FILES calibration/log_lines.cpp calibration/nccl_test
 fuzzed_library(topologies FILES topology/*.cpp interop/topologies/bounded_xml.cpp interop/topologies/n*.cpp
                                 interop/topologies/pcie_slots.cpp interop/topologies/topology_text.cpp
                LIBRARIES fuzzed_base PkgConfig::PUGIXML)
-fuzzed_library(kineto FILES interop/kineto/*.cpp compute/*.cpp LIBRARIES fuzzed_base)
+fuzzed_library(kineto FILES interop/kineto/*.cpp compute/*.cpp diagnosis/message_matching.cpp diagnosis/traced_run.cpp
+                            diagnosis/what_if.cpp
+               LIBRARIES fuzzed_base)
 
 foreach(parser json:base quantity:base table:base log:calibration matrix:topologies xml:topologies trace:kineto)
   string(REPLACE ":" ";" pair ${parser})

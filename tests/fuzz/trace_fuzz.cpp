@@ -1,4 +1,7 @@
-// Traces of the PyTorch profiler, from their text to a rank's timeline.
+// Traces of the PyTorch profiler, from their text to a rank's timeline and the graph of a run.
+#include <algorithm>
+
+#include "sim/diagnosis/what_if.h"
 #include "tests/diagnosis/traced_text.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -19,5 +22,15 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     for (const DeviceWait& wait : trace.waits)
       STEPCAST_CHECK(wait.awaited == kNoIndex || wait.awaited < wait.next_op,
                      "the CPU waits for an op before its launch");
+    // A second rank with the same trace gives collectives and messages their partners.
+    std::vector<RankTimeline> traces = {trace, trace};
+    traces[0].process.rank = 0;
+    traces[1].process.rank = 1;
+    const TracedRun run = join_traces(std::move(traces));
+    STEPCAST_CHECK(
+        std::ssize(run.meetings_of[0]) == std::ranges::count_if(trace.ops, &DeviceOp::communicates),
+        "a transfer is in no meeting, or in several");
+    const auto whole = [&](std::size_t meeting) { return run.meetings[meeting].transfer(); };
+    STEPCAST_CHECK(time_saved(run, {.transfer = whole}) >= Seconds(0), "a saving is no number");
   });
 }
