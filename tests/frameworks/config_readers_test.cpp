@@ -156,12 +156,15 @@ TEST(NemoConfig, StatesOrAsksForTheNodes) {
   EXPECT_EQ(kNemoConfig.with({{"model.pipeline_model_parallel_size", "4"}}).num_gpus, 0);
   EXPECT_EQ(kNemoConfig.with({{"trainer.devices", "-1"}, {"trainer.num_nodes", "2"}}).num_gpus, 0);
   EXPECT_EQ(kNemoConfig.with({{"trainer.num_nodes", "2"}}).num_gpus, 8);
+  BaseConfig old = kNemoConfig;
+  old.text.replace(old.text.find("devices"), 7, "accelerator: ddp, gpus");
+  EXPECT_EQ(old.with({}).num_gpus, 4);
 }
 
 TEST(NemoConfig, RejectsOtherModelsAndMethods) {
-  for (const char* key :
-       {"model.mm_cfg.llm.freeze", "model.encoder.num_layers", "trainer.rm.max_epochs",
-        "model.freeze_language_model", "trainer.strategy.context_parallel_size"})
+  for (const char* key : {"model.mm_cfg.llm.freeze", "model.encoder.num_layers",
+                          "model.decoder_arch", "model.use_soft_prompts", "trainer.rm.max_epochs",
+                          "model.freeze_language_model", "trainer.strategy.context_parallel_size"})
     EXPECT_TRUE(kNemoConfig.rejects({{key, "true"}}, std::string(key) + ": ")) << key;
   EXPECT_TRUE(kNemoConfig.rejects({}, "other files are not read", "defaults: [base, _self_]\n"));
 }
@@ -238,6 +241,8 @@ TEST(BridgeConfig, LayoutMayBeAList) {
 TEST(NanotronConfig, AGptModelIsNotTakenForLlama) {
   EXPECT_TRUE(kNanotronConfig.rejects({{"model.model_config.activation_function", "gelu"}},
                                       "GPT-style model"));
+  EXPECT_TRUE(kNanotronConfig.rejects({{"model.model_config.vision_config.patch_size", "14"}},
+                                      "vision tower"));
 }
 
 TEST(NanotronConfig, TheEarlyFormatIsNamed) {

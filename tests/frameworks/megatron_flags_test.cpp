@@ -66,7 +66,7 @@ TEST(MegatronFlags, OtherModelsAndMethodsAreRejectedEvenIfAccepted) {
   // The last two begin like harmless families.
   for (const std::string flag :
        {"--hybrid-layer-pattern M*M-", "--perform-rl-step", "--num-experts-switch 4", "--eval-only",
-        "--spec models.gemma3_spec layer", "--load-in-4bit", "--inference"})
+        "--spec models.gemma3_spec layer", "--load-in-4bit", "--inference", "--prompt-file p"})
     EXPECT_TRUE(import_error(kSmallGpt + flag, {"all"})
                     .starts_with("6 run.sh:2: " + flag.substr(0, flag.find(' '))))
         << flag;
@@ -307,6 +307,37 @@ TEST(MegatronScript, TheDeepspeedFileThatAScriptWritesDecidesZero) {
   }
 }
 
+TEST(MegatronScript, TheDeepspeedFileCompletesTheBatchAndTheGpus) {
+  const auto scenario_with = [](const std::string& settings, const std::string& flags) {
+    return fp16_scenario("--deepspeed --deepspeed_config ds.json --batch-size 2 " + flags,
+                         "cat <<EOT > ds.json\n{" + settings + "}\nEOT");
+  };
+  const std::string steps = R"("gradient_accumulation_steps": 5)";
+  const std::string sizes = R"("train_batch_size": 160, "train_micro_batch_size_per_gpu": 2)";
+  EXPECT_EQ(scenario_with(steps, "").training.global_batch_size, 8 * 2 * 5);
+  EXPECT_EQ(scenario_with(sizes, "").training.global_batch_size, 160);
+  EXPECT_EQ(scenario_with(steps, "--global-batch-size 32").training.global_batch_size, 32);
+  // 160 / (2 * 5) = 16 replicas of 2 GPUs.
+  EXPECT_EQ(scenario_with(sizes + ", " + steps, "--model-parallel-size 2 --world-size $W").num_gpus,
+            32);
+}
+
+TEST(MegatronScript, AnotherLauncherWithOptionsMustBeAccepted) {
+  const auto started_by = [](const std::string& launcher) {
+    std::string script = fp16_script("--world-size 8");
+    return script.replace(0, script.find("pretrain_gpt.py"), launcher + " ");
+  };
+  EXPECT_TRUE(import_error(started_by("python -u -m varuna.launcher --nstages 2"))
+                  .ends_with("add --accept launcher=varuna.launcher"));
+  for (const char* usual : {"python -m cProfile -o out", "python start.py --master_port 1"})
+    EXPECT_EQ(import_error(started_by(usual)), "") << usual;
+}
+
+TEST(MegatronScript, AMissingMicrobatchSizeIsAnAssumption) {
+  EXPECT_TRUE(small_gpt("").assumed.back().starts_with("a microbatch has 1 sequence"));
+  EXPECT_TRUE(small_gpt("--micro-batch-size 1").assumed.back().starts_with("attention"));
+}
+
 TEST(MegatronScript, AZeroStageThatCannotBeReadIsAskedFor) {
   for (const char* writing : {"sed s/STAGE/2/ template.json > ds.json",
                               "cat <<EOT > ds.json\n{\"zero_optimization\": $(zero)}\nEOT"}) {
@@ -394,7 +425,8 @@ TEST(MegatronScript, AnotherProgramMayBuildAnotherModel) {
   EXPECT_EQ(read_megatron_run(running("x/own.py"), "run.sh").assumed.at(0),
             "own.py builds the model that pretrain_gpt.py builds from these flags, with an MLP "
             "width of 1024 (--set ffn-hidden-size=N)");
-  for (const char* program : {"pretrain_msa.py", "finetune_pulse_7b.py", "train_qwen.py"}) {
+  for (const char* program :
+       {"pretrain_msa.py", "finetune_pulse_7b.py", "train_qwen.py", "pretrainBPEbert.py"}) {
     const std::string script = running(program, "--swiglu"),
                       name = "program=" + std::string(program);
     EXPECT_TRUE(import_error(script).ends_with("add --accept " + name)) << import_error(script);
@@ -412,6 +444,18 @@ TEST(MegatronScript, WithoutTransformerEngineTheFlagCallsFlashAttention) {
   EXPECT_NE(fp16_scenario("--use-flash-attn --data-impl mmap --transformer-impl transformer_engine")
                 .stack.attention_implementation,
             "FA2");
+}
+
+TEST(MegatronLog, AnotherProcessMayWriteIntoARow) {
+  const FrameworkRun run = read_megatron_run(
+      logged_table(
+          "  bert_load ..... None .......\n  swiglu ..... Falsecpu_lion\n"
+          "cpu_adam .......  bf16 ..... True[NO]\n  ffn_hidden_size ..... 640[OKAY] ......\n"),
+      "run.log");
+  EXPECT_FALSE(run.model.gated_mlp);
+  EXPECT_EQ(run.training.precision, Dtype::kBf16);
+  EXPECT_EQ(run.model.ffn_hidden_size, 640);
+  EXPECT_TRUE(run.unknown.empty());
 }
 
 TEST(MegatronLog, RowsThatSrunBreaksAreJoined) {

@@ -90,6 +90,8 @@ TEST(ScriptFlags, CodeThatIsNotReadMayChangeAnyVariable) {
   const std::string use = kTrain + "--seq-length ${S:-8}";
   for (const char* text : {"S=4; . ./site.sh", "eval \"$(setup)\"", ". ./site.sh; S=4; configure"})
     expect_result(text + use, "error: run.sh:2: $S ");
+  expect_result(". ./site.sh; S=4\nconfigure" + use,
+                "\"configure\" in line 2 may be a function of ./site.sh (line 1), which cannot be");
   expect_result("source $HOME/venv/bin/activate; S=4" + use,
                 "--seq-length 4\nassumed: $HOME/venv/bin/activate, which is not read");
   expect_result("C='gpt.py --num-layers 2'; echo $C; . ./site.sh; $C", "$C (among the");

@@ -36,6 +36,7 @@ constexpr KeyRow kNanotronModelRejected[] = {
     {"moe_config.num_experts moe_num_experts", "importing an MoE model from nanotron", "1"},
     {"is_starcoder2_config", "importing StarCoder2 without --model"},
     {"activation_function", "importing a GPT-style model from nanotron without --model"},
+    {"vision_config.*", "importing a vision tower from nanotron"},
     {"is_mamba_config ssm_cfg.*", "importing Mamba without --model"},
 };
 

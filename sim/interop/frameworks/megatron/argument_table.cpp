@@ -1,6 +1,7 @@
 #include "sim/interop/frameworks/megatron/argument_table.h"
 
 #include <algorithm>
+#include <cctype>
 #include <utility>
 
 #include "sim/base/plain_text.h"
@@ -13,14 +14,33 @@ struct LoggedArgument {
   std::string_view name, value;
 };
 
+/// Returns where the dots of a row begin. Another process may have written dots before the row,
+/// whose name follows two spaces.
+std::size_t dots_of_row(std::string_view line) {
+  const std::size_t first = line.find(" ...");
+  for (std::size_t at = first; at != std::string_view::npos && at > 0;
+       at = line.find(" ...", at + 1)) {
+    const std::size_t space = line.rfind(' ', at - 1);
+    if (space != std::string_view::npos && space > 0 && line[space - 1] == ' ' &&
+        std::isalpha(static_cast<unsigned char>(line[space + 1])) != 0)
+      return at;
+  }
+  return first;
+}
+
 /// Parses "  tensor_model_parallel_size ...................... 8", after any prefix of a logger.
 std::optional<LoggedArgument> logged_argument(std::string_view line) {
-  const std::size_t dots = line.find(" ...");
+  const std::size_t dots = dots_of_row(line);
   if (dots == std::string_view::npos) return std::nullopt;
   const std::size_t end = line.find_first_not_of('.', dots + 1);
   if (end == std::string_view::npos || line[end] != ' ') return std::nullopt;
   std::string_view name = line.substr(0, dots), value = line.substr(end + 1);
   name.remove_prefix(name.rfind(' ') + 1);
+  // Another process may have written before the line's end.
+  value = value.substr(0, value.find(" ..."));
+  if (value.find_first_of("0123456789") == 0) value = value.substr(0, value.find_first_of("[\x1b"));
+  for (const std::string_view word : {"False", "None", "True"})
+    if (value.starts_with(word)) value = word;
   while (value.ends_with('\r') || value.ends_with(' ')) value.remove_suffix(1);
   if (name.empty()) return std::nullopt;
   return LoggedArgument{name, value};
@@ -45,7 +65,7 @@ std::string_view srun_label(std::string_view line) {
 /// Returns whether `piece` is the rest of the row that `held` begins.
 bool continues_row(std::string_view held, std::string_view piece) {
   if (const auto own = logged_argument(piece);
-      own && piece.substr(0, piece.find(" ...") - own->name.size()).ends_with("  "))
+      own && piece.substr(0, dots_of_row(piece) - own->name.size()).ends_with("  "))
     return false;
   const auto begun = logged_argument(held);
   if (!begun) return true;

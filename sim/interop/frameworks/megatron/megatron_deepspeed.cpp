@@ -1,7 +1,9 @@
 #include "sim/interop/frameworks/megatron/megatron_deepspeed.h"
 
+#include <algorithm>
 #include <optional>
 
+#include "sim/base/plain_text.h"
 #include "sim/base/words.h"
 #include "sim/interop/frameworks/deepspeed.h"
 #include "sim/interop/frameworks/settings.h"
@@ -21,6 +23,29 @@ std::optional<Config> deepspeed_file(FlagList& flags) {
   }
 }
 
+/// Applies the file's batch settings where the flags leave something open.
+void apply_deepspeed_batches(Config& config, FrameworkRun& run) {
+  const auto setting = [&](const char* key) -> std::int64_t {
+    return std::max(number_of<std::int32_t>(config.word(key)).value_or(0), 0);
+  };
+  const std::int64_t global = setting("train_batch_size");
+  const std::int64_t micro = setting("train_micro_batch_size_per_gpu");
+  const std::int64_t steps = setting("gradient_accumulation_steps");
+  const Plan& plan = run.plan;
+  // DeepSpeed accumulates as its file says, and the flag decides the size of a microbatch.
+  if (run.training.global_batch_size == 0) {
+    if (steps > 0)
+      run.microbatches = steps;
+    else if (global > 0 && micro > 0)
+      run.training.global_batch_size = global / micro * plan.micro_batch_size;
+  }
+  if (run.num_gpus != 0 || global == 0 || micro * steps == 0 || global % (micro * steps) != 0)
+    return;
+  run.num_gpus = config.gpus_of({global / (micro * steps), plan.tp, plan.cp, plan.pp});
+  run.assumed.push_back("the batch settings of " + config.file() + " need " +
+                        counted(run.num_gpus, "GPU") + "; --gpus changes that");
+}
+
 void apply_deepspeed_file(Config& config, FrameworkRun& run) {
   // Megatron-DeepSpeed passes its own optimizer to DeepSpeed.
   const std::string optimizer = run.training.optimizer;
@@ -38,6 +63,7 @@ void apply_deepspeed_file(Config& config, FrameworkRun& run) {
   };
   compare("train_batch_size", "--global-batch-size", run.training.global_batch_size);
   compare("train_micro_batch_size_per_gpu", "--micro-batch-size", run.plan.micro_batch_size);
+  apply_deepspeed_batches(config, run);
 }
 
 /// Raises an error if only a file that cannot be read has the ZeRO stage.

@@ -202,6 +202,9 @@ FrameworkRun read_megatron_flags(FlagList& flags) {
   refuse_switches_that_may_be_off(flags);
   read_megatron_adapters(flags, run);
   report_unread_flags(flags, run);
+  if (!flags.has("--micro-batch-size") && flags.has(kProgramFlag) && !flags.from_settings)
+    run.assumed.emplace_back(
+        "a microbatch has 1 sequence; Megatron-LM has no default (--set micro-batch-size=N)");
   for (const FieldSettings& row : kFlagsOfFields)
     run.sources.push_back(source_of_field(flags, row));
   run.assumed.insert(run.assumed.end(), flags.assumed.begin(), flags.assumed.end());

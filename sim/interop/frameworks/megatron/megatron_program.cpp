@@ -29,6 +29,7 @@ bool has_word_among(const std::string& name, std::string_view words) {
 /// pretrain_MODEL.py.
 bool names_another_model(const std::string& name) {
   return has_word_among(name, kLlamaLikeNames) ||
+         lower_case(name).find("bert") != std::string::npos ||
          (is_listed(name, "pretrain_* finetune_*") &&
           !has_word_among(name, "gpt* lm llm model megatron moe"));
 }

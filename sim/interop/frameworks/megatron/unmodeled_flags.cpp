@@ -121,7 +121,9 @@ std::span<const FlagFamily> unsupported_megatron_flags() {
        "load-in-8bit modules-to-save lora-modules-to-save",
        "this variant of LoRA"},
       {"only-train-params-name-list freeze-params-name-list", "freezing weights by name"},
-      {"skip-train eval-only freeze-all-layers inference ds-inference task-list target-* "
+      {"skip-train eval-only freeze-all-layers inference ds-inference task-list "
+       "target-tensor-* target-pipeline-* target-expert-* inference-dynamic-batching prompt-file "
+       "prompts genfile sample-input-file "
        "bert-embedder-type num-tokens-to-generate text-generate-* logits-save-* "
        "output-bert-embeddings convert-checkpoint-from-megatron-to-transformers "
        "fake-process-group",
@@ -135,6 +137,7 @@ std::span<const FlagFamily> unsupported_megatron_flags() {
        "ds-sequence-parallel-fpdt standalone-embedding-stage pipeline-num-transformer-layers "
        "use-nanopipe ampipe-degree automated-pipeline auto-settings",
        "this kind of parallelism"},
+      {"block-lm", "GLM's blank infilling"},
       {"task", "a downstream task"},
       {"random-ltd", "dropping tokens between layers"},
       {"yaml-cfg", "a run whose settings are in another file"},

@@ -308,16 +308,16 @@ void NemoReader::add_combined(const FrameworkOptions& options) {
 }
 
 void NemoReader::read_gpus(const FrameworkOptions& options, FrameworkRun& run) {
-  constexpr const char* kDevices = "trainer.devices";
+  const std::string devices_key = config_.first_of("trainer.devices trainer.gpus");
   constexpr const char* kNodes = "trainer.num_nodes";
-  const Flag* const devices = config_.find(kDevices);
+  const Flag* const devices = config_.find(devices_key);
   const bool has_nodes = config_.has(kNodes);
   run.num_gpus = 0;
   // Lightning takes -1 and "auto" for all GPUs of a node, and a list for their indices.
   if (options.num_gpus != 0 || devices == nullptr || is_listed(devices->values.front(), "-1 auto"))
     return;
   const std::int64_t per_node =
-      devices->values.size() > 1 ? std::ssize(devices->values) : config_.size(kDevices);
+      devices->values.size() > 1 ? std::ssize(devices->values) : config_.size(devices_key);
   run.num_gpus = config_.gpus_of({per_node, config_.count(kNodes, 1)});
   if (has_nodes) return;
   const Plan& plan = run.plan;

@@ -12,19 +12,21 @@ constexpr KeyRow kNemoRejected[] = {
     {"model.unet* model.first_stage_config.* model.noise_scheduler.* model.nerf.* model.renderer.*",
      "importing an image generator", kAnyValue},
     {"model.preprocessor.* model.sample_rate", "importing a speech model", kAnyValue},
-    {"model.encoder.* model.decoder.* model.retro.* model.chunk_size",
+    {"model.encoder.* model.decoder.* model.decoder_arch model.decoder_tokenizer.* "
+     "model.data.seq_length_dec model.retro.* model.chunk_size",
      "importing an encoder-decoder model", kAnyValue},
     {"model.hybrid_* model.is_hybrid_model model.hyena.* model.block_types",
      "importing state-space or convolution layers", "false 0"},
     {"model.model_config", "importing a model whose sizes are in another file"},
     {"peft._target_ model.peft.peft_scheme", "importing adapters"},
-    {"model.virtual_prompt_style model.language_model_path", "prompt tuning"},
+    {"model.virtual_prompt_style model.language_model_path model.use_soft_prompts",
+     "prompt tuning"},
     {"model.ppo.* model.dpo.* model.reward_* trainer.ppo.* trainer.dpo.* trainer.rm.*",
      "importing RLHF or preference training"},
     {"model.teacher.* model.kd_*", "importing distillation"},
     {"model.data.hard_negatives_to_train", "training an embedding model", kAnyValue},
     {"trainer.strategy.* model.config.*", "the recipe format of NeMo 2"},
-    {"trainer.accelerator", "training without GPUs", "gpu cuda auto"},
+    {"trainer.accelerator", "training without GPUs", "gpu cuda auto ddp"},
     {"trainer.accumulate_grad_batches", "gradient accumulation by Lightning", "1"},
     {"model.mcore_customization_config.parallel_attention "
      "model.mcore_customization_config.new_decoder_architecture",
@@ -59,6 +61,7 @@ constexpr KeyTables kNemoKeys = {
     "trainer.limit_* trainer.val_* trainer.check_val_* trainer.num_sanity_val_steps "
     "trainer.gradient_clip_* trainer.benchmark trainer.use_distributed_sampler "
     "trainer.replace_sampler_ddp trainer.strategy trainer.resume_from_checkpoint "
+    "trainer.checkpoint_callback "
     "model.data.* model.tokenizer.* model.optim.lr model.optim.betas model.optim.eps "
     "model.optim.weight_decay model.optim.sched.* model.optim.contiguous_* "
     "model.optim.lock_timeout model.optim.nccl_ub model.optim.average_in_collective "

@@ -34,6 +34,13 @@ bool is_launcher(const Field& word) {
   return is_listed(base_name(word.text), "torchrun ft_launcher deepspeed torch.distributed.*");
 }
 
+/// Returns whether word `index` follows "python -m" or "python -u -m".
+bool is_python_module(const Fields& words, std::size_t index) {
+  if (index < 2 || words[index - 1].text != "-m") return false;
+  const std::size_t python = index - (index > 2 && words[index - 2].text == "-u" ? 3 : 2);
+  return base_name(words[python].text).starts_with("python");
+}
+
 /// Returns the index of the Python program, or the number of words if the command names none.
 std::size_t program_index(const Fields& words, const std::string& marker) {
   std::size_t found = words.size(), python_module = words.size();
@@ -44,7 +51,7 @@ std::size_t program_index(const Fields& words, const std::string& marker) {
     const bool is_module = i > 0 && words[i - 1].text == "-m" && !is_launcher(words[i]);
     // Without a launcher, the module may be one that starts the program.
     if (is_module && std::none_of(words.data(), &words[i], is_launcher)) {
-      if (i > 1 && base_name(words[i - 2].text).starts_with("python")) python_module = i;
+      if (is_python_module(words, i)) python_module = i;
       continue;
     }
     if (!flag.empty() || (!words[i].text.ends_with(".py") && !is_module)) continue;
@@ -70,6 +77,7 @@ class CommandReader {
           {.name = kProgramFlag, .values = {unknowns_.shown(word.text)}, .line = word.line});
       if (!is_known(base_name(word.text))) explain(result_.problems, word, "the program");
       read_launcher(program, result_.gpu_problems);
+      read_wrapper(program);
     } else {
       const auto begins_arguments = [&](const Field& word) {
         const std::string flag = flag_name(word.text);
@@ -141,6 +149,24 @@ class CommandReader {
     for (const auto& [flag, value] : sizes) add_size(flag, value);
     if (sizes.empty() && has_launcher) read_included_gpus(included);
     if (sizes.empty() && !has_launcher) read_process_count(end);
+  }
+
+  /// Adds a flag that no reader knows for a Python program or module that starts the program at
+  /// `end` and has options of its own. They may decide the plan, as Varuna's do.
+  void read_wrapper(std::size_t end) {
+    const Field* wrapper = nullptr;
+    for (std::size_t i = 1; i < end; ++i) {
+      const Field& word = words_[i];
+      const std::string flag = flag_name(word.text);
+      if (is_launcher(word))
+        wrapper = nullptr;
+      else if (flag.empty() && (word.text.ends_with(".py") || is_python_module(words_, i)))
+        wrapper = &word;
+      else if (wrapper != nullptr && !flag.empty() && !is_launcher_option(flag))
+        return result_.flags.push_back(
+            {.name = "launcher=" + std::string(base_name(unknowns_.shown(wrapper->text))),
+             .line = wrapper->line});
+    }
   }
 
   /// Reads DeepSpeed's --include HOST:0,1@HOST:0,1. A host without a list has all its GPUs.

@@ -253,7 +253,7 @@ void Environment::merge(State other, const std::string& cause) {
       entry->second = nullptr;
   state.status = either(state.status, other.status, cause);
   if (state.unread.empty()) state.unread = other.unread;
-  state.has_unread_functions |= other.has_unread_functions;
+  if (state.unread_source.empty()) state.unread_source = other.unread_source;
 }
 
 bool Environment::widen(State other, std::set<std::string>& widened, const std::string& reason) {

@@ -14,11 +14,12 @@ namespace {
 
 /// Names that are taken for programs even after code that was not read has defined functions.
 constexpr std::string_view kCommonPrograms =
-    "awk basename bash bc cat chmod clear conda cp cut date deepspeed df dirname docker ds_report "
-    "ds_ssh echo env expr find free git grep head hostname ifconfig ip jq kill ln ls mkdir module "
-    "mpiexec mpirun msrun mv nohup nproc numactl nvidia-smi pdsh pip* pkill printenv printf ps pwd "
-    "pyenv python* ray readlink realpath rm rsync sbatch scontrol sed seq sh sleep sort srun ssh "
-    "tail tee torchrun touch tr uname wait wc wget which";
+    "apt* awk basename bash bc cat chmod clear conda cp curl cut date deepspeed df dirname docker "
+    "ds_report ds_ssh echo env expr find free git grep head hostname huggingface-cli ibstat "
+    "ifconfig ip jq kill ln ls lscpu mkdir module mpiexec mpirun msrun mv nohup nproc numactl nvcc "
+    "nvidia-smi pdsh pip* pkill printenv printf ps pwd pyenv python* ray readlink realpath rm "
+    "rocm-smi rsync sbatch sbcast scontrol scp sed seq sh sleep sort srun ssh sudo tail tar tee "
+    "torchrun touch tr uname wait wandb wc wget which";
 
 /// Programs that start a command with their own environment.
 constexpr std::string_view kLocalLaunchers = "srun nohup time timeout numactl stdbuf setsid";
@@ -102,7 +103,7 @@ void Interpreter::run_source(const Fields& words) {
   if (!text) {
     environment_.forget_variables(environment_.here() + " sources " + shown +
                                   ", which may set it and cannot be read");
-    state().has_unread_functions = true;
+    state().unread_source = shown + " (" + environment_.here() + ")";
     result_.unread.push_back({.text = shown, .line = budget_.line});
     return;
   }
@@ -240,14 +241,17 @@ std::string Interpreter::unread_code(const Fields& words) {
   }
   if (is_one_of(name, {"xargs", "parallel"})) return name + " adds arguments";
   const std::vector<const Unknown*> pieces = environment_.unknowns.in(name);
-  bool may_be_code = state().has_unread_functions && !is_listed(name, kCommonPrograms);
+  bool may_be_code = !state().unread_source.empty() && !is_listed(name, kCommonPrograms);
   // An unknown name may be that of a function, and in `eval` it may be any code.
   if (!pieces.empty())
     may_be_code = !runs_python && (may_be_code || eval_depth_ > 0 || !state().functions.empty());
   if (!may_be_code || name.find('/') != std::string::npos || name.starts_with("--")) return "";
   const std::string shown = environment_.unknowns.shown(name);
-  const std::string reason = (shown.empty() ? "generated text" : '"' + shown + '"') + " in " +
-                             environment_.here() + " may run shell code that sets it";
+  const std::string reason =
+      (shown.empty() ? "generated text" : '"' + shown + '"') + " in " + environment_.here() +
+      (pieces.empty()
+           ? " may be a function of " + state().unread_source + ", which cannot be read, and set it"
+           : " may run shell code that sets it");
   environment_.forget_variables(reason);
   return pieces.empty() ? reason : "";
 }

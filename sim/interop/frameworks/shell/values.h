@@ -130,9 +130,9 @@ struct State {
   std::string status = "0";                              ///< $?
   /// If this marker is not empty, code that was not read may have set any variable that is absent.
   std::string unread = {};
-  bool has_unread_functions = false;
-  bool exports_all = false;  ///< set -a
-  bool is_reached = true;    ///< false after exit, return, break and continue
+  std::string unread_source = {};  ///< a sourced file that may define functions, if one is unread
+  bool exports_all = false;        ///< set -a
+  bool is_reached = true;          ///< false after exit, return, break and continue
 };
 
 }  // namespace stepcast::shell

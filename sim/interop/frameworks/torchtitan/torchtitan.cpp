@@ -165,7 +165,8 @@ void TorchtitanReader::read_num_layers(const FrameworkOptions& options) {
   if (options.library == nullptr || run_.shipped_model.empty()) return;
   const Model model = load_model(run_.shipped_model, *options.library);
   num_layers_ = model.num_layers;
-  if (!model.vision && is_listed(settings_.word("model.name"), "*_vl *_vl_moe *vlm *_multimodal"))
+  if (!model.vision &&
+      is_listed(settings_.word("model.name"), "*_vl *_vl_moe *vlm *_multimodal llava*"))
     run_.left_out.push_back("model.name: the vision tower, which " + run_.shipped_model + " lacks");
   const auto lists_layer = [&](std::int64_t index) {
     return settings_.has_below("model_spec.model.layers." + std::to_string(index) + ".");
