@@ -348,6 +348,13 @@ TEST(DeepspeedConfig, BatchSizesMustAgree) {
   EXPECT_TRUE(kDeepspeedConfig.rejects({{"fp16.enabled", "true"}}, "only one"));
 }
 
+TEST(DeepspeedConfig, ABatchThatOverflowsIsAnError) {
+  const FrameworkRun run = kDeepspeedConfig.with({{"train_batch_size", "null"},
+                                                  {"train_micro_batch_size_per_gpu", "1000000000"},
+                                                  {"gradient_accumulation_steps", "1000000000"}});
+  EXPECT_THROW(scenario_text(run, {.num_gpus = 1024}), Error);
+}
+
 TEST(DeepspeedConfig, BlockingCommunicationIsLeftOutByName) {
   const auto notes = [](const char* stage, const char* overlaps) {
     return kDeepspeedConfig

@@ -88,8 +88,12 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
   if (run.shard_groups > 1) plan.replicas.shard_group = plan.dp * plan.cp / run.shard_groups;
   // A secondary partition over all ranks is the primary one.
   if (plan.replicas.secondary_group >= plan.sharers()) plan.replicas.secondary_group = 0;
-  if (run.training.global_batch_size == 0)
-    run.training.global_batch_size = plan.dp * plan.micro_batch_size * run.microbatches;
+  if (run.training.global_batch_size == 0 &&
+      __builtin_mul_overflow(plan.dp * plan.micro_batch_size, run.microbatches,
+                             &run.training.global_batch_size))
+    throw Error(ErrorKind::kInput, "the global batch of " + std::to_string(plan.dp) +
+                                       " replicas with " + std::to_string(run.microbatches) +
+                                       " microbatches each is too large; reduce the accumulation");
 
   JsonWriter json;
   json.begin_object();

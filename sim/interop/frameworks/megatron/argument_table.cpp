@@ -38,7 +38,7 @@ std::optional<LoggedArgument> logged_argument(std::string_view line) {
   name.remove_prefix(name.rfind(' ') + 1);
   // Another process may have written before the line's end.
   value = value.substr(0, value.find(" ..."));
-  if (value.find_first_of("0123456789") == 0) value = value.substr(0, value.find_first_of("[\x1b"));
+  if (value.find_first_of("0123456789") == 0) value = value.substr(0, value.find('['));
   for (const std::string_view word : {"False", "None", "True"})
     if (value.starts_with(word)) value = word;
   while (value.ends_with('\r') || value.ends_with(' ')) value.remove_suffix(1);
