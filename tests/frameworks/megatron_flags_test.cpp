@@ -194,6 +194,10 @@ TEST(MegatronLog, OnlyArgumentsThatAreSwitchedOnCount) {
                 "  hybrid_attention_ratio ..... 0.0\n  ds_sequence_parallel_size ..... 1\n"
                 "  idea_a ..... False\n  idea_b ..... 0\n  idea_c ..... []\n")),
             "");
+  EXPECT_EQ(import_error(logged_table(
+                "  patch_size ..... 14\n  padded_vocab_size ..... 512\n  vocab_size ..... -1\n")),
+            "");
+  EXPECT_EQ(import_error(logged_table("  padded_vocab_size ..... 0\n")), "");
   EXPECT_NE(import_error(logged_table("  idea_a ..... True\n")).find("--idea-a (line 8)"),
             std::string::npos);
   EXPECT_TRUE(import_error(logged_table("  perform_rl_step ..... True\n"))
@@ -289,6 +293,29 @@ TEST(MegatronScript, FlagsOfOldReleasesImplyUnfusedAttention) {
       read_megatron_run(fp16_script(""), "run.sh").assumed.at(0).starts_with("attention is fused"));
 }
 
+TEST(MegatronScript, AnAttentionKernelThatDependsOnTheReleaseIsAnAssumption) {
+  const auto assumes = [](const std::string& flags, const char* start) {
+    return std::ranges::any_of(read_megatron_run(fp16_script(flags), "run.sh").assumed,
+                               [&](const std::string& line) { return line.starts_with(start); });
+  };
+  EXPECT_TRUE(assumes("--use-flash-attn", "Transformer Engine chooses"));
+  EXPECT_FALSE(assumes("--use-flash-attn --use-mcore-models", "Transformer Engine chooses"));
+  EXPECT_TRUE(assumes("--use-flash-attn --transformer-impl local", "--use-flash-attn has an"));
+  const std::string mindspeed = "--use-mcore-models --tokenizer-type PretrainedFromHF";
+  EXPECT_FALSE(fp16_scenario(mindspeed).traits.flash_attention);
+  EXPECT_TRUE(fp16_scenario(mindspeed + " --use-flash-attn").traits.flash_attention);
+}
+
+TEST(MegatronScript, TheProgramOrAFlagShowsBert) {
+  const std::string sizes = kBareGpt.substr(kBareGpt.find("--num-layers")) + "--vocab-size 8";
+  const auto is_bert = [](const std::string& text) {
+    return read_megatron_run(text, "run.sh").model.mlm_head;
+  };
+  EXPECT_TRUE(is_bert(sizes + " --bert-no-binary-head"));
+  EXPECT_TRUE(is_bert("python my_BERT.py " + sizes));
+  EXPECT_FALSE(is_bert("python bert/pretrain_gpt.py --bert-no-binary-head " + sizes));
+}
+
 TEST(MegatronScript, TransformerEnginesVariablesChooseTheAttentionKernel) {
   EXPECT_EQ(fp16_scenario("", "export NVTE_FUSED_ATTN=0").stack.attention_implementation, "FA2");
   EXPECT_FALSE(
@@ -382,7 +409,11 @@ TEST(MegatronScript, AnEstimatorIsNotATrainingRun) {
 TEST(MegatronScript, AnExportedSwitchIsNamed) {
   EXPECT_TRUE(read_megatron_run(fp16_script("", "export REMAT_ENABLE=1"), "run.sh")
                   .assumed.at(0)
-                  .starts_with("the exported REMAT_ENABLE=1"));
+                  .starts_with("exporting REMAT_ENABLE changes nothing"));
+  for (const char* usual : {"export NCCL_DEBUG=INFO", "export STEPS=4; echo ${STEPS}"})
+    EXPECT_TRUE(
+        read_megatron_run(fp16_script("", usual), "run.sh").assumed.at(0).starts_with("attention"))
+        << usual;
 }
 
 TEST(MegatronScript, AnInvalidPipelineNamesAFixAndTheUnknownFlagsAboutLayers) {

@@ -163,6 +163,17 @@ TEST(ScriptFlags, AJobStepHasTheNodesThatSrunNames) {
   expect_result("#SBATCH -N 4\nsrun numactl -N 0" + step, "--nnodes 4 ");
 }
 
+TEST(ScriptFlags, ALauncherCountsThroughTheShellThatItStarts) {
+  EXPECT_EQ(
+      script_result("torchrun --nnodes 8 --nproc_per_node 1 --no_python bash -c 'exec \"$@\"' "
+                    "bash python gpt.py --num-layers 2"),
+      "--nnodes 8 --nproc-per-node 1 --num-layers 2");
+  EXPECT_EQ(script_result("mpirun -np 4 bash -c 'python gpt.py --num-layers 2'"),
+            "--world-size 4 --num-layers 2");
+  EXPECT_EQ(script_result("mpirun -np 4 bash -c hostname\npython gpt.py --num-layers 2"),
+            "--num-layers 2");
+}
+
 TEST(ScriptFlags, ACommandThatPrintfQuotesIsRead) {
   EXPECT_EQ(script_result("C=(torchrun gpt.py --num-layers 2 --layout 'Et|t*2 L' --save $D '')\n"
                           "S=$(printf ' %q' \"${C[@]}\")\nbash -c \"$S\"",
@@ -230,6 +241,10 @@ TEST(ScriptFlags, ErrorsNameTheCauseThatMatters) {
                 "error: run.sh:1: $SIZES (among the flags)");
   expect_result("S=4\nif [ -f x ]; then . ./site.sh; fi" + kTrain + "--seq-length $S",
                 "$S (after --seq-length) is unknown: line 2 sources ./site.sh");
+  expect_result(". ./site.sh\npython pretrain_t5.py --encoder-num-layers 2",
+                "error: run.sh:2: program = pretrain_t5.py: importing an encoder-decoder");
+  EXPECT_TRUE(script_result("name: it's a job\nargs: gpt.py --num-layers 2", {}, "job.yaml")
+                  .starts_with("error: job.yaml: is YAML, but"));
   expect_result("torchrun gpt.py --model-name llama", "--model-name makes the program look up");
   expect_result("if [ 2 != 1 ]; then\necho TP must be 1\nexit 1\nfi" + kTrain,
                 "run.sh:3: the script exits here, before any training, with \"TP must be 1\"");

@@ -75,7 +75,7 @@ bool has_off_value(const Flag& flag) {
 /// Words in the name of a program or of a layer specification (--spec) that tell the kind of run.
 constexpr FlagFamily kForeignNames[] = {
     {"generat* inference eval* server convert* hf2* export quantize preprocess* estimator "
-     "search plan gen info calculat*",
+     "search plan gen inf info calculat*",
      "a run that does not train"},
     {"mamba* hybrid", "a model with state-space layers"},
     {"next", "linear attention"},

@@ -23,6 +23,12 @@ bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
       layers && !layers->values.empty())
     return layers->values.front() == "local";
   if (flags.from_log) return legacy_release_flag(flags) != nullptr;
+  if (flags.word("--tokenizer-type") == "PretrainedFromHF" && !flags.peek("--attention-backend")) {
+    run.assumed.emplace_back(
+        "attention is unfused, as in the forks of MindSpeed and BigScience, which have this "
+        "tokenizer (--set transformer-impl=transformer_engine)");
+    return true;
+  }
   if (flags.from_settings || needs_megatron_core(flags) || size_of(run.training.precision) == 4)
     return false;
   const Flag* const legacy = legacy_release_flag(flags);
@@ -57,12 +63,24 @@ void read_megatron_attention(FlagList& flags, FrameworkRun& run) {
     const bool drops = number_of<double>(flags.word("--attention-dropout")).value_or(0.1) > 0;
     if (drops != is_unfused_stack && !flags.from_settings)
       run.traits.emplace_back("attention_dropout", drops);
+    if (flags.has("--no-masked-softmax-fusion"))
+      run.left_out.emplace_back("--no-masked-softmax-fusion: scaling, mask and softmax are fused");
   } else if (!flags.from_settings && size_of(run.training.precision) < 4 &&
              calls_flash_attention(flags, run)) {
     const std::string version = flags.word("--flash-attention-version");
     run.choices.emplace_back("attention", version == "3" ? "flash3" : "flash2");
     if (!is_one_of(version, {"2", "3"}))
       run.assumed.emplace_back("FlashAttention has version 2 (--set flash-attention-version=3)");
+    if (flags.word("--transformer-impl") == "local" &&
+        !flags.peek("--use-legacy-models --attention-backend"))
+      run.assumed.emplace_back(
+          "--use-flash-attn has an effect, which it lacks with the local layers of NVIDIA's "
+          "Megatron Core (--set attention-backend=unfused)");
+  } else if (run.stack == "megatron-core" && !flags.from_log && flags.peek("--use-flash-attn*") &&
+             !flags.peek("--transformer-impl") && !needs_megatron_core(flags)) {
+    run.assumed.emplace_back(
+        "Transformer Engine chooses the attention kernel, as by default in Megatron-LM since 2024 "
+        "(for an older release, --set transformer-impl=local)");
   }
 }
 

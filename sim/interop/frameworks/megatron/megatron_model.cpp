@@ -8,6 +8,7 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
+#include "sim/interop/frameworks/megatron/megatron_program.h"
 
 namespace stepcast {
 namespace {
@@ -62,12 +63,14 @@ std::string tokenizer_of(FlagList& flags) {
 void read_vocabulary(FlagList& flags, FrameworkRun& run) {
   Model& model = run.model;
   const std::string tokenizer = tokenizer_of(flags);
-  const std::int64_t said = flags.whole("--vocab-size", 0);
+  // -1 is the default of Pai-Megatron-Patch.
+  const std::int64_t said = flags.word("--vocab-size") == "-1" ? 0 : flags.whole("--vocab-size", 0);
   // This tokenizer adds a token that ends documents, except in releases that can name that token.
   const bool names_eod = flags.has("--null-tokenizer-eod-id");
   const std::int64_t more = tokenizer == "NullTokenizer" && said != 0 && !names_eod ? 1 : 0;
-  model.vocab_size =
-      flags.whole("--padded-vocab-size", flags.whole("--pad-vocab-size-to", said + more));
+  const std::int64_t padded =
+      flags.whole("--padded-vocab-size", flags.whole("--pad-vocab-size-to", 0));
+  model.vocab_size = padded > 0 ? padded : said + more;
   const auto* const known = std::ranges::find(kVocabularies, tokenizer, &Vocabulary::tokenizer);
   // Megatron-LM ignores --vocab-size if the tokenizer has a vocabulary. Line 0 is --set.
   if (known != kVocabularies.end() && said != 0 && said == model.vocab_size &&
@@ -191,13 +194,17 @@ void read_window(FlagList& flags, FrameworkRun& run) {
   if (period > 1) model.layer_runs.push_back(full);
 }
 
-/// No flag says that a model is BERT. The program does, or the tokenizer where none is named.
+/// No flag says that a model is BERT. The program does, or other flags where none is named.
 void read_bert_heads(FlagList& flags, FrameworkRun& run) {
-  const std::string program = flags.word(kProgramFlag);
-  if (program.empty() ? !tokenizer_of(flags).starts_with("BertWordPiece")
-                      : !program.ends_with("pretrain_bert.py"))
+  if (flags.has(kProgramFlag)) {
+    if (!runs_bert_program(flags)) return;
+  } else if (tokenizer_of(flags).starts_with("BertWordPiece")) {
+    run.assumed.emplace_back("the model is BERT, as its tokenizer suggests");
+  } else if (flags.has("--bert-no-binary-head")) {
+    run.assumed.emplace_back("the model is BERT, as --bert-no-binary-head suggests");
+  } else {
     return;
-  if (program.empty()) run.assumed.emplace_back("the model is BERT, as its tokenizer suggests");
+  }
   Model& model = run.model;
   model.causal = false;
   model.mlm_head = true;

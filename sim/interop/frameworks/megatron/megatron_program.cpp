@@ -12,12 +12,20 @@ namespace {
 constexpr std::string_view kLlamaLikeNames =
     "llama* *llama mistral mixtral qwen* baichuan* internlm* aquila* chatglm* deepseek* gemma*";
 
+std::string program_file(FlagList& flags) {
+  const std::string path = flags.word(kProgramFlag);
+  return path.substr(path.rfind('/') + 1);
+}
+
 /// Returns the file name of the program, or "" if there is none or it is Megatron-LM's own.
 std::string unknown_program(FlagList& flags) {
-  const std::string path = flags.word(kProgramFlag);
-  std::string name = path.substr(path.rfind('/') + 1);
+  std::string name = program_file(flags);
   if (is_listed(name, "pretrain_gpt pretrain_gpt.py pretrain_gpt2.py *pretrain_bert.py")) return "";
   return name;
+}
+
+bool is_named_after_bert(const std::string& name) {
+  return lower_case(name).find("bert") != std::string::npos;
 }
 
 bool has_word_among(const std::string& name, std::string_view words) {
@@ -28,13 +36,14 @@ bool has_word_among(const std::string& name, std::string_view words) {
 /// Returns whether the program is named after a model other than GPT. Megatron-LM's convention is
 /// pretrain_MODEL.py.
 bool names_another_model(const std::string& name) {
-  return has_word_among(name, kLlamaLikeNames) ||
-         lower_case(name).find("bert") != std::string::npos ||
+  return has_word_among(name, kLlamaLikeNames) || is_named_after_bert(name) ||
          (is_listed(name, "pretrain_* finetune_*") &&
           !has_word_among(name, "gpt* lm llm model megatron moe"));
 }
 
 }  // namespace
+
+bool runs_bert_program(FlagList& flags) { return is_named_after_bert(program_file(flags)); }
 
 void refuse_program_without_sizes(FlagList& flags) {
   const std::string name = unknown_program(flags);
@@ -63,7 +72,7 @@ void check_megatron_program(FlagList& flags, FrameworkRun& run) {
   if (has_word_among(name, kLlamaLikeNames) && !model.gated_mlp && !flags.has("--normalization"))
     return flags.refuse(kProgramFlag,
                         "= " + name +
-                            " seems to build its own layers, since the flags describe GPT's; for "
+                            " seems to build its own layers, since no known flag selects them; for "
                             "Llama's, add --set --swiglu=true --set --normalization=RMSNorm --set "
                             "position-embedding-type=rope --set disable-bias-linear=true --set "
                             "untie-embeddings-and-output-weights=true",
@@ -75,7 +84,9 @@ void check_megatron_program(FlagList& flags, FrameworkRun& run) {
     run.unknown.push_back({.name = std::string(kProgramFlag) + "=" + name,
                            .file = flags.file(),
                            .line = flags.find(kProgramFlag)->line});
-  run.assumed.push_back(name + " builds the model that pretrain_gpt.py builds from these flags" +
+  run.assumed.push_back(name + " builds the model that " +
+                        (is_named_after_bert(name) ? "pretrain_bert.py" : "pretrain_gpt.py") +
+                        " builds from these flags" +
                         (flags.has("--ffn-hidden-size")
                              ? ""
                              : ", with an MLP width of " + std::to_string(model.ffn_hidden_size) +

@@ -7,6 +7,9 @@
 
 namespace stepcast {
 
+/// Returns whether the program is named after BERT.
+bool runs_bert_program(FlagList& flags);
+
 /// Records a problem if an unknown program lacks the sizes that Megatron-LM requires. `flags` must
 /// have all flags of the command.
 void refuse_program_without_sizes(FlagList& flags);

@@ -107,11 +107,22 @@ bool is_yaml_of_flags(const std::string& text) {
 
 FlagList megatron_script_flags(const std::string& text, const std::string& file,
                                const std::map<std::string, std::string>& variables) {
-  return read_script_flags(is_yaml_of_flags(text) ? script_of_yaml(text, file) : text, file,
-                           megatron_rules(), variables,
-                           "stepcast does not run scripts. To let the shell expand the flags, put "
-                           "`stepcast import megatron-lm --topology NAME -o FILE -- ARGS...` in "
-                           "place of torchrun ARGS...; or import the run's log.");
+  const bool is_map = is_yaml_of_flags(text);
+  try {
+    return read_script_flags(
+        is_map ? script_of_yaml(text, file) : text, file, megatron_rules(), variables,
+        "stepcast does not run scripts. To let the shell expand the flags, put "
+        "`stepcast import megatron-lm --topology NAME -o FILE -- ARGS...` in "
+        "place of torchrun ARGS...; or import the run's log.");
+  } catch (const Error& error) {
+    if (is_map || error.kind() != ErrorKind::kInput || !is_listed(file, "*.yaml *.yml")) throw;
+    std::vector<Problem> problems = {
+        {.file = file,
+         .message = "is YAML, but no map from flags to values, so it was read as a script; copy "
+                    "its training command into a file of its own"}};
+    problems.insert(problems.end(), error.problems().begin(), error.problems().end());
+    throw Error(ErrorKind::kInput, std::move(problems));
+  }
 }
 
 FlagList megatron_command_flags(const std::vector<std::string>& words,

@@ -81,8 +81,18 @@ void read_optimizer(FlagList& flags, FrameworkRun& run) {
                  "= " + name + " is not supported; known: adam, sgd, lamb, muon, ademamix, lion");
 }
 
+/// The variables of the system, of launchers and of libraries, which a fork's code does not define.
+constexpr std::string_view kCommonVariables =
+    "*PATH *_DIR *_HOME *_ROOT *CACHE* *_KEY *_TOKEN *_PORT *_ADDR *_FILE *_proxy *_PROXY *RANK "
+    "*_NUM_THREADS *NODES *_PER_NODE WORLD_SIZE CC CXX LANG LC_* LD_* TZ TMPDIR PYTHON* LOGLEVEL "
+    "SLURM_* PMI* OMP* MPI* MKL_* KMP_* UCX_* FI_* GLOO_* NCCL_* RCCL_* HCCL_* CUDA* CUBLAS* "
+    "CUDNN* "
+    "NVTE_* NVSHMEM_* UB_* HIP_* HSA_* ROC* MIOPEN_* ASCEND_* NPU_* TORCH* PYTORCH* TRITON_* HF_* "
+    "TRANSFORMERS_* TOKENIZERS_* WANDB_*";
+
 /// Reads the variables that a script exports, where they change a step.
 void read_environment(const FlagList& flags, FrameworkRun& run) {
+  std::string unknown;
   for (const auto& [name, value] : flags.environment) {
     const std::string entry = name + "=" + value;
     if (entry == "XLA_USE_BF16=1" && run.training.precision == Dtype::kFp32) {
@@ -92,10 +102,12 @@ void read_environment(const FlagList& flags, FrameworkRun& run) {
       run.left_out.push_back(entry + ": the host does not wait for kernels and collectives");
     } else if (is_one_of(entry, {"NCCL_P2P_DISABLE=1", "NCCL_IB_DISABLE=1"})) {
       run.left_out.push_back(entry + ": collectives use all links of the topology");
-    } else if (is_listed(entry, "*_ENABLE=1 ENABLE_*=1")) {
-      run.assumed.push_back("the exported " + entry + " changes nothing that the flags do not say");
+    } else if (flags.exported_for_programs.contains(name) && !is_listed(name, kCommonVariables)) {
+      unknown += (unknown.empty() ? "" : ", ") + name;
     }
   }
+  if (!unknown.empty())
+    run.assumed.push_back("exporting " + unknown + " changes nothing that the flags do not say");
 }
 
 }  // namespace

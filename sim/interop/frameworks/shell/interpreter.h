@@ -154,9 +154,10 @@ class Interpreter {
   std::string last_condition_;  ///< the undecided condition that was met last
   std::string output_;          ///< the name under which standard output is stored, if it is
   std::string input_;           ///< standard input
-  Fields printed_;              ///< the texts with the wanted flag that were printed
-  Field last_printed_;          ///< the beginning of the latest output
-  int serial_ = 0;              ///< makes the names of outputs and shadowed variables unique
+  Fields launcher_;     ///< the words of torchrun or mpirun, if that has started the current shell
+  Fields printed_;      ///< the texts with the wanted flag that were printed
+  Field last_printed_;  ///< the beginning of the latest output
+  int serial_ = 0;      ///< makes the names of outputs and shadowed variables unique
   std::set<std::string> exported_;  ///< the names that `export` has met
   int eval_depth_ = 0;
 };

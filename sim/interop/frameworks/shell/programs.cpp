@@ -160,7 +160,12 @@ void Interpreter::run_child(const Fields& launcher, const std::string& text,
     if (!arguments.empty())
       variables[kArguments].values.assign(arguments.begin() + 1, arguments.end());
     set_status(true);
+    const bool starts_ranks = std::ranges::any_of(launcher, [](const Field& word) {
+      return is_listed(base_name(word.text), "torchrun torch.distributed.* mpirun mpiexec");
+    });
+    const Fields outer = std::exchange(launcher_, starts_ranks ? launcher : launcher_);
     run_text(text, line);
+    launcher_ = outer;
   });
 }
 
@@ -279,6 +284,7 @@ void Interpreter::run_program(const Fields& words) {
     call.words.push_back(
         {.text = environment_.unknown("", "", reason), .line = call.line, .is_spread = true});
   if (has_flag(environment_.unknowns, joined(words), wanted_)) {
+    call.words.insert(call.words.begin(), launcher_.begin(), launcher_.end());
     call.environment = environment_.known_exports();
     for (const auto& [variable, value] : step_variables(words)) call.environment[variable] = value;
     if (const std::string path = deepspeed_config_path(words); !handles_text && !path.empty())

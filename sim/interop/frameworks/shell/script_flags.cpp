@@ -25,6 +25,11 @@ bool sets_flag(const std::string& name) { return name.find('-') != std::string::
                   "; to set a flag, spell it with dashes, as in --set seq-length=4096");
 }
 
+bool has_word(const Invocation& call, std::string_view names) {
+  return std::ranges::any_of(
+      call.words, [&](const Field& word) { return is_listed(shell::base_name(word.text), names); });
+}
+
 /// Finds the training command among the commands of a script.
 class TrainingCommandFinder {
  public:
@@ -78,11 +83,6 @@ class TrainingCommandFinder {
   }
 
  private:
-  static bool has_word(const Invocation& call, std::string_view names) {
-    return std::ranges::any_of(call.words, [&](const Field& word) {
-      return is_listed(shell::base_name(word.text), names);
-    });
-  }
   static bool is_stray(const Invocation& call) { return call.words[0].text.starts_with("--"); }
   bool has_marker(const shell::Fields& words) const {
     return shell::has_flag(script_.unknowns, joined(words), rules_.marker);
@@ -261,12 +261,19 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
                            const std::string& advice) {
   auto [script, command, problems, calls] = read_script(text, file, rules, variables);
   if (!problems.empty()) {
+    // Without a training command, the other programs may tell what the script is for.
+    const bool has_command = !calls.empty();
+    if (!has_command)
+      std::ranges::copy_if(script.invocations, std::back_inserter(calls),
+                           [](const Invocation& call) { return has_word(call, "*.py"); });
     // The user should not have to supply values only to learn that the run is of another kind.
     if (const std::optional<Error> other = error_of_other_runs(calls, script, rules, file)) {
-      if (other->kind() == ErrorKind::kUnsupported) throw Error(*other);
-      problems.insert(problems.begin(), other->problems().begin(), other->problems().end());
+      const bool is_unsupported = other->kind() == ErrorKind::kUnsupported;
+      if (has_command && is_unsupported) throw Error(*other);
+      if (has_command || is_unsupported)
+        problems.insert(problems.begin(), other->problems().begin(), other->problems().end());
     }
-    constexpr std::size_t kMaxProblems = 19;  // An error shows 20 lines.
+    constexpr std::size_t kMaxProblems = 18;  // An error shows 20 lines, with the advice.
     if (problems.size() > kMaxProblems) problems.resize(kMaxProblems);
     for (Problem& problem : problems)
       if (problem.file.empty()) problem.file = file;
@@ -278,6 +285,10 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
   FlagList flags = flag_list_of(command, file, script.may_have_nodes, {});
   flags.assumed = std::move(script.assumed);
   flags.environment = std::move(calls.back().environment);
+  for (const auto& [name, value] : flags.environment)
+    if (text.find(name + "=") != std::string::npos && text.find("$" + name) == std::string::npos &&
+        text.find("${" + name) == std::string::npos)
+      flags.exported_for_programs.insert(name);
   flags.config_files = std::move(calls.back().config_files);
   shell::add_slurm_gpus(command.is_one_process, flags);
   for (const auto& entry : variables) {
