@@ -12,7 +12,7 @@ namespace stepcast {
 
 /// Reads Megatron-LM's MoE flags into `run`, whose other model fields must already be set.
 void read_megatron_experts(FlagList& flags, FrameworkRun& run);
-/// Reads Megatron-LM's MLA flags into `model`, whose other fields must already be set.
+/// Reads Megatron-LM's MLA flags into `run`, whose other model fields must already be set.
 void read_megatron_latent_attention(FlagList& flags, FrameworkRun& run);
 
 /// Returns Megatron-LM's command-line arguments for MoE and MLA, in order.

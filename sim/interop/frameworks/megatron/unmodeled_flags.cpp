@@ -123,10 +123,9 @@ std::span<const FlagFamily> unsupported_megatron_flags() {
       {"only-train-params-name-list freeze-params-name-list", "freezing weights by name"},
       {"skip-train eval-only freeze-all-layers inference ds-inference task-list "
        "target-tensor-* target-pipeline-* target-expert-* inference-dynamic-batching prompt-file "
-       "prompts genfile sample-input-file "
-       "bert-embedder-type num-tokens-to-generate text-generate-* logits-save-* "
-       "output-bert-embeddings convert-checkpoint-from-megatron-to-transformers "
-       "fake-process-group",
+       "prompts genfile sample-input-file bert-embedder-type num-tokens-to-generate "
+       "text-generate-* logits-save-* output-bert-embeddings fake-process-group "
+       "convert-checkpoint-from-megatron-to-transformers",
        "a run that does not train"},
       {"export-quant-cfg export-real-quant-cfg qat-scheme compression-training "
        "te-precision-config-file fp8-quantizer-factory fp4-quantizer-factory fp4-recipe "

@@ -103,7 +103,7 @@ void Interpreter::run_source(const Fields& words) {
   if (!text) {
     environment_.forget_variables(environment_.here() + " sources " + shown +
                                   ", which may set it and cannot be read");
-    state().unread_source = shown + " (" + environment_.here() + ")";
+    state().unread_source = shown.substr(0, 200) + " (" + environment_.here() + ")";
     result_.unread.push_back({.text = shown, .line = budget_.line});
     return;
   }
@@ -284,6 +284,7 @@ void Interpreter::run_program(const Fields& words) {
     call.words.push_back(
         {.text = environment_.unknown("", "", reason), .line = call.line, .is_spread = true});
   if (has_flag(environment_.unknowns, joined(words), wanted_)) {
+    budget_.spend(Budget::kEntry * launcher_.size() + joined(launcher_).size());
     call.words.insert(call.words.begin(), launcher_.begin(), launcher_.end());
     call.environment = environment_.known_exports();
     for (const auto& [variable, value] : step_variables(words)) call.environment[variable] = value;

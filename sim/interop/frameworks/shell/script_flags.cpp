@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "sim/base/plain_text.h"
@@ -207,6 +208,21 @@ std::optional<Error> error_of_other_runs(const std::vector<Invocation>& calls,
   return first;
 }
 
+/// Returns the names that `text` has before "=", and never after "$" or "${".
+std::set<std::string> names_only_assigned(std::string_view text) {
+  std::set<std::string> assigned, expanded;
+  for (std::size_t begin = 0, end = 0; begin < text.size(); begin = ++end) {
+    while (end < text.size() && shell::is_name_letter(text[end])) ++end;
+    const std::string_view before = text.substr(0, begin), name = text.substr(begin, end - begin);
+    if (before.ends_with("$") || before.ends_with("${"))
+      expanded.emplace(name);
+    else if (text.substr(end).starts_with('='))
+      assigned.emplace(name);
+  }
+  std::erase_if(assigned, [&](const std::string& name) { return expanded.contains(name); });
+  return assigned;
+}
+
 /// A script with its one training command, or with the problems that prevent its import.
 struct ScriptReading {
   EvaluatedScript script = {};
@@ -285,10 +301,8 @@ FlagList read_script_flags(const std::string& text, const std::string& file, con
   FlagList flags = flag_list_of(command, file, script.may_have_nodes, {});
   flags.assumed = std::move(script.assumed);
   flags.environment = std::move(calls.back().environment);
-  for (const auto& [name, value] : flags.environment)
-    if (text.find(name + "=") != std::string::npos && text.find("$" + name) == std::string::npos &&
-        text.find("${" + name) == std::string::npos)
-      flags.exported_for_programs.insert(name);
+  for (const std::string& name : names_only_assigned(text))
+    if (flags.environment.contains(name)) flags.exported_for_programs.insert(name);
   flags.config_files = std::move(calls.back().config_files);
   shell::add_slurm_gpus(command.is_one_process, flags);
   for (const auto& entry : variables) {
