@@ -71,7 +71,7 @@ target_link_libraries(test_frameworks PRIVATE stepcast_test_support)
 # Tests say what a layer keeps.
 target_link_libraries(test_lowering PRIVATE stepcast_memory)
 # Fuzz targets, a short seeded run of each: libFuzzer's function has a name for every parser here.
-stepcast_tests(fuzz stepcast_kineto stepcast_topologies stepcast_calibration)
+stepcast_tests(fuzz stepcast_diagnosis stepcast_topologies stepcast_calibration)
 foreach(parser json quantity table log matrix xml trace)
   target_sources(test_fuzz PRIVATE fuzz/${parser}_fuzz.cpp)
   set_source_files_properties(fuzz/${parser}_fuzz.cpp
