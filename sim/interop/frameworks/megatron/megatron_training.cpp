@@ -86,9 +86,8 @@ constexpr std::string_view kCommonVariables =
     "*PATH *_DIR *_HOME *_ROOT *CACHE* *_KEY *_TOKEN *_PORT *_ADDR *_FILE *_proxy *_PROXY *RANK "
     "*_NUM_THREADS *NODES *_PER_NODE WORLD_SIZE CC CXX LANG LC_* LD_* TZ TMPDIR PYTHON* LOGLEVEL "
     "SLURM_* PMI* OMP* MPI* MKL_* KMP_* UCX_* FI_* GLOO_* NCCL_* RCCL_* HCCL_* CUDA* CUBLAS* "
-    "CUDNN* "
-    "NVTE_* NVSHMEM_* UB_* HIP_* HSA_* ROC* MIOPEN_* ASCEND_* NPU_* TORCH* PYTORCH* TRITON_* HF_* "
-    "TRANSFORMERS_* TOKENIZERS_* WANDB_*";
+    "CUDNN* NVTE_* NVSHMEM_* UB_* HIP_* HSA_* ROC* MIOPEN_* ASCEND_* NPU_* TORCH* PYTORCH* "
+    "TRITON_* HF_* TRANSFORMERS_* TOKENIZERS_* WANDB_*";
 
 /// Reads the variables that a script exports, where they change a step.
 void read_environment(const FlagList& flags, FrameworkRun& run) {
