@@ -125,6 +125,14 @@ TEST(ScriptFlags, TestsForUnsetVariablesAreDecidedAndReported) {
   expect_result("S=x\n[ $S = y ] || exit 1" + kTrain, "run.sh:2: the script exits here");
 }
 
+TEST(ScriptFlags, CaseHasTheStatusThatBashGivesIt) {
+  for (const auto& [text, status] : {std::pair("false; case a in a) S=$?;; esac", "1"),
+                                     {"false; case a in a) ;; esac; S=$?", "0"},
+                                     {"false; case a in b) ;; esac; S=$?", "0"},
+                                     {"case a in a) false;;& b) :;; esac; S=$?", "1"}})
+    expect_result(text + kTrain + "--seq-length $S", "--seq-length " + std::string(status));
+}
+
 TEST(ScriptFlags, TheUsersValuesWinOrAreAnError) {
   const std::string use = kTrain + "--seq-length $S";
   expect_result("S=4" + use, "--seq-length 8\nassumed: --set S replaces the value of line 1",

@@ -68,7 +68,7 @@ void Interpreter::run_compound(const Command& command) {
     case Kind::kFor:
       return run_for(command);
     case Kind::kCase:
-      return run_case(command, text_of(command.words[0]), 0);
+      return run_case(command, text_of(command.words[0]), 0, "0");
     case Kind::kFunction:
       state().functions[command.name] = command.children.data();
       return set_status(true);
@@ -119,7 +119,11 @@ void Interpreter::run_if(const Command& command, std::size_t first) {
   set_status(true);
 }
 
-void Interpreter::run_case(const Command& command, const std::string& subject, std::size_t first) {
+/// Tries the clauses from `first` on. The status becomes `unmatched` if none of them matches.
+void Interpreter::run_case(const Command& command, const std::string& subject, std::size_t first,
+                           const std::string& unmatched) {
+  // Matching leaves $? as it is for the clause.
+  const std::string before = state().status;
   for (; first < command.children.size(); ++first) {
     set_status(false);
     for (const Word& word : command.children[first].words) {
@@ -134,18 +138,28 @@ void Interpreter::run_case(const Command& command, const std::string& subject, s
     if (state().status == "1") continue;
     budget_.line = command.line;
     const Budget::Level level(budget_);
-    return branch([&] { run_clause(command, subject, first); },
-                  [&] { run_case(command, subject, first + 1); });
+    return branch(
+        [&] {
+          state().status = before;
+          run_clause(command, subject, first);
+        },
+        [&] {
+          state().status = before;
+          run_case(command, subject, first + 1, unmatched);
+        });
   }
-  set_status(true);
+  state().status = unmatched;
 }
 
 void Interpreter::run_clause(const Command& command, const std::string& subject,
                              std::size_t index) {
   const std::vector<Command>& clauses = command.children;
-  do run(clauses[index]);
-  while (clauses[index++].name == ";&" && index < clauses.size());
-  if (clauses[index - 1].name == ";;&" && state().is_reached) run_case(command, subject, index);
+  do {
+    if (clauses[index].children.empty() && state().is_reached) set_status(true);
+    run(clauses[index]);
+  } while (clauses[index++].name == ";&" && index < clauses.size());
+  if (clauses[index - 1].name == ";;&" && state().is_reached)
+    run_case(command, subject, index, std::string(state().status));
 }
 
 void Interpreter::jump(Landing& landing) {

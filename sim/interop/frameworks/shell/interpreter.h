@@ -75,7 +75,8 @@ class Interpreter {
   /// Runs `yes` if the status is 0, `no` if it is not, and both if it is unknown.
   void branch(const Action& yes, const Action& no);
   void run_if(const Command& command, std::size_t first);
-  void run_case(const Command& command, const std::string& subject, std::size_t first);
+  void run_case(const Command& command, const std::string& subject, std::size_t first,
+                const std::string& unmatched);
   void run_clause(const Command& command, const std::string& subject, std::size_t index);
   void run_while(const Command& command);
   void run_for(const Command& command);
