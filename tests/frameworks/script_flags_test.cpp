@@ -82,6 +82,7 @@ TEST(ScriptFlags, AnUnknownWordThatCannotChangeTheRunIsAccepted) {
   EXPECT_EQ(
       script_result("A='--seq-length 8'\nif [ -d x ]; then A=\"$A --load $X\"; fi" + kTrain + "$A"),
       "--num-layers 2 --seq-length 8");
+  EXPECT_EQ(script_result("A=--bf16; [ -d x ] && A+=' '" + kTrain + "$A"), "--num-layers 2 --bf16");
   EXPECT_EQ(script_result(kTrain + "--seq-length $S", {{"seq-length", "8"}}),
             "--num-layers 2 --seq-length $S --seq-length 8");
 }
@@ -125,10 +126,12 @@ TEST(ScriptFlags, TestsForUnsetVariablesAreDecidedAndReported) {
   expect_result("S=x\n[ $S = y ] || exit 1" + kTrain, "run.sh:2: the script exits here");
 }
 
-TEST(ScriptFlags, CaseHasTheStatusThatBashGivesIt) {
+TEST(ScriptFlags, CaseAndForHaveTheStatusThatBashGivesThem) {
   for (const auto& [text, status] : {std::pair("false; case a in a) S=$?;; esac", "1"),
                                      {"false; case a in a) ;; esac; S=$?", "0"},
                                      {"false; case a in b) ;; esac; S=$?", "0"},
+                                     {"false; for ((i = 1; i < 2; i++)); do S=$?; done", "1"},
+                                     {"for ((i = 0; i < 2; i++)); do S=$?; done", "0"},
                                      {"case a in a) false;;& b) :;; esac; S=$?", "1"}})
     expect_result(text + kTrain + "--seq-length $S", "--seq-length " + std::string(status));
 }

@@ -280,6 +280,7 @@ class CommandReader {
       const bool has_flag = flags.size() > first_flag;
       const bool may_be_flags = name.empty() ? unknowns_.has_flags(word.text) : !is_known(name);
       const bool is_first_value = has_flag && flags.back().values.empty() && !may_be_flags;
+      const bool follows_relevant = place == Place::kRelevant;
       const bool is_safe_alone = !has_unknowns || is_safe(word.text, /*is_optional=*/false, place);
       // A value after flags that only some branches have may belong to the flag before them.
       const bool splits_values = name.empty() && may_be_flags && place == Place::kRelevant &&
@@ -289,10 +290,10 @@ class CommandReader {
       if (!is_safe_alone || splits_values)
         explain(is_first_value ? of_values[flags.back().name] : result_.problems, word,
                 !is_first_value ? "among the flags" : "after " + flags.back().name);
-      // Words that only some branches have are no values.
-      if (!has_flag ||
-          (name.empty() ? may_be_flags && !is_known(word.text) : equals == std::string::npos))
-        continue;
+      // Words that only some branches have are no values, nor are blanks that differ among them.
+      const bool is_no_value =
+          !is_known(word.text) && (may_be_flags || (is_safe_alone && follows_relevant));
+      if (!has_flag || (name.empty() ? is_no_value : equals == std::string::npos)) continue;
       flags.back().values.push_back(
           unknowns_.shown(name.empty() ? word.text : word.text.substr(equals + 1)));
     }

@@ -166,6 +166,7 @@ void Parser::read_for(Command& command) {
     command.children.push_back(clause(";"));
     Command loop = around(Kind::kWhile, clause(";"));
     Command step = clause("))");
+    command.children[0].name = step.name = "for";
     // A missing condition is true.
     if (Word& test = loop.children[0].words[0];
         test.parts.empty() || (test.parts.size() == 1 && test.parts[0].text == " "))

@@ -74,7 +74,8 @@ void Interpreter::run_compound(const Command& command) {
       return set_status(true);
     case Kind::kArithmetic: {
       const std::string value = arithmetic(text_of(command.words[0]), "((...))");
-      state().status = !is_known(value) ? value : value == "0" ? "1" : "0";
+      if (command.name.empty())
+        state().status = !is_known(value) ? value : value == "0" ? "1" : "0";
       return;
     }
     case Kind::kTest:
@@ -196,12 +197,15 @@ void Interpreter::run_while(const Command& command) {
   constexpr int kMaxIterations = 256;
   Loop loop;
   scope_.loops.push_back(&loop);
-  std::string status = "0";
+  const bool is_for = command.children.size() > 2;
+  std::string status = "0", before_test;
   const Action body = [&] {
+    // Unlike the condition of `while`, that of `for` leaves $? as it is.
+    if (is_for) state().status = before_test;
     run(command.children[1]);
     land(loop.continued);
     status = state().status;
-    if (command.children.size() > 2) run(command.children[2]);
+    if (is_for) run(command.children[2]);
   };
   const Action leave = [&] {
     state().status = status;
@@ -209,6 +213,7 @@ void Interpreter::run_while(const Command& command) {
   };
   const bool is_until = command.name == "until";
   const Action iteration = [&] {
+    before_test = state().status;
     run(command.children[0]);
     branch(is_until ? leave : body, is_until ? body : leave);
   };

@@ -66,7 +66,7 @@ struct Command {
     kFor,         ///< variable `name`, `words` and one child
     kCase,        ///< one word; each child has its patterns as `words` and its terminator as `name`
     kFunction,    ///< `name` and one child
-    kArithmetic,  ///< one word
+    kArithmetic,  ///< one word; with the `name` "for", it sets no status
     kTest,        ///< the `words` between [[ and ]]
     kError,       ///< The rest of the script cannot be parsed; `name` is the reason.
   };
