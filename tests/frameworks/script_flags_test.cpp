@@ -100,6 +100,8 @@ TEST(ScriptFlags, CodeThatIsNotReadMayChangeAnyVariable) {
   expect_result("trap S=4 DEBUG" + use, "run.sh:1: trap DEBUG is not supported");
   expect_result("cat more | xargs torchrun gpt.py --num-layers 2", "xargs adds arguments");
   expect_result("#SBATCH -N 1\n#SBATCH --array=1-4\nS=$SLURM_ARRAY_TASK_ID" + use, "set by Slurm");
+  expect_result("S=4; [ -f x ] && export S\nbash -c '" + use + "'", "$S (after --seq-length) is");
+  expect_result("S=4; [ -f x ] && export S; export S\nbash -c '" + use + "'", "--seq-length 4");
   expect_result("bash wrapper.sh --num-layers 2", "wrapper.sh may add flags");
 }
 
@@ -126,10 +128,11 @@ TEST(ScriptFlags, TestsForUnsetVariablesAreDecidedAndReported) {
   expect_result("S=x\n[ $S = y ] || exit 1" + kTrain, "run.sh:2: the script exits here");
 }
 
-TEST(ScriptFlags, CaseAndForHaveTheStatusThatBashGivesThem) {
+TEST(ScriptFlags, CaseForAndEvalHaveTheStatusThatBashGivesThem) {
   for (const auto& [text, status] : {std::pair("false; case a in a) S=$?;; esac", "1"),
                                      {"false; case a in a) ;; esac; S=$?", "0"},
                                      {"false; case a in b) ;; esac; S=$?", "0"},
+                                     {"false; eval 'S=$?'", "1"},
                                      {"false; for ((i = 1; i < 2; i++)); do S=$?; done", "1"},
                                      {"for ((i = 0; i < 2; i++)); do S=$?; done", "0"},
                                      {"case a in a) false;;& b) :;; esac; S=$?", "1"}})
@@ -152,6 +155,7 @@ TEST(ScriptFlags, TheTrainingCommandsMustAgree) {
   expect_result(kTrain + "--seed 1" + kTrain + "--seed 2", "--num-layers 2 --seed 2");
   expect_result(kTrain + kTrain + "--bf16", "run.sh:3: several commands have --num-layers");
   expect_result(kTrain + "\n  --bf16", "run.sh:3: bash runs --bf16 as a command");
+  expect_result("--bf16" + kTrain, "run.sh:1: bash runs --bf16 as a command");
   expect_result("A='--bf16 --swiglu'" + kTrain + "\"$A\"", "as one argument");
 }
 

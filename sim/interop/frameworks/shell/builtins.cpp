@@ -54,6 +54,7 @@ void Interpreter::run_simple(const Command& command) {
                     found == state().variables.end() ? std::nullopt : std::optional(found->second));
       assign(assignment);
       state().variables[assignment.name].is_exported = true;
+      state().variables[assignment.name].may_be_unexported = false;
       exported_.erase(assignment.name);
     }
     dispatch(command, std::move(words));
@@ -93,7 +94,8 @@ bool Interpreter::run_builtin(const Fields& words) {
     run_jump(words);
     return true;
   }
-  set_status(name != "false");
+  // The text of eval may read $?.
+  if (name != "eval" || joined(words, 1).empty()) set_status(name != "false");
   if (name == "[" || name == "test") {
     run_test(words);
   } else if (name == "source" || name == ".") {
@@ -200,8 +202,10 @@ void Interpreter::run_declare(const Command& command, const Fields& words) {
     variable.is_map |= has_letter(letters, "A");
     variable.is_integer |= has_letter(letters, "i");
     if (!is_local) exported_.insert(name);
-    if (verb == "export" || has_letter(letters, "x"))
+    if (verb == "export" || has_letter(letters, "x")) {
       variable.is_exported = !has_letter(letters, "n");
+      variable.may_be_unexported = false;
+    }
   };
   std::vector<std::string> names;
   // bash expands all arguments before it assigns any.

@@ -208,6 +208,7 @@ Variable Environment::merged(const Variable& one, const Variable& other, const s
   Variable result = one;
   result.is_array |= other.is_array;
   result.is_exported |= other.is_exported;
+  result.may_be_unexported |= other.may_be_unexported || one.is_exported != other.is_exported;
   result.is_map |= other.is_map;
   result.is_readonly &= other.is_readonly;
   const bool has_same_attributes =

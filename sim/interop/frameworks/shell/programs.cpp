@@ -137,8 +137,8 @@ void Interpreter::run_child(const Fields& launcher, const std::string& text,
       return entry.first[0] != '>' && entry.first != "PWD" && !entry.second.is_exported;
     });
     for (auto& [name, variable] : variables) {
-      // bash exports no array, but the variable may be one in only some branches.
-      if (variable.is_array)
+      // bash exports no array, but a variable may be one, or be exported, in only some branches.
+      if (variable.is_array || (variable.may_be_unexported && is_known(joined(variable.values))))
         variable.values = {{.text = unsupported("$" + name, joined(variable.values))}};
       variable = {.values = std::move(variable.values), .is_exported = variable.is_exported};
     }

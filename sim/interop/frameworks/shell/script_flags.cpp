@@ -103,7 +103,7 @@ class TrainingCommandFinder {
   std::vector<Invocation> with_stray_flags(std::vector<Invocation> found,
                                            std::vector<Problem>& problems) const {
     const std::vector<Invocation>& calls = script_.invocations;
-    if (is_stray(calls.front())) {
+    if (is_stray(calls.front()) && !has_word(found.front(), "torchrun deepspeed python*")) {
       Invocation list{.line = calls.front().line};
       for (const Invocation& call : calls)
         list.words.insert(list.words.end(), call.words.begin(), call.words.end());

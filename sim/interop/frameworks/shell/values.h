@@ -112,6 +112,7 @@ std::string known_part(std::string_view text);
 struct Variable {
   Fields values = {};  ///< one for a string, none if the variable is unset
   bool is_array = false, is_exported = false, is_readonly = false, is_integer = false;
+  bool may_be_unexported = false;  ///< Only some branches of a condition have exported it.
   bool is_map = false;  ///< an associative array, whose elements are the variables "name[key]"
 
   bool operator==(const Variable&) const = default;
