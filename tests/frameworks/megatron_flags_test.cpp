@@ -81,6 +81,8 @@ TEST(MegatronFlags, FlagsThatThePredictionLacksAreNamedWithTheirEffect) {
   EXPECT_EQ(small_gpt("--no-rope-fusion --deterministic-mode").left_out,
             std::vector<std::string>{
                 "--no-rope-fusion, --deterministic-mode: the stack's kernels are used"});
+  EXPECT_EQ(small_gpt("--use-flash-attn --transformer-impl local").left_out,
+            std::vector<std::string>{"--transformer-impl: the stack's kernels are used"});
   EXPECT_TRUE(is_harmless_megatron_flag("--lr-warmup-iters"));
   EXPECT_FALSE(is_harmless_megatron_flag("--data-parallel-sharding-strategy"));
   EXPECT_FALSE(is_harmless_megatron_flag("--moe-router-topk"));

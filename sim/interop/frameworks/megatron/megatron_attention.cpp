@@ -12,6 +12,13 @@ bool is_turned_off(const FlagList& flags, const char* variable) {
   return found != flags.environment.end() && found->second == "0";
 }
 
+/// Returns the value of --transformer-impl, or "". The flag is not queried, so that it is still
+/// reported as left out.
+std::string transformer_impl(const FlagList& flags) {
+  const Flag* const flag = flags.peek("--transformer-impl");
+  return flag == nullptr || flag->values.empty() ? "" : flag->values.front();
+}
+
 /// Without Transformer Engine, attention is fused only on request.
 bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
   if (is_one_of(flags.word("--attention-backend"), {"unfused", "local"})) return true;
@@ -19,9 +26,7 @@ bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
   if (is_turned_off(flags, "NVTE_FUSED_ATTN") && is_turned_off(flags, "NVTE_FLASH_ATTN"))
     return true;
   if (flags.peek("--use-flash-* --flash-att*")) return false;
-  if (const Flag* const layers = flags.peek("--transformer-impl");
-      layers && !layers->values.empty())
-    return layers->values.front() == "local";
+  if (const std::string impl = transformer_impl(flags); !impl.empty()) return impl == "local";
   if (flags.from_log) return legacy_release_flag(flags) != nullptr;
   if (flags.word("--tokenizer-type") == "PretrainedFromHF" && !flags.peek("--attention-backend")) {
     run.assumed.emplace_back(
@@ -47,9 +52,7 @@ bool calls_flash_attention(FlagList& flags, const FrameworkRun& run) {
     return true;
   if (run.stack != "megatron-core" || flags.from_log || !flags.peek("--use-flash-attn*"))
     return false;
-  if (const Flag* const layers = flags.peek("--transformer-impl");
-      layers && !layers->values.empty())
-    return layers->values.front() == "local";
+  if (const std::string impl = transformer_impl(flags); !impl.empty()) return impl == "local";
   return legacy_release_flag(flags) != nullptr;
 }
 
@@ -71,7 +74,7 @@ void read_megatron_attention(FlagList& flags, FrameworkRun& run) {
     run.choices.emplace_back("attention", version == "3" ? "flash3" : "flash2");
     if (!is_one_of(version, {"2", "3"}))
       run.assumed.emplace_back("FlashAttention has version 2 (--set flash-attention-version=3)");
-    if (flags.word("--transformer-impl") == "local" &&
+    if (transformer_impl(flags) == "local" &&
         !flags.peek("--use-legacy-models --attention-backend"))
       run.assumed.emplace_back(
           "--use-flash-attn has an effect, which it lacks with the local layers of NVIDIA's "
