@@ -7,6 +7,7 @@
 
 #include "sim/base/words.h"
 #include "sim/model/huggingface_config.h"
+#include "sim/model/layer_runs.h"
 #include "sim/model/model_fields.h"
 
 namespace stepcast {
@@ -120,11 +121,7 @@ class HybridReader {
   void finish() {
     model_.num_layers = static_cast<std::int64_t>(layers_.size());
     std::vector<LayerRun>& runs = model_.layer_runs;
-    for (const LayerRun& layer : layers_)
-      if (!runs.empty() && runs.back().is_like(layer))
-        ++runs.back().count;
-      else
-        runs.push_back(layer);
+    for (const LayerRun& layer : layers_) append_layer(runs, layer);
     if (runs.size() == 1 && runs.front().is_like(plain_layer())) runs.clear();
     if (std::ranges::any_of(runs, is_recurrent, &LayerRun::mixer)) return;
     model_.delta_rule = {};

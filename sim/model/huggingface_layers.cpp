@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/base/words.h"
+#include "sim/model/layer_runs.h"
 
 namespace stepcast {
 namespace {
@@ -19,12 +20,7 @@ std::vector<LayerRun> shortest_pattern(const std::vector<LayerRun>& layers) {
     border[i] = matched;
   }
   std::vector<LayerRun> runs;
-  for (std::size_t i = 0; i < layers.size() - border.back(); ++i) {
-    if (!runs.empty() && runs.back().is_like(layers[i]))
-      ++runs.back().count;
-    else
-      runs.push_back(layers[i]);
-  }
+  for (std::size_t i = 0; i < layers.size() - border.back(); ++i) append_layer(runs, layers[i]);
   return runs;
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sim/model/composition.h"
+#include "sim/model/layer_runs.h"
 
 namespace stepcast {
 
@@ -20,10 +21,6 @@ namespace {
 std::vector<LayerRun> listed_runs(const Model& model) {
   if (model.layer_runs.empty()) return {{.count = model.num_layers}};
   return model.layer_runs;
-}
-
-bool has_experts(const Experts& experts, std::int64_t layer) {
-  return layer >= experts.dense_layers && (layer - experts.dense_layers + 1) % experts.every == 0;
 }
 
 struct LayerOrder {

@@ -105,9 +105,8 @@ std::string not_supported(std::string_view what) {
 
 void refuse_foreign_name(FlagList& flags, const Flag& flag) {
   const std::string name = last_component(flag, '/');
-  const std::vector<std::string> words = split_at(name, "_-.");
   for (const FlagFamily& family : kForeignNames)
-    if (std::ranges::any_of(words, [&](auto& word) { return is_listed(word, family.flags); }))
+    if (has_word_among(name, family.flags))
       return flags.refuse(flag.name, "= " + name + not_supported(family.what));
 }
 

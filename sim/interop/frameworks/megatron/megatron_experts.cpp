@@ -8,6 +8,7 @@
 
 #include "sim/base/printed.h"
 #include "sim/interop/frameworks/megatron/megatron_release.h"
+#include "sim/model/layer_runs.h"
 
 namespace stepcast {
 namespace {
@@ -55,23 +56,22 @@ std::vector<bool> listed_layers(std::string_view text) {
 
 /// Returns whether the MoE layers are leading dense layers and then every n-th layer, and if so
 /// stores that pattern.
-bool fit_moe_interval(const std::vector<bool>& has_experts, Experts& experts) {
-  const auto first = std::ranges::find(has_experts, true);
-  if (first == has_experts.end()) return false;
-  const auto second = std::find(first + 1, has_experts.end(), true);
-  const std::int64_t every = second == has_experts.end() ? 1 : second - first;
-  const std::int64_t dense_layers = first - has_experts.begin() - (every - 1);
-  if (dense_layers < 0) return false;
-  for (std::int64_t layer = dense_layers; layer < std::ssize(has_experts); ++layer)
-    if (has_experts[static_cast<std::size_t>(layer)] != ((layer - dense_layers + 1) % every == 0))
-      return false;
-  experts.every = every;
-  experts.dense_layers = dense_layers;
+bool fit_moe_interval(const std::vector<bool>& moe_layers, Experts& experts) {
+  const auto first = std::ranges::find(moe_layers, true);
+  if (first == moe_layers.end()) return false;
+  const auto second = std::find(first + 1, moe_layers.end(), true);
+  Experts fitted = experts;
+  fitted.every = second == moe_layers.end() ? 1 : second - first;
+  fitted.dense_layers = first - moe_layers.begin() - (fitted.every - 1);
+  if (fitted.dense_layers < 0) return false;
+  for (std::int64_t layer = 0; layer < std::ssize(moe_layers); ++layer)
+    if (moe_layers[static_cast<std::size_t>(layer)] != has_experts(fitted, layer)) return false;
+  experts = fitted;
   return true;
 }
 
 /// Lists the layers of `model` one by one, and makes those without experts dense.
-void list_moe_layers(const std::vector<bool>& has_experts, Model& model) {
+void list_moe_layers(const std::vector<bool>& moe_layers, Model& model) {
   std::vector<LayerRun> period = std::exchange(model.layer_runs, {});
   if (period.empty())
     period.push_back({.num_heads = model.num_heads,
@@ -79,7 +79,7 @@ void list_moe_layers(const std::vector<bool>& has_experts, Model& model) {
                       .ffn_hidden_size = model.ffn_hidden_size});
   std::size_t index = 0;
   std::int64_t taken = 0;
-  for (const bool is_moe : has_experts) {
+  for (const bool is_moe : moe_layers) {
     LayerRun layer = period[index];
     if (++taken == layer.count) {
       index = (index + 1) % period.size();
@@ -87,10 +87,7 @@ void list_moe_layers(const std::vector<bool>& has_experts, Model& model) {
     }
     layer.count = 1;
     layer.experts = is_moe;
-    if (!model.layer_runs.empty() && model.layer_runs.back().is_like(layer))
-      ++model.layer_runs.back().count;
-    else
-      model.layer_runs.push_back(layer);
+    append_layer(model.layer_runs, layer);
   }
 }
 
@@ -100,7 +97,7 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
   Model& model = run.model;
   const std::string text = flags.word(kFlag, "1");
   if (text == kMindSpeedOff) return;
-  std::vector<bool> has_experts = listed_layers(text);
+  std::vector<bool> moe_layers = listed_layers(text);
   if (text.find('[') == std::string::npos) {
     const std::int64_t every = std::max<std::int64_t>(flags.whole(kFlag, 1), 1);
     if (every == 1) return;
@@ -111,13 +108,13 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
     }
     // The incomplete period at the end has an MoE layer too.
     for (std::int64_t layer = 0; layer < std::min(model.num_layers, kMostListedLayers); ++layer)
-      has_experts.push_back(layer % every == 0);
+      moe_layers.push_back(layer % every == 0);
   }
-  if (std::ssize(has_experts) != model.num_layers || std::ranges::count(has_experts, true) == 0)
+  if (std::ssize(moe_layers) != model.num_layers || std::ranges::count(moe_layers, true) == 0)
     return flags.refuse(kFlag, "= " + text + " is not supported: it must be a list of " +
                                    std::to_string(model.num_layers) +
                                    " zeros and ones, such as ([0]*3+[1]*5), with at least one 1");
-  if (!fit_moe_interval(has_experts, model.experts)) list_moe_layers(has_experts, model);
+  if (!fit_moe_interval(moe_layers, model.experts)) list_moe_layers(moe_layers, model);
 }
 
 /// Returns the number of experts of a token. Before 2024, SwitchMLP had no flag for it.

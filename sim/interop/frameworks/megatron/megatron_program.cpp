@@ -28,11 +28,6 @@ bool is_named_after_bert(const std::string& name) {
   return lower_case(name).find("bert") != std::string::npos;
 }
 
-bool has_word_among(const std::string& name, std::string_view words) {
-  return std::ranges::any_of(split_at(name, "_-."),
-                             [&](const std::string& word) { return is_listed(word, words); });
-}
-
 /// Returns whether the program is named after a model other than GPT. Megatron-LM's convention is
 /// pretrain_MODEL.py.
 bool names_another_model(const std::string& name) {
@@ -42,6 +37,11 @@ bool names_another_model(const std::string& name) {
 }
 
 }  // namespace
+
+bool has_word_among(const std::string& name, std::string_view words) {
+  return std::ranges::any_of(split_at(name, "_-."),
+                             [&](const std::string& word) { return is_listed(word, words); });
+}
 
 bool runs_bert_program(FlagList& flags) { return is_named_after_bert(program_file(flags)); }
 

@@ -7,6 +7,9 @@
 
 namespace stepcast {
 
+/// Returns whether a word of the file or module `name` is among `words`, a list as for is_listed().
+bool has_word_among(const std::string& name, std::string_view words);
+
 /// Returns whether the program is named after BERT.
 bool runs_bert_program(FlagList& flags);
 

@@ -119,7 +119,7 @@ FlagList megatron_script_flags(const std::string& text, const std::string& file,
     std::vector<Problem> problems = {
         {.file = file,
          .message = "is YAML, but no map from flags to values, so it was read as a script; copy "
-                    "its training command into a file of its own"}};
+                    "its training command into a separate file"}};
     problems.insert(problems.end(), error.problems().begin(), error.problems().end());
     throw Error(ErrorKind::kInput, std::move(problems));
   }

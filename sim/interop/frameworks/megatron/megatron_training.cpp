@@ -83,7 +83,7 @@ void read_optimizer(FlagList& flags, FrameworkRun& run) {
 
 /// The variables of the system, of launchers and of libraries, which a fork's code does not define.
 constexpr std::string_view kCommonVariables =
-    "*PATH *_DIR *_HOME *_ROOT *CACHE* *_KEY *_TOKEN *_PORT *_ADDR *_FILE *_proxy *_PROXY *RANK "
+    "*PATH *_DIR *_HOME *_ROOT *_KEY *_TOKEN *_PORT *_ADDR *_FILE *_proxy *_PROXY *RANK "
     "*_NUM_THREADS *NODES *_PER_NODE WORLD_SIZE CC CXX LANG LC_* LD_* TZ TMPDIR PYTHON* LOGLEVEL "
     "SLURM_* PMI* OMP* MPI* MKL_* KMP_* UCX_* FI_* GLOO_* NCCL_* RCCL_* HCCL_* CUDA* CUBLAS* "
     "CUDNN* NVTE_* NVSHMEM_* UB_* HIP_* HSA_* ROC* MIOPEN_* ASCEND_* NPU_* TORCH* PYTORCH* "

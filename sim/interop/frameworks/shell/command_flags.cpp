@@ -152,7 +152,7 @@ class CommandReader {
   }
 
   /// Adds a flag that no reader knows for a Python program or module that starts the program at
-  /// `end` and has options of its own. They may decide the plan, as Varuna's do.
+  /// `end` and has custom options. They may decide the plan, as Varuna's do.
   void read_wrapper(std::size_t end) {
     const Field* wrapper = nullptr;
     for (std::size_t i = 1; i < end; ++i) {
