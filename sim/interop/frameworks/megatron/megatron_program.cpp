@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/base/plain_text.h"
+#include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
 
 namespace stepcast {
