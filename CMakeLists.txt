@@ -124,8 +124,8 @@ endfunction()
 
 # A unity build has to compile quickly, so it fully optimizes only the modules in which long runs spend their time. The
 # options do not depend on whether tests are built: tools/test reuses the objects of tools/quickstart.
-set(hot_modules collective topology model program lowering memory cost network engine kineto reference ranks launch
-                live)
+set(hot_modules collective topology model program lowering memory cost network engine evidence kineto reference ranks
+                launch live)
 function(stepcast_module_options target module)
   stepcast_developed(${target} ${module})
   if(NOT CMAKE_UNITY_BUILD)
@@ -191,7 +191,10 @@ stepcast_module(sim/trace program)
 stepcast_module(sim/network cost LIBRARIES PkgConfig::SIMGRID)
 stepcast_module(sim/engine network trace)
 stepcast_module(sim/run base)
-stepcast_module(sim/scenario plan cost run)
+stepcast_module(sim/evidence base)
+stepcast_embed(stepcast_evidence evidence_runs sim/evidence/data/runs.tsv)
+stepcast_embed(stepcast_evidence evidence_scales sim/evidence/data/scales.json)
+stepcast_module(sim/scenario plan cost run evidence)
 stepcast_module(sim/predict scenario lowering memory engine)
 stepcast_module(sim/frameworks scenario)
 stepcast_module(sim/report predict frameworks)

@@ -67,7 +67,7 @@ function(stepcast_program_tests folder)
 endfunction()
 
 foreach(module base compute collective topology drawing topologies model plan program lowering memory cost trace
-             network engine run scenario report calibration search offers schema frameworks
+             network engine run evidence scenario report calibration search offers schema frameworks
              pages study stragglers chakra diagnosis)
   stepcast_tests(${module} stepcast_${module})
 endforeach()

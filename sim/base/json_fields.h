@@ -100,6 +100,7 @@ class Fields {
   void finish();
 
   const JsonValue& value() const { return value_; }
+  Problems& problems() const { return problems_; }
 
  private:
   /// Marks `key` as asked for. When it is absent and `expected` is not empty, that is reported:

@@ -10,7 +10,6 @@
 #include "sim/calibration/measured_runs.h"
 #include "sim/calibration/prepared_row_model.h"
 #include "sim/report/report.h"
-#include "sim/scenario/stack_domain.h"
 #include "sim/validation/tables/step_columns.h"
 #include "sim/validation/tables/step_scenario.h"
 #include "sim/validation/validate.h"
@@ -166,12 +165,15 @@ std::vector<double> weights_of(const std::vector<StepRow>& rows) {
 std::vector<Prior> priors_of(const std::vector<const FitParameter*>& parameters,
                              const Scenario& row) {
   std::vector<Prior> priors;
-  for (const FitParameter* parameter : parameters)
+  for (const FitParameter* parameter : parameters) {
+    // A stack may start outside the usual bounds, as llm.c does with its fused loss.
+    const double centre = value_of(*parameter, row.stack, row.network_profile);
     priors.push_back({.name = std::string(parameter->name),
-                      .centre = value_of(*parameter, row.stack, row.network_profile),
+                      .centre = centre,
                       .sigma = parameter->sigma,
-                      .lower = parameter->lower,
-                      .upper = parameter->upper});
+                      .lower = centre > 0 ? std::min(parameter->lower, centre) : parameter->lower,
+                      .upper = std::max(parameter->upper, centre)});
+  }
   return priors;
 }
 
@@ -250,13 +252,6 @@ void sum_up(StackFit& fit) {
   }
 }
 
-/// `share` is of the profiles as they were: shares of a step hardly move in a fit.
-Contender contender_of(const PreparedRow& row, double share) {
-  return {.communication_share = share,
-          .stack_sigma = stack_sigma(row.scenario),
-          .network_sigma = row.scenario.network_profile.relative_sigma};
-}
-
 void keep_profiles(const std::vector<const FitParameter*>& parameters,
                    const std::vector<double>& values, const FitRows& rows, StackFit& fit) {
   const Scenario& reference = rows.prepared.front().scenario;
@@ -278,9 +273,9 @@ StackFit fit_rows(FitRows rows, const FitOptions& options) {
   const std::vector<double> before = drop_failures(rows, options.pool);
   std::vector<const Scenario*> scenarios;
   for (const PreparedRow& row : rows.prepared) scenarios.push_back(&row.scenario);
-  const std::vector<const FitParameter*> parameters = options.parameters.empty()
-                                                          ? default_fit_parameters(scenarios)
-                                                          : find_fit_parameters(options.parameters);
+  const std::vector<const FitParameter*> parameters =
+      options.parameters.empty() ? default_fit_parameters(scenarios, options.stack_only)
+                                 : find_fit_parameters(options.parameters);
   const std::vector<Prior> priors = priors_of(parameters, *scenarios.front());
   FitData data{.measured = {}, .weights = weights_of(rows.published), .noise = options.noise};
   std::vector<std::string> groups;
@@ -291,19 +286,18 @@ StackFit fit_rows(FitRows rows, const FitOptions& options) {
   PreparedRowModel model(rows.prepared, parameters, options.pool);
   const FitResult result = fit_logs(model, priors, data);
   const auto left_out = leave_groups_out(model, priors, data, result.at, groups);
-  const std::vector<double> shares =
-      options.leave_out.empty() ? std::vector<double>() : model.communication_shares();
+  std::vector<Observation> observations = model.observations(result.at.values);
+  for (std::size_t i = 0; i < observations.size(); ++i) observations[i].name = rows.published[i].id;
   for (std::size_t i = 0; i < rows.published.size(); ++i)
-    fit.rows.push_back(
-        {.id = rows.published[i].id,
-         .group = groups[i],
-         .measured_s = data.measured[i],
-         .before_s = before[i],
-         .fitted_s = result.at.predicted[i],
-         .left_out_s = left_out[i],
-         .choice = choice_of(rows.published[i]),
-         .tokens = tokens_of(rows.published[i]),
-         .contender = left_out[i] ? contender_of(rows.prepared[i], shares[i]) : Contender{}});
+    fit.rows.push_back({.id = rows.published[i].id,
+                        .group = groups[i],
+                        .measured_s = data.measured[i],
+                        .before_s = before[i],
+                        .fitted_s = result.at.predicted[i],
+                        .left_out_s = left_out[i],
+                        .choice = choice_of(rows.published[i]),
+                        .tokens = tokens_of(rows.published[i]),
+                        .observation = std::move(observations[i])});
   fit.parameters = describe(priors, result);
   keep_profiles(parameters, result.at.values, rows, fit);
   sum_up(fit);
@@ -362,9 +356,9 @@ RankingSummary rank_left_out(const std::vector<FittedRow>& rows) {
   std::map<std::string, std::vector<RankedRun>> choices;
   for (const FittedRow& row : rows) {
     if (!row.left_out_s) continue;
-    RankedRun run{.measured = row.measured_s / row.tokens, .predicted = row.contender};
-    run.predicted.figure = *row.left_out_s / row.tokens;
-    choices[row.choice].push_back(run);
+    choices[row.choice].push_back({.measured = row.measured_s / row.tokens,
+                                   .predicted = *row.left_out_s / row.tokens,
+                                   .regime = row.observation.regime});
   }
   return rank(choices);
 }

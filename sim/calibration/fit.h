@@ -25,7 +25,9 @@ struct FitOptions {
   std::vector<std::pair<std::string, std::string>> where;
   std::vector<std::string> parameters;  ///< empty: whatever matters to the rows
   std::string leave_out = "model";      ///< column whose values are left out in turn; empty: none
-  double noise = 0.05;                  ///< see FitData
+  /// By default, fit only parameters of the stack, so that its file holds the whole result.
+  bool stack_only = false;
+  double noise = 0.05;  ///< see FitData
   WorkerPoolOptions pool;
 };
 
@@ -55,7 +57,7 @@ struct FittedRow {
   /// What it shares with the runs among which a user would have chosen; and its tokens.
   std::string choice{};
   double tokens = 1;
-  Contender contender{};  ///< without its figure
+  Observation observation{};  ///< with the fitted profiles
 };
 
 /// What following predictions is worth where a fit has not seen the rows that are predicted.

@@ -86,13 +86,18 @@ std::vector<const FitParameter*> find_fit_parameters(std::span<const std::string
   return found;
 }
 
-std::vector<const FitParameter*> default_fit_parameters(const std::vector<const Scenario*>& rows) {
+std::vector<const FitParameter*> default_fit_parameters(const std::vector<const Scenario*>& rows,
+                                                        bool stack_only) {
   std::vector<const FitParameter*> chosen;
   for (const FitParameter& parameter : kTable) {
     const bool matters = std::any_of(rows.begin(), rows.end(), [&](const Scenario* row) {
       return parameter.matters(*row) && value_of(parameter, row->stack, row->network_profile) > 0;
     });
-    if (parameter.by_default && matters) chosen.push_back(&parameter);
+    const bool is_usual =
+        stack_only ? !parameter.of_network() &&
+                         (parameter.by_default || is_called(parameter, "network_efficiency"))
+                   : parameter.by_default;
+    if (is_usual && matters) chosen.push_back(&parameter);
   }
   return chosen;
 }

@@ -36,8 +36,10 @@ std::span<const FitParameter> fit_parameter_table();
 std::vector<const FitParameter*> find_fit_parameters(std::span<const std::string> names);
 
 /// Those of `by_default` that matter to at least one of the scenarios and are not zero in its
-/// profiles (a zero switches an effect off), in the order of the table.
-std::vector<const FitParameter*> default_fit_parameters(const std::vector<const Scenario*>& rows);
+/// profiles (a zero switches an effect off), in the order of the table. With `stack_only`, the
+/// stack's `network_efficiency` replaces the parameters of the network profile.
+std::vector<const FitParameter*> default_fit_parameters(const std::vector<const Scenario*>& rows,
+                                                        bool stack_only = false);
 
 double value_of(const FitParameter& parameter, const StackProfile& stack,
                 const NetworkProfile& network);

@@ -3,6 +3,8 @@
 #include <cstring>
 #include <limits>
 
+#include "sim/report/expectation.h"
+
 namespace stepcast {
 namespace {
 
@@ -18,9 +20,9 @@ double from_bytes(const std::string& bytes) {
 }
 
 /// Throws Error(kUnsupported) where the worker failed.
-double answer_of(const WorkResult& result, const PreparedRow& row) {
+const std::string& answer_of(const WorkResult& result, const PreparedRow& row) {
   if (!result.ok()) throw Error(ErrorKind::kUnsupported, row.scenario.name + ": " + result.failure);
-  return from_bytes(result.bytes);
+  return result.bytes;
 }
 
 }  // namespace
@@ -52,7 +54,7 @@ std::vector<std::vector<double>> PreparedRowModel::predict(
   std::vector<std::vector<double>> times(points.size(), std::vector<double>(rows_.size()));
   for (std::size_t i = 0; i < results.size(); ++i) {
     const std::size_t row = i / points.size();
-    times[i % points.size()][row] = answer_of(results[i], rows_[row]);
+    times[i % points.size()][row] = from_bytes(answer_of(results[i], rows_[row]));
   }
   return times;
 }
@@ -69,16 +71,22 @@ std::vector<double> PreparedRowModel::predict_unchanged() const {
   return times;
 }
 
-std::vector<double> PreparedRowModel::communication_shares() const {
+std::vector<Observation> PreparedRowModel::observations(const std::vector<double>& values) const {
   const auto work = [&](std::size_t i) {
-    const Report report = stepcast::predict(rows_[i].scenario, rows_[i].job, {}).report;
-    return to_bytes(report.communication_share);
+    Scenario scenario = rows_[i].scenario;
+    FittedProfiles profiles = put_in(parameters_, values, scenario, rows_.front().scenario);
+    scenario.stack = std::move(profiles.stack);
+    scenario.network_profile = std::move(profiles.network);
+    scenario.software.measured_runs.clear();
+    const Report report = stepcast::predict(scenario, rows_[i].job, {}).report;
+    return to_json(std::vector{observation_of("", scenario, report)});
   };
   const std::vector<WorkResult> results = map_in_workers(rows_.size(), work, pool_);
-  std::vector<double> shares;
+  std::vector<Observation> runs;
+  runs.reserve(results.size());
   for (std::size_t i = 0; i < results.size(); ++i)
-    shares.push_back(answer_of(results[i], rows_[i]));
-  return shares;
+    runs.push_back(parse_observations(answer_of(results[i], rows_[i])).front());
+  return runs;
 }
 
 }  // namespace stepcast

@@ -35,8 +35,9 @@ class PreparedRowModel : public RowModel {
 
   /// Predictions with the profiles as they are; a row that fails is NaN.
   std::vector<double> predict_unchanged() const;
-  /// Report::communication_share with the profiles as they are. Throws as predict().
-  std::vector<double> communication_shares() const;
+  /// Compares each row's measurements with its simulation at the parameter `values`. Throws as
+  /// predict().
+  std::vector<Observation> observations(const std::vector<double>& values) const;
 
  private:
   const std::vector<PreparedRow>& rows_;

@@ -52,6 +52,7 @@ class Accountant {
             .compute_by_kind = std::move(by_kind_),
             .work = work_,
             .unmeasured_sigma = unmeasured_sigma_,
+            .cpu_work = Seconds(cpu_ - rank_.start - cpu_blocked_),
             .spans = std::move(spans_)};
   }
 
@@ -89,6 +90,7 @@ class Accountant {
     const Activity& awaited = last(stream);
     if (awaited.end <= cpu_) return;
     host_waits_.push_back({cpu_, awaited});
+    cpu_blocked_ += awaited.end - cpu_;
     cpu_ = awaited.end;
   }
 
@@ -288,7 +290,7 @@ class Accountant {
   bool with_spans_;
   std::uint32_t call_ = 0;
   std::size_t paced_kernels_ = 0;
-  double cpu_;
+  double cpu_, cpu_blocked_ = 0;
   std::array<Activity, kMaxStreams> last_;    // by stream
   std::array<Cause, kMaxChannels> causes_{};  // by channel
   std::vector<Activity> slots_;

@@ -27,8 +27,9 @@ struct WalkedRank {
 struct RankAccount {
   TimeByCause time;  ///< adds up to the step time
   std::vector<Seconds> compute_by_kind;
-  Seconds work;  ///< see RankReport, as is the next
+  Seconds work;  ///< see RankReport, as are the next two
   Seconds unmeasured_sigma;
+  Seconds cpu_work;
   std::vector<Span> spans;  ///< of Span::rank 0, by begin; empty unless asked for
 };
 

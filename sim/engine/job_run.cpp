@@ -364,6 +364,7 @@ class JobRun {
     rank.report.compute_by_kind = std::move(account.compute_by_kind);
     rank.report.work = account.work;
     rank.report.unmeasured_sigma = account.unmeasured_sigma;
+    rank.report.cpu_work = account.cpu_work;
     rank.spans = std::move(account.spans);
   }
 

@@ -91,6 +91,7 @@ struct RankReport {
   /// One standard deviation of TimeByCause::compute, of the kernels that are not timed from
   /// measurements of their device. One profile times them: they are off together.
   Seconds unmeasured_sigma;
+  Seconds cpu_work;  ///< the time in which the CPU launches ops, without its waits for the GPU
 };
 
 /// One link of those that are alike, in one step.

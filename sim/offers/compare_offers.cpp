@@ -5,11 +5,9 @@
 #include <limits>
 #include <utility>
 
-#include "sim/base/numerics/portable_math.h"
 #include "sim/base/plain_text.h"
 #include "sim/plan/adapted_model.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/report/doubt.h"
 #include "sim/report/run_step.h"
 #include "sim/scenario/references.h"
 
@@ -103,11 +101,11 @@ void add_bill(const Offer& offer, const ClusterAnswer& answer, const RunSettings
   plan.refused = refusal(offer, plan.bill);
 }
 
-/// Two plans of one search are off together, those of different clusters apart.
-double sigma_between(const ClusterAnswer& a, const ClusterAnswer& b) {
-  if (a.topology == b.topology) return std::sqrt(2.0) * kOwnSigma;
-  const double first = a.best->report->relative_sigma, second = b.best->report->relative_sigma;
-  return std::sqrt(first * first + second * second);
+/// Returns the probability that `other` is really cheaper, if it is expected to cost `ratio` times
+/// as much as `best`.
+double chance_of_cheaper(const ClusterAnswer& best, const ClusterAnswer& other, double ratio) {
+  return chance_of_better(best.best->report->regime, other.best->report->regime, ratio,
+                          best.scenario->software.measured_runs);
 }
 
 bool is_beaten(const PricedPlan& plan, std::span<const PricedPlan> all) {
@@ -181,11 +179,10 @@ void rank_by_money(OfferComparison& comparison) {
     const PricedPlan& best = priced.front();
     plan.on_front = !is_beaten(plan, priced);
     // Two offers for the same plan differ by what they say, which is no matter of chance.
-    if (plan.answer != best.answer && cost(plan) > cost(best)) {
-      const double sigma =
-          sigma_between(comparison.answers[plan.answer], comparison.answers[best.answer]);
-      plan.tied = normal_below(-natural_log(cost(plan) / cost(best)) / sigma) >= kTiedFrom;
-    }
+    if (plan.answer != best.answer && cost(plan) > cost(best))
+      plan.tied =
+          chance_of_cheaper(comparison.answers[best.answer], comparison.answers[plan.answer],
+                            cost(plan) / cost(best)) >= kTiedFrom;
     const Dollars other = least_of_others(comparison, priced, plan.offer);
     const DollarsPerHour even = price_for(comparison, plan.bill, other);
     if (!std::isinf(other.value()) && even > DollarsPerHour(0)) plan.even_at = even;

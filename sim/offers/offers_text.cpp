@@ -11,6 +11,7 @@
 #include "sim/base/text/text_wrap.h"
 #include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
+#include "sim/report/evidence_report.h"
 
 namespace stepcast {
 namespace {
@@ -21,8 +22,9 @@ constexpr double kDay = 86400;
 std::string days_text(const PricedPlan& plan, const FoundPlan& best) {
   const Report& report = *best.report;
   const double days = plan.bill.run.time.value() / kDay;
-  return printed("%.3g (%.3g to %.3g)", days, days * (report.step_time_low / report.step_time),
-                 days * (report.step_time_high / report.step_time));
+  return printed("%.3g (%.3g to %.3g)", days,
+                 days * (report.step_time_low / report.expected_step_time),
+                 days * (report.step_time_high / report.expected_step_time));
 }
 
 std::string price_text(DollarsPerHour price) { return printed("%.2f", price.value()); }
@@ -73,9 +75,11 @@ class Table {
     std::string text = line("", "offer", "term", "GPUs", "days (90 %)", "money", "with days",
                             "USD/GPU h", "even at");
     for (const PricedPlan& plan : comparison_.plans)
-      if (plan.refused.empty())
-        text += line_of(plan) + "       " +
-                wrap_text(to_text(comparison_.answers[plan.answer].best->plan), 7, ", ");
+      if (plan.refused.empty()) {
+        const FoundPlan& best = *comparison_.answers[plan.answer].best;
+        text += line_of(plan) + "       " + wrap_text(to_text(best.plan), 7, ", ") + "       " +
+                wrap_text("nearest run: " + nearest_run_text(*best.report), 7);
+      }
     return text;
   }
 
@@ -197,7 +201,8 @@ void write_bill(JsonWriter& json, const OfferComparison& comparison, const Price
   json.key("plan");
   write_plan(json, best.plan);
   json.member("step_time_s", best.step_time.value());
-  json.member("relative_sigma", best.report->relative_sigma);
+  write_expected_time(json, *best.report);
+  write_evidence(json, *best.report);
   json.member("run_time_s", run.time.value());
   json.member("goodput", run.goodput());
   json.member("money_usd", plan.bill.money.value());

@@ -4,10 +4,12 @@
 #include <array>
 #include <cmath>
 
+#include "sim/evidence/evidence.h"
 #include "sim/lowering/lower.h"
 #include "sim/model/parts.h"
 #include "sim/plan/listed_schedule.h"
 #include "sim/plan/stage_plan.h"
+#include "sim/predict/workload_regime.h"
 
 namespace stepcast {
 
@@ -32,6 +34,26 @@ Bytes host_memory_of_rank(const Topology& topology) {
     least = std::min(least.value_or(here), here);
   }
   return least.value_or(Bytes(0));
+}
+
+Fit verdict_on(const StageMemory& stage) {
+  if (stage.share() > kDoesNotFitFrom || !stage.fits_on_host()) return Fit::kDoesNotFit;
+  return stage.share() > kTightFrom || stage.releases_cache ? Fit::kTight : Fit::kFits;
+}
+
+/// Sets the interval of `stage`, and corrects it by the user's measurements.
+StageMemory with_evidence(StageMemory stage, Regime regime, const Software& software) {
+  regime.transient_memory = stage.transient_share();
+  const Correction correction = memory_correction(regime, software.measured_runs);
+  const auto scaled = [](Bytes size, double factor) {
+    return Bytes(std::llround(static_cast<double>(size.value()) * factor));
+  };
+  stage.reserved_low = scaled(stage.reserved, correction.range.front());
+  stage.reserved_high = scaled(stage.reserved, correction.range.back());
+  stage.reserved = scaled(stage.reserved, correction.factor);
+  stage.held = scaled(stage.held, correction.factor);
+  stage.fit = verdict_on(stage);
+  return stage;
 }
 
 }  // namespace
@@ -65,17 +87,11 @@ StageMemory assess_memory(const Program& program, const StackProfile& stack, Byt
   stage.releases_cache = needed <= available && cached > available;
   stage.held = std::max(needed, std::min(cached, available));
   stage.reserved = (cached > available ? needed : cached) + context;
-  stage.reserved_low =
-      Bytes(std::llround(static_cast<double>(stage.reserved.value()) * kTightFrom));
-  stage.reserved_high =
-      Bytes(std::llround(static_cast<double>(stage.reserved.value()) / kTightFrom));
   stage.capacity = capacity;
   stage.host_capacity = host_capacity;
   if (std::ranges::any_of(program.buffers, &Buffer::on_host))
     stage.on_host = walk_memory(program, Bytes{512}, MemorySide::kHost).total;
-  stage.fit = stage.share() > kDoesNotFitFrom || !stage.fits_on_host() ? Fit::kDoesNotFit
-              : stage.reserved_high > capacity || stage.releases_cache ? Fit::kTight
-                                                                       : Fit::kFits;
+  stage.fit = verdict_on(stage);
   return stage;
 }
 
@@ -137,7 +153,9 @@ Plan with_cheap_recompute(const Scenario& scenario, Plan plan) {
 
 std::vector<StageMemory> assess_memory(const Scenario& scenario, const Job& job) {
   std::vector<StageMemory> stages;
-  for (const Program& program : job.programs) stages.push_back(assess_stage(scenario, program));
+  const Regime regime = workload_regime(scenario, scenario.plan);
+  for (const Program& program : job.programs)
+    stages.push_back(with_evidence(assess_stage(scenario, program), regime, scenario.software));
   if (std::ranges::count(stages, Fit::kDoesNotFit, &StageMemory::fit) == 0 ||
       unmodelled_savings(scenario).empty())
     return stages;
@@ -165,10 +183,11 @@ bool fits_in_memory(const Scenario& scenario, const Plan& plan, Bytes budget) {
   Plan tried = plan;
   if (plan.recompute == Recompute::kToFit) tried.recompute = Recompute::kFull;
   const Job job = lower(scenario.model, tried, scenario.training, scenario.traits, rows);
+  const Regime regime = workload_regime(scenario, plan);
   return std::ranges::none_of(job.programs, [&](const Program& program) {
-    return assess_memory(program, scenario.stack, capacity, host_memory_of_rank(scenario.topology),
-                         plan)
-               .fit == Fit::kDoesNotFit;
+    const StageMemory stage = assess_memory(program, scenario.stack, capacity,
+                                            host_memory_of_rank(scenario.topology), plan);
+    return with_evidence(stage, regime, scenario.software).fit == Fit::kDoesNotFit;
   });
 }
 

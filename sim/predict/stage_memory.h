@@ -2,6 +2,7 @@
 // tensors; this adds the overhead of the training software.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -14,8 +15,7 @@
 
 namespace stepcast {
 
-/// Whether a rank fits in GPU memory. The predicted reserved memory is an interval: kFits means
-/// that the capacity is above the interval, and kTight that it is in the upper half. kMayFit means
+/// Whether a rank fits in GPU memory. kTight begins at kTightFrom of the capacity. kMayFit means
 /// that the rank fits only if the software uses memory optimizations that the scenario does not
 /// mention.
 enum class Fit : std::uint8_t { kFits, kTight, kMayFit, kDoesNotFit };
@@ -29,10 +29,9 @@ struct StageMemory {
   std::string name;  ///< Program::name
   PeakMemory peak;
   /// What the allocator and the CUDA context hold at the peak. It includes the cached blocks of
-  /// FSDP2's streams only if the GPU has space for them.
+  /// FSDP2's streams only if the GPU has space for them. The user's measured runs correct it.
   Bytes reserved;
-  /// The lower and upper end of the likely range of the reserved GPU memory. tools/manual/memory.md
-  /// reports how many measured runs fall within this range.
+  /// The 90 % interval of `reserved`. Only the overload of assess_memory() for a job sets it.
   Bytes reserved_low, reserved_high;
   Bytes held;           ///< the peak of torch.cuda.memory_reserved()
   Bytes capacity;       ///< device memory available to a rank
@@ -46,6 +45,8 @@ struct StageMemory {
   /// Returns the fraction of the capacity that is not free at the peak. Cached blocks fill a GPU
   /// before they are released.
   double occupied_share() const { return releases_cache ? 1 : share(); }
+  /// Returns the share of `reserved` that is not resident between the passes.
+  double transient_share() const { return std::max(1 - peak.resident_total / reserved, 0.0); }
   bool fits_on_host() const { return on_host <= host_capacity; }
 };
 

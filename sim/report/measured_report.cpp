@@ -35,7 +35,7 @@ bool is_within_interval(Seconds measured, const Report& report) {
 std::string time_comparison(const Published& measured, const Report& report) {
   return to_text(measured.step_time) +
          printed("; predicted %+.1f %%, %s the 90 %% interval",
-                 100 * (report.step_time / measured.step_time - 1),
+                 100 * (report.expected_step_time / measured.step_time - 1),
                  is_within_interval(measured.step_time, report) ? "inside" : "outside");
 }
 
@@ -90,6 +90,7 @@ void write_measured(JsonWriter& json, const Scenario& scenario, const Report& re
   if (measured.step_time > Seconds(0)) {
     json.member("step_time_s", measured.step_time.value());
     json.member("error", report.step_time / measured.step_time - 1);
+    json.member("expected_error", report.expected_step_time / measured.step_time - 1);
     json.member("within_interval", is_within_interval(measured.step_time, report));
   }
   if (measured.steps > 0) json.member("steps", measured.steps);

@@ -76,10 +76,14 @@ Report mean_over_period(const std::vector<StepReport>& steps) {
   if (steps.size() == 1) return steps.front().report;
   const Mean mean(steps);
   Report report = slowest_of(steps);
-  for (Seconds Report::*time : {&Report::step_time, &Report::step_time_low, &Report::step_time_high,
-                                &Report::draws_from, &Report::draws_to})
+  for (Seconds Report::*time : {&Report::step_time, &Report::draws_from, &Report::draws_to})
     report.*time = mean.of(time);
-  report.relative_sigma = (report.step_time_high / report.step_time - 1) / kSigmasOf90Percent;
+  report.input_sigma = report.cpu_load = 0;
+  for (const StepReport& step : steps) {
+    const double share = mean.weight(step) * (step.report.step_time / report.step_time);
+    report.input_sigma += share * step.report.input_sigma;
+    report.cpu_load += share * step.report.cpu_load;
+  }
   report.communication_share = mean.of(&Report::communication_share);
   report.compute = mean.of_shares(&Report::compute);
   report.idle = mean.of_shares(&Report::idle);

@@ -14,6 +14,7 @@
 #include "sim/plan/step_flops.h"
 #include "sim/predict/hardware.h"
 #include "sim/predict/step_limits.h"
+#include "sim/report/expectation.h"
 #include "sim/report/open_switches.h"
 #include "sim/report/period.h"
 #include "sim/report/rank_mean.h"
@@ -151,21 +152,17 @@ double step_sigma(const Scenario& scenario, const Simulation& simulation,
   return std::sqrt(variance);
 }
 
-void set_interval(Report& report) {
-  const double half_width = kSigmasOf90Percent * report.relative_sigma;
-  report.step_time_low = report.step_time * std::max(1 - half_width, 0.0);
-  report.step_time_high = report.step_time * (1 + half_width);
-}
-
 void add_time(const Scenario& scenario, const Simulation& simulation, Report& report) {
   report.step_time = simulation.step_time;
   report.route_draws = simulation.route_draws;
   report.draws_from = simulation.draws_from;
   report.draws_to = simulation.draws_to;
   report.open_switches = open_switches(scenario, simulation);
-  report.relative_sigma = step_sigma(scenario, simulation, report.open_switches);
+  report.input_sigma = step_sigma(scenario, simulation, report.open_switches);
   report.communication_share = communication_share(simulation);
-  set_interval(report);
+  report.cpu_load =
+      mean_over_ranks(simulation, [](const RankReport& rank) { return rank.cpu_work; }) /
+      simulation.step_time;
   report.warning = stack_warning(scenario);
   report.grade = prediction_grade(scenario, simulation);
 }
@@ -250,10 +247,10 @@ void add_money(const Scenario& scenario, Report& report) {
   const double gpus = static_cast<double>(num_gpus(report) + report.idle_gpus);
   const double places = static_cast<double>(scenario.num_gpus + report.idle_gpus);
   report.average_power = average_power(scenario, report.step_time, report.devices);
-  report.energy_per_step = report.average_power * report.step_time;
+  report.energy_per_step = report.average_power * report.expected_step_time;
   report.electricity_per_step = topology.electricity_price * report.energy_per_step;
-  report.rent_per_step = topology.price_per_gpu_hour * report.step_time * gpus;
-  report.network_per_step = scenario.network_price_per_gpu * places * report.step_time;
+  report.rent_per_step = topology.price_per_gpu_hour * report.expected_step_time * gpus;
+  report.network_per_step = scenario.network_price_per_gpu * places * report.expected_step_time;
 }
 
 void add_run(const Scenario& scenario, Report& report) {
@@ -308,9 +305,9 @@ void wait_until(Seconds step_time, const std::string& name, Report& report) {
   sort_shares(report.idle);
   const double simulated_share = report.step_time / step_time;
   report.communication_share *= simulated_share;
+  report.cpu_load *= simulated_share;
   for (HotLink& link : report.hot_links) link.busy *= simulated_share;
   report.step_time = step_time;
-  set_interval(report);
 }
 
 /// Software can work on another microbatch while tokens travel.
@@ -357,6 +354,7 @@ Report finished(const Scenario& scenario, const Job& job, Flops executed, Report
   report.num_nodes = 0;
   for (const NodeGroup& group : scenario.topology.groups_for(std::ssize(job.ranks)))
     report.num_nodes += group.num_nodes;
+  add_expectation(scenario, report);
   add_money(scenario, report);
   add_run(scenario, report);
   return report;

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/evidence/evidence.h"
 #include "sim/plan/gossip_graphs.h"
 #include "sim/predict/hot_links.h"
 #include "sim/predict/stage_memory.h"
@@ -44,13 +45,22 @@ struct SitesReport {
 /// A switch of the framework that the scenario leaves unset.
 struct OpenSwitch {
   std::string key;            ///< as in a stack file
-  double relative_sigma = 0;  ///< what it adds to that of the step time, in quadrature
+  double relative_sigma = 0;  ///< what it adds to Report::input_sigma, in quadrature
 };
 
 struct Report {
+  /// The simulated step. Breakdowns, throughput and utilization agree with it.
   Seconds step_time;
+  /// The step that measured runs lead one to expect. Durations, money and energy follow from it.
+  Seconds expected_step_time;
   Seconds step_time_low, step_time_high;  ///< 90 % interval
-  double relative_sigma = 0;
+  Seconds step_time_p25, step_time_p75;   ///< 50 % interval
+  double relative_sigma = 0;              ///< of the logarithm of the real step time
+  /// The relative sigma that the profiles, unset switches and routes state for their own part.
+  double input_sigma = 0;
+  Regime regime;
+  Evidence evidence;
+  double cpu_load = 0;             ///< the share of the step in which a rank's CPU launches work
   double communication_share = 0;  ///< of the step: compute waits while bytes move
   Grade grade = Grade::kAssumed;
   int route_draws = 1;  ///< of hashed ways; the next two as in Simulation
@@ -86,6 +96,8 @@ struct Report {
   /// The index into `memory` of the rank whose memory was measured, if the scenario names one.
   std::optional<std::size_t> measured_stage = {};
 
+  /// Returns the factor that turns a simulated throughput or utilization into the expected one.
+  double expected_speed() const { return step_time / expected_step_time; }
   /// Return the MFU and the FLOP rate as Megatron-LM logs them, with causal attention halved.
   double causal_mfu() const { return model_flops_utilization * causal_flops_share; }
   FlopsPerSec causal_rate_per_gpu() const { return achieved_per_gpu * causal_flops_share; }

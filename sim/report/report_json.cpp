@@ -10,6 +10,7 @@
 #include "sim/plan/step_flops.h"
 #include "sim/plan/teacher.h"
 #include "sim/report/doubts.h"
+#include "sim/report/evidence_report.h"
 #include "sim/report/lengths_report.h"
 #include "sim/report/measured_report.h"
 #include "sim/report/rank_load.h"
@@ -75,6 +76,7 @@ void write_published(JsonWriter& json, const Published& published, const Report&
   if (published.step_time > Seconds(0)) {
     json.member("step_time_s", published.step_time.value());
     json.member("error", report.step_time / published.step_time - 1);
+    json.member("expected_error", report.expected_step_time / published.step_time - 1);
   }
   if (published.peak_memory > Bytes(0))
     json.member("peak_memory_bytes", published.peak_memory.value());
@@ -84,9 +86,7 @@ void write_published(JsonWriter& json, const Published& published, const Report&
 
 void write_speed(JsonWriter& json, const Scenario& scenario, const Report& report) {
   json.member("step_time_s", report.step_time.value());
-  json.member("step_time_low_s", report.step_time_low.value());
-  json.member("step_time_high_s", report.step_time_high.value());
-  json.member("relative_sigma", report.relative_sigma);
+  write_expected_time(json, report);
   json.member("grade", name_of(report.grade));
   if (report.route_draws > 1) {
     json.key("route_draws");
@@ -96,12 +96,15 @@ void write_speed(JsonWriter& json, const Scenario& scenario, const Report& repor
     json.member("step_time_to_s", report.draws_to.value());
     json.end_object();
   }
+  write_evidence(json, report);
   if (!report.warning.empty()) json.member("warning", report.warning);
   write_doubts(json, scenario);
   write_published(json, scenario.published, report);
   write_measured(json, scenario, report);
   json.member(counts_samples(scenario.model) ? "samples_per_s" : "tokens_per_s",
               report.tokens_per_s);
+  json.member(counts_samples(scenario.model) ? "expected_samples_per_s" : "expected_tokens_per_s",
+              report.tokens_per_s * report.expected_speed());
   json.member("model_flops_utilization", report.model_flops_utilization);
   json.member("hardware_flops_utilization", report.hardware_flops_utilization);
   json.member("model_flops_per_gpu_per_s", report.achieved_per_gpu.value());
@@ -236,7 +239,7 @@ void write_money(JsonWriter& json, const Scenario& scenario, const Report& repor
   const double steps = report.steps_per_trillion_tokens;
   json.key(counts_samples(scenario.model) ? "per_trillion_samples" : "per_trillion_tokens");
   json.begin_object();
-  json.member("time_s", (report.step_time * steps).value());
+  json.member("time_s", (report.expected_step_time * steps).value());
   json.member("rent_usd", (report.rent_per_step * steps).value());
   json.member("network_usd", (report.network_per_step * steps).value());
   json.member("electricity_usd", (report.electricity_per_step * steps).value());

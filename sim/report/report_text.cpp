@@ -20,6 +20,7 @@
 #include "sim/plan/step_flops.h"
 #include "sim/plan/teacher.h"
 #include "sim/report/doubts.h"
+#include "sim/report/evidence_report.h"
 #include "sim/report/lengths_report.h"
 #include "sim/report/measured_report.h"
 #include "sim/report/rank_load.h"
@@ -168,10 +169,10 @@ std::string profile_line(const Scenario& scenario) {
   return "  " + wrapped(text + "; stepcast " + std::string(stepcast_version()), 2, " ");
 }
 
-/// Returns the reserved memory of the stage with the most: "61 GiB (likely 52 GiB to 72 GiB)".
+/// Returns the reserved memory of the stage with the most: "61 GiB (90 %: 52 GiB to 72 GiB)".
 std::string reserved_text(const Report& report) {
   const StageMemory& fullest = report.memory[report.fullest_stage];
-  return to_text(fullest.reserved) + " (likely " + to_text(fullest.reserved_low) + " to " +
+  return to_text(fullest.reserved) + " (90 %: " + to_text(fullest.reserved_low) + " to " +
          to_text(fullest.reserved_high) + ")";
 }
 
@@ -305,11 +306,14 @@ std::string labeled_lines(const std::vector<std::pair<std::string, std::string>>
 
 std::string speed_text(const Scenario& scenario, const Report& report) {
   std::string text =
-      printed("  step time       %s   (90 %%: %s to %s, %s)\n", to_text(report.step_time).c_str(),
-              to_text(report.step_time_low).c_str(), to_text(report.step_time_high).c_str(),
-              std::string(name_of(report.grade)).c_str());
-  text += published_line(report.step_time, scenario.published);
+      printed("  step time       %s   (90 %%: %s to %s, %s)\n",
+              to_text(report.expected_step_time).c_str(), to_text(report.step_time_low).c_str(),
+              to_text(report.step_time_high).c_str(), std::string(name_of(report.grade)).c_str());
+  text += labeled_lines(
+      {{"", "50 %: " + to_text(report.step_time_p25) + " to " + to_text(report.step_time_p75)}});
+  text += published_line(report.expected_step_time, scenario.published);
   text += labeled_lines(measured_lines(scenario, report));
+  text += labeled_lines(evidence_lines(report));
   text += open_switch_line(report);
   text += teacher_line(scenario, report);
   text += objective_line(scenario.training);
@@ -325,12 +329,14 @@ std::string speed_text(const Scenario& scenario, const Report& report) {
     text += "  warning         " + wrapped(doubt.text(), kFigureColumn, " ");
   if (report.num_nodes > 1 || report.idle_gpus > 0)
     text += "  placement       " + wrapped(placement_text(scenario), kFigureColumn, " ");
+  const double speed = report.expected_speed();
   text += printed("  %-16s%s\n", (counted_in(scenario.model) + "/s").c_str(),
-                  with_thousands(report.tokens_per_s).c_str());
+                  with_thousands(speed * report.tokens_per_s).c_str());
   text += labeled_lines(lengths_lines(scenario, report));
-  text += printed("  utilization     MFU %.1f %%, HFU %.1f %%; %s per GPU\n",
-                  100 * report.causal_mfu(), 100 * report.hardware_flops_utilization,
-                  to_text(report.causal_rate_per_gpu()).c_str());
+  text +=
+      printed("  utilization     MFU %.1f %%, HFU %.1f %%; %s per GPU\n",
+              100 * speed * report.causal_mfu(), 100 * speed * report.hardware_flops_utilization,
+              to_text(report.causal_rate_per_gpu() * speed).c_str());
   return text;
 }
 
@@ -359,7 +365,7 @@ std::string money_text(const Scenario& scenario, const Report& report) {
   const double count = counts_samples(scenario.model) ? 1e9 : 1e12;
   const double steps = report.steps_per_trillion_tokens * (count / 1e12);
   return text + figure_label("per " + count_text(count) + " " + counted_in(scenario.model)) +
-         wrapped(duration_text(report.step_time * steps) + ", " +
+         wrapped(duration_text(report.expected_step_time * steps) + ", " +
                      bill(report.rent_per_step * steps, report.network_per_step * steps,
                           report.energy_per_step * steps, report.electricity_per_step * steps),
                  kFigureColumn, ", ");
@@ -425,7 +431,8 @@ std::string report_table(const Scenario& scenario, const Report& report) {
                      speed_text(scenario, report) + money_text(scenario, report) +
                      run_text(scenario, report) + std::string(kFigureColumn, ' ') + "(" +
                      source_of_prices(scenario) + ")\n";
-  text += "\n  time breakdown (mean over ranks)\n" + shares_text(report.compute, report.step_time);
+  text += "\n  time breakdown (mean over ranks) of the simulated step, " +
+          to_text(report.step_time) + "\n" + shares_text(report.compute, report.step_time);
   text += "  idle\n" + shares_text(report.idle, report.step_time);
   text += pace_text(report);
   text += hot_links_text(report.hot_links);

@@ -13,7 +13,7 @@ std::int64_t num_gpus(const Report& report) {
 RunStep run_step(const Scenario& scenario, const Report& report) {
   const double gpus = static_cast<double>(num_gpus(report) + report.idle_gpus);
   const double nodes = static_cast<double>(report.num_nodes);
-  return {.time = report.step_time,
+  return {.time = report.expected_step_time,
           .tokens = 1e12 / report.steps_per_trillion_tokens,
           .nodes = nodes,
           .gpus_per_node = gpus / nodes,

@@ -72,6 +72,7 @@ std::string folder_of(const JsonValue& value) {
 
 JsonDocument open_named(const std::string& name_or_path, const Library& library,
                         ShippedFile shipped) {
+  if (name_or_path.starts_with('{')) return parse_json(name_or_path, "");
   if (is_path(name_or_path)) return open_path(name_or_path, library, shipped);
   try {
     return find(name_or_path, "", library, shipped);

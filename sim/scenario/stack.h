@@ -14,6 +14,7 @@
 
 #include "sim/base/enum_set.h"
 #include "sim/cost/stack_profile.h"
+#include "sim/evidence/observation.h"
 #include "sim/plan/plan.h"
 
 namespace stepcast {
@@ -78,6 +79,9 @@ struct Software {
   Framework framework = Framework::kAny;
   bool chunked_loss = false;  ///< The default of training.loss is "chunked".
   bool pure_bf16 = false;     ///< The default of training.master_weights is false.
+  std::vector<Observation> measured_runs = {};  ///< the user's own, which count as evidence
+  /// The costs come from the user's table or trace, whose runs the stack does not list.
+  bool is_calibrated = false;
 };
 
 struct Stack {

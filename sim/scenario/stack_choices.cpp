@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <array>
 #include <functional>
+#include <iterator>
 #include <span>
 
 #include "sim/base/json_writer.h"
@@ -86,6 +87,18 @@ void set_compile(Stack& stack, bool compiled) {
 std::string power_text(const Stack& stack) {
   const double watts = stack.profile.power_limit_watts;
   return watts > 0 ? "a power limit of " + to_text(Watts(watts)) : "the GPU's own power limit";
+}
+
+/// Appends the listed runs to those of the stack that this one is like.
+void read_measured_runs(Fields& fields, Stack& stack) {
+  const auto list = fields.child("measured_runs");
+  if (!list) return;
+  std::vector<Observation>& runs = stack.software.measured_runs;
+  std::ranges::move(read_observations(*list, fields.problems()), std::back_inserter(runs));
+  if (runs.size() > kMostOwnRuns)
+    fields.reject("measured_runs", "has " + std::to_string(runs.size()) + " runs, but at most " +
+                                       std::to_string(kMostOwnRuns) +
+                                       " are supported; keep those nearest to your question");
 }
 
 void read_power_limit(Fields& fields, Stack& stack) {
@@ -275,6 +288,12 @@ std::vector<StackChoice> own_choices() {
        "attention projection a second copy of its input",
        {"all", "reduced"},
        set_saved_activations},
+      {"measured_runs",
+       "Your own runs as [evidence](evidence.md#your-own-runs). `--measured` and `stepcast fit` "
+       "write this list",
+       {},
+       {},
+       read_measured_runs},
   };
 }
 

@@ -74,6 +74,13 @@ bool is_about_figures(const std::string& key) {
          std::ranges::find(kAbout, key) != kAbout.end();
 }
 
+/// Returns whether `stepcast fit` or `stepcast diagnose` wrote these costs for a user.
+bool are_users_costs(const JsonValue& costs) {
+  const auto source = costs.member("source");
+  const std::string text = source ? source->as_string().value_or("") : "";
+  return text.starts_with("stepcast fit to ") || text == "measured by stepcast diagnose";
+}
+
 std::string plain_text(const JsonValue& value) {
   if (const auto number = value.as_number()) return number_text(*number);
   if (const auto flag = value.as_boolean()) return *flag ? "true" : "false";
@@ -143,6 +150,8 @@ void StackReader::apply(Fields& fields, bool whole, Stack& stack) {
   if (traits) stack.traits = read_traits(*traits, problems_, stack.traits);
   const auto costs = whole ? fields.required_child("costs") : fields.child("costs");
   if (costs) stack.profile = read_stack_profile(*costs, problems_, stack.profile);
+  if (costs && are_users_costs(*costs))
+    stack.software.is_calibrated = stack.software.measured_runs.empty();
   const auto fitted = costs ? costs->member("fitted_figures") : std::nullopt;
   if (fitted && fitted->as_string() != figures_print(fields.value()))
     note_change(stack, "values that were edited after its fit", kChangedCopySigma);

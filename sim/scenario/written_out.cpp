@@ -276,7 +276,9 @@ bool keeps_measured_run(const FieldChanges& change, const JsonValue& root, const
     const FieldRow<Scenario>* const row = find_field(scenario_fields(), change.key);
     return row && (row->spec.effects & kBesideTheRun);
   }
-  if (std::ranges::any_of(change.below, [](const auto& part) { return part.key != "costs"; }))
+  if (std::ranges::any_of(change.below, [](const FieldChanges& part) {
+        return part.key != "costs" && part.key != "measured_runs";
+      }))
     return false;
   if (!change.value) return true;
   const auto stack = change.value->as_string();

@@ -9,6 +9,7 @@
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/text_wrap.h"
+#include "sim/report/evidence_report.h"
 #include "sim/search/rates.h"
 #include "sim/stepcast.h"
 
@@ -74,15 +75,60 @@ const InputEffect& bottleneck_of(const Explanation& explanation) {
   return link != input.links.end() && link->gain < input.gain / 2 ? *link : input;
 }
 
+const InputEffect* close_limit_of(const Explanation& explanation) {
+  constexpr double kWorthNaming = 0.05;
+  const InputEffect& bottleneck =
+      *std::ranges::min_element(explanation.inputs, {}, &InputEffect::gain);
+  for (const InputEffect& input : explanation.inputs) {
+    const double loss = input.slow / explanation.step_time - 1;
+    // A gain of 10 % in the rate is 1 / 11 of the time that it affects.
+    const double by_slope =
+        -input.gain * kNudge / (kNudge - 1) * (exponential(kSigmasOf90Percent * input.sigma) - 1);
+    const bool is_widest = &input == &explanation.inputs.front();
+    if (&input != &bottleneck && loss - (is_widest ? 0 : by_slope) >= kWorthNaming) return &input;
+  }
+  return nullptr;
+}
+
 std::string bound_by_text(const Explanation& explanation) {
   const InputEffect& most = bottleneck_of(explanation);
-  return "Bound by " + rate_label(most.name) + ": a 10 % speedup there makes the step " +
-         gain_text(-most.gain) + " shorter.";
+  const InputEffect* const limit = close_limit_of(explanation);
+  const std::string gain = "makes the step " + gain_text(-most.gain) + " shorter.";
+  if (!limit) return "Bound by " + rate_label(most.name) + ": a 10 % speedup there " + gain;
+  return "Close to the limit of " + rate_label(limit->name) + ", and bound by " +
+         rate_label(most.name) + ", where a 10 % speedup " + gain;
+}
+
+std::string limit_text(const Explanation& explanation) {
+  const InputEffect* const limit = close_limit_of(explanation);
+  if (!limit) return "";
+  return printed("A slowdown of %s by %.0f %% makes the step %.0f %% longer.",
+                 rate_label(limit->name).c_str(),
+                 100 * (1 - exponential(-kSigmasOf90Percent * limit->sigma)),
+                 100 * (limit->slow / explanation.step_time - 1));
+}
+
+Explanation in_expected_time(Explanation explanation) {
+  if (!explanation.report) return explanation;
+  const double factor = explanation.report->expected_step_time / explanation.step_time;
+  const auto scale = [&](InputEffect& effect) {
+    effect.fast = effect.fast * factor;
+    effect.slow = effect.slow * factor;
+  };
+  explanation.step_time = explanation.report->expected_step_time;
+  for (InputEffect& input : explanation.inputs) {
+    scale(input);
+    std::ranges::for_each(input.links, scale);
+  }
+  return explanation;
 }
 
 Explanation explain(const Scenario& scenario) {
   const Job job = build_timed_programs(scenario);
-  Explanation explanation{.step_time = predict_step_time(scenario, job), .inputs = {}, .other = -1};
+  Explanation explanation{.step_time = predict_step_time(scenario, job),
+                          .inputs = {},
+                          .other = -1,
+                          .report = predict(scenario, job, {}).report};
   for (const Rate& rate : rates_of(scenario)) {
     const InputEffect effect = effect_of(rate, scenario, job, explanation.step_time);
     if (!rate.part_of.empty()) {
@@ -97,13 +143,20 @@ Explanation explain(const Scenario& scenario) {
   return explanation;
 }
 
-std::string explanation_table(const Scenario& scenario, const Explanation& explanation) {
+std::string explanation_table(const Scenario& scenario, const Explanation& simulated) {
   constexpr double kBarWidth = 30;
+  const Explanation explanation = in_expected_time(simulated);
   const Seconds widest = explanation.inputs.front().slow - explanation.inputs.front().fast;
-  std::string text =
-      scenario.name + "\n  " + wrap_text(to_text(scenario.plan), 2, ", ") + "\n  step time " +
-      to_text(explanation.step_time) + "\n  " + bound_by_text(explanation) + "\n\n" +
-      printed("  %-24s %10s  %s\n", "factor, varied alone", "10 % more", "step in its 90 % range");
+  std::string text = scenario.name + "\n  " + wrap_text(to_text(scenario.plan), 2, ", ") +
+                     "\n  step time " + to_text(explanation.step_time) + "\n  " +
+                     wrap_text(bound_by_text(explanation), 2);
+  if (const std::string limit = limit_text(explanation); !limit.empty())
+    text += "  " + wrap_text(limit, 2);
+  if (explanation.report)
+    text +=
+        "  " + wrap_text("Nearest measured run: " + nearest_run_text(*explanation.report) + ".", 2);
+  text += printed("\n  %-24s %10s  %s\n", "factor, varied alone", "10 % more",
+                  "step in its 90 % range");
   for (const ExplanationRow& row : explanation_rows(explanation)) {
     const InputEffect& effect = *row.effect;
     const double share =
@@ -128,6 +181,10 @@ std::string explanation_json(const Scenario& scenario, const Explanation& explan
   json.member("schema", "stepcast.explanation/1");
   json.member("scenario", scenario.name);
   json.member("step_time_s", explanation.step_time.value());
+  if (explanation.report) {
+    write_expected_time(json, *explanation.report);
+    write_evidence(json, *explanation.report);
+  }
   json.key("inputs");
   json.begin_array();
   for (const InputEffect& input : explanation.inputs) write_effect(json, input, "");
@@ -139,6 +196,8 @@ std::string explanation_json(const Scenario& scenario, const Explanation& explan
     for (const InputEffect& link : input.links) write_effect(json, link, input.name);
   json.end_array();
   json.member("bottleneck", bottleneck_of(explanation).name);
+  if (const InputEffect* limit = close_limit_of(explanation))
+    json.member("close_limit", limit->name);
   json.end_object();
   return json.text();
 }

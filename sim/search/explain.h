@@ -2,6 +2,7 @@
 // latency), varied one at a time.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -27,9 +28,13 @@ struct InputEffect {
 
 struct Explanation {
   Seconds step_time;
-  std::vector<InputEffect> inputs;  ///< sorted by step-time interval, widest first
-  double other = 0;                 ///< unattributed elasticity: -1 minus those of `inputs`
+  std::vector<InputEffect> inputs;    ///< sorted by step-time interval, widest first
+  double other = 0;                   ///< unattributed elasticity: -1 minus those of `inputs`
+  std::optional<Report> report = {};  ///< the prediction; all other times here are simulated
 };
+
+/// Returns `explanation` with its times scaled to the expected step, as they are shown to people.
+Explanation in_expected_time(Explanation explanation);
 
 /// Returns the sensitivity of the scenario's step time to each throughput, bandwidth and latency.
 /// Throws the errors of predict().
@@ -57,8 +62,13 @@ std::string gain_text(double gain);
 /// a 10 % higher rate causes. It is used for the elasticity that no input accounts for.
 double gain_of(double elasticity);
 /// Returns a sentence that names the bottleneck: "Bound by GEMMs: a 10 % speedup there makes the
-/// step 6.3 % shorter."
+/// step 6.3 % shorter." It also names a close limit.
 std::string bound_by_text(const Explanation& explanation);
+/// Returns the input that costs far more at the low end of its range than its slope suggests, or
+/// that has the widest range without being the bottleneck. Returns null if there is none.
+const InputEffect* close_limit_of(const Explanation& explanation);
+/// Returns a sentence about what that input can cost, or "".
+std::string limit_text(const Explanation& explanation);
 
 std::string explanation_table(const Scenario& scenario, const Explanation& explanation);
 std::string explanation_json(const Scenario& scenario, const Explanation& explanation);

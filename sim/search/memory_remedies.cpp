@@ -145,7 +145,7 @@ class RemedySearch {
           break;
         }
     if (result_.found.empty()) combine();
-    if (!result_.found.empty()) result_.step_time = predict(original_).report.step_time;
+    if (!result_.found.empty()) result_.step_time = predict(original_).report.expected_step_time;
     std::ranges::stable_sort(result_.found, {}, &MemoryRemedy::step_time);
     return std::move(result_);
   }
@@ -181,7 +181,7 @@ class RemedySearch {
     try {
       const Report report = predict(changed).report;
       result_.found.push_back({.settings = settings_of(changed),
-                               .step_time = report.step_time,
+                               .step_time = report.expected_step_time,
                                .reserved = report.memory[report.fullest_stage].reserved});
     } catch (const Error& error) {
       if (error.kind() != ErrorKind::kUnsupported) throw;

@@ -23,6 +23,8 @@ constexpr std::int64_t kOverlapOfStack = -1;
 constexpr std::int64_t kUsualEp = 64;
 /// FSDP hides its all-gathers behind a microbatch of this many tokens on a rank.
 constexpr std::int64_t kLargeMicrobatchTokens = 16384;
+/// The kernels of an MoE layer hide its CPU time from about this many tokens on a rank.
+constexpr std::int64_t kMoeMicrobatchTokens = 8192;
 
 template <typename Value>
 void add_value(AxisValues& values, Value value) {
@@ -271,6 +273,19 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
   const auto cheap =
       std::ranges::find(recomputes_, Recompute::kModules, &RecomputeChoice::recompute);
   const std::int64_t node = scenario_.topology.node.installed_gpus();
+  // FSDP and MoE have a second optimum: large recomputed microbatches of `tokens` on each GPU, and
+  // experts inside a node.
+  const auto recomputed = [&](PlanFamily family, std::int64_t tokens) {
+    const Training& training = scenario_.training;
+    const std::int64_t split =
+        values_[kTpAxis][family[kTpAxis]] * values_[kCpAxis][family[kCpAxis]];
+    const std::int64_t sequences = std::min(training.global_batch_size * split / scenario_.num_gpus,
+                                            tokens * split / usual_seq_len(training));
+    family = moved(family, kMicrobatchAxis, at_most(kMicrobatchAxis, sequences));
+    if (full != recomputes_.end())
+      family = moved(family, kRecomputeAxis, static_cast<std::size_t>(full - recomputes_.begin()));
+    return moved(family, kEpAxis, at_most(kEpAxis, node));
+  };
   for (std::size_t tp = 0; tp < values_[kTpAxis].size(); ++tp)
     for (std::size_t cp = 0; cp < values_[kCpAxis].size(); ++cp) {
       PlanFamily family = moved(moved({}, kTpAxis, tp), kCpAxis, cp);
@@ -280,20 +295,12 @@ std::vector<PlanFamily> PlanSpace::starting_points() const {
           !pins("dispatcher"))
         add(moved(moved(moved(family, kEpAxis, at_most(kEpAxis, 2 * node)), kDispatcherAxis, 1),
                   kRecomputeAxis, static_cast<std::size_t>(cheap - recomputes_.begin())));
+      if (axes_.refinements && values_[kEpAxis].size() > 1)
+        add(recomputed(family, kMoeMicrobatchTokens));
       if (!axes_.shared_gradients) continue;
       family = moved(family, kShardingAxis, values_[kShardingAxis].size() - 1);
       add(moved(family, kEpAxis, at_most(kEpAxis, kUsualEp)));
-      // FSDP has a second optimum: large recomputed microbatches, and experts inside a node.
-      const Training& training = scenario_.training;
-      const std::int64_t split = values_[kTpAxis][tp] * values_[kCpAxis][cp];
-      const std::int64_t sequences =
-          std::min(training.global_batch_size * split / scenario_.num_gpus,
-                   kLargeMicrobatchTokens * split / usual_seq_len(training));
-      family = moved(family, kMicrobatchAxis, at_most(kMicrobatchAxis, sequences));
-      if (full != recomputes_.end())
-        family =
-            moved(family, kRecomputeAxis, static_cast<std::size_t>(full - recomputes_.begin()));
-      add(moved(family, kEpAxis, at_most(kEpAxis, node)));
+      add(recomputed(family, kLargeMicrobatchTokens));
     }
   return families;
 }

@@ -21,7 +21,8 @@ struct PlanColumn {
 
 /// The time and the rent of the run's tokens, or of 10^12; energy where there are no prices.
 std::string duration_cell(const Report& report) {
-  if (!report.run) return duration_text(report.step_time * report.steps_per_trillion_tokens);
+  if (!report.run)
+    return duration_text(report.expected_step_time * report.steps_per_trillion_tokens);
   return report.run->ends ? duration_text(report.run->time) : "never ends";
 }
 std::string cost_cell(const Report& report) {
@@ -53,9 +54,15 @@ std::vector<PlanColumn> plan_columns(const SearchResult& result, const std::vect
   const std::string unit = counted_in(scenario.model);
   columns.insert(
       columns.end(),
-      {{"step", [](const FoundPlan& f) { return to_text(f.step_time); }},
-       {"MFU", [](const FoundPlan& f) { return printed("%.1f %%", 100 * f.report->causal_mfu()); }},
-       {unit + "/s", [](const FoundPlan& f) { return count_text(f.report->tokens_per_s); }},
+      {{"step", [](const FoundPlan& f) { return to_text(f.expected_step_time); }},
+       {"MFU",
+        [](const FoundPlan& f) {
+          return printed("%.1f %%", 100 * f.report->expected_speed() * f.report->causal_mfu());
+        }},
+       {unit + "/s",
+        [](const FoundPlan& f) {
+          return count_text(f.report->expected_speed() * f.report->tokens_per_s);
+        }},
        {"memory", [](const FoundPlan& f) { return printed("%.0f %%", 100 * f.memory_share); }},
        {scenario.run.has_length() ? run_length_text(scenario.run, unit)
                                   : count_text(1e12) + " " + unit,

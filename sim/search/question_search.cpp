@@ -66,6 +66,10 @@ double figure_of(const Scenario& scenario, const SearchOptions& options, Seconds
   STEPCAST_CHECK(false, "goal out of range");
 }
 
+double simulated_figure(const FoundPlan& found) {
+  return found.figure * (found.step_time / found.expected_step_time);
+}
+
 std::int64_t work_of_simulating(const Job& job, std::size_t ranks) {
   std::int64_t executed = 0;
   for (const Program& program : job.programs)
@@ -86,7 +90,8 @@ QuestionSearch::QuestionSearch(const Scenario& question, std::size_t index, Sear
       memory_limit_(kDoesNotFitFrom - options_.headroom),
       space_(question, options_.pattern, options_.techniques),
       queue_(memory_limit_),
-      least_memory_(kInfinity) {
+      least_memory_(kInfinity),
+      least_correction_(kInfinity) {
   result_.uses_one_route_draw = placed(question.plan).timer.uses_one_route_draw();
 }
 
@@ -114,9 +119,10 @@ bool QuestionSearch::has_spent(std::int64_t budget, std::int64_t since) const {
          static_cast<double>(work() - since) > static_cast<double>(budget) * options_.effort;
 }
 
+/// Bounds are of simulated steps, so the limit allows for the most favorable correction seen.
 double QuestionSearch::limit() const {
   if (options_.exhaustive || !best_) return kInfinity;
-  return result_.plans[*best_].figure * (1 + options_.within) * kRounding;
+  return result_.plans[*best_].figure / least_correction_ * (1 + options_.within) * kRounding;
 }
 
 Candidate QuestionSearch::candidate_of(const Plan& plan, const PlanBound& bound,
@@ -197,14 +203,14 @@ QuestionSearch::Trial QuestionSearch::run_trial(const Plan& plan, double memory_
   found.question = index_;
   found.plan = plan;
   found.memory_share = trial.fullest.share();
-  // Few plans are simulated without `exhaustive`, and most of them are reported.
-  if (!options_.exhaustive || options_.goal == Goal::kEnergy)
-    found.report = on.timer.report(scenario, job);
-  found.step_time = found.report ? found.report->step_time : on.timer.step_time(scenario, job);
+  const Report& report = found.report.emplace(on.timer.report(scenario, job));
+  found.step_time = report.step_time;
+  found.expected_step_time = report.expected_step_time;
+  least_correction_ = std::min(least_correction_, report.evidence.time.factor);
   work_ += work_of_simulating(job, on.timer.simulated_ranks());
   found.figure = options_.goal == Goal::kEnergy
-                     ? found.report->energy_per_step.value()
-                     : figure_of(scenario, options_, found.step_time, Seconds(0));
+                     ? report.energy_per_step.value()
+                     : figure_of(scenario, options_, report.expected_step_time, Seconds(0));
   return trial;
 }
 
@@ -214,7 +220,8 @@ void QuestionSearch::simulate(const Candidate& candidate) {
     Trial trial = run_trial(candidate.plan, memory_limit_);
     least_memory_ = std::min(least_memory_, trial.fullest.share());
     if (!options_.exhaustive)
-      queue_.learn(candidate, trial.found ? std::optional(trial.found->figure) : std::nullopt,
+      queue_.learn(candidate,
+                   trial.found ? std::optional(simulated_figure(*trial.found)) : std::nullopt,
                    trial.occupied_share);
     if (!trial.found) {
       ++result_.counts.too_large;
@@ -252,9 +259,9 @@ void QuestionSearch::simulate_candidates() {
        const std::optional<double> estimate = queue_.best_estimate(limit());) {
     const bool is_late = deadline_.has_passed();
     const bool is_over = is_late || has_spent(kMostSimulation, begin);
-    const bool is_unlikely = best_ && done >= kThoroughTrials &&
-                             has_spent(kThoroughSimulation, begin) &&
-                             *estimate > result_.plans[*best_].figure * kEstimateSlack;
+    const bool is_unlikely =
+        best_ && done >= kThoroughTrials && has_spent(kThoroughSimulation, begin) &&
+        *estimate > result_.plans[*best_].figure / least_correction_ * kEstimateSlack;
     result_.complete &= !is_late;
     if (is_unlikely || (is_over && (best_ || last_tries == kLastTries))) break;
     Candidate candidate = queue_.pop();
@@ -310,7 +317,8 @@ SearchResult QuestionSearch::run() {
   (result_.complete ? result_.counts.estimated : result_.counts.left) =
       static_cast<std::int64_t>(queue_.size());
   // A family that was not visited has no bound.
-  if (!result_.complete && result_.is_exact) result_.least_left = least_left.value_or(limit());
+  if (!result_.complete && result_.is_exact)
+    result_.least_left = least_left.value_or(limit()) * (best_ ? least_correction_ : 1);
   result_.is_exact &= !least_left;
   return std::move(result_);
 }
@@ -342,10 +350,7 @@ OwnPlan QuestionSearch::try_own_plan() {
   if (!own.refused.empty()) return own;
   Trial trial = run_trial(question_.plan, kDoesNotFitFrom);
   own.found = std::move(trial.found);
-  if (own.found)
-    add_report(*own.found);
-  else
-    own.too_large = std::move(trial.fullest);
+  if (!own.found) own.too_large = std::move(trial.fullest);
   return own;
 }
 
@@ -353,13 +358,6 @@ void QuestionSearch::verify_programs(const Plan& plan) {
   Scenario& scenario = placed(plan).scenario;
   scenario.plan = plan;
   build_timed_programs(scenario);
-}
-
-void QuestionSearch::add_report(FoundPlan& found) {
-  if (found.report) return;
-  Placed& on = placed(found.plan);
-  on.scenario.plan = found.plan;
-  found.report = on.timer.report(on.scenario, write_programs(on.scenario));
 }
 
 }  // namespace stepcast

@@ -50,8 +50,6 @@ class QuestionSearch {
   /// Evaluates the plan that the scenario itself specifies. Unlike searched plans, it may use all
   /// GPU memory, without a safety margin.
   OwnPlan try_own_plan();
-  /// Fills `found.report` with the plan's full prediction, unless the search has already done so.
-  void add_report(FoundPlan& found);
   /// Lowers `plan` in full, which verifies its programs.
   void verify_programs(const Plan& plan);
 
@@ -98,7 +96,8 @@ class QuestionSearch {
   std::set<std::string> tried_;
   std::optional<std::size_t> best_;  // index into result_.plans
   double least_memory_;
-  std::int64_t work_ = 0;  // besides that of the bounds
+  double least_correction_;  // the lowest ratio of an expected to a simulated step so far
+  std::int64_t work_ = 0;    // besides that of the bounds
 };
 
 }  // namespace stepcast

@@ -5,9 +5,6 @@
 #include <string>
 #include <tuple>
 
-#include "sim/report/doubt.h"
-#include "sim/scenario/stack_domain.h"
-
 namespace stepcast {
 namespace {
 
@@ -44,24 +41,18 @@ std::int64_t remove_variants(FoundPlans& plans) {
   }));
 }
 
+}  // namespace
+
 void compare_with_best(const SearchResult& result, FoundPlan& plan) {
   const FoundPlan& best = result.plans.front();
   if (!plan.report || !best.report) return;
-  const Scenario& scenario = result.questions[best.question];
-  const auto contender = [&](const FoundPlan& found) {
-    return Contender{.figure = found.figure,
-                     .communication_share = found.report->communication_share,
-                     .stack_sigma = stack_sigma(scenario),
-                     .network_sigma = scenario.network_profile.relative_sigma};
-  };
-  plan.chance = chance_of_better(contender(best), contender(plan));
+  plan.chance =
+      chance_of_better(best.report->regime, plan.report->regime, plan.figure / best.figure,
+                       result.questions[best.question].software.measured_runs);
   plan.tied = plan.chance >= kTiedFrom;
 }
 
-}  // namespace
-
-void rank_plans(SearchResult& result, const SearchOptions& options,
-                const std::function<void(FoundPlan&)>& add_report) {
+void rank_plans(SearchResult& result, const SearchOptions& options) {
   FoundPlans& plans = result.plans;
   result.best_of_question.resize(result.questions.size());
   if (plans.empty()) return;
@@ -71,17 +62,14 @@ void rank_plans(SearchResult& result, const SearchOptions& options,
   for (std::size_t question = 0; question < result.questions.size(); ++question) {
     const auto fastest = std::ranges::find(plans, question, &FoundPlan::question);
     if (fastest == plans.end()) continue;
-    FoundPlan& best = *recommended(plans, fastest, options.within);
-    add_report(best);
-    result.best_of_question[question] = best;
+    result.best_of_question[question] = *recommended(plans, fastest, options.within);
   }
   const double most = plans.front().figure * (1 + options.within);
   std::erase_if(plans, [&](const FoundPlan& plan) { return plan.figure > most; });
   if (!options.keeps_variants) result.variants = remove_variants(plans);
   const auto first = recommended(plans, plans.begin(), options.within);
   std::rotate(plans.begin(), first, first + 1);
-  for (std::size_t i = 0; i < plans.size(); ++i)
-    i < options.top ? add_report(plans[i]) : plans[i].report.reset();
+  for (std::size_t i = options.top; i < plans.size(); ++i) plans[i].report.reset();
   for (FoundPlan& plan : plans) compare_with_best(result, plan);
   for (std::optional<FoundPlan>& plan : result.best_of_question)
     if (plan) compare_with_best(result, *plan);

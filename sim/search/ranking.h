@@ -1,8 +1,6 @@
 // Puts the simulated plans of a search into the order in which they are recommended.
 #pragma once
 
-#include <functional>
-
 #include "sim/search/search.h"
 
 namespace stepcast {
@@ -13,9 +11,11 @@ inline constexpr double kPriceOfSafety = 0.02;
 
 /// Sorts `result.plans`, keeps the plans within the fraction `options.within` of the best, and
 /// removes those that are slower variants of another. Records the best plan for each number of GPUs
-/// (best_of_question). For the first `options.top` plans, calls `add_report` to attach the full
-/// prediction, and marks statistical ties.
-void rank_plans(SearchResult& result, const SearchOptions& options,
-                const std::function<void(FoundPlan&)>& add_report);
+/// (best_of_question). The first `options.top` plans keep their reports, and are compared with the
+/// best.
+void rank_plans(SearchResult& result, const SearchOptions& options);
+
+/// Sets the probability that `plan` beats the first of `result.plans`, and whether they are tied.
+void compare_with_best(const SearchResult& result, FoundPlan& plan);
 
 }  // namespace stepcast

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <iterator>
 #include <memory>
 #include <utility>
 
@@ -11,6 +12,7 @@
 #include "sim/plan/teacher.h"
 #include "sim/search/question_search.h"
 #include "sim/search/ranking.h"
+#include "sim/search/support.h"
 
 namespace stepcast {
 namespace {
@@ -149,6 +151,61 @@ void add_part(SearchResult& all, SearchResult part) {
   for (FoundPlan& plan : part.plans) all.plans.push_back(std::move(plan));
 }
 
+Answer answer_on_fabric(const Scenario& question, std::size_t index, const SearchOptions& options,
+                        const Deadline& deadline) {
+  const bool is_hashed = question.topology.fabric.uplinks > 1 && !options.exhaustive;
+  return (is_hashed ? answer_with_hashed_routes : answer_question)(question, index, options,
+                                                                   deadline);
+}
+
+/// Searches the layouts of measured runs near `winner`, which may be far slower than it.
+std::vector<FoundPlan> plans_like_measured(const SearchResult& result, const FoundPlan& winner,
+                                           SearchOptions options, const Deadline& deadline) {
+  const Scenario& question = result.questions[winner.question];
+  const std::vector<PlanPattern> layouts =
+      measured_layouts(winner.report->regime, question.software.measured_runs, options.pattern);
+  options.headroom = result.headroom;
+  options.exhaustive = false;
+  options.effort /= 4;
+  std::vector<FoundPlan> plans;
+  for (const PlanPattern& layout : layouts) {
+    if (deadline.has_passed()) break;
+    options.pattern = layout;
+    SearchResult part = answer_on_fabric(question, winner.question, options, deadline).result;
+    if (part.headroom == result.headroom && part.techniques.offload == options.techniques.offload)
+      std::ranges::move(part.plans, std::back_inserter(plans));
+  }
+  return plans;
+}
+
+/// Ranks the plans, and finds the best one on the winner's GPUs that measured runs support.
+void rank_with_support(SearchResult& result, const SearchOptions& options,
+                       const Deadline& deadline) {
+  std::vector<FoundPlan> all = result.plans;
+  rank_plans(result, options);
+  if (all.empty() || is_supported(*result.plans.front().report)) return;
+  const double least = std::ranges::min_element(all, {}, &FoundPlan::figure)->figure;
+  std::vector<FoundPlan> further =
+      plans_like_measured(result, result.plans.front(), options, deadline);
+  // A search that relied on estimates may have missed these plans.
+  result.plans = all;
+  for (const FoundPlan& plan : further) {
+    if (plan.figure >= least) continue;
+    result.plans.push_back(plan);
+    ++result.counts.plans, ++result.counts.simulated;
+  }
+  rank_plans(result, options);
+  const FoundPlan& best = result.plans.front();
+  if (is_supported(*best.report)) return;
+  std::ranges::move(further, std::back_inserter(all));
+  std::erase_if(all, [&](const FoundPlan& plan) {
+    return plan.question != best.question || !is_supported(*plan.report);
+  });
+  if (all.empty()) return;
+  result.supported = std::move(*std::ranges::min_element(all, {}, &FoundPlan::figure));
+  compare_with_best(result, *result.supported);
+}
+
 }  // namespace
 
 SearchResult search(const std::vector<OpenScenario>& questions, const SearchOptions& options) {
@@ -167,16 +224,16 @@ SearchResult search(const std::vector<OpenScenario>& questions, const SearchOpti
   }
   std::vector<std::unique_ptr<QuestionSearch>> searches;
   for (std::size_t i = 0; i < questions.size(); ++i) {
-    const Scenario& question = result.questions[i];
-    const bool is_hashed = question.topology.fabric.uplinks > 1 && !options.exhaustive;
-    Answer answer =
-        (is_hashed ? answer_with_hashed_routes : answer_question)(question, i, options, deadline);
+    Answer answer = answer_on_fabric(result.questions[i], i, options, deadline);
     if (questions[i].has_plan && !result.own) result.own = answer.search->try_own_plan();
     add_part(result, std::move(answer.result));
     searches.push_back(std::move(answer.search));
   }
   if (result.counts.plans == 0) refuse(result.questions.front(), result.own.has_value(), options);
-  rank_plans(result, options, [&](FoundPlan& plan) { searches[plan.question]->add_report(plan); });
+  if (options.finds_supported)
+    rank_with_support(result, options, deadline);
+  else
+    rank_plans(result, options);
   if (!result.plans.empty())
     searches[result.plans.front().question]->verify_programs(result.plans.front().plan);
   result.seconds = deadline.elapsed();

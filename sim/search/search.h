@@ -48,8 +48,9 @@ struct SearchOptions {
   /// of guaranteed lower bounds. Work is counted in ops, so the result does not depend on the
   /// machine.
   double effort = 1;
-  bool keeps_variants = false;  ///< also lists the plans that are slower variants of another
-  bool exhaustive = false;      ///< simulate every plan that fits in memory
+  bool keeps_variants = false;   ///< also lists the plans that are slower variants of another
+  bool exhaustive = false;       ///< simulate every plan that fits in memory
+  bool finds_supported = false;  ///< fill SearchResult::supported
   std::optional<double> time_limit = {};  ///< seconds
   /// A progress callback. It is called while plans are enumerated, with `total` = 0, and then while
   /// they are simulated.
@@ -60,8 +61,8 @@ struct SearchOptions {
 struct FoundPlan {
   std::size_t question = 0;  ///< its scenario, as an index into SearchResult::questions
   Plan plan;
-  double figure = 0;  ///< seconds, dollars or joules per step, depending on the goal
-  Seconds step_time;
+  double figure = 0;  ///< expected seconds, dollars or joules per step, depending on the goal
+  Seconds step_time, expected_step_time;
   double memory_share = 0;  ///< reserved fraction of GPU memory on the fullest stage
   PlanBound bound;
   std::size_t order = 0;  ///< position among all plans by lower bound; breaks ties
@@ -106,10 +107,12 @@ struct SearchResult {
   bool is_exact = true;       ///< whether every plan was bounded or simulated
   bool uses_one_route_draw = false;  ///< ECMP routes were sampled once, not as in predict()
   std::optional<OwnPlan> own;        ///< set if the scenario has a plan
-  bool complete = true;              ///< false if the time limit was reached
-  double least_left = 0;             ///< if incomplete: lower bound of the remaining plans
-  double seconds = 0;                ///< wall time of the search
-  std::string failure = {};          ///< error of the first plan that failed
+  /// The best plan that measured runs support, if they do not support the winner (is_supported()).
+  std::optional<FoundPlan> supported;
+  bool complete = true;      ///< false if the time limit was reached
+  double least_left = 0;     ///< if incomplete: lower bound of the remaining plans
+  double seconds = 0;        ///< wall time of the search
+  std::string failure = {};  ///< error of the first plan that failed
 };
 
 /// Finds the best parallelism plans for `questions`, which holds one scenario per number of GPUs.

@@ -2,7 +2,9 @@
 #include "sim/base/csv/csv_line.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/quantity_text.h"
+#include "sim/report/evidence_report.h"
 #include "sim/search/search_text.h"
+#include "sim/search/support.h"
 
 namespace stepcast {
 namespace {
@@ -13,6 +15,7 @@ void write_found(JsonWriter& json, const SearchResult& result, const FoundPlan& 
   json.key("plan");
   write_plan(json, found.plan);
   json.member("step_time_s", found.step_time.value());
+  if (!found.report) json.member("expected_step_time_s", found.expected_step_time.value());
   if (!result.plans.empty())
     json.member("relative_to_best", found.figure / result.plans.front().figure - 1);
   json.member("bound_s", found.bound.step_time.value());
@@ -22,8 +25,9 @@ void write_found(JsonWriter& json, const SearchResult& result, const FoundPlan& 
     const StageMemory& stage = report.memory[report.fullest_stage];
     json.member("tied", found.tied);
     json.member("probability_better", found.chance);
-    json.member("step_time_low_s", report.step_time_low.value());
-    json.member("step_time_high_s", report.step_time_high.value());
+    write_expected_time(json, report);
+    json.member("is_supported", is_supported(report));
+    write_evidence(json, report);
     json.member("reserved_memory_bytes", stage.reserved.value());
     json.member("memory_capacity_bytes", stage.capacity.value());
     json.member("causal_mfu", report.causal_mfu());
@@ -62,7 +66,8 @@ void write_own(JsonWriter& json, const SearchResult& result) {
 std::string search_csv(const SearchResult& result) {
   std::string text =
       "num_gpus,tp,pp,dp,cp,ep,virtual_stages,micro_batch_size,zero_stage,schedule,step_time_s,"
-      "step_time_low_s,step_time_high_s,reserved_memory_bytes,rent_per_step_usd,plan\n";
+      "step_time_low_s,step_time_high_s,reserved_memory_bytes,rent_per_step_usd,plan,"
+      "expected_step_time_s\n";
   for (const FoundPlan& found : result.plans) {
     const Plan& plan = found.plan;
     std::vector<std::string> cells;
@@ -79,7 +84,7 @@ std::string search_csv(const SearchResult& result) {
            number_text(report->rent_per_step.value())});
     else
       cells.resize(cells.size() + 4);
-    cells.push_back(to_text(plan));
+    cells.insert(cells.end(), {to_text(plan), number_text(found.expected_step_time.value())});
     text += csv_line(cells);
   }
   return text;
@@ -122,6 +127,10 @@ std::string search_json(const SearchResult& result) {
   for (const std::optional<FoundPlan>& plan : result.best_of_question)
     if (plan) write_found(json, result, *plan);
   json.end_array();
+  if (result.supported) {
+    json.key("best_supported");
+    write_found(json, result, *result.supported);
+  }
   if (result.own) write_own(json, result);
   json.end_object();
   return json.text();

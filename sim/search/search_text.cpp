@@ -10,8 +10,10 @@
 #include "sim/frameworks/framework_rules.h"
 #include "sim/model/composition.h"
 #include "sim/plan/rules/composition_rules.h"
+#include "sim/report/evidence_report.h"
 #include "sim/search/plan_table.h"
 #include "sim/search/ranking.h"
+#include "sim/search/support.h"
 
 namespace stepcast {
 namespace {
@@ -76,6 +78,7 @@ std::string plans_text(const SearchResult& result) {
   for (const FoundPlan& plan : result.plans)
     if (plan.report) rows.push_back({rows.empty() ? "1" : plan.tied ? "=" : "+", &plan});
   const std::int64_t more = std::ssize(result.plans) - std::ssize(rows);
+  if (result.supported) rows.push_back({"safer", &*result.supported});
   if (result.own && result.own->found) rows.push_back({"yours", &*result.own->found});
   text += plan_table(result, rows);
   if (more > 0)
@@ -90,8 +93,9 @@ std::string best_text(const SearchResult& result) {
   const Report& report = *best.report;
   std::string text =
       paragraph("Best: " + to_text(best.plan)) +
-      paragraph("Its step takes " + to_text(best.step_time) + " (90 % interval " +
+      paragraph("Its step takes " + to_text(best.expected_step_time) + " (90 % interval " +
                 to_text(report.step_time_low) + " to " + to_text(report.step_time_high) + ").");
+  for (const std::string& support : support_paragraphs(result)) text += paragraph(support);
   if (result.plans.size() > 1 && result.plans[1].figure < best.figure)
     text += paragraph("It ranks first because the " + noun(result.goal) + " plans gain less than " +
                       percent(kPriceOfSafety) + " and are tight on memory.");
@@ -207,6 +211,25 @@ std::string snippet(const Plan& plan) {
 
 }  // namespace
 
+std::vector<std::string> support_paragraphs(const SearchResult& result) {
+  const Report& report = *result.plans.front().report;
+  const std::string nearest = "Nearest measured run: " + nearest_run_text(report) + ".";
+  if (is_supported(report)) return {nearest};
+  std::vector<std::string> paragraphs;
+  const std::string limit = close_limit_text(report);
+  std::string warning = report.evidence.has_near_run() ? "" : "no measured run is near this plan";
+  if (!limit.empty()) warning += (warning.empty() ? "" : ", and ") + limit;
+  paragraphs.push_back("Warning: " + warning +
+                       ". Time it before you rely on it, and pass the run with --measured.");
+  if (report.evidence.has_near_run()) paragraphs.push_back(nearest);
+  if (const std::optional<FoundPlan>& safer = result.supported)
+    paragraphs.push_back(
+        "Safer: " + to_text(safer->plan) + ". It takes " + to_text(safer->expected_step_time) +
+        ", and is the best plan that measured runs support. Nearest measured run: " +
+        nearest_run_text(*safer->report) + ".");
+  return paragraphs;
+}
+
 std::string certificate_text(const SearchResult& result) {
   std::string text;
   for (const std::string& line : certificate_paragraphs(result)) text += "  " + line + "\n";
@@ -232,7 +255,7 @@ std::string why_text(const SearchResult& result, const SearchResult& why) {
   if (why.plans.empty())
     return text + (counts.failed > 0 ? why.failure : "None of them fits in memory.") + "\n";
   const FoundPlan& best = why.plans.front();
-  text += "The best takes " + to_text(best.step_time);
+  text += "The best takes " + to_text(best.expected_step_time);
   if (!result.plans.empty()) {
     const double behind = best.figure / result.plans.front().figure - 1;
     text += behind <= 0 ? ", and no other plan is " + noun(result.goal)

@@ -25,4 +25,8 @@ std::string search_json(const SearchResult& result);
 /// Returns CSV with a row for every plan that was found, best first.
 std::string search_csv(const SearchResult& result);
 
+/// Returns what measured runs say about the best plan, and the safer plan if there is one.
+/// `result.plans` must not be empty.
+std::vector<std::string> support_paragraphs(const SearchResult& result);
+
 }  // namespace stepcast

@@ -44,10 +44,11 @@ std::string answer_of(const SearchResult& result) {
     write_plan(json, best.plan);
     json.member("plan_text", to_text(best.plan));
     json.member("step_time_s", best.step_time.value());
+    json.member("expected_step_time_s", best.expected_step_time.value());
     json.member("relative_sigma", report.relative_sigma);
     json.member("reserved_memory_bytes", report.memory[report.fullest_stage].reserved.value());
     json.member("time_per_trillion_tokens_s",
-                (report.step_time * report.steps_per_trillion_tokens).value());
+                (report.expected_step_time * report.steps_per_trillion_tokens).value());
     json.member("rent_per_trillion_tokens_usd",
                 (report.rent_per_step * report.steps_per_trillion_tokens).value());
     json.member("energy_per_trillion_tokens_j",

@@ -35,13 +35,16 @@ std::string outcome(const StudyAnswer& answer, bool of_run) {
   const JsonValue root = parse_json(*answer.answer, "answer").root();
   if (const auto why = root.member("refused")) return *why->as_string();
   const auto number = [&](const char* key) { return *root.member(key)->as_number(); };
+  // A store of an earlier release has only the simulated time.
+  const char* const time =
+      root.member("expected_step_time_s") ? "expected_step_time_s" : "step_time_s";
+  const std::string step = to_text(Seconds(number(time)));
   if (of_run)
-    return printed("%-9s %12s %12s  %s", to_text(Seconds(number("step_time_s"))).c_str(),
+    return printed("%-9s %12s %12s  %s", step.c_str(),
                    duration_text(Seconds(number("run_time_s"))).c_str(),
                    to_text(Dollars(number("run_rent_usd"))).c_str(),
                    root.member("plan_text")->as_string()->c_str());
-  return printed("%-9s %9.3g %15s  %s", to_text(Seconds(number("step_time_s"))).c_str(),
-                 number("time_per_trillion_tokens_s") / 86400,
+  return printed("%-9s %9.3g %15s  %s", step.c_str(), number("time_per_trillion_tokens_s") / 86400,
                  to_text(Dollars(number("rent_per_trillion_tokens_usd"))).c_str(),
                  root.member("plan_text")->as_string()->c_str());
 }

@@ -39,7 +39,7 @@ double figure_of(const Report& report, Goal goal) {
   const double steps = report.steps_per_trillion_tokens;
   switch (goal) {
     case Goal::kTime:
-      return report.step_time.value() * steps;
+      return report.expected_step_time.value() * steps;
     case Goal::kRent:
       return report.rent_per_step.value() * steps;
     case Goal::kEnergy:
@@ -100,8 +100,9 @@ void write_prediction(JsonWriter& json, const Tuning& tuning, const TunedPredict
     const Report& report = *tuned.report;
     const double steps = report.steps_per_trillion_tokens;
     json.member("step_time_s", report.step_time.value());
+    json.member("expected_step_time_s", report.expected_step_time.value());
     json.member("relative_to_best", tuned.figure / tuning.best);
-    json.member("time_per_trillion_tokens_s", report.step_time.value() * steps);
+    json.member("time_per_trillion_tokens_s", report.expected_step_time.value() * steps);
     json.member("rent_per_trillion_tokens_usd", report.rent_per_step.value() * steps);
     json.member("energy_per_trillion_tokens_j", report.energy_per_step.value() * steps);
     if (report.sites) json.member("sent_per_period_bytes", report.sites->sent.value());
@@ -155,11 +156,11 @@ std::string tuning_table(const Tuning& tuning) {
     const Report& report = *tuned.report;
     const double steps = report.steps_per_trillion_tokens;
     const std::string more = remark(report);
-    text +=
-        printed("%9s %9.3g %+7.1f %% %15s", to_text(report.step_time).c_str(),
-                report.step_time.value() * steps / 86400, 100 * (tuned.figure / tuning.best - 1),
-                to_text(report.rent_per_step * steps).c_str()) +
-        (more.empty() ? "" : "  " + more) + "\n";
+    text += printed("%9s %9.3g %+7.1f %% %15s", to_text(report.expected_step_time).c_str(),
+                    report.expected_step_time.value() * steps / 86400,
+                    100 * (tuned.figure / tuning.best - 1),
+                    to_text(report.rent_per_step * steps).c_str()) +
+            (more.empty() ? "" : "  " + more) + "\n";
   }
   const TunedPrediction& chosen = tuning.predictions[*tuning.chosen];
   return text + "\n  " + tuned_text(tuning.fields, chosen.values) +

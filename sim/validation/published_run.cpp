@@ -5,18 +5,19 @@
 #include <type_traits>
 #include <utility>
 
+#include "sim/report/expectation.h"
 #include "sim/report/measured_report.h"
-#include "sim/scenario/stack_domain.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
 namespace {
 
-/// The figures of a report that a worker sends back as bytes; both ends are the same binary.
+/// The figures of a report that a worker sends back as bytes, followed by its observation as
+/// JSON; both ends are the same binary.
 struct PredictedStep {
   double step_time_s = 0;  ///< 0: not predicted
   double relative_sigma = 0;
-  double communication_share = 0;
+  ExpectedTime expected;
   Bytes peak;                                    ///< allocated, the maximum over the stages
   Bytes like_peak_memory, like_reserved_memory;  ///< the counterparts of the measured sizes
   Grade grade = Grade::kAssumed;
@@ -30,18 +31,23 @@ std::string predicted_bytes(const Scenario& scenario) {
   PredictedStep step;
   step.step_time_s = report.step_time.value();
   step.relative_sigma = report.relative_sigma;
-  step.communication_share = report.communication_share;
+  step.expected = {.time = report.expected_step_time.value(),
+                   .low = report.step_time_low.value(),
+                   .p25 = report.step_time_p25.value(),
+                   .p75 = report.step_time_p75.value(),
+                   .high = report.step_time_high.value()};
   step.grade = ran ? report.grade : scenario.stack.grade;
   step.fit = report.fit;
   for (const StageMemory& stage : report.memory) step.peak = std::max(step.peak, stage.peak.total);
   step.like_peak_memory = comparable_memory(report, scenario.published.memory_kind);
   step.like_reserved_memory = comparable_memory(report, MemoryKind::kReserved);
-  return {reinterpret_cast<const char*>(&step), sizeof step};
+  return std::string(reinterpret_cast<const char*>(&step), sizeof step) +
+         to_json(std::vector{ran ? observation_of("", scenario, report) : Observation{}});
 }
 
 PredictedStep step_of(const std::string& bytes) {
   PredictedStep step;
-  STEPCAST_CHECK(bytes.size() == sizeof step, "a worker's answer has another size");
+  STEPCAST_CHECK(bytes.size() > sizeof step, "a worker's answer has another size");
   std::memcpy(&step, bytes.data(), sizeof step);
   return step;
 }
@@ -61,9 +67,7 @@ void take_prediction(const Scenario& scenario, const PredictedStep& step, RowAns
   if (step.step_time_s > 0) {
     answer.predicted_s = step.step_time_s;
     answer.relative_sigma = step.relative_sigma;
-    answer.contender = {.communication_share = step.communication_share,
-                        .stack_sigma = stack_sigma(scenario),
-                        .network_sigma = scenario.network_profile.relative_sigma};
+    answer.expected = step.expected;
     answer.labels.emplace_back("grade", name_of(step.grade));
   }
   answer.tokens = static_cast<double>(scenario.training.global_batch_size) *
@@ -86,10 +90,14 @@ std::vector<RowAnswer> predict_runs(std::vector<PublishedRun> runs, const Worker
       pending.size(), [&](std::size_t i) { return predicted_bytes(*pending[i]->scenario); }, pool);
   for (std::size_t i = 0; i < results.size(); ++i) {
     PublishedRun& run = *pending[i];
-    if (results[i].ok())
-      take_prediction(*run.scenario, step_of(results[i].bytes), run.answer);
-    else
+    if (!results[i].ok()) {
       run.answer.skipped = results[i].failure.substr(0, results[i].failure.find('\n'));
+      continue;
+    }
+    take_prediction(*run.scenario, step_of(results[i].bytes), run.answer);
+    run.answer.observation =
+        parse_observations(results[i].bytes.substr(sizeof(PredictedStep))).front();
+    run.answer.observation.name = run.answer.id;
   }
   std::vector<RowAnswer> answers;
   answers.reserve(runs.size());

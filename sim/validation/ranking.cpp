@@ -6,6 +6,7 @@
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
+#include "sim/evidence/evidence.h"
 
 namespace stepcast {
 namespace {
@@ -21,7 +22,7 @@ double least_measured(std::vector<RankedRun>::const_iterator begin,
 std::optional<double> kendall_tau_of(const std::vector<RankedRun>& runs) {
   std::vector<double> predicted, measured;
   for (const RankedRun& run : runs) {
-    predicted.push_back(run.predicted.figure);
+    predicted.push_back(run.predicted);
     measured.push_back(run.measured);
   }
   return kendall_tau_b(predicted, measured);
@@ -45,14 +46,16 @@ RankingSummary rank(const std::map<std::string, std::vector<RankedRun>>& groups)
   for (const auto& [name, members] : groups) {
     if (members.size() < kLeastToRank) continue;
     std::vector<RankedRun> runs = members;
-    std::ranges::stable_sort(runs, {}, [](const RankedRun& run) { return run.predicted.figure; });
+    std::ranges::stable_sort(runs, {}, &RankedRun::predicted);
     if (const std::optional<double> tau = kendall_tau_of(runs)) taus.push_back(*tau);
     const double best = least_measured(runs.begin(), runs.end());
     const auto third = runs.begin() + std::min<std::ptrdiff_t>(3, std::ssize(runs));
     regrets.push_back(runs.front().measured / best - 1);
     regrets_of_3.push_back(least_measured(runs.begin(), third) / best - 1);
+    const RankedRun first = runs.front();
     const auto tied = std::stable_partition(runs.begin(), runs.end(), [&](const RankedRun& run) {
-      return chance_of_better(runs.front().predicted, run.predicted) >= kTiedFrom;
+      return chance_of_better(first.regime, run.regime, run.predicted / first.predicted) >=
+             kTiedFrom;
     });
     holds_best.push_back(least_measured(runs.begin(), tied) == best ? 1 : 0);
     ties.push_back(static_cast<double>(tied - runs.begin()));

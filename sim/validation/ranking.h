@@ -7,14 +7,15 @@
 #include <string>
 #include <vector>
 
-#include "sim/report/doubt.h"
+#include "sim/evidence/observation.h"
 
 namespace stepcast {
 
 /// A measured training run and its prediction, both as time per token.
 struct RankedRun {
   double measured = 0;
-  Contender predicted;
+  double predicted = 0;
+  Regime regime = {};
 };
 
 /// How well predictions rank parallelism plans, over groups of several published training runs that
@@ -28,8 +29,8 @@ struct RankingSummary {
   double regret = 0;
   double regret_of_3 = 0;
   /// Statistics on the runs whose predictions are statistically tied with the best prediction
-  /// (doubt.h): the fraction of groups in which these runs include the best measured run, and their
-  /// median number per group.
+  /// (evidence.h): the fraction of groups in which these runs include the best measured run, and
+  /// their median number per group.
   double ties_hold_best = 0;
   double ties = 0;
 };

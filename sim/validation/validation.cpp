@@ -18,6 +18,32 @@ std::vector<double> errors_of(const Members& rows) {
   return errors;
 }
 
+/// Returns `figure` of the expected and the measured time of each row that has both.
+template <typename Figure>
+std::vector<double> of_expected_times(const Members& rows, Figure figure) {
+  std::vector<double> figures;
+  for (const RowAnswer* row : rows)
+    if (row->expected && row->measured_s)
+      figures.push_back(figure(*row->expected, *row->measured_s));
+  return figures;
+}
+
+ErrorSummary expected_error_of(const Members& rows) {
+  return summarize(of_expected_times(
+      rows, [](const ExpectedTime& expected, double real) { return expected.time / real - 1; }));
+}
+
+void add_expected_times(const Members& rows, Validation& v) {
+  v.expected_error = expected_error_of(rows);
+  if (v.expected_error.rows == 0) return;
+  v.inner_coverage = mean(of_expected_times(rows, [](const ExpectedTime& expected, double real) {
+    return real >= expected.p25 && real <= expected.p75 ? 1.0 : 0.0;
+  }));
+  v.half_width = median(of_expected_times(rows, [](const ExpectedTime& expected, double) {
+    return (expected.high - expected.low) / 2 / expected.time;
+  }));
+}
+
 MemorySummary memory_of(const Members& rows, std::optional<MemoryPair> RowAnswer::*which) {
   std::vector<double> errors;
   for (const RowAnswer* row : rows)
@@ -34,8 +60,8 @@ RankingSummary rank_rows(const Members& rows) {
     if (row->ranking_group.empty() || !row->error()) continue;
     RankedRun& run = groups[row->ranking_group].emplace_back();
     run.measured = *row->measured_s / row->tokens;
-    run.predicted = row->contender;
-    run.predicted.figure = *row->predicted_s / row->tokens;
+    run.predicted = (row->expected ? row->expected->time : *row->predicted_s) / row->tokens;
+    run.regime = row->observation.regime;
   }
   return rank(groups);
 }
@@ -55,7 +81,9 @@ double interval_coverage(const Members& rows) {
   for (const RowAnswer* row : rows) {
     if (!row->error()) continue;
     const double half = kSigmasOf90Percent * row->relative_sigma * *row->predicted_s;
-    inside += std::abs(*row->measured_s - *row->predicted_s) <= half;
+    const double real = *row->measured_s;
+    inside += row->expected ? real >= row->expected->low && real <= row->expected->high
+                            : std::abs(real - *row->predicted_s) <= half;
     ++timed;
   }
   return timed == 0 ? 0 : inside / timed;
@@ -66,6 +94,7 @@ GroupSummary group_of(const std::string& by, const std::string& name, const Memb
           .name = name,
           .rows = static_cast<std::int64_t>(rows.size()),
           .error = summarize(errors_of(rows)),
+          .expected_error = expected_error_of(rows),
           .memory = memory_of(rows, &RowAnswer::memory),
           .interval_coverage = interval_coverage(rows)};
 }
@@ -88,6 +117,7 @@ void add_cells(const Members& rows, std::vector<GroupSummary>& groups) {
                       .name = kind,
                       .rows = static_cast<std::int64_t>(means.size()),
                       .error = summarize(means),
+                      .expected_error = {},
                       .memory = {},
                       .interval_coverage = 0});
   }
@@ -119,6 +149,7 @@ Validation sum_up(std::string kind, std::vector<RowAnswer> answers,
                    ? 0
                    : static_cast<double>(rows.size()) / static_cast<double>(v.answers.size());
   v.error = summarize(errors_of(rows));
+  add_expected_times(rows, v);
   v.scaling = scaling_of(rows);
   v.ranking = rank_rows(rows);
   for (const RowAnswer* row : rows)

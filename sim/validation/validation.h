@@ -22,12 +22,18 @@ struct MemoryPair {
   double error() const { return predicted_gb / measured_gb - 1; }
 };
 
+/// The expected time of a step and its intervals, in seconds.
+struct ExpectedTime {
+  double time = 0, low = 0, p25 = 0, p75 = 0, high = 0;
+};
+
 /// The answer to one row: skipped with a reason, or predicted.
 struct RowAnswer {
   std::string id;
   std::string skipped;  ///< why; empty: predicted
   std::optional<double> measured_s;
-  std::optional<double> predicted_s;
+  std::optional<double> predicted_s;     ///< of a training step: the simulated time
+  std::optional<ExpectedTime> expected;  ///< only of a training step
   double relative_sigma = 0;
   Grade grade = Grade::kAssumed;
   std::optional<double> peak_memory_gb;  ///< predicted, tensors of the fullest rank
@@ -38,12 +44,12 @@ struct RowAnswer {
   std::optional<MemoryPair> reserved_memory;                ///< where the source has both
   std::vector<std::string> assumptions;                     ///< what was filled in by rule
   std::vector<std::pair<std::string, std::string>> labels;  ///< "framework" -> "nanotron", ...
-  std::string ranking_group;  ///< rows that a user would choose among; empty: none
-  double tokens = 1;          ///< per step: choices are ranked by time per token
-  Contender contender = {};   ///< beside the group's others; its figure is not filled in
-  double samples = 0;         ///< per step, where throughputs were published
-  std::string scaling_group;  ///< rows that differ in their number of GPUs alone; empty: none
-  std::int64_t num_gpus = 0;  ///< where there is such a group
+  std::string ranking_group;     ///< rows that a user would choose among; empty: none
+  double tokens = 1;             ///< per step: choices are ranked by time per token
+  Observation observation = {};  ///< of a training run that did not run out of memory
+  double samples = 0;            ///< per step, where throughputs were published
+  std::string scaling_group;     ///< rows that differ in their number of GPUs alone; empty: none
+  std::int64_t num_gpus = 0;     ///< where there is such a group
   std::string cell;           ///< rows that repeat one timing; empty: none (see Validation::groups)
   std::string scenario_json;  ///< the scenario that a table's row was predicted as; else empty
 
@@ -62,7 +68,7 @@ struct GroupSummary {
   std::string by;
   std::string name;
   std::int64_t rows = 0;  ///< predicted
-  ErrorSummary error;
+  ErrorSummary error, expected_error;
   MemorySummary memory;
   double interval_coverage = 0;  ///< share of measured times inside the 90 % interval
 };
@@ -72,13 +78,16 @@ struct Validation {
   std::vector<RowAnswer> answers;
   std::int64_t predicted = 0;
   double coverage = 0;
-  ErrorSummary error;
+  ErrorSummary error, expected_error;
   ErrorSummary scaling;  ///< of throughputs, over those on the fewest GPUs (scaling.h)
   RankingSummary ranking;
   OomCounts oom;
   MemorySummary memory;
   MemorySummary reserved_memory;
   double interval_coverage = 0;  ///< measured inside the 90 % interval, of rows with a time
+  /// Of training steps: the share inside the 50 % interval, and the median of half the 90 %
+  /// interval's width over the expected time.
+  double inner_coverage = 0, half_width = 0;
   /// By each of the asked labels that rows carry, in order; then, when rows carry cells, one group
   /// "cell" per kind of workload, in which the mean signed error of each cell counts as one row.
   std::vector<GroupSummary> groups;

@@ -32,6 +32,12 @@ void write_skipped(JsonWriter& json, const Validation& v) {
   json.end_array();
 }
 
+void write_expected_error(JsonWriter& json, const ErrorSummary& error) {
+  if (error.rows == 0) return;
+  json.key("expected_error");
+  write(json, error);
+}
+
 void write_groups(JsonWriter& json, const Validation& v) {
   json.begin_array();
   for (const GroupSummary& group : v.groups) {
@@ -41,6 +47,7 @@ void write_groups(JsonWriter& json, const Validation& v) {
     json.member("rows", group.rows);
     json.key("error");
     write(json, group.error);
+    write_expected_error(json, group.expected_error);
     json.key("memory");
     write(json, group.memory);
     member_or_null(json, "interval_coverage",
@@ -56,6 +63,11 @@ void write_row(JsonWriter& json, const RowAnswer& row) {
   member_or_null(json, "measured_s", row.measured_s);
   member_or_null(json, "predicted_s", row.predicted_s);
   member_or_null(json, "error", row.error());
+  if (row.expected) {
+    json.member("expected_s", row.expected->time);
+    json.member("low_s", row.expected->low);
+    json.member("high_s", row.expected->high);
+  }
   if (row.samples > 0 && row.predicted_s)
     json.member("samples_per_s", row.samples / *row.predicted_s);
   member_or_null(json, "peak_memory_gb", row.peak_memory_gb);
@@ -86,6 +98,7 @@ std::string to_json(const Validation& v) {
   write_notes(json, v.notes);
   json.key("error");
   write(json, v.error);
+  write_expected_error(json, v.expected_error);
   if (v.kind == "data_parallel") {
     json.key("scaling");
     write(json, v.scaling);
@@ -100,6 +113,10 @@ std::string to_json(const Validation& v) {
   write(json, v.reserved_memory);
   member_or_null(json, "interval_coverage",
                  v.error.rows > 0 ? std::optional(v.interval_coverage) : std::nullopt);
+  if (v.expected_error.rows > 0) {
+    json.member("inner_interval_coverage", v.inner_coverage);
+    json.member("half_width", v.half_width);
+  }
   json.key("groups");
   write_groups(json, v);
   json.key("results");

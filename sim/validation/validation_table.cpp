@@ -105,6 +105,12 @@ std::string to_table(const Validation& v, bool rows) {
     text += "reserved memory: " + counted(v.reserved_memory.rows, "row") + ", median " +
             percent(v.reserved_memory.median_abs) + ", bias " +
             percent(v.reserved_memory.bias, true) + "\n";
+  if (v.expected_error.rows > 0)
+    text += "expected times, each without its team's published runs: median " +
+            percent(v.expected_error.median_abs) + ", bias " +
+            percent(v.expected_error.bias, true) +
+            "\ninside the 50 % interval: " + percent(v.inner_coverage) +
+            "\nhalf width of the 90 % interval: " + percent(v.half_width) + " (median)\n";
   if (v.error.rows > 0) text += "inside the 90 % interval: " + percent(v.interval_coverage) + "\n";
   text += skipped_by_reason(v);
   return rows ? text + row_lines(v) : text;

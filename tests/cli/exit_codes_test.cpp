@@ -260,8 +260,9 @@ TEST(Output, TextStaysWithin100Columns) {
     ASSERT_EQ(run.exit_code, 0) << run.err;
     std::istringstream lines(run.out);
     for (std::string line; std::getline(lines, line);)
-      EXPECT_TRUE(line.size() <= 100 || line.find("  (/") != std::string::npos)
-          << line;  // a folder
+      EXPECT_TRUE(line.size() <= 100 || line.find("  (/") != std::string::npos ||
+                  line.starts_with("  its source      https://"))
+          << line;  // A folder and an address stay whole.
   }
 }
 

@@ -147,7 +147,7 @@ TEST(PredictCommand, GoesToTheLastToken) {
   const JsonDocument document = parse_json(run.out, "stdout");
   const JsonValue whole = *document.root().member("run");
   const auto seconds = [&](const char* key) { return *whole.member(key)->as_number(); };
-  const double step = *document.root().member("step_time_s")->as_number();
+  const double step = *document.root().member("expected_step_time_s")->as_number();
   EXPECT_NEAR(seconds("training_s") / (seconds("steps") * step), 1, 1e-9);
   EXPECT_NEAR(seconds("training_s") + seconds("saving_s") + seconds("repeated_s") +
                   seconds("restarts_s") + seconds("planned_stops_s"),

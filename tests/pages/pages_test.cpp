@@ -46,7 +46,7 @@ TEST(Pages, APredictionIsDrawnAndSaidInTables) {
   const pugi::xml_document page = parsed(report_page(scenario, prediction));
   EXPECT_STREQ(page.select_node("//h1").node().text().get(), "Llama 3 70B on 256 H100");
   EXPECT_EQ(page.select_node("//div[@class='cards']//b").node().text().get(),
-            to_text(prediction.report.step_time));
+            to_text(prediction.report.expected_step_time));
   // All of the step is there: computing and idle come to its whole length.
   const double whole = kDrawingWidth - 150 - 30;
   EXPECT_NEAR(length_of(page.select_node("//svg").node()) / whole, 1, 0.01);

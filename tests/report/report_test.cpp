@@ -53,8 +53,8 @@ TEST(Report, TheIntervalComesFromComputeAndNetworkApart) {
   const double sigma = std::sqrt(0.075 * 0.075 + 0.05 * 0.05);
   const Report report = small_report().report();
   EXPECT_DOUBLE_EQ(report.relative_sigma, sigma);
-  EXPECT_DOUBLE_EQ(report.step_time_low.value(), 10 * (1 - 1.645 * sigma));
-  EXPECT_DOUBLE_EQ(report.step_time_high.value(), 10 * (1 + 1.645 * sigma));
+  EXPECT_NEAR(report.step_time_low.value(), 10 * std::exp(-1.645 * sigma), 1e-12);
+  EXPECT_NEAR(report.step_time_high.value(), 10 * std::exp(1.645 * sigma), 1e-12);
 }
 
 TEST(Report, KernelsThatWereNotMeasuredOnTheirDeviceWidenTheInterval) {
@@ -69,7 +69,7 @@ TEST(Report, KernelsThatWereNotMeasuredOnTheirDeviceWidenTheInterval) {
 TEST(Report, AWideIntervalDoesNotReachBelowZero) {
   SmallReport small = small_report();
   small.scenario.stack.relative_sigma = 1;
-  EXPECT_EQ(small.report().step_time_low, Seconds(0));
+  EXPECT_GT(small.report().step_time_low, Seconds(0));
 }
 
 TEST(Report, TheGradeIsThatOfTheWorstPart) {
@@ -126,6 +126,17 @@ TEST(Report, MoneyAndEnergyByHand) {
   EXPECT_NEAR(report.energy_per_step.value(), 71'000, 1e-8);
   EXPECT_NEAR(report.electricity_per_step.value(), 0.0071, 1e-15);
   EXPECT_NEAR(report.rent_per_step.value(), 16 * 10 * 1.8 / 3600, 1e-15);
+}
+
+TEST(Report, MoneyFollowsTheExpectedStep) {
+  SmallReport small = small_report();
+  small.scenario.software.measured_runs = {
+      {.name = "slower", .regime = small.report().regime, .time_ratio = 1.5}};
+  const Report report = small.report();
+  EXPECT_EQ(report.step_time, Seconds(10));
+  EXPECT_NEAR(report.expected_step_time.value(), 15, 0.5);
+  EXPECT_NEAR(report.rent_per_step.value(), 16 * report.expected_step_time.value() * 1.8 / 3600,
+              1e-15);
 }
 
 TEST(Report, AJobPaysItsPartOfTheHostOfASharedNode) {

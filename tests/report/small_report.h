@@ -53,6 +53,7 @@ inline SmallReport small_report() {
   SmallReport small;
   Scenario& scenario = small.scenario;
   scenario.name = "small";
+  scenario.software.is_calibrated = true;  // The expected step is then the simulated one.
   scenario.num_gpus = 16;
   scenario.model.name = "tiny";
   scenario.model.num_layers = 1;

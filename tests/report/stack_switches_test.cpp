@@ -102,8 +102,9 @@ TEST(StackSwitches, UnsetSwitchWidensTheIntervalAndIsNamed) {
   ASSERT_FALSE(unset.open_switches.empty());
   EXPECT_EQ(unset.open_switches.front().key, "launch");
   EXPECT_EQ(set.step_time, unset.step_time);
-  EXPECT_NEAR(std::hypot(set.relative_sigma, unset.open_switches.front().relative_sigma),
-              unset.relative_sigma, 1e-12);
+  EXPECT_NEAR(std::hypot(set.input_sigma, unset.open_switches.front().relative_sigma),
+              unset.input_sigma, 1e-12);
+  EXPECT_LT(set.relative_sigma, unset.relative_sigma);
   EXPECT_NE(report_table(open, unset).find("stack.launch matters most"), std::string::npos);
 }
 

@@ -156,7 +156,7 @@ std::vector<double> ranked_times(std::vector<FoundPlan> plans) {
   SearchResult result;
   result.questions.resize(1);
   result.plans = std::move(plans);
-  rank_plans(result, {}, [](FoundPlan&) {});
+  rank_plans(result, {});
   std::vector<double> times;
   for (const FoundPlan& plan : result.plans) times.push_back(plan.figure);
   return times;

@@ -73,6 +73,16 @@ class Scenarios(unittest.TestCase):
         keywords = stepcast.predict(**json.loads(SCENARIO.read_text()))
         self.assertEqual(keywords.step_time_s, stepcast.predict(SCENARIO).step_time_s)
 
+    def test_measured_takes_a_path_or_a_list(self) -> None:
+        before = stepcast.predict("llama3-70b-256xh100")
+        run = json.loads((ROOT / "scenarios" / "llama3-70b-256xh100.json").read_text())
+        with tempfile.TemporaryDirectory() as folder:
+            path = pathlib.Path(folder) / "run.json"
+            path.write_text(json.dumps({**run, "measured": {"step_time": f"{1.2 * before.step_time_s} s"}}))
+            after = stepcast.predict("llama3-70b-256xh100", measured=path)
+            self.assertEqual(after, stepcast.predict("llama3-70b-256xh100", measured=[folder]))
+        self.assertAlmostEqual(after.expected_step_time_s / before.step_time_s, 1.2, delta=0.02)
+
     def test_fields_of_a_named_topology_are_changed(self) -> None:
         slow = stepcast.predict("live-tiny-dp2", topology={"node": {"intra_bandwidth": "1 MB/s"}})
         self.assertGreater(slow.step_time_s, stepcast.predict(SCENARIO).step_time_s)

@@ -8,7 +8,7 @@ namespace {
 RankedRun run(double measured, double predicted) {
   RankedRun result;
   result.measured = measured;
-  result.predicted.figure = predicted;
+  result.predicted = predicted;
   return result;
 }
 

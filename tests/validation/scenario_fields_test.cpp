@@ -37,14 +37,15 @@ TEST(Placement, IdleGpusArePaidFor) {
   const JsonValue result = json_of({"predict", kOnRacks}).root();
   EXPECT_EQ(number(result, "gpus_per_node"), 64);
   EXPECT_EQ(number(result, "idle_gpus"), 16);
-  EXPECT_NEAR(number(result, "rent_per_step_usd") / number(result, "step_time_s"), 144, 1e-6);
+  EXPECT_NEAR(number(result, "rent_per_step_usd") / number(result, "expected_step_time_s"), 144,
+              1e-6);
   const JsonValue run = result.member("run").value();
   EXPECT_NEAR(number(run, "rent_usd") / number(run, "time_s"), 144, 1e-6);
   EXPECT_FALSE(result.member("doubts"));
 
   const JsonValue full =
       json_of({"predict", kOnRacks, "--set", "placement.gpus_per_node=72"}).root();
-  EXPECT_NEAR(number(full, "rent_per_step_usd") / number(full, "step_time_s"), 128, 1e-6);
+  EXPECT_NEAR(number(full, "rent_per_step_usd") / number(full, "expected_step_time_s"), 128, 1e-6);
   EXPECT_GT(number(full, "step_time_s"), 1.2 * number(result, "step_time_s"));
   EXPECT_TRUE(full.member("doubts")) << "an expert-parallel group straddles the racks";
 }

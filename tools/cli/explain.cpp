@@ -51,6 +51,7 @@ void add_explain(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<ExplainArguments>();
   arguments->scenario.declare(options);
   arguments->scenario.declare_plan(options);
+  arguments->scenario.declare_measured(options);
   options.add("--against", arguments->against,
               "compare with another scenario, or a plan such as \"tp 4, pp 2\": shows how much "
               "each bandwidth or compute rate alone must change for the slower one to win");

@@ -9,7 +9,9 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/calibration/shipped/constants_fit.h"
+#include "sim/calibration/shipped/evidence_fit.h"
 #include "sim/calibration/shipped/profiles_fit.h"
+#include "sim/evidence/error_scales.h"
 #include "sim/validation/scenario_folder.h"
 #include "sim/validation/validation_text.h"
 #include "tools/cli/commands.h"
@@ -21,7 +23,7 @@ namespace {
 
 struct FitArguments {
   std::vector<std::string> inputs;  ///< a table, or scenarios and folders of them
-  std::string output, template_file;
+  std::string output, template_file, evidence, first_errors;
   std::vector<std::string> where;
   bool json = false, kernels = false, write = false;
   std::vector<std::string> only;
@@ -44,13 +46,17 @@ std::string source_of(const FitArguments& arguments, const StackFit& fit) {
   return "stepcast fit to " + counted(std::ssize(fit.rows), "row") + " of " + files;
 }
 
-/// A stack file with the traits of the one that was fitted, and the fitted costs.
+/// A stack file with the traits of the one that was fitted, and the fitted costs. It lists the runs
+/// of scenarios as evidence; a table gives the stack a cross-validated sigma instead.
 std::string fitted_stack_json(const FitArguments& arguments, const Library& library,
                               const StackFit& fit) {
   StackProfile profile = fit.stack;
   profile.name = std::filesystem::path(arguments.output).stem().string();
+  std::vector<Observation> runs;
+  if (arguments.options.stack_only && fit.rows.size() <= kMostOwnRuns)
+    for (const FittedRow& row : fit.rows) runs.push_back(row.observation);
   return stack_file_text(fit.original, profile, source_of(arguments, fit), library,
-                         fit.further_stacks);
+                         fit.further_stacks, runs);
 }
 
 /// "out/mine.json" and "nccl-ib" -> "out/mine-nccl-ib.json": beside the stack.
@@ -66,7 +72,10 @@ void write_networks(const FitArguments& arguments, const StackFit& fit) {
     JsonWriter json;
     write_network_profile(json, profile, source_of(arguments, fit));
     write_text_file_atomically(file, json.text());
-    std::fprintf(stderr, "fitted network, a scenario's \"network_profile\": %s\n", file.c_str());
+    if (std::ranges::any_of(fit.parameters, [](const FittedParameter& parameter) {
+          return parameter.name.starts_with("network.");
+        }))
+      std::fprintf(stderr, "fitted network, a scenario's \"network_profile\": %s\n", file.c_str());
   }
 }
 
@@ -133,6 +142,26 @@ int refit_library(FitArguments& arguments) {
   return 0;
 }
 
+int compile_evidence(FitArguments& arguments) {
+  if (arguments.inputs.empty() || arguments.first_errors.empty())
+    throw Error(ErrorKind::kUsage, "--evidence needs published runs and --first-errors FILE");
+  std::vector<Observation> runs;
+  {
+    Progress progress("runs");
+    WorkerPoolOptions& pool = arguments.options.pool;
+    pool.progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); };
+    runs = observe_published_runs(arguments.inputs, arguments.first_errors, find_library(), pool);
+  }
+  const std::string table = observation_table(runs);
+  const std::string scales = to_json(fit_error_scales(read_observation_table(table)));
+  std::error_code ignored;  // Writing the first file reports a folder that is missing.
+  std::filesystem::create_directories(arguments.evidence, ignored);
+  write_output(arguments.evidence + "/runs.tsv", table);
+  write_output(arguments.evidence + "/scales.json", scales);
+  print(scales);
+  return 0;
+}
+
 void add_library_options(Options& options, FitArguments& arguments,
                          std::initializer_list<const Option*> of_stacks) {
   ConstantsOptions& shared = arguments.constants;
@@ -155,7 +184,19 @@ void add_library_options(Options& options, FitArguments& arguments,
       .needs(kernels);
   options.add("--write", arguments.write,
               "with --constants or --kernels, write the figures into the library's files");
-  for (const Option* option : of_stacks) constants.excludes(*option), kernels.excludes(*option);
+  Option& evidence = options
+                         .add("--evidence", arguments.evidence,
+                              "instead of a stack, write the table of published runs and its error "
+                              "model, which are compiled into stepcast, to this folder")
+                         .writes_folder()
+                         .excludes(constants)
+                         .excludes(kernels);
+  options
+      .add("--first-errors", arguments.first_errors,
+           "CSV file with the error of each run's first prediction")
+      .needs(evidence);
+  for (const Option* option : of_stacks)
+    for (Option* mode : {&constants, &kernels, &evidence}) mode->excludes(*option);
 }
 
 int fit_command(FitArguments& arguments) {
@@ -163,11 +204,12 @@ int fit_command(FitArguments& arguments) {
     write_output(arguments.template_file, kStepTimesTemplate);
     return 0;
   }
+  if (!arguments.evidence.empty()) return compile_evidence(arguments);
   if (arguments.kernels || !arguments.constants.file.empty()) return refit_library(arguments);
   if (arguments.write)
     throw Error(ErrorKind::kUsage,
                 "--write needs --constants or --kernels; -o FILE writes a fitted stack");
-  const bool has_scenarios = check_inputs(arguments);
+  const bool has_scenarios = arguments.options.stack_only = check_inputs(arguments);
   for (const std::string& text : arguments.where)
     arguments.options.where.push_back(condition(text));
   if (is_same_file(arguments.options.stack, arguments.output)) allow_update(arguments.output);

@@ -28,6 +28,7 @@ void add_memory(Options& options, std::function<int()>& run) {
   const auto json = std::make_shared<bool>(false);
   scenario->declare(options);
   scenario->declare_plan(options);
+  scenario->declare_measured(options);
   options.add("--json", *json, "print JSON instead of the table");
   run = [scenario, json] { return memory_command(*scenario, *json); };
 }

@@ -161,6 +161,7 @@ void add_predict(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<PredictArguments>();
   arguments->scenario.declare(options);
   arguments->scenario.declare_plan(options);
+  arguments->scenario.declare_measured(options);
   options.add("--json", arguments->json, "print JSON instead of the table");
   const Option& trace =
       options

@@ -183,9 +183,9 @@ int answer_study(const SearchArguments& arguments) {
                 "or --topologies; "
                 "list num_gpus and topology in the study's \"vary\" instead");
   if (arguments.scenario.has_changes() || arguments.launch || !arguments.output.empty())
-    throw Error(
-        ErrorKind::kUsage,
-        "a study takes no --set, -o, --launch or flags for fields; change its scenario instead");
+    throw Error(ErrorKind::kUsage,
+                "a study takes no --set, --measured, -o, --launch or flags for fields; change its "
+                "scenario instead");
   if (!arguments.page.empty())
     throw Error(ErrorKind::kUsage,
                 "--report is not supported for a study; --csv writes its results");
@@ -266,7 +266,9 @@ int search_command(const SearchArguments& arguments) {
   const Scenario& first = questions.front().scenario;
   if (arguments.launch) require_launcher(first);
   const SearchOptions options = search_options(arguments, first);
-  const SearchResult result = search_aloud(questions, options);
+  SearchOptions with_safer_plan = options;
+  with_safer_plan.finds_supported = true;
+  const SearchResult result = search_aloud(questions, with_safer_plan);
   if (result.plans.empty()) refuse_all(arguments, result, options);
   write_results(arguments, source, library, result);
   if (arguments.why.empty()) return 0;
@@ -282,6 +284,7 @@ void add_search(Options& options, std::function<int()>& run) {
       options,
       "a shipped name or a file, whose plan may be missing or infeasible; or a study: a file "
       "that varies fields of a scenario to find the best plan for each combination");
+  arguments->scenario.declare_measured(options);
   options
       .add("--gpus", arguments->gpus,
            "GPU counts to search instead of the scenario's, such as 64,128")

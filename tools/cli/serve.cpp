@@ -76,7 +76,8 @@ class Explorer {
     SimulateOptions options;
     options.spans = true;
     const Prediction prediction = predict(scenario, options);
-    return to_text(prediction.report.step_time) + " a step\n" + report_page(scenario, prediction);
+    return to_text(prediction.report.expected_step_time) + " a step\n" +
+           report_page(scenario, prediction);
   }
 
   std::string written(const std::string& message, const std::string& page) const {

@@ -4,8 +4,8 @@ include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
 # The modules behind sim/stepcast.h, as one archive.
-set(modules base compute collective topology model plan program lowering memory cost trace network engine run scenario
-          predict frameworks report front)
+set(modules base compute collective topology model plan program lowering memory cost trace network engine run evidence
+          scenario predict frameworks report front)
 list(TRANSFORM modules REPLACE "(.+)" "$<TARGET_OBJECTS:stepcast_\\1>" OUTPUT_VARIABLE objects)
 add_library(stepcast_library STATIC ${objects})
 add_library(stepcast::stepcast ALIAS stepcast_library)

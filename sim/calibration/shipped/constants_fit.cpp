@@ -98,9 +98,6 @@ struct SourcedRun {
   }
 };
 
-/// Runs of one team share the first word of their folder, or of their id in a table.
-std::string source_in(const std::string& id) { return id.substr(0, id.find_first_of("-/")); }
-
 std::vector<SourcedRun> timed_runs(const std::string& input, const Library& library,
                                    const ConstantsOptions& options) {
   std::vector<SourcedRun> runs;
@@ -108,7 +105,7 @@ std::vector<SourcedRun> timed_runs(const std::string& input, const Library& libr
     for (const std::filesystem::path& file : scenario_paths(input)) {
       const std::string id = file.parent_path().filename() / file.stem();
       if (load_scenario(file, library).published.step_time > Seconds(0))
-        runs.push_back({id, source_in(id), file, read_text_file(file, kMaxJsonBytes)});
+        runs.push_back({id, std::string(team_of(id)), file, read_text_file(file, kMaxJsonBytes)});
     }
     return runs;
   }
@@ -123,7 +120,8 @@ std::vector<SourcedRun> timed_runs(const std::string& input, const Library& libr
   });
   for (const RowAnswer& row :
        (fine_tunes ? answer_finetuning : answer_step_times)(table, library, options.pool, ""))
-    if (row.error()) runs.push_back({row.id, source_in(row.id), input, row.scenario_json});
+    if (row.error())
+      runs.push_back({row.id, std::string(team_of(row.id)), input, row.scenario_json});
   return runs;
 }
 

@@ -17,6 +17,7 @@
 #include "sim/plan/microbatches.h"
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/report/doubts.h"
+#include "sim/report/evidence_report.h"
 #include "sim/report/lengths_report.h"
 #include "sim/report/measured_report.h"
 
@@ -39,16 +40,18 @@ void add_question(Page& page, const Scenario& scenario) {
 
 void add_answer(Page& page, const Scenario& scenario, const Report& report) {
   const StageMemory& fullest = report.memory[report.fullest_stage];
+  const double speed = report.expected_speed();
   std::vector<Card> cards = {
-      {"step time", to_text(report.step_time),
-       "90 %: " + to_text(report.step_time_low) + " to " + to_text(report.step_time_high) + ", " +
-           std::string(name_of(report.grade))},
+      {"step time", to_text(report.expected_step_time),
+       "90 %: " + to_text(report.step_time_low) + " to " + to_text(report.step_time_high) +
+           "; 50 %: " + to_text(report.step_time_p25) + " to " + to_text(report.step_time_p75) +
+           "; " + std::string(name_of(report.grade))},
       {"peak GPU memory", to_text(fullest.reserved),
        "of " + to_text(report.memory_capacity) + ", " + text_of(report.fit)},
-      {counted_in(scenario.model) + " per second", with_thousands(report.tokens_per_s),
-       "MFU " + percent(report.causal_mfu()) + ", HFU " +
-           percent(report.hardware_flops_utilization) + ", " +
-           to_text(report.causal_rate_per_gpu()) + " per GPU"}};
+      {counted_in(scenario.model) + " per second", with_thousands(speed * report.tokens_per_s),
+       "MFU " + percent(speed * report.causal_mfu()) + ", HFU " +
+           percent(speed * report.hardware_flops_utilization) + ", " +
+           to_text(report.causal_rate_per_gpu() * speed) + " per GPU"}};
   const TrainingCost cost = training_cost(scenario, report);
   const std::string rent = cost.rent > Dollars(0) ? to_text(cost.rent) + " rent, " : "";
   cards.push_back({cost.amount, cost.ends ? duration_text(cost.time) : "never ends",
@@ -57,10 +60,18 @@ void add_answer(Page& page, const Scenario& scenario, const Report& report) {
   if (!scenario.published.is_own && scenario.published.step_time > Seconds(0))
     page.paragraph(
         "Published: " + to_text(scenario.published.step_time) + ", predicted " +
-        printed("%+.1f %%", 100 * (report.step_time / scenario.published.step_time - 1)) + " (" +
-        scenario.published.source + ")");
+        printed("%+.1f %%", 100 * (report.expected_step_time / scenario.published.step_time - 1)) +
+        " (" + scenario.published.source + ")");
   if (!report.warning.empty()) page.paragraph("Warning: " + report.warning);
   for (const Problem& doubt : doubts(scenario)) page.paragraph("Warning: " + doubt.text());
+}
+
+void add_evidence(Page& page, const Report& report) {
+  std::vector<TableRow> rows = {
+      {"simulated step", to_text(report.step_time) + ", which the charts below show"}};
+  for (const auto& [label, line] : evidence_lines(report)) rows.push_back({label, line});
+  page.heading("Evidence");
+  page.table({"item", "finding"}, rows, 1);
 }
 
 void add_measured(Page& page, const Scenario& scenario, const Report& report) {
@@ -264,6 +275,7 @@ std::string report_page(const Scenario& scenario, const Prediction& prediction) 
   Page page(scenario.name);
   add_question(page, scenario);
   add_answer(page, scenario, report);
+  add_evidence(page, prediction.report);
   add_measured(page, scenario, report);
   add_lengths(page, scenario, report);
   add_step(page, report);

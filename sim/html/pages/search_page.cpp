@@ -56,14 +56,14 @@ void add_scatter(Page& page, const std::vector<ShownPlan>& plans, const std::str
                  const Figure& figure, std::string (*label)(double)) {
   std::vector<double> times, figures;
   for (const ShownPlan& plan : plans) {
-    times.push_back(plan.found->step_time.value());
+    times.push_back(plan.found->expected_step_time.value());
     figures.push_back(figure(plan));
   }
   Plot plot(range_around(times), range_around(figures), label, {"step time", title});
   for (std::size_t i = 0; i < plans.size(); ++i)
     plot.dot(times[i], figures[i], plans[i].standing,
              counted(plans[i].gpus, "GPU") + ", " + to_text(plans[i].found->plan) + ": " +
-                 to_text(plans[i].found->step_time),
+                 to_text(plans[i].found->expected_step_time),
              plans[i].mark);
   plot.add_to(page, "step time of each plan versus its " + title);
 }
@@ -85,16 +85,18 @@ void add_plan_table(Page& page, const SearchResult& result, const std::vector<Sh
   for (const ShownPlan& shown : plans) {
     const FoundPlan& found = *shown.found;
     const Plan& plan = found.plan;
-    TableRow row = {shown.mark, to_text(found.step_time),
+    const double speed = found.report->expected_speed();
+    TableRow row = {shown.mark, to_text(found.expected_step_time),
                     printed("%+.1f %%", 100 * (found.figure / result.plans.front().figure - 1))};
     for (const std::int64_t degree : {shown.gpus, plan.tp, plan.pp, plan.virtual_stages,
                                       plan.experts.ranks, plan.cp, plan.dp, plan.micro_batch_size})
       row.push_back(std::to_string(degree));
-    row.insert(row.end(),
-               {printed("%.1f %%", 100 * found.report->causal_mfu()),
-                count_text(found.report->tokens_per_s), printed("%.0f %%", 100 * shown.memory()),
-                shown.cost.ends ? duration_text(shown.cost.time) : "never ends",
-                shown.cost.rent > Dollars(0) ? money_label(shown.cost.rent.value()) : ""});
+    row.insert(
+        row.end(),
+        {printed("%.1f %%", 100 * speed * found.report->causal_mfu()),
+         count_text(speed * found.report->tokens_per_s), printed("%.0f %%", 100 * shown.memory()),
+         shown.cost.ends ? duration_text(shown.cost.time) : "never ends",
+         shown.cost.rent > Dollars(0) ? money_label(shown.cost.rent.value()) : ""});
     rows.push_back(std::move(row));
     colours.push_back(shown.standing);
   }
@@ -110,7 +112,8 @@ void add_plan_table(Page& page, const SearchResult& result, const std::vector<Sh
 
 void add_best_plan(Page& page, const ShownPlan& best) {
   const Report& report = *best.found->report;
-  page.cards({{"best plan on " + counted(best.gpus, "GPU"), to_text(report.step_time) + " per step",
+  page.cards({{"best plan on " + counted(best.gpus, "GPU"),
+               to_text(report.expected_step_time) + " per step",
                "90 %: " + to_text(report.step_time_low) + " to " + to_text(report.step_time_high)},
               {best.cost.amount, best.cost.ends ? duration_text(best.cost.time) : "never ends",
                best.cost.rent > Dollars(0) ? to_text(best.cost.rent) + " rent" : ""}});
@@ -130,7 +133,7 @@ void add_all_plans(Page& page, const SearchResult& result) {
   std::vector<TableRow> rows;
   for (const FoundPlan& found : result.plans)
     rows.push_back({counted(result.questions[found.question].num_gpus, "GPU"),
-                    to_text(found.step_time),
+                    to_text(found.expected_step_time),
                     printed("%+.1f %%", 100 * (found.figure / result.plans.front().figure - 1)),
                     to_text(found.plan)});
   page.long_table("Filter (such as tp 4, interleaved)", {"on", "step", "vs. best", "plan"}, rows,
@@ -147,6 +150,7 @@ std::string search_page(const SearchResult& result) {
                  batch_text(scenario.model, scenario.training));
   if (const std::vector<ShownPlan> plans = shown_plans(result); !plans.empty()) {
     add_best_plan(page, plans.front());
+    for (const std::string& text : support_paragraphs(result)) page.paragraph(text);
     add_scatter(
         page, plans, "peak memory, as a share of the GPU's",
         [](const ShownPlan& plan) { return plan.memory(); }, share_label);

@@ -16,7 +16,7 @@ TrainingCost training_cost(const Scenario& scenario, const Report& report) {
             .energy = report.run->energy};
   const double steps = report.steps_per_trillion_tokens;
   return {.amount = amount,
-          .time = report.step_time * steps,
+          .time = report.expected_step_time * steps,
           .rent = report.rent_per_step * steps,
           .energy = report.energy_per_step * steps};
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/scenario/measured_json.h"
@@ -102,7 +103,11 @@ std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {
     write_model(json, run.model);
   else
     json.value(run.shipped_model);
-  json.member("topology", options.topology);
+  json.key("topology");
+  if (options.topology.starts_with('{'))
+    copy_json(json, parse_json(options.topology, "topology").root());
+  else
+    json.value(options.topology);
   json.member("num_gpus", run.num_gpus);
   write_stack_of(json, run);
   json.key("plan");

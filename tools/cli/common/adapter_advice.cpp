@@ -13,7 +13,7 @@ std::string figures_of(const Report& report) {
   std::string text = to_text(fullest.reserved) + ", ";
   if (fullest.on_host > Bytes(0)) text += to_text(fullest.on_host) + " offloaded, ";
   if (report.fit != Fit::kFits) text += std::string(name_of(report.fit)) + ", ";
-  text += to_text(report.step_time) + " per step";
+  text += to_text(report.expected_step_time) + " per step";
   if (!report.run || !report.run->ends) return text;
   text += ", " + duration_text(report.run->time);
   return report.run->rent > Dollars(0) ? text + ", " + to_text(report.run->rent) : text;

@@ -10,6 +10,7 @@
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/written_out.h"
+#include "tools/cli/common/measured_option.h"
 
 namespace stepcast::cli {
 
@@ -181,6 +182,14 @@ void ScenarioArguments::declare_plan(Options& options) {
       .between(1, 1'000'000);
 }
 
+void ScenarioArguments::declare_measured(Options& options) {
+  options
+      .add("--measured", measured_,
+           "learn from a run of yours: a scenario with a measured step time or peak memory, a log, "
+           "or a folder of them")
+      .may_repeat();
+}
+
 ScenarioArguments ScenarioArguments::with_switch(const std::string& name) const {
   ScenarioArguments changed = *this;
   changed.is_quiet_ = true;
@@ -218,6 +227,14 @@ Changes ScenarioArguments::changes_of_flags() const {
 }
 
 ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t num_gpus) const {
+  ScenarioSource source = source_without_runs(library, num_gpus);
+  if (!measured_.empty())
+    source.changes.push_back(measured_runs_change(measured_, source, library));
+  return source;
+}
+
+ScenarioSource ScenarioArguments::source_without_runs(const Library& library,
+                                                      std::int64_t num_gpus) const {
   const Changes flags = changes_of_flags();
   Changes given = flags;
   given.insert(given.end(), sets_.begin(), sets_.end());

@@ -33,6 +33,8 @@ class ScenarioArguments {
   void declare(Options& options, const std::string& help = "a shipped name or a file");
   /// Declares the command-line flag --gpus and the flags that set the parallelism plan.
   void declare_plan(Options& options);
+  /// Declares --measured, whose runs source() adds to the scenario's stack.
+  void declare_measured(Options& options);
 
   /// Returns the scenario that the command line specifies, with its flags as overrides. Without a
   /// scenario file, values that no flag gives get defaults, which are reported on standard error. A
@@ -49,7 +51,9 @@ class ScenarioArguments {
 
   const std::string& name() const { return scenario_; }
   /// Returns whether any flag or --set was given.
-  bool has_changes() const { return !sets_.empty() || !changes_of_flags().empty(); }
+  bool has_changes() const {
+    return !sets_.empty() || !measured_.empty() || !changes_of_flags().empty();
+  }
 
  private:
   struct FlagValue {
@@ -60,10 +64,12 @@ class ScenarioArguments {
 
   void declare_flags(std::span<const FieldFlag> flags, Options& options);
   Changes changes_of_flags() const;
+  ScenarioSource source_without_runs(const Library& library, std::int64_t num_gpus) const;
 
   std::string scenario_;
   std::deque<FlagValue> flags_;  ///< The options point into it.
   Changes sets_;
+  std::vector<std::string> measured_;
   std::int64_t accumulation_steps_ = 0;
   bool has_plan_ = false, is_quiet_ = false;
 };

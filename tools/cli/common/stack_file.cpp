@@ -16,7 +16,7 @@ void copy_traits(JsonWriter& json, const std::string& stack, const JsonValue& or
   }
   if (!is_path(stack) && !stack.starts_with('{')) return json.member("like", stack);
   for (const std::string& key : original.keys())
-    if (key != "costs" && key != "on" && key != "software") {
+    if (key != "costs" && key != "on" && key != "software" && key != "measured_runs") {
       json.key(key);
       copy_json(json, *original.member(key));
     }
@@ -40,13 +40,18 @@ void write_generations(JsonWriter& json, const std::map<std::string, StackProfil
 
 std::string text_with(const std::string& stack, const StackProfile& costs,
                       const std::string& source, const JsonValue& original,
-                      const std::map<std::string, StackProfile>& by_generation = {}) {
+                      const std::map<std::string, StackProfile>& by_generation = {},
+                      std::span<const Observation> runs = {}) {
   JsonWriter json;
   json.begin_object();
   copy_traits(json, stack, original);
   json.key("costs");
   write_stack_profile(json, costs, source);
   if (!by_generation.empty()) write_generations(json, by_generation, costs.name, source);
+  if (!runs.empty()) {
+    json.key("measured_runs");
+    write_observations(json, runs);
+  }
   json.end_object();
   return json.text();
 }
@@ -55,14 +60,15 @@ std::string text_with(const std::string& stack, const StackProfile& costs,
 
 std::string stack_file_text(const std::string& stack, const StackProfile& costs,
                             const std::string& source, const Library& library,
-                            const std::map<std::string, StackProfile>& by_generation) {
+                            const std::map<std::string, StackProfile>& by_generation,
+                            std::span<const Observation> runs) {
   const JsonDocument original =
       stack.starts_with('{') ? parse_json(stack, "stack")
                              : read_json_file(is_path(stack) ? stack : library.stack_file(stack));
   StackProfile printed = costs;
   printed.fitted_figures =
       figures_print(parse_json(text_with(stack, costs, source, original.root()), stack).root());
-  return text_with(stack, printed, source, original.root(), by_generation);
+  return text_with(stack, printed, source, original.root(), by_generation, runs);
 }
 
 }  // namespace stepcast::cli

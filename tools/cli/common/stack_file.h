@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <span>
 #include <string>
 
 #include "sim/stepcast.h"
@@ -12,6 +13,7 @@ namespace stepcast::cli {
 /// `by_generation` replaces `costs` on some GPU generations.
 std::string stack_file_text(const std::string& stack, const StackProfile& costs,
                             const std::string& source, const Library& library,
-                            const std::map<std::string, StackProfile>& by_generation = {});
+                            const std::map<std::string, StackProfile>& by_generation = {},
+                            std::span<const Observation> runs = {});
 
 }  // namespace stepcast::cli

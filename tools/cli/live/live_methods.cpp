@@ -82,7 +82,7 @@ int methods_command(const MethodsArguments& arguments) {
     curves.methods.push_back({.name = method.name,
                               .losses = {},
                               .sent = {},
-                              .step = report.step_time,
+                              .step = report.expected_step_time,
                               .step_low = report.step_time_low,
                               .step_high = report.step_time_high});
   }

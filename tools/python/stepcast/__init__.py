@@ -3,7 +3,7 @@
     import stepcast
 
     step = stepcast.predict("llama3-70b-256xh100")
-    step.step_time_s, step.fit, step.stages[0].peak_memory_bytes
+    step.expected_step_time_s, step.fit, step.stages[0].peak_memory_bytes
 
     best = stepcast.search("llama3-70b-256xh100", gpus=[128, 256]).best
     stepcast.predict("llama3-70b-256xh100", num_gpus=best.num_gpus, plan=best.plan)
@@ -11,8 +11,9 @@
 A scenario is a shipped name, a file or a dict. Keyword arguments override its keys: objects are merged
 (plan={"micro_batch_size": 2} keeps the rest of the plan), None removes a key, and a plan returned by
 search() replaces the scenario's. Common fields need no object (tp=8, seq_len=4096), dp follows from
-the other degrees, and set=[...] takes the values of --set. Results are the JSON documents of
-`stepcast ... --json`, described in the manual; their keys are also attributes.
+the other degrees, and set=[...] takes the values of --set. measured=[...] takes the files and folders
+of --measured. Results are the JSON documents of `stepcast ... --json`, described in the manual; their
+keys are also attributes.
 
 The stepcast program does the work, in a process that is reused across queries. It is found in
 $STEPCAST_PROGRAM, else in this package where a wheel bundled it, else on the PATH.

@@ -46,20 +46,20 @@ class Step(Answer):
 
     def _speed(self) -> tuple[str, str]:
         if "tokens_per_s" in self:
-            return "tokens/s", f"{self.tokens_per_s:,.0f}"
-        return f"{self.counted_in}/s", f"{self.samples_per_s:,.0f}"
+            return "tokens/s", f"{self.expected_tokens_per_s:,.0f}"
+        return f"{self.counted_in}/s", f"{self.expected_samples_per_s:,.0f}"
 
     @property
     def mfu(self) -> float:
-        """The model FLOPs utilization as a fraction, counted as `stepcast predict` prints it."""
-        return float(self.causal_model_flops_utilization)
+        """The expected model FLOPs utilization as a fraction, counted as `stepcast predict` prints it."""
+        return float(self.causal_model_flops_utilization * (self.step_time_s / self.expected_step_time_s))
 
     def _rows(self) -> list[tuple[str, str]]:
         interval = f"{self.step_time_low_s:.3g} to {self.step_time_high_s:.3g} s"
         return [
             ("scenario", str(self.scenario)),
             ("plan", str(self.plan)),
-            ("step time", f"{self.step_time_s:.4g} s (90 %: {interval}, {self.grade})"),
+            ("step time", f"{self.expected_step_time_s:.4g} s (90 %: {interval}, {self.grade})"),
             ("memory", f"{_gib(self.reserved_memory_bytes)} of {_gib(self.memory_capacity_bytes)}, {self.fit}"),
             self._speed(),
             ("MFU", f"{100 * self.mfu:.1f} %"),
@@ -88,7 +88,7 @@ class Explanation(Answer):
             for indent, row in [("", factor), *(("  ", link) for link in links)]:
                 rows.append((indent + row.label, f"{round(100 * row.change_if_faster, 1) + 0:+.1f} %"))
         bound = next(row.label for row in self.inputs + self.links if row.name == self.bottleneck)
-        return f"step time {self.step_time_s:.4g} s, bound by {bound}\n{_text_table(rows)}"
+        return f"step time {self.expected_step_time_s:.4g} s, bound by {bound}\n{_text_table(rows)}"
 
 
 def _plan_text(plan: dict[str, Any]) -> str:
@@ -125,7 +125,7 @@ class Plans(Answer):
     def _rows(self) -> list[tuple[str, ...]]:
         return [
             (
-                f"{plan['step_time_s']:.4g} s",
+                f"{plan['expected_step_time_s']:.4g} s",
                 f"+{100 * plan['relative_to_best']:.1f} %",
                 "yes" if plan.get("tied") else "",
                 str(plan["num_gpus"]),

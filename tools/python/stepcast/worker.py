@@ -41,6 +41,15 @@ def find_program() -> str:
     return found
 
 
+def _measured_options(changes: dict[str, Any]) -> list[str]:
+    """Takes the files of measured= out of `changes`. A dict or None there overrides the scenario's own field."""
+    if changes.get("measured") is None or isinstance(changes["measured"], Mapping):
+        return []
+    given = changes.pop("measured")
+    paths = [given] if isinstance(given, (str, os.PathLike)) else given
+    return [word for path in paths for word in ("--measured", os.path.abspath(path))]
+
+
 class Worker:
     """Reuses one process across queries to save startup time. Thread-safe: queries are serialized.
 
@@ -121,6 +130,7 @@ class Worker:
     ) -> Kind:
         changes = dict(changes)
         given = changes.pop("set", ())
+        options = [*options, *_measured_options(changes)]
         text, assignments, folder = self._scenario(scenario, changes)
         assignments += [given] if isinstance(given, str) else given
         words = [command, "--json", *options, *(word for one in assignments for word in ("--set", one)), "--", text]

@@ -1,0 +1,50 @@
+#include "sim/calibration/shipped/evidence_fit.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/base/csv/csv.h"
+#include "sim/validation/validate.h"
+
+namespace stepcast {
+namespace {
+
+void add_first_errors(const std::string& file, std::vector<Observation>& runs) {
+  const CsvTable table = read_csv_file(file);
+  for (const CsvRecord& record : table.records) {
+    const CsvCells cells(table, record);
+    const auto run = std::ranges::find(runs, cells.text("run"), &Observation::name);
+    const double error = cells.number("first_error").value_or(-1);
+    if (run == runs.end() || error <= -1)
+      throw Error(ErrorKind::kInput,
+                  {{.file = file,
+                    .line = record.line,
+                    .path = "run",
+                    .message = "= \"" + cells.text("run") +
+                               "\" must be one of the given runs, and have a first_error above -1; "
+                               "correct or remove the row"}});
+    run->first_ratio = 1 / (1 + error);
+    run->first_commit = cells.text("commit");
+  }
+}
+
+}  // namespace
+
+std::vector<Observation> observe_published_runs(std::span<const std::string> inputs,
+                                                const std::string& first_errors,
+                                                const Library& library,
+                                                const WorkerPoolOptions& pool) {
+  std::vector<Observation> runs;
+  for (const std::string& input : inputs)
+    for (RowAnswer& row : validate(input, library, {.by = {}, .pool = pool}).answers) {
+      if (!row.skipped.empty())
+        throw Error(ErrorKind::kInput, input + ": run " + row.id + ": " + row.skipped);
+      if (row.observation.time_ratio > 0 || row.observation.memory_ratio > 0)
+        runs.push_back(std::move(row.observation));
+    }
+  std::ranges::stable_sort(runs, {}, [](const Observation& run) { return team_of(run.name); });
+  add_first_errors(first_errors, runs);
+  return runs;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,240 @@
+#include "sim/evidence/error_model.h"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include "sim/base/error.h"
+#include "sim/base/numerics/portable_math.h"
+
+namespace stepcast {
+namespace {
+
+using Column = std::vector<double>;
+/// A lower triangle: row i has i + 1 elements.
+using Triangle = std::vector<Column>;
+
+/// Repeats of one run differ by about 1 %. Runs of one regime also differ in switches it omits.
+constexpr double kRepeatSigma = 0.025;
+/// The correlation of "nearby" terms falls to 1 / e at this distance.
+constexpr double kNearbyDistance = 1.5;
+/// A published error beyond it is mostly a setting that the source omits, and counts as this much.
+constexpr double kLargestPublishedError = 0.5;
+/// The expected spread counts as much as this many of the user's runs.
+constexpr double kRunsOfPrior = 6;
+
+/// Returns the dot product over the length of `a`.
+double dot_product(const Column& a, const Column& b) {
+  return std::inner_product(a.begin(), a.end(), b.begin(), 0.0);
+}
+
+/// Replaces a positive definite matrix with its Cholesky factor. The order of the operations is
+/// fixed, so that all processors give the same bits.
+void factorize(Triangle& matrix) {
+  for (std::size_t i = 0; i < matrix.size(); ++i)
+    for (std::size_t j = 0; j <= i; ++j) {
+      double rest = matrix[i][j];
+      for (std::size_t k = 0; k < j; ++k) rest -= matrix[i][k] * matrix[j][k];
+      STEPCAST_CHECK(j < i || rest > 0, "a covariance is not positive definite");
+      matrix[i][j] = j < i ? rest / matrix[j][j] : std::sqrt(rest);
+    }
+}
+
+/// Returns x with `factor` x = `right`.
+Column solved(const Triangle& factor, Column right) {
+  for (std::size_t i = 0; i < right.size(); ++i) {
+    for (std::size_t k = 0; k < i; ++k) right[i] -= factor[i][k] * right[k];
+    right[i] /= factor[i][i];
+  }
+  return right;
+}
+
+double log_determinant(const Triangle& factor) {
+  double sum = 0;
+  for (const Column& row : factor) sum += natural_log(row.back());
+  return sum;
+}
+
+std::string_view label_in(ErrorScope scope, const Regime& regime) {
+  if (scope == ErrorScope::kFramework) return regime.framework;
+  return scope == ErrorScope::kGpu ? regime.gpu : std::string_view();
+}
+
+}  // namespace
+
+struct ErrorModel::Run {
+  const Regime* regime;
+  RegimePoint point;
+  Vector weights = {};  ///< by term, times its sigma; 0 for the terms in `shared`
+  /// The columns and weights of the constants that published runs inform.
+  std::vector<std::pair<std::size_t, double>> shared = {};
+};
+
+/// The user's runs, ready to condition other runs on.
+class ErrorModel::OwnRuns {
+ public:
+  /// A run with its weights in the whitened space of the shared constants.
+  struct Entry {
+    Run run;
+    Vector whitened;
+  };
+
+  OwnRuns(const ErrorModel& model, std::span<const Observation> own) : model_(model) {
+    for (const Observation& run : own) {
+      if (run.*model.ratio_ == 0) continue;
+      const Entry& entry = entries_.emplace_back(entry_of(run.regime));
+      Vector& row = factor_.emplace_back();
+      for (const Entry& other : entries_) row.push_back(covariance(entry, other));
+      row.back() += kRepeatSigma * kRepeatSigma;
+      surprises_.push_back(natural_log(run.*model.ratio_) - prior_mean(entry));
+    }
+    factorize(factor_);
+    surprises_ = solved(factor_, std::move(surprises_));
+  }
+
+  Entry entry_of(const Regime& regime) const {
+    Run run = model_.run_of(regime);
+    Vector whitened = solved(model_.factor_, model_.shared_weights(run));
+    return {std::move(run), std::move(whitened)};
+  }
+  double prior_mean(const Entry& entry) const { return dot_product(entry.whitened, model_.means_); }
+  double covariance(const Entry& a, const Entry& b) const {
+    return dot_product(a.whitened, b.whitened) + model_.team_covariance(a.run, b.run);
+  }
+
+  /// Conditions a quantity on the runs. `with` returns its covariance with one of them.
+  template <typename With>
+  ErrorEstimate conditioned(double mean, double variance, With with) const {
+    Vector covariances;
+    for (const Entry& entry : entries_) covariances.push_back(with(entry));
+    const Vector gains = solved(factor_, std::move(covariances));
+    // As in a Student-t process, runs that are further off than expected widen the result.
+    const double scale = (kRunsOfPrior + dot_product(surprises_, surprises_)) /
+                         (kRunsOfPrior + static_cast<double>(entries_.size()));
+    return {.mean = mean + dot_product(gains, surprises_),
+            .sigma = std::sqrt(scale * std::max(variance - dot_product(gains, gains), 0.0))};
+  }
+
+ private:
+  const ErrorModel& model_;
+  std::vector<Entry> entries_;
+  Triangle factor_;
+  Vector surprises_;  // the errors minus their prior means, whitened
+};
+
+ErrorModel::ErrorModel(std::span<const ErrorTerm> terms, std::vector<double> sigmas,
+                       double Observation::*ratio, std::span<const Observation* const> published)
+    : terms_(terms), sigmas_(std::move(sigmas)), ratio_(ratio) {
+  STEPCAST_CHECK(sigmas_.size() == terms.size(), "every term needs a sigma");
+  for (const Observation* run : published)
+    for (std::size_t term = 0; term < terms.size(); ++term)
+      if (run->*ratio > 0 && terms[term].is_shared())
+        columns_.try_emplace({term, label_in(terms[term].scope, run->regime)}, columns_.size());
+  // Weights include the sigmas, so the prior precision of the constants is the identity.
+  for (std::size_t i = 0; i < columns_.size(); ++i) factor_.emplace_back(i + 1).back() = 1;
+  means_.resize(columns_.size());
+  std::vector<Run> team;
+  Vector errors;
+  for (std::size_t i = 0; i < published.size(); ++i) {
+    const Observation& run = *published[i];
+    if (run.*ratio > 0) {
+      team.push_back(run_of(run.regime));
+      errors.push_back(
+          std::clamp(natural_log(run.*ratio), -kLargestPublishedError, kLargestPublishedError));
+    }
+    if (i + 1 < published.size() && team_of(published[i + 1]->name) == team_of(run.name)) continue;
+    add_team(team, errors);
+    team.clear();
+    errors.clear();
+  }
+  factorize(factor_);
+  means_ = solved(factor_, std::move(means_));
+  log_likelihood_ += dot_product(means_, means_) / 2 - log_determinant(factor_);
+}
+
+/// The constants of different teams are independent, so each team's runs are whitened alone.
+void ErrorModel::add_team(std::span<const Run> runs, const Vector& errors) {
+  Triangle covariance(runs.size());
+  std::map<std::size_t, Vector> weights;  // by column
+  for (std::size_t i = 0; i < runs.size(); ++i) {
+    for (std::size_t j = 0; j <= i; ++j) covariance[i].push_back(team_covariance(runs[i], runs[j]));
+    covariance[i].back() += kRepeatSigma * kRepeatSigma;
+    for (const auto& [column, weight] : runs[i].shared)
+      weights.try_emplace(column, runs.size()).first->second[i] = weight;
+  }
+  factorize(covariance);
+  const Vector whitened = solved(covariance, errors);
+  log_likelihood_ -= dot_product(whitened, whitened) / 2 + log_determinant(covariance);
+  for (auto& [column, own] : weights) {
+    own = solved(covariance, std::move(own));
+    means_[column] += dot_product(own, whitened);
+    for (const auto& [earlier, other] : weights)
+      if (earlier <= column) factor_[column][earlier] += dot_product(own, other);
+  }
+}
+
+ErrorModel::Run ErrorModel::run_of(const Regime& regime) const {
+  Run run{.regime = &regime, .point = RegimePoint(regime), .weights = Vector(terms_.size())};
+  for (std::size_t term = 0; term < terms_.size(); ++term) {
+    const double weight = sigmas_[term] * terms_[term].weight(regime);
+    const auto column = terms_[term].is_shared()
+                            ? columns_.find({term, label_in(terms_[term].scope, regime)})
+                            : columns_.end();
+    if (column == columns_.end() || regime.is_calibrated)
+      run.weights[term] = weight;
+    else
+      run.shared.emplace_back(column->second, weight);
+  }
+  return run;
+}
+
+ErrorModel::Vector ErrorModel::shared_weights(const Run& run) const {
+  Vector weights(columns_.size());
+  for (const auto& [column, weight] : run.shared) weights[column] = weight;
+  return weights;
+}
+
+double ErrorModel::team_covariance(const Run& a, const Run& b, std::optional<Unknown> only) const {
+  const double framework = a.regime->framework == b.regime->framework ? 1 : 0;
+  const double gpu = a.regime->gpu == b.regime->gpu ? 1 : 0;
+  const double cluster = a.regime->cluster == b.regime->cluster ? 1 : 0;
+  const double nearby = exponential(-a.point.distance_to(b.point) / kNearbyDistance);
+  const double by_scope[] = {1, framework, gpu, 1, framework * gpu, cluster, nearby};
+  double sum = 0;
+  for (std::size_t term = 0; term < terms_.size(); ++term)
+    if (!only || terms_[term].unknown == *only)
+      sum += a.weights[term] * b.weights[term] *
+             by_scope[static_cast<std::size_t>(terms_[term].scope)];
+  return sum;
+}
+
+ErrorForecast ErrorModel::forecast(const Regime& regime, std::span<const Observation> own) const {
+  const OwnRuns runs(*this, own);
+  const OwnRuns::Entry target = runs.entry_of(regime);
+  const double variance = runs.covariance(target, target) + kRepeatSigma * kRepeatSigma;
+  ErrorForecast result{.all = runs.conditioned(
+                           runs.prior_mean(target), variance,
+                           [&](const OwnRuns::Entry& run) { return runs.covariance(target, run); }),
+                       .sigma_without_own_runs = std::sqrt(variance),
+                       .parts = {}};
+  for (std::size_t part = 0; part < result.parts.size(); ++part) {
+    const auto with = [&](const OwnRuns::Entry& run) {
+      return team_covariance(target.run, run.run, static_cast<Unknown>(part));
+    };
+    result.parts[part] = runs.conditioned(0, with(target), with);
+  }
+  return result;
+}
+
+double ErrorModel::sigma_between(const Regime& a, const Regime& b,
+                                 std::span<const Observation> own) const {
+  const OwnRuns runs(*this, own);
+  const OwnRuns::Entry first = runs.entry_of(a), second = runs.entry_of(b);
+  const auto with = [&](const OwnRuns::Entry& run) {
+    return runs.covariance(first, run) - runs.covariance(second, run);
+  };
+  return runs.conditioned(0, with(first) - with(second) + 2 * kRepeatSigma * kRepeatSigma, with)
+      .sigma;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,61 @@
+#include "sim/evidence/error_terms.h"
+
+#include <algorithm>
+
+namespace stepcast {
+namespace {
+
+double whole_step(const Regime&) { return 1; }
+
+template <double Regime::*figure>
+double weight_of(const Regime& regime) {
+  return regime.*figure;
+}
+
+/// A link whose traffic is hidden still matters once it is busy: a little less bandwidth exposes
+/// it.
+double network_weight(const Regime& regime) {
+  return std::max(regime.network_wait, regime.network_load);
+}
+
+/// The CPU matters little until it nearly limits the step.
+double cpu_weight(const Regime& regime) { return regime.cpu_load * regime.cpu_load; }
+
+using enum ErrorScope;
+using enum Unknown;
+
+constexpr ErrorTerm kTimeTerms[] = {
+    {"all.offset", kAll, kKernels, 0.03, whole_step},
+    {"all.network", kAll, kNetwork, 0.1, network_weight},
+    {"all.cpu", kAll, kCpu, 0.1, cpu_weight},
+    {"framework.offset", kFramework, kKernels, 0.04, whole_step},
+    {"gpu.offset", kGpu, kKernels, 0.03, whole_step},
+    {"team.offset", kTeam, kKernels, 0.08, whole_step},
+    {"setup.inputs", kSetup, kKernels, 0.5, weight_of<&Regime::input_sigma>},
+    {"setup.gemm", kSetup, kKernels, 0.1, weight_of<&Regime::gemm>},
+    {"setup.attention", kSetup, kKernels, 0.2, weight_of<&Regime::attention>},
+    {"setup.memory_bound", kSetup, kKernels, 0.2, weight_of<&Regime::memory_bound>},
+    {"setup.cpu", kSetup, kCpu, 0.3, cpu_weight},
+    {"setup.experts", kSetup, kExperts, 0.1, weight_of<&Regime::experts>},
+    {"cluster.node", kCluster, kNode, 0.3, weight_of<&Regime::node_wait>},
+    {"cluster.network", kCluster, kNetwork, 0.3, network_weight},
+    {"nearby.offset", kNearby, kKernels, 0.05, whole_step},
+    {"nearby.network", kNearby, kNetwork, 0.15, network_weight},
+    {"nearby.cpu", kNearby, kCpu, 0.15, cpu_weight},
+    {"nearby.experts", kNearby, kExperts, 0.05, weight_of<&Regime::experts>},
+};
+
+constexpr ErrorTerm kMemoryTerms[] = {
+    {"team.offset", kTeam, kKernels, 0.05, whole_step},
+    {"setup.transient", kSetup, kKernels, 0.2, weight_of<&Regime::transient_memory>},
+    {"setup.experts", kSetup, kExperts, 0.1, weight_of<&Regime::experts>},
+    {"nearby.offset", kNearby, kKernels, 0.05, whole_step},
+    {"nearby.transient", kNearby, kKernels, 0.1, weight_of<&Regime::transient_memory>},
+};
+
+}  // namespace
+
+std::span<const ErrorTerm> time_error_terms() { return kTimeTerms; }
+std::span<const ErrorTerm> memory_error_terms() { return kMemoryTerms; }
+
+}  // namespace stepcast

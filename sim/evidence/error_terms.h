@@ -1,0 +1,43 @@
+// The terms whose sum is the error of a simulation, ln(measured / simulated). Each is an unknown
+// constant times a weight that follows from the regime, such as the share of the step that the
+// constant affects.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string_view>
+
+#include "sim/evidence/observation.h"
+
+namespace stepcast {
+
+/// The runs that have the same value of a term's constant. The first three reach across teams.
+enum class ErrorScope : std::uint8_t {
+  kAll,
+  kFramework,
+  kGpu,
+  kTeam,
+  kSetup,    ///< one team, framework and GPU
+  kCluster,  ///< one team and cluster
+  kNearby,   ///< One team's runs have similar values, the more so the closer their regimes are.
+};
+
+/// What a user can measure to learn a term's constant.
+enum class Unknown : std::uint8_t { kKernels, kNode, kNetwork, kCpu, kExperts };
+inline constexpr std::string_view kUnknownNames[] = {"kernels", "node", "network", "cpu",
+                                                     "experts"};
+
+struct ErrorTerm {
+  std::string_view name;
+  ErrorScope scope;
+  Unknown unknown;
+  double prior_sigma;  ///< the standard deviation of the constant before the fit to the runs
+  double (*weight)(const Regime&);
+
+  bool is_shared() const { return scope < ErrorScope::kTeam; }
+};
+
+std::span<const ErrorTerm> time_error_terms();
+std::span<const ErrorTerm> memory_error_terms();
+
+}  // namespace stepcast

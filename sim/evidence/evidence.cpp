@@ -1,0 +1,152 @@
+#include "sim/evidence/evidence.h"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <set>
+
+#include "sim/base/embedded_file.h"
+#include "sim/base/numerics/portable_math.h"
+#include "sim/evidence/error_model.h"
+
+namespace stepcast {
+namespace {
+
+// The table is longer than the strings that the standard requires a compiler to support.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Woverlength-strings"
+constexpr EmbeddedFile kRunTable[] = {
+#include "evidence_runs.inc"
+};
+#pragma GCC diagnostic pop
+constexpr EmbeddedFile kScalesFile[] = {
+#include "evidence_scales.inc"
+};
+
+/// Returns the model of step times without the teams that published `regime` or one of `own`.
+const ErrorModel& time_model(const Regime& regime, std::span<const Observation> own) {
+  std::set<std::string_view> left_out;
+  for (const Observation& run : shipped_runs()) {
+    const auto is_its_source = [&](const Regime& other) {
+      return other.source == run.regime.source;
+    };
+    if (is_its_source(regime) || std::ranges::any_of(own, is_its_source, &Observation::regime))
+      left_out.insert(team_of(run.name));
+  }
+  static std::mutex mutex;
+  static std::map<std::set<std::string_view>, ErrorModel> models;
+  const std::scoped_lock lock(mutex);
+  if (const auto known = models.find(left_out); known != models.end()) return known->second;
+  std::vector<const Observation*> runs;
+  for (const Observation& run : shipped_runs())
+    if (!left_out.contains(team_of(run.name))) runs.push_back(&run);
+  return models
+      .try_emplace(left_out, time_error_terms(), shipped_error_scales().time_sigmas,
+                   &Observation::time_ratio, runs)
+      .first->second;
+}
+
+/// Returns the factor on the model's sigmas. A calibrated regime is as uncertain as its profiles
+/// say, and no regime is less uncertain than that before the user has measured it.
+double sigma_scale(const Regime& regime, const ErrorForecast& forecast) {
+  const double scale = regime.input_sigma / forecast.sigma_without_own_runs;
+  return regime.is_calibrated ? scale : std::max(scale, 1.0);
+}
+
+Correction correction_of(double mean, double sigma, const Percentiles& percentiles) {
+  Correction correction{.factor = exponential(mean), .sigma = sigma};
+  for (std::size_t i = 0; i < percentiles.size(); ++i)
+    correction.range[i] = exponential(mean + percentiles[i] * sigma);
+  return correction;
+}
+
+const std::vector<RegimePoint>& shipped_points() {
+  static const std::vector<RegimePoint> points = [] {
+    std::vector<RegimePoint> all;
+    for (const Observation& run : shipped_runs()) all.emplace_back(run.regime);
+    return all;
+  }();
+  return points;
+}
+
+void find_nearest(const Regime& regime, std::span<const Observation> own, Evidence& evidence) {
+  const RegimePoint point(regime);
+  const Observation* nearest = nullptr;
+  const auto consider = [&](const Observation& run, const RegimePoint& other, bool is_own) {
+    const double distance = point.distance_to(other);
+    if (run.time_ratio == 0 || (nearest && distance >= evidence.distance)) return;
+    nearest = &run;
+    evidence.distance = distance;
+    evidence.nearest_is_own = is_own;
+  };
+  for (const Observation& run : own) consider(run, RegimePoint(run.regime), true);
+  const bool own_is_near = nearest && evidence.distance <= kNearRunDistance;
+  if (!own_is_near && !regime.is_calibrated)
+    for (std::size_t i = 0; i < shipped_runs().size(); ++i)
+      consider(shipped_runs()[i], shipped_points()[i], false);
+  if (nearest) evidence.nearest = *nearest;
+}
+
+/// Returns `own` with the calibration of `regime`, which a stored run does not record.
+std::vector<Observation> runs_beside(const Regime& regime, std::span<const Observation> own) {
+  std::vector<Observation> runs(own.begin(), own.end());
+  for (Observation& run : runs) run.regime.is_calibrated = regime.is_calibrated;
+  return runs;
+}
+
+}  // namespace
+
+std::span<const Observation> shipped_runs() {
+  static const std::vector<Observation> runs = read_observation_table(kRunTable[0].text);
+  return runs;
+}
+
+const ErrorScales& shipped_error_scales() {
+  static const ErrorScales scales = read_error_scales(kScalesFile[0].parsed());
+  return scales;
+}
+
+Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own) {
+  const ErrorForecast forecast = time_model(regime, own).forecast(regime, runs_beside(regime, own));
+  const double scale = sigma_scale(regime, forecast);
+  Evidence evidence;
+  evidence.time = correction_of(
+      forecast.all.mean, scale * forecast.all.sigma,
+      regime.is_calibrated ? kNormalPercentiles : shipped_error_scales().time_percentiles);
+  for (std::size_t i = 0; i < forecast.parts.size(); ++i)
+    if (forecast.parts[i].sigma > 0)
+      evidence.unknowns.push_back({.unknown = static_cast<Unknown>(i),
+                                   .sigma = scale * forecast.parts[i].sigma,
+                                   .factor = exponential(forecast.parts[i].mean)});
+  std::ranges::stable_sort(evidence.unknowns, std::greater<>(), &UnknownPart::sigma);
+  evidence.own_runs =
+      std::ranges::count_if(own, [](const Observation& run) { return run.time_ratio > 0; });
+  find_nearest(regime, own, evidence);
+  return evidence;
+}
+
+Correction memory_correction(const Regime& regime, std::span<const Observation> own) {
+  static const ErrorModel model(memory_error_terms(), shipped_error_scales().memory_sigmas,
+                                &Observation::memory_ratio, {});
+  const ErrorEstimate error = model.forecast(regime, own).all;
+  return correction_of(error.mean, error.sigma, shipped_error_scales().memory_percentiles);
+}
+
+std::optional<Unknown> close_limit(const Regime& regime) {
+  const double network = regime.network_load / kCloseNetworkLoad;
+  const double cpu = regime.cpu_load / kCloseCpuLoad;
+  if (std::max(network, cpu) < 1) return std::nullopt;
+  return network >= cpu ? Unknown::kNetwork : Unknown::kCpu;
+}
+
+double chance_of_better(const Regime& best, const Regime& other, double ratio,
+                        std::span<const Observation> own) {
+  const ErrorModel& model = time_model(best, own);
+  const double sigma = sigma_scale(best, model.forecast(best, {})) *
+                       model.sigma_between(best, other, runs_beside(best, own));
+  if (sigma == 0) return ratio < 1 ? 1 : ratio == 1 ? 0.5 : 0;
+  return normal_below(-natural_log(ratio) / sigma);
+}
+
+}  // namespace stepcast

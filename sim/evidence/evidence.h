@@ -1,0 +1,69 @@
+// What measured runs say about a simulation: the factor by which a real run is expected to differ,
+// its range, and the run that is nearest. tools/manual/evidence.md describes the method.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "sim/evidence/error_scales.h"
+#include "sim/evidence/error_terms.h"
+#include "sim/evidence/observation.h"
+
+namespace stepcast {
+
+/// A measured run supports a prediction up to this distance (RegimePoint).
+inline constexpr double kNearRunDistance = 1.5;
+/// From these loads on, the network between nodes and the CPU are close to limiting the step.
+inline constexpr double kCloseNetworkLoad = 0.5, kCloseCpuLoad = 0.8;
+
+/// The distribution of measured over simulated, for a time or a memory size.
+struct Correction {
+  double factor = 1;  ///< the expected value
+  double sigma = 0;   ///< of the logarithm
+  Percentiles range = {1, 1, 1, 1};
+};
+
+/// The part of a step time's uncertainty that one kind of measurement would remove.
+struct UnknownPart {
+  Unknown unknown;
+  double sigma = 0;
+  double factor = 1;  ///< by which the user's runs have changed the step time through it
+};
+
+struct Evidence {
+  Correction time;
+  std::vector<UnknownPart> unknowns;  ///< the widest first
+  std::int64_t own_runs = 0;          ///< the user's runs that have a step time
+  /// The nearest timed run, published or the user's. A calibrated regime has only the user's.
+  std::optional<Observation> nearest;
+  double distance = 0;
+  bool nearest_is_own = false;
+
+  bool has_near_run() const { return nearest && distance <= kNearRunDistance; }
+};
+
+/// Returns the published runs and the scales that are compiled into the program.
+std::span<const Observation> shipped_runs();
+const ErrorScales& shipped_error_scales();
+
+/// Weighs the published runs and the user's runs `own`. If `regime` or one of `own` is itself a
+/// shipped run, the published runs of its team are left out, so that no run vouches for itself.
+Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own);
+
+/// Returns the correction of reserved memory. Only the user's runs change its expected value.
+Correction memory_correction(const Regime& regime, std::span<const Observation> own);
+
+/// Returns the limit that `regime` is close to, which is kNetwork or kCpu.
+std::optional<Unknown> close_limit(const Regime& regime);
+
+/// A plan ties with the best one if it has at least this probability of really being better.
+inline constexpr double kTiedFrom = 0.1;
+
+/// Returns the probability that a run in `other` is really better than one in `best`, if its
+/// expected time or cost is `ratio` times as high. Errors that both share cancel.
+double chance_of_better(const Regime& best, const Regime& other, double ratio,
+                        std::span<const Observation> own = {});
+
+}  // namespace stepcast

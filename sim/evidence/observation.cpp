@@ -1,0 +1,211 @@
+#include "sim/evidence/observation.h"
+
+#include <algorithm>
+#include <charconv>
+#include <cmath>
+#include <utility>
+
+#include "sim/base/error.h"
+#include "sim/base/fingerprint.h"
+#include "sim/base/numerics/portable_math.h"
+#include "sim/base/quantity_text.h"
+
+namespace stepcast {
+namespace {
+
+constexpr NumberRange kCountRange{.min = 1}, kShareRange{.max = 10}, kRatioRange{};
+
+/// Calls `text(key, member)` or `figure(key, member, range)` for each stored member of `run`.
+template <typename Run, typename Text, typename Figure>
+void visit_members(Run& run, Text text, Figure figure) {
+  auto& regime = run.regime;
+  text("name", run.name);
+  figure("time_ratio", run.time_ratio, kRatioRange);
+  figure("memory_ratio", run.memory_ratio, kRatioRange);
+  figure("first_ratio", run.first_ratio, kRatioRange);
+  text("first_commit", run.first_commit);
+  figure("tokens_per_gpu_s", run.tokens_per_gpu_s, NumberRange{});
+  text("model", regime.model);
+  text("framework", regime.framework);
+  text("gpu", regime.gpu);
+  text("cluster", regime.cluster);
+  figure("gpus", regime.gpus, kCountRange);
+  figure("parameters", regime.parameters, kCountRange);
+  figure("seq_len", regime.seq_len, kCountRange);
+  figure("micro_batch_size", regime.micro_batch_size, kCountRange);
+  figure("tp", regime.tp, kCountRange);
+  figure("pp", regime.pp, kCountRange);
+  figure("cp", regime.cp, kCountRange);
+  figure("ep", regime.ep, kCountRange);
+  figure("zero_stage", regime.zero_stage, kShareRange);
+  figure("experts", regime.experts, kShareRange);
+  figure("low_precision", regime.low_precision, kShareRange);
+  figure("adapters", regime.adapters, kShareRange);
+  figure("offload", regime.offload, kShareRange);
+  figure("recompute", regime.recompute, kShareRange);
+  figure("gemm", regime.gemm, kShareRange);
+  figure("attention", regime.attention, kShareRange);
+  figure("memory_bound", regime.memory_bound, kShareRange);
+  figure("node_wait", regime.node_wait, kShareRange);
+  figure("network_wait", regime.network_wait, kShareRange);
+  figure("network_load", regime.network_load, kShareRange);
+  figure("cpu_load", regime.cpu_load, kShareRange);
+  figure("input_sigma", regime.input_sigma, kShareRange);
+  figure("transient_memory", regime.transient_memory, kShareRange);
+  text("source", regime.source);
+}
+
+/// Removes the text up to the next `separator` from `text`, and returns it.
+std::string_view take_until(char separator, std::string_view& text) {
+  const std::string_view taken = text.substr(0, text.find(separator));
+  text.remove_prefix(std::min(taken.size() + 1, text.size()));
+  return taken;
+}
+
+std::string table_header() {
+  std::string header;
+  const auto add = [&](const char* key, const auto&...) { header.append(key) += '\t'; };
+  const Observation any{};
+  visit_members(any, add, add);
+  header.back() = '\n';
+  return header;
+}
+
+}  // namespace
+
+std::string_view team_of(std::string_view name) { return name.substr(0, name.find_first_of("-/")); }
+
+RegimePoint::RegimePoint(const Regime& regime)
+    : coordinates_{natural_log(regime.gpus) / 2,
+                   natural_log(regime.parameters) / 1.5,
+                   natural_log(regime.seq_len) / 2,
+                   regime.experts,
+                   regime.adapters,
+                   regime.low_precision / 2,
+                   natural_log(regime.micro_batch_size) / 3,
+                   natural_log(regime.tp) / 3,
+                   natural_log(regime.pp) / 3,
+                   natural_log(regime.cp) / 2,
+                   natural_log(regime.ep) / 3,
+                   std::max(regime.zero_stage - 1, 0.0) / 2,
+                   regime.offload,
+                   regime.recompute / 3,
+                   regime.network_load / 0.4,
+                   regime.cpu_load / 0.8},
+      framework_(fingerprint(regime.framework)),
+      gpu_(fingerprint(regime.gpu)) {}
+
+double RegimePoint::distance_in(std::size_t size, const RegimePoint& other) const {
+  constexpr double kOtherName = 0.5 * 0.5;
+  double sum =
+      (framework_ == other.framework_ ? 0 : kOtherName) + (gpu_ == other.gpu_ ? 0 : kOtherName);
+  for (std::size_t i = 0; i < size; ++i)
+    sum += (coordinates_[i] - other.coordinates_[i]) * (coordinates_[i] - other.coordinates_[i]);
+  return std::sqrt(sum);
+}
+
+double RegimePoint::distance_to(const RegimePoint& other) const {
+  return distance_in(kSize, other);
+}
+
+double RegimePoint::workload_distance_to(const RegimePoint& other) const {
+  return distance_in(kOfWorkload, other);
+}
+
+void write_observations(JsonWriter& json, std::span<const Observation> runs) {
+  json.begin_array();
+  for (const Observation& run : runs) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    visit_members(
+        run,
+        [&](const char* key, const std::string& text) {
+          if (!text.empty()) json.member(key, text);
+        },
+        [&](const char* key, double figure, NumberRange range) {
+          if (figure != range.min) json.member(key, figure);
+        });
+    json.end_object();
+  }
+  json.end_array();
+}
+
+std::vector<Observation> read_observations(const JsonValue& list, Problems& problems) {
+  if (!list.is_array())
+    problems.add(list.problem("= " + list.excerpt() +
+                              " must be a list of runs, as --measured or stepcast fit writes it"));
+  std::vector<Observation> runs;
+  for (const JsonValue& element : list.elements()) {
+    Fields fields(element, problems);
+    visit_members(
+        runs.emplace_back(),
+        [&](const char* key, std::string& text) { text = fields.text(key, ""); },
+        [&](const char* key, double& figure, NumberRange range) {
+          figure = fields.number(key, range, range.min);
+        });
+    fields.finish();
+  }
+  return runs;
+}
+
+std::string to_json(const std::vector<Observation>& runs) {
+  JsonWriter json;
+  write_observations(json, runs);
+  return json.text();
+}
+
+std::vector<Observation> parse_observations(std::string text) {
+  Problems problems;
+  std::vector<Observation> runs =
+      read_observations(parse_json(std::move(text), "measured_runs").root(), problems);
+  problems.raise_if_any();
+  return runs;
+}
+
+std::string observation_table(std::span<const Observation> runs) {
+  std::string table = table_header();
+  std::string source_above;
+  for (Observation run : runs) {
+    if (std::exchange(source_above, run.regime.source) == run.regime.source)
+      run.regime.source.clear();
+    visit_members(
+        run,
+        [&](const char*, std::string text) {
+          std::ranges::replace_if(
+              text, [](char c) { return c == '\t' || c == '\n'; }, ' ');
+          table += text + '\t';
+        },
+        [&](const char*, double figure, NumberRange range) {
+          const bool is_share = range.max == kShareRange.max;
+          table += is_share        ? number_text(std::round(1000 * figure) / 1000)
+                   : figure < 1000 ? number_text(figure, 4)
+                   : figure < 1e7  ? number_text(std::round(figure))
+                                   : number_text(figure, 4);
+          table += '\t';
+        });
+    table.back() = '\n';
+  }
+  return table;
+}
+
+std::vector<Observation> read_observation_table(std::string_view text) {
+  STEPCAST_CHECK(text.starts_with(table_header()), "the table of measured runs has other columns");
+  take_until('\n', text);
+  std::vector<Observation> runs;
+  runs.reserve(static_cast<std::size_t>(std::ranges::count(text, '\n')));
+  while (!text.empty()) {
+    std::string_view line = take_until('\n', text);
+    Observation& run = runs.emplace_back();
+    visit_members(
+        run, [&](const char*, std::string& member) { member = take_until('\t', line); },
+        [&](const char*, double& figure, NumberRange) {
+          const std::string_view cell = take_until('\t', line);
+          const auto parsed = std::from_chars(cell.data(), cell.data() + cell.size(), figure);
+          STEPCAST_CHECK(parsed.ec == std::errc(), "a figure of " + run.name + " is no number");
+        });
+    if (run.regime.source.empty() && runs.size() > 1)
+      run.regime.source = runs[runs.size() - 2].regime.source;
+  }
+  return runs;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,135 @@
+#include "sim/report/evidence_report.h"
+
+#include <cmath>
+
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
+
+namespace stepcast {
+namespace {
+
+struct UnknownWords {
+  const char* subject;
+  const char* run;  ///< the run that measures it
+};
+/// The entries are in the order of Unknown.
+constexpr UnknownWords kUnknownWords[] = {
+    {"kernel speed", "this model's layers and microbatch on one node"},
+    {"communication inside a node", "this plan's parallelism on one node"},
+    {"the network", "this plan's collectives on two or more nodes"},
+    {"CPU time", "a few of this model's layers with the same microbatch and switches"},
+    {"the MoE layers", "a few of this model's layers with the same dispatcher"}};
+
+const UnknownWords& words_of(Unknown unknown) {
+  return kUnknownWords[static_cast<std::size_t>(unknown)];
+}
+
+std::string run_summary(const Observation& run) {
+  const Regime& regime = run.regime;
+  return run.name + ": " + regime.model + " on " + with_thousands(regime.gpus) + " x " +
+         regime.gpu + " with " + regime.framework + ", " + with_thousands(run.tokens_per_gpu_s) +
+         (regime.seq_len > 1 ? " tokens/s" : " samples/s") +
+         printed(" per GPU, simulated step %+.0f %%", 100 * (1 / run.time_ratio - 1));
+}
+
+/// Returns "2 timed runs; effect on the step: CPU time +6 %", with the effects of at least 1 %.
+std::string own_runs_text(const Evidence& evidence) {
+  std::string effects;
+  for (const UnknownPart& part : evidence.unknowns)
+    if (std::abs(part.factor - 1) >= 0.01)
+      effects += (effects.empty() ? "; effect on the step: " : ", ") +
+                 printed("%s %+.0f %%", words_of(part.unknown).subject, 100 * (part.factor - 1));
+  return counted(evidence.own_runs, "timed run") + effects;
+}
+
+void write_nearest_run(JsonWriter& json, const Observation& run, const Evidence& evidence) {
+  json.key("nearest_run");
+  json.begin_object();
+  json.member("name", run.name);
+  json.member("is_own", evidence.nearest_is_own);
+  json.member("distance", evidence.distance);
+  json.member("model", run.regime.model);
+  json.member("num_gpus", run.regime.gpus);
+  json.member("device", run.regime.gpu);
+  json.member("framework", run.regime.framework);
+  json.member("tokens_per_gpu_per_s", run.tokens_per_gpu_s);
+  json.member("error", 1 / run.time_ratio - 1);
+  if (run.first_ratio > 0) json.member("first_error", 1 / run.first_ratio - 1);
+  if (!run.regime.source.empty()) json.member("source", run.regime.source);
+  json.end_object();
+}
+
+}  // namespace
+
+std::string nearest_run_text(const Report& report) {
+  const Evidence& evidence = report.evidence;
+  if (!evidence.nearest) return "none; the stack and its profiles were measured directly";
+  if (!evidence.has_near_run())
+    return "none is near; the least different is " + evidence.nearest->name;
+  return run_summary(*evidence.nearest);
+}
+
+std::string close_limit_text(const Report& report) {
+  const std::optional<Unknown> limit = close_limit(report.regime);
+  if (!limit) return "";
+  const bool is_cpu = limit == Unknown::kCpu;
+  return printed("%s is busy for %.0f %% of the step", is_cpu ? "the CPU" : "a link between nodes",
+                 100 * (is_cpu ? report.regime.cpu_load : report.regime.network_load));
+}
+
+std::vector<std::pair<std::string, std::string>> evidence_lines(const Report& report) {
+  const Evidence& evidence = report.evidence;
+  std::vector<std::pair<std::string, std::string>> lines;
+  if (evidence.own_runs > 0) lines.emplace_back("your runs", own_runs_text(evidence));
+  lines.emplace_back("nearest run", nearest_run_text(report));
+  if (evidence.nearest && evidence.has_near_run() && !evidence.nearest->regime.source.empty())
+    lines.emplace_back("its source", evidence.nearest->regime.source);
+  if (const std::string limit = close_limit_text(report); !limit.empty())
+    lines.emplace_back("near a limit", limit);
+  if (evidence.unknowns.empty()) return lines;
+  const UnknownPart& widest = evidence.unknowns.front();
+  lines.emplace_back(
+      "least certain",
+      printed("%s, +-%.0f %%; time %s, and add --measured", words_of(widest.unknown).subject,
+              100 * kSigmasOf90Percent * widest.sigma, words_of(widest.unknown).run));
+  return lines;
+}
+
+void write_expected_time(JsonWriter& json, const Report& report) {
+  json.member("expected_step_time_s", report.expected_step_time.value());
+  json.member("step_time_low_s", report.step_time_low.value());
+  json.member("step_time_p25_s", report.step_time_p25.value());
+  json.member("step_time_p75_s", report.step_time_p75.value());
+  json.member("step_time_high_s", report.step_time_high.value());
+  json.member("relative_sigma", report.relative_sigma);
+}
+
+void write_evidence(JsonWriter& json, const Report& report) {
+  const Evidence& evidence = report.evidence;
+  const auto name_of = [](Unknown unknown) {
+    return kUnknownNames[static_cast<std::size_t>(unknown)];
+  };
+  json.key("evidence");
+  json.begin_object();
+  json.member("own_runs", evidence.own_runs);
+  json.member("has_near_run", evidence.has_near_run());
+  if (evidence.nearest) write_nearest_run(json, *evidence.nearest, evidence);
+  json.member("network_load", report.regime.network_load);
+  json.member("cpu_load", report.regime.cpu_load);
+  if (const auto limit = close_limit(report.regime)) json.member("close_limit", name_of(*limit));
+  json.key("unknowns");
+  json.begin_array();
+  for (const UnknownPart& part : evidence.unknowns) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("name", name_of(part.unknown));
+    json.member("relative_sigma", part.sigma);
+    json.member("factor", part.factor);
+    json.end_object();
+  }
+  json.end_array();
+  json.end_object();
+}
+
+}  // namespace stepcast
