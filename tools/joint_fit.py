@@ -6,15 +6,14 @@ import pathlib
 from typing import Any
 
 from refit import error_table, refit
-from validation_table import ACCURACY, FOLDER, ROOT, replace
+from validation_table import ACCURACY, FOLDER, replace
 
 
 def scored_run(folder: pathlib.Path, row: Any) -> Any:
     published = json.loads((folder / f"{row['id']}.json").read_text())["published"]
-    time, half = row["predicted_s"], 1.645 * row["relative_sigma"]
-    return {"run": row["id"], "family": published.get("family", row["id"].split("/")[0]), "step_time_s": time,
-            "measured_s": row["measured_s"], "step_time_low_s": time * max(1 - half, 0),
-            "step_time_high_s": time * (1 + half)}
+    return {"run": row["id"], "family": published.get("family", row["id"].split("/")[0]),
+            "step_time_s": row["predicted_s"], "expected_step_time_s": row["expected_s"],
+            "measured_s": row["measured_s"], "step_time_low_s": row["low_s"], "step_time_high_s": row["high_s"]}
 
 
 def main() -> None:
@@ -22,7 +21,7 @@ def main() -> None:
     parser.add_argument("program", help="the stepcast program")
     parser.add_argument("--steps", default="1", help="Gauss-Newton steps; each takes a few minutes")
     parser.add_argument("--write", action="store_true",
-                        help="write the constants into the shipped files, and the errors into the manual and README")
+                        help="write the constants into the shipped files, and the errors into the manual")
     parser.add_argument("--score", type=pathlib.Path, nargs=2, metavar=("FOLDER", "JSON"),
                         help="also predict the runs in FOLDER, one subfolder for each source, and write them to JSON")
     arguments = parser.parse_args()
@@ -36,10 +35,6 @@ def main() -> None:
     print(table := error_table(result, "family", "runs"), end="")
     if arguments.write:
         replace(ACCURACY, "held-out errors", table)
-        replace(ROOT / "README.md", "held-out errors",
-                f"On {result['error']['rows']} published runs, each predicted with its source left out of the fit, the "
-                f"median step-time error is {100 * result['error']['median_abs']:.1f} %,\nand "
-                f"{100 * result['interval_coverage']:.0f} % of the measured times lie inside the 90 % interval.\n")
 
 
 if __name__ == "__main__":

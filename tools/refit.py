@@ -27,10 +27,10 @@ def refit(program: str, write: bool, *arguments: str | pathlib.Path) -> Any:
 
 
 def error_table(result: Any, label: str, title: str) -> str:
-    """Returns the errors of the groups of `label`, and of all rows, in Markdown."""
+    """Returns the errors of the expected times of the groups of `label`, and of all rows, in Markdown."""
     table = f"| {title} | rows | median | mean | 90 % | bias | inside the 90 % interval |\n" + "|---" * 7 + "|\n"
     for group in [*(group for group in result["groups"] if group["by"] == label), {**result, "name": "all"}]:
-        error = group["error"]
+        error = group["expected_error"]
         figures = " | ".join(f"{100 * error[key]:.1f} %" for key in ("median_abs", "mean_abs", "p90_abs"))
         table += (f"| {group['name']} | {error['rows']} | {figures} | {100 * error['bias']:+.1f} % "
                   f"| {100 * group['interval_coverage']:.0f} % |\n")

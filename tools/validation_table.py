@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""validation_table [STEPCAST]: writes the error tables into tools/manual/accuracy.md and a summary into README.md.
+"""validation_table [STEPCAST]: writes the error tables into tools/manual/accuracy.md.
 
 It predicts the published runs in tests/validation. STEPCAST is the program (default: build/stepcast). Each generated
 block replaces the text between two marker comments.
@@ -66,7 +66,6 @@ def main() -> None:
         replace(ACCURACY, name, table_of(validate(program, file, labels), labels))
     runs = validate(program, "runs", ("family",))
     replace(ACCURACY, "memory errors", memory_headline_of(runs) + verdicts_of(runs))
-    replace(ROOT / "README.md", "memory errors", memory_headline_of(runs))
 
 
 if __name__ == "__main__":

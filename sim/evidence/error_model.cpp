@@ -16,8 +16,9 @@ using Triangle = std::vector<Column>;
 
 /// Repeats of one run differ by about 1 %. Runs of one regime also differ in switches it omits.
 constexpr double kRepeatSigma = 0.025;
-/// The correlation of "nearby" terms falls to 1 / e at this distance.
-constexpr double kNearbyDistance = 1.5;
+/// The correlations of "nearby" and "layer" terms, and of "run" terms, fall to 1 / e at these
+/// distances.
+constexpr double kNearbyDistance = 1.5, kSameRunDistance = 0.02;
 /// A published error beyond it is mostly a setting that the source omits, and counts as this much.
 constexpr double kLargestPublishedError = 0.5;
 /// The expected spread counts as much as this many of the user's runs.
@@ -198,8 +199,11 @@ double ErrorModel::team_covariance(const Run& a, const Run& b, std::optional<Unk
   const double framework = a.regime->framework == b.regime->framework ? 1 : 0;
   const double gpu = a.regime->gpu == b.regime->gpu ? 1 : 0;
   const double cluster = a.regime->cluster == b.regime->cluster ? 1 : 0;
-  const double nearby = exponential(-a.point.distance_to(b.point) / kNearbyDistance);
-  const double by_scope[] = {1, framework, gpu, 1, framework * gpu, cluster, nearby};
+  const double distance = a.point.distance_to(b.point);
+  const double nearby = exponential(-distance / kNearbyDistance);
+  const double layer = exponential(-a.point.layer_distance_to(b.point) / kNearbyDistance);
+  const double run = exponential(-distance / kSameRunDistance);
+  const double by_scope[] = {1, framework, gpu, 1, framework * gpu, cluster, nearby, layer, run};
   double sum = 0;
   for (std::size_t term = 0; term < terms_.size(); ++term)
     if (!only || terms_[term].unknown == *only)

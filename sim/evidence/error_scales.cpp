@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 #include <optional>
 #include <utility>
 
@@ -18,8 +19,6 @@ using Ratio = double Observation::*;
 
 /// A term's prior sigma is uncertain by this much, in its logarithm.
 constexpr double kPriorSpread = 0.5;
-/// Fewer errors do not determine a 95th percentile.
-constexpr std::size_t kFewestErrors = 30;
 
 double rounded(double figure) { return std::round(1000 * figure) / 1000; }
 
@@ -57,14 +56,16 @@ std::vector<double> fitted_sigmas(Terms terms, Ratio ratio, std::span<const Obse
   return sigmas;
 }
 
-/// Returns the percentiles of `scored` in units of the sigma that other teams' runs give a run.
+/// Returns the percentiles of the ratios that `scored` returns, in units of the sigma that other
+/// teams' runs give a run. A ratio of 0 is ignored.
 Percentiles fitted_percentiles(Terms terms, const std::vector<double>& sigmas, Ratio ratio,
-                               Ratio scored, std::span<const Observation> runs, const char* what) {
+                               const std::function<double(const Observation&)>& scored,
+                               std::span<const Observation> runs, const char* what) {
   std::vector<double> errors;
   for (const Observation& run : runs) {
-    if (run.*scored == 0) continue;
+    if (scored(run) == 0) continue;
     const ErrorModel model(terms, sigmas, ratio, without_team(runs, team_of(run.name)));
-    errors.push_back(natural_log(run.*scored) / model.forecast(run.regime, {}).all.sigma);
+    errors.push_back(natural_log(scored(run)) / model.forecast(run.regime, {}).all.sigma);
   }
   if (errors.size() < kFewestErrors)
     throw Error(ErrorKind::kInput, "intervals need at least " + std::to_string(kFewestErrors) +
@@ -101,13 +102,20 @@ void read_scales(const JsonValue& root, const char* key, Terms terms, std::vecto
 
 }  // namespace
 
-ErrorScales fit_error_scales(std::span<const Observation> runs) {
+ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view commit) {
   const Terms time = time_error_terms(), memory = memory_error_terms();
   ErrorScales scales{};
   scales.time_sigmas = fitted_sigmas(time, &Observation::time_ratio, runs);
   scales.memory_sigmas = fitted_sigmas(memory, &Observation::memory_ratio, runs);
-  scales.time_percentiles = fitted_percentiles(time, scales.time_sigmas, &Observation::time_ratio,
-                                               &Observation::first_ratio, runs, "a first error");
+  scales.time_percentiles = fitted_percentiles(
+      time, scales.time_sigmas, &Observation::time_ratio,
+      [&](const Observation& run) { return run.first_commit == commit ? run.first_ratio : 0; },
+      runs, "a first error of one commit");
+  // A few teams can all err to one side, which says little about the other.
+  for (std::size_t i = 0; i < kNormalPercentiles.size(); ++i) {
+    double& end = scales.time_percentiles[i];
+    if (end / kNormalPercentiles[i] < 1) end = kNormalPercentiles[i];
+  }
   scales.memory_percentiles =
       fitted_percentiles(memory, scales.memory_sigmas, &Observation::memory_ratio,
                          &Observation::memory_ratio, runs, "a peak memory");

@@ -21,10 +21,13 @@ struct ErrorScales {
   Percentiles time_percentiles, memory_percentiles;
 };
 
+/// Fewer errors do not determine a 95th percentile.
+inline constexpr std::size_t kFewestErrors = 30;
+
 /// Fits the sigmas to `runs`, which are ordered by team. The percentiles of time are those of the
-/// first errors, and those of memory come from all runs, each with its team left out. Throws
-/// Error(kInput) if there are too few of either.
-ErrorScales fit_error_scales(std::span<const Observation> runs);
+/// first errors of `commit`, or a normal distribution's where that is wider. Those of memory come
+/// from all runs. Throws Error(kInput) if there are too few of either.
+ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view commit);
 
 std::string to_json(const ErrorScales& scales);
 ErrorScales read_error_scales(const JsonValue& root);

@@ -39,10 +39,14 @@ constexpr ErrorTerm kTimeTerms[] = {
     {"setup.experts", kSetup, kExperts, 0.1, weight_of<&Regime::experts>},
     {"cluster.node", kCluster, kNode, 0.3, weight_of<&Regime::node_wait>},
     {"cluster.network", kCluster, kNetwork, 0.3, network_weight},
-    {"nearby.offset", kNearby, kKernels, 0.05, whole_step},
+    {"layer.offset", kLayer, kKernels, 0.05, whole_step},
+    {"layer.inputs", kLayer, kKernels, 0.3, weight_of<&Regime::input_sigma>},
+    {"layer.cpu", kLayer, kCpu, 0.15, cpu_weight},
+    {"layer.experts", kLayer, kExperts, 0.05, weight_of<&Regime::experts>},
+    {"nearby.offset", kNearby, kKernels, 0.03, whole_step},
     {"nearby.network", kNearby, kNetwork, 0.15, network_weight},
-    {"nearby.cpu", kNearby, kCpu, 0.15, cpu_weight},
-    {"nearby.experts", kNearby, kExperts, 0.05, weight_of<&Regime::experts>},
+    {"run.offset", kRun, kKernels, 0.04, whole_step},
+    {"run.inputs", kRun, kKernels, 0.3, weight_of<&Regime::input_sigma>},
 };
 
 constexpr ErrorTerm kMemoryTerms[] = {
@@ -51,6 +55,7 @@ constexpr ErrorTerm kMemoryTerms[] = {
     {"setup.experts", kSetup, kExperts, 0.1, weight_of<&Regime::experts>},
     {"nearby.offset", kNearby, kKernels, 0.05, whole_step},
     {"nearby.transient", kNearby, kKernels, 0.1, weight_of<&Regime::transient_memory>},
+    {"nearby.experts", kNearby, kExperts, 0.2, weight_of<&Regime::experts>},
 };
 
 }  // namespace

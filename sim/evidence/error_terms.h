@@ -20,6 +20,8 @@ enum class ErrorScope : std::uint8_t {
   kSetup,    ///< one team, framework and GPU
   kCluster,  ///< one team and cluster
   kNearby,   ///< One team's runs have similar values, the more so the closer their regimes are.
+  kLayer,    ///< The same holds, but only the distance between their layers counts.
+  kRun,      ///< Only runs with almost the same regime have the same value.
 };
 
 /// What a user can measure to learn a term's constant.

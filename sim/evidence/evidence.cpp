@@ -47,11 +47,9 @@ const ErrorModel& time_model(const Regime& regime, std::span<const Observation> 
       .first->second;
 }
 
-/// Returns the factor on the model's sigmas. A calibrated regime is as uncertain as its profiles
-/// say, and no regime is less uncertain than that before the user has measured it.
+/// Returns the factor on the model's sigmas. A calibrated regime is as uncertain as its inputs say.
 double sigma_scale(const Regime& regime, const ErrorForecast& forecast) {
-  const double scale = regime.input_sigma / forecast.sigma_without_own_runs;
-  return regime.is_calibrated ? scale : std::max(scale, 1.0);
+  return regime.is_calibrated ? regime.input_sigma / forecast.sigma_without_own_runs : 1;
 }
 
 Correction correction_of(double mean, double sigma, const Percentiles& percentiles) {

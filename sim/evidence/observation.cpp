@@ -31,6 +31,7 @@ void visit_members(Run& run, Text text, Figure figure) {
   text("cluster", regime.cluster);
   figure("gpus", regime.gpus, kCountRange);
   figure("parameters", regime.parameters, kCountRange);
+  figure("hidden_size", regime.hidden_size, kCountRange);
   figure("seq_len", regime.seq_len, kCountRange);
   figure("micro_batch_size", regime.micro_batch_size, kCountRange);
   figure("tp", regime.tp, kCountRange);
@@ -62,6 +63,12 @@ std::string_view take_until(char separator, std::string_view& text) {
   return taken;
 }
 
+double squared_distance(std::span<const double> a, std::span<const double> b) {
+  double sum = 0;
+  for (std::size_t i = 0; i < a.size(); ++i) sum += (a[i] - b[i]) * (a[i] - b[i]);
+  return sum;
+}
+
 std::string table_header() {
   std::string header;
   const auto add = [&](const char* key, const auto&...) { header.append(key) += '\t'; };
@@ -76,40 +83,40 @@ std::string table_header() {
 std::string_view team_of(std::string_view name) { return name.substr(0, name.find_first_of("-/")); }
 
 RegimePoint::RegimePoint(const Regime& regime)
-    : coordinates_{natural_log(regime.gpus) / 2,
-                   natural_log(regime.parameters) / 1.5,
-                   natural_log(regime.seq_len) / 2,
-                   regime.experts,
-                   regime.adapters,
-                   regime.low_precision / 2,
-                   natural_log(regime.micro_batch_size) / 3,
-                   natural_log(regime.tp) / 3,
-                   natural_log(regime.pp) / 3,
-                   natural_log(regime.cp) / 2,
-                   natural_log(regime.ep) / 3,
-                   std::max(regime.zero_stage - 1, 0.0) / 2,
-                   regime.offload,
-                   regime.recompute / 3,
-                   regime.network_load / 0.4,
-                   regime.cpu_load / 0.8},
+    : job_workload_{natural_log(regime.gpus) / 2, natural_log(regime.parameters) / 2},
+      layer_workload_{natural_log(regime.hidden_size), natural_log(regime.seq_len) / 2,
+                      regime.experts, regime.adapters, regime.low_precision / 2},
+      job_plan_{natural_log(regime.pp) / 3, std::max(regime.zero_stage - 1, 0.0) / 2,
+                regime.network_load / 0.4, regime.cpu_load / 0.8},
+      layer_plan_{natural_log(regime.micro_batch_size) / 3,
+                  natural_log(regime.tp) / 3,
+                  natural_log(regime.cp) / 2,
+                  natural_log(regime.ep) / 3,
+                  regime.offload,
+                  regime.recompute / 3},
       framework_(fingerprint(regime.framework)),
       gpu_(fingerprint(regime.gpu)) {}
 
-double RegimePoint::distance_in(std::size_t size, const RegimePoint& other) const {
-  constexpr double kOtherName = 0.5 * 0.5;
-  double sum =
-      (framework_ == other.framework_ ? 0 : kOtherName) + (gpu_ == other.gpu_ ? 0 : kOtherName);
-  for (std::size_t i = 0; i < size; ++i)
-    sum += (coordinates_[i] - other.coordinates_[i]) * (coordinates_[i] - other.coordinates_[i]);
-  return std::sqrt(sum);
+double RegimePoint::squared_names_distance(const RegimePoint& other) const {
+  return (framework_ == other.framework_ ? 0 : 0.4) + (gpu_ == other.gpu_ ? 0 : 0.8);
 }
 
 double RegimePoint::distance_to(const RegimePoint& other) const {
-  return distance_in(kSize, other);
+  const double workload = workload_distance_to(other);
+  return std::sqrt(workload * workload + squared_distance(job_plan_, other.job_plan_) +
+                   squared_distance(layer_plan_, other.layer_plan_));
 }
 
 double RegimePoint::workload_distance_to(const RegimePoint& other) const {
-  return distance_in(kOfWorkload, other);
+  return std::sqrt(squared_names_distance(other) +
+                   squared_distance(job_workload_, other.job_workload_) +
+                   squared_distance(layer_workload_, other.layer_workload_));
+}
+
+double RegimePoint::layer_distance_to(const RegimePoint& other) const {
+  return std::sqrt(squared_names_distance(other) +
+                   squared_distance(layer_workload_, other.layer_workload_) +
+                   squared_distance(layer_plan_, other.layer_plan_));
 }
 
 void write_observations(JsonWriter& json, std::span<const Observation> runs) {

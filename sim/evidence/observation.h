@@ -20,7 +20,7 @@ struct Regime {
   std::string model, framework, gpu, cluster;
   std::string source;  ///< where the run is published; empty if it is not
 
-  double gpus = 1, parameters = 1, seq_len = 1, micro_batch_size = 1;
+  double gpus = 1, parameters = 1, hidden_size = 1, seq_len = 1, micro_batch_size = 1;
   double tp = 1, pp = 1, cp = 1, ep = 1, zero_stage = 0;
   double experts = 0, low_precision = 0, adapters = 0, offload = 0, recompute = 0;
 
@@ -59,13 +59,18 @@ class RegimePoint {
   double distance_to(const RegimePoint& other) const;
   /// Returns the distance without the coordinates that depend on the plan.
   double workload_distance_to(const RegimePoint& other) const;
+  /// Returns the distance between the layers as one GPU runs them, whatever the size of the job.
+  double layer_distance_to(const RegimePoint& other) const;
 
  private:
-  static constexpr std::size_t kOfWorkload = 6, kSize = 16;
-  double distance_in(std::size_t size, const RegimePoint& other) const;
-
-  std::array<double, kSize> coordinates_;
+  /// Each array holds coordinates of the workload or the plan, and of the job or one layer.
+  std::array<double, 2> job_workload_;
+  std::array<double, 5> layer_workload_;
+  std::array<double, 4> job_plan_;
+  std::array<double, 6> layer_plan_;
   std::size_t framework_, gpu_;  // hashes
+
+  double squared_names_distance(const RegimePoint& other) const;
 };
 
 /// A stack holds at most this many measured runs, since weighing them takes cubic time.

@@ -16,6 +16,7 @@ Regime workload_regime(const Scenario& scenario, const Plan& plan) {
           .source = scenario.published.is_own ? "" : scenario.published.source,
           .gpus = count(scenario.num_gpus),
           .parameters = count(count_parameters(scenario.model).total),
+          .hidden_size = count(scenario.model.hidden_size),
           .seq_len = count(training.seq_len),
           .micro_batch_size = count(plan.micro_batch_size),
           .tp = count(plan.tp),

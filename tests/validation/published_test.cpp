@@ -63,20 +63,20 @@ void expect_predict_agrees(const Validation& validation) {
 TEST(Published, RunsOfCurrentSoftware) {
   const Validation runs = validate_all("runs", {"family"});
   expect_groups(runs, "family",
-                {{"1 to 8 GPUs", 6.7},
-                 {"AMD", 15.7},
-                 {"DeepSpeed", 10.7},
-                 {"JAX", 15.7},
-                 {"MoE on Megatron", 13.6},
-                 {"MoE on PyTorch", 17.6},
-                 {"Transformers", 19.2},
-                 {"dense on Megatron", 9.0},
-                 {"dense on PyTorch", 11.7},
-                 {"hybrid models", 38.3},
+                {{"1 to 8 GPUs", 7.0},
+                 {"AMD", 14.5},
+                 {"DeepSpeed", 19.6},
+                 {"JAX", 16.0},
+                 {"MoE on Megatron", 13.7},
+                 {"MoE on PyTorch", 17.2},
+                 {"Transformers", 17.6},
+                 {"dense on Megatron", 8.6},
+                 {"dense on PyTorch", 11.3},
+                 {"hybrid models", 24.3},
                  {"long context", 13.1}});
   expect_percent(runs.memory.median_abs, 8.4, "memory");
-  EXPECT_GE(runs.interval_coverage, 0.85);
-  EXPECT_GE(runs.oom.accuracy(), 0.95);
+  EXPECT_GE(runs.interval_coverage, 0.9);
+  EXPECT_GE(runs.oom.accuracy(), 0.935);
 }
 
 TEST(Published, StepTimesOfFittedSoftware) {

@@ -11,7 +11,6 @@
 #include "sim/calibration/shipped/constants_fit.h"
 #include "sim/calibration/shipped/evidence_fit.h"
 #include "sim/calibration/shipped/profiles_fit.h"
-#include "sim/evidence/error_scales.h"
 #include "sim/validation/scenario_folder.h"
 #include "sim/validation/validation_text.h"
 #include "tools/cli/commands.h"
@@ -142,23 +141,21 @@ int refit_library(FitArguments& arguments) {
   return 0;
 }
 
-int compile_evidence(FitArguments& arguments) {
+int write_evidence_files(FitArguments& arguments) {
   if (arguments.inputs.empty() || arguments.first_errors.empty())
     throw Error(ErrorKind::kUsage, "--evidence needs published runs and --first-errors FILE");
-  std::vector<Observation> runs;
+  EvidenceFiles files;
   {
     Progress progress("runs");
     WorkerPoolOptions& pool = arguments.options.pool;
     pool.progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); };
-    runs = observe_published_runs(arguments.inputs, arguments.first_errors, find_library(), pool);
+    files = compile_evidence(arguments.inputs, arguments.first_errors, find_library(), pool);
   }
-  const std::string table = observation_table(runs);
-  const std::string scales = to_json(fit_error_scales(read_observation_table(table)));
   std::error_code ignored;  // Writing the first file reports a folder that is missing.
   std::filesystem::create_directories(arguments.evidence, ignored);
-  write_output(arguments.evidence + "/runs.tsv", table);
-  write_output(arguments.evidence + "/scales.json", scales);
-  print(scales);
+  write_output(arguments.evidence + "/runs.tsv", files.table);
+  write_output(arguments.evidence + "/scales.json", files.scales);
+  print(files.scales);
   return 0;
 }
 
@@ -204,7 +201,7 @@ int fit_command(FitArguments& arguments) {
     write_output(arguments.template_file, kStepTimesTemplate);
     return 0;
   }
-  if (!arguments.evidence.empty()) return compile_evidence(arguments);
+  if (!arguments.evidence.empty()) return write_evidence_files(arguments);
   if (arguments.kernels || !arguments.constants.file.empty()) return refit_library(arguments);
   if (arguments.write)
     throw Error(ErrorKind::kUsage,

@@ -8,7 +8,10 @@ std::string wrap_text(const std::string& text, std::size_t column, std::string_v
   std::string page;
   std::size_t used = column;
   for (std::size_t at = 0; at < text.size();) {
-    const std::size_t found = text.find(separator, at);
+    std::size_t found = text.find(separator, at);
+    // A percent sign stays with its number.
+    while (found != std::string::npos && text.compare(found, 2, " %") == 0)
+      found = text.find(separator, found + 1);
     const std::size_t end =
         found == std::string::npos ? text.size() : found + separator.find_last_not_of(' ') + 1;
     const bool first = at == 0;

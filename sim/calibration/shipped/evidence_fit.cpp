@@ -1,16 +1,21 @@
 #include "sim/calibration/shipped/evidence_fit.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "sim/base/csv/csv.h"
+#include "sim/evidence/error_scales.h"
 #include "sim/validation/validate.h"
 
 namespace stepcast {
 namespace {
 
-void add_first_errors(const std::string& file, std::vector<Observation>& runs) {
+/// Returns the last commit that has enough first errors.
+std::string add_first_errors(const std::string& file, std::vector<Observation>& runs) {
   const CsvTable table = read_csv_file(file);
+  std::map<std::string, std::size_t> counts;
+  std::string latest;
   for (const CsvRecord& record : table.records) {
     const CsvCells cells(table, record);
     const auto run = std::ranges::find(runs, cells.text("run"), &Observation::name);
@@ -25,15 +30,15 @@ void add_first_errors(const std::string& file, std::vector<Observation>& runs) {
                                "correct or remove the row"}});
     run->first_ratio = 1 / (1 + error);
     run->first_commit = cells.text("commit");
+    if (++counts[run->first_commit] >= kFewestErrors) latest = run->first_commit;
   }
+  return latest;
 }
 
 }  // namespace
 
-std::vector<Observation> observe_published_runs(std::span<const std::string> inputs,
-                                                const std::string& first_errors,
-                                                const Library& library,
-                                                const WorkerPoolOptions& pool) {
+EvidenceFiles compile_evidence(std::span<const std::string> inputs, const std::string& first_errors,
+                               const Library& library, const WorkerPoolOptions& pool) {
   std::vector<Observation> runs;
   for (const std::string& input : inputs)
     for (RowAnswer& row : validate(input, library, {.by = {}, .pool = pool}).answers) {
@@ -43,8 +48,10 @@ std::vector<Observation> observe_published_runs(std::span<const std::string> inp
         runs.push_back(std::move(row.observation));
     }
   std::ranges::stable_sort(runs, {}, [](const Observation& run) { return team_of(run.name); });
-  add_first_errors(first_errors, runs);
-  return runs;
+  const std::string commit = add_first_errors(first_errors, runs);
+  // The scales are fitted to the rounded figures, as the program will read them.
+  const std::string table = observation_table(runs);
+  return {table, to_json(fit_error_scales(read_observation_table(table), commit))};
 }
 
 }  // namespace stepcast

@@ -3,20 +3,21 @@
 
 #include <span>
 #include <string>
-#include <vector>
 
 #include "sim/base/worker_pool.h"
-#include "sim/evidence/observation.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
-/// Predicts the runs in `inputs`, which are folders of scenarios or tables, and returns those with
-/// a measurement, ordered by team. `first_errors` is a CSV file with the columns run, commit and
-/// first_error. Throws Error(kInput) if a run cannot be predicted or `first_errors` names none.
-std::vector<Observation> observe_published_runs(std::span<const std::string> inputs,
-                                                const std::string& first_errors,
-                                                const Library& library,
-                                                const WorkerPoolOptions& pool);
+struct EvidenceFiles {
+  std::string table, scales;  ///< the texts of runs.tsv and scales.json
+};
+
+/// Predicts the runs in `inputs`, which are folders of scenarios or tables, and fits the error
+/// models to them. `first_errors` is a CSV file with the columns run, commit and first_error; its
+/// last commit with enough runs sets the level of the intervals. Throws Error(kInput) if a run
+/// cannot be predicted, or a row of `first_errors` names no run.
+EvidenceFiles compile_evidence(std::span<const std::string> inputs, const std::string& first_errors,
+                               const Library& library, const WorkerPoolOptions& pool);
 
 }  // namespace stepcast
