@@ -112,10 +112,11 @@ ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view
       [&](const Observation& run) { return run.first_commit == commit ? run.first_ratio : 0; },
       runs, "a first error of one commit");
   // A few teams can all err to one side, which says little about the other.
-  for (std::size_t i = 0; i < kNormalPercentiles.size(); ++i) {
-    double& end = scales.time_percentiles[i];
-    if (end / kNormalPercentiles[i] < 1) end = kNormalPercentiles[i];
-  }
+  auto& [low, p25, p75, high] = scales.time_percentiles;
+  low = std::min(low, kNormalPercentiles.front());
+  high = std::max(high, kNormalPercentiles.back());
+  p25 = std::min(p25, 0.0);
+  p75 = std::max(p75, 0.0);
   scales.memory_percentiles =
       fitted_percentiles(memory, scales.memory_sigmas, &Observation::memory_ratio,
                          &Observation::memory_ratio, runs, "a peak memory");
