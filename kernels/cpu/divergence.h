@@ -10,23 +10,9 @@
 // [Hinton et al. 2015, section 2].
 #pragma once
 
-#include <cstdint>
+#include "kernels/shapes/divergence.h"
 
-namespace stepcast {
-
-/// Shape of the student's and the teacher's logits in the distillation loss: each is a dense matrix
-/// (tokens, columns). The first `words` columns are vocabulary entries; the rest is padding.
-struct DivergenceShape {
-  std::int64_t tokens = 0, columns = 0, words = 0;
-  float temperature = 1;
-};
-
-/// The largest logit of each token over all vocabulary shards, for the student and the teacher.
-struct DivergenceMaxima {
-  const float *student = nullptr, *teacher = nullptr;
-};
-
-namespace cpu {
+namespace stepcast::cpu {
 
 /// Computes the per-token sums that the KL divergence needs, over this rank's vocabulary shard:
 /// `sums` (3, tokens) gets sum e^s, sum e^q and sum e^q (q - s), where s and q are the student's
@@ -46,5 +32,4 @@ void divergence_gradient(const DivergenceShape& shape, const T* student, const T
                          const DivergenceMaxima& maxima, const float* sums, float scale,
                          T* gradient);
 
-}  // namespace cpu
-}  // namespace stepcast
+}  // namespace stepcast::cpu

@@ -1,26 +1,16 @@
 // Launchers of the distillation loss, for the optimized and the reference kernels.
 #include "kernels/cpu/divergence.h"
 
-#include <algorithm>
 #include <cmath>
 
 #include "kernels/launch/cpu_launchers.h"
 #include "kernels/launch/element_type.h"
+#include "kernels/launch/launch_shapes.h"
 #include "kernels/launch/reference_access.h"
 #include "kernels/launch/reference_launchers.h"
 
 namespace stepcast {
 namespace {
-
-/// Of this rank's columns; what pads the vocabulary lies behind all words.
-DivergenceShape divergence_shape(const Launch& launch) {
-  const Layout& logits = launch.operands[0].layout;
-  return {.tokens = logits.rows,
-          .columns = logits.columns,
-          .words = std::clamp<std::int64_t>(launch.arguments.words - launch.index * logits.columns,
-                                            0, logits.columns),
-          .temperature = static_cast<float>(1 / launch.arguments.other_scale)};
-}
 
 DivergenceMaxima maxima_of(const Launch& launch) {
   return {.student = launch.operands[2].floats(), .teacher = launch.operands[3].floats()};

@@ -38,8 +38,11 @@ void attend_within(const Launch& launch, Launcher attention, std::int64_t sequen
     layout.rows = rows.count;
     layout.outer.count = 1;
   }
-  attention(
-      {.kernel = kernel, .arguments = launch.arguments, .operands = operands, .adam = launch.adam});
+  attention({.kernel = kernel,
+             .arguments = launch.arguments,
+             .operands = operands,
+             .adam = launch.adam,
+             .device = launch.device});
 }
 
 }  // namespace

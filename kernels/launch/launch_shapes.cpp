@@ -1,5 +1,6 @@
 #include "kernels/launch/launch_shapes.h"
 
+#include <algorithm>
 #include <array>
 
 #include "kernels/launch/matrices.h"
@@ -118,6 +119,15 @@ CrossEntropyShape loss_shape(const Launch& launch, const Layout& logits) {
   return {.tokens = logits.rows,
           .first = first,
           .last = first + static_cast<std::int32_t>(logits.columns)};
+}
+
+DivergenceShape divergence_shape(const Launch& launch) {
+  const Layout& logits = launch.operands[0].layout;
+  return {.tokens = logits.rows,
+          .columns = logits.columns,
+          .words = std::clamp<std::int64_t>(launch.arguments.words - launch.index * logits.columns,
+                                            0, logits.columns),
+          .temperature = static_cast<float>(1 / launch.arguments.other_scale)};
 }
 
 ActivationFunction activation_of(KernelArguments::Function function) {

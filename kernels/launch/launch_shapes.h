@@ -13,6 +13,7 @@
 #include "kernels/cpu/routing.h"
 #include "kernels/cpu/softmax.h"
 #include "kernels/launch/launch.h"
+#include "kernels/shapes/divergence.h"
 
 namespace stepcast {
 
@@ -34,6 +35,8 @@ EmbeddingShape embedding_shape(const Launch& launch, const LiveOperand& rows,
                                const LiveOperand& table);
 /// `logits` holds this rank's columns of the vocabulary.
 CrossEntropyShape loss_shape(const Launch& launch, const Layout& logits);
+/// Returns the shape of this rank's vocabulary shard in the distillation loss.
+DivergenceShape divergence_shape(const Launch& launch);
 ActivationFunction activation_of(KernelArguments::Function function);
 ActivationShape activation_shape(const Launch& launch, const Layout& layout);
 /// Rows of sequences whose first `arguments.rotated` columns are heads to be rotated. `x` and `y`

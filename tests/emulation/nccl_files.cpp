@@ -21,7 +21,7 @@ struct ncclComm {
   fs::path folder;  ///< where its members leave files for each other
   int size = 0, rank = 0;
   std::uint64_t meetings = 0;
-  std::map<std::pair<int, int>, std::uint64_t> messages = {};  ///< by sender and receiver
+  std::map<int, std::uint64_t> sent = {}, received = {};  ///< message counts, by peer
 };
 
 namespace {
@@ -115,9 +115,9 @@ Values sum_of(const std::vector<Values>& gave, ncclDataType_t type, ncclRedOp_t 
   return sum;
 }
 
-fs::path message(ncclComm& communicator, int from, int to) {
+fs::path message(const ncclComm& communicator, int from, int to, std::uint64_t number) {
   return communicator.folder / ("message-" + std::to_string(from) + "-" + std::to_string(to) + "-" +
-                                std::to_string(communicator.messages[{from, to}]++));
+                                std::to_string(number));
 }
 
 thread_local bool in_group = false;
@@ -221,14 +221,15 @@ ncclResult_t ncclReduce(const void* from, void* to, std::size_t count, ncclDataT
 
 ncclResult_t ncclSend(const void* from, std::size_t count, ncclDataType_t type, int to,
                       ncclComm_t communicator, cudaStream_t /*stream*/) {
-  unreceived.push_back(message(*communicator, communicator->rank, to));
+  unreceived.push_back(message(*communicator, communicator->rank, to, communicator->sent[to]++));
   put(unreceived.back(), from, bytes_of(count, type));
   return in_group ? ncclSuccess : wait_for_receivers();
 }
 
 ncclResult_t ncclRecv(void* to, std::size_t count, ncclDataType_t type, int from,
                       ncclComm_t communicator, cudaStream_t /*stream*/) {
-  const fs::path file = message(*communicator, from, communicator->rank);
+  const fs::path file =
+      message(*communicator, from, communicator->rank, communicator->received[from]++);
   const ncclResult_t status = get(file, to, bytes_of(count, type));
   fs::remove(file);
   return status;

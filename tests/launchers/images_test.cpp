@@ -2,6 +2,8 @@
 // the emulated GPU, against plain loops, on the operands that the profiler gives them.
 #include <gtest/gtest.h>
 
+#include <array>
+
 #include "kernels/cuda/device/cuda_launchers.h"
 #include "kernels/cuda/wrappers/stream.h"
 #include "kernels/shapes/element.h"
@@ -47,6 +49,25 @@ TEST(CudaLaunchers, LambAndClippingAgreeWithPlainLoops) {
       const BenchCase bench_case = default_case(small_kernel(info(kind), dtype));
       expect_agreement(bench_case, false);
     }
+}
+
+TEST(CudaLaunchers, FineTuningKernelsAgreeWithPlainLoops) {
+  for (const KernelKind kind : {kDivergenceForward, kDivergenceBackward, kPreferenceLoss,
+                                kFakeQuantize, kPruneSparse, kSparseGemmForward, kSparseGemmDgrad})
+    expect_agreement(default_case(small_kernel(info(kind))), false);
+}
+
+// The profiler gives no positions, so documents have equal lengths. Windows and documents both span
+// several tiles of 32 keys, and values are narrower or wider than keys.
+TEST(CudaLaunchers, AttentionWithWindowsDocumentsAndOtherValueSizesAgreesWithPlainLoops) {
+  for (const KernelKind kind : {kFlashAttentionForward, kFlashAttentionBackward})
+    for (const auto& [value_dim, window, document] :
+         {std::array<std::int64_t, 3>{5, 20, 0}, {12, 40, 0}, {8, 0, 45}})
+      expect_agreement(default_case({.kind = kind,
+                                     .dtype = Dtype::kFp32,
+                                     .causal = true,
+                                     .dims = {1, 2, 1, 100, 100, 8, value_dim, window, document}}),
+                       false);
 }
 
 TEST(CudaLaunchers, ExpertsAgreeWithPlainLoops) {

@@ -8,7 +8,6 @@
 #include "kernels/cuda/device/cuda_launchers.h"
 #include "kernels/cuda/device/cuda_platform.h"
 #include "kernels/cuda/device/nccl_exchange.h"
-#include "sim/plan/adapters.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {
@@ -41,18 +40,6 @@ TinyTraining llama() {
 TEST(TrainingOnGpuKernels, Gpt) { expect_same_on_gpu({}); }
 
 TEST(TrainingOnGpuKernels, LlamaWithGroupedQueries) { expect_same_on_gpu(llama()); }
-
-// The GPU kernels of a norm's backward pass always compute the gradient of its weight.
-TEST(TrainingOnGpuKernels, LoraIsRejectedByName) {
-  TinyTraining tiny = llama();
-  tiny.training.adapters = std::make_shared<const Adapters>(Adapters{.rank = 2, .alpha = 64});
-  try {
-    expect_same_on_gpu(tiny);
-    ADD_FAILURE() << "LoRA trained on GPU kernels";
-  } catch (const Error& error) {
-    EXPECT_NE(std::string(error.what()).find("\"adapters\""), std::string::npos) << error.what();
-  }
-}
 
 // Scores, their mask, and products of heads that share their keys.
 TEST(TrainingOnGpuKernels, UnfusedAttention) {
@@ -148,7 +135,7 @@ TEST_F(OwnGpus, PlansTrainAsOneRankDoes) {
 TEST_F(OwnGpus, PipelinesRunWhenSendsWaitForTheirReceives) {
   TinyTraining base;
   base.training.global_batch_size = 8;
-  base.steps = 1;
+  base.steps = 2;  // NCCL carries messages from the second step on
   const Outcome one = train(base);
   ::setenv("STEPCAST_EMULATED_SENDS_WAIT", "1", 1);
   for (const Case& c :
@@ -161,18 +148,34 @@ TEST_F(OwnGpus, PipelinesRunWhenSendsWaitForTheirReceives) {
   ::unsetenv("STEPCAST_EMULATED_SENDS_WAIT");
 }
 
+// First uses of kernels and libraries block the host as a waiting send does here, and the
+// interleaved schedule deadlocks if its sends block.
+TEST_F(OwnGpus, TheFirstStepHasNoPendingSends) {
+  TinyTraining tiny;
+  tiny.training.global_batch_size = 4;
+  tiny.steps = 1;
+  const Outcome one = train(tiny);
+  plan("pp 2, interleaved", 1, 1, 2, interleaved).change(tiny);
+  ::setenv("STEPCAST_EMULATED_SENDS_WAIT", "1", 1);
+  const Distance d = distance(one, train_on_own(tiny));
+  ::unsetenv("STEPCAST_EMULATED_SENDS_WAIT");
+  EXPECT_TRUE(d.small()) << d;
+}
+
 // Live runs on GPUs refuse a program with one that is not (check_runnable).
 TEST(TrainingOnGpuKernels, TheKernelsOfTheCatalogueAreThere) {
   using enum KernelKind;
-  const std::set<KernelKind> on_cores_alone = {kGatedNormForward,     kGatedNormBackward,
-                                               kScaleChannelsForward, kScaleChannelsBackward,
-                                               kSquaredErrorForward,  kSquaredErrorBackward,
-                                               kCtcForward,           kCtcBackward,
-                                               kDivergenceForward,    kDivergenceBackward,
-                                               kSparseGemmForward,    kSparseGemmDgrad,
-                                               kPruneSparse,          kMask,
-                                               kFakeQuantize,         kPreferenceLoss,
-                                               kDequantizeWeights,    kDequantizeGptq};
+  const std::set<KernelKind> on_cores_alone = {kGatedNormForward,
+                                               kGatedNormBackward,
+                                               kScaleChannelsForward,
+                                               kScaleChannelsBackward,
+                                               kSquaredErrorForward,
+                                               kSquaredErrorBackward,
+                                               kCtcForward,
+                                               kCtcBackward,
+                                               kMask,
+                                               kDequantizeWeights,
+                                               kDequantizeGptq};
   const LauncherTable table = cuda_launchers();
   ASSERT_EQ(table.size(), kernel_table().size());
   for (const KernelInfo& kernel : kernel_table())

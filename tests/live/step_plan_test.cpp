@@ -107,6 +107,20 @@ TEST(StepPlan, AWaitThatNobodyMadeIsHandedOn) {
   EXPECT_EQ(plan.wait_before[0].op, 6u);
 }
 
+TEST(StepPlan, OffloadedBuffersTakeNoDeviceMemory) {
+  Reuse reuse;
+  reuse.builder.put_on_host(reuse.next);
+  reuse.builder.begin_block("b");
+  reuse.builder.alloc(reuse.sent);
+  reuse.builder.alloc(reuse.next);
+  reuse.builder.free(reuse.sent);
+  reuse.builder.free(reuse.next);
+  const StepPlan plan = reuse.plan();
+  EXPECT_EQ(plan.offsets, (std::vector<std::int64_t>{0, 0}));
+  EXPECT_EQ(plan.arena_size, Bytes(1024));
+  EXPECT_EQ(plan.host_arena_size, Bytes(ArenaPlacement::rounded(Bytes(600))));
+}
+
 TEST(StepPlan, InstancesOfEventsHaveMarksOfTheirOwn) {
   ProgramBuilder builder("p", 3);
   const EventId each = builder.event("each"), once = builder.event("once", Scope::kStep);

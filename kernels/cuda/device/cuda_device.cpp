@@ -6,6 +6,7 @@
 
 #include "kernels/cuda/device/cuda_launchers.h"
 #include "kernels/cuda/ops/spin.h"
+#include "kernels/launch/cpu_launchers.h"
 #include "kernels/runtime/ranks/core_clock.h"
 #include "sim/base/error.h"
 #include "sim/base/quantity_text.h"
@@ -34,6 +35,8 @@ CudaDevice::CudaDevice(int number) : current_(number) {}
 CudaDevice::~CudaDevice() = default;
 
 LauncherTable CudaDevice::launchers() const { return cuda_launchers(); }
+
+LauncherTable CudaDevice::host_launchers() const { return cpu_launchers(); }
 
 DeviceBlock CudaDevice::allocate(Bytes size) {
   const auto bytes = static_cast<std::size_t>(size.value());
@@ -91,6 +94,17 @@ void CudaDevice::launch(Stream stream, const Launch& launch) {
   launchers()[static_cast<std::size_t>(launch.kernel.kind)](here);
 }
 
+void CudaDevice::transfer(Stream stream, const Launch& copy) {
+  const LiveOperand &from = copy.operands[0], &to = copy.operands[1];
+  // The copy engines cannot convert, but a kernel can address page-locked host memory.
+  if (!from || from.dtype != to.dtype || !from.layout.contiguous() || !to.layout.contiguous())
+    return launch(stream, copy);
+  issue_postponed();
+  const std::int64_t size = size_of(from.dtype);
+  copy_bytes(from.memory + from.layout.offset * size, to.memory + to.layout.offset * size,
+             static_cast<std::size_t>(from.layout.elements() * size), handle(stream));
+}
+
 void CudaDevice::zero(Stream stream, std::span<std::byte> memory) {
   issue_postponed();
   fill_zero(memory.data(), memory.size(), handle(stream));
@@ -121,6 +135,8 @@ void CudaDevice::wait_for_all() {
   wait_for_work([&] {
     for (const DeviceStream& stream : streams_) stream.synchronize();
   });
+  for (const std::unique_ptr<DeviceContext>& context : contexts_)
+    if (context) context->free_outgrown_scratch();
 }
 
 void CudaDevice::occupy(Stream stream, double seconds) {

@@ -26,6 +26,7 @@ class CudaDevice final : public LiveDevice {
   ~CudaDevice() override;
 
   LauncherTable launchers() const override;
+  LauncherTable host_launchers() const override;
   bool asynchronous() const override { return true; }
   bool host_memory() const override { return false; }
 
@@ -35,6 +36,7 @@ class CudaDevice final : public LiveDevice {
   void read(const std::byte* from, std::span<std::byte> to) const override;
 
   void launch(Stream stream, const Launch& launch) override;
+  void transfer(Stream stream, const Launch& copy) override;
   void zero(Stream stream, std::span<std::byte> memory) override;
   void mark(Stream stream, Mark mark) override;
   void hold(Stream stream, Mark mark) override;

@@ -1,7 +1,9 @@
 // Kernels that work element by element, and the table.
+#include <algorithm>
 #include <array>
 #include <map>
 #include <utility>
+#include <vector>
 
 #include "kernels/cuda/device/cuda_launchers.h"
 #include "kernels/cuda/device/device_results.h"
@@ -33,14 +35,20 @@ class RotaryTables {
 
 void rotary(const Launch& launch, bool inverse) {
   const LiveOperand &x = launch.operands[0], &y = launch.operands[1];
-  const RotaryShape shape = rotary_shape(launch, x, y);
-  const std::int64_t rotated = launch.arguments.rotated;
-  const cuda::DeviceRotaryTable& table =
-      launch.device->library<RotaryTables>().of(shape.tokens, shape.head_dim);
+  const KernelArguments& arguments = launch.arguments;
+  // With context parallelism, a rank has two chunks of each sequence, at different positions.
+  RotaryShape first = rotary_shape(launch, x, y), second = first;
+  if (arguments.second_from > 0) first.sequences = arguments.second_from / first.tokens;
+  second.sequences -= first.sequences;
+  second.first_position = arguments.second_position;
+  const std::int64_t rotated = arguments.rotated, begin = arguments.second_from * first.stride;
+  const cuda::DeviceRotaryTable& table = launch.device->library<RotaryTables>().of(
+      first.tokens + std::max(first.first_position, second.first_position), first.head_dim);
   with_element_type(x.dtype, [&]<typename T>() {
     const T* from = elements<T>(x);
     T* to = elements_of_type<T>(y, x.dtype);
-    cuda::rotary(shape, table, inverse, from, to, *launch.device);
+    cuda::rotary(first, table, inverse, from, to, *launch.device);
+    cuda::rotary(second, table, inverse, from + begin, to + begin, *launch.device);
     if (from == to) return;
     cuda::copy(CopyShape{.rows = x.layout.rows,
                          .cols = x.layout.columns - rotated,
@@ -61,9 +69,32 @@ SwigluShape swiglu_shape(const Launch& launch, const LiveOperand& gate, const Li
   return {.rows = gate.layout.rows, .cols = gate.layout.columns, .stride = gate.layout.row_stride};
 }
 
-/// First row of the table of positions that local tokens have.
-std::int64_t first_position(const Launch& launch, const Layout& tokens) {
-  return launch.index * tokens.rows % launch.arguments.sequence;
+/// Consecutive rows whose learned positions repeat: row `row + i` has the position
+/// `position + (phase + i) % period`.
+struct PositionRun {
+  std::int64_t row = 0, rows = 0, position = 0, phase = 0, period = 0;
+};
+
+/// Splits this rank's rows into one run for each packed document or context-parallel chunk.
+std::vector<PositionRun> position_runs(const Launch& launch, std::int64_t rows) {
+  const KernelArguments& arguments = launch.arguments;
+  const std::int64_t first_token = launch.index * rows;
+  std::vector<PositionRun> runs;
+  for (std::int64_t row = 0; row < rows; row += runs.back().rows) {
+    const std::int64_t token = first_token + row, position = embedded_position(launch, token);
+    if (launch.positions.empty()) {
+      const std::int64_t phase = token % arguments.sequence;
+      const std::int64_t end = token < arguments.second_from
+                                   ? std::min(rows, arguments.second_from - first_token)
+                                   : rows;
+      runs.push_back({row, end - row, position - phase, phase, arguments.sequence});
+      continue;
+    }
+    std::int64_t count = 1;
+    while (row + count < rows && embedded_position(launch, token + count) > 0) ++count;
+    runs.push_back({row, count, position, 0, count});
+  }
+  return runs;
 }
 
 }  // namespace
@@ -127,9 +158,11 @@ void cuda_residual_forward(const Launch& launch) {
     };
     cuda::residual_dropout_forward<T>({.rows = rows, .cols = columns}, Dropout{}, at(x), at(bias),
                                       at(residual), at(y), *launch.device);
-    if (positions)
-      cuda::add_positions<T>(rows, columns, first_position(launch, x.layout),
-                             launch.arguments.sequence, at(positions), at(y), *launch.device);
+    if (!positions) return;
+    for (const PositionRun& run : position_runs(launch, rows))
+      cuda::add_positions<T>(run.rows, columns, run.phase, run.period,
+                             at(positions) + run.position * columns, at(y) + run.row * columns,
+                             *launch.device);
   });
   keep_all_on_device(mask, *launch.device);
 }
@@ -143,20 +176,24 @@ void cuda_residual_backward(const Launch& launch) {
   if (!dpositions) return;
   const AddedOnDevice sums(dpositions, *launch.device);
   with_element_type(dy.dtype, [&]<typename T>() {
-    cuda::add_repeated_rows<T>(dy.layout.rows, dy.layout.columns, first_position(launch, dy.layout),
-                               launch.arguments.sequence, elements<T>(dy), sums.floats(),
-                               *launch.device);
+    const std::int64_t columns = dy.layout.columns;
+    for (const PositionRun& run : position_runs(launch, dy.layout.rows))
+      cuda::add_repeated_rows<T>(run.rows, columns, run.phase, run.period,
+                                 elements<T>(dy) + run.row * columns,
+                                 sums.floats() + run.position * columns, *launch.device);
   });
   sums.finish();
 }
 
-/// Copies, or additions where a piece says so.
+/// Copies, or adds where an operand says so. A destination without a source is zeroed.
 void cuda_copy(const Launch& launch) {
-  for (std::size_t i = 0; i + 1 < launch.operands.size(); i += 2)
-    for (std::int64_t matrix = 0;
-         launch.operands[i] && matrix < launch.operands[i].layout.matrices(); ++matrix)
-      copy_or_add_on_device(matrix_of(launch.operands[i], matrix),
-                            matrix_of(launch.operands[i + 1], matrix), *launch.device);
+  if (launch.arguments.merges_attention) return cuda_merge_attention(launch);
+  for (std::size_t i = 0; i + 1 < launch.operands.size(); i += 2) {
+    const LiveOperand &x = launch.operands[i], &y = launch.operands[i + 1];
+    for (std::int64_t matrix = 0; x && matrix < x.layout.matrices(); ++matrix)
+      copy_or_add_on_device(matrix_of(x, matrix), matrix_of(y, matrix), *launch.device);
+    if (!x && y) clear_on_device_unless_added_to(y, *launch.device);
+  }
 }
 
 void cuda_blend(const Launch& launch) {
@@ -244,6 +281,13 @@ constexpr auto kTable = [] {
   set(kPermuteBackward, cuda_permute_backward);
   set(kUnpermuteForward, cuda_unpermute_forward);
   set(kUnpermuteBackward, cuda_unpermute_backward);
+  set(kDivergenceForward, cuda_divergence_forward);
+  set(kDivergenceBackward, cuda_divergence_backward);
+  set(kPreferenceLoss, cuda_preference_loss);
+  set(kSparseGemmForward, cuda_sparse_gemm_forward);
+  set(kSparseGemmDgrad, cuda_sparse_gemm_dgrad);
+  set(kPruneSparse, cuda_prune_sparse);
+  set(kFakeQuantize, cuda_fake_quantize);
   return table;
 }();
 

@@ -72,5 +72,13 @@ void cuda_normalize(const Launch& launch);
 void cuda_lamb_direction(const Launch& launch);
 void cuda_lamb_apply(const Launch& launch);
 void cuda_clip_gradient(const Launch& launch);
+void cuda_divergence_forward(const Launch& launch);
+void cuda_divergence_backward(const Launch& launch);
+void cuda_preference_loss(const Launch& launch);
+void cuda_sparse_gemm_forward(const Launch& launch);
+void cuda_sparse_gemm_dgrad(const Launch& launch);
+void cuda_prune_sparse(const Launch& launch);
+void cuda_fake_quantize(const Launch& launch);
+void cuda_merge_attention(const Launch& launch);
 
 }  // namespace stepcast

@@ -5,6 +5,7 @@
 #include "kernels/cuda/ops/cross_entropy.h"
 #include "kernels/cuda/ops/elementwise.h"
 #include "kernels/cuda/ops/gemm.h"
+#include "kernels/launch/documents.h"
 #include "kernels/launch/launch_shapes.h"
 #include "sim/compute/dims.h"
 
@@ -37,6 +38,18 @@ HeadsView<T> heads_of(const LiveOperand& operand, Dtype dtype) {
           .sequence = layout.outer.stride,
           .token = layout.row_stride,
           .head = layout.inner.stride};
+}
+
+template <cuda::AttentionLibrary kLibrary>
+void attend(const Launch& launch) {
+  const auto operand = [&](std::size_t i) -> const LiveOperand& { return launch.operands[i]; };
+  const Dtype dtype = launch.kernel.dtype;
+  with_element_type(dtype, [&]<typename T>() {
+    cuda::attention_forward<T>(attention_shape(launch), heads_of<const T>(operand(0), dtype),
+                               heads_of<const T>(operand(1), dtype),
+                               heads_of<const T>(operand(2), dtype), heads_of<T>(operand(3), dtype),
+                               fp32_elements(operand(4)), *launch.device, kLibrary);
+  });
 }
 
 }  // namespace
@@ -87,17 +100,15 @@ void cuda_batched_gemm(const Launch& launch) {
 }
 
 void cuda_attention_forward(const Launch& launch) {
-  const auto operand = [&](std::size_t i) -> const LiveOperand& { return launch.operands[i]; };
-  const Dtype dtype = launch.kernel.dtype;
-  with_element_type(dtype, [&]<typename T>() {
-    cuda::attention_forward<T>(attention_shape(launch), heads_of<const T>(operand(0), dtype),
-                               heads_of<const T>(operand(1), dtype),
-                               heads_of<const T>(operand(2), dtype), heads_of<T>(operand(3), dtype),
-                               fp32_elements(operand(4)), *launch.device);
-  });
+  if (attention_dims(launch.kernel).document == 0)
+    return attend<cuda::AttentionLibrary::kAllowed>(launch);
+  // cuDNN would build a new plan for every document length.
+  for_each_document(launch, attend<cuda::AttentionLibrary::kAvoided>);
 }
 
 void cuda_attention_backward(const Launch& launch) {
+  if (attention_dims(launch.kernel).document > 0)
+    return for_each_document(launch, cuda_attention_backward);
   const auto operand = [&](std::size_t i) -> const LiveOperand& { return launch.operands[i]; };
   for (std::size_t i = 6; i < 9; ++i)
     STEPCAST_CHECK(!operand(i).add, "gradients of attention are added to");
@@ -109,6 +120,22 @@ void cuda_attention_backward(const Launch& launch) {
         heads_of<const T>(operand(3), dtype), fp32_elements(operand(4)),
         heads_of<const T>(operand(5), dtype), heads_of<T>(operand(6), dtype),
         heads_of<T>(operand(7), dtype), heads_of<T>(operand(8), dtype), *launch.device);
+  });
+}
+
+void cuda_merge_attention(const Launch& launch) {
+  const LiveOperand &part = launch.operands[0], &sum = launch.operands[1],
+                    &part_log = launch.operands[2], &sum_log = launch.operands[3];
+  const Layout& layout = part.layout;
+  with_element_type(part.dtype, [&]<typename T>() {
+    cuda::merge_attention<T>(
+        {.batch = layout.outer.count,
+         .heads = layout.inner.count,
+         .queries = layout.rows,
+         .head_dim = layout.columns},
+        {heads_of<const T>(part, part.dtype), fp32_elements(part_log), part_log.layout.row_stride},
+        {heads_of<T>(sum, part.dtype), fp32_elements(sum_log), sum_log.layout.row_stride},
+        *launch.device);
   });
 }
 

@@ -5,10 +5,11 @@
 #include "kernels/cuda/device/device_results.h"
 #include "kernels/cuda/ops/cross_entropy.h"
 #include "kernels/cuda/ops/embedding.h"
+#include "kernels/cuda/ops/losses/divergence.h"
+#include "kernels/cuda/ops/losses/preference.h"
 #include "kernels/cuda/ops/norm.h"
 #include "kernels/cuda/ops/softmax.h"
 #include "kernels/launch/launch_shapes.h"
-#include "sim/base/error.h"
 
 namespace stepcast {
 namespace {
@@ -32,22 +33,37 @@ void with_exponentials(const Launch& launch, const LiveOperand& exponentials, Ru
 
 void norm_backward(const Launch& launch, bool centred) {
   const LiveOperand &x = launch.operands[0], &dx = launch.operands[3];
-  if (!dx || !launch.operands[4])
-    throw Error(ErrorKind::kUnsupported,
-                "norms of frozen layers, and the first norm after them, are supported only on CPU "
-                "ranks; train on CPU, or remove \"frozen\" and \"adapters\"");
   const AddedOnDevice dweight(launch.operands[4], *launch.device);
   const AddedOnDevice dbias(launch.operands[5], *launch.device, ScratchUse::kSecondResult);
   with_operands(launch, [&]<typename T>(auto at) {
+    // The kernels always write both gradients, also for a frozen weight or a frozen input.
+    const std::int64_t weight_floats = (x.layout.columns + 63) / 64 * 64;
+    float* const discarded =
+        dx && dweight.floats()
+            ? nullptr
+            : launch.device->scratch_floats(
+                  weight_floats + (dx ? 0 : x.layout.elements() * size_of(x.dtype) / 4 + 1),
+                  ScratchUse::kDiscarded);
+    float* const to_dweight = dweight.floats() ? dweight.floats() : discarded;
+    T* const to_dx = dx ? at(3) : reinterpret_cast<T*>(discarded + weight_floats);
     if (centred)
-      cuda::layer_norm_backward<T>(norm_shape(x), at(0), at(1), at(2), at(3), dx.add,
-                                   dweight.floats(), dbias.floats(), *launch.device);
+      cuda::layer_norm_backward<T>(norm_shape(x), at(0), at(1), at(2), to_dx, dx.add, to_dweight,
+                                   dbias.floats(), *launch.device);
     else
-      cuda::rms_norm_backward<T>(norm_shape(x), at(0), at(1), at(2), at(3), dx.add,
-                                 dweight.floats(), *launch.device);
+      cuda::rms_norm_backward<T>(norm_shape(x), at(0), at(1), at(2), to_dx, dx.add, to_dweight,
+                                 *launch.device);
   });
   dweight.finish();
   dbias.finish();
+}
+
+template <typename T>
+cuda::DivergenceInputs<T> divergence_inputs(const Launch& launch) {
+  return {.shape = divergence_shape(launch),
+          .student = elements_of_type<T>(launch.operands[0], launch.kernel.dtype),
+          .teacher = elements_of_type<T>(launch.operands[1], launch.kernel.dtype),
+          .maxima = {.student = fp32_elements(launch.operands[2]),
+                     .teacher = fp32_elements(launch.operands[3])}};
 }
 
 }  // namespace
@@ -133,7 +149,7 @@ void cuda_cross_entropy_backward(const Launch& launch) {
     with_exponentials<T>(launch, exponentials, [&](const auto* from) {
       cuda::cross_entropy_gradient(shape, from, labels.ids(), fp32_elements(sums),
                                    static_cast<float>(launch.arguments.scale), at(4),
-                                   *launch.device);
+                                   *launch.device, loss ? nullptr : fp32_elements(targets));
     });
     if (!dbias) return;
     const AddedOnDevice column_sums(dbias, *launch.device);
@@ -141,8 +157,38 @@ void cuda_cross_entropy_backward(const Launch& launch) {
                              column_sums.floats(), *launch.device);
     column_sums.finish();
   });
+  if (!loss) return;
   cuda::sum_of_losses(shape.tokens, fp32_elements(sums), fp32_elements(targets),
                       launch.arguments.scale, loss.add, fp32_elements(loss), *launch.device);
+}
+
+void cuda_divergence_forward(const Launch& launch) {
+  with_element_type(launch.kernel.dtype, [&]<typename T>() {
+    cuda::divergence_sums(divergence_inputs<T>(launch), fp32_elements(launch.operands[4]),
+                          *launch.device);
+  });
+}
+
+void cuda_divergence_backward(const Launch& launch) {
+  const float* const sums = fp32_elements(launch.operands[4]);
+  const LiveOperand& loss = launch.operands[6];
+  with_operands(launch, [&]<typename T>(auto at) {
+    cuda::divergence_gradient<T>(divergence_inputs<T>(launch), sums,
+                                 static_cast<float>(launch.arguments.scale), at(5), *launch.device);
+  });
+  cuda::divergence_loss(divergence_shape(launch), sums, launch.arguments.scale, loss.add,
+                        fp32_elements(loss), *launch.device);
+}
+
+void cuda_preference_loss(const Launch& launch) {
+  const auto at = [&](std::size_t i) { return fp32_elements(launch.operands[i]); };
+  cuda::preference_loss({.pairs = launch.kernel.dims[0] / 2,
+                         .tokens = launch.kernel.dims[1],
+                         .beta = launch.arguments.other_scale,
+                         .scale = launch.arguments.scale,
+                         .policy = {.sums = at(0), .picked = at(1)},
+                         .reference = {.sums = at(2), .picked = at(3)}},
+                        at(4), launch.operands[5].add, at(5), *launch.device);
 }
 
 }  // namespace stepcast

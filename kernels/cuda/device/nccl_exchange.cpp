@@ -56,6 +56,16 @@ void all_to_all(const ExchangePart& part, ncclComm* communicator, StreamHandle s
   }
 }
 
+/// Sends `from` to the next member of a ring, and receives `to` from the previous one.
+void shift_in_ring(const ExchangePart& part, int index, ncclComm* communicator,
+                   StreamHandle stream) {
+  int members = 0;
+  check_nccl(ncclCommCount(communicator, &members));
+  const int next = (index + 1) % members, previous = (index + members - 1) % members;
+  check_nccl(ncclSend(part.from.data(), part.from.size(), ncclUint8, next, communicator, stream));
+  check_nccl(ncclRecv(part.to.data(), part.to.size(), ncclUint8, previous, communicator, stream));
+}
+
 ncclUniqueId new_id() {
   ncclUniqueId id;
   check_nccl(ncclGetUniqueId(&id));
@@ -70,8 +80,8 @@ ncclComm* join(const ncclUniqueId& id, int members, int index) {
 
 }  // namespace
 
-NcclExchange::NcclExchange(int own, const LiveRank& rank)
-    : device_(static_cast<CudaDevice&>(*rank.device)) {
+NcclExchange::NcclExchange(int own, const Program& program, const LiveRank& rank)
+    : device_(static_cast<CudaDevice&>(*rank.device)), first_step_(std::in_place, program, rank) {
   // All ranks in the same order, so none waits for one that waits for another group first.
   for (std::size_t channel = 0; channel < groups_.size(); ++channel) join_group(rank, channel);
   join_neighbours(own, rank);
@@ -84,7 +94,7 @@ std::unique_ptr<Exchange> nccl_exchange(const Job& job, const RankContext& conte
     if (row.kind != ChannelKind::kGroup)
       throw Error(ErrorKind::kUnsupported,
                   "backward pipeline messages have no NCCL communicator; use --through-host");
-  return std::make_unique<NcclExchange>(context.rank(), rank);
+  return std::make_unique<NcclExchange>(context.rank(), job.programs[rank.place.program], rank);
 }
 
 std::string nccl_version() {
@@ -103,6 +113,7 @@ void NcclExchange::join_group(const LiveRank& rank, std::size_t channel) {
   const std::span<std::byte> bytes = std::as_writable_bytes(std::span(&id, 1));
   group->run(CollectiveKind::kBroadcast, bytes, bytes, Element::kByte);
   groups_[channel].reset(join(id, group->size(), group->index()));
+  indices_[channel] = group->index();
 }
 
 /// Each rank names the pair that it makes with the next one. Of its two pairs the one of the lower
@@ -130,6 +141,19 @@ void NcclExchange::join_pair(const std::array<ncclUniqueId, 2>& ids, int index) 
   const Stream backward = index == 0 ? Stream::kRecvNext : Stream::kSendPrevious;
   messages_[static_cast<std::size_t>(forward)].reset(join(ids[0], 2, index));
   messages_[static_cast<std::size_t>(backward)].reset(join(ids[1], 2, index));
+  connect(forward);
+  connect(backward);
+}
+
+/// NCCL connects two ranks at their first message, and blocks the host until both have issued it.
+/// One byte is sent here, where both neighbors are known to be waiting.
+void NcclExchange::connect(Stream stream) {
+  const DeviceBlock memory = device_.allocate(Bytes(1));
+  const std::span<std::byte> byte(memory.get(), 1);
+  const bool sends = stream == Stream::kSendNext || stream == Stream::kSendPrevious;
+  postpone(sends ? Message{.stream = stream, .sent = byte}
+                 : Message{.stream = stream, .received = byte});
+  device_.wait(stream);
 }
 
 void NcclExchange::collective(Stream stream, Channel channel, CollectiveKind kind,
@@ -163,17 +187,21 @@ void NcclExchange::collective(Stream stream, Channel channel, CollectiveKind kin
         all_to_all({.from = from, .to = to}, communicator, handle);
         break;
       case CollectiveKind::kSendRecv:
-        STEPCAST_CHECK(false, "programs say messages as such");
+        shift_in_ring({.from = from, .to = to}, indices_[static_cast<std::size_t>(channel)],
+                      communicator, handle);
+        break;
     }
   }
   check_nccl(ncclGroupEnd());
 }
 
-void NcclExchange::send(Stream stream, Channel /*channel*/, std::span<const std::byte> bytes) {
+void NcclExchange::send(Stream stream, Channel channel, std::span<const std::byte> bytes) {
+  if (first_step_) return first_step_->send(stream, channel, bytes);
   postpone({.stream = stream, .sent = bytes});
 }
 
-void NcclExchange::receive(Stream stream, Channel /*channel*/, std::span<std::byte> bytes) {
+void NcclExchange::receive(Stream stream, Channel channel, std::span<std::byte> bytes) {
+  if (first_step_) return first_step_->receive(stream, channel, bytes);
   postpone({.stream = stream, .received = bytes});
   device_.issue_postponed();
 }

@@ -1,4 +1,6 @@
 // Which kernels compute a fused attention, and what they share.
+#include <algorithm>
+#include <cmath>
 #include <string>
 #include <type_traits>
 
@@ -30,10 +32,41 @@ __global__ void __launch_bounds__(kThreads)
   const std::int64_t of_out = sequence * out.sequence + query * out.token + head * out.head;
   const std::int64_t of_dout = sequence * dout.sequence + query * dout.token + head * dout.head;
   float sum = 0;
-  for (std::int64_t i = lane; i < shape.head_dim; i += kWarp)
+  for (std::int64_t i = lane; i < value_width(shape); i += kWarp)
     sum += to_float(out.data[of_out + i]) * to_float(dout.data[of_dout + i]);
   sum = over_warp(sum, Sum{});
   if (lane == 0 && row < rows) deltas[row] = sum;
+}
+
+/// Each warp merges one head of one query.
+template <typename T>
+__global__ void __launch_bounds__(kThreads)
+    merge_kernel(AttentionShape shape, PartialAttention<const T> part, PartialAttention<T> sum) {
+  const std::int64_t row =
+      static_cast<std::int64_t>(blockIdx.x) * (kThreads / kWarp) + threadIdx.x / kWarp;
+  if (row >= shape.batch * shape.heads * shape.queries) return;
+  const std::int64_t query = row % shape.queries, matrix = row / shape.queries,
+                     head = matrix % shape.heads, sequence = matrix / shape.heads;
+  float* const log_sum = sum.log_sums + matrix * sum.log_stride + query;
+  const float a = *log_sum, b = part.log_sums[matrix * part.log_stride + query];
+  // All lanes must have read the running log-sum-exp before lane 0 replaces it.
+  __syncwarp();
+  const float most = fmaxf(a, b);
+  if (most == -INFINITY) return;
+  const float of_sum = expf(a - most), of_part = expf(b - most), total = of_sum + of_part;
+  const T* const from =
+      part.out.data + sequence * part.out.sequence + query * part.out.token + head * part.out.head;
+  T* const to =
+      sum.out.data + sequence * sum.out.sequence + query * sum.out.token + head * sum.out.head;
+  for (std::int64_t i = threadIdx.x % kWarp; i < shape.head_dim; i += kWarp)
+    to[i] = from_float<T>((of_sum * to_float(to[i]) + of_part * to_float(from[i])) / total);
+  if (threadIdx.x % kWarp == 0) *log_sum = most + logf(total);
+}
+
+/// Returns a grid with one warp for each head of each query.
+dim3 warp_per_query(const AttentionShape& shape) {
+  const std::int64_t rows = shape.batch * shape.heads * shape.queries;
+  return dim3(static_cast<unsigned>((rows + kThreads / kWarp - 1) / (kThreads / kWarp)));
 }
 
 template <typename T>
@@ -45,19 +78,15 @@ bool lies_well(const HeadsView<T>& view) {
 
 template <typename T, typename... Views>
 bool for_tensor_cores(const AttentionShape& shape, const Views&... views) {
-  return sizeof(T) == 2 && shape.head_dim % 8 == 0 && shape.head_dim <= 128 &&
-         (lies_well(views) && ...);
+  return sizeof(T) == 2 && shape.head_dim % 8 == 0 && shape.head_dim <= 128 && shape.window == 0 &&
+         shape.values() == shape.head_dim && (lies_well(views) && ...);
 }
 
 void check(const AttentionShape& shape) {
-  if (shape.head_dim > 256)
-    throw Error(ErrorKind::kUnsupported, "fused attention of head_dim " +
-                                             std::to_string(shape.head_dim) +
+  const std::int64_t widest = std::max(shape.head_dim, shape.values());
+  if (widest > 256)
+    throw Error(ErrorKind::kUnsupported, "fused attention of head_dim " + std::to_string(widest) +
                                              " on a GPU; the maximum is 256");
-  if (shape.values() != shape.head_dim || shape.window > 0)
-    throw Error(ErrorKind::kUnsupported,
-                "fused attention with a sliding window, or with different head_dim for values and "
-                "keys, is not supported on a GPU; use CPU ranks");
 }
 
 }  // namespace
@@ -65,12 +94,13 @@ void check(const AttentionShape& shape) {
 template <typename T>
 void attention_forward(const AttentionShape& shape, HeadsView<const T> q, HeadsView<const T> k,
                        HeadsView<const T> v, HeadsView<T> out, float* log_sums,
-                       DeviceContext& context) {
+                       DeviceContext& context, AttentionLibrary library) {
   check(shape);
   const AttentionOperands<T> operands{.q = q, .k = k, .v = v, .result = out, .log_sums = log_sums};
   if constexpr (sizeof(T) == 2)
     if (for_tensor_cores<T>(shape, q, k, v, out)) {
-      const bool by_library = context.library<LibraryAttention>().forward(shape, operands);
+      const bool by_library = library == AttentionLibrary::kAllowed &&
+                              context.library<LibraryAttention>().forward(shape, operands);
       if (!by_library) attention_forward_mma(shape, operands, context.stream());
       context.set_implementation(by_library ? "cuDNN" : kOwnTensorCoreKernel);
       return;
@@ -87,9 +117,8 @@ void attention_backward(const AttentionShape& shape, HeadsView<const T> q, Heads
   check(shape);
   const std::int64_t rows = shape.batch * shape.heads * shape.queries;
   float* const deltas = context.scratch_floats(rows);
-  launch(deltas_kernel<T>,
-         dim3(static_cast<unsigned>((rows + kThreads / kWarp - 1) / (kThreads / kWarp))),
-         dim3(kThreads), 0, context.stream(), shape, out, dout, deltas);
+  launch(deltas_kernel<T>, warp_per_query(shape), dim3(kThreads), 0, context.stream(), shape, out,
+         dout, deltas);
   const AttentionOperands<T> operands{.q = q,
                                       .k = k,
                                       .v = v,
@@ -109,9 +138,19 @@ void attention_backward(const AttentionShape& shape, HeadsView<const T> q, Heads
   attention_backward_fp32(shape, operands, context);
 }
 
+template <typename T>
+void merge_attention(const AttentionShape& shape, const PartialAttention<const T>& part,
+                     const PartialAttention<T>& sum, DeviceContext& context) {
+  launch(merge_kernel<T>, warp_per_query(shape), dim3(kThreads), 0, context.stream(), shape, part,
+         sum);
+}
+
 #define STEPCAST_OF(T)                                                                            \
   template void attention_forward(const AttentionShape&, HeadsView<const T>, HeadsView<const T>,  \
-                                  HeadsView<const T>, HeadsView<T>, float*, DeviceContext&);      \
+                                  HeadsView<const T>, HeadsView<T>, float*, DeviceContext&,       \
+                                  AttentionLibrary);                                              \
+  template void merge_attention(const AttentionShape&, const PartialAttention<const T>&,          \
+                                const PartialAttention<T>&, DeviceContext&);                      \
   template void attention_backward(const AttentionShape&, HeadsView<const T>, HeadsView<const T>, \
                                    HeadsView<const T>, HeadsView<const T>, const float*,          \
                                    HeadsView<const T>, HeadsView<T>, HeadsView<T>, HeadsView<T>,  \

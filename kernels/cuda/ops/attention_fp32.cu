@@ -2,6 +2,7 @@
 // shared memory. kTile is 32, or 16 where the device has too little of it for wide heads. Eight
 // neighbouring threads share a row of the tile (a query, or a key for dk and dv): each has every
 // eighth score of the row and every eighth column of its result.
+#include <algorithm>
 #include <cmath>
 #include <string>
 
@@ -82,7 +83,8 @@ __device__ void store_row(T* row, const float (&columns)[kColumns], float factor
 template <typename T, int kTile>
 __global__ void __launch_bounds__(kBlock<kTile>)
     forward_kernel(AttentionShape shape, AttentionOperands<T> x) {
-  const int width = static_cast<int>(shape.head_dim), area = kTile * (width + 1);
+  const int width = static_cast<int>(shape.head_dim), values = value_width(shape);
+  const int area = kTile * ((width > values ? width : values) + 1);
   auto* const q = reinterpret_cast<float*>(dynamic_shared());
   float *const k = q + area, *const v = k + area, *const p = v + area;
   const Place here = place<kTile>();
@@ -91,21 +93,23 @@ __global__ void __launch_bounds__(kBlock<kTile>)
             own = static_cast<int>(threadIdx.x) % kSharers;
   const std::int64_t query = here.first + row;
   const std::int64_t seen = query < shape.queries ? keys_seen(shape, query) : 0;
+  const std::int64_t passed = keys_passed(shape, query);
   const std::int64_t last = here.first + kTile < shape.queries ? here.first + kTile : shape.queries;
   const std::int64_t most = keys_seen(shape, last - 1);
   load_tile<kTile>(x.q, here.sequence, here.head, here.first, shape.queries, width, q);
   float columns[kColumns] = {};
   float largest = -INFINITY, sum = 0;
-  for (std::int64_t first = 0; first < most; first += kTile) {
+  for (std::int64_t first = keys_passed(shape, here.first) / kTile * kTile; first < most;
+       first += kTile) {
     __syncthreads();
     load_tile<kTile>(x.k, here.sequence, kv_head, first, shape.keys, width, k);
-    load_tile<kTile>(x.v, here.sequence, kv_head, first, shape.keys, width, v);
+    load_tile<kTile>(x.v, here.sequence, kv_head, first, shape.keys, values, v);
     __syncthreads();
     float scores[kScores<kTile>];
     float top = largest;
     for (int i = 0; i < kScores<kTile>; ++i) {
       const int j = i * kSharers + own;
-      scores[i] = first + j < seen
+      scores[i] = first + j >= passed && first + j < seen
                       ? shape.scale * dot(q + row * (width + 1), k + j * (width + 1), width)
                       : -INFINITY;
       top = fmaxf(top, scores[i]);
@@ -123,13 +127,13 @@ __global__ void __launch_bounds__(kBlock<kTile>)
     largest = top;
     for (int i = 0; i < kColumns; ++i) columns[i] *= shrink;
     __syncwarp();
-    add_weighted<kTile>(columns, p + row * kPitch<kTile>, v, width, own);
+    add_weighted<kTile>(columns, p + row * kPitch<kTile>, v, values, own);
     __syncwarp();
   }
   if (query >= shape.queries) return;
   T* const to = x.result.data + here.sequence * x.result.sequence + query * x.result.token +
                 here.head * x.result.head;
-  store_row(to, columns, sum > 0 ? 1 / sum : 0, width, own);
+  store_row(to, columns, sum > 0 ? 1 / sum : 0, values, own);
   if (own == 0)
     x.log_sums[(here.sequence * shape.heads + here.head) * shape.queries + query] =
         sum > 0 ? largest + logf(sum) : -INFINITY;
@@ -148,7 +152,8 @@ __device__ __forceinline__ Weights weights_of(bool seen, float score, float log_
 template <typename T, int kTile>
 __global__ void __launch_bounds__(kBlock<kTile>)
     dq_kernel(AttentionShape shape, AttentionOperands<T> x) {
-  const int width = static_cast<int>(shape.head_dim), area = kTile * (width + 1);
+  const int width = static_cast<int>(shape.head_dim), values = value_width(shape);
+  const int area = kTile * ((width > values ? width : values) + 1);
   auto* const q = reinterpret_cast<float*>(dynamic_shared());
   float *const dout = q + area, *const k = dout + area, *const v = k + area, *const ds = v + area;
   const Place here = place<kTile>();
@@ -158,24 +163,27 @@ __global__ void __launch_bounds__(kBlock<kTile>)
   const std::int64_t query = here.first + row;
   const bool there = query < shape.queries;
   const std::int64_t seen = there ? keys_seen(shape, query) : 0;
+  const std::int64_t passed = keys_passed(shape, query);
   const std::int64_t last = here.first + kTile < shape.queries ? here.first + kTile : shape.queries;
   const std::int64_t most = keys_seen(shape, last - 1);
   const std::int64_t statistic =
       (here.sequence * shape.heads + here.head) * shape.queries + (there ? query : 0);
   const float log_sum = x.log_sums[statistic], delta = x.deltas[statistic];
   load_tile<kTile>(x.q, here.sequence, here.head, here.first, shape.queries, width, q);
-  load_tile<kTile>(x.dout, here.sequence, here.head, here.first, shape.queries, width, dout);
+  load_tile<kTile>(x.dout, here.sequence, here.head, here.first, shape.queries, values, dout);
   float columns[kColumns] = {};
-  for (std::int64_t first = 0; first < most; first += kTile) {
+  for (std::int64_t first = keys_passed(shape, here.first) / kTile * kTile; first < most;
+       first += kTile) {
     __syncthreads();
     load_tile<kTile>(x.k, here.sequence, kv_head, first, shape.keys, width, k);
-    load_tile<kTile>(x.v, here.sequence, kv_head, first, shape.keys, width, v);
+    load_tile<kTile>(x.v, here.sequence, kv_head, first, shape.keys, values, v);
     __syncthreads();
     for (int i = 0; i < kScores<kTile>; ++i) {
       const int j = i * kSharers + own;
       const float score = shape.scale * dot(q + row * (width + 1), k + j * (width + 1), width);
-      const float dp = dot(dout + row * (width + 1), v + j * (width + 1), width);
-      ds[row * kPitch<kTile> + j] = weights_of(first + j < seen, score, log_sum, dp, delta).ds;
+      const float dp = dot(dout + row * (values + 1), v + j * (values + 1), values);
+      ds[row * kPitch<kTile> + j] =
+          weights_of(first + j >= passed && first + j < seen, score, log_sum, dp, delta).ds;
     }
     __syncwarp();
     add_weighted<kTile>(columns, ds + row * kPitch<kTile>, k, width, own);
@@ -190,7 +198,8 @@ __global__ void __launch_bounds__(kBlock<kTile>)
 template <typename T, int kTile>
 __global__ void __launch_bounds__(kBlock<kTile>)
     dkv_kernel(AttentionShape shape, AttentionOperands<T> x) {
-  const int width = static_cast<int>(shape.head_dim), area = kTile * (width + 1);
+  const int width = static_cast<int>(shape.head_dim), values = value_width(shape);
+  const int area = kTile * ((width > values ? width : values) + 1);
   auto* const k = reinterpret_cast<float*>(dynamic_shared());
   float *const v = k + area, *const q = v + area, *const dout = q + area;
   float *const p = dout + area, *const ds = p + kTile * kPitch<kTile>;
@@ -200,29 +209,30 @@ __global__ void __launch_bounds__(kBlock<kTile>)
             own = static_cast<int>(threadIdx.x) % kSharers;
   const std::int64_t key = here.first + row;
   load_tile<kTile>(x.k, here.sequence, here.head, here.first, shape.keys, width, k);
-  load_tile<kTile>(x.v, here.sequence, here.head, here.first, shape.keys, width, v);
+  load_tile<kTile>(x.v, here.sequence, here.head, here.first, shape.keys, values, v);
   float of_k[kColumns] = {}, of_v[kColumns] = {};
   for (std::int64_t head = here.head * sharing; head < (here.head + 1) * sharing; ++head) {
     const std::int64_t statistics = (here.sequence * shape.heads + head) * shape.queries;
-    for (std::int64_t first = first_query(shape, here.first) / kTile * kTile; first < shape.queries;
-         first += kTile) {
+    for (std::int64_t first = first_query(shape, here.first) / kTile * kTile;
+         first < shape.queries && keys_passed(shape, first) < here.first + kTile; first += kTile) {
       __syncthreads();
       load_tile<kTile>(x.q, here.sequence, head, first, shape.queries, width, q);
-      load_tile<kTile>(x.dout, here.sequence, head, first, shape.queries, width, dout);
+      load_tile<kTile>(x.dout, here.sequence, head, first, shape.queries, values, dout);
       __syncthreads();
       for (int i = 0; i < kScores<kTile>; ++i) {
         const int j = i * kSharers + own;
         const std::int64_t query = first + j;
-        const bool seen = query < shape.queries && key < keys_seen(shape, query);
+        const bool seen = query < shape.queries && key >= keys_passed(shape, query) &&
+                          key < keys_seen(shape, query);
         const std::int64_t at = statistics + (query < shape.queries ? query : 0);
         const float score = shape.scale * dot(k + row * (width + 1), q + j * (width + 1), width);
-        const float dp = dot(v + row * (width + 1), dout + j * (width + 1), width);
+        const float dp = dot(v + row * (values + 1), dout + j * (values + 1), values);
         const Weights weights = weights_of(seen, score, x.log_sums[at], dp, x.deltas[at]);
         p[row * kPitch<kTile> + j] = weights.p;
         ds[row * kPitch<kTile> + j] = weights.ds;
       }
       __syncwarp();
-      add_weighted<kTile>(of_v, p + row * kPitch<kTile>, dout, width, own);
+      add_weighted<kTile>(of_v, p + row * kPitch<kTile>, dout, values, own);
       add_weighted<kTile>(of_k, ds + row * kPitch<kTile>, q, width, own);
       __syncwarp();
     }
@@ -232,7 +242,7 @@ __global__ void __launch_bounds__(kBlock<kTile>)
     return view.data + here.sequence * view.sequence + key * view.token + here.head * view.head;
   };
   store_row(row_of(x.dk), of_k, shape.scale, width, own);
-  store_row(row_of(x.dv), of_v, 1, width, own);
+  store_row(row_of(x.dv), of_v, 1, values, own);
 }
 
 /// Describes one of the three kernels.
@@ -250,7 +260,8 @@ void launch_tiled(const TiledKernel<T>& kernel, std::int64_t rows, std::int64_t 
                   const AttentionShape& shape, const AttentionOperands<T>& operands,
                   const DeviceContext& context) {
   const auto shared_of = [&](std::int64_t tile) {
-    return static_cast<std::size_t>(kernel.head_tiles * tile * (shape.head_dim + 1) +
+    return static_cast<std::size_t>(kernel.head_tiles * tile *
+                                        (std::max(shape.head_dim, shape.values()) + 1) +
                                     kernel.score_tiles * tile * (tile + 1)) *
            sizeof(float);
   };

@@ -3,6 +3,12 @@
 
 #include "kernels/cuda/ops/attention.h"
 
+#ifdef __CUDACC__
+#define STEPCAST_ATTENTION_SHARED __host__ __device__
+#else
+#define STEPCAST_ATTENTION_SHARED
+#endif
+
 namespace stepcast::cuda {
 
 /// All operands of a backward pass; a forward pass fills what it has.
@@ -33,23 +39,29 @@ void attention_backward_mma(const AttentionShape& shape, const AttentionOperands
                             StreamHandle stream);
 
 /// Keys that query i sees are 0 .. i + keys - queries in a causal mask, all otherwise.
-#ifdef __CUDACC__
-__host__ __device__
-#endif
-    inline std::int64_t
-    keys_seen(const AttentionShape& shape, std::int64_t query) {
+STEPCAST_ATTENTION_SHARED inline std::int64_t keys_seen(const AttentionShape& shape,
+                                                        std::int64_t query) {
   const std::int64_t count = shape.causal ? query + 1 + shape.keys - shape.queries : shape.keys;
   return count < 0 ? 0 : count < shape.keys ? count : shape.keys;
 }
 
 /// The first query that sees a key.
-#ifdef __CUDACC__
-__host__ __device__
-#endif
-    inline std::int64_t
-    first_query(const AttentionShape& shape, std::int64_t key) {
+STEPCAST_ATTENTION_SHARED inline std::int64_t first_query(const AttentionShape& shape,
+                                                          std::int64_t key) {
   const std::int64_t first = shape.causal ? key + shape.queries - shape.keys : 0;
   return first < 0 ? 0 : first;
+}
+
+/// Returns the number of leading keys that have left the sliding window of a query.
+STEPCAST_ATTENTION_SHARED inline std::int64_t keys_passed(const AttentionShape& shape,
+                                                          std::int64_t query) {
+  const std::int64_t passed = shape.window > 0 ? keys_seen(shape, query) - shape.window : 0;
+  return passed < 0 ? 0 : passed;
+}
+
+/// Returns AttentionShape::values(), which device code cannot call.
+STEPCAST_ATTENTION_SHARED inline int value_width(const AttentionShape& shape) {
+  return static_cast<int>(shape.value_dim > 0 ? shape.value_dim : shape.head_dim);
 }
 
 }  // namespace stepcast::cuda

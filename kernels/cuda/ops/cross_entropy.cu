@@ -91,13 +91,14 @@ struct GradientBody {
   const E* exponentials;
   const std::int32_t* targets;
   const float* sums;
+  const float* weights;
   float scale;
   T* dlogits;
   template <int N>
   __device__ void run(std::int64_t row, std::int64_t col) const {
     const std::int32_t target = targets[row];
     const std::int64_t at = row * (shape.last - shape.first) + col;
-    const float by = target < 0 ? 0 : scale;
+    const float by = target < 0 ? 0 : weights != nullptr ? scale * weights[row] : scale;
     const float inverse = by / sums[row];
     const std::int64_t own = target - shape.first - col;
     float values[N];
@@ -162,10 +163,11 @@ void exp_rows(const CrossEntropyShape& shape, std::int64_t words, const T* logit
 template <typename T, typename E>
 void cross_entropy_gradient(const CrossEntropyShape& shape, const E* exponentials,
                             const std::int32_t* targets, const float* sums, float scale, T* dlogits,
-                            DeviceContext& context) {
+                            DeviceContext& context, const float* weights) {
   each_in_rows<kWidest<T, E>>(
       shape.tokens, shape.columns(), aligned(exponentials) && aligned(dlogits),
-      GradientBody<T, E>{shape, exponentials, targets, sums, scale, dlogits}, context.stream());
+      GradientBody<T, E>{shape, exponentials, targets, sums, weights, scale, dlogits},
+      context.stream());
 }
 
 void losses(const CrossEntropyShape& shape, const std::int32_t* targets, const float* sums,
@@ -190,7 +192,7 @@ STEPCAST_OF(Fp16)
                          const std::int32_t*, const float*, float*, E*, float*, float*,         \
                          DeviceContext&);                                                       \
   template void cross_entropy_gradient(const CrossEntropyShape&, const E*, const std::int32_t*, \
-                                       const float*, float, T*, DeviceContext&);
+                                       const float*, float, T*, DeviceContext&, const float*);
 STEPCAST_EXPONENTIALS_OF(float, float)
 STEPCAST_EXPONENTIALS_OF(Bf16, Bf16)
 STEPCAST_EXPONENTIALS_OF(Fp16, Fp16)

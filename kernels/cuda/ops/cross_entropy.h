@@ -25,11 +25,12 @@ void exp_rows(const CrossEntropyShape& shape, std::int64_t words, const T* logit
               float* sums, float* picked, DeviceContext& context);
 
 /// dlogits = scale * (exponentials / sums - [column is the target]), sums over all ranks; 0 where
-/// the target is negative. dlogits may be exponentials of its type.
+/// the target is negative. dlogits may be exponentials of its type. `weights` (tokens), if given,
+/// multiply `scale`.
 template <typename T, typename E>
 void cross_entropy_gradient(const CrossEntropyShape& shape, const E* exponentials,
                             const std::int32_t* targets, const float* sums, float scale, T* dlogits,
-                            DeviceContext& context);
+                            DeviceContext& context, const float* weights = nullptr);
 
 /// losses[t] = log(sums[t]) - picked[t], 0 for negative targets. losses may be picked.
 void losses(const CrossEntropyShape& shape, const std::int32_t* targets, const float* sums,

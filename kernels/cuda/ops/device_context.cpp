@@ -26,10 +26,10 @@ DeviceFacts device_facts() {
 std::byte* DeviceContext::scratch(std::size_t bytes, ScratchUse use) {
   DeviceMemory& memory = scratch_[static_cast<std::size_t>(use)];
   if (bytes > memory.size()) {
-    // Kernels that were issued before may still use what is given back here.
-    check_cuda(cudaStreamSynchronize(stream_));
-    memory = DeviceMemory();
-    memory = DeviceMemory(std::max(bytes, std::size_t{1} << 20));
+    // Issued kernels may still use the old block, and cudaFree would wait for pending NCCL sends.
+    // Growth by at least half keeps all old blocks together below twice the new one.
+    const std::size_t size = std::max({bytes, memory.size() / 2 * 3, std::size_t{1} << 20});
+    outgrown_.push_back(std::exchange(memory, DeviceMemory(size)));
   }
   return memory.data();
 }

@@ -28,6 +28,7 @@ enum class ScratchUse : std::uint8_t {
   kKernel,  ///< of the function that is called
   kResult,  ///< of its caller, for results that are added or rounded afterwards
   kSecondResult,
+  kDiscarded,  ///< of its caller, for results that a kernel always writes and no op reads
 };
 
 class DeviceContext {
@@ -39,12 +40,14 @@ class DeviceContext {
   const DeviceFacts& facts() const { return facts_; }
 
   /// At least so many bytes, aligned to 256, until the next call with this use: what is issued to
-  /// the stream later may overwrite them. Grows when it must, which waits for the device: the first
-  /// step of a program pays for it, later ones don't.
+  /// the stream later may overwrite them. Grows when it must, without waiting for the device.
   std::byte* scratch(std::size_t bytes, ScratchUse use = ScratchUse::kKernel);
   float* scratch_floats(std::int64_t count, ScratchUse use = ScratchUse::kKernel) {
     return reinterpret_cast<float*>(scratch(static_cast<std::size_t>(count) * sizeof(float), use));
   }
+
+  /// Frees the blocks that scratch() has replaced. Freeing waits for all streams of the device.
+  void free_outgrown_scratch() { outgrown_.clear(); }
 
   /// Records which of several implementations the latest operation used. `name` is a literal.
   void set_implementation(std::string_view name) { implementation_ = name; }
@@ -67,7 +70,8 @@ class DeviceContext {
   StreamHandle stream_;
   DeviceFacts facts_;
   std::string_view implementation_;
-  std::array<DeviceMemory, 3> scratch_;  ///< by ScratchUse
+  std::array<DeviceMemory, 4> scratch_;  ///< by ScratchUse
+  std::vector<DeviceMemory> outgrown_;
   std::vector<std::pair<const void*, std::shared_ptr<void>>> libraries_;
 };
 

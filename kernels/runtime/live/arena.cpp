@@ -49,6 +49,7 @@ void ArenaPlacement::give_back(std::int64_t offset, Bytes size) {
 
 Arena::Arena(const Program& program, const StepPlan& plan, LiveDevice& device)
     : program_(program), plan_(plan), memory_(device.allocate(plan.arena_size)) {
+  if (plan.host_arena_size > Bytes{0}) host_memory_ = device.allocate_host(plan.host_arena_size);
   for (BufferId id = 0; id < program.buffers.size(); ++id) {
     const Buffer& buffer = program.buffers[id];
     offsets_.emplace_back(instances(program, buffer), -1);
@@ -62,6 +63,10 @@ Arena::Arena(const Program& program, const StepPlan& plan, LiveDevice& device)
 void Arena::count(const Buffer& buffer, int times) {
   if (!buffer.on_host) live_ += times * ArenaPlacement::rounded(buffer.size);
   peak_ = std::max(peak_, live_);
+}
+
+std::byte* Arena::block_of(BufferId buffer) const {
+  return (program_.buffers[buffer].on_host ? host_memory_ : memory_).get();
 }
 
 std::int64_t& Arena::offset(BufferId buffer, std::uint32_t microbatch) {
@@ -85,12 +90,12 @@ std::byte* Arena::at(BufferId buffer, std::uint32_t microbatch) const {
   const std::int64_t at_offset =
       offsets_[buffer][program_.buffers[buffer].scope == Scope::kStep ? 0 : microbatch];
   STEPCAST_CHECK(at_offset >= 0, program_.buffers[buffer].name + " is not alive");
-  return memory_.get() + at_offset;
+  return block_of(buffer) + at_offset;
 }
 
 const std::byte* Arena::after_step(BufferId buffer) const {
   const bool is_freed = offsets_[buffer].front() < 0 && freed_gradients_[buffer] >= 0;
-  return is_freed ? memory_.get() + freed_gradients_[buffer] : at(buffer, 0);
+  return is_freed ? block_of(buffer) + freed_gradients_[buffer] : at(buffer, 0);
 }
 
 }  // namespace stepcast

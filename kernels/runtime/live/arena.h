@@ -59,12 +59,14 @@ class Arena {
 
  private:
   std::int64_t& offset(BufferId buffer, std::uint32_t microbatch);
+  std::byte* block_of(BufferId buffer) const;
   void count(const Buffer& buffer, int times);
 
   const Program& program_;
   const StepPlan& plan_;
   DeviceBlock memory_;
-  std::size_t next_ = 0;  ///< alloc of the step
+  DeviceBlock host_memory_;  ///< holds the offloaded buffers; null if there are none
+  std::size_t next_ = 0;     ///< alloc of the step
   std::int64_t live_ = 0, peak_ = 0;
   std::vector<std::vector<std::int64_t>> offsets_;  ///< by buffer, by instance; -1: not alive
   std::vector<std::int64_t> freed_gradients_;       ///< the last offset, by buffer; -1: none

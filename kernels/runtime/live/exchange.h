@@ -29,6 +29,8 @@ class Exchange {
   /// To and from the rank at the other end of the channel.
   virtual void send(Stream stream, Channel channel, std::span<const std::byte> bytes) = 0;
   virtual void receive(Stream stream, Channel channel, std::span<std::byte> bytes) = 0;
+  /// Called when all streams have finished a training step.
+  virtual void end_step() {}
 };
 
 }  // namespace stepcast

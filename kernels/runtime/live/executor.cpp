@@ -47,22 +47,26 @@ struct OpRunner {
             static_cast<std::size_t>(operand.layout.elements() * size)};
   }
 
-  void operator()(const Compute& op) const { compute(op, executor.options_.observer); }
-  void compute(const Compute& op, OpObserver* observer) const {
+  /// The launch refers to Executor::operands_, which the next call overwrites.
+  Launch launch_of(const Compute& op) const {
     std::vector<LiveOperand>& operands = executor.operands_;
     operands.clear();
     for (const Operand& operand : op.operands) {
       operands.push_back(live(operand.view));
       operands.back().add = operand.add;
     }
-    const Launch launch{.kernel = op.kernel,
-                        .arguments = op.arguments,
-                        .operands = operands,
-                        .index = op.index_in ? rank().index(*op.index_in) : 0,
-                        .adam = executor.options_.adam,
-                        .step = executor.step_,
-                        .positions = executor.positions_[microbatch]};
-    if (observer) observer->computes(launch);
+    return {.kernel = op.kernel,
+            .arguments = op.arguments,
+            .operands = operands,
+            .index = op.index_in ? rank().index(*op.index_in) : 0,
+            .adam = executor.options_.adam,
+            .step = executor.step_,
+            .positions = executor.positions_[microbatch]};
+  }
+
+  void operator()(const Compute& op) const {
+    const Launch launch = launch_of(op);
+    if (executor.options_.observer) executor.options_.observer->computes(launch);
     executor.device_.launch(stream, launch);
   }
 
@@ -92,22 +96,45 @@ struct OpRunner {
 
   void operator()(const Alloc& op) const { executor.arena_.alloc(op.buffer, microbatch); }
   void operator()(const Free& op) const { executor.arena_.free(op.buffer, microbatch); }
-  /// A core's memory is the host's: both ends lie in the arena. They may differ in their type.
+  /// The two ends may differ in their type.
   void operator()(const HostCopy& op) const {
     const std::array<LiveOperand, 2> ends = {live(op.from), live(op.to)};
     executor.host_copies_.push_back({.kind = KernelKind::kCopy,
                                      .dtype = ends.front().dtype,
                                      .dims = {ends.front().layout.elements()}});
     static constexpr KernelArguments kNoArguments = {};
-    executor.device_.launch(stream, {.kernel = executor.host_copies_.back(),
-                                     .arguments = kNoArguments,
-                                     .operands = ends,
-                                     .adam = executor.options_.adam});
+    executor.device_.transfer(stream, {.kernel = executor.host_copies_.back(),
+                                       .arguments = kNoArguments,
+                                       .operands = ends,
+                                       .adam = executor.options_.adam});
   }
   void operator()(const HostWait&) const { executor.device_.wait(stream); }
   void operator()(const HostWork& op) const {
-    for (const Compute& kernel : op.kernels) compute(kernel, nullptr);
-    if (!op.kernels.empty()) executor.device_.wait(stream);
+    if (op.kernels.empty()) return;
+    const LauncherTable on_host = executor.device_.host_launchers();
+    if (on_host.empty())
+      for (const Compute& kernel : op.kernels) executor.device_.launch(stream, launch_of(kernel));
+    executor.device_.wait(stream);
+    if (on_host.empty()) return;
+    for (const Compute& kernel : op.kernels)
+      compute_on_host(kernel, on_host[static_cast<std::size_t>(kernel.kernel.kind)]);
+  }
+
+  /// Inputs in device memory, such as the gradient norm, are copied to the host first.
+  void compute_on_host(const Compute& op, Launcher launcher) const {
+    const Launch launch = launch_of(op);
+    std::deque<std::vector<std::byte>> copies;
+    for (std::size_t i = 0; i < op.operands.size(); ++i) {
+      LiveOperand& operand = executor.operands_[i];
+      if (!operand || program().buffers[op.operands[i].view.buffer].on_host) continue;
+      STEPCAST_CHECK(op.operands[i].access == Access::kRead && operand.layout.contiguous(),
+                     "a host kernel writes device memory, or reads it with gaps");
+      const std::span<const std::byte> on_device = bytes(op.operands[i].view);
+      executor.device_.read(on_device.data(), copies.emplace_back(on_device.size()));
+      operand.memory = copies.back().data();
+      operand.layout.offset = 0;
+    }
+    launcher(launch);
   }
 };
 
@@ -339,6 +366,7 @@ void Executor::run_step(const BatchSource& source) {
   }
   if (options_.observer) options_.observer->waits();
   device_.wait_for_all();
+  rank_.exchange->end_step();
   host_copies_.clear();
   sequences_ += sequences_per_step();
 }

@@ -37,6 +37,9 @@ class LiveDevice {
   virtual ~LiveDevice() = default;
 
   virtual LauncherTable launchers() const = 0;
+  /// Returns the kernels with which the host works on offloaded state. The table is empty if the
+  /// device's own kernels run on the host.
+  virtual LauncherTable host_launchers() const { return {}; }
   /// False: a call returns when its work is done.
   virtual bool asynchronous() const = 0;
   /// The host may read and write the device's memory where it lies.
@@ -54,6 +57,8 @@ class LiveDevice {
   /// Issues a kernel. What the launch refers to is copied, but for its kernel, arguments and
   /// settings, which live until the stream is waited for.
   virtual void launch(Stream stream, const Launch& launch) = 0;
+  /// Issues a copy kernel that has one of its two operands in memory of allocate_host().
+  virtual void transfer(Stream stream, const Launch& copy) { launch(stream, copy); }
   virtual void zero(Stream stream, std::span<std::byte> memory) = 0;
   /// Sets the mark behind what was issued to the stream so far.
   virtual void mark(Stream stream, Mark mark) = 0;

@@ -292,19 +292,6 @@ void check_live(const Job& job, const LiveOptions& options) {
   for (const Program& program : job.programs) {
     check_runnable(program, options.platform->launchers());
     if (!options.platform->on_cores()) check_gpu_dtypes(program);
-    if (!options.platform->on_cores() && !program.batch.document_lengths.empty())
-      throw Error(ErrorKind::kUnsupported,
-                  "live training on packed sequences is supported only on CPU ranks, since the GPU "
-                  "kernels have no document mask; remove training.lengths, or use --device cpu");
-    if (!options.platform->on_cores() && program.batch.first_tokens.size() > 1)
-      throw Error(ErrorKind::kUnsupported,
-                  "live context parallelism is supported only on CPU ranks, since the GPU kernels "
-                  "handle only one chunk of a sequence; set plan.cp to 1, or use --device cpu");
-    if (!options.platform->on_cores() &&
-        std::ranges::any_of(program.buffers, [](const Buffer& buffer) { return buffer.on_host; }))
-      throw Error(ErrorKind::kUnsupported,
-                  "live offloading to host memory is supported only on CPU ranks; remove offload "
-                  "and offload_activations from the plan, or use --device cpu");
   }
 }
 

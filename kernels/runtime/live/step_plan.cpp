@@ -91,7 +91,7 @@ class Planner {
       buffers_.emplace_back(count);
       plan_.residents.emplace_back();
       for (std::uint32_t i = 0; buffer.resident && i < count; ++i)
-        plan_.residents.back().push_back(placement_.take(buffer.size));
+        plan_.residents.back().push_back(memory_of(buffer).placement.take(buffer.size));
     }
   }
 
@@ -105,7 +105,8 @@ class Planner {
         issue(ops[i], call.microbatch);
       }
     }
-    plan_.arena_size = placement_.reach();
+    plan_.arena_size = device_memory_.placement.reach();
+    plan_.host_arena_size = host_memory_.placement.reach();
     std::ranges::sort(plan_.set_after, {}, &OpMark::op);
     return std::move(plan_);
   }
@@ -117,6 +118,12 @@ class Planner {
     Clock before{};  ///< uses of what lay here before
     Clock uses{};
   };
+
+  struct Memory {
+    ArenaPlacement placement;
+    LastUses last;
+  };
+  Memory& memory_of(const Buffer& buffer) { return buffer.on_host ? host_memory_ : device_memory_; }
 
   static bool does_work(const Op& op) {
     return !std::holds_alternative<Alloc>(op.what) && !std::holds_alternative<Free>(op.what);
@@ -176,18 +183,20 @@ class Planner {
 
   void take(BufferId buffer, std::uint32_t microbatch) {
     const Bytes size = program_.buffers[buffer].size;
-    const std::int64_t offset = placement_.take(size);
+    Memory& memory = memory_of(program_.buffers[buffer]);
+    const std::int64_t offset = memory.placement.take(size);
     plan_.offsets.push_back(offset);
     at(buffer, microbatch) = {.offset = offset,
-                              .before = last_.take(offset, ArenaPlacement::rounded(size))};
+                              .before = memory.last.take(offset, ArenaPlacement::rounded(size))};
   }
 
   void give_back(BufferId buffer, Instance instance) {
     const Bytes size = program_.buffers[buffer].size;
-    placement_.give_back(instance.offset, size);
+    Memory& memory = memory_of(program_.buffers[buffer]);
+    memory.placement.give_back(instance.offset, size);
     // What was never waited for is still at work there.
     join(instance.uses, instance.before);
-    last_.give_back(instance.offset, ArenaPlacement::rounded(size), instance.uses);
+    memory.last.give_back(instance.offset, ArenaPlacement::rounded(size), instance.uses);
   }
 
   Instance& at(BufferId buffer, std::uint32_t microbatch) {
@@ -196,8 +205,7 @@ class Planner {
 
   const Program& program_;
   StepPlan plan_;
-  ArenaPlacement placement_;
-  LastUses last_;
+  Memory device_memory_, host_memory_;
   Mark marks_ = 0;
   std::uint32_t flat_ = 0;
   Clock host_{};

@@ -26,7 +26,8 @@ struct OpMark {
 };
 
 struct StepPlan {
-  Bytes arena_size;
+  Bytes arena_size;       ///< device memory
+  Bytes host_arena_size;  ///< host memory; the offsets of buffers with `on_host` refer to it
   std::vector<std::vector<std::int64_t>> residents;  ///< offsets by buffer, by instance
   std::vector<std::int64_t> offsets;                 ///< of Allocs, in the order of issue
   std::vector<OpMark> set_after;    ///< marks that are set behind an op, for reuse of memory

@@ -44,14 +44,18 @@ std::int64_t num_communicators(const RankPlace& place) {
   return std::ranges::count_if(place.channels, [](std::uint32_t other) { return other != kNone; });
 }
 
+enum class RankMemory : std::uint8_t { kDevice, kDeviceAndHost };
+
 /// The ranks of one GPU, side by side, in what is free on it.
 void check_room(const std::string& gpu, const std::vector<int>& ranks, const GpuRoom& room,
-                Bytes further_context, Bytes libraries, const Job& job) {
+                Bytes further_context, Bytes libraries, const Job& job, RankMemory counted) {
   Bytes needed = libraries, most{0};
   std::string largest;
   for (const int rank : ranks) {
     const Program& program = job.programs[job.ranks[static_cast<std::size_t>(rank)].program];
-    const Bytes own = plan_step(program).arena_size;
+    const StepPlan plan = plan_step(program);
+    const Bytes own =
+        plan.arena_size + (counted == RankMemory::kDeviceAndHost ? plan.host_arena_size : Bytes{0});
     needed += own + (rank == ranks.front() ? Bytes{0} : further_context);
     if (own <= most) continue;
     most = own;
@@ -81,7 +85,8 @@ void check_memory(const GpuRooms& rooms, const std::vector<GpusInSight>& sights,
     const std::int64_t communicators = uses_nccl ? num_communicators(job.ranks[index]) : 0;
     check_room(text_of(sights[index], placement.number(rank)), together, rooms.by_rank[index],
                rooms.further_context,
-               kWorkspaces + Bytes(kNcclCommunicator.value() * communicators), job);
+               kWorkspaces + Bytes(kNcclCommunicator.value() * communicators), job,
+               RankMemory::kDevice);
   }
 }
 
@@ -132,7 +137,7 @@ void check_host_room(const Job& job) {
   std::vector<int> ranks(job.ranks.size());
   std::iota(ranks.begin(), ranks.end(), 0);
   check_room("this machine", ranks, {.free = memory->left, .total = memory->total}, Bytes{0},
-             Bytes{0}, job);
+             Bytes{0}, job, RankMemory::kDeviceAndHost);
 }
 
 ChosenDevice on_cores(LiveRanks& ranks, const DeviceChoice& choice, const Scenario& scenario,
