@@ -21,14 +21,6 @@ bool misaligned(const Kernel& kernel) {
   return kernel.dims[0] % 8 != 0 || kernel.dims[1] % 8 != 0 || kernel.dims[2] % 8 != 0;
 }
 
-/// Returns whether the widths of a 16-bit linear layer keep cuBLAS from its 16-byte loads. The
-/// number of tokens is not the length of any operand's rows.
-bool has_unaligned_widths(const Kernel& kernel) {
-  if (size_of(kernel.dtype) != 2) return false;
-  const std::int64_t other = kernel.dims[kernel.kind == KernelKind::kGemmWgrad ? 0 : 2];
-  return kernel.dims[1] % 8 != 0 || other % 8 != 0;
-}
-
 /// How far the stack's kernel is from that of the profile.
 double efficiency_of(const Kernel& kernel, const StackProfile& stack) {
   switch (info(kernel.kind).family) {
@@ -46,6 +38,71 @@ double efficiency_of(const Kernel& kernel, const StackProfile& stack) {
       return 1;
   }
   throw InternalError("unhandled kernel family");
+}
+
+/// Returns the measured time of the kernel as `stack` runs it, or null if there is none.
+const MeasuredKernel* point_for_stack(const Kernel& kernel, const DeviceProfile& profile,
+                                      const StackProfile& stack) {
+  const KernelFamily family = info(kernel.kind).family;
+  if (same_implementation(profile, stack, family)) return profile.points.find(kernel);
+  const bool cudnn =
+      family == KernelFamily::kAttention && runs_cudnn_attention(profile, stack, kernel.dtype);
+  return cudnn ? profile.cudnn_points.find(kernel) : nullptr;
+}
+
+Cost modelled_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
+                   const StackProfile& stack, Condition condition) {
+  switch (info(kernel.kind).family) {
+    case KernelFamily::kGemm:
+      return gemm_cost(kernel, device, profile, efficiency_of(kernel, stack), condition);
+    case KernelFamily::kBatchedGemm: {
+      Cost cost = gemm_cost(kernel, device, profile, stack.gemm_efficiency, condition);
+      if (misaligned(kernel)) cost.time = cost.time * stack.misaligned_head_factor;
+      return cost;
+    }
+    case KernelFamily::kAttention:
+      return attention_cost(kernel, device, profile, stack);
+    case KernelFamily::kConvolution:
+      return convolution_cost(kernel, device, profile, stack);
+    case KernelFamily::kMemoryBound:
+      return memory_cost(kernel, device, profile, stack);
+    case KernelFamily::kMixer:
+      return mixer_cost(kernel, device, stack);
+  }
+  throw InternalError("unhandled kernel family");
+}
+
+/// Returns whether `profile` has a model of a GEMM, an attention or a convolution.
+bool has_tensor_core_model(const Kernel& kernel, const DeviceProfile& profile) {
+  const KernelFamily family = info(kernel.kind).family;
+  const auto d = static_cast<std::size_t>(kernel.dtype);
+  if (family == KernelFamily::kAttention) return !profile.attention[d].empty();
+  if (family == KernelFamily::kConvolution) return profile.convolution[d].has_value();
+  return (family == KernelFamily::kGemm || family == KernelFamily::kBatchedGemm) && profile.gemm[d];
+}
+
+/// Returns the factor by which the stack's kernel is faster than a point of the profile. In a
+/// measured GPU profile, the efficiencies act on a point as on the model: they scale the
+/// arithmetic, but neither the overhead nor the memory traffic. The point includes the cost of
+/// unaligned rows.
+double efficiency_of_point(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
+                           const StackProfile& stack, Condition condition) {
+  if (!profile.library || !has_tensor_core_model(kernel, profile))
+    return efficiency_of(kernel, stack);
+  StackProfile bare = stack;
+  bare.gemm_efficiency = bare.expert_efficiency = bare.attention_efficiency = 1;
+  return modelled_cost(kernel, device, profile, bare, condition).time /
+         modelled_cost(kernel, device, profile, stack, condition).time;
+}
+
+/// Scales the CPU times of kernels to the measured time of a launch. The stacks of a kernel
+/// library state them for a launch of 5 us (scenarios/stacks/stepcast-live-gpu.json).
+void apply_launch_time(const DeviceProfile& profile, StackProfile& stack) {
+  constexpr Seconds kNominalLaunch{5e-6};
+  const LibraryModels* library = library_models(profile, stack);
+  if (library == nullptr || !library->launch_time) return;
+  for (Seconds* time : {&stack.issue_forward, &stack.issue_backward, &stack.issue_update})
+    *time = *time * (*library->launch_time / kNominalLaunch);
 }
 
 /// Returns the kernels that the CPU launches for one kernel of a program.
@@ -117,6 +174,7 @@ CostModel::CostModel(Device device, DeviceProfile device_profile, NetworkProfile
       condition_(condition),
       host_(host) {
   require_sms_for_waves(device_, device_profile_);
+  apply_launch_time(device_profile_, stack_);
   network_.inter_efficiency *= stack_.network_efficiency;
   network_.ring_step_overhead = std::max(network_.ring_step_overhead, stack_.ring_step_overhead);
   by_node_network_ = for_by_node(network_, stack_);
@@ -129,40 +187,22 @@ CostModel::CostModel(Device device, DeviceProfile device_profile, NetworkProfile
 }
 
 Cost CostModel::kernel(const Kernel& kernel) const {
-  const KernelFamily family = info(kernel.kind).family;
-  const MeasuredKernel* point = same_implementation(device_profile_, stack_, family)
-                                    ? device_profile_.points.find(kernel)
-                                    : nullptr;
+  const MeasuredKernel* point = point_for_stack(kernel, device_profile_, stack_);
   const bool burst = condition_ == Condition::kShortBenchmark && point && point->burst;
   Cost cost =
-      point ? Cost{.time = (burst ? *point->burst : point->time) / efficiency_of(kernel, stack_),
-                   .grade = Grade::kMeasured,
-                   .relative_sigma = point->relative_sigma}
-            : modelled(kernel);
+      point
+          ? Cost{.time = (burst ? *point->burst : point->time) /
+                         efficiency_of_point(kernel, device_, device_profile_, stack_, condition_),
+                 .grade = Grade::kMeasured,
+                 .relative_sigma = point->relative_sigma}
+          : modelled(kernel);
   if (!is_timed_on(device_profile_, device_.name))
     cost.grade = worst(cost.grade, Grade::kTransferred);
   return cost;
 }
 
 Cost CostModel::modelled(const Kernel& kernel) const {
-  switch (info(kernel.kind).family) {
-    case KernelFamily::kGemm:
-      return gemm_cost(kernel, device_, device_profile_, efficiency_of(kernel, stack_), condition_);
-    case KernelFamily::kBatchedGemm: {
-      Cost cost = gemm_cost(kernel, device_, device_profile_, stack_.gemm_efficiency, condition_);
-      if (misaligned(kernel)) cost.time = cost.time * stack_.misaligned_head_factor;
-      return cost;
-    }
-    case KernelFamily::kAttention:
-      return attention_cost(kernel, device_, device_profile_, stack_);
-    case KernelFamily::kConvolution:
-      return convolution_cost(kernel, device_, device_profile_, stack_);
-    case KernelFamily::kMemoryBound:
-      return memory_cost(kernel, device_, device_profile_, stack_);
-    case KernelFamily::kMixer:
-      return mixer_cost(kernel, device_, stack_);
-  }
-  throw InternalError("unhandled kernel family");
+  return modelled_cost(kernel, device_, device_profile_, stack_, condition_);
 }
 
 Seconds CostModel::issue_compute(const Kernel& kernel) const {

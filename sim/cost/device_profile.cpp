@@ -205,15 +205,26 @@ MemoryKernelModel read_memory_kernel(const JsonValue& value, Problems& problems,
   return model;
 }
 
-/// Models of single kernels, by name.
-void read_memory_kernels(const JsonValue& value, Problems& problems, DeviceProfile& profile) {
-  Fields fields(value, problems);
+/// Reads the models under "kernels" of `memory`, by kernel name.
+std::vector<MemoryKernelModel> read_memory_kernels(Fields& memory, Seconds overhead) {
+  std::vector<MemoryKernelModel> models;
+  const auto value = memory.child("kernels");
+  if (!value) return models;
+  Fields fields(*value, memory.problems());
   for (const KernelInfo& row : kernel_table()) {
     if (row.family != KernelFamily::kMemoryBound) continue;
     if (const auto found = fields.child(row.name))
-      profile.memory_kernels.push_back(read_memory_kernel(*found, problems, row.kind));
+      models.push_back(read_memory_kernel(*found, memory.problems(), row.kind));
   }
   fields.finish();
+  // Only time above the overhead grows with the size; without any, all sizes would cost the same.
+  for (const MemoryKernelModel& kernel : models)
+    if (!kernel.times.empty() && kernel.times.back() <= overhead)
+      memory.reject("overhead", "= " + to_text(overhead) +
+                                    " must be less than the longest of the times of \"" +
+                                    std::string(info(kernel.kind).name) + "\", " +
+                                    to_text(kernel.times.back()));
+  return models;
 }
 
 void read_memory(const JsonValue& value, Problems& problems, DeviceProfile& profile) {
@@ -223,16 +234,43 @@ void read_memory(const JsonValue& value, Problems& problems, DeviceProfile& prof
   profile.memory_grade = fields.grade("grade", Grade::kAssumed);
   profile.memory_relative_sigma =
       fields.number("relative_sigma", {.max = 1}, profile.memory_relative_sigma);
-  if (const auto kernels = fields.child("kernels"))
-    read_memory_kernels(*kernels, problems, profile);
-  // Beyond it times grow with the sizes; where none exceeds it, all sizes would cost the same.
-  for (const MemoryKernelModel& kernel : profile.memory_kernels)
-    if (!kernel.times.empty() && kernel.times.back() <= profile.memory_overhead)
-      fields.reject("overhead", "= " + to_text(profile.memory_overhead) +
-                                    " must be less than the longest of the times of \"" +
-                                    std::string(info(kernel.kind).name) + "\", " +
-                                    to_text(kernel.times.back()));
+  profile.memory_kernels = read_memory_kernels(fields, profile.memory_overhead);
   finish_model(fields);
+}
+
+LibraryModels read_library_models(const JsonValue& value, Problems& problems) {
+  Fields fields(value, problems);
+  LibraryModels models;
+  if (const auto attention = fields.child("attention")) {
+    Fields by_dtype(*attention, problems);
+    for (const Dtype dtype : kDtypes)
+      if (const auto model = by_dtype.child(name_of(dtype)))
+        models.attention[static_cast<std::size_t>(dtype)] = read_attention(*model, problems);
+    by_dtype.finish();
+  }
+  models.memory_overhead = fields.quantity<Seconds>("overhead", Seconds(0), true);
+  models.memory_relative_sigma =
+      fields.number("relative_sigma", {.max = 1}, models.memory_relative_sigma);
+  models.memory_kernels = read_memory_kernels(fields, models.memory_overhead);
+  if (fields.has("launch_time")) models.launch_time = fields.quantity<Seconds>("launch_time");
+  fields.finish();
+  return models;
+}
+
+void read_overlay(Fields& fields, DeviceProfile& profile) {
+  if (const auto library = fields.child("library")) {
+    profile.library = read_library_models(*library, fields.problems());
+    if (profile.kernel_library.empty())
+      fields.reject("library",
+                    "holds the models of a kernel library, but kernel_library names none: set "
+                    "kernel_library, or remove library");
+  }
+  if (const auto points = fields.child("cudnn_points"))
+    profile.cudnn_points = read_measured_kernels(*points, fields.problems());
+  for (const MeasuredKernel& point : profile.cudnn_points.all())
+    if (info(point.kernel.kind).family != KernelFamily::kAttention)
+      fields.reject("cudnn_points", "must hold only fused attention, not " + to_text(point.kernel) +
+                                        ": move that kernel to points");
 }
 
 std::vector<std::string> read_devices(Fields& fields, std::string_view key) {
@@ -297,6 +335,7 @@ DeviceProfile read_device_profile(JsonValue value, Problems& problems) {
   profile.kernel_library = fields.text("kernel_library", "");
   if (const auto points = fields.child("points"))
     profile.points = read_measured_kernels(*points, problems);
+  read_overlay(fields, profile);
   if (const auto provenance = fields.child("provenance"))
     profile.provenance = read_provenance(*provenance, problems);
   fields.finish();

@@ -82,6 +82,19 @@ struct MemoryKernelModel {
 
 inline constexpr std::size_t kNumDtypes = static_cast<std::size_t>(Dtype::kFp4) + 1;
 
+/// The name of cuDNN's attention in profiles and stacks.
+inline constexpr std::string_view kCudnnAttention = "cuDNN";
+
+/// The models of the kernels that DeviceProfile::kernel_library wrote. Only stacks of that library
+/// use them; all other stacks, and kernels without a model here, use the profile's general models.
+struct LibraryModels {
+  std::array<std::optional<AttentionModel>, kNumDtypes> attention{};  ///< by Dtype
+  std::vector<MemoryKernelModel> memory_kernels{};                    ///< each with sizes and times
+  Seconds memory_overhead{};
+  double memory_relative_sigma = 0.2;
+  std::optional<Seconds> launch_time{};  ///< CPU time to launch one kernel
+};
+
 struct DeviceProfile {
   std::string name;                   ///< of the file
   std::string device;                 ///< Device::name it was measured on
@@ -101,7 +114,10 @@ struct DeviceProfile {
   /// differ by 2 to 3 times, so they count for stacks of that kernel library only. GEMMs are the
   /// vendor's.
   std::string kernel_library;
+  /// Present in a measured GPU profile, whose general models are not those of `kernel_library`.
+  std::optional<LibraryModels> library;
   MeasuredKernels points;
+  MeasuredKernels cudnn_points;  ///< Attention times, for stacks whose attention is cuDNN's.
   /// How it was measured: driver, library versions, clocks, date. For the reader of the file.
   std::vector<std::pair<std::string, std::string>> provenance;
 };

@@ -91,18 +91,39 @@ void write_memory_kernel(JsonWriter& json, const MemoryKernelModel& model) {
   json.end_object();
 }
 
+void write_memory_kernels(JsonWriter& json, const std::vector<MemoryKernelModel>& models) {
+  if (models.empty()) return;
+  json.key("kernels");
+  json.begin_object();
+  for (const MemoryKernelModel& model : models) write_memory_kernel(json, model);
+  json.end_object();
+}
+
+void write_library_models(JsonWriter& json, const LibraryModels& models,
+                          const std::string& source) {
+  json.begin_object();
+  json.key("attention");
+  json.begin_object();
+  for (std::size_t i = 0; i < models.attention.size(); ++i) {
+    if (!models.attention[i]) continue;
+    json.key(name_of(static_cast<Dtype>(i)));
+    write_attention(json, *models.attention[i], source);
+  }
+  json.end_object();
+  write_time(json, "overhead", models.memory_overhead);
+  json.member("relative_sigma", models.memory_relative_sigma);
+  write_memory_kernels(json, models.memory_kernels);
+  if (models.launch_time) write_time(json, "launch_time", *models.launch_time);
+  json.end_object();
+}
+
 void write_memory(JsonWriter& json, const DeviceProfile& profile) {
   json.begin_object();
   json.member("efficiency", profile.memory_efficiency);
   write_time(json, "overhead", profile.memory_overhead);
   json.member("grade", name_of(profile.memory_grade));
   json.member("relative_sigma", profile.memory_relative_sigma);
-  if (!profile.memory_kernels.empty()) {
-    json.key("kernels");
-    json.begin_object();
-    for (const MemoryKernelModel& model : profile.memory_kernels) write_memory_kernel(json, model);
-    json.end_object();
-  }
+  write_memory_kernels(json, profile.memory_kernels);
   json.end_object();
 }
 
@@ -170,6 +191,14 @@ void write_device_profile(JsonWriter& json, const DeviceProfile& profile,
   json.key("memory");
   write_memory(json, profile);
   if (!profile.kernel_library.empty()) json.member("kernel_library", profile.kernel_library);
+  if (profile.library) {
+    json.key("library");
+    write_library_models(json, *profile.library, source);
+  }
+  if (!profile.cudnn_points.empty()) {
+    json.key("cudnn_points");
+    write_measured_kernels(json, profile.cudnn_points);
+  }
   if (!profile.points.empty()) {
     json.key("points");
     write_measured_kernels(json, profile.points);

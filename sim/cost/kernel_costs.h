@@ -26,4 +26,13 @@ Cost memory_cost(const Kernel& kernel, const Device& device, const DeviceProfile
 bool same_implementation(const DeviceProfile& profile, const StackProfile& stack,
                          KernelFamily family);
 
+/// Returns the profile's models of its kernel library if `stack` runs that library, else null.
+const LibraryModels* library_models(const DeviceProfile& profile, const StackProfile& stack);
+
+/// Returns whether `stack` runs cuDNN's attention in `dtype`, by name or as the profile's default.
+bool runs_cudnn_attention(const DeviceProfile& profile, const StackProfile& stack, Dtype dtype);
+
+/// Returns whether the widths of a 16-bit linear layer keep cuBLAS from its 16-byte loads.
+bool has_unaligned_widths(const Kernel& kernel);
+
 }  // namespace stepcast

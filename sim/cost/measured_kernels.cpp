@@ -93,13 +93,17 @@ void read_dims(Fields& fields, const KernelInfo& row, Kernel& kernel) {
                               "dims are [" + listed(row) + "]");
 }
 
+/// In the order of Dtype. Unlike a tensor, a GEMM may have the type FP4.
+constexpr std::array<std::string_view, 6> kPointDtypes = {"fp32", "tf32", "fp16",
+                                                          "bf16", "fp8",  "fp4"};
+
 MeasuredKernel read_point(const JsonValue& value, Problems& problems) {
   static const std::vector<std::string_view> kNames = kernel_names();
   Fields fields(value, problems);
   MeasuredKernel point;
   const KernelInfo& row = kernel_table()[fields.choice("kernel", kNames)];
   point.kernel.kind = row.kind;
-  point.kernel.dtype = fields.dtype("dtype");
+  point.kernel.dtype = static_cast<Dtype>(fields.choice("dtype", kPointDtypes));
   if (fields.has("kernel")) read_dims(fields, row, point.kernel);
   point.kernel.causal = fields.boolean("causal", false);
   if (point.kernel.causal && row.family != KernelFamily::kAttention)

@@ -67,6 +67,21 @@ double streaming_time(const MemoryKernelModel& model, double bytes, Seconds over
   return left.seconds * bytes / left.bytes;
 }
 
+/// Returns the cost of a kernel that the stack's kernel library has a model of.
+std::optional<Cost> library_cost(const Kernel& kernel, const Device& device,
+                                 const LibraryModels& library, const StackProfile& stack) {
+  const auto model =
+      std::ranges::find(library.memory_kernels, kernel.kind, &MemoryKernelModel::kind);
+  if (model == library.memory_kernels.end()) return std::nullopt;
+  const auto bytes = static_cast<double>(bytes_of(kernel).value());
+  const double streaming = model->times.empty()
+                               ? bytes / (device.memory_bandwidth.value() * model->efficiency)
+                               : streaming_time(*model, bytes, library.memory_overhead);
+  return Cost{.time = Seconds(streaming / stack.memory_efficiency) + library.memory_overhead,
+              .grade = Grade::kFitted,
+              .relative_sigma = library.memory_relative_sigma};
+}
+
 /// Optimizers' kernels stand in for each other: where one was timed by itself, another one's time
 /// by its traffic is carried over.
 bool is_carried_over(KernelKind kind, const DeviceProfile& profile) {
@@ -103,15 +118,23 @@ bool same_implementation(const DeviceProfile& profile, const StackProfile& stack
   return !profile.kernel_library.empty() && profile.kernel_library == stack.kernel_library;
 }
 
+const LibraryModels* library_models(const DeviceProfile& profile, const StackProfile& stack) {
+  const bool same = same_implementation(profile, stack, KernelFamily::kMemoryBound);
+  return same && profile.library ? &*profile.library : nullptr;
+}
+
 Cost memory_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
                  const StackProfile& stack) {
+  if (const LibraryModels* library = library_models(profile, stack))
+    if (const auto cost = library_cost(kernel, device, *library, stack)) return *cost;
   const auto own = std::find_if(profile.memory_kernels.begin(), profile.memory_kernels.end(),
                                 [&](const auto& model) { return model.kind == kernel.kind; });
   if (own == profile.memory_kernels.end()) require_timeable_by_traffic(kernel, profile);
   Cost cost{
       .time = {}, .grade = profile.memory_grade, .relative_sigma = profile.memory_relative_sigma};
   // What the stack is known to move stands in for kernels that were not measured.
-  const bool measured = same_implementation(profile, stack, KernelFamily::kMemoryBound);
+  const bool measured =
+      !profile.library && same_implementation(profile, stack, KernelFamily::kMemoryBound);
   const double bytes =
       measured ? static_cast<double>(bytes_of(kernel).value()) : traffic_of(kernel, stack);
   if (own != profile.memory_kernels.end() && !own->times.empty()) {

@@ -106,7 +106,29 @@ double efficiency_at(const AttentionModel& model, std::int64_t head_dim) {
   return efficiency * (static_cast<double>(head_dim) / size);
 }
 
+/// Returns the model of the attention kernel that `stack` runs, or null if there is none.
+const AttentionModel* attention_of_stack(const DeviceProfile& profile, const StackProfile& stack,
+                                         Dtype dtype) {
+  if (const LibraryModels* library = library_models(profile, stack))
+    if (const auto& model = library->attention[static_cast<std::size_t>(dtype)]) return &*model;
+  return find_attention(profile, dtype, stack.attention_implementation);
+}
+
 }  // namespace
+
+bool runs_cudnn_attention(const DeviceProfile& profile, const StackProfile& stack, Dtype dtype) {
+  if (!stack.attention_implementation.empty())
+    return stack.attention_implementation == kCudnnAttention;
+  const AttentionModel* first = find_attention(profile, dtype, "");
+  return stack.kernel_library.empty() && first && first->implementation == kCudnnAttention;
+}
+
+/// The number of tokens is not the length of any operand's rows.
+bool has_unaligned_widths(const Kernel& kernel) {
+  if (size_of(kernel.dtype) != 2) return false;
+  const std::int64_t other = kernel.dims[kernel.kind == KernelKind::kGemmWgrad ? 0 : 2];
+  return kernel.dims[1] % 8 != 0 || other % 8 != 0;
+}
 
 Cost gemm_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
                double efficiency, Condition condition) {
@@ -134,7 +156,7 @@ Cost gemm_cost(const Kernel& kernel, const Device& device, const DeviceProfile& 
 
 Cost attention_cost(const Kernel& kernel, const Device& device, const DeviceProfile& profile,
                     const StackProfile& stack) {
-  const AttentionModel* own = find_attention(profile, kernel.dtype, stack.attention_implementation);
+  const AttentionModel* own = attention_of_stack(profile, stack, kernel.dtype);
   const AttentionModel* found = own ? own : find_attention(profile, kernel.dtype, "");
   if (!found || device.peak(kernel.dtype).value() <= 0)
     cannot_time(profile, kernel, "fused attention");

@@ -165,7 +165,9 @@ DeviceProfile transfer_profile(const DeviceProfile& profile, const Device& from,
   result.device = to.name;
   result.same_as.clear();
   result.also_for.clear();
-  result.points = {};
+  result.points = result.cudnn_points = {};
+  if (result.library) result.kernel_library.clear();  // The general models are not the library's.
+  result.library.reset();
   result.provenance = {{"transferred_from", profile.name + " (" + from.name + ")"}};
   scale_products(from, to, result);
   scale_memory_times(from, to, result);
