@@ -127,6 +127,7 @@ endforeach()
 add_library(simulated_gpu_module MODULE gpu_profiler/simulated_module.cpp
             gpu_profiler/simulated_gpu.cpp)
 target_include_directories(simulated_gpu_module PRIVATE ${PROJECT_SOURCE_DIR})
+target_compile_definitions(simulated_gpu_module PRIVATE STEPCAST_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 # Kernels are compared with their references.
 stepcast_tests(cpu stepcast_reference)
 if(TARGET stepcast_onednn_module)

@@ -8,6 +8,7 @@
 
 #include "kernels/shapes/element.h"
 #include "sim/base/error.h"
+#include "sim/compute/dims.h"
 
 namespace stepcast {
 namespace {
@@ -27,12 +28,11 @@ std::string gigabytes(std::int64_t bytes) {
 }
 
 std::int64_t numbers_of(const BenchBlocks& blocks) {
-  return blocks.inputs + blocks.outputs + blocks.codes;
+  return blocks.inputs + blocks.outputs + blocks.codes + blocks.byte_inputs;
 }
 
 /// Random bf16 numbers, `signed_ones` in (-1, 1), else in [0, 1). Two of them read as one fp32 are
-/// a number like the second, and as fp16 all are numbers too. Of bytes read as fp8 a few are NaN,
-/// which costs tensor cores no time.
+/// a number like the second, and as fp16 all are numbers too.
 std::vector<Bf16> random_numbers(bool signed_ones) {
   std::minstd_rand random(signed_ones ? 1 : 2);  // the same numbers on every machine
   std::vector<Bf16> numbers(kPeriod / sizeof(Bf16));
@@ -43,11 +43,33 @@ std::vector<Bf16> random_numbers(bool signed_ones) {
   return numbers;
 }
 
+/// Returns random bytes that are finite and small as E4M3 (below 4), as E5M2 (below 8) and as two
+/// FP4 numbers. NaNs would spread through the sums, which lowers the power and raises the clock.
+std::vector<std::uint8_t> random_fp8_numbers() {
+  constexpr std::uint32_t kMagnitudes = 0x48, kSign = 0x80;
+  std::minstd_rand random(4);
+  std::vector<std::uint8_t> numbers(kPeriod);
+  for (std::uint8_t& number : numbers) {
+    const auto bits = static_cast<std::uint32_t>(random());
+    number = static_cast<std::uint8_t>((bits >> 8) % kMagnitudes | (bits & kSign));
+  }
+  return numbers;
+}
+
+/// Returns new device memory in which `numbers`, kPeriod bytes, repeat.
+template <typename T>
+std::byte* filled_with(GpuDevice& device, std::int64_t bytes, const std::vector<T>& numbers) {
+  std::byte *const block = device.allocate(bytes), *const period = device.allocate(kPeriod);
+  device.upload(std::as_bytes(std::span(numbers)), period);
+  device.repeat(period, kPeriod, block, bytes);
+  return block;
+}
+
 }  // namespace
 
 struct GpuBench::Memory {
   std::byte *inputs = nullptr, *outputs = nullptr, *codes = nullptr, *masks = nullptr,
-            *ones = nullptr;
+            *ones = nullptr, *byte_inputs = nullptr;
   std::vector<std::int32_t> ids;  ///< random, without a limit; a case makes its own of them
 };
 
@@ -58,13 +80,10 @@ GpuBench::GpuBench(GpuDevice& device, std::vector<BenchCase> cases)
       memory_(std::make_unique<Memory>()) {
   const BenchBlocks blocks = take_what_fits();
   const auto fill = [&](std::byte*& block, std::int64_t bytes, bool signed_ones) {
-    if (bytes == 0) return;
-    block = device_.allocate(bytes);
-    const std::vector<Bf16> numbers = random_numbers(signed_ones);
-    std::byte* const period = device_.allocate(kPeriod);
-    device_.upload(std::as_bytes(std::span(numbers)), period);
-    device_.repeat(period, kPeriod, block, bytes);
+    if (bytes > 0) block = filled_with(device_, bytes, random_numbers(signed_ones));
   };
+  if (blocks.byte_inputs > 0)
+    memory_->byte_inputs = filled_with(device_, blocks.byte_inputs, random_fp8_numbers());
   fill(memory_->inputs, blocks.inputs, true);
   fill(memory_->outputs, blocks.outputs, false);
   fill(memory_->codes, blocks.codes, true);
@@ -149,8 +168,10 @@ Trial GpuBench::trial(const Kernel& kernel) {
                       .ids = ids,
                       .masks = memory_->masks,
                       .codes = memory_->codes,
-                      .ones = memory_->ones}));
+                      .ones = memory_->ones,
+                      .byte_inputs = memory_->byte_inputs}));
   const int count = static_cast<int>(turns->size());
+  const bool is_linear = info(kernel.kind).family == KernelFamily::kGemm;
   GpuDevice& device = device_;
   return {.run =
               [found, turns, &device](int turn) {
@@ -159,7 +180,8 @@ Trial GpuBench::trial(const Kernel& kernel) {
                                                .operands = (*turns)[static_cast<std::size_t>(turn)],
                                                .adam = still_settings(found->kernel)});
               },
-          .turns = count};
+          .turns = count,
+          .launches = is_linear ? static_cast<int>(product_dims(kernel).batch) : 1};
 }
 
 const BenchCase* GpuBench::heaviest() const {

@@ -7,14 +7,18 @@
 // does not work any more.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <span>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
 #include "kernels/launch/launch.h"
+#include "kernels/profiler/timing.h"
+#include "sim/compute/scaled_numbers.h"
 
 namespace stepcast {
 
@@ -32,12 +36,27 @@ struct GpuFacts {
 
 enum class GpuLane : std::uint8_t { kMain, kBeside };
 
+/// Selects among the kernels that a program's Kernel does not tell apart.
+struct KernelVariants {
+  bool cudnn_attention = false;  ///< Both passes of attention are cuDNN's, not live mode's.
+  ScaleRecipe fp8_recipe = ScaleRecipe::kDelayed;
+  bool unequal_groups = false;  ///< The experts of a grouped GEMM have different numbers of tokens.
+};
+
 class GpuDevice {
  public:
   virtual ~GpuDevice() = default;
 
   virtual const GpuFacts& facts() const = 0;
   virtual LauncherTable launchers() const = 0;
+  /// Applies to all later launches.
+  virtual void select(const KernelVariants& variants) = 0;
+
+  /// The host's clock, and a pause of the host. A simulated GPU replaces both.
+  virtual double host_seconds() const { return SystemClock().wall(); }
+  virtual void sleep(double seconds) {
+    std::this_thread::sleep_for(std::chrono::duration<double>(seconds));
+  }
 
   virtual std::int64_t free_bytes() const = 0;
   /// Aligned to 256 bytes, the device's until it goes.

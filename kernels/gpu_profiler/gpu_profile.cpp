@@ -6,11 +6,14 @@
 #include <optional>
 
 #include "sim/base/error.h"
+#include "sim/base/numerics/statistics.h"
 
 namespace stepcast {
 namespace {
 
-constexpr double kShareOfSettling = 0.25, kShareOfBursts = 0.25;
+constexpr double kShareOfSettling = 0.25, kShareOfBursts = 0.25, kShareOfCudnn = 0.15;
+/// The CPU time of a launch is measured on this many kernels, each launched this many times.
+constexpr std::size_t kLaunchedKernels = 16, kLaunchesInARow = 16;
 /// Bursts say one or two numbers of a model, not the time of each kernel.
 constexpr int kBurstRounds = 4;
 constexpr double kRestAfterLoad = 2;  ///< seconds, in which the clock rises again
@@ -40,17 +43,19 @@ std::string settled_note(const Settling& settling, double seconds, const BenchCa
 class GpuProfiler {
  public:
   GpuProfiler(GpuDevice& device, GpuBench& bench, GpuWatch& watch, const HostTime& time,
-              const TimingOptions& options)
+              const TimingOptions& options, const GpuProfileScope& scope)
       : device_(device),
         bench_(bench),
         watch_(watch),
         time_(time),
         options_(options),
+        scope_(scope),
         begin_(now()) {}
 
   GpuProfileRun run(const std::vector<Kernel>& kernels, const DeviceProfile* earlier) {
     const BenchCase* const heaviest = bench_.heaviest();
     GpuLoad load;
+    device_.select(scope_.variants);
     try {
       if (heaviest != nullptr) settle_under(*heaviest, load);
     } catch (const Error& error) {
@@ -60,7 +65,9 @@ class GpuProfiler {
       return std::move(result_);
     }
     sustained(kernels, earlier, heaviest != nullptr ? &load : nullptr);
+    cudnn_attention(earlier, heaviest != nullptr ? &load : nullptr);
     result_.facts = watch_.facts();
+    launch_time(kernels, earlier);
     bursts(kernels, earlier);
     for (const auto& [kind, implementations] : device_.implementations()) {
       result_.facts.emplace_back(kind, implementations);
@@ -90,12 +97,71 @@ class GpuProfiler {
   void sustained(const std::vector<Kernel>& kernels, const DeviceProfile* earlier,
                  const GpuLoad* load) {
     TimingOptions options = options_;
-    if (options.budget > 0)
-      options.budget = std::max((1 - kShareOfBursts) * options.budget - spent(), 1e-3);
+    const double later = kShareOfBursts + (scope_.cudnn_attention.empty() ? 0 : kShareOfCudnn);
+    if (options.budget > 0) options.budget = std::max((1 - later) * options.budget - spent(), 1e-3);
     watch_.forget();
     GpuStopwatch stopwatch(device_, watch_, time_, load);
     result_.run = run_profile(bench_, kernels, earlier, options, stopwatch);
     result_.run.broken = stopwatch.failure();
+  }
+
+  /// Also runs after Ctrl-C or a failure, when it only takes over the points of `earlier`.
+  void cudnn_attention(const DeviceProfile* earlier, const GpuLoad* load) {
+    DeviceProfile before;
+    if (earlier != nullptr) before.points = earlier->cudnn_points;
+    TimingOptions options = options_;
+    options.budget *= kShareOfCudnn;
+    KernelVariants variants = scope_.variants;
+    variants.cudnn_attention = true;
+    device_.select(variants);
+    GpuStopwatch stopwatch(device_, watch_, time_, load);
+    const std::vector<Kernel> kernels = goes_on() ? scope_.cudnn_attention : std::vector<Kernel>{};
+    ProfileRun cudnn = run_profile(bench_, kernels, &before, options, stopwatch);
+    device_.select(scope_.variants);
+
+    ProfileRun& run = result_.run;
+    run.cudnn = std::move(cudnn.timed);
+    for (const auto& [kernel, why] : cudnn.refused)
+      run.refused.emplace_back(kernel, "with cuDNN: " + why);
+    run.kept += cudnn.kept, run.unknown += cudnn.unknown;
+    run.samples += cudnn.samples, run.dropped += cudnn.dropped;
+    run.complete = run.complete && cudnn.complete && kernels == scope_.cudnn_attention;
+    if (run.broken.empty()) run.broken = stopwatch.failure();
+  }
+
+  /// Returns the CPU time to enqueue one run of `trial` into an empty stream, in seconds.
+  double enqueue_time(const Trial& trial) {
+    trial.run(0);  // Libraries choose their kernels at the first run.
+    device_.wait();
+    const double begin = now();
+    for (std::size_t i = 0; i < kLaunchesInARow; ++i) trial.run(0);
+    const double seconds = now() - begin;
+    device_.wait();
+    return seconds / kLaunchesInARow;
+  }
+
+  /// Measures the median CPU time of a launch, on the shortest of the kernels that were timed.
+  void launch_time(const std::vector<Kernel>& kernels, const DeviceProfile* earlier) {
+    ProfileRun& run = result_.run;
+    if (earlier != nullptr && earlier->library) run.launch_time = earlier->library->launch_time;
+    if (run.launch_time || !goes_on()) return;
+    std::vector<TimedKernel> shortest = run.timed;
+    std::erase_if(shortest, [&](const TimedKernel& one) {
+      return std::ranges::count(kernels, one.kernel) == 0 || !bench_.refusal(one.kernel).empty();
+    });
+    std::ranges::stable_sort(shortest, {}, &TimedKernel::time);
+    shortest.resize(std::min(shortest.size(), kLaunchedKernels));
+    std::vector<double> seconds;
+    try {
+      for (const TimedKernel& one : shortest)
+        seconds.push_back(enqueue_time(bench_.trial(one.kernel)));
+    } catch (const Error& error) {
+      if (error.kind() == ErrorKind::kLiveRank) run.broken = error.what();
+      result_.notes.push_back(std::string("the CPU time of a launch was not measured: ") +
+                              error.what());
+      return;
+    }
+    if (!seconds.empty() && median(seconds) > 0) run.launch_time = Seconds(median(seconds));
   }
 
   /// Of the products that were timed now or before.
@@ -125,6 +191,7 @@ class GpuProfiler {
   GpuWatch& watch_;
   const HostTime& time_;
   const TimingOptions& options_;
+  const GpuProfileScope& scope_;
   double begin_;
   GpuProfileRun result_;
 };
@@ -133,8 +200,9 @@ class GpuProfiler {
 
 GpuProfileRun run_gpu_profile(GpuDevice& device, GpuBench& bench, GpuWatch& watch,
                               const HostTime& time, const std::vector<Kernel>& kernels,
-                              const DeviceProfile* earlier, const TimingOptions& options) {
-  return GpuProfiler(device, bench, watch, time, options).run(kernels, earlier);
+                              const DeviceProfile* earlier, const TimingOptions& options,
+                              const GpuProfileScope& scope) {
+  return GpuProfiler(device, bench, watch, time, options, scope).run(kernels, earlier);
 }
 
 }  // namespace stepcast

@@ -18,11 +18,18 @@ struct GpuProfileRun {
   std::vector<std::string> notes;  ///< for the user: how the clock settled, what disturbed the run
 };
 
+/// What a profile times besides the kernels of live mode.
+struct GpuProfileScope {
+  KernelVariants variants{};
+  std::vector<Kernel> cudnn_attention{};  ///< The bench must know these kernels too.
+};
+
 /// As run_profile(). Of the budget a quarter at the most is spent on settling, and a quarter is
 /// left for short benchmarks, which `earlier` may have, too. When the GPU stops working, what was
 /// timed until then is kept, and run.broken says why.
 GpuProfileRun run_gpu_profile(GpuDevice& device, GpuBench& bench, GpuWatch& watch,
                               const HostTime& time, const std::vector<Kernel>& kernels,
-                              const DeviceProfile* earlier, const TimingOptions& options);
+                              const DeviceProfile* earlier, const TimingOptions& options,
+                              const GpuProfileScope& scope = {});
 
 }  // namespace stepcast

@@ -1,9 +1,7 @@
 #include "kernels/gpu_profiler/gpu_stopwatch.h"
 
 #include <algorithm>
-#include <chrono>
 #include <cmath>
-#include <thread>
 
 #include "sim/base/error.h"
 
@@ -29,12 +27,6 @@ int runs_for(double at_least, double seconds) {
 }
 
 }  // namespace
-
-HostTime HostTime::real(const Clock& clock) {
-  return {.clock = clock, .sleep = [](double seconds) {
-            std::this_thread::sleep_for(std::chrono::duration<double>(seconds));
-          }};
-}
 
 void GpuLoad::issue(double at_least) const {
   const int runs = runs_for(at_least, seconds);
@@ -77,7 +69,8 @@ double GpuStopwatch::timed_runs(const Trial& trial, int turn, int runs, bool& go
   device_.forget_marks();
   std::vector<std::pair<GpuDevice::Mark, GpuDevice::Mark>> marks;
   for (int i = 0; i < runs; ++i) {
-    device_.flush_cache(GpuLane::kMain);
+    // A flush also keeps the GPU busy while the host enqueues about two launches.
+    for (int launch = 0; launch < trial.launches; launch += 2) device_.flush_cache(GpuLane::kMain);
     const GpuDevice::Mark begin = device_.mark(GpuLane::kMain);
     trial.run((turn + i) % trial.turns);
     marks.emplace_back(begin, device_.mark(GpuLane::kMain));

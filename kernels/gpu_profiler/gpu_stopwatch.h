@@ -23,8 +23,6 @@ namespace stepcast {
 struct HostTime {
   const Clock& clock;
   std::function<void(double seconds)> sleep;
-
-  static HostTime real(const Clock& clock);
 };
 
 /// What keeps a GPU at its power limit: a trial, and how long one run takes.

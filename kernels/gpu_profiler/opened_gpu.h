@@ -28,8 +28,18 @@ class OpenedGpu {
   std::vector<std::pair<std::string, std::string>> facts() const;
 
  private:
-  SystemClock clock_;
-  HostTime time_ = HostTime::real(clock_);
+  class HostClock final : public Clock {
+   public:
+    explicit HostClock(const OpenedGpu& gpu) : gpu_(gpu) {}
+    double wall() const override { return gpu_.device_->host_seconds(); }
+    double cpu() const override { return SystemClock().cpu(); }
+
+   private:
+    const OpenedGpu& gpu_;
+  };
+
+  HostClock clock_{*this};
+  HostTime time_{.clock = clock_, .sleep = [this](double seconds) { device_->sleep(seconds); }};
   std::unique_ptr<GpuSensors> sensors_;
   std::unique_ptr<GpuDevice> device_;
   std::optional<GpuWatch> watch_;

@@ -17,7 +17,7 @@ bool is_product(const Kernel& kernel) {
 
 /// Products by dtype where there are enough of them, and all other anchors.
 struct Anchors {
-  std::array<std::vector<TimedKernel>, 5> to_refit;
+  std::array<std::vector<TimedKernel>, kNumDtypes> to_refit;
   std::vector<MeasuredKernel> to_level;
 };
 

@@ -46,8 +46,8 @@ BenchOperand described(const OperandSlot& slot, const Kernel& kernel) {
   if (slot.name.starts_with("codes")) operand.content = Content::kCodes;
   const bool norm = slot.name == "norm" || slot.name == "norms";
   if (norm && slot.access == Access::kRead) operand.content = Content::kOnes;
-  // Products of fp8 come out in 16 bits.
-  if (kernel.dtype == Dtype::kFp8 && slot.access != Access::kRead) operand.dtype = Dtype::kBf16;
+  // FP8 and FP4 GEMMs write 16-bit results.
+  if (size_of(kernel.dtype) == 1 && slot.access != Access::kRead) operand.dtype = Dtype::kBf16;
   if (is_always_fp32(slot.name, kernel.kind)) operand.dtype = Dtype::kFp32;
   return operand;
 }
@@ -227,7 +227,9 @@ BenchOperand operand_of(const Job& job, std::uint32_t index, const Compute& op, 
 }
 
 BenchCase case_of(const Job& job, std::uint32_t index, const Compute& op) {
-  if (!job.programs[index].timing_only.empty()) return default_case(op.kernel);
+  // A program holds FP8 and FP4 operands as bytes with their scales, not as matrices.
+  if (!job.programs[index].timing_only.empty() || size_of(op.kernel.dtype) == 1)
+    return default_case(op.kernel);
   BenchCase result{.kernel = op.kernel, .arguments = op.arguments};
   for (std::size_t slot = 0; slot < op.operands.size(); ++slot)
     result.operands.push_back(operand_of(job, index, op, slot));

@@ -16,12 +16,16 @@ std::int64_t aligned(std::int64_t bytes) {
   return (bytes + kAlignment - 1) / kAlignment * kAlignment;
 }
 
+bool is_byte_input(const BenchOperand& operand) {
+  return operand.access == Access::kRead && size_of(operand.dtype) == 1;
+}
+
 }  // namespace
 
 void BenchBlocks::raise_to(const BenchBlocks& other) {
   inputs = std::max(inputs, other.inputs), outputs = std::max(outputs, other.outputs);
   ids = std::max(ids, other.ids), masks = std::max(masks, other.masks);
-  codes = std::max(codes, other.codes);
+  codes = std::max(codes, other.codes), byte_inputs = std::max(byte_inputs, other.byte_inputs);
 }
 
 BenchBlocks blocks_of(const BenchCase& bench_case, std::int64_t turns) {
@@ -40,8 +44,11 @@ BenchBlocks blocks_of(const BenchCase& bench_case, std::int64_t turns) {
         STEPCAST_CHECK(operand.layout.end() <= kMostOnes, "a norm of many numbers");
         break;
       case Content::kNumbers:
-        (operand.access == Access::kRead ? blocks.inputs : blocks.outputs) +=
-            turns * aligned(operand.bytes());
+        if (is_byte_input(operand))
+          blocks.byte_inputs += turns * aligned(operand.bytes());
+        else
+          (operand.access == Access::kRead ? blocks.inputs : blocks.outputs) +=
+              turns * aligned(operand.bytes());
     }
   return blocks;
 }
@@ -72,6 +79,7 @@ class Placer {
       case Content::kNumbers:
         break;
     }
+    if (is_byte_input(operand)) return memory_.byte_inputs + next(bytes_read_, operand);
     const bool reads = operand.access == Access::kRead, wide = size_of(operand.dtype) == 4;
     std::byte* const block = reads ? (wide ? memory_.wide_inputs : memory_.half_inputs)
                                    : (wide ? memory_.wide_outputs : memory_.half_outputs);
@@ -86,7 +94,7 @@ class Placer {
   }
 
   const BenchMemory& memory_;
-  std::int64_t read_ = 0, written_ = 0, codes_ = 0;
+  std::int64_t read_ = 0, written_ = 0, codes_ = 0, bytes_read_ = 0;
 };
 
 }  // namespace

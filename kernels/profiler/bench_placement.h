@@ -15,6 +15,7 @@ struct BenchBlocks {
   std::int64_t inputs = 0, outputs = 0;  ///< numbers
   std::int64_t codes = 0;                ///< as numbers, of one byte each
   std::int64_t ids = 0, masks = 0;       ///< elements
+  std::int64_t byte_inputs = 0;          ///< FP8 and FP4 numbers that are read
 
   void raise_to(const BenchBlocks& other);  ///< the larger of each
 };
@@ -31,6 +32,7 @@ struct BenchMemory {
   std::byte* masks = nullptr;
   std::byte* codes = nullptr;
   std::byte* ones = nullptr;  ///< kMostOnes of fp32
+  std::byte* byte_inputs = nullptr;
 };
 inline constexpr std::int64_t kMostOnes = 2;
 

@@ -84,8 +84,9 @@ std::string CpuBench::refusal(const Kernel& kernel) const {
   if (launchers_[static_cast<std::size_t>(kernel.kind)] == nullptr) return "has no kernel here";
   for (const BenchOperand& operand : found->operands)
     if (operand.content == Content::kNumbers && operand.layout.rows > 0 &&
-        operand.dtype == Dtype::kFp8)
-      return "works on fp8; CPU ranks compute on fp32 and 16-bit numbers";
+        size_of(operand.dtype) == 1)
+      return "works on " + std::string(name_of(operand.dtype)) +
+             "; CPU ranks compute on fp32 and 16-bit numbers";
   return "";
 }
 

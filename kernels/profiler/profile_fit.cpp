@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 #include <map>
 #include <set>
 
@@ -11,6 +12,7 @@
 #include "sim/calibration/kernels/gemm_fit.h"
 #include "sim/calibration/kernels/kernel_fit.h"
 #include "sim/calibration/kernels/model_fits.h"
+#include "sim/cost/kernel_costs.h"
 
 namespace stepcast {
 namespace {
@@ -18,6 +20,11 @@ namespace {
 constexpr std::size_t kLeastGemms = 8;
 constexpr std::size_t kLeastAttentions = 4;
 constexpr std::size_t kLeastConvolutions = 8;
+/// With fewer shapes than these, a base profile's model is adjusted or kept, not replaced. The
+/// quick grid of a GPU has 100, 96 and 60.
+constexpr std::size_t kGemmsOfGrid = 80, kAttentionsOfGrid = 64, kConvolutionsOfGrid = 48;
+/// The sigma of a model that too few shapes determine.
+constexpr double kUnderdeterminedSigma = 0.3;
 /// Two profiles of one machine differ by this much at the least.
 constexpr double kLeastSigma = 0.02;
 
@@ -122,6 +129,10 @@ double sigma_of(const ModelError& error) {
   return std::clamp(error.p90_abs / 1.645, kLeastSigma, 1.0);
 }
 
+double sigma_of(const ModelError& error, std::size_t least) {
+  return std::max(sigma_of(error), error.fitted < least ? kUnderdeterminedSigma : 0);
+}
+
 void fit_products(const Device& device, const Timed& timed, Dtype dtype, Fitter& fitter,
                   FittedProfile& result) {
   auto& model = result.profile.gemm[static_cast<std::size_t>(dtype)];
@@ -135,7 +146,7 @@ void fit_products(const Device& device, const Timed& timed, Dtype dtype, Fitter&
                                       });
   if (form == GemmForm::kWaves) result.errors.back().name += ", in waves";
   model->grade = Grade::kFitted;
-  model->relative_sigma = sigma_of(error);
+  model->relative_sigma = sigma_of(error, kLeastGemms);
 }
 
 void fit_attentions(const Device& device, const Timed& timed, Dtype dtype, Fitter& fitter,
@@ -149,7 +160,7 @@ void fit_attentions(const Device& device, const Timed& timed, Dtype dtype, Fitte
   AttentionModel& model = result.profile.attention[static_cast<std::size_t>(dtype)].front();
   model.implementation = result.profile.kernel_library;
   model.grade = Grade::kFitted;
-  model.relative_sigma = sigma_of(error);
+  model.relative_sigma = sigma_of(error, kLeastAttentions);
 }
 
 void fit_convolutions(const Device& device, const Timed& timed, Dtype dtype, Fitter& fitter,
@@ -162,7 +173,63 @@ void fit_convolutions(const Device& device, const Timed& timed, Dtype dtype, Fit
                  });
   ConvolutionModel& model = *result.profile.convolution[static_cast<std::size_t>(dtype)];
   model.grade = Grade::kFitted;
-  model.relative_sigma = sigma_of(error);
+  model.relative_sigma = sigma_of(error, kLeastConvolutions);
+}
+
+/// The GEMM model describes aligned operands and equal groups. Other GEMMs count as points only.
+bool follows_gemm_model(const TimedKernel& one) {
+  return info(one.kernel.kind).family != KernelFamily::kGemm ||
+         (one.kernel.dims[3] <= 1 && !has_unaligned_widths(one.kernel));
+}
+
+void fit_gemms_over(const DeviceProfile& base, const Device& device, Timed timed, Dtype dtype,
+                    Fitter& fitter, FittedProfile& result) {
+  const auto d = static_cast<std::size_t>(dtype);
+  if (!base.gemm[d]) return fit_products(device, timed, dtype, fitter, result);
+  std::erase_if(timed, std::not_fn(follows_gemm_model));
+  Timed sustained = timed;
+  std::erase_if(sustained, [](const auto& one) { return one.condition != Condition::kTraining; });
+  if (sustained.size() >= kGemmsOfGrid) return fit_products(device, timed, dtype, fitter, result);
+  if (sustained.size() < kLeastGemms) return;
+  fitter.fit("gemm " + std::string(name_of(dtype)), sustained, kLeastGemms,
+             [&](const Timed& some, DeviceProfile& profile) {
+               profile.gemm[d] = refit_gemm_model(device, some, dtype, *base.gemm[d]);
+             });
+}
+
+/// Returns `model` with each pass scaled by the median of its measured over its predicted times.
+AttentionModel scaled_to_times(AttentionModel model, const Device& device, const Timed& timed) {
+  DeviceProfile profile;
+  profile.attention[static_cast<std::size_t>(timed.front().kernel.dtype)] = {model};
+  const std::vector<double> errors = errors_of(device, profile, timed);
+  std::vector<double> forward, backward;
+  for (std::size_t i = 0; i < timed.size(); ++i)
+    (timed[i].kernel.kind == KernelKind::kFlashAttentionForward ? forward : backward)
+        .push_back(1 / (1 + errors[i]));
+  const double slower = median(forward.empty() ? backward : forward);
+  for (double& rate : model.efficiency) rate = std::min(rate / slower, 1.0);
+  model.overhead = model.overhead * slower;
+  if (!backward.empty())
+    model.backward_over_forward =
+        std::clamp(model.backward_over_forward * median(backward) / slower, 1.0, 10.0);
+  return model;
+}
+
+void fit_attentions_over(const DeviceProfile& base, const Device& device, const Timed& timed,
+                         Dtype dtype, Fitter& fitter, FittedProfile& result) {
+  const std::string name = result.profile.kernel_library;
+  const AttentionModel* known = find_attention(base, dtype, name);
+  if (known == nullptr) known = find_attention(base, dtype, "");
+  if (known == nullptr || timed.size() >= kAttentionsOfGrid)
+    return fit_attentions(device, timed, dtype, fitter, result);
+  AttentionModel start = *known;
+  if (start.implementation != name) start.grade = worst(start.grade, Grade::kTransferred);
+  start.implementation = name;
+  fitter.fit(
+      "attention " + std::string(name_of(dtype)), timed, kLeastAttentions,
+      [&](const Timed& some, DeviceProfile& profile) {
+        profile.attention[static_cast<std::size_t>(dtype)] = {scaled_to_times(start, device, some)};
+      });
 }
 
 void fit_memory_kernels(const Timed& timed, Fitter& fitter, FittedProfile& result) {
@@ -178,6 +245,11 @@ void fit_memory_kernels(const Timed& timed, Fitter& fitter, FittedProfile& resul
   }
   result.profile.memory_grade = Grade::kFitted;
   result.profile.memory_relative_sigma = median(sigmas);
+}
+
+std::size_t least_convolutions(const DeviceProfile* base, Dtype dtype) {
+  if (base == nullptr) return kLeastConvolutions;
+  return base->convolution[static_cast<std::size_t>(dtype)] ? kConvolutionsOfGrid : 1;
 }
 
 /// A burst belongs to the point of its kernel, where that is one.
@@ -202,7 +274,8 @@ void add_points(const Timed& timed, double within, DeviceProfile& profile) {
 bool is_held_out(const Kernel& kernel) { return shape_hash(kernel) % 5 < 2; }
 
 FittedProfile fit_profile(const Device& device, const std::vector<TimedKernel>& timed,
-                          double points_within, const std::string& kernel_library) {
+                          double points_within, const std::string& kernel_library,
+                          const DeviceProfile* base) {
   std::map<std::pair<KernelFamily, Dtype>, Timed> families;
   for (const TimedKernel& one : timed) {
     KernelFamily family = info(one.kernel.kind).family;
@@ -216,11 +289,15 @@ FittedProfile fit_profile(const Device& device, const std::vector<TimedKernel>& 
   Fitter fitter(device, result);
   for (const auto& [key, some] : families) {
     const auto& [family, dtype] = key;
-    if (family == KernelFamily::kGemm && some.size() >= kLeastGemms)
+    if (family == KernelFamily::kGemm && base)
+      fit_gemms_over(*base, device, some, dtype, fitter, result);
+    else if (family == KernelFamily::kGemm && some.size() >= kLeastGemms)
       fit_products(device, some, dtype, fitter, result);
-    if (family == KernelFamily::kAttention && some.size() >= kLeastAttentions)
+    if (family == KernelFamily::kAttention && base)
+      fit_attentions_over(*base, device, some, dtype, fitter, result);
+    else if (family == KernelFamily::kAttention && some.size() >= kLeastAttentions)
       fit_attentions(device, some, dtype, fitter, result);
-    if (family == KernelFamily::kConvolution && some.size() >= kLeastConvolutions)
+    if (family == KernelFamily::kConvolution && some.size() >= least_convolutions(base, dtype))
       fit_convolutions(device, some, dtype, fitter, result);
     if (family == KernelFamily::kMemoryBound) {
       set_memory_defaults(device, some, result.profile);

@@ -38,7 +38,11 @@ bool is_held_out(const Kernel& kernel);
 /// those whose halves agree so closely become points of the profile; a time of a short benchmark
 /// goes with the point of its kernel. The profile's name, provenance and library are the caller's.
 /// Throws Error(kUnsupported) when there is nothing to fit.
+///
+/// With `base`, every dtype that was timed gets a model. The few shapes of one scenario cannot
+/// determine a whole model, so they only adjust that of `base`; a grid of shapes replaces it.
 FittedProfile fit_profile(const Device& device, const std::vector<TimedKernel>& timed,
-                          double points_within, const std::string& kernel_library);
+                          double points_within, const std::string& kernel_library,
+                          const DeviceProfile* base = nullptr);
 
 }  // namespace stepcast

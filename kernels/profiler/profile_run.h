@@ -2,6 +2,7 @@
 // what comes out of it.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -23,9 +24,11 @@ class KernelBench {
 };
 
 struct ProfileRun {
-  std::vector<TimedKernel> timed;  ///< those kept from before among them
-  std::size_t kept = 0;            ///< taken from an earlier profile
-  std::size_t unknown = 0;         ///< were disturbed in every sample
+  std::vector<TimedKernel> timed;        ///< those kept from before among them
+  std::vector<TimedKernel> cudnn{};      ///< on a GPU: attention timed with cuDNN
+  std::optional<Seconds> launch_time{};  ///< on a GPU: the CPU time of a launch
+  std::size_t kept = 0;                  ///< taken from an earlier profile
+  std::size_t unknown = 0;               ///< were disturbed in every sample
   std::size_t samples = 0, dropped = 0;
   std::vector<std::pair<Kernel, std::string>> refused;
   std::string broken{};  ///< what the device said when it stopped working

@@ -22,6 +22,10 @@ std::string model_line(const ModelError& error) {
          "  " + percent(error.bias) + "\n";
 }
 
+std::size_t num_points(const DeviceProfile& profile) {
+  return profile.points.all().size() + profile.cudnn_points.all().size();
+}
+
 }  // namespace
 
 void require_usable(const ProfileRun& run, const std::vector<std::string>& notes) {
@@ -46,10 +50,10 @@ void require_usable(const ProfileRun& run, const std::vector<std::string>& notes
 
 std::string profile_table(const Device& device, const ProfileRun& run,
                           const FittedProfile& fitted) {
-  std::string text =
-      "device " + device.name + ": " + std::to_string(run.timed.size()) + " kernels timed";
+  std::string text = "device " + device.name + ": " +
+                     std::to_string(run.timed.size() + run.cudnn.size()) + " kernels timed";
   if (run.kept > 0) text += " (" + std::to_string(run.kept) + " of them before)";
-  text += ", " + std::to_string(fitted.profile.points.all().size()) + " kept as points\n";
+  text += ", " + std::to_string(num_points(fitted.profile)) + " kept as points\n";
   if (!run.complete) text += "incomplete: rerun with the same output to resume\n";
   if (run.dropped > 0)
     text += std::to_string(run.dropped) +
@@ -70,9 +74,9 @@ std::string profile_json(const Device& device, const ProfileRun& run, const Fitt
   JsonWriter json;
   json.begin_object();
   json.member("device", device.name);
-  json.member("kernels", run.timed.size());
+  json.member("kernels", run.timed.size() + run.cudnn.size());
   json.member("kept", run.kept);
-  json.member("points", fitted.profile.points.all().size());
+  json.member("points", num_points(fitted.profile));
   json.key("refused");
   json.begin_array();
   for (const auto& [kernel, why] : run.refused) {

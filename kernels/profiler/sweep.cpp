@@ -44,9 +44,7 @@ void add_products(const GridLimits& limits, Dtype dtype, std::vector<Kernel>& ke
     const std::int64_t m = lengths[picks.below(lengths.size())],
                        n = lengths[picks.below(lengths.size())],
                        k = lengths[picks.below(lengths.size())];
-    // Products of fp8 take one layout only, that of forward; the others are run as that.
-    const KernelKind kind =
-        dtype == Dtype::kFp8 ? kGemmForward : kKinds[seen.size() % kKinds.size()];
+    const KernelKind kind = kKinds[seen.size() % kKinds.size()];
     const Kernel kernel{.kind = kind, .dtype = dtype, .dims = {m, n, k}};
     if (flops_of(kernel).value() > limits.most_flops || !seen.insert({m, n, k}).second) continue;
     kernels.push_back(kernel);
@@ -205,7 +203,7 @@ GridLimits full_gpu_grid(std::vector<Dtype> dtypes) {
           .least_bytes = 65'536,
           .sizes_in_between = false,
           .longest_side = 32'768,
-          .head_dims = {64, 96, 128},
+          .head_dims = {64, 96, 128, 256},
           .longest_sequence = 32'768,
           .images = {8, 32, 128}};
 }
@@ -230,8 +228,8 @@ std::vector<Kernel> grid(const GridLimits& limits) {
     add_products(limits, dtype, kernels);
     if (dtype == Dtype::kFp32 || dtype == Dtype::kTf32 || dtype == Dtype::kFp16)
       add_convolutions(limits, dtype, kernels);
-    // In memory tf32 is fp32, and fp8 is of products alone.
-    if (dtype == Dtype::kTf32 || dtype == Dtype::kFp8) continue;
+    // TF32 is stored as FP32, and only GEMMs run in FP8 and FP4.
+    if (dtype == Dtype::kTf32 || size_of(dtype) == 1) continue;
     add_attentions(limits, dtype, kernels);
     add_streaming(limits, dtype, kernels);
   }

@@ -35,6 +35,7 @@ class SystemClock : public Clock {
 struct Trial {
   std::function<void(int turn)> run;
   int turns = 1;
+  int launches = 1;  ///< GPU kernels that one run launches
 };
 
 /// Some runs of a trial, timed together.

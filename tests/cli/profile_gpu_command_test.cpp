@@ -34,8 +34,7 @@ class ProfileOnGpu : public testing::Test {
   }
   ProgramRun profile(const std::string& matter = "",
                      const std::vector<std::string>& sensors = {}) const {
-    return run({"--for", kScenario, "--rounds", "2", "--budget", "8", "-o", file(), "--json"},
-               matter, sensors);
+    return run({"--for", kScenario, "--rounds", "2", "-o", file(), "--json"}, matter, sensors);
   }
   std::string file() const { return (folder_ / "a100.json").string(); }
   bool left_something() const {

@@ -102,6 +102,57 @@ TEST_P(CudnnAttentionGraph, IsKnownToCudnnInsideAProjectionOfAllThree) {
     }
 }
 
+/// Returns cuDNN's objection to one pass of an attention, or nothing if it names an engine.
+std::string objection(const Device& device, const AttentionShape& shape, bool has_documents,
+                      bool backward) {
+  AttentionTensors tensors = dense_tensors(shape);
+  if (has_documents)
+    tensors.documents = PackedDocuments{.offsets = [](bool, std::int64_t) { return nullptr; }};
+  try {
+    (backward ? attention_backward_graph(shape, tensors) : attention_forward_graph(shape, tensors))
+        .choose(properties(device));
+    return "";
+  } catch (const Error& error) {
+    return error.what();
+  }
+}
+
+TEST(CudnnGraph, HasEnginesForTheMasksAndHeadSizesThatTheProfilerTimes) {
+  if (!driver_is_loaded()) GTEST_SKIP() << "neither a driver nor the toolkit's stand-in of it";
+  struct Variant {
+    const char* name;
+    std::int64_t kv_heads = 8, queries = 4096, head_dim = 128, value_dim = 0, window = 0;
+    bool causal = true, has_documents = false;
+  };
+  const Variant variants[] = {
+      {.name = "no mask", .causal = false},
+      {.name = "sliding window", .window = 1024},
+      {.name = "fewer queries than keys", .queries = 1024},
+      {.name = "fewer queries in a window", .queries = 1024, .window = 512},
+      {.name = "documents", .has_documents = true},
+      {.name = "documents in a window", .window = 1024, .has_documents = true},
+      {.name = "documents with fewer queries", .queries = 1024, .has_documents = true},
+      {.name = "MLA", .kv_heads = 32, .head_dim = 192, .value_dim = 128},
+      {.name = "head size 256", .head_dim = 256}};
+  for (const Device& device : {kDevices[1], kDevices[2]})
+    for (const Variant& variant : variants)
+      for (const bool backward : {false, true}) {
+        // cuDNN 9.19 has no such kernel for Blackwell, so the profiler lists it as not timed.
+        if (backward && variant.head_dim == 256 && device.capability >= 1000) continue;
+        const AttentionShape shape{.batch = 3,
+                                   .heads = 32,
+                                   .kv_heads = variant.kv_heads,
+                                   .queries = variant.queries,
+                                   .keys = 4096,
+                                   .head_dim = variant.head_dim,
+                                   .value_dim = variant.value_dim,
+                                   .window = variant.window,
+                                   .causal = variant.causal};
+        EXPECT_EQ(objection(device, shape, variant.has_documents, backward), "")
+            << device.name << ", " << variant.name << (backward ? ", backward" : ", forward");
+      }
+}
+
 TEST(CudnnGraph, SaysInCudnnsWordsWhatItRefuses) {
   if (!driver_is_loaded()) GTEST_SKIP() << "neither a driver nor the toolkit's stand-in of it";
   // Seven columns of the first operand meet eight rows of the second.

@@ -134,6 +134,18 @@ TEST(CudaGpu, KernelsOfTheCatalogueRunOnABenchsOperands) {
   }
 }
 
+TEST(CudaGpu, NeverTimesItsOwnAttentionInPlaceOfCudnns) {
+  CudaGpu gpu(0, {});
+  gpu.select({.cudnn_attention = true});
+  for (const KernelKind kind :
+       {KernelKind::kFlashAttentionForward, KernelKind::kFlashAttentionBackward}) {
+    const BenchCase attention = default_case(small_kernel(info(kind), Dtype::kBf16));
+    GpuBench bench(gpu, {attention});
+    EXPECT_THROW(bench.trial(attention.kernel).run(0), Error);  // The emulation has no cuDNN.
+  }
+  EXPECT_TRUE(gpu.implementations().empty());
+}
+
 // The emulation has no cuDNN, so the forward pass falls back as it does for an unsupported shape.
 TEST(CudaGpu, NamesTheAttentionKernelsThatRan) {
   CudaGpu gpu(0, {});

@@ -29,11 +29,11 @@ target_compile_options(stepcast_launchers_emulated PRIVATE $<$<CONFIG:Release>:-
 target_link_libraries(stepcast_launchers_emulated PUBLIC stepcast_ops_emulated stepcast_live)
 
 # The profiler's view of a GPU, on an emulated one.
-set(reduction ${cuda}/cuda_profiler/occupying_reduction.cu)
-set_source_files_properties(${reduction} PROPERTIES LANGUAGE CXX COMPILE_OPTIONS
+file(GLOB profiler_kernels CONFIGURE_DEPENDS ${cuda}/cuda_profiler/*.cu)
+set_source_files_properties(${profiler_kernels} PROPERTIES LANGUAGE CXX COMPILE_OPTIONS
                             "-Wno-unknown-pragmas")
 add_library(stepcast_cuda_profiler_emulated STATIC
-            ${cuda}/cuda_profiler/cuda_gpu.cpp ${reduction})
+            ${cuda}/cuda_profiler/cuda_gpu.cpp ${cuda}/cuda_profiler/profiler_launchers.cpp ${profiler_kernels})
 target_link_libraries(stepcast_cuda_profiler_emulated PUBLIC stepcast_launchers_emulated
                                                              stepcast_gpu_profiler)
 

@@ -1,7 +1,9 @@
 // cuDNN's side of kernels/cuda/ops/libraries/library_attention.h: it has no kernel, so that ours
-// run.
+// run in live mode, and the profiler lists cuDNN's attention as not timed.
+#include "kernels/cuda/ops/libraries/framework_attention.h"
 #include "kernels/cuda/ops/libraries/library_attention.h"
 #include "kernels/shapes/element.h"
+#include "sim/base/error.h"
 
 namespace stepcast::cuda {
 
@@ -17,5 +19,13 @@ bool LibraryAttention::forward(const AttentionShape& /*shape*/,
 
 template bool LibraryAttention::forward(const AttentionShape&, const AttentionOperands<Bf16>&);
 template bool LibraryAttention::forward(const AttentionShape&, const AttentionOperands<Fp16>&);
+
+struct FrameworkAttention::State {};
+FrameworkAttention::FrameworkAttention(DeviceContext& /*context*/) {}
+FrameworkAttention::~FrameworkAttention() = default;
+
+void FrameworkAttention::run(const FrameworkAttentionCall& /*call*/) {
+  throw Error(ErrorKind::kUnsupported, "an emulated GPU has no cuDNN");
+}
 
 }  // namespace stepcast::cuda

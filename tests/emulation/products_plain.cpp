@@ -21,6 +21,11 @@ double get(LtType type, const void* memory, std::int64_t at) {
       return from_fp8(Fp8::kE4m3, static_cast<const std::uint8_t*>(memory)[at]);
     case LtType::kE5m2:
       return from_fp8(Fp8::kE5m2, static_cast<const std::uint8_t*>(memory)[at]);
+    case LtType::kE2m1: {
+      constexpr double kMagnitudes[] = {0, 0.5, 1, 1.5, 2, 3, 4, 6};
+      const int bits = static_cast<const std::uint8_t*>(memory)[at / 2] >> (at % 2 * 4);
+      return (bits & 8) != 0 ? -kMagnitudes[bits & 7] : kMagnitudes[bits & 7];
+    }
   }
   return 0;
 }
@@ -39,6 +44,34 @@ double element(const LtMatrix& m, const void* memory, std::int64_t matrix, std::
   return get(m.type, memory, matrix * m.stride + at);
 }
 
+/// Returns the scale of element `l` along k in line `line` of an operand that is stored (k, lines).
+double scale_of(const LtMatrix& m, const void* scales, std::int64_t line, std::int64_t l) {
+  if (scales == nullptr) return 1;
+  const auto* const floats = static_cast<const float*>(scales);
+  const auto blocks_in_fours = [&](std::int64_t block) {
+    return (m.rows + 4 * block - 1) / (4 * block);
+  };
+  // One-byte scales lie in tiles of 128 lines by 4 blocks.
+  const auto tiled = [&](std::int64_t block) {
+    const std::int64_t tile = line / 128 * blocks_in_fours(block) + l / block / 4;
+    const std::int64_t at = tile * 512 + line % 32 * 16 + line % 128 / 32 * 4 + l / block % 4;
+    return static_cast<const std::uint8_t*>(scales)[at];
+  };
+  switch (m.blocks) {
+    case BlockScale::kNone:
+      break;
+    case BlockScale::kRow128:
+      return floats[l / 128 * m.columns + line];
+    case BlockScale::kTile128:
+      return floats[line / 128 * 4 * blocks_in_fours(128) + l / 128];
+    case BlockScale::kRow32E8m0:
+      return std::ldexp(1.0, tiled(32) - 127);
+    case BlockScale::kRow16E4m3:
+      return from_fp8(Fp8::kE4m3, tiled(16));
+  }
+  return *floats;
+}
+
 double gelu(double x) {
   return 0.5 * x * (1 + std::tanh(std::sqrt(2 / M_PI) * (x + 0.044715 * x * x * x)));
 }
@@ -51,8 +84,6 @@ Products::~Products() = default;
 
 void Products::run(const LtArguments& g, const LtPointers& p) {
   const std::int64_t inner = g.a.transpose ? g.a.rows : g.a.columns;
-  const double scale =
-      (p.scale_a != nullptr ? *p.scale_a : 1.0F) * (p.scale_b != nullptr ? *p.scale_b : 1.0F);
   const bool biased = g.epilogue == Epilogue::kBias || g.epilogue == Epilogue::kBiasGelu;
   const bool curved = g.epilogue == Epilogue::kGelu || g.epilogue == Epilogue::kBiasGelu;
   for (std::int64_t matrix = 0; matrix < g.count; ++matrix)
@@ -60,9 +91,10 @@ void Products::run(const LtArguments& g, const LtPointers& p) {
       for (std::int64_t r = 0; r < g.c.rows; ++r) {
         double sum = 0;
         for (std::int64_t l = 0; l < inner; ++l)
-          sum += element(g.a, p.a, matrix, r, l) * element(g.b, p.b, matrix, l, c);
+          sum += element(g.a, p.a, matrix, r, l) * element(g.b, p.b, matrix, l, c) *
+                 scale_of(g.a, p.scale_a, r, l) * scale_of(g.b, p.scale_b, c, l);
         const std::int64_t at = matrix * g.c.stride + r + c * g.c.leading;
-        double value = p.alpha * scale * sum;
+        double value = p.alpha * sum;
         if (p.beta != 0) value += p.beta * get(g.c.type, p.c, at);
         if (biased) value += get(g.c.type, p.bias, r);
         if (g.keeps_before_gelu) put(g.c.type, p.before_gelu, at, value);

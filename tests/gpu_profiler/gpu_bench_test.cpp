@@ -79,6 +79,17 @@ TEST(GpuBench, OperandsAreRandomNumbersAndNeverZeros) {
   }
 }
 
+// Without the sign, bytes from 0x7c on are infinite or NaN in E5M2, and 0x7f is NaN in E4M3.
+TEST(GpuBench, Fp8OperandsAreFinite) {
+  SimulatedGpu gpu;
+  const GpuBench bench(gpu, cases({product(512, 512, 512, Dtype::kFp8)}));
+  ASSERT_EQ(gpu.large_uploads.size(), 2u);  // the operands, then the results
+  const std::set<std::byte> different(gpu.large_uploads[0].begin(),
+                                      gpu.large_uploads[0].begin() + 100'000);
+  EXPECT_GT(different.size(), 100u);
+  for (const std::byte number : different) EXPECT_LT(std::to_integer<int>(number) & 0x7f, 0x7c);
+}
+
 TEST(GpuBench, TokenIdsAreBelowTheirLimit) {
   SimulatedGpu gpu;
   BenchCase lookup = default_case(

@@ -29,9 +29,11 @@ double SimulatedGpu::seconds_of(const Kernel& kernel) {
 }
 
 LauncherTable SimulatedGpu::launchers() const {
-  static const std::array<Launcher, 64> kAll = [] {
-    std::array<Launcher, 64> all{};
-    all.fill([](const Launch&) {});
+  static const std::array<Launcher, kNumKernelKinds> kAll = [] {
+    std::array<Launcher, kNumKernelKinds> all{};
+    for (const KernelInfo& row : kernel_table())
+      if (row.family != KernelFamily::kMixer)
+        all[static_cast<std::size_t>(row.kind)] = [](const Launch&) {};
     return all;
   }();
   return kAll;
@@ -79,10 +81,12 @@ double SimulatedGpu::end_beside(double begin, double work, bool memory_bound) co
 void SimulatedGpu::launch(GpuLane lane, const Launch& launch) {
   if (on_launch) on_launch(launch.kernel);
   ++launches;
+  now_ += launch_seconds;
   const bool memory_bound = is_memory_bound(launch.kernel);
   const double begin = begin_in(lane);
   load_or_rest(begin, begin, false);
-  double work = seconds_of(launch.kernel);
+  double work =
+      kernel_seconds ? kernel_seconds(launch.kernel, variants_) : seconds_of(launch.kernel);
   if (memory_bound && cached_) work /= 3;
   if (!memory_bound) work *= 1 + throttling * load_;
   end_of(lane) = end_beside(begin, work, memory_bound);

@@ -29,7 +29,8 @@ class SimulatedGpu final : public GpuDevice {
 
   /// The host's clock: the device's time passes with it.
   double now() const { return now_; }
-  void sleep(double seconds) { now_ += seconds; }
+  double host_seconds() const override { return now_; }
+  void sleep(double seconds) override { now_ += seconds; }
   /// What a kernel takes alone, at the highest clock, with its operands in memory.
   static double seconds_of(const Kernel& kernel);
   /// Of products under endless load, times their time at rest.
@@ -40,6 +41,9 @@ class SimulatedGpu final : public GpuDevice {
   double time_constant = 0.3;  ///< seconds of load until 63 % of that
   /// Called with each kernel before it is launched: may throw.
   std::function<void(const Kernel&)> on_launch;
+  /// Replaces the formulas for the time of a kernel.
+  std::function<double(const Kernel&, const KernelVariants&)> kernel_seconds;
+  double launch_seconds = 0;  ///< that the host spends on a launch
   std::int64_t memory = 100'000'000'000;
 
   // What tests look at.
@@ -51,6 +55,7 @@ class SimulatedGpu final : public GpuDevice {
   const GpuFacts& facts() const override { return facts_; }
   GpuFacts& facts() { return facts_; }
   LauncherTable launchers() const override;
+  void select(const KernelVariants& variants) override { variants_ = variants; }
   std::int64_t free_bytes() const override { return memory - allocated; }
   std::byte* allocate(std::int64_t bytes) override;
   void upload(std::span<const std::byte> from, std::byte* to) override;
@@ -84,6 +89,7 @@ class SimulatedGpu final : public GpuDevice {
   void load_or_rest(double begin, double end, bool loaded);
 
   GpuFacts facts_;
+  KernelVariants variants_;
   double now_ = 0;
   std::array<double, 2> ends_{};
   double load_ = 0, load_known_at_ = 0;

@@ -1,10 +1,13 @@
 // A part for GPUs with a simulated one, for stepcast profile to load: an A100 by its name.
-// STEPCAST_SIMULATED says what is the matter with it.
+// STEPCAST_SIMULATED says what is the matter with it. With STEPCAST_SIMULATED_SCENARIO it is the
+// GPU of that scenario, and kernels take the times of the scenario's device profile.
 #include <cstdlib>
 #include <string_view>
 
 #include "kernels/gpu_profiler/profiler_module.h"
 #include "sim/base/error.h"
+#include "sim/cost/cost_model.h"
+#include "sim/stepcast.h"
 #include "tests/gpu_profiler/simulated_gpu.h"
 
 namespace stepcast {
@@ -13,6 +16,36 @@ namespace {
 bool said(std::string_view what) {
   const char* const text = std::getenv("STEPCAST_SIMULATED");
   return text != nullptr && what == text;
+}
+
+/// Returns the times of the scenario's profile without the efficiencies of its stack. What the
+/// stack says about unaligned operands is a property of cuBLAS, so the GPU has it too.
+CostModel bare_costs(const Scenario& scenario, const std::string& attention) {
+  StackProfile stack;
+  stack.attention_implementation = attention;
+  stack.unaligned_gemm_factor = scenario.stack.unaligned_gemm_factor;
+  stack.misaligned_head_factor = scenario.stack.misaligned_head_factor;
+  return {scenario.topology.device, scenario.device_profile, ideal_network_profile(), stack};
+}
+
+void imitate(const Scenario& scenario, SimulatedGpu& gpu) {
+  const Device& device = scenario.topology.device;
+  gpu.facts().name = device.name;
+  gpu.facts().num_sms = static_cast<int>(device.num_sms);
+  gpu.facts().memory_bytes = gpu.memory = device.memory_capacity.value();
+  gpu.throttling = 0;
+  gpu.launch_seconds = said("slow own kernels") ? 10e-6 : 5e-6;
+  gpu.kernel_seconds = [gemms = scenario.device_profile.gemm, own = bare_costs(scenario, ""),
+                        cudnn = bare_costs(scenario, "cuDNN"), slow_own = said("slow own kernels"),
+                        slow_cudnn = said("slow cudnn"), slow_gemms = said("slow gemms")](
+                           const Kernel& kernel, const KernelVariants& variants) {
+    const KernelFamily family = info(kernel.kind).family;
+    if (family == KernelFamily::kGemm && !gemms[static_cast<std::size_t>(kernel.dtype)])
+      return SimulatedGpu::seconds_of(kernel);
+    const bool by_cudnn = family == KernelFamily::kAttention && variants.cudnn_attention;
+    const bool slow = by_cudnn ? slow_cudnn : family == KernelFamily::kGemm ? slow_gemms : slow_own;
+    return (by_cudnn ? cudnn : own).kernel(kernel).time.value() * (slow ? 2 : 1);
+  };
 }
 
 class SimulatedModule final : public ProfilerModule {
@@ -31,6 +64,8 @@ class SimulatedModule final : public ProfilerModule {
     gpu->facts().memory_bytes = said("h200") ? 150'000'000'000 : 85'094'825'984;
     gpu->facts().peers = 1;
     gpu->facts().versions = {{"cuda_driver", "13.0"}, {"cuda", "13.0"}};
+    if (const char* const scenario = std::getenv("STEPCAST_SIMULATED_SCENARIO"))
+      imitate(load_scenario(scenario, find_library(STEPCAST_SOURCE_DIR)), *gpu);
     if (said("little memory")) gpu->memory = 300'000'000;
     if (said("out of memory"))
       gpu->on_launch = [](const Kernel& kernel) {

@@ -121,10 +121,14 @@ TEST(Sweep, TheQuickGridOfAGpuHasEveryKindOfKernel) {
   EXPECT_LT(kernels.size(), 2100u);
 }
 
-// cuBLASLt multiplies fp8 in the layout of forward alone, and tf32 is fp32 in memory.
+// Only GEMMs run in FP8 and FP4, in all three passes, and TF32 is stored as FP32.
 TEST(Sweep, TypesOfProductsAloneHaveNoOtherKernels) {
-  for (const Kernel& kernel : grid(full_gpu_grid({Dtype::kFp8})))
-    EXPECT_EQ(kernel.kind, KernelKind::kGemmForward);
+  for (const Dtype dtype : {Dtype::kFp8, Dtype::kFp4}) {
+    std::set<KernelKind> kinds;
+    for (const Kernel& kernel : grid(full_gpu_grid({dtype}))) kinds.insert(kernel.kind);
+    EXPECT_EQ(kinds,
+              (std::set{KernelKind::kGemmForward, KernelKind::kGemmDgrad, KernelKind::kGemmWgrad}));
+  }
   for (const Kernel& kernel : grid(full_gpu_grid({Dtype::kTf32}))) {
     const KernelFamily family = info(kernel.kind).family;
     EXPECT_TRUE(family == KernelFamily::kGemm || family == KernelFamily::kConvolution);

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "kernels/cuda/cuda_profiler/occupying_reduction.h"
-#include "kernels/cuda/device/cuda_launchers.h"
+#include "kernels/cuda/cuda_profiler/profiler_launchers.h"
 #include "kernels/cuda/ops/optimizer.h"
 #include "kernels/cuda/wrappers/check.h"
 #include "sim/base/error.h"
@@ -86,7 +86,11 @@ CudaGpu::CudaGpu(int number, const std::vector<std::pair<std::string, std::strin
 // What is issued may still use the memory that goes now; what fails here has failed before.
 CudaGpu::~CudaGpu() { (void)cudaDeviceSynchronize(); }
 
-LauncherTable CudaGpu::launchers() const { return cuda_launchers(); }
+LauncherTable CudaGpu::launchers() const { return profiler_launchers(); }
+
+void CudaGpu::select(const KernelVariants& variants) {
+  for (const Lane& lane : lanes_) select_variants(variants, *lane.context);
+}
 
 std::int64_t CudaGpu::free_bytes() const { return static_cast<std::int64_t>(memory_room().free); }
 

@@ -30,6 +30,7 @@ class CudaGpu final : public GpuDevice {
 
   const GpuFacts& facts() const override { return facts_; }
   LauncherTable launchers() const override;
+  void select(const KernelVariants& variants) override;
   std::int64_t free_bytes() const override;
   std::byte* allocate(std::int64_t bytes) override;
   void upload(std::span<const std::byte> from, std::byte* to) override;

@@ -23,6 +23,16 @@ enum class Epilogue : std::uint8_t {
   kBiasGelu,  ///< gelu(product + bias)
 };
 
+/// Which elements of an FP8 or FP4 operand share a scale. Blocks run along k, and the scales have
+/// the layouts of the cuBLAS documentation, "Narrow Precision Data Types Usage".
+enum class BlockScale : std::uint8_t {
+  kNone,       ///< one FP32 scale per tensor
+  kRow128,     ///< an FP32 scale per 128 elements
+  kTile128,    ///< an FP32 scale per 128 x 128 elements
+  kRow32E8m0,  ///< MXFP8: a power of two per 32 elements
+  kRow16E4m3,  ///< NVFP4: an E4M3 scale per 16 elements
+};
+
 struct Product {
   Gemm shape;
   Dtype dtype = Dtype::kFp32;   ///< of a and b; tf32 is fp32 in memory
@@ -33,15 +43,17 @@ struct Product {
   /// With kGelu and kBiasGelu, unless it is null: what the function is applied to, (m, n) with the
   /// rows of c, in the type of c: the backward pass reads it.
   void* before_gelu = nullptr;
-  /// Of fp8 products, floats in device memory: element = scale * number. Null: 1.
-  const float* scale_a = nullptr;
-  const float* scale_b = nullptr;
+  /// The scales of FP8 and FP4 operands, in device memory: element = scale * number. Null means 1,
+  /// and is allowed only without blocks.
+  const void* scale_a = nullptr;
+  const void* scale_b = nullptr;
   Fp8 fp8_a = Fp8::kE4m3, fp8_b = Fp8::kE4m3;  ///< not both kE5m2
+  BlockScale blocks_a = BlockScale::kNone, blocks_b = BlockScale::kNone;
 };
 
 /// c may not overlap a or b. Throws Error(kUnsupported) for what cuBLASLt has no kernel for, naming
 /// it: fp8 products have a as it is and b transposed, dimensions that are multiples of 16 and
-/// memory aligned to 16 bytes.
+/// memory aligned to 16 bytes. FP4 (E2M1, two in a byte) also needs NVFP4 scales and no batch.
 void gemm(const Product& product, const void* a, const void* b, void* c, DeviceContext& context);
 
 }  // namespace stepcast::cuda

@@ -10,6 +10,7 @@
 #include "kernels/profiler/anchored_transfer.h"
 #include "kernels/profiler/kept_models.h"
 #include "kernels/profiler/profile_fit.h"
+#include "kernels/profiler/profile_overlay.h"
 #include "kernels/profiler/profile_text.h"
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
@@ -169,18 +170,22 @@ int measure(const ProfileArguments& arguments) {
   for (const std::string& line : target->notes()) std::fprintf(stderr, "%s\n", line.c_str());
   require_usable(run, target->notes());
   const Device& device = target->device();
-  FittedProfile fitted = fit_profile(device, run.timed, arguments.points_within, "stepcast");
+  const DeviceProfile* const base = target->base();
+  FittedProfile fitted = base ? overlay_profile(*base, device, run, arguments.points_within)
+                              : fit_profile(device, run.timed, arguments.points_within, "stepcast");
   fitted.profile.name = arguments.output.empty() ? "profile" : profile_name(arguments);
   fitted.profile.condition = "sustained";
   fitted.profile.provenance = target->facts();
   fitted.profile.provenance.emplace_back("date", today());
-  if (const std::string kept = earlier ? merge_profiles(*earlier, fitted.profile) : "";
+  if (const std::string kept = earlier && !base ? merge_profiles(*earlier, fitted.profile) : "";
       !kept.empty())
     std::fprintf(stderr, "kept from the earlier profile, since no new timings improve on it: %s\n",
                  kept.c_str());
   print(arguments.json ? profile_json(device, run, fitted) : profile_table(device, run, fitted));
   if (!arguments.output.empty())
-    write_profile(arguments, fitted.profile, "stepcast profile on " + target->machine());
+    write_profile(arguments, fitted.profile,
+                  "stepcast profile on " + target->machine() +
+                      (base ? ", over the profile " + base->name : ""));
   raise_if_broken(arguments, run);
   return 0;
 }

@@ -4,6 +4,8 @@
 #include "kernels/gpu_profiler/gpu_profile.h"
 #include "kernels/gpu_profiler/opened_gpu.h"
 #include "kernels/profiler/sweep.h"
+#include "sim/cost/kernel_costs.h"
+#include "sim/scenario/default_profile.h"
 #include "sim/scenario/resolve.h"
 #include "tools/cli/common/named_by.h"
 #include "tools/cli/profile/profile_targets.h"
@@ -14,35 +16,75 @@ namespace {
 /// Of a scenario's kernels, and of the full grid.
 constexpr double kScenarioBudget = 60, kGridBudget = 3600;
 
+/// The key in a profile's provenance for the scaling recipe of its FP8 GEMMs.
+constexpr const char* kFp8ScalingKey = "fp8_scaling";
+
+/// What is timed on the GPU, and the profile that the times are laid over.
+struct GpuWork {
+  std::vector<BenchCase> cases;
+  std::vector<Kernel> kernels{};  ///< those of `cases` that are timed as live mode runs them
+  GpuProfileScope scope{};
+  DeviceProfile base{};
+  double budget = 0;
+  std::vector<std::string> notes{};
+};
+
+bool is_fused_attention(const Kernel& kernel) {
+  return info(kernel.kind).family == KernelFamily::kAttention;
+}
+
+/// Delayed and current scaling run the same GEMM.
+std::string fp8_scaling_name(ScaleRecipe recipe) {
+  const ScaledFormat& format = format_of(recipe);
+  return format.is_in_blocks() ? std::string(format.name) : "per tensor";
+}
+
+std::string fp8_scaling_of(const DeviceProfile& profile) {
+  for (const auto& [key, text] : profile.provenance)
+    if (key == kFp8ScalingKey) return text;
+  return "";
+}
+
 class GpuTarget final : public ProfileTarget {
  public:
-  GpuTarget(std::unique_ptr<OpenedGpu> gpu, Device device, std::vector<BenchCase> cases,
-            double budget)
-      : gpu_(std::move(gpu)),
-        device_(std::move(device)),
-        cases_(std::move(cases)),
-        budget_(budget) {}
+  GpuTarget(std::unique_ptr<OpenedGpu> gpu, Device device, GpuWork work)
+      : gpu_(std::move(gpu)), device_(std::move(device)), work_(std::move(work)) {
+    if (std::ranges::count(work_.kernels, Dtype::kFp8, &Kernel::dtype) > 0)
+      fp8_scaling_ = fp8_scaling_name(work_.scope.variants.fp8_recipe);
+  }
 
   std::string machine() const override { return gpu_->device().facts().name; }
   const Device& device() const override { return device_; }
-  double budget() const override { return budget_; }
+  double budget() const override { return work_.budget; }
+  const DeviceProfile* base() const override { return &work_.base; }
+  std::string unlike(const DeviceProfile& earlier) const override {
+    const std::string before = fp8_scaling_of(earlier);
+    if (before.empty() || fp8_scaling_.empty() || before == fp8_scaling_) return "";
+    return "has FP8 GEMMs with the scaling \"" + before + "\", but this run times \"" +
+           fp8_scaling_ + "\", and a profile holds one of them";
+  }
   ProfileRun run(const DeviceProfile* earlier, const TimingOptions& options) override {
-    std::vector<Kernel> kernels;
-    for (const BenchCase& one : cases_) kernels.push_back(one.kernel);
-    GpuBench bench(gpu_->device(), cases_);
+    GpuBench bench(gpu_->device(), work_.cases);
     GpuProfileRun result = run_gpu_profile(gpu_->device(), bench, gpu_->watch(), gpu_->time(),
-                                           kernels, earlier, options);
+                                           work_.kernels, earlier, options, work_.scope);
     under_load_ = std::move(result.facts);
     notes_ = std::move(result.notes);
+    if (earlier != nullptr && fp8_scaling_.empty()) fp8_scaling_ = fp8_scaling_of(*earlier);
+    if (!result.run.refused.empty())
+      work_.notes.push_back("kernels that were not timed keep the models of profile " +
+                            work_.base.name);
     return std::move(result.run);
   }
   std::vector<std::pair<std::string, std::string>> facts() const override {
     std::vector<std::pair<std::string, std::string>> facts = gpu_->facts();
     facts.insert(facts.end(), under_load_.begin(), under_load_.end());
+    facts.emplace_back("base_profile", work_.base.name);
+    if (!fp8_scaling_.empty()) facts.emplace_back(kFp8ScalingKey, fp8_scaling_);
     return facts;
   }
   std::vector<std::string> notes() const override {
-    std::vector<std::string> notes = notes_;
+    std::vector<std::string> notes = work_.notes;
+    notes.insert(notes.end(), notes_.begin(), notes_.end());
     for (const std::string& line : gpu_->unknown()) notes.push_back("not monitored: " + line);
     return notes;
   }
@@ -50,21 +92,56 @@ class GpuTarget final : public ProfileTarget {
  private:
   std::unique_ptr<OpenedGpu> gpu_;
   Device device_;
-  std::vector<BenchCase> cases_;
-  double budget_;
+  GpuWork work_;
+  std::string fp8_scaling_;  ///< empty if no FP8 GEMM is timed
   std::vector<std::pair<std::string, std::string>> under_load_;
   std::vector<std::string> notes_;
 };
 
 /// In the types that the device computes in.
-std::vector<BenchCase> grid_of(const Device& device, bool quick) {
+GpuWork grid_work(const Device& device, bool quick, const Library& library) {
   std::vector<Dtype> dtypes;
-  for (const Dtype dtype : {Dtype::kBf16, Dtype::kFp16, Dtype::kFp32, Dtype::kTf32, Dtype::kFp8})
+  for (const Dtype dtype :
+       {Dtype::kBf16, Dtype::kFp16, Dtype::kFp32, Dtype::kTf32, Dtype::kFp8, Dtype::kFp4})
     if (device.peak(dtype).value() > 0) dtypes.push_back(dtype);
-  std::vector<BenchCase> cases;
-  for (const Kernel& kernel : grid(quick ? quick_gpu_grid(dtypes) : full_gpu_grid(dtypes)))
-    cases.push_back(default_case(kernel));
-  return cases;
+  GpuWork work{.cases = {},
+               .kernels = grid(quick ? quick_gpu_grid(dtypes) : full_gpu_grid(dtypes)),
+               .base = default_profile(device, library),
+               .budget = kGridBudget};
+  for (const Kernel& kernel : work.kernels) {
+    work.cases.push_back(default_case(kernel));
+    if (is_fused_attention(kernel) && size_of(kernel.dtype) == 2)
+      work.scope.cudnn_attention.push_back(kernel);
+  }
+  return work;
+}
+
+/// Says which kernels of a framework keep their models although kernels of that kind are timed.
+std::string framework_note(const StackProfile& stack, const GpuWork& work) {
+  const std::vector<Kernel>& attention = work.scope.cudnn_attention;
+  const bool other_attention =
+      !attention.empty() && !runs_cudnn_attention(work.base, stack, attention.front().dtype);
+  return "stack " + stack.name + " runs its own memory-bound kernels" +
+         (other_attention ? " and another attention kernel than cuDNN's" : "") +
+         ", which keep the models of profile " + work.base.name;
+}
+
+GpuWork scenario_work(const Scenario& scenario, const Device& device, const Library& library) {
+  // A measured profile, such as the one that is being extended, is no base for another.
+  const bool is_measured = !scenario.device_profile.kernel_library.empty();
+  GpuWork work{.cases = cases_of(build_programs(scenario)),
+               .base = is_measured ? default_profile(device, library) : scenario.device_profile,
+               .budget = kScenarioBudget};
+  const ScaleRecipe recipe = scenario.training.formats.recipe;
+  if (format_of(recipe).dtype == Dtype::kFp8) work.scope.variants.fp8_recipe = recipe;
+  const ExpertPlan& experts = scenario.plan.experts;
+  work.scope.variants.unequal_groups = !experts.pads || experts.capacity_factor == 0;
+  const bool is_live = scenario.stack.kernel_library == "stepcast";
+  for (const BenchCase& one : work.cases)
+    (is_fused_attention(one.kernel) && !is_live ? work.scope.cudnn_attention : work.kernels)
+        .push_back(one.kernel);
+  if (!is_live) work.notes.push_back(framework_note(scenario.stack, work));
+  return work;
 }
 
 /// The device that the GPU is, as the user says or as its name does.
@@ -122,10 +199,9 @@ std::unique_ptr<ProfileTarget> gpu_target(const std::optional<Scenario>& scenari
   auto gpu = std::make_unique<OpenedGpu>(load_profiler_module(), choice.number);
   Device device = device_of(gpu->device().facts(), choice, library);
   if (scenario) require_device(*scenario, device, gpu->device().facts());
-  std::vector<BenchCase> cases =
-      scenario ? cases_of(build_programs(*scenario)) : grid_of(device, choice.quick);
-  return std::make_unique<GpuTarget>(std::move(gpu), std::move(device), std::move(cases),
-                                     scenario ? kScenarioBudget : kGridBudget);
+  GpuWork work = scenario ? scenario_work(*scenario, device, library)
+                          : grid_work(device, choice.quick, library);
+  return std::make_unique<GpuTarget>(std::move(gpu), std::move(device), std::move(work));
 }
 
 }  // namespace stepcast::cli

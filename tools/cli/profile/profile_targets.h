@@ -23,6 +23,8 @@ class ProfileTarget {
   virtual std::string unlike(const DeviceProfile& /*earlier*/) const { return ""; }
   /// Seconds, where the user gives none.
   virtual double budget() const = 0;
+  /// The profile that the timings are laid over; null if they make a profile by themselves.
+  virtual const DeviceProfile* base() const { return nullptr; }
   /// Times what the target was made for.
   virtual ProfileRun run(const DeviceProfile* earlier, const TimingOptions& options) = 0;
   /// After run(): for DeviceProfile::provenance, the machine among it; and lines for the user.

@@ -1,6 +1,7 @@
 #include "kernels/cuda/ops/libraries/attention_graph_cudnn.h"
 
 #include <limits>
+#include <map>
 
 #include "sim/base/error.h"
 
@@ -10,165 +11,227 @@ namespace {
 using Four = CudnnGraph::Four;
 using Tensor = CudnnGraph::Tensor;
 
-/// The dimensions of cuDNN's tensors: (batch, head, token, element) in this order, whatever the
-/// order in memory.
-struct Sizes {
-  std::int64_t batch, heads, kv_heads, queries, keys, head_dim;
-
-  explicit Sizes(const AttentionShape& s)
-      : batch(s.batch),
-        heads(s.heads),
-        kv_heads(s.kv_heads),
-        queries(s.queries),
-        keys(s.keys),
-        head_dim(s.head_dim) {}
-  Four q() const { return {batch, heads, queries, head_dim}; }
-  Four kv() const { return {batch, kv_heads, keys, head_dim}; }
-  Four scores() const { return {batch, heads, queries, keys}; }
-  Four rows() const { return {batch, heads, queries, 1}; }
-};
-
 Four strides_of(const HeadsView<const void>& view) {
   return {view.sequence, view.head, view.token, 1};
 }
 Four row_major(const Four& n) { return {n[1] * n[2] * n[3], n[2] * n[3], n[3], 1}; }
 Four transposed(const Four& n) { return {n[0], n[1], n[3], n[2]}; }
 
-Tensor heads(CudnnGraph& graph, const std::string& name, const Four& dims, cudnnDataType_t type,
-             const HeadsView<const void>& view) {
-  return graph.memory(name, dims, strides_of(view), type, view.data);
-}
-/// The same memory with rows and columns exchanged.
-Tensor heads_transposed(CudnnGraph& graph, const std::string& name, const Four& dims,
-                        cudnnDataType_t type, const HeadsView<const void>& view) {
-  return graph.memory(name, transposed(dims), transposed(strides_of(view)), type, view.data);
-}
-Tensor row_values(CudnnGraph& graph, const std::string& name, const Four& dims, const void* data) {
-  return graph.memory(name, dims, row_major(dims), CUDNN_DATA_FLOAT, data);
+void require_known_mask(const AttentionShape& shape, bool has_documents) {
+  if (shape.causal && shape.queries > shape.keys)
+    throw Error(ErrorKind::kUnsupported, "a causal mask needs at least as many keys as queries");
+  if (shape.window > 0 && !shape.causal)
+    throw Error(ErrorKind::kUnsupported, "a sliding window needs a causal mask");
+  if (shape.window > 0 && has_documents && shape.queries != shape.keys)
+    throw Error(ErrorKind::kUnsupported,
+                "a sliding window within documents needs as many keys as queries");
 }
 
-/// A pointwise operation whose result is as large as `dims`.
-Tensor apply(CudnnGraph& graph, const std::string& name, cudnnPointwiseMode_t mode, Tensor x,
-             Tensor b, const Four& dims) {
-  const Tensor result = graph.between(name, dims);
-  graph.pointwise(mode, x, b, result);
-  return result;
-}
+/// Builds the graph of one pass. Dimensions are (batch, head, token, element), whatever the order
+/// in memory.
+class AttentionBuilder {
+ public:
+  AttentionBuilder(const AttentionShape& shape, const AttentionTensors& tensors)
+      : s_(shape), x_(tensors) {
+    require_known_mask(shape, tensors.documents.has_value());
+    if (!x_.documents) return;
+    queries_ =
+        by_document("query lengths", s_.batch, CUDNN_DATA_INT32, x_.documents->query_lengths);
+    keys_ = by_document("key lengths", s_.batch, CUDNN_DATA_INT32, x_.documents->key_lengths);
+  }
 
-/// scores where the key is no later than the query, and minus infinity elsewhere.
-Tensor causal(CudnnGraph& graph, Tensor scores, const Four& dims) {
-  const Tensor row = graph.between("row", dims, CUDNN_DATA_INT32);
-  const Tensor column = graph.between("column", dims, CUDNN_DATA_INT32);
-  const Tensor seen = graph.between("seen", dims, CUDNN_DATA_BOOLEAN);
-  const Tensor result = graph.between("masked scores", dims);
-  graph.index(2, scores, row);
-  graph.index(3, scores, column);
-  graph.pointwise(CUDNN_POINTWISE_CMP_GE, row, column, seen, CUDNN_DATA_BOOLEAN);
-  graph.select(scores, graph.number("minus infinity", -std::numeric_limits<float>::infinity()),
-               seen, result);
-  return result;
-}
+  CudnnGraph forward() && {
+    const Tensor q = heads("q", of_queries(s_.head_dim), x_.q, false);
+    const Tensor k = transposed_heads("k", of_keys(s_.head_dim), x_.k);
+    const Tensor v = heads("v", of_keys(s_.values()), x_.v, true);
+    const Tensor masked = band_mask(scaled_scores(q, k, g_.number("scale", s_.scale)));
 
-void check_shape(const AttentionShape& shape) {
-  STEPCAST_CHECK(!shape.causal || shape.queries == shape.keys,
-                 "the causal mask of a graph of cuDNN's attention is one of a square");
-}
+    const Tensor maxima = g_.between("maxima", rows());
+    g_.reduce(CUDNN_REDUCE_TENSOR_MAX, masked, maxima);
+    const Tensor shifted = apply("shifted scores", CUDNN_POINTWISE_SUB, masked, maxima, scores());
+    const Tensor powers = apply("powers", CUDNN_POINTWISE_EXP, shifted, nullptr, scores());
+    const Tensor sums = g_.between("sums", rows());
+    g_.reduce(CUDNN_REDUCE_TENSOR_ADD, powers, sums);
+    const Tensor logs = apply("logarithms", CUDNN_POINTWISE_LOG, sums, nullptr, rows());
+    g_.pointwise(CUDNN_POINTWISE_ADD, maxima, logs, floats("log_sums", rows(), x_.log_sums));
+    const Tensor probabilities = g_.between("probabilities", scores(), x_.type);
+    g_.pointwise(CUDNN_POINTWISE_DIV, powers, sums, probabilities);
+
+    g_.matmul(probabilities, v, heads("out", of_queries(s_.values()), x_.out, false),
+              {queries_, nullptr, keys_});
+    return std::move(g_);
+  }
+
+  CudnnGraph backward() && {
+    const Tensor q = heads("q", of_queries(s_.head_dim), x_.q, false);
+    const Tensor k = transposed_heads("k", of_keys(s_.head_dim), x_.k);
+    const Tensor v = transposed_heads("v", of_keys(s_.values()), x_.v);
+    const Tensor out = heads("out", of_queries(s_.values()), x_.out, false);
+    const Tensor dout = heads("dout", of_queries(s_.values()), x_.dout, false);
+    const Tensor log_sums = floats("log_sums", rows(), x_.log_sums);
+    const Tensor scale = g_.number("scale", s_.scale);
+    const Tensor row_sums = dot_products(dout, out);
+
+    const Tensor shifted = apply("shifted scores", CUDNN_POINTWISE_SUB, scaled_scores(q, k, scale),
+                                 log_sums, scores());
+    const Tensor probabilities =
+        apply("probabilities", CUDNN_POINTWISE_EXP, band_mask(shifted), nullptr, scores());
+    sum_over_queries("dv", probabilities, dout, s_.values(), x_.dv);
+
+    const Tensor dprobabilities = g_.between("gradient of probabilities", scores());
+    g_.matmul(dout, v, dprobabilities, {queries_, keys_, nullptr});
+    const Tensor centred =
+        apply("less its row's sum", CUDNN_POINTWISE_SUB, dprobabilities, row_sums, scores());
+    const Tensor dscores =
+        apply("gradient of scores", CUDNN_POINTWISE_MUL, centred, probabilities, scores());
+    const Tensor dproducts =
+        apply("gradient of products", CUDNN_POINTWISE_MUL, dscores, scale, scores());
+    sum_over_queries("dk", dproducts, q, s_.head_dim, x_.dk);
+
+    const Tensor k_by_token = g_.between("k by token", of_keys(s_.head_dim), strides_of(x_.k),
+                                         x_.type, offsets(x_.k, true));
+    g_.reshape(k, k_by_token);
+    const Tensor dq_sums = floats("dq_sums", of_queries(s_.head_dim), x_.dq_sums);
+    g_.matmul(dproducts, k_by_token, dq_sums, {queries_, nullptr, keys_});
+    g_.pointwise(CUDNN_POINTWISE_IDENTITY, dq_sums, nullptr,
+                 heads("dq", of_queries(s_.head_dim), x_.dq, false));
+    return std::move(g_);
+  }
+
+ private:
+  Four of_queries(std::int64_t width) const { return {s_.batch, s_.heads, s_.queries, width}; }
+  Four of_keys(std::int64_t width) const { return {s_.batch, s_.kv_heads, s_.keys, width}; }
+  Four scores() const { return of_queries(s_.keys); }
+  Four rows() const { return of_queries(1); }
+
+  Tensor by_document(const std::string& name, std::int64_t count, cudnnDataType_t type,
+                     const void* data) {
+    return g_.memory(name, {count, 1, 1, 1}, {1, 1, 1, 1}, type, data);
+  }
+  /// Returns the ragged offsets of a tensor, or null without documents.
+  Tensor offsets(const HeadsView<const void>& view, bool has_keys) {
+    if (!x_.documents) return nullptr;
+    Tensor& known = offsets_[{has_keys, view.token}];
+    if (known == nullptr)
+      known = by_document("offsets", s_.batch + 1, CUDNN_DATA_INT64,
+                          x_.documents->offsets(has_keys, view.token));
+    return known;
+  }
+  Tensor heads(const std::string& name, const Four& dims, const HeadsView<const void>& view,
+               bool has_keys) {
+    return g_.memory(name, dims, strides_of(view), x_.type, view.data, offsets(view, has_keys));
+  }
+  /// Adds keys or values with their rows and columns exchanged.
+  Tensor transposed_heads(const std::string& name, const Four& dims,
+                          const HeadsView<const void>& view) {
+    return g_.memory(name, transposed(dims), transposed(strides_of(view)), x_.type, view.data,
+                     offsets(view, true));
+  }
+  Tensor floats(const std::string& name, const Four& dims, const void* data) {
+    return g_.memory(name, dims, row_major(dims), CUDNN_DATA_FLOAT, data);
+  }
+
+  /// Adds a pointwise operation that computes in `type`, with a result as large as `dims`.
+  Tensor apply(const std::string& name, cudnnPointwiseMode_t mode, Tensor x, Tensor b,
+               const Four& dims, cudnnDataType_t type = CUDNN_DATA_FLOAT) {
+    const Tensor result = g_.between(name, dims, type);
+    g_.pointwise(mode, x, b, result, type);
+    return result;
+  }
+  Tensor condition(cudnnPointwiseMode_t mode, Tensor x, Tensor b) {
+    return apply("condition", mode, x, b, scores(), CUDNN_DATA_BOOLEAN);
+  }
+  /// Returns the query (axis 2) or the key (axis 3) of each score.
+  Tensor index(std::int64_t axis, Tensor x, cudnnDataType_t type = CUDNN_DATA_INT32) {
+    const Tensor result = g_.between("index", scores(), type);
+    g_.index(axis, x, result, type);
+    return result;
+  }
+  /// Returns `x` where `seen` holds, and minus infinity elsewhere.
+  Tensor where(Tensor seen, Tensor x) {
+    const Tensor result = g_.between("masked scores", scores());
+    g_.select(x, g_.number("minus infinity", -std::numeric_limits<float>::infinity()), seen,
+              result);
+    return result;
+  }
+
+  /// Returns scale * q k', masked beyond the end of each document.
+  Tensor scaled_scores(Tensor q, Tensor k, Tensor scale) {
+    const Tensor products = g_.between("products", scores());
+    g_.matmul(q, k, products, {queries_, keys_, nullptr});
+    const Tensor scaled = apply("scores", CUDNN_POINTWISE_MUL, products, scale, scores());
+    if (!x_.documents) return scaled;
+    const Tensor row = index(2, scaled), column = index(3, scaled);
+    const Tensor has_query = condition(CUDNN_POINTWISE_CMP_LT, row, queries_);
+    const Tensor has_key = condition(CUDNN_POINTWISE_CMP_LT, column, keys_);
+    return where(condition(CUDNN_POINTWISE_LOGICAL_AND, has_query, has_key), scaled);
+  }
+
+  /// Applies the causal mask and the sliding window. The last query sees the last key.
+  Tensor band_mask(Tensor x) {
+    if (!s_.causal) return x;
+    Tensor row = index(2, x);
+    if (s_.queries != s_.keys) {
+      const auto length = [&](Tensor of_documents, std::int64_t tokens) {
+        return x_.documents ? of_documents
+                            : g_.integer("length", static_cast<std::int32_t>(tokens));
+      };
+      row = apply("row + keys", CUDNN_POINTWISE_ADD, row, length(keys_, s_.keys), scores(),
+                  CUDNN_DATA_INT32);
+      row = apply("last key", CUDNN_POINTWISE_SUB, row, length(queries_, s_.queries), scores(),
+                  CUDNN_DATA_INT32);
+    }
+    const Tensor causal = where(condition(CUDNN_POINTWISE_CMP_GE, row, index(3, x)), x);
+    if (s_.window == 0 || s_.window >= s_.keys) return causal;
+    const Tensor query = index(2, causal, CUDNN_DATA_FLOAT),
+                 key = index(3, causal, CUDNN_DATA_FLOAT);
+    const Tensor window = g_.number("window", static_cast<float>(s_.window - s_.keys + s_.queries));
+    const Tensor reach = apply("key + window", CUDNN_POINTWISE_ADD, key, window, scores());
+    return where(condition(CUDNN_POINTWISE_CMP_GT, reach, query), causal);
+  }
+
+  /// Returns dout . out for each query. Dropout's factor, here 1, is part of the pattern that cuDNN
+  /// recognizes.
+  Tensor dot_products(Tensor dout, Tensor out) {
+    const Tensor both =
+        apply("dout * out", CUDNN_POINTWISE_MUL, dout, out, of_queries(s_.values()));
+    const Tensor unscaled = g_.between("sums of dout * out", rows());
+    g_.reduce(CUDNN_REDUCE_TENSOR_ADD, both, unscaled);
+    const Tensor result = floats("row_sums", rows(), x_.row_sums);
+    g_.pointwise(CUDNN_POINTWISE_MUL, unscaled, g_.number("one", 1), result);
+    return result;
+  }
+
+  /// Writes by_query' operand to `to`, summed over the query heads that share a KV head.
+  void sum_over_queries(const std::string& name, Tensor by_query, Tensor operand,
+                        std::int64_t width, const HeadsView<const void>& to) {
+    const Tensor by_key = g_.between(name + " by key", transposed(scores()),
+                                     transposed(row_major(scores())), x_.type);
+    g_.reshape(by_query, by_key);
+    const Tensor result = heads(name, of_keys(width), to, true);
+    const std::array<Tensor, 3> lengths = {keys_, nullptr, queries_};
+    if (s_.heads == s_.kv_heads) return g_.matmul(by_key, operand, result, lengths);
+    const Tensor of_each_head =
+        g_.between(name + " of each head", {s_.batch, s_.heads, s_.keys, width}, x_.type);
+    g_.matmul(by_key, operand, of_each_head, lengths);
+    g_.reduce(CUDNN_REDUCE_TENSOR_ADD, of_each_head, result);
+  }
+
+  const AttentionShape& s_;
+  const AttentionTensors& x_;
+  CudnnGraph g_;
+  Tensor queries_ = nullptr, keys_ = nullptr;  ///< lengths of the documents; null without any
+  std::map<std::pair<bool, std::int64_t>, Tensor> offsets_;
+};
 
 }  // namespace
 
-CudnnGraph attention_forward_graph(const AttentionShape& shape, const AttentionTensors& x) {
-  check_shape(shape);
-  const Sizes n(shape);
-  CudnnGraph g;
-  const Tensor q = heads(g, "q", n.q(), x.type, x.q);
-  const Tensor k = heads_transposed(g, "k", n.kv(), x.type, x.k);
-  const Tensor v = heads(g, "v", n.kv(), x.type, x.v);
-
-  const Tensor products = g.between("products", n.scores());
-  g.matmul(q, k, products);
-  const Tensor scaled =
-      apply(g, "scores", CUDNN_POINTWISE_MUL, products, g.number("scale", shape.scale), n.scores());
-  const Tensor scores = shape.causal ? causal(g, scaled, n.scores()) : scaled;
-
-  const Tensor maxima = g.between("maxima", n.rows());
-  g.reduce(CUDNN_REDUCE_TENSOR_MAX, scores, maxima);
-  const Tensor shifted =
-      apply(g, "shifted scores", CUDNN_POINTWISE_SUB, scores, maxima, n.scores());
-  const Tensor powers = apply(g, "powers", CUDNN_POINTWISE_EXP, shifted, nullptr, n.scores());
-  const Tensor sums = g.between("sums", n.rows());
-  g.reduce(CUDNN_REDUCE_TENSOR_ADD, powers, sums);
-  const Tensor logs = apply(g, "logarithms", CUDNN_POINTWISE_LOG, sums, nullptr, n.rows());
-  g.pointwise(CUDNN_POINTWISE_ADD, maxima, logs, row_values(g, "log_sums", n.rows(), x.log_sums));
-  const Tensor probabilities = g.between("probabilities", n.scores(), x.type);
-  g.pointwise(CUDNN_POINTWISE_DIV, powers, sums, probabilities);
-
-  g.matmul(probabilities, v, heads(g, "out", n.q(), x.type, x.out));
-  return g;
+CudnnGraph attention_forward_graph(const AttentionShape& shape, const AttentionTensors& tensors) {
+  return AttentionBuilder(shape, tensors).forward();
 }
 
-namespace {
-
-/// result = by_query' operand, over the heads that share a key's head where there are such.
-void add_over_queries(CudnnGraph& g, const Sizes& n, cudnnDataType_t type, const std::string& name,
-                      Tensor by_query, Tensor operand, const HeadsView<const void>& to) {
-  const Four dims = transposed(n.scores());
-  const Tensor by_key = g.between(name + " by key", dims, transposed(row_major(n.scores())), type);
-  g.reshape(by_query, by_key);
-  const Tensor result = heads(g, name, n.kv(), type, to);
-  if (n.heads == n.kv_heads) return g.matmul(by_key, operand, result);
-  const Tensor of_each_head =
-      g.between(name + " of each head", {n.batch, n.heads, n.keys, n.head_dim}, type);
-  g.matmul(by_key, operand, of_each_head);
-  g.reduce(CUDNN_REDUCE_TENSOR_ADD, of_each_head, result);
-}
-
-}  // namespace
-
-CudnnGraph attention_backward_graph(const AttentionShape& shape, const AttentionTensors& x) {
-  check_shape(shape);
-  const Sizes n(shape);
-  CudnnGraph g;
-  const Tensor q = heads(g, "q", n.q(), x.type, x.q);
-  const Tensor k = heads_transposed(g, "k", n.kv(), x.type, x.k);
-  const Tensor v = heads_transposed(g, "v", n.kv(), x.type, x.v);
-  const Tensor out = heads(g, "out", n.q(), x.type, x.out);
-  const Tensor dout = heads(g, "dout", n.q(), x.type, x.dout);
-  const Tensor log_sums = row_values(g, "log_sums", n.rows(), x.log_sums);
-  const Tensor scale = g.number("scale", shape.scale);
-
-  // row_sums = sum of dout * out over each query's elements. Dropout's factor, here 1, is part of
-  // the graph that cuDNN knows.
-  const Tensor dout_out = apply(g, "dout * out", CUDNN_POINTWISE_MUL, dout, out, n.q());
-  const Tensor unscaled = g.between("sums of dout * out", n.rows());
-  g.reduce(CUDNN_REDUCE_TENSOR_ADD, dout_out, unscaled);
-  const Tensor row_sums = row_values(g, "row_sums", n.rows(), x.row_sums);
-  g.pointwise(CUDNN_POINTWISE_MUL, unscaled, g.number("one", 1), row_sums);
-
-  const Tensor products = g.between("products", n.scores());
-  g.matmul(q, k, products);
-  const Tensor scaled = apply(g, "scores", CUDNN_POINTWISE_MUL, products, scale, n.scores());
-  const Tensor shifted =
-      apply(g, "shifted scores", CUDNN_POINTWISE_SUB, scaled, log_sums, n.scores());
-  const Tensor probabilities = apply(g, "probabilities", CUDNN_POINTWISE_EXP,
-                                     causal(g, shifted, n.scores()), nullptr, n.scores());
-  add_over_queries(g, n, x.type, "dv", probabilities, dout, x.dv);
-
-  const Tensor dprobabilities = g.between("gradient of probabilities", n.scores());
-  g.matmul(dout, v, dprobabilities);
-  const Tensor centred =
-      apply(g, "less its row's sum", CUDNN_POINTWISE_SUB, dprobabilities, row_sums, n.scores());
-  const Tensor dscores =
-      apply(g, "gradient of scores", CUDNN_POINTWISE_MUL, centred, probabilities, n.scores());
-  const Tensor dproducts =
-      apply(g, "gradient of products", CUDNN_POINTWISE_MUL, dscores, scale, n.scores());
-  add_over_queries(g, n, x.type, "dk", dproducts, q, x.dk);
-
-  const Tensor k_by_token = g.between("k by token", n.kv(), strides_of(x.k), x.type);
-  g.reshape(k, k_by_token);
-  const Tensor dq_sums = row_values(g, "dq_sums", n.q(), x.dq_sums);
-  g.matmul(dproducts, k_by_token, dq_sums);
-  g.pointwise(CUDNN_POINTWISE_IDENTITY, dq_sums, nullptr, heads(g, "dq", n.q(), x.type, x.dq));
-  return g;
+CudnnGraph attention_backward_graph(const AttentionShape& shape, const AttentionTensors& tensors) {
+  return AttentionBuilder(shape, tensors).backward();
 }
 
 }  // namespace stepcast::cuda

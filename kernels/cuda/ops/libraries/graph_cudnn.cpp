@@ -1,5 +1,7 @@
 #include "kernels/cuda/ops/libraries/graph_cudnn.h"
 
+#include <algorithm>
+
 #include "kernels/cuda/wrappers/check.h"
 #include "sim/base/error.h"
 
@@ -62,7 +64,7 @@ CudnnDescriptor& CudnnGraph::keep(cudnnBackendDescriptorType_t type, const std::
 
 CudnnGraph::Tensor CudnnGraph::tensor(const std::string& name, const Four& dims,
                                       const Four& strides, cudnnDataType_t type, bool is_virtual,
-                                      bool by_value) {
+                                      bool by_value, Tensor offsets) {
   CudnnDescriptor& one = keep(CUDNN_BACKEND_TENSOR_DESCRIPTOR, "tensor " + name);
   one.set_one(CUDNN_ATTR_TENSOR_UNIQUE_ID, CUDNN_TYPE_INT64, ++last_uid_);
   one.set_one(CUDNN_ATTR_TENSOR_DATA_TYPE, CUDNN_TYPE_DATA_TYPE, type);
@@ -73,13 +75,16 @@ CudnnGraph::Tensor CudnnGraph::tensor(const std::string& name, const Four& dims,
   one.set_one(CUDNN_ATTR_TENSOR_BYTE_ALIGNMENT, CUDNN_TYPE_INT64, std::int64_t{16});
   one.set_one(CUDNN_ATTR_TENSOR_IS_VIRTUAL, CUDNN_TYPE_BOOLEAN, is_virtual);
   one.set_one(CUDNN_ATTR_TENSOR_IS_BY_VALUE, CUDNN_TYPE_BOOLEAN, by_value);
+  if (offsets != nullptr) one.set_descriptor(CUDNN_ATTR_TENSOR_RAGGED_OFFSET_DESC, offsets);
   one.finalize();
   return one.get();
 }
 
 CudnnGraph::Tensor CudnnGraph::memory(const std::string& name, const Four& dims,
-                                      const Four& strides, cudnnDataType_t type, const void* data) {
-  const Tensor made = tensor(name, dims, strides, type, false, false);
+                                      const Four& strides, cudnnDataType_t type, const void* data,
+                                      Tensor offsets) {
+  const Tensor made = tensor(name, dims, strides, type, false, false, offsets);
+  names_.push_back(name);
   uids_.push_back(last_uid_);
   memory_.push_back(data_.size());
   data_.push_back(const_cast<void*>(data));  // the variant pack knows no const
@@ -93,14 +98,21 @@ CudnnGraph::Tensor CudnnGraph::number(const std::string& name, float value) {
   return made;
 }
 
+CudnnGraph::Tensor CudnnGraph::integer(const std::string& name, std::int32_t value) {
+  const Tensor made = tensor(name, {1, 1, 1, 1}, {1, 1, 1, 1}, CUDNN_DATA_INT32, false, true);
+  uids_.push_back(last_uid_);
+  data_.push_back(&integers_.emplace_back(value));
+  return made;
+}
+
 CudnnGraph::Tensor CudnnGraph::between(const std::string& name, const Four& dims,
                                        cudnnDataType_t type) {
   return between(name, dims, row_major(dims), type);
 }
 
 CudnnGraph::Tensor CudnnGraph::between(const std::string& name, const Four& dims,
-                                       const Four& strides, cudnnDataType_t type) {
-  return tensor(name, dims, strides, type, true, false);
+                                       const Four& strides, cudnnDataType_t type, Tensor offsets) {
+  return tensor(name, dims, strides, type, true, false, offsets);
 }
 
 void CudnnGraph::operation(CudnnDescriptor& one) {
@@ -108,7 +120,7 @@ void CudnnGraph::operation(CudnnDescriptor& one) {
   operations_.push_back(one.get());
 }
 
-void CudnnGraph::matmul(Tensor a, Tensor b, Tensor result) {
+void CudnnGraph::matmul(Tensor a, Tensor b, Tensor result, const std::array<Tensor, 3>& lengths) {
   CudnnDescriptor& kind = keep(CUDNN_BACKEND_MATMUL_DESCRIPTOR, "a product");
   kind.set_one(CUDNN_ATTR_MATMUL_COMP_TYPE, CUDNN_TYPE_DATA_TYPE, CUDNN_DATA_FLOAT);
   kind.finalize();
@@ -117,6 +129,11 @@ void CudnnGraph::matmul(Tensor a, Tensor b, Tensor result) {
   one.set_descriptor(CUDNN_ATTR_OPERATION_MATMUL_ADESC, a);
   one.set_descriptor(CUDNN_ATTR_OPERATION_MATMUL_BDESC, b);
   one.set_descriptor(CUDNN_ATTR_OPERATION_MATMUL_CDESC, result);
+  constexpr std::array kOverrides = {CUDNN_ATTR_OPERATION_MATMUL_GEMM_M_OVERRIDE_DESC,
+                                     CUDNN_ATTR_OPERATION_MATMUL_GEMM_N_OVERRIDE_DESC,
+                                     CUDNN_ATTR_OPERATION_MATMUL_GEMM_K_OVERRIDE_DESC};
+  for (std::size_t i = 0; i < lengths.size(); ++i)
+    if (lengths[i] != nullptr) one.set_descriptor(kOverrides[i], lengths[i]);
   operation(one);
 }
 
@@ -140,8 +157,8 @@ void CudnnGraph::pointwise(cudnnPointwiseMode_t mode, Tensor x, Tensor b, Tensor
   operation(one);
 }
 
-void CudnnGraph::index(std::int64_t axis, Tensor x, Tensor result) {
-  CudnnDescriptor& kind = pointwise_of(CUDNN_POINTWISE_GEN_INDEX, CUDNN_DATA_FLOAT);
+void CudnnGraph::index(std::int64_t axis, Tensor x, Tensor result, cudnnDataType_t arithmetic) {
+  CudnnDescriptor& kind = pointwise_of(CUDNN_POINTWISE_GEN_INDEX, arithmetic);
   kind.set_one(CUDNN_ATTR_POINTWISE_AXIS, CUDNN_TYPE_INT64, axis);
   kind.finalize();
   CudnnDescriptor& one = keep(CUDNN_BACKEND_OPERATION_POINTWISE_DESCRIPTOR, "an index");
@@ -235,6 +252,12 @@ void CudnnGraph::plan(CudnnDescriptor device) {
 void CudnnGraph::point_to(std::span<const void* const> data) {
   STEPCAST_CHECK(data.size() == memory_.size(), "not as many addresses as tensors in memory");
   for (std::size_t i = 0; i < data.size(); ++i) data_[memory_[i]] = const_cast<void*>(data[i]);
+}
+
+void CudnnGraph::point_to(std::string_view name, const void* data) {
+  const auto found = std::ranges::find(names_, name);
+  STEPCAST_CHECK(found != names_.end(), "the graph has no tensor " + std::string(name));
+  data_[memory_[static_cast<std::size_t>(found - names_.begin())]] = const_cast<void*>(data);
 }
 
 void CudnnGraph::execute(cudnnHandle_t handle, void* workspace) const {

@@ -11,6 +11,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -65,24 +66,28 @@ class CudnnGraph {
 
   /// Adds a tensor in device memory to the graph. `data` must be 16-byte aligned, and may be null
   /// if the graph is never executed.
+  /// With `offsets` the tensor is ragged: sequence b starts at element offsets[b].
   Tensor memory(const std::string& name, const Four& dims, const Four& strides,
-                cudnnDataType_t type, const void* data);
+                cudnnDataType_t type, const void* data, Tensor offsets = nullptr);
   /// Adds a scalar to the graph, which is passed by value when the graph is executed.
   Tensor number(const std::string& name, float value);
+  Tensor integer(const std::string& name, std::int32_t value);
   /// Adds a row-major virtual tensor: an intermediate result that only other operations of the
   /// graph read.
   Tensor between(const std::string& name, const Four& dims,
                  cudnnDataType_t type = CUDNN_DATA_FLOAT);
   Tensor between(const std::string& name, const Four& dims, const Four& strides,
-                 cudnnDataType_t type);
+                 cudnnDataType_t type, Tensor offsets = nullptr);
 
-  void matmul(Tensor a, Tensor b, Tensor result);
+  /// `lengths` replaces m, n and k by one number per sequence; null keeps a dimension.
+  void matmul(Tensor a, Tensor b, Tensor result, const std::array<Tensor, 3>& lengths = {});
   /// Adds the pointwise operation result = mode(x, b). `b` is null if `mode` is unary.
   void pointwise(cudnnPointwiseMode_t mode, Tensor x, Tensor b, Tensor result,
                  cudnnDataType_t arithmetic = CUDNN_DATA_FLOAT);
   /// Adds an operation that sets each element of `result` to its row index (axis 2) or column index
   /// (axis 3) in `x`.
-  void index(std::int64_t axis, Tensor x, Tensor result);
+  void index(std::int64_t axis, Tensor x, Tensor result,
+             cudnnDataType_t arithmetic = CUDNN_DATA_FLOAT);
   /// Adds the elementwise operation result = mask ? x : other.
   void select(Tensor x, Tensor other, Tensor mask, Tensor result);
   void reduce(cudnnReduceTensorOp_t op, Tensor x, Tensor result);
@@ -99,13 +104,15 @@ class CudnnGraph {
 
   /// Sets new device addresses for the tensors that memory() added, in the order of their creation.
   void point_to(std::span<const void* const> data);
+  /// Sets a new device address for the tensor that memory() added under `name`.
+  void point_to(std::string_view name, const void* data);
   /// Launches the graph on the stream of `handle`. Call plan() first. `workspace` must hold
   /// workspace_bytes() bytes.
   void execute(cudnnHandle_t handle, void* workspace) const;
 
  private:
   Tensor tensor(const std::string& name, const Four& dims, const Four& strides,
-                cudnnDataType_t type, bool is_virtual, bool by_value);
+                cudnnDataType_t type, bool is_virtual, bool by_value, Tensor offsets = nullptr);
   CudnnDescriptor& keep(cudnnBackendDescriptorType_t type, const std::string& what);
   void operation(CudnnDescriptor& one);
   CudnnDescriptor& pointwise_of(cudnnPointwiseMode_t mode, cudnnDataType_t arithmetic);
@@ -114,9 +121,11 @@ class CudnnGraph {
   std::deque<CudnnDescriptor> kept_;
   std::vector<cudnnBackendDescriptor_t> operations_;
   std::deque<float> numbers_;
+  std::deque<std::int32_t> integers_;
   std::vector<std::int64_t> uids_;   ///< of memory and numbers, beside
   std::vector<void*> data_;          ///< where they lie
   std::vector<std::size_t> memory_;  ///< which of them are memory
+  std::vector<std::string> names_;   ///< in the order of memory_
   std::int64_t last_uid_ = 0;
   std::int64_t workspace_ = 0;
   cudnnBackendDescriptor_t device_ = nullptr;  ///< both owned by kept_

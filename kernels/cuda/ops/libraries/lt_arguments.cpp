@@ -20,7 +20,7 @@ LtType type_of(Dtype dtype, Fp8 fp8) {
     case Dtype::kFp8:
       break;
     case Dtype::kFp4:
-      STEPCAST_CHECK(false, "products of 4 bits are not launched");
+      return LtType::kE2m1;
   }
   return fp8 == Fp8::kE4m3 ? LtType::kE4m3 : LtType::kE5m2;
 }
@@ -39,7 +39,7 @@ std::uint32_t alignment_of(const void* pointer, std::int64_t offset, LtType type
 void check_types(const Product& p) {
   const bool narrow = p.dtype == Dtype::kFp16 || p.dtype == Dtype::kBf16;
   const bool fits = p.result == Dtype::kFp32 || (narrow && p.result == p.dtype) ||
-                    (p.dtype == Dtype::kFp8 && p.result != Dtype::kFp8);
+                    (size_of(p.dtype) == 1 && size_of(p.result) > 1);
   if (!fits)
     unsupported("of " + std::string(name_of(p.dtype)) + " into " + std::string(name_of(p.result)) +
                 "; the result must be fp32 or have the operands' type");
@@ -52,9 +52,21 @@ void check_epilogue(const Product& p) {
         "a bias or GELU epilogue is not supported for a batched, accumulated or scaled GEMM");
 }
 
+void check_block_scales(const Product& p) {
+  const bool nvfp4 = p.blocks_a == BlockScale::kRow16E4m3 && p.blocks_b == BlockScale::kRow16E4m3;
+  if (nvfp4 != (p.dtype == Dtype::kFp4))
+    unsupported("fp4 operands, and no others, must have a scale for every 16 elements");
+  if (p.blocks_a == BlockScale::kNone && p.blocks_b == BlockScale::kNone) return;
+  if (size_of(p.dtype) != 1 || p.scale_a == nullptr || p.scale_b == nullptr)
+    unsupported("block scaling needs fp8 or fp4 operands, and the scales of both");
+  if (p.shape.outer * p.shape.inner != 1) unsupported("block scaling of a batch is not supported");
+  if (nvfp4 && p.shape.k % 32 != 0)
+    unsupported("k = " + std::to_string(p.shape.k) + " of fp4 must be a multiple of 32");
+}
+
 /// What cuBLASLt asks of 8-bit operands [cuBLAS documentation, cublasLtMatmul(), FP8 kernels].
 void check_fp8(const Product& p, const LtArguments& arguments) {
-  if (p.dtype != Dtype::kFp8) return;
+  if (size_of(p.dtype) != 1) return;
   if (p.shape.transpose_a || !p.shape.transpose_b)
     unsupported("fp8 operands must have the layouts (m, k) and (n, k)");
   if (p.fp8_a == Fp8::kE5m2 && p.fp8_b == Fp8::kE5m2)
@@ -114,13 +126,15 @@ LtCall call_of(const Product& p, const Run& run, const void* a, const void* b, c
             .rows = g.transpose_b ? g.k : g.n,
             .columns = g.transpose_b ? g.n : g.k,
             .leading = g.row_b(),
-            .stride = stride_of(g.b, run)},
+            .stride = stride_of(g.b, run),
+            .blocks = p.blocks_b},
       .b = {.type = type_a,
             .transpose = g.transpose_a,
             .rows = g.transpose_a ? g.m : g.k,
             .columns = g.transpose_a ? g.k : g.m,
             .leading = g.row_a(),
-            .stride = stride_of(g.a, run)},
+            .stride = stride_of(g.a, run),
+            .blocks = p.blocks_a},
       .c = {.type = type_c,
             .rows = g.n,
             .columns = g.m,
@@ -160,6 +174,7 @@ std::int64_t size_of(LtType type) {
       return 2;
     case LtType::kE4m3:
     case LtType::kE5m2:
+    case LtType::kE2m1:
       return 1;
   }
   return 0;
@@ -168,6 +183,7 @@ std::int64_t size_of(LtType type) {
 std::vector<LtCall> lt_calls(const Product& product, const void* a, const void* b, const void* c) {
   check_types(product);
   check_epilogue(product);
+  check_block_scales(product);
   const Gemm& g = product.shape;
   if (g.m == 0 || g.n == 0 || g.outer * g.inner == 0) return {};
   std::vector<LtCall> calls;

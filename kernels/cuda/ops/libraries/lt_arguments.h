@@ -13,7 +13,8 @@
 namespace stepcast::cuda {
 
 /// Element types of matrices, as cudaDataType tells them apart.
-enum class LtType : std::uint8_t { kFp32, kFp16, kBf16, kE4m3, kE5m2 };
+enum class LtType : std::uint8_t { kFp32, kFp16, kBf16, kE4m3, kE5m2, kE2m1 };
+/// Returns the bytes of an element, rounded up.
 std::int64_t size_of(LtType type);
 
 /// Column-major: element (r, c) at r + c * leading.
@@ -22,6 +23,7 @@ struct LtMatrix {
   bool transpose = false;  ///< the operation on it (CUBLASLT_MATMUL_DESC_TRANSA, TRANSB)
   std::int64_t rows = 0, columns = 0, leading = 0;  ///< as it lies
   std::int64_t stride = 0;                          ///< from matrix to matrix of the batch
+  BlockScale blocks = BlockScale::kNone;
   auto operator<=>(const LtMatrix&) const = default;
 };
 

@@ -15,8 +15,11 @@ struct LtPointers {
   float alpha = 1, beta = 0;
   const void* bias = nullptr;
   void* before_gelu = nullptr;
-  const float *scale_a = nullptr, *scale_b = nullptr;
+  const void *scale_a = nullptr, *scale_b = nullptr;
 };
+
+/// Builds cuBLASLt's descriptors of a call, which needs no GPU. Throws if cuBLASLt rejects one.
+void check_descriptors(const LtArguments& arguments, const LtPointers& pointers);
 
 /// Handle, workspace, and a kernel per LtArguments, chosen at first use by cuBLASLt's heuristics.
 class Products {

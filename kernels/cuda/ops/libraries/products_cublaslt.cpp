@@ -27,6 +27,12 @@ cudaDataType_t type_of(LtType type) {
       return CUDA_R_8F_E4M3;
     case LtType::kE5m2:
       return CUDA_R_8F_E5M2;
+    case LtType::kE2m1:
+#if CUBLAS_VERSION >= 120900
+      return CUDA_R_4F_E2M1;
+#else
+      throw Error(ErrorKind::kUnsupported, "FP4 GEMMs need a build with CUDA 12.9 or newer");
+#endif
   }
   return CUDA_R_32F;
 }
@@ -90,6 +96,33 @@ void make(MatrixLayout& layout, const LtMatrix& matrix, std::int64_t count) {
   set(layout, CUBLASLT_MATRIX_LAYOUT_STRIDED_BATCH_OFFSET, matrix.stride);
 }
 
+#if CUBLAS_VERSION >= 120900
+std::int32_t scale_mode(BlockScale blocks) {
+  switch (blocks) {
+    case BlockScale::kNone:
+      break;
+    case BlockScale::kRow128:
+      return CUBLASLT_MATMUL_MATRIX_SCALE_VEC128_32F;
+    case BlockScale::kTile128:
+      return CUBLASLT_MATMUL_MATRIX_SCALE_BLK128x128_32F;
+    case BlockScale::kRow32E8m0:
+      return CUBLASLT_MATMUL_MATRIX_SCALE_VEC32_UE8M0;
+    case BlockScale::kRow16E4m3:
+      return CUBLASLT_MATMUL_MATRIX_SCALE_VEC16_UE4M3;
+  }
+  return CUBLASLT_MATMUL_MATRIX_SCALE_SCALAR_32F;
+}
+
+void set_scale_modes(Description& description, const LtArguments& arguments) {
+  set(description, CUBLASLT_MATMUL_DESC_A_SCALE_MODE, scale_mode(arguments.a.blocks));
+  set(description, CUBLASLT_MATMUL_DESC_B_SCALE_MODE, scale_mode(arguments.b.blocks));
+}
+#else
+void set_scale_modes(Description& /*description*/, const LtArguments& /*arguments*/) {
+  throw Error(ErrorKind::kUnsupported, "block-scaled GEMMs need a build with CUDA 12.9 or newer");
+}
+#endif
+
 /// Of current GPUs [cuBLAS documentation, cublasSetWorkspace(): 32 MiB on Hopper, less before].
 constexpr std::size_t kWorkspace = 32 << 20;
 
@@ -99,6 +132,8 @@ struct Plan {
   MatrixLayout a, b, c;
   cublasLtMatmulAlgo_t kernel{};
 
+  /// Builds the descriptors only.
+  Plan(const LtArguments& arguments, const LtPointers& pointers);
   Plan(cublasLtHandle_t handle, const LtArguments& arguments, const LtPointers& pointers);
   void describe(const LtArguments& arguments);
   void point_to(const LtArguments& arguments, const LtPointers& pointers);
@@ -112,6 +147,8 @@ void Plan::describe(const LtArguments& arguments) {
   set(description, CUBLASLT_MATMUL_DESC_TRANSA, operation(arguments.a.transpose));
   set(description, CUBLASLT_MATMUL_DESC_TRANSB, operation(arguments.b.transpose));
   set(description, CUBLASLT_MATMUL_DESC_EPILOGUE, epilogue_of(arguments));
+  if (arguments.a.blocks != BlockScale::kNone || arguments.b.blocks != BlockScale::kNone)
+    set_scale_modes(description, arguments);
   const cudaDataType_t type = type_of(arguments.c.type);
   if (arguments.epilogue == Epilogue::kBias || arguments.epilogue == Epilogue::kBiasGelu)
     set(description, CUBLASLT_MATMUL_DESC_BIAS_DATA_TYPE, type);
@@ -131,12 +168,16 @@ void Plan::point_to(const LtArguments& arguments, const LtPointers& pointers) {
 }
 
 /// The choice depends on how the pointers of the epilogue are aligned, so they are set before it.
-Plan::Plan(cublasLtHandle_t handle, const LtArguments& arguments, const LtPointers& pointers) {
+Plan::Plan(const LtArguments& arguments, const LtPointers& pointers) {
   describe(arguments);
   point_to(arguments, pointers);
   make(a, arguments.a, arguments.count);
   make(b, arguments.b, arguments.count);
   make(c, arguments.c, arguments.count);
+}
+
+Plan::Plan(cublasLtHandle_t handle, const LtArguments& arguments, const LtPointers& pointers)
+    : Plan(arguments, pointers) {
   Preference preference;
   check(cublasLtMatmulPreferenceCreate(preference.out()));
   set(preference, CUBLASLT_MATMUL_PREF_MAX_WORKSPACE_BYTES, kWorkspace);
@@ -163,6 +204,10 @@ Plan::Plan(cublasLtHandle_t handle, const LtArguments& arguments, const LtPointe
 }
 
 }  // namespace
+
+void check_descriptors(const LtArguments& arguments, const LtPointers& pointers) {
+  const Plan plan(arguments, pointers);
+}
 
 struct Products::State {
   StreamHandle stream = nullptr;

@@ -1,0 +1,18 @@
+// Lays the kernel times of a GPU over the profile that would predict it otherwise. A time replaces
+// only the model of its own kernel, and only for the stacks that run that kernel:
+//
+//   GEMMs, convolutions                         all stacks
+//   cuDNN's attention                           stacks whose attention is cuDNN's
+//   stepcast's attention, memory-bound kernels  stepcast's live stacks (DeviceProfile::library)
+#pragma once
+
+#include "kernels/profiler/profile_run.h"
+
+namespace stepcast {
+
+/// Returns the models of `base` with those fitted to `run`, and the points of `run`. The name and
+/// provenance are the caller's to set. Throws as fit_profile() does.
+FittedProfile overlay_profile(const DeviceProfile& base, const Device& device,
+                              const ProfileRun& run, double points_within);
+
+}  // namespace stepcast
