@@ -12,9 +12,10 @@ namespace stepcast::cuda {
 namespace {
 
 /// On GPUs before Hopper cuDNN's kernels are built as ours are. Other lengths are masked by cuDNN
-/// only if it is told of them, up to 9.15.
+/// only if it is told of them, up to 9.15. The cache's key has no window or value size.
 bool suits(const AttentionShape& shape, const DeviceFacts& device) {
-  return device.major >= 9 && shape.queries == shape.keys && shape.keys % 128 == 0;
+  return device.major >= 9 && shape.queries == shape.keys && shape.keys % 128 == 0 &&
+         shape.window == 0 && shape.values() == shape.head_dim;
 }
 
 template <typename T>
