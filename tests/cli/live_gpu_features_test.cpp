@@ -10,16 +10,18 @@
 namespace stepcast {
 namespace {
 
-/// The JSON members that a feature adds to a scenario, its plan and its training.
+/// The JSON members that a feature adds to a scenario and its parts.
 struct LiveFeature {
   std::string name, plan = {}, training = {}, scenario = {};
+  std::string model = R"(, "max_positions": 8)";
+  std::string gpus = "2";
 };
 
 std::vector<double> losses_on_device(const std::string& scenario, const std::string& device) {
   const ProgramRun run =
       run_program({STEPCAST_BINARY, "live", scenario, "--steps", "2", "--device", device, "--json"},
                   {.environment = {std::string("STEPCAST_CUDA_MODULE=") + STEPCAST_EMULATED_MODULE,
-                                   "STEPCAST_EMULATED_GPUS=2"}});
+                                   "STEPCAST_EMULATED_GPUS=4"}});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   std::vector<double> losses;
   if (run.exit_code != 0) return losses;
@@ -31,8 +33,6 @@ std::vector<double> losses_on_device(const std::string& scenario, const std::str
 
 TEST(LiveGpuFeatures, TrainToTheLossesOfCpuRanks) {
   const ScratchFolder folder;
-  folder.write("student.json", R"({"name": "Student", "source": "made for a test", "num_layers": 1,
-      "hidden_size": 16, "num_heads": 2, "vocab_size": 64, "max_positions": 8})");
   folder.write("teacher.json", R"({"name": "Teacher", "source": "made for a test", "num_layers": 1,
       "hidden_size": 32, "num_heads": 2, "vocab_size": 64, "max_positions": 8})");
   const LiveFeature features[] = {
@@ -43,18 +43,29 @@ TEST(LiveGpuFeatures, TrainToTheLossesOfCpuRanks) {
       {.name = "all-gather", .plan = R"(, "cp": 2)"},
       {.name = "ring", .plan = R"(, "cp": 2, "cp_exchange": "ring")"},
       {.name = "Ulysses", .plan = R"(, "cp": 2, "cp_exchange": "ulysses")"},
+      {.name = "two levels",
+       .plan = R"(, "cp": 4, "cp_exchange": "two_level", "cp_heads": 2)",
+       .gpus = "4"},
+      {.name = "window", .model = R"(, "max_positions": 8, "layers": [{"sliding_window": 3}])"},
+      {.name = "MLA",
+       .model =
+           R"(, "position_embedding": "rotary", "linear_bias": false, "kv_lora_rank": 8, "qk_nope_head_dim": 4, "qk_rope_head_dim": 2, "v_head_dim": 4)"},
       {.name = "offload", .plan = R"(, "zero_stage": 1, "offload": "optimizer")"},
       {.name = "2:4", .training = R"(, "sparsity": "2:4")"},
       {.name = "QAT", .training = R"(, "fake_quantization": {"weights": "int4", "group": 8})"}};
   for (const LiveFeature& feature : features) {
     SCOPED_TRACE(feature.name);
+    folder.write("student.json",
+                 R"({"name": "Student", "source": "made for a test", "num_layers": 1,
+        "hidden_size": 16, "num_heads": 2, "vocab_size": 64)" +
+                     feature.model + "}");
     const std::string scenario = folder.write(
         "scenario.json",
-        R"({"model": "student.json", "topology": "dgx-h100", "num_gpus": 2, "stack": "stepcast-live",
+        R"({"model": "student.json", "topology": "dgx-h100", "stack": "stepcast-live",
             "plan": {"micro_batch_size": 1)" +
             feature.plan +
             R"(}, "training": {"global_batch_size": 2, "seq_len": 8, "precision": "fp32")" +
-            feature.training + "}" + feature.scenario + "}");
+            feature.training + "}" + feature.scenario + R"(, "num_gpus": )" + feature.gpus + "}");
     const std::vector<double> on_cpus = losses_on_device(scenario, "cpu"),
                               on_gpus = losses_on_device(scenario, "cuda");
     ASSERT_EQ(on_cpus.size(), 2u);

@@ -127,6 +127,21 @@ TEST(AttentionOps, TensorCoresAgreeWithTheReference) {
   }
 }
 
+// The windows end inside tiles and skip whole ones, with fewer queries than keys and with more.
+TEST(AttentionOps, SlidingWindowsAgreeWithTheReference) {
+  const std::vector<AttentionShape> shapes = {
+      {.heads = 1, .queries = 200, .keys = 200, .head_dim = 16, .window = 37},
+      {.heads = 2, .queries = 40, .keys = 150, .head_dim = 72, .window = 20},
+      {.heads = 1, .queries = 90, .keys = 70, .head_dim = 8, .window = 1},
+  };
+  for (AttentionShape shape : shapes) {
+    shape.batch = shape.kv_heads = 1;
+    shape.causal = true;
+    expect_same<Bf16>(shape);
+    expect_same<float>(shape);
+  }
+}
+
 // Scores of +-2,000 overflow an exponential that is taken before the maximum is; the first two of 3
 // queries see none of one key.
 template <typename T>

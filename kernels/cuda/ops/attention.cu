@@ -78,8 +78,9 @@ bool lies_well(const HeadsView<T>& view) {
 
 template <typename T, typename... Views>
 bool for_tensor_cores(const AttentionShape& shape, const Views&... views) {
-  return sizeof(T) == 2 && shape.head_dim % 8 == 0 && shape.head_dim <= 128 && shape.window == 0 &&
-         shape.values() == shape.head_dim && (lies_well(views) && ...);
+  return sizeof(T) == 2 && shape.head_dim % 8 == 0 && shape.head_dim <= 128 &&
+         (shape.window == 0 || shape.causal) && shape.values() == shape.head_dim &&
+         (lies_well(views) && ...);
 }
 
 void check(const AttentionShape& shape) {
@@ -99,7 +100,7 @@ void attention_forward(const AttentionShape& shape, HeadsView<const T> q, HeadsV
   const AttentionOperands<T> operands{.q = q, .k = k, .v = v, .result = out, .log_sums = log_sums};
   if constexpr (sizeof(T) == 2)
     if (for_tensor_cores<T>(shape, q, k, v, out)) {
-      const bool by_library = library == AttentionLibrary::kAllowed &&
+      const bool by_library = library == AttentionLibrary::kAllowed && shape.window == 0 &&
                               context.library<LibraryAttention>().forward(shape, operands);
       if (!by_library) attention_forward_mma(shape, operands, context.stream());
       context.set_implementation(by_library ? "cuDNN" : kOwnTensorCoreKernel);

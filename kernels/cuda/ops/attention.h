@@ -5,7 +5,7 @@
 // fp32 units. Probabilities and gradients of scores are rounded to T before they are multiplied.
 // head_dim is a multiple of 8, at most 128, and q, k, v, out and gradients of 16-bit tensors lie at
 // multiples of 16 bytes, token by token and head by head; anything else is computed by the fp32
-// kernels, which take any head_dim up to 256, sliding windows, and values of another head size.
+// kernels, which take any head_dim up to 256, and values of another head size.
 //
 // cuDNN is preferred from Hopper on because mma.sync reaches only about 60% of the throughput of
 // the warpgroup instructions there. cuDNN's backward pass is nondeterministic on those GPUs and is

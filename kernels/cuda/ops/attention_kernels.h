@@ -30,7 +30,7 @@ void attention_backward_fp32(const AttentionShape& shape, const AttentionOperand
                              const DeviceContext& context);
 
 /// On tensor cores; T is Bf16 or Fp16, head_dim a multiple of 8 up to 128, all views at multiples
-/// of 16 bytes.
+/// of 16 bytes. Values are as wide as keys, and a window requires a causal mask.
 template <typename T>
 void attention_forward_mma(const AttentionShape& shape, const AttentionOperands<T>& operands,
                            StreamHandle stream);

@@ -2,7 +2,7 @@
 // of its four warps, and goes through the other dimension in tiles that are copied to shared memory
 // while the tile before is computed. Scores and results stay in registers, as tensor cores leave
 // them: lane l has rows g = l / 4 and g + 8 of the 16, and columns 2 (l % 4) and the next of every
-// eight.
+// eight. kWindow adds the mask of a sliding window, which would cost registers where it is unused.
 #include <cmath>
 
 #include "kernels/cuda/ops/attention_kernels.h"
@@ -190,7 +190,7 @@ struct Online {
 
 /// Four blocks of a multiprocessor, or three: left to itself, the compiler takes a register or two
 /// too many for them.
-template <typename T, int kDim>
+template <typename T, int kDim, bool kWindow>
 __global__ void __launch_bounds__(kBlock, 3)
     forward_kernel(AttentionShape shape, AttentionOperands<T> x) {
   T* const q = reinterpret_cast<T*>(dynamic_shared());
@@ -208,18 +208,19 @@ __global__ void __launch_bounds__(kBlock, 3)
   const float scale = shape.scale * kLog2E;
   copy_tile<kDim, kRows>(x.q, here.sequence, here.head, here.first, shape.queries, shape.head_dim,
                          q);
-  copy_tile<kDim, kKeys>(x.k, here.sequence, kv_head, 0, shape.keys, shape.head_dim, k);
+  const int begin = kWindow ? static_cast<int>(keys_passed(shape, here.first)) / kKeys * kKeys : 0;
+  copy_tile<kDim, kKeys>(x.k, here.sequence, kv_head, begin, shape.keys, shape.head_dim, k);
   close_group();
   float sums[kDim / 8][4] = {};
   Online online;
   HeldRows<kDim> own_queries;
-  for (int first = 0; first < most; first += kKeys) {
+  for (int first = begin; first < most; first += kKeys) {
     // Values arrive while scores are computed, the next keys while weights are.
     copy_tile<kDim, kKeys>(x.v, here.sequence, kv_head, first, shape.keys, shape.head_dim, v);
     close_group();
     wait_for_groups<1>();
     __syncthreads();
-    if (first == 0) own_queries.read(q);
+    if (first == begin) own_queries.read(q);
     float scores[kKeys / 8][4] = {};
     multiply_rows<T, kDim, kKeys>(scores, own_queries, k);
     __syncthreads();
@@ -237,6 +238,13 @@ __global__ void __launch_bounds__(kBlock, 3)
 #pragma unroll
         for (int i = 0; i < 4; ++i)
           if (first + n * 8 + i % 2 >= seen[i / 2]) scores[n][i] = -INFINITY;
+    if constexpr (kWindow)
+#pragma unroll
+      for (int n = 0; n < kKeys / 8; ++n)
+#pragma unroll
+        for (int i = 0; i < 4; ++i)
+          if (first + n * 8 + i % 2 < seen[i / 2] - static_cast<int>(shape.window))
+            scores[n][i] = -INFINITY;
     float shrink[2];
     online.weigh(scores, shrink);
 #pragma unroll
@@ -262,7 +270,7 @@ __global__ void __launch_bounds__(kBlock, 3)
   store_rows<kDim>(x.result, here, shape.queries, shape.head_dim, sums, factors);
 }
 
-template <typename T, int kDim>
+template <typename T, int kDim, bool kWindow>
 __global__ void __launch_bounds__(kBlock) dq_kernel(AttentionShape shape, AttentionOperands<T> x) {
   constexpr int kTile = kInner * kPitch<kDim>;
   T* const q = reinterpret_cast<T*>(dynamic_shared());
@@ -295,11 +303,12 @@ __global__ void __launch_bounds__(kBlock) dq_kernel(AttentionShape shape, Attent
                          q);
   copy_tile<kDim, kRows>(x.dout, here.sequence, here.head, here.first, shape.queries,
                          shape.head_dim, dout);
-  copy(0, 0);
+  const std::int64_t begin = kWindow ? keys_passed(shape, here.first) / kInner * kInner : 0;
+  copy(begin, 0);
   close_group();
   float sums[kDim / 8][4] = {};
   int stage = 0;
-  for (std::int64_t first = 0; first < most; first += kInner, stage = 1 - stage) {
+  for (std::int64_t first = begin; first < most; first += kInner, stage = 1 - stage) {
     if (first + kInner < most) copy(first + kInner, 1 - stage);
     close_group();
     wait_for_groups<1>();
@@ -312,7 +321,9 @@ __global__ void __launch_bounds__(kBlock) dq_kernel(AttentionShape shape, Attent
     for (int n = 0; n < kInner / 8; ++n)
 #pragma unroll
       for (int i = 0; i < 4; ++i) {
-        const bool is_seen = static_cast<int>(first) + n * 8 + i % 2 < seen[i / 2];
+        const int key = static_cast<int>(first) + n * 8 + i % 2;
+        const bool is_seen =
+            key < seen[i / 2] && (!kWindow || key >= seen[i / 2] - static_cast<int>(shape.window));
         const float p = is_seen ? exp2_approximate(scores[n][i] * scale - log_sum[i / 2]) : 0;
         gradients[n][i] = p * (gradients[n][i] - delta[i / 2]);
       }
@@ -325,7 +336,7 @@ __global__ void __launch_bounds__(kBlock) dq_kernel(AttentionShape shape, Attent
 }
 
 /// A block per 64 keys; it goes through the queries of all heads that read them.
-template <typename T, int kDim>
+template <typename T, int kDim, bool kWindow>
 __global__ void __launch_bounds__(kBlock) dkv_kernel(AttentionShape shape, AttentionOperands<T> x) {
   constexpr int kTile = kInner * kPitch<kDim>;
   __shared__ float statistics[2][2][kInner];
@@ -334,8 +345,11 @@ __global__ void __launch_bounds__(kBlock) dkv_kernel(AttentionShape shape, Atten
   const Place here = place();
   const std::int64_t sharing = shape.heads / shape.kv_heads;
   const std::int64_t begin = first_query(shape, here.first) / kInner * kInner;
-  const std::int64_t steps =
-      begin < shape.queries ? (shape.queries - begin + kInner - 1) / kInner : 0;
+  // Key j has left the window of the queries from j + reach on.
+  const std::int64_t reach = shape.window + shape.queries - shape.keys;
+  const std::int64_t end =
+      kWindow ? min(shape.queries, here.first + kRows - 1 + reach) : shape.queries;
+  const std::int64_t steps = begin < end ? (end - begin + kInner - 1) / kInner : 0;
   const float scale = shape.scale * kLog2E;
   // Queries in the first half of a stage, gradients of results in the second; step by step, one
   // head after the other.
@@ -363,6 +377,7 @@ __global__ void __launch_bounds__(kBlock) dkv_kernel(AttentionShape shape, Atten
   const int own_column = lane() % 4 * 2, queries = static_cast<int>(shape.queries) - own_column;
   const int sees[2] = {static_cast<int>(first_query(shape, own_key)) - own_column,
                        static_cast<int>(first_query(shape, own_key + 8)) - own_column};
+  const int passed = static_cast<int>(own_key + reach) - own_column;
   for (std::int64_t step = 0; step < sharing * steps; ++step) {
     const int stage = static_cast<int>(step % 2);
     if (step + 1 < sharing * steps) copy(step + 1, 1 - stage);
@@ -379,7 +394,8 @@ __global__ void __launch_bounds__(kBlock) dkv_kernel(AttentionShape shape, Atten
 #pragma unroll
       for (int i = 0; i < 4; ++i) {
         const int column = n * 8 + own_column + i % 2, query = first + n * 8 + i % 2;
-        const bool seen = query < queries && query >= sees[i / 2];
+        const bool seen =
+            query < queries && query >= sees[i / 2] && (!kWindow || query < passed + i / 2 * 8);
         p[n][i] = seen ? exp2_approximate(p[n][i] * scale - statistics[stage][0][column]) : 0;
         ds[n][i] = p[n][i] * (ds[n][i] - statistics[stage][1][column]);
       }
@@ -404,21 +420,21 @@ constexpr std::size_t shared_of(int rows) {
   return static_cast<std::size_t>(rows) * kPitch<kDim> * 2;
 }
 
-template <typename T, int kDim>
+template <typename T, int kDim, bool kWindow>
 void forward_of(const AttentionShape& shape, const AttentionOperands<T>& operands,
                 StreamHandle stream) {
-  launch(forward_kernel<T, kDim>, grid_of(shape.queries, shape.heads, shape.batch), dim3(kBlock),
-         shared_of<kDim>(kRows + 2 * kKeys), stream, shape, operands);
+  launch(forward_kernel<T, kDim, kWindow>, grid_of(shape.queries, shape.heads, shape.batch),
+         dim3(kBlock), shared_of<kDim>(kRows + 2 * kKeys), stream, shape, operands);
 }
 
-template <typename T, int kDim>
+template <typename T, int kDim, bool kWindow>
 void backward_of(const AttentionShape& shape, const AttentionOperands<T>& operands,
                  StreamHandle stream) {
   const std::size_t shared = shared_of<kDim>(2 * kRows + 4 * kInner);
-  launch(dq_kernel<T, kDim>, grid_of(shape.queries, shape.heads, shape.batch), dim3(kBlock), shared,
-         stream, shape, operands);
-  launch(dkv_kernel<T, kDim>, grid_of(shape.keys, shape.kv_heads, shape.batch), dim3(kBlock),
-         shared, stream, shape, operands);
+  launch(dq_kernel<T, kDim, kWindow>, grid_of(shape.queries, shape.heads, shape.batch),
+         dim3(kBlock), shared, stream, shape, operands);
+  launch(dkv_kernel<T, kDim, kWindow>, grid_of(shape.keys, shape.kv_heads, shape.batch),
+         dim3(kBlock), shared, stream, shape, operands);
 }
 
 }  // namespace
@@ -426,19 +442,17 @@ void backward_of(const AttentionShape& shape, const AttentionOperands<T>& operan
 template <typename T>
 void attention_forward_mma(const AttentionShape& shape, const AttentionOperands<T>& operands,
                            StreamHandle stream) {
-  if (shape.head_dim <= 64)
-    forward_of<T, 64>(shape, operands, stream);
-  else
-    forward_of<T, 128>(shape, operands, stream);
+  const auto narrow = shape.window > 0 ? forward_of<T, 64, true> : forward_of<T, 64, false>;
+  const auto wide = shape.window > 0 ? forward_of<T, 128, true> : forward_of<T, 128, false>;
+  (shape.head_dim <= 64 ? narrow : wide)(shape, operands, stream);
 }
 
 template <typename T>
 void attention_backward_mma(const AttentionShape& shape, const AttentionOperands<T>& operands,
                             StreamHandle stream) {
-  if (shape.head_dim <= 64)
-    backward_of<T, 64>(shape, operands, stream);
-  else
-    backward_of<T, 128>(shape, operands, stream);
+  const auto narrow = shape.window > 0 ? backward_of<T, 64, true> : backward_of<T, 64, false>;
+  const auto wide = shape.window > 0 ? backward_of<T, 128, true> : backward_of<T, 128, false>;
+  (shape.head_dim <= 64 ? narrow : wide)(shape, operands, stream);
 }
 
 #define STEPCAST_OF(T)                                                                     \
