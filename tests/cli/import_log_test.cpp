@@ -73,6 +73,16 @@ double number_at(JsonValue value, std::initializer_list<const char*> keys) {
   return value.as_number().value();
 }
 
+TEST_F(ImportLog, MeasuredTakesALogAsItTakesItsImport) {
+  ASSERT_EQ(import({"train.log"}).exit_code, 0);
+  const auto expected_with = [&](const char* file) {
+    const ProgramRun run = stepcast({"predict", "mine.json", "--measured", file, "--json"});
+    EXPECT_EQ(run.exit_code, 0) << run.err;
+    return number_at(parse_json(run.out, file).root(), {"expected_step_time_s"});
+  };
+  EXPECT_EQ(expected_with("train.log"), expected_with("mine.json"));
+}
+
 TEST_F(ImportLog, PredictComparesLikeWithLike) {
   ASSERT_EQ(import({"train.log"}).exit_code, 0);
   const JsonValue report = parse_json(stepcast({"predict", "mine.json", "--json"}).out, "").root();
