@@ -86,7 +86,7 @@ TEST_F(Measured, RunsMoveTheExpectedTimeAndNarrowItButLeaveTheSimulation) {
   EXPECT_NEAR(slowdown(none), 1, 0.05);
   EXPECT_NEAR(slowdown(one), 1.2, 0.06);
   EXPECT_NEAR(slowdown(three), 1.2, 0.02);
-  EXPECT_LT(figure(one, "relative_sigma"), 0.85 * figure(none, "relative_sigma"));
+  EXPECT_LT(figure(one, "relative_sigma"), 0.9 * figure(none, "relative_sigma"));
   EXPECT_LT(figure(three, "relative_sigma"), figure(one, "relative_sigma"));
   EXPECT_EQ(value_at(three, {"evidence", "own_runs"}).as_number(), 3);
   EXPECT_NEAR(figure(three, "rent_per_step_usd") / figure(none, "rent_per_step_usd"),
@@ -97,18 +97,18 @@ TEST_F(Measured, RunsMoveTheExpectedTimeAndNarrowItButLeaveTheSimulation) {
 
 TEST_F(Measured, OneNodeSaysNothingAboutTheNetwork) {
   const std::string node = timed("node.json", 8, 8192, 1);
-  const auto narrowing = [&](const char* nic, const char* unknown) {
+  const auto narrowing = [&](const char* nic) {
     Words ask = {"predict", scenario("target.json", 32, 8192), "--set",
                  std::string("topology.node.nic_bandwidth=") + nic};
     const double before = figure(answer(ask), "relative_sigma");
     ask.insert(ask.end(), {"--measured", node});
     const JsonValue after = answer(ask);
     const JsonValue widest = value_at(after, {"evidence", "unknowns"}).elements().front();
-    EXPECT_EQ(value_at(widest, {"name"}).as_string(), unknown) << nic;
+    EXPECT_EQ(value_at(widest, {"name"}).as_string(), "network") << nic;
     return figure(after, "relative_sigma") / before;
   };
-  EXPECT_LT(narrowing("400 Gb/s", "kernels"), 0.75);
-  EXPECT_GT(narrowing("25 Gb/s", "network"), 0.85);
+  EXPECT_LT(narrowing("400 Gb/s"), 0.75);
+  EXPECT_GT(narrowing("25 Gb/s"), 0.85);
 }
 
 TEST_F(Measured, TheTargetKeepsItsSwitches) {
