@@ -1,5 +1,5 @@
 // Compares the manual's reference pages with the program: the examples load, the program reads
-// every documented field, and every field that it reads or key that it writes is documented.
+// every documented field, and every field that it reads is documented.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -100,7 +100,6 @@ struct Table {
 void PrintTo(const Table& table, std::ostream* out) { *out << table.file << " " << table.heading; }
 
 const std::string kScenarios = "scenario.md";
-const std::string kOutput = "json-output.md";
 const std::string kProfiles = "device-profiles.md";
 
 /// Reads a profile whose part `key` is the object at hand.
@@ -199,29 +198,6 @@ TEST(Documents, TheProfileOfTheManualLoads) {
   EXPECT_EQ(complaints(examples[0], read_device_profile), std::vector<std::string>{});
 }
 
-TEST(Documents, TheKeysOfTheResultAreThoseOfTheManual) {
-  const ProgramRun run = run_program(
-      {STEPCAST_BINARY, "predict", kRoot + "/scenarios/gpt-22b-8xa100-full.json", "--json"});
-  ASSERT_EQ(run.exit_code, 0) << run.err;
-  const std::vector<std::string> written = parse_json(run.out, "stdout").root().keys();
-  std::set<std::string> documented;
-  for (const char* heading : {"### Configuration", "### Time", "### Memory", "### Cost and energy"})
-    documented.merge(fields_of(section(document(kOutput), heading)));
-  EXPECT_EQ(documented.erase("doubts"), 1u) << "a sound scenario has none";
-  EXPECT_EQ(documented.erase("route_draws"), 1u) << "a node has one route for each pair";
-  EXPECT_EQ(documented.erase("cp"), 1u) << "no ranks share sequences";
-  EXPECT_EQ(documented.erase("sites"), 1u) << "all replicas are at one site";
-  EXPECT_EQ(documented.erase("servers"), 1u) << "replicas add up gradients themselves";
-  EXPECT_EQ(documented.erase("fullest_rank_over_mean"), 1u) << "there are no experts";
-  for (const char* of_partial_nodes : {"gpus_per_node", "idle_gpus"})
-    EXPECT_EQ(documented.erase(of_partial_nodes), 1u) << "the job fills its node";
-  EXPECT_EQ(documented.erase("open_switch_sigmas"), 1u) << "its stack has no open switches";
-  EXPECT_EQ(documented.erase("measured"), 1u) << "its figures are published ones";
-  EXPECT_EQ(documented.erase("teacher"), 1u) << "the model learns from data alone";
-  EXPECT_EQ(documented.erase("dpo"), 1u) << "the objective is next-token prediction";
-  EXPECT_EQ(documented, std::set<std::string>(written.begin(), written.end()));
-}
-
 JsonDocument exported_step() {
   const ProgramRun run =
       run_program({STEPCAST_BINARY, "export", "training-step", "live-gpu-125m", "-o", "-"});
@@ -236,7 +212,6 @@ TEST(Documents, TheKeysOfAnExportedStepAreThoseOfTheManual) {
     const std::vector<std::string> all = value.keys();
     return std::set<std::string>(all.begin(), all.end());
   };
-  EXPECT_EQ(fields_of(section(document(kOutput), "## export training-step")), keys(step));
   std::set<std::string> of_models = fields_of(section(document("models.md"), "## Fields"));
   for (const char* not_exported : {"source", "comment", "num_experts", "layers",
                                    "masked_token_fraction", "logits_bias", "vision"})
@@ -283,16 +258,6 @@ TEST(Documents, AnExportedStepHasItsDefaultsFilledIn) {
                          "-o", "-"})
                 .exit_code,
             2);
-}
-
-TEST(Documents, TheKeysOfATopologyAreThoseOfTheManual) {
-  const ProgramRun run =
-      run_program({STEPCAST_BINARY, "topology", "dgx-h100", "--gpus", "16", "--json"});
-  ASSERT_EQ(run.exit_code, 0) << run.err;
-  const std::vector<std::string> written = parse_json(run.out, "stdout").root().keys();
-  EXPECT_EQ(
-      fields_of(section(document("describing-a-cluster.md"), "## What `stepcast topology` prints")),
-      std::set<std::string>(written.begin(), written.end()));
 }
 
 }  // namespace

@@ -1,6 +1,7 @@
 """Fine-tuning configurations come out of `stepcast import` as their frameworks would run them.
 
-tools/manual/contributing.md describes the manifest. STEPCAST_BINARY is the program under test.
+The manifest is like that of public_configurations_test.py, but names a shipped model instead of sizes. Its expected
+values are model-labelled, from the frameworks' source code. STEPCAST_BINARY is the program under test.
 """
 import json
 import os

@@ -11,6 +11,7 @@ import re
 import subprocess
 import tempfile
 import unittest
+from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MANUAL = ROOT / "tools/manual"
@@ -50,9 +51,30 @@ def catalog():
                      if isinstance(names, list) and category != "stack_details")
 
 
+def abridged(value: Any, shown: set[tuple[str, ...]], indent: str = "") -> str:
+    """Formats JSON for reading, with rounded numbers, shortened text and only the first element of each list.
+
+    `shown` collects the keys of the long objects, so that a page spells out each kind once.
+    """
+    if isinstance(value, list) and value:
+        return f"[{abridged(value[0], shown, indent)}{', ...' if value[1:] else ''}]"
+    if isinstance(value, float):
+        return format(float(f"{value:.3g}"), "g")
+    if not isinstance(value, dict):
+        return json.dumps(value[:60] + "..." if isinstance(value, str) and len(value) > 63 else value)
+    if tuple(value) in shown:
+        return "{...}"
+    members = [f'"{key}": {abridged(member, shown, indent + "  ")}' for key, member in value.items()]
+    if len(indent + ", ".join(members)) <= 90:
+        return "{" + ", ".join(members) + "}"
+    shown.add(tuple(value))
+    return "{\n" + ",\n".join(f"{indent}  {member}" for member in members) + f"\n{indent}}}"
+
+
 def with_examples_run(page):
     """Returns the page with the output that its console examples have now, and the commands that failed."""
     failures = []
+    shown = set()
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name, "work")
         folder.mkdir()
@@ -68,15 +90,23 @@ def with_examples_run(page):
                 failures.append(f"{page.name}: {script}\n{done.stderr}")
             return output.replace(f"{ROOT}/", "")
 
+        def run_abridged(script: str, keys: list[str]) -> str:
+            document = json.loads(run(script) or "{}")
+            selected = {key: value for key, value in document.items() if key in keys or not keys}
+            if not selected:
+                failures.append(f"{page.name}: {script} writes none of {keys}")
+            return abridged(selected, shown) + "\n"
+
         def update(fence):
             info, body = fence.group(1).split(), fence.group(2)
+            if info[:1] == ["console"]:
+                output = functools.partial(run_abridged, keys=info[2:]) if "abridged" in info else run
+                lines = re.findall(r"^\$ ((?:.*\\\n)*.*)", body, re.M)
+                return f"```{fence.group(1)}\n" + "".join(f"$ {line}\n{output(line)}" for line in lines) + "```"
             if len(info) == 2 and info[1] != "norun":
                 (folder / info[1]).write_text(body)
             elif info == ["sh"]:
                 run(body)
-            elif info == ["console"]:
-                lines = re.findall(r"^\$ ((?:.*\\\n)*.*)", body, re.M)
-                return "```console\n" + "".join(f"$ {line}\n{run(line)}" for line in lines) + "```"
             return fence.group(0)
         return FENCE.sub(update, page.read_text()), failures
 

@@ -1,6 +1,17 @@
 """Public configurations come out of `stepcast import` with the right parameter count and plan.
 
-tools/manual/contributing.md describes the manifest. STEPCAST_BINARY is the program under test.
+Each file in tests/frameworks/public keeps only the settings that determine the model and plan, or could be mistaken
+for them. Launch scripts are reduced to their flags, plus lines written for this test that reproduce printed commands,
+`bash -c` and disabled flags. Runs are placed on dgx-h100 and need not fit in memory. manifest.json has a row per file:
+
+  repository, path, commit  the source on GitHub (possibly a branch, pull request or fork); `note` has remarks
+  options                   import options, chosen for the test, for what the source leaves open
+  sizes, parameters         the model by the framework's rules or published sizes, counted without stepcast;
+                            vocabulary padding counts only if the source states it
+  expected                  plan and batch by the framework's rules; DEFAULTS are always compared
+  refused                   the expected error text; these rows do not count toward the required 40
+
+STEPCAST_BINARY is the program under test.
 """
 import json
 import os
