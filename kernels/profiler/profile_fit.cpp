@@ -313,4 +313,18 @@ FittedProfile fit_profile(const Device& device, const std::vector<TimedKernel>& 
   return result;
 }
 
+void fit_missing_attention(const Device& device, const std::vector<TimedKernel>& timed,
+                           DeviceProfile& profile) {
+  std::map<Dtype, Timed> missing;
+  for (const TimedKernel& one : timed)
+    if (info(one.kernel.kind).family == KernelFamily::kAttention &&
+        find_attention(profile, one.kernel.dtype, "") == nullptr)
+      missing[one.kernel.dtype].push_back(one);
+  FittedProfile result;
+  result.profile = std::move(profile);
+  Fitter fitter(device, result);
+  for (const auto& [dtype, some] : missing) fit_attentions(device, some, dtype, fitter, result);
+  profile = std::move(result.profile);
+}
+
 }  // namespace stepcast

@@ -45,4 +45,10 @@ FittedProfile fit_profile(const Device& device, const std::vector<TimedKernel>& 
                           double points_within, const std::string& kernel_library,
                           const DeviceProfile* base = nullptr);
 
+/// Gives `profile` an attention model with a wide sigma for each dtype that was timed and has none.
+/// One scenario has too few shapes for fit_profile(), and its points time only stepcast's own
+/// kernels, not those of a framework.
+void fit_missing_attention(const Device& device, const std::vector<TimedKernel>& timed,
+                           DeviceProfile& profile);
+
 }  // namespace stepcast

@@ -63,6 +63,22 @@ TEST(ProfileCommand, WritesAProfileThatIsSoundAndGoesOnWhereItStopped) {
   EXPECT_EQ(*document(again.out).member("kept")->as_number(), points);
 }
 
+/// A framework cannot use the points of stepcast's attention kernel, so it needs a model.
+TEST(ProfileCommand, AProfileForAFrameworksScenarioPredictsIt) {
+  const Scratch scenario("framework"), file("for_framework");
+  write_text_file_atomically(scenario.path(), R"({
+    "model": "tiny-llama", "topology": "cpu-2", "stack": "transformers", "plan": {"dp": 1},
+    "training": {"global_batch_size": 1, "seq_len": 32, "precision": "fp32"}})");
+  const ProgramRun ran = run({"--for", scenario.path(), "--rounds", "2", "-o", file.path()});
+  if (ran.exit_code == 6 &&
+      ran.err.find("other processes are using the CPU cores") != std::string::npos)
+    GTEST_SKIP() << ran.err;
+  ASSERT_EQ(ran.exit_code, 0) << ran.err;
+  const ProgramRun predicted = run_program(
+      {STEPCAST_BINARY, "predict", scenario.path(), "--set", "device_profile=" + file.path()});
+  EXPECT_EQ(predicted.exit_code, 0) << predicted.err;
+}
+
 /// The README's first command on the shipped profile: other scenarios are still predicted.
 TEST(ProfileCommand, ACompletedProfileKeepsTheModelsThatItHad) {
   const Scratch file("completed");

@@ -181,6 +181,7 @@ int measure(const ProfileArguments& arguments) {
       !kept.empty())
     std::fprintf(stderr, "kept from the earlier profile, since no new timings improve on it: %s\n",
                  kept.c_str());
+  if (!base) fit_missing_attention(device, run.timed, fitted.profile);
   print(arguments.json ? profile_json(device, run, fitted) : profile_table(device, run, fitted));
   if (!arguments.output.empty())
     write_profile(arguments, fitted.profile,
