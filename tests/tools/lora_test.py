@@ -118,6 +118,27 @@ class Lora(unittest.TestCase):
         report = self.predict("llama3-8b", training, plan, stack={"like": "transformers-liger", "sharding": "fsdp1"})
         self.assertAlmostEqual(report["peak_memory_bytes"] / 23.38e9, 1, delta=0.04)
 
+    def test_fsdp1_casts_the_inputs_of_fp32_adapters_as_ddp_does(self) -> None:
+        # In PEFT 0.18 under PyTorch 2.10's FSDP1, the adapters' dropout receives fp32 tensors.
+        def cost_of_fp32(zero_stage: int, sharding: str) -> float:
+            plan = {"dp": 2, "zero_stage": zero_stage, "micro_batch_size": 4, "recompute": "full"}
+            fp32, bf16 = (self.predict("mistral-7b", {"global_batch_size": 8, "adapters": {**ALL_LINEAR, "dtype": dtype}},
+                                       plan, stack={"like": "transformers", "sharding": sharding})["step_time_s"]
+                          for dtype in ("fp32", "bf16"))
+            return fp32 - bf16
+        ddp = cost_of_fp32(0, "fsdp2")
+        self.assertAlmostEqual(cost_of_fp32(3, "fsdp1") / ddp, 1, delta=0.1)
+        self.assertAlmostEqual(cost_of_fp32(3, "fsdp2") / ddp, 0, delta=0.1)
+
+    def test_a_run_that_nearly_filled_two_rtx_4090_fits(self) -> None:
+        # fsdp_qlora's benchmarks_03_2024.md: this run reserved 22.38 GiB, which leaves 1.1 GiB for CUDA and NCCL.
+        table = ROOT / "tests" / "validation" / "published_finetune_sample.csv"
+        rows = [line for line in table.read_text().splitlines() if line.startswith(("id,", "answerai-016,"))]
+        with tempfile.NamedTemporaryFile("w", suffix=".csv") as file:
+            print(*rows, sep="\n", file=file, flush=True)
+            report = json.loads(subprocess.check_output([STEPCAST, "validate", file.name, "--json"]))
+        self.assertEqual(report["results"][0]["fit"], "tight")
+
     def test_weight_gradients_of_a_split_backward_pass_wait_for_its_last_all_reduce(self) -> None:
         plan = {"tp": 2, "pp": 2, "schedule": "zb_h1"}
         training = {"global_batch_size": 4, "seq_len": 32, "adapters": ALL_LINEAR}

@@ -108,10 +108,13 @@ class AdapterBuilder {
 
  private:
   bool is_fused() const { return step_.traits.fused_adapters; }
-  /// Eager PEFT casts the input to the dtype of fp32 adapters, and autocast casts it back. FSDP
-  /// all-gathers the adapters in 16 bits, so they need no cast.
+  /// Eager PEFT casts the input to the dtype of fp32 adapters, and autocast casts it back. FSDP2
+  /// and ZeRO-3 present the adapters in 16 bits, so they need no cast. FSDP1 all-gathers each
+  /// adapter only after PEFT has read the dtype of its fp32 shard (with use_orig_params, the
+  /// default).
   bool widens_input() const {
-    if (is_fused() || size_of(dtype_) == 4 || step_.splits_parameters()) return false;
+    if (is_fused() || size_of(dtype_) == 4) return false;
+    if (step_.splits_parameters() && !step_.traits.fsdp_keeps_layer_inputs) return false;
     if (step_.traits.fp32_weights) return step_.casts_weights;
     return !step_.adapters->dtype && step_.traits.fp32_adapters.value_or(false);
   }

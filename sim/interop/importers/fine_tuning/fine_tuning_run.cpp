@@ -61,6 +61,10 @@ void finish_numbers(FineTune& tune) {
   // Under Accelerate, FSDP1 and DeepSpeed keep fp32 master weights however the model was loaded.
   const bool keeps_dtype = tune.distribution == Distribution::kDdp ||
                            (tune.distribution == Distribution::kFsdp && tune.fsdp_version == 2);
+  if (tune.distribution == Distribution::kFsdp && tune.fsdp_version == 1 && tune.has_adapters())
+    tune.assume(
+        "FSDP1 handles the adapters like FSDP2; predict's --set stack.sharding=fsdp1 adds its "
+        "casts, and the memory that it needs with reentrant checkpointing");
   if (tune.loads_16_bits && keeps_dtype && !tune.has_adapters() &&
       training.precision != Dtype::kFp16 && size_of(training.precision) <= 2)
     training.formats.master_weights = false;
