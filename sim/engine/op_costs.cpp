@@ -125,6 +125,8 @@ struct CostOf {
       }
       case HostTask::kFsdp:
         return {.issue = costs.per_fsdp_tensor().value() * work.times};
+      case HostTask::kLaunch:
+        return {.issue = costs.issue_compute({.kind = KernelKind::kCopy}).value() * work.times};
       case HostTask::kCounts:
         return {.issue = costs.issue_counts().value()};
       case HostTask::kGraph:

@@ -78,6 +78,7 @@ void GraphWriter::write(const GraphStep& step) {
         writer_.wait_for_compute_on_host();
         writer_.host_work(HostTask::kCounts);
       }
+      if (op.calls > 1) writer_.host_work(HostTask::kLaunch, op.calls - 1);
       return launch(op, step.op, kernels_of(op, step));
     case GraphStep::Kind::kCollective:
       return exchange(step.exchange);

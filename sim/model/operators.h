@@ -289,7 +289,8 @@ struct Operator {
   bool always_again = false;  ///< its results are never kept, but made again in the backward pass
   /// The CPU reads how many rows there are from the GPU before it can issue the forward kernels.
   bool waits_for_counts = false;
-  double filled = 1;  ///< of the rows of its products, those that belong to tokens
+  std::uint32_t calls = 1;  ///< A Python loop launches the work of each pass in this many slices.
+  double filled = 1;        ///< of the rows of its products, those that belong to tokens
   OperatorRole role = OperatorRole::kOther;
   Submodule submodule = Submodule::kNone;
   Projection projection = {};

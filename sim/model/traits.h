@@ -73,6 +73,7 @@ struct Traits {
   bool eager_ring = false;
   bool shifted_logits = false;
   bool tower_input_gradients = false;
+  bool tower_window_loop = false;
   bool efficient_attention = false;
   bool fp32_softmax = false;
   bool torch_delta_rule = false;

@@ -9,6 +9,7 @@
 #include "sim/model/composition.h"
 #include "sim/model/model_fields.h"
 #include "sim/model/part_kinds/text.h"
+#include "sim/model/parts.h"
 
 namespace stepcast {
 namespace {
@@ -176,6 +177,13 @@ bool tower_has_input_embedding(const Model& model) {
   if (!text || !text->vision) return embeds_images(model);
   Problems checked_before;
   return Fields(*text->vision, checked_before).boolean("input_embedding", true);
+}
+
+bool tower_has_windows(const Model& model) {
+  return embeds_images(model) &&
+         std::ranges::any_of(layer_types(model), [](const LayerType& layer) {
+           return layer.kind.chunk > 0 && !layer.model.causal;
+         });
 }
 
 std::int64_t usual_images(const Model& model) {

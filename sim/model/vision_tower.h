@@ -35,6 +35,9 @@ ImageSize image_size_of(const Model& model);
 /// so that Traits::tower_input_gradients applies to it.
 bool tower_has_input_embedding(const Model& model);
 
+/// Returns whether `model` has a tower to which Traits::tower_window_loop applies.
+bool tower_has_windows(const Model& model);
+
 /// Returns the number of images that a sample has when `model` is fine-tuned as usual: 0 for a
 /// model that is used mostly on text.
 std::int64_t usual_images(const Model& model);

@@ -169,6 +169,8 @@ std::string_view name_of(HostTask task) {
       return "graph";
     case HostTask::kFsdp:
       return "fsdp";
+    case HostTask::kLaunch:
+      return "launch";
     case HostTask::kCounts:
       return "counts";
   }

@@ -236,6 +236,7 @@ enum class HostTask : std::uint8_t {
   kGraph,   ///< the launch of a CUDA graph, whose ops follow as `captured`
   kFsdp,    ///< FSDP's hooks for one weight tensor
   kCounts,  ///< an MoE dispatcher's work on the token counts that it has waited for
+  kLaunch,  ///< one more launch of a loop that the next kernel represents
 };
 struct HostWork {
   HostTask what{};

@@ -39,12 +39,20 @@ std::string tower_training_text(const Training& training) {
   return "encoder " + state(images.freeze_tower) + ", projector " + state(images.freeze_projector);
 }
 
+std::string window_loop_text(const Scenario& scenario) {
+  const Traits traits = traits_for(scenario.training, scenario.traits);
+  const bool runs_sdpa = traits.flash_attention || traits.efficient_attention;
+  return runs_sdpa && traits.tower_window_loop && tower_has_windows(scenario.model)
+             ? "; one SDPA call per window (flash_attention_2: stack.tower_window_loop=false)"
+             : "";
+}
+
 }  // namespace
 
 std::vector<std::pair<std::string, std::string>> images_lines(const Scenario& scenario) {
   if (!has_images(scenario)) return {};
   return {{"images", image_sizes_text(scenario)},
-          {"vision tower", tower_training_text(scenario.training)}};
+          {"vision tower", tower_training_text(scenario.training) + window_loop_text(scenario)}};
 }
 
 void write_images(JsonWriter& json, const Scenario& scenario) {

@@ -47,6 +47,7 @@ void set_attention(Stack& stack, std::size_t index) {
     profile.attention_efficiency = 1;
   stack.traits.flash_attention = flash;
   stack.traits.efficient_attention = &chosen == &kAttentions.back();
+  if (chosen.implementation == "FA3") stack.traits.tower_window_loop = false;
   profile.attention_implementation = std::string(chosen.implementation);
 }
 

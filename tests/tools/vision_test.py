@@ -79,6 +79,29 @@ class VisionLanguage(unittest.TestCase):
         # 32 layers save 2 images x 3,072 patches x 1,280 features in bf16. The projector saves a little more.
         self.assertAlmostEqual(saved / (32 * 2 * 3072 * 1280 * 2), 1.05, delta=0.06)
 
+    def test_sdpa_is_launched_once_per_window(self) -> None:
+        def cost_of_loop(question: str) -> float:
+            line = f"predict {question} --lora --mbs 2 --global-batch-size 2 --image-pixels 896x672"
+            line += " --set stack.costs.issue_forward=1ms --set stack.costs.issue_backward=1ms"
+            return (self.answer(line)["step_time_s"] -
+                    self.answer(f"{line} --set stack.tower_window_loop=false")["step_time_s"])
+        # This CPU is the bottleneck. 28 layers have 2 images x 8 x 6 windows of 112 pixels, in three passes.
+        self.assertAlmostEqual(cost_of_loop(QWEN) / (28 * (96 - 1) * 3 * 1e-3), 1, delta=0.02)
+        self.assertEqual(cost_of_loop(f"{QWEN} --mean-length 300 --packing"), 0)
+        self.assertEqual(cost_of_loop(f"--model qwen3-vl-2b {ONE_GPU}"), 0)
+
+    def test_the_attention_package_is_imported_reported_and_exported(self) -> None:
+        for attention in ("sdpa", "flash_attention_2"):
+            with self.subTest(attention), tempfile.TemporaryDirectory() as folder:
+                pathlib.Path(folder, "sft.yaml").write_text(
+                    f"model_name_or_path: Qwen/Qwen2.5-VL-3B-Instruct\nattn_implementation: {attention}\n"
+                    "use_peft: true\ndtype: bfloat16\n")
+                result = run(f"import trl {folder}/sft.yaml --set trainer=sft --topology h100-pcie-1 -o {folder}/a.json")
+                self.assertEqual(result.returncode, 0, result.stderr)
+                self.assertEqual("tower_window_loop" in run(f"predict {folder}/a.json").stdout, attention == "sdpa")
+                run(f"export launch {folder}/a.json -o {folder}/run.sh")
+                self.assertIn(f'"{attention}"', pathlib.Path(folder, "run.sh").read_text())
+
     def test_search_finds_a_plan_as_fast_as_plain_fsdp(self) -> None:
         question = "--model gemma3-12b --topology dgx-h100 --samples 20k --images 1"
         with tempfile.TemporaryDirectory() as folder:

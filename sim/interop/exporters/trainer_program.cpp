@@ -9,6 +9,7 @@
 #include "sim/interop/exporters/trainer_data.h"
 #include "sim/interop/exporters/trainer_images.h"
 #include "sim/model/composition.h"
+#include "sim/model/vision_tower.h"
 #include "sim/plan/adapted_model.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/microbatches.h"
@@ -353,6 +354,8 @@ std::string trainer_attention(const Scenario& scenario) {
       std::ranges::any_of(model.layer_runs, [](const LayerRun& run) { return run.chunk > 0; });
   if (needs_mask || runs_on_cpus(scenario)) return "sdpa";
   if (scenario.stack.attention_implementation == "FA3") return "flash_attention_3";
+  if (tower_has_windows(scenario.model) && !scenario.traits.tower_window_loop)
+    return "flash_attention_2";
   // PyTorch's own operator has the kernels of FlashAttention-2 and cuDNN, but computes the scores
   // of padding and between joined samples before it masks them.
   const Training& training = scenario.training;

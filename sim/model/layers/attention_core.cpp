@@ -172,6 +172,17 @@ TensorId add_weighted_values(GraphBuilder& graph, const AttentionCore& core, Ten
   return context;
 }
 
+/// Without FlashAttention's package, Transformers reads the lengths of a vision tower's windows
+/// from the GPU, and calls SDPA for each. The kernels are timed as one; only the CPU does more.
+Operator with_window_loop(const GraphBuilder& graph, Operator op) {
+  const LocalShape& shape = graph.shape();
+  const std::int64_t window = graph.run().chunk;
+  if (!shape.traits.tower_window_loop || window == 0 || graph.model().causal) return op;
+  op.waits_for_counts = true;
+  op.calls = static_cast<std::uint32_t>(shape.batch * ((shape.seq_len + window - 1) / window));
+  return op;
+}
+
 /// The memory-efficient kernel of SDPA [Rabe and Staats 2021] keeps its scores on the chip. It is
 /// timed as the kernels of unfused attention, which all use the same row of scores here.
 TensorId add_efficient_attention(GraphBuilder& graph, const AttentionCore& core) {
@@ -190,22 +201,23 @@ TensorId add_efficient_attention(GraphBuilder& graph, const AttentionCore& core)
   const auto product = [&](const OperandRef& a, const OperandRef& b, const OperandRef& result) {
     return batched_product(graph, kBatchedGemmBackward, a, b, result);
   };
-  graph.add({.name = core.name + ".core",
-             .inputs = inputs,
-             .outputs = {context},
-             .saved = inputs,
-             .inner = {row},
-             .forward = {batched_product(graph, kBatchedGemmForward, value(core.queries),
-                                         turned(core.keys), scores),
-                         softmax,
-                         batched_product(graph, kBatchedGemmForward, scores, value(core.values),
-                                         stepcast::value(context, context_of(core)))},
-             .backward = {product(dcontext, turned(core.values), scores),
-                          product(across, dcontext, gradient(core.values)), softmax,
-                          product(scores, value(core.keys), gradient(core.queries)),
-                          product(across, value(core.queries), gradient(core.keys))},
-             .weights = core.sinks,
-             .attention_core = true});
+  graph.add(with_window_loop(
+      graph, {.name = core.name + ".core",
+              .inputs = inputs,
+              .outputs = {context},
+              .saved = inputs,
+              .inner = {row},
+              .forward = {batched_product(graph, kBatchedGemmForward, value(core.queries),
+                                          turned(core.keys), scores),
+                          softmax,
+                          batched_product(graph, kBatchedGemmForward, scores, value(core.values),
+                                          stepcast::value(context, context_of(core)))},
+              .backward = {product(dcontext, turned(core.values), scores),
+                           product(across, dcontext, gradient(core.values)), softmax,
+                           product(scores, value(core.keys), gradient(core.queries)),
+                           product(across, value(core.queries), gradient(core.keys))},
+              .weights = core.sinks,
+              .attention_core = true}));
   return context;
 }
 
@@ -256,7 +268,7 @@ TensorId add_fused_attention(GraphBuilder& graph, const AttentionCore& core) {
                   {stepcast::gradient(context, context_of(core)), gradient(core.queries),
                    gradient(core.keys), gradient(core.values)});
   op.backward = {{.kernel = kernel, .operands = operands, .arguments = arguments}};
-  graph.add(std::move(op));
+  graph.add(with_window_loop(graph, std::move(op)));
   return context;
 }
 

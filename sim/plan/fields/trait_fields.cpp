@@ -1,6 +1,7 @@
 // The "traits" of a stack.
 #include "sim/plan/adapters.h"
 #include "sim/plan/fields/fields.h"
+#include "sim/plan/sequence_lengths.h"
 
 namespace stepcast {
 namespace {
@@ -103,6 +104,11 @@ constexpr FieldRow<Traits> kTraitFields[] = {
                                           "With activation checkpointing, a frozen vision tower "
                                           "has a backward pass too, as in Transformers 5")
         .affects(kStackSwitch),
+    field<&Traits::tower_window_loop>(
+        "tower_window_loop",
+        "A vision tower launches attention once per window, as Transformers does with SDPA; "
+        "`false` is its `flash_attention_2`")
+        .affects(kStackSwitch),
     field<&Traits::efficient_attention>(
         "efficient_attention",
         "Without `flash_attention`: the scores take the time of unfused attention, but no memory, "
@@ -162,6 +168,9 @@ FieldTable<Traits> trait_fields() { return kTraitFields; }
 
 Traits traits_for(const Training& training, Traits traits) {
   if (training.loss) traits.fused_loss = training.loss != Loss::kPlain;
+  // Document masks need FlashAttention's variable-length kernel, which also takes all windows.
+  if (has_lengths(training) && training.lengths->masks_documents())
+    traits.tower_window_loop = false;
   const NumberFormats& formats = training.formats;
   if (training.adapters) {
     // The adapters are the trained weights, so the traits of weights describe them.

@@ -28,8 +28,9 @@ struct FineTune {
   Adapters adapters = {};
   SequenceLengths lengths = {};
   Objective objective = {};
-  Images images = {};             ///< Its count is 1 if a key shows that the run has images.
-  bool adapts_only_text = false;  ///< The adapters' targets exclude a vision tower.
+  Images images = {};               ///< Its count is 1 if a key shows that the run has images.
+  bool adapts_only_text = false;    ///< The adapters' targets exclude a vision tower.
+  bool uses_flash_package = false;  ///< Attention is FlashAttention's own, not SDPA.
   SmallerWeights smaller_weights = {};
   /// The tables of the keys that the readers of the training configuration do not convert.
   std::vector<const KeyTables*> known_keys = {};
