@@ -122,9 +122,10 @@ class Lora(unittest.TestCase):
         # In PEFT 0.18 under PyTorch 2.10's FSDP1, the adapters' dropout receives fp32 tensors.
         def cost_of_fp32(zero_stage: int, sharding: str) -> float:
             plan = {"dp": 2, "zero_stage": zero_stage, "micro_batch_size": 4, "recompute": "full"}
-            fp32, bf16 = (self.predict("mistral-7b", {"global_batch_size": 8, "adapters": {**ALL_LINEAR, "dtype": dtype}},
-                                       plan, stack={"like": "transformers", "sharding": sharding})["step_time_s"]
-                          for dtype in ("fp32", "bf16"))
+            fp32, bf16 = (
+                self.predict("mistral-7b", {"global_batch_size": 8, "adapters": {**ALL_LINEAR, "dtype": dtype}},
+                             plan, stack={"like": "transformers", "sharding": sharding})["step_time_s"]
+                for dtype in ("fp32", "bf16"))
             return fp32 - bf16
         ddp = cost_of_fp32(0, "fsdp2")
         self.assertAlmostEqual(cost_of_fp32(3, "fsdp1") / ddp, 1, delta=0.1)

@@ -96,7 +96,7 @@ class VisionLanguage(unittest.TestCase):
                 pathlib.Path(folder, "sft.yaml").write_text(
                     f"model_name_or_path: Qwen/Qwen2.5-VL-3B-Instruct\nattn_implementation: {attention}\n"
                     "use_peft: true\ndtype: bfloat16\n")
-                result = run(f"import trl {folder}/sft.yaml --set trainer=sft --topology h100-pcie-1 -o {folder}/a.json")
+                result = run(f"import trl {folder}/sft.yaml --set trainer=sft --topology h200-1 -o {folder}/a.json")
                 self.assertEqual(result.returncode, 0, result.stderr)
                 self.assertEqual("tower_window_loop" in run(f"predict {folder}/a.json").stdout, attention == "sdpa")
                 run(f"export launch {folder}/a.json -o {folder}/run.sh")
