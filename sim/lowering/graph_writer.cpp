@@ -165,6 +165,7 @@ void GraphWriter::add_weight_gradients(const Operator& op, std::uint32_t index) 
   Compute compute{.kernel = {.kind = same_type ? KernelKind::kAddGradient : KernelKind::kAccumulate,
                              .dtype = step_.shape.storage(),
                              .dims = {graph().parameters(op)}}};
+  if (!step_.without_operands) compute.operands.reserve(2 * op.weights.size());
   for (const WeightId id : op.weights) {
     if (step_.without_operands) break;
     compute.operands.push_back({.view = weight_gradient(op, index, id), .access = Access::kRead});

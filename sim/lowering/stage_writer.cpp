@@ -1,14 +1,9 @@
 #include "sim/lowering/stage_writer.h"
 
 #include <algorithm>
+#include <iterator>
 
 namespace stepcast {
-namespace {
-
-/// The usual number of ops between two pauses of a pass; a growing list moves all of its ops.
-constexpr std::size_t kOpsPerPart = 32;
-
-}  // namespace
 
 StageWriter::StageWriter(std::string name, std::uint32_t num_microbatches)
     : builder_(std::move(name), num_microbatches),
@@ -25,6 +20,8 @@ BlockId StageWriter::begin_block(std::string name, std::vector<EventId> arrivals
 std::vector<EventId> StageWriter::end_block() {
   waits_for_compute();
   flush();
+  if (std::vector<Block>& blocks = builder_.facts().blocks; blocks.size() > first_part_ + 1)
+    blocks.back().ops.shrink_to_fit();
   signalled_in_block_ = false;
   return std::exchange(arrivals_, {});
 }
@@ -36,7 +33,13 @@ void StageWriter::pause() {
   const std::string name = program.blocks[first_part_].name;
   const bool captured = captured_;
   builder_.begin_block(name + ".part" + std::to_string(program.blocks.size() - first_part_));
-  builder_.facts().blocks.back().ops.reserve(kOpsPerPart);
+  // A pass has many short parts. Each gets a list of its exact size, and hands the grown one on.
+  std::vector<Block>& blocks = builder_.facts().blocks;
+  std::vector<Op>& finished = blocks[blocks.size() - 2].ops;
+  std::vector<Op>& grown = blocks.back().ops;
+  grown.swap(finished);
+  finished.assign(std::make_move_iterator(grown.begin()), std::make_move_iterator(grown.end()));
+  grown.clear();
   place(origin_, false);
   if (captured) begin_capture();
 }

@@ -7,16 +7,18 @@
 namespace stepcast {
 namespace {
 
-/// Stays out of line, so that its callers need no stack frame for the message.
-[[noreturn, gnu::noinline]] void fail_undeclared(std::uint32_t id, const char* what) {
-  STEPCAST_CHECK(false, std::string(what) + " " + std::to_string(id) + " was never declared");
-}
-
-void check_id(std::uint32_t id, std::size_t count, const char* what) {
-  if (id >= count) fail_undeclared(id, what);
-}
+/// Converts to the result of `make`, so that emplace_back() constructs that in place.
+template <typename Make>
+struct InPlace {
+  Make make;
+  explicit operator Op() const { return make(); }
+};
 
 }  // namespace
+
+void ProgramBuilder::fail_undeclared(std::uint32_t id, const char* what) {
+  STEPCAST_CHECK(false, std::string(what) + " " + std::to_string(id) + " was never declared");
+}
 
 ProgramBuilder::ProgramBuilder(std::string name, std::uint32_t num_microbatches) {
   STEPCAST_CHECK(num_microbatches >= 1, name + ": a step has at least one microbatch");
@@ -79,13 +81,11 @@ template <typename Kind>
   STEPCAST_CHECK(!program_.blocks.empty(), program_.name + ": no block is open");
   for (const EventId event : order.waits_for) check_id(event, program_.events.size(), "event");
   if (order.signals != kNone) check_id(order.signals, program_.events.size(), "event");
-  Op& op = program_.blocks.back().ops.emplace_back();
-  op.stream = stream;
-  op.signals = order.signals;
-  op.waits_for.swap(order.waits_for);
-  op.what = std::forward<Kind>(what);
-  op.origin = origin_;
-  op.captured = captured_;
+  const auto make = [&] {
+    return Op{stream,  order.signals, std::move(order.waits_for), std::forward<Kind>(what),
+              origin_, captured_};
+  };
+  program_.blocks.back().ops.emplace_back(InPlace<decltype(make)>{make});
 }
 
 void ProgramBuilder::compute(Compute compute, Order order) {
@@ -151,12 +151,6 @@ void ProgramBuilder::host_work(HostTask task, std::uint32_t times, std::vector<C
     for (const Operand& operand : kernel.operands) check_view(operand.view);
   append(Stream::kCompute, HostWork{.what = task, .times = times, .kernels = std::move(kernels)},
          {});
-}
-
-void ProgramBuilder::call(BlockId block, std::uint32_t microbatch) {
-  check_id(block, program_.blocks.size(), "block");
-  check_id(microbatch, program_.num_microbatches, "microbatch");
-  program_.calls.push_back({.block = block, .microbatch = microbatch});
 }
 
 bool ProgramBuilder::is_resident(BufferId buffer) const {

@@ -70,7 +70,12 @@ class ProgramBuilder {
   void host_wait(Stream stream);
   void host_work(HostTask task, std::uint32_t times = 1, std::vector<Compute> kernels = {});
 
-  void call(BlockId block, std::uint32_t microbatch);
+  void call(BlockId block, std::uint32_t microbatch) {
+    check_id(block, program_.blocks.size(), "block");
+    check_id(microbatch, program_.num_microbatches, "microbatch");
+    const Call call{.block = block, .microbatch = microbatch};
+    program_.calls.push_back(call);
+  }
   Bytes size_of(BufferId buffer) const;
   std::int64_t elements_of(BufferId buffer) const;
   /// All of a buffer, as one row.
@@ -83,6 +88,11 @@ class ProgramBuilder {
   Program finish() &&;
 
  private:
+  static void check_id(std::uint32_t id, std::size_t count, const char* what) {
+    if (id >= count) fail_undeclared(id, what);
+  }
+  /// Stays out of line, so that its callers need no stack frame for the message.
+  [[noreturn, gnu::noinline]] static void fail_undeclared(std::uint32_t id, const char* what);
   template <typename Kind>
   void append(Stream stream, Kind&& what, Order&& order);
   void check_view(const View& view) const;

@@ -30,13 +30,6 @@ std::vector<ChannelRow> first_channels() {
           {"previous", kSend, Channel::kRecvNext, "pipeline", pipeline, true}};
 }
 
-std::optional<Channel> channel_of(const What& what) {
-  if (const Collective* collective = std::get_if<Collective>(&what)) return collective->channel;
-  if (const Send* send = std::get_if<Send>(&what)) return send->channel;
-  if (const Recv* recv = std::get_if<Recv>(&what)) return recv->channel;
-  return std::nullopt;
-}
-
 std::vector<bool> channels_used(const Program& program) {
   std::vector<std::uint8_t> called(program.blocks.size());
   std::vector<bool> used(program.channels.size());

@@ -16,7 +16,12 @@ std::vector<StreamRow> first_streams();
 std::vector<ChannelRow> first_channels();
 
 /// Returns the communicator (channel) that an op uses, or nothing if the op does not communicate.
-std::optional<Channel> channel_of(const What& what);
+inline std::optional<Channel> channel_of(const What& what) {
+  if (const Collective* collective = std::get_if<Collective>(&what)) return collective->channel;
+  if (const Send* send = std::get_if<Send>(&what)) return send->channel;
+  if (const Recv* recv = std::get_if<Recv>(&what)) return recv->channel;
+  return std::nullopt;
+}
 
 inline const ChannelRow& row_of(const Program& program, Channel channel) {
   return program.channels[static_cast<std::size_t>(channel)];

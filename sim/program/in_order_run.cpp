@@ -33,22 +33,29 @@ class InOrderRank {
   }
 
   /// Issues ops until one must wait. Returns whether a transfer was among them.
-  bool advance() {
+  [[gnu::noinline]] bool advance() {
     bool has_issued = false;
-    const std::span<const Call> calls = program_.calls;
-    for (; call_ < calls.size(); ++call_, step_ = 0)
-      for (const Step& step : std::span(steps_[calls[call_].block]).subspan(step_)) {
-        if (!are_finished(step.awaited)) return has_issued;
-        ++step_;
-        if (step.issued == 0) continue;
-        ++issued_[std::countr_zero(step.issued)];
-        unfinished_ |= step.issued;
+    const std::vector<Step>* const of_block = steps_.data();
+    const auto end = program_.calls.end();
+    for (auto call = call_; call != end; ++call) {
+      const std::vector<Step>& steps = of_block[call->block];
+      for (auto step = steps.begin() + std::exchange(step_, 0); step != steps.end(); ++step) {
+        if (!are_finished(step->awaited)) {
+          call_ = call;
+          step_ = step - steps.begin();
+          return has_issued;
+        }
+        if (step->issued == 0) continue;
+        ++issued_[std::countr_zero(step->issued)];
+        unfinished_ |= step->issued;
         has_issued = true;
       }
+    }
+    call_ = end;
     return has_issued;
   }
 
-  bool has_ended() { return call_ == program_.calls.size() && are_finished(unfinished_); }
+  bool has_ended() { return call_ == program_.calls.end() && are_finished(unfinished_); }
 
  private:
   using ChannelBits = std::uint32_t;
@@ -105,7 +112,8 @@ class InOrderRank {
   std::array<std::vector<const std::uint32_t*>, kMaxChannels> partners_;  // their `issued_`
   ChannelBits unfinished_ = 0;
   std::vector<std::vector<Step>> steps_;  // by block
-  std::size_t call_ = 0, step_ = 0;
+  std::vector<Call>::const_iterator call_ = program_.calls.begin();
+  std::ptrdiff_t step_ = 0;
 };
 
 }  // namespace

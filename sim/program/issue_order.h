@@ -92,10 +92,6 @@ struct BlockOrder {
   /// and, in the last entry, by the CPU.
   std::array<Past<kStreams>, kStreams + 1> left;
   std::vector<std::uint32_t> held_back;  ///< indices of the `left` clocks that the block advances
-  /// The sets of vector clocks (counts of finished ops per stream) that must be merged when this op
-  /// sequence ends, as indices into `known`. IssueOrder::leave() needs them to update the clocks of
-  /// the streams, the CPU and the signaled events.
-  std::vector<std::uint32_t> left_from;
   StreamClock<kStreams> issued;
 
   /// The index of the CPU's vector clock, after those of the streams. An op that the CPU has waited
@@ -221,13 +217,6 @@ struct ProgramOrder {
     for (BlockOrder<kStreams>& block : blocks) {
       std::erase_if(block.signals,
                     [&](const auto& signal) { return event_of[signal.event] == kNone; });
-      for (const auto& signal : block.signals) block.left_from.push_back(signal.reached.known);
-      for (const std::uint32_t clock : block.held_back)
-        block.left_from.push_back(block.left[clock].known);
-      std::ranges::sort(block.left_from);
-      // Clang 14 cannot compile std::ranges::unique from libstdc++ 12.
-      block.left_from.erase(std::unique(block.left_from.begin(), block.left_from.end()),
-                            block.left_from.end());
     }
   }
 
@@ -252,21 +241,31 @@ class IssueOrder {
 
   /// Creates a tracker of finished ops, positioned at the start of a step. Keeps a reference to
   /// `order`.
-  IssueOrder(const ProgramOrder<kStreams>& order, std::uint32_t num_microbatches)
-      : order_(order), event_index_(order.awaited, num_microbatches), events_(event_index_.size()) {
-    for (const BlockOrder<kStreams>& block : order.blocks)
-      if (!block.left_from.empty() && known_.size() <= block.left_from.back())
-        known_.resize(block.left_from.back() + 1);
+  IssueOrder(const ProgramOrder<kStreams>& order, std::uint32_t num_microbatches) {
+    const InstanceIndex events(order.awaited, num_microbatches);
+    clocks_.resize(kFirstEvent + events.size());
+    is_signalled_.resize(clocks_.size());
+    const auto place_of = [&](EventId event) {
+      const std::size_t first = events(order.event_of[event], 0);
+      return Place{kFirstEvent + first, events(order.event_of[event], 1) - first};
+    };
+    effects_.reserve(order.blocks.size());
+    for (const BlockOrder<kStreams>& block : order.blocks) {
+      effects_.push_back(effect_of(block, place_of));
+      merged_.resize(std::max(merged_.size(), effects_.back().updates.size()));
+    }
   }
 
   void enter(const Call& call) {
-    block_ = &order_.blocks[call.block];
+    effect_ = &effects_[call.block];
     microbatch_ = call.microbatch;
   }
   /// Returns whether earlier op sequences have signaled every event that the sequence passed to
   /// enter() needs from them.
   bool finds_signals() {
-    return std::ranges::all_of(block_->awaited, [&](EventId id) { return event(id).signalled; });
+    for (const Place& event : effect_->awaited)
+      if (!is_signalled_[event.at(microbatch_)]) return false;
+    return true;
   }
 
   /// Returns how many ops of `stream`, counted from the start of the training step, have finished
@@ -274,83 +273,117 @@ class IssueOrder {
   std::uint32_t ended(const Past<kStreams>& past, Stream stream) const {
     if (past.is_whole(stream)) return position(stream, past.ended[stream]);
     std::uint32_t ended = 0;
-    for (const std::uint32_t source : block_->known[past.known])
+    for (const std::uint32_t source : block().known[past.known])
       ended = std::max(ended, clock_of(source)[stream]);
     return ended;
   }
-  Clock ended(const Past<kStreams>& past) const { return ended(past, known(past.known)); }
+  Clock ended(const Past<kStreams>& past) const {
+    Clock clock;
+    for (const std::uint32_t source : block().known[past.known]) clock.join(clock_of(source));
+    return OwnOps(past).added_to(clock, issued_);
+  }
   /// Converts an op's position on `stream` from `number`, which counts within the op sequence
   /// passed to enter(), to a position that counts from the start of the training step.
   std::uint32_t position(Stream stream, std::uint32_t number) const {
     return issued_[stream] + number;
   }
-  const BlockOrder<kStreams>& block() const { return *block_; }
+  const BlockOrder<kStreams>& block() const { return *effect_->block; }
 
-  void leave() {
-    // Evaluate the clock sets first: all new clocks derive from those before the call.
-    for (const std::uint32_t set : block_->left_from) known_[set] = known(set);
-    for (const auto& signal : block_->signals) {
-      EventState& state = event(signal.event);
-      state.signalled = true;
-      state.clock = ended(signal.reached, known_[signal.reached.known]);
+  [[gnu::flatten]] void leave() {
+    Clock* const clocks = clocks_.data();
+    const std::size_t microbatch = microbatch_;
+    const Clock issued = issued_;
+    // All new clocks derive from those before the call, so they are merged first.
+    Clock* merged = merged_.data();
+    for (const std::vector<Place>& sources : effect_->merges) {
+      Clock clock = clocks[sources.front().at(microbatch)];
+      for (auto source = sources.begin(); ++source != sources.end();)
+        clock.join(clocks[source->at(microbatch)]);
+      *merged++ = clock;
     }
-    for (const std::uint32_t clock : block_->held_back)
-      clocks_[clock] = ended(block_->left[clock], known_[block_->left[clock].known]);
-    const Clock issued = block_->issued;  // A copy cannot alias `issued_`.
+    for (const Update& update : effect_->updates) {
+      const std::size_t target = update.target.at(microbatch);
+      clocks[target] = update.own.added_to(merged_[update.merge], issued);
+      is_signalled_[target] = 1;
+    }
+    const Clock more = block().issued;  // A copy cannot alias `issued_`.
 #pragma GCC unroll 5
-    for (int s = 0; s < kStreams; ++s) issued_.ended[s] += issued.ended[s];
+    for (int s = 0; s < kStreams; ++s) issued_.ended[s] = issued.ended[s] + more.ended[s];
   }
 
  private:
-  struct EventState {
-    bool signalled = false;
-    Clock clock;
+  static constexpr std::size_t kFirstEvent = kStreams + 1;
+
+  /// An index into `clocks_`, which depends on the microbatch for some events.
+  struct Place {
+    std::size_t first = 0, stride = 0;
+    std::size_t at(std::size_t microbatch) const { return first + stride * microbatch; }
   };
-  /// Merges the vector clocks (counts of finished ops per stream) that BlockOrder::known lists at
-  /// index `set`, and returns their elementwise maximum. The clocks have their values from before
-  /// the op sequence passed to enter().
-  Clock known(std::uint32_t set) const {
-    const std::span<const std::uint32_t> sources = block_->known[set];
-    Clock clock = clock_of(sources.front());
-    for (std::size_t i = 1; i < sources.size(); ++i) clock.join(clock_of(sources[i]));
-    return clock;
-  }
-  /// Selects with masks, so that the loop is vectorized. Writing single elements would stall the
-  /// vector loads that copy the clock next.
-  Clock ended(const Past<kStreams>& past, Clock clock) const {
-    static constexpr auto kBits = [] {
-      std::array<std::uint32_t, kStreams> bits{};
-      for (int s = 0; s < kStreams; ++s) bits[s] = 1u << s;
-      return bits;
-    }();
-    const std::uint32_t whole = past.whole;
-#pragma GCC unroll 5
-    for (int s = 0; s < kStreams; ++s) {
-      const std::uint32_t mask = (whole & kBits[s]) == 0 ? 0 : ~0u;
-      clock.ended[s] = (clock.ended[s] & ~mask) | ((issued_.ended[s] + past.ended.ended[s]) & mask);
+  /// The finished ops of the current call, in a form that needs only a few vector instructions.
+  struct OwnOps {
+    explicit OwnOps(const Past<kStreams>& past) : count(past.ended) {
+      for (int s = 0; s < kStreams; ++s)
+        mask.ended[s] = past.is_whole(static_cast<Stream>(s)) ? ~0u : 0;
     }
-    return clock;
-  }
-  std::size_t index_of(EventId id) const { return event_index_(order_.event_of[id], microbatch_); }
-  EventState& event(EventId id) { return events_[index_of(id)]; }
-  const Clock& clock_of(std::uint32_t source) const {
-    constexpr std::uint32_t kClocks = kStreams + 1;
-    return source < kClocks ? clocks_[source]
-                            : events_[index_of(block_->awaited[source - kClocks])].clock;
+    Clock added_to(Clock clock, const Clock& issued) const {
+#pragma GCC unroll 5
+      for (int s = 0; s < kStreams; ++s)
+        clock.ended[s] ^= (clock.ended[s] ^ (issued.ended[s] + count.ended[s])) & mask.ended[s];
+      return clock;
+    }
+    Clock count, mask;
+  };
+  struct Update {
+    Place target;
+    std::size_t merge = 0;  ///< index into Effect::merges
+    OwnOps own;
+  };
+  /// What a call of a block does to the clocks.
+  struct Effect {
+    const BlockOrder<kStreams>* block = nullptr;
+    std::vector<Place> awaited = {};              ///< as BlockOrder::awaited
+    std::vector<std::vector<Place>> merges = {};  ///< sets of clocks whose maximum is needed
+    std::vector<Update> updates = {};
+
+    /// `source` is a member of a set in BlockOrder::known.
+    Place place_of(std::uint32_t source) const {
+      return source < kFirstEvent ? Place{source, 0} : awaited[source - kFirstEvent];
+    }
+  };
+
+  static Effect effect_of(const BlockOrder<kStreams>& block, auto place_of) {
+    Effect effect{.block = &block};
+    for (const EventId event : block.awaited) effect.awaited.push_back(place_of(event));
+    std::vector<std::uint32_t> sets;  // by merge: the index into BlockOrder::known
+    const auto update = [&](Place target, const Past<kStreams>& past) {
+      const auto merge =
+          static_cast<std::size_t>(std::ranges::find(sets, past.known) - sets.begin());
+      if (merge == sets.size()) sets.push_back(past.known);
+      effect.updates.push_back({target, merge, OwnOps(past)});
+    };
+    effect.updates.reserve(block.signals.size() + block.held_back.size());
+    for (const auto& signal : block.signals) update(place_of(signal.event), signal.reached);
+    for (const std::uint32_t clock : block.held_back) update({clock, 0}, block.left[clock]);
+    for (const std::uint32_t set : sets)
+      std::ranges::transform(block.known[set],
+                             effect.merges.emplace_back(block.known[set].size()).begin(),
+                             [&](std::uint32_t source) { return effect.place_of(source); });
+    return effect;
   }
 
-  const ProgramOrder<kStreams>& order_;
-  InstanceIndex event_index_;
-  std::vector<EventState> events_;
-  /// The vector clocks (counts of finished ops per stream) at the start of the op sequence that is
-  /// being verified: one for each stream, then one for the CPU.
-  std::array<Clock, kStreams + 1> clocks_{};
+  const Clock& clock_of(std::uint32_t source) const {
+    return clocks_[effect_->place_of(source).at(microbatch_)];
+  }
+
+  std::vector<Effect> effects_;  // by block
+  /// The vector clocks at the start of the current call: one for each stream, one for the CPU, and
+  /// one for each instance of an event.
+  std::vector<Clock> clocks_;
+  std::vector<std::uint16_t> is_signalled_;  // as `clocks_`; a byte could alias any other member
+  std::vector<Clock> merged_;                // scratch space of leave()
   Clock issued_;
-  const BlockOrder<kStreams>* block_ = nullptr;
+  const Effect* effect_ = nullptr;
   std::uint32_t microbatch_ = 0;
-  /// Scratch space of leave(): for each set of vector clocks in BlockOrder::known, their
-  /// elementwise maximum.
-  std::vector<Clock> known_;
 };
 
 }  // namespace stepcast

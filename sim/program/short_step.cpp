@@ -68,15 +68,15 @@ std::optional<OmittedPeriods> find_periods(std::span<const Call> calls, std::siz
 /// renumbering had merged two microbatches.
 bool has_counterparts(std::span<const MicrobatchCalls> microbatches, std::span<const Call> kept,
                       const OmittedPeriods& omitted) {
-  const std::vector<MicrobatchCalls> counterparts = calls_by_microbatch(kept, microbatches.size());
+  std::vector<std::uint32_t> counts(microbatches.size());
+  for (const Call& call : kept) ++counts[call.microbatch];
   for (std::size_t id = 0; id < microbatches.size(); ++id) {
     const MicrobatchCalls& own = microbatches[id];
     const std::size_t periods =
         own.last < omitted.begin
             ? 0
             : std::min(omitted.count, (own.last - omitted.begin) / omitted.length + 1);
-    if (own.count > 0 && counterparts[id - periods * omitted.advance].count != own.count)
-      return false;
+    if (own.count > 0 && counts[id - periods * omitted.advance] != own.count) return false;
   }
   return true;
 }
@@ -92,6 +92,7 @@ std::vector<Call> shortened(const Program& program) {
   if (!omitted) return calls;
   std::vector<Call> kept(calls.data(), calls.data() + omitted->begin);
   const auto shift = static_cast<std::uint32_t>(omitted->count * omitted->advance);
+  kept.reserve(calls.size() - omitted->count * omitted->length);
   for (const Call& call :
        std::span(calls).subspan(kept.size() + omitted->count * omitted->length)) {
     if (call.microbatch < shift) return calls;

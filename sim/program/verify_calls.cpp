@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <map>
+#include <memory>
 #include <span>
 #include <utility>
 
@@ -289,8 +290,7 @@ class CallsCheck {
   struct Users {
     Stream writer{};
     std::uint32_t written_at = 0;
-    std::uint32_t readers = 0;
-    StreamClock<kStreams> read;
+    std::uint32_t readers = 0;  ///< streams, as bits, that have read it since
   };
 
   void find_streams() {
@@ -411,11 +411,14 @@ class CallsCheck {
     });
   }
 
-  bool follow_calls(const ShortStep& step) {
+  [[gnu::flatten]] bool follow_calls(const ShortStep& step) {
     const std::uint32_t microbatches = step.num_microbatches;
     const InstanceIndex instances(classes_, microbatches);
     std::vector<Lives::State> states(instances.size());
     std::vector<Users> users(instances.size());
+    // Only the entries of Users::readers are read, so most of this table is never touched.
+    const auto last_reads =
+        std::make_unique_for_overwrite<std::uint32_t[]>(kStreams * users.size());
     const auto for_each_instance = [&](auto act) {
       for (std::uint32_t id = 0; id < classes_.size(); ++id)
         for (std::uint32_t m = 0; m < (classes_[id].scope == Scope::kStep ? 1 : microbatches); ++m)
@@ -431,7 +434,11 @@ class CallsCheck {
         Lives::State& state = states[instance];
         state = lives_.next(use.life, state);
         if (state == Lives::kBroken) return false;
-        if (use.order != kNone && !follow(orders_[use.order], order, users[instance])) return false;
+        const auto last_read = [&](Stream stream) -> std::uint32_t& {
+          return last_reads[static_cast<std::size_t>(stream) * instances.size() + instance];
+        };
+        if (use.order != kNone && !follow(orders_[use.order], order, users[instance], last_read))
+          return false;
       }
       order.leave();
     }
@@ -442,14 +449,15 @@ class CallsCheck {
     return all_freed;
   }
 
-  static bool follow(const Order& use, const IssueOrder<kStreams>& order, Users& users) {
+  static bool follow(const Order& use, const IssueOrder<kStreams>& order, Users& users,
+                     auto last_read) {
     for (const auto& demand : use.demands) {
       const auto is_behind = [&](Stream earlier, std::uint32_t position) {
         return earlier == demand.stream || order.ended(*demand.past, earlier) >= position;
       };
       if (!is_behind(users.writer, users.written_at)) return false;
       if (demand.of_readers && !all_of(users.readers, [&](Stream reader) {
-            return is_behind(reader, users.read[reader]);
+            return is_behind(reader, last_read(reader));
           }))
         return false;
     }
@@ -460,7 +468,7 @@ class CallsCheck {
     }
     users.readers |= use.readers;
     return all_of(use.readers, [&](Stream reader) {
-      users.read[reader] = order.position(reader, use.read[reader]);
+      last_read(reader) = order.position(reader, use.read[reader]);
       return true;
     });
   }

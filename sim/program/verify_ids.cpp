@@ -126,6 +126,10 @@ void check_buffers(const Program& program, Findings& findings) {
 }
 
 void check_calls(const Program& program, Findings& findings) {
+  const auto is_in_range = [&](const Call& call) {
+    return call.block < program.blocks.size() && call.microbatch < program.num_microbatches;
+  };
+  if (std::all_of(program.calls.begin(), program.calls.end(), is_in_range)) return;
   for (std::size_t i = 0; i < program.calls.size(); ++i) {
     const Call& call = program.calls[i];
     if (call.block >= program.blocks.size())

@@ -80,9 +80,11 @@ class OperandCheck {
   void check_inside(const View& view, std::string_view name) {
     const Buffer& buffer = program_.buffers[view.buffer];
     const std::int64_t held = buffer.size.value() / size_of(buffer.dtype);
-    if (view.layout.offset < 0 || view.layout.end() > held)
-      add("has " + std::string(name) + " up to element " + std::to_string(view.layout.end()) +
-          " of \"" + buffer.name + "\", which holds " + std::to_string(held));
+    if (view.layout.offset < 0 || view.layout.end() > held) add_outside(view, name, held);
+  }
+  [[gnu::noinline]] void add_outside(const View& view, std::string_view name, std::int64_t held) {
+    add("has " + std::string(name) + " up to element " + std::to_string(view.layout.end()) +
+        " of \"" + program_.buffers[view.buffer].name + "\", which holds " + std::to_string(held));
   }
 
   void add(const std::string& message) {

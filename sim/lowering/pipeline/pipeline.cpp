@@ -475,7 +475,11 @@ const PassParts& PipelineStage::parts_of(const Action& action) {
   return pass.usual;
 }
 
-void PipelineStage::call_pass(const Action& action) { call_round({&action, 1}); }
+void PipelineStage::call_pass(const Action& action) {
+  const PassParts parts = parts_of(action);
+  for (std::uint32_t part = 0; part < parts.count; ++part)
+    writer_.program().call(parts.first + part, action.microbatch);
+}
 
 void PipelineStage::call_round(std::span<const Action> round) {
   const auto call = [&](const Action& action, std::uint32_t part) {
@@ -496,8 +500,7 @@ void PipelineStage::call_round(std::span<const Action> round) {
     for (const std::size_t i : losses) call(round[i], parts[i].count - 1);
     return;
   }
-  for (const Action& action : round)
-    for (std::uint32_t part = 0; part < parts_of(action).count; ++part) call(action, part);
+  for (const Action& action : round) call_pass(action);
 }
 
 /// Passes that make weight gradients need no message: they run while messages travel.
@@ -518,8 +521,9 @@ std::span<const Action> PipelineStage::round_at(std::span<const Action> rest) co
   return rest.first(count);
 }
 
-void PipelineStage::call_exchange(std::span<const Action> before, std::span<const Action> meanwhile,
-                                  std::span<const Action> after) {
+[[gnu::flatten]] void PipelineStage::call_exchange(std::span<const Action> before,
+                                                   std::span<const Action> meanwhile,
+                                                   std::span<const Action> after) {
   ProgramBuilder& program = writer_.program();
   const auto messages_of = [&](const Action& action) -> const Messages& {
     return passes(action).messages;
