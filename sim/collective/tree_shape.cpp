@@ -19,6 +19,7 @@ std::uint32_t in_order_parent(std::uint32_t place, std::uint32_t n) {
 /// Tree 0 has vertex v at place v + 1, tree 1 has it one place further, round.
 std::vector<std::uint32_t> double_tree_parents(std::uint32_t count, std::uint32_t tree) {
   std::vector<std::uint32_t> parents;
+  parents.reserve(count);
   for (std::uint32_t vertex = 0; vertex < count; ++vertex) {
     const std::uint32_t place = (vertex + tree) % count + 1;
     const std::uint32_t parent = in_order_parent(place, count);

@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <functional>
 #include <limits>
-#include <string>
 #include <utility>
 #include <vector>
 
@@ -104,14 +103,14 @@ class FlowClock final : public FlowSolver {
   void call_due();
 
   FlowShares shares_;
-  std::size_t num_links_ = 0;  ///< number of links in the current simulation
-  std::vector<Flow> flows_;    ///< by FlowId
+  std::vector<Flow> flows_;  ///< by FlowId
   std::vector<Callback> callbacks_;
   std::vector<std::uint32_t> unused_flows_, unused_callbacks_;
   bool shares_changed_ = false;  ///< a transfer has started or ended since share()
   /// Heap of finish times, earliest first. A rate change leaves an outdated entry behind.
   std::vector<Entry> ends_;
-  std::vector<Entry> due_;  ///< heap of pending callbacks, earliest first
+  std::vector<Entry> due_;    ///< heap of pending callbacks, earliest first
+  std::vector<Entry> ready_;  ///< the callbacks of the present moment
   double now_ = 0;
   std::uint64_t next_order_ = 0;
   std::uint64_t rate_changes_ = 0;
@@ -130,7 +129,6 @@ void FlowClock::reset(std::span<const double> capacities) {
   due_.clear();
   shares_.reset(capacities);
   shares_changed_ = false;
-  num_links_ = capacities.size();
   now_ = 0;
   next_order_ = 0;
   num_flows_ = 0;
@@ -140,9 +138,6 @@ void FlowClock::start(std::span<const std::uint32_t> path, double bytes, double 
                       Callback done) {
   STEPCAST_CHECK(std::isfinite(bytes) && bytes >= 0, "bytes of a transfer must be finite");
   STEPCAST_CHECK(std::isfinite(rate_bound), "a rate bound must be finite");
-  for (std::uint32_t link : path)
-    STEPCAST_CHECK(link < num_links_,
-                   "link " + std::to_string(link) + " is not in this simulation");
   ++num_flows_;
   if (bytes == 0 || (path.empty() && rate_bound <= 0)) return at(now_, std::move(done));
   Flow flow{.order = next_order_++,
@@ -162,7 +157,7 @@ void FlowClock::start(std::span<const std::uint32_t> path, double bytes, double 
 
 /// Updates a transfer's progress and finish time only when its rate changes, so that rounding
 /// errors do not accumulate over unrelated events.
-void FlowClock::share() {
+[[gnu::noinline]] void FlowClock::share() {
   shares_changed_ = false;
   for (const FlowShares::Member& member : shares_.update()) {
     Flow& flow = flows_[member.flow];
@@ -184,14 +179,13 @@ double FlowClock::next_end() {
   return ends_.empty() ? std::numeric_limits<double>::infinity() : ends_.front().date;
 }
 
-/// Ends the transfers that are due. Their callbacks go through the queue, so transfers that end
-/// together are reported in the order in which they started.
+/// Ends the transfers that are due, and leaves their callbacks to call_due().
 void FlowClock::end_flows() {
   while (next_end() <= now_ + kInstant) {
     const FlowId id = pop(ends_).index;
     Flow& flow = flows_[id];
     flow.end = 0;
-    push(due_, {.date = now_, .order = flow.order, .index = flow.done});
+    ready_.push_back({.date = now_, .order = flow.order, .index = flow.done});
     unused_flows_.push_back(id);
     shares_.end(id);
     shares_changed_ = true;
@@ -199,20 +193,21 @@ void FlowClock::end_flows() {
 }
 
 void FlowClock::call_due() {
-  const std::uint64_t newest = next_order_;
-  while (!due_.empty() && due_.front().date <= now_ && due_.front().order < newest) {
-    const std::uint32_t index = pop(due_).index;
-    const Callback callback = std::move(callbacks_[index]);
-    unused_callbacks_.push_back(index);
+  while (!due_.empty() && due_.front().date <= now_) ready_.push_back(pop(due_));
+  if (ready_.size() > 1) std::ranges::sort(ready_, {}, &Entry::order);
+  for (const Entry& entry : ready_) {
+    const Callback callback = std::move(callbacks_[entry.index]);
+    unused_callbacks_.push_back(entry.index);
     callback();
   }
 }
 
-void FlowClock::run() {
+[[gnu::flatten]] void FlowClock::run() {
   while (in_flight() > 0 || !due_.empty()) {
     if (shares_changed_) share();
     now_ = due_.empty() ? next_end() : std::min(next_end(), due_.front().date);
     STEPCAST_CHECK(std::isfinite(now_), "the network simulation stands still");
+    ready_.clear();
     end_flows();
     call_due();
   }

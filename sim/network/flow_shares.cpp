@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <bit>
+#include <string>
 #include <utility>
+
+#include "sim/base/error.h"
 
 namespace stepcast {
 namespace {
@@ -21,6 +24,7 @@ std::uint64_t hash_with(std::uint64_t hash, std::uint64_t value) {
 void FlowShares::reset(std::span<const double> capacities) {
   back_end_->reset(capacities);
   routes_.clear();
+  rates_alone_.clear();
   routes_by_hash_ = {};
   flows_.clear();
   links_.assign(capacities.size(), {});
@@ -34,23 +38,28 @@ void FlowShares::reset(std::span<const double> capacities) {
 FlowShares::RouteId FlowShares::route_id(std::span<const std::uint32_t> path, double rate_bound) {
   auto hash = std::bit_cast<std::uint64_t>(rate_bound);
   for (const std::uint32_t link : path) hash = hash_with(hash, link);
-  for (auto [at, end] = routes_by_hash_.equal_range(hash); at != end; ++at)
-    if (const FlowRoute& known = routes_[at->second];
+  for (auto at = routes_by_hash_.find(hash); at != routes_by_hash_.end();
+       at = routes_by_hash_.find(++hash))
+    if (const FlowRoute& known = *routes_[at->second];
         known.rate_bound == rate_bound && std::ranges::equal(known.path, path))
       return at->second;
-  FlowRoute& route =
-      routes_.emplace_back(FlowRoute{.path = {path.begin(), path.end()}, .rate_bound = rate_bound});
+  for (const std::uint32_t link : path)
+    STEPCAST_CHECK(link < links_.size(),
+                   "link " + std::to_string(link) + " is not in this simulation");
+  FlowRoute& route = *routes_.emplace_back(std::make_unique<FlowRoute>(
+      FlowRoute{.path = {path.begin(), path.end()}, .rate_bound = rate_bound}));
   for (const std::uint32_t link : path)
     if (weights_[link]++ == 0) route.uses.push_back({.link = link});
   for (FlowRoute::Use& use : route.uses) use.weight = std::exchange(weights_[use.link], 0);
-  return routes_by_hash_.emplace(hash, static_cast<RouteId>(routes_.size() - 1))->second;
+  rates_alone_.push_back(0);
+  return routes_by_hash_[hash] = static_cast<RouteId>(routes_.size() - 1);
 }
 
 void FlowShares::start(FlowId flow, std::span<const std::uint32_t> path, double rate_bound) {
   const RouteId id = route_id(path, rate_bound);
   if (flow >= flows_.size()) flows_.resize(flow + 1);
-  flows_[flow] = {.route = &routes_[id], .route_id = id};
-  for (const FlowRoute::Use& use : routes_[id].uses) links_[use.link].flows.push_back(flow);
+  flows_[flow] = {.route = routes_[id].get(), .route_id = id};
+  for (const FlowRoute::Use& use : routes_[id]->uses) links_[use.link].flows.push_back(flow);
   started_.push_back(flow);
 }
 
@@ -67,15 +76,18 @@ void FlowShares::end(FlowId flow) {
 std::span<const FlowShares::Member> FlowShares::update() {
   ++updates_;
   updated_.clear();
-  for (const FlowId flow : started_) update_component(flow);
+  const auto update_from = [this](FlowId seed) {
+    if (flows_[seed].visited != updates_) update_component(seed);
+  };
+  for (const FlowId flow : started_) update_from(flow);
   for (const std::uint32_t link : freed_links_)
-    if (!links_[link].flows.empty()) update_component(links_[link].flows.front());
+    if (!links_[link].flows.empty()) update_from(links_[link].flows.front());
   started_.clear();
   freed_links_.clear();
   return updated_;
 }
 
-/// Appends the component of `seed` to `updated_`, unless it is there already.
+/// Appends the component of `seed` to `updated_`.
 void FlowShares::update_component(FlowId seed) {
   const auto visit = [this](FlowId flow) {
     if (std::exchange(flows_[flow].visited, updates_) != updates_)
@@ -89,16 +101,23 @@ void FlowShares::update_component(FlowId seed) {
       if (std::exchange(link.visited, updates_) == updates_) continue;
       for (const FlowId flow : link.flows) visit(flow);
     }
-  if (updated_.size() > first) find_rates(std::span(updated_).subspan(first));
+  const std::span<Member> component = std::span(updated_).subspan(first);
+  if (component.size() > 1) return find_rates(component);
+  double& alone = rates_alone_[flows_[seed].route_id];
+  if (alone == 0) {
+    back_end_->solve(component);
+    alone = component.front().rate;
+  }
+  component.front().rate = alone;
 }
 
 void FlowShares::find_rates(std::span<Member> component) {
   if (component.size() > kLargestCachedComponent) return back_end_->solve(component);
   const auto route_of = [this](const Member& member) { return flows_[member.flow].route_id; };
-  if (component.size() > 1) std::ranges::sort(component, {}, route_of);
+  std::ranges::sort(component, {}, route_of);
   std::uint64_t hash = 1;
   for (const Member& member : component) hash = hash_with(hash, route_of(member));
-  for (auto [at, end] = cache_.equal_range(hash); at != end; ++at) {
+  for (auto at = cache_.find(hash); at != cache_.end(); at = cache_.find(++hash)) {
     const auto cached = std::span(cached_rates_).subspan(at->second.first, at->second.size);
     if (!std::ranges::equal(cached, component, {}, &CachedRate::route, route_of)) continue;
     for (std::size_t i = 0; i < cached.size(); ++i) component[i].rate = cached[i].rate;

@@ -8,7 +8,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <span>
 #include <unordered_map>
@@ -87,16 +86,18 @@ class FlowShares {
   void find_rates(std::span<Member> component);
 
   std::unique_ptr<MaxminBackEnd> back_end_;
-  std::deque<FlowRoute> routes_;
-  std::unordered_multimap<std::uint64_t, RouteId> routes_by_hash_;
+  std::vector<std::unique_ptr<FlowRoute>> routes_;
+  /// In this map and in `cache_`, an entry whose hash is taken gets the next free one.
+  std::unordered_map<std::uint64_t, RouteId> routes_by_hash_;
   std::vector<Flow> flows_;  ///< by FlowId
   std::vector<LinkState> links_;
   std::vector<FlowId> started_;             ///< since the last update()
   std::vector<std::uint32_t> freed_links_;  ///< links of ended transfers that others still use
   std::uint64_t updates_ = 0;
   std::vector<Member> updated_;
-  std::unordered_multimap<std::uint64_t, CachedComponent> cache_;  ///< by a hash of the routes
+  std::unordered_map<std::uint64_t, CachedComponent> cache_;  ///< by a hash of the routes
   std::vector<CachedRate> cached_rates_;
+  std::vector<double> rates_alone_;     ///< by route, for a component of one transfer; 0 if unknown
   std::vector<std::uint32_t> weights_;  ///< scratch counts by link; zero between calls
 };
 

@@ -130,6 +130,28 @@ GroupGeometry::GroupGeometry(const Fabric& fabric, std::span<const std::uint32_t
     take_better(GroupGeometry(*fewer, gpus, all_to_all, ways));
 }
 
+std::optional<GroupGeometry> GroupGeometry::moved_to(const Fabric& fabric,
+                                                     std::span<const std::uint32_t> gpus) const {
+  if (nodes_.size() > 1 || !schedules_.empty() || shift_ || servers_) return std::nullopt;
+  const std::uint32_t first = nodes_.front().front();
+  const std::int64_t from = fabric.node_of(first), to = fabric.node_of(gpus.front());
+  const auto distance =
+      static_cast<std::uint32_t>(fabric.first_gpu_of(to) - fabric.first_gpu_of(from));
+  const auto moved_gpu = [distance](std::uint32_t gpu) { return gpu + distance; };
+  if (&fabric.node(from) != &fabric.node(to) ||
+      !std::ranges::equal(nodes_.front(), gpus, {}, moved_gpu))
+    return std::nullopt;
+  GroupGeometry moved = *this;
+  for (auto* const lists : {&moved.nodes_, &moved.rails_, &moved.walks_.front()})
+    for (std::vector<std::uint32_t>& list : *lists)
+      std::ranges::transform(list, list.begin(), moved_gpu);
+  const LinkId offset = fabric.first_link_at(gpus.front()) - fabric.first_link_at(first);
+  for (LinkWeights* const loads :
+       {&moved.ring_links_, &moved.tree_links_, &moved.nvls_links_, &moved.exchange_.links})
+    for (LinkWeight& load : *loads) load.link += offset;
+  return moved;
+}
+
 /// Adaptive switches lead packets around busy links: an exchange loads all bundles evenly and goes
 /// straight, rings between two groups spread. `other` is the group with fewer detours.
 void GroupGeometry::take_better(GroupGeometry other) {
@@ -218,15 +240,16 @@ void GroupGeometry::place(const Fabric& fabric, std::span<const std::uint32_t> g
     auto at = std::lower_bound(seen.begin(), seen.end(), std::pair{node, std::size_t{0}});
     if (at == seen.end() || at->first != node) {
       at = seen.insert(at, {node, nodes_.size()});
-      nodes_.emplace_back();
+      nodes_.emplace_back().reserve(std::min<std::size_t>(gpus.size(), 8));
     }
     nodes_[at->second].push_back(gpu);
   }
   // Data centre by data centre, so that a ring crosses the WAN no more often than it must.
-  std::stable_sort(nodes_.begin(), nodes_.end(), [&](const auto& a, const auto& b) {
-    return fabric.data_center_of(fabric.node_of(a.front())) <
-           fabric.data_center_of(fabric.node_of(b.front()));
-  });
+  const auto data_center = [&](const std::vector<std::uint32_t>& members) {
+    return fabric.data_center_of(fabric.node_of(members.front()));
+  };
+  if (!std::ranges::is_sorted(nodes_, {}, data_center))
+    std::ranges::stable_sort(nodes_, {}, data_center);
   rails_.reserve(nodes_.size());
   walks_.reserve(nodes_.size());
   for (std::vector<std::uint32_t>& members : nodes_) {

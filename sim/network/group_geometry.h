@@ -56,6 +56,11 @@ class GroupGeometry {
   GroupGeometry(const Fabric& fabric, std::span<const std::uint32_t> gpus, bool all_to_all = true,
                 std::span<const ScheduledWay> ways = {});
 
+  /// Returns the geometry of `gpus`, if this group is within one node and they are the same GPUs of
+  /// another such node. That is several times faster than the constructor.
+  std::optional<GroupGeometry> moved_to(const Fabric& fabric,
+                                        std::span<const std::uint32_t> gpus) const;
+
   int num_ranks() const { return num_ranks_; }                       ///< n
   int num_nodes() const { return static_cast<int>(nodes_.size()); }  ///< N
   int ranks_per_node() const { return ranks_per_node_; }             ///< g, of the fullest node

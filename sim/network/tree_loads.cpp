@@ -61,6 +61,7 @@ bool go_both_ways(const std::vector<Walk>& walks) {
 void add_chains(const ChannelLayout& layout, LinkCounter& counter) {
   for (std::size_t node = 0; node < layout.walks.size(); ++node) {
     const std::vector<Walk>& walks = layout.walks[node];
+    if (walks.front().size() == 1) continue;
     for (std::size_t w = 0; w < std::min<std::size_t>(walks.size(), layout.channels); ++w)
       add_chains(walks[w],
                  heads_of_walk(walks[w], layout.rails[node], w, walks.size(), layout.channels),

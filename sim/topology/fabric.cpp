@@ -107,6 +107,7 @@ Fabric::Fabric(const Topology& topology, std::int64_t num_gpus) : num_gpus_(num_
   require_gpus(topology, num_gpus);
   add_runs(topology);
   add_links_of_nodes();
+  add_seats();
   place_of_node_ = topology.place_of_node;
   Ports ports = ports_of(topology, num_nodes_);
   switches_ = topology.data_centers.empty()
@@ -175,12 +176,17 @@ Fabric::Place Fabric::place_of_node(std::int64_t node) const {
           run.first_link + static_cast<LinkId>(index) * run.links_per_node};
 }
 
-Fabric::Place Fabric::place_of_gpu(std::int64_t gpu) const { return place_of_node(node_of(gpu)); }
-
-std::int64_t Fabric::node_of(std::int64_t gpu) const {
-  std::size_t run = runs_.size() - 1;
-  while (runs_[run].first_gpu > gpu) --run;
-  return runs_[run].first_node + (gpu - runs_[run].first_gpu) / runs_[run].node.gpus;
+void Fabric::add_seats() {
+  seats_.reserve(static_cast<std::size_t>(num_gpus_));
+  for (std::int64_t node = 0; node < num_nodes_; ++node) {
+    const Place place = place_of_node(node);
+    for (std::int32_t gpu = 0; gpu < place.run.node.gpus; ++gpu)
+      seats_.push_back({.run = static_cast<std::uint32_t>(&place.run - runs_.data()),
+                        .node = static_cast<std::uint32_t>(node),
+                        .local = gpu,
+                        .nic = static_cast<std::int32_t>(stepcast::nic_of(place.run.node, gpu)),
+                        .base = place.base});
+  }
 }
 
 std::int64_t Fabric::first_gpu_of(std::int64_t node) const { return place_of_node(node).first_gpu; }
@@ -193,11 +199,6 @@ std::int64_t Fabric::data_center_of(std::int64_t node) const {
   return switches_->data_center_of(place_of(node));
 }
 
-std::int64_t Fabric::nic_of(std::int64_t gpu) const {
-  const Place place = place_of_gpu(gpu);
-  return stepcast::nic_of(place.run.node, gpu - place.first_gpu);
-}
-
 Seconds Fabric::latency_of(std::span<const LinkId> path) const {
   Seconds sum{};
   if (has_latency_)
@@ -205,14 +206,12 @@ Seconds Fabric::latency_of(std::span<const LinkId> path) const {
   return sum;
 }
 
-// Inlining lets the compiler locate each GPU once.
-[[gnu::flatten]] void Fabric::route(std::int64_t from, std::int64_t to,
-                                    std::vector<LinkId>& path) const {
+void Fabric::route(std::int64_t from, std::int64_t to, std::vector<LinkId>& path) const {
   if (from == to) return;
-  const Place source = place_of_gpu(from);
-  if (source.node != node_of(to))
-    return route_between_nodes(from, nic_of(from), to, nic_of(to), path);
-  source.run.wiring->route(from - source.first_gpu, to - source.first_gpu, source.base, path);
+  const Seat &source = seat_of(from), &target = seat_of(to);
+  if (source.node != target.node)
+    return route_between_nodes(source, source.nic, target, target.nic, path);
+  runs_[source.run].wiring->route(source.local, target.local, source.base, path);
 }
 
 void Fabric::route_on_rail(std::int64_t from, std::int64_t to, std::int64_t rail,
@@ -220,27 +219,27 @@ void Fabric::route_on_rail(std::int64_t from, std::int64_t to, std::int64_t rail
   if (node_of(from) == node_of(to)) return route(from, to, path);
   STEPCAST_CHECK(rail >= 0 && rail < node(node_of(from)).nics && rail < node(node_of(to)).nics,
                  "no such NIC: " + std::to_string(rail));
-  route_between_nodes(from, rail, to, rail, path);
+  route_between_nodes(seat_of(from), rail, seat_of(to), rail, path);
 }
 
-void Fabric::route_between_nodes(std::int64_t from, std::int64_t from_nic, std::int64_t to,
-                                 std::int64_t to_nic, std::vector<LinkId>& path) const {
-  const Place source = place_of_gpu(from), target = place_of_gpu(to);
-  const NicPort out{place_of(source.node), from_nic}, in{place_of(target.node), to_nic};
-  if (!switches_->joins(out, in))
-    from_nic = to_nic = to_nic < source.run.node.nics ? to_nic : from_nic;
-  source.run.wiring->route_to_nic(from - source.first_gpu, from_nic, source.base, path);
-  if (num_slots(source.run.node) > 0)
-    path.push_back(source.base + source.run.first_slot_link() +
-                   static_cast<LinkId>(2 * (from_nic / source.run.node.nics_per_slot)));
-  path.push_back(source.base + source.run.first_nic_link + static_cast<LinkId>(2 * from_nic));
-  switches_->route({place_of(source.node), from_nic}, {place_of(target.node), to_nic},
-                   first_switch_link_, path);
-  path.push_back(target.base + target.run.first_nic_link + static_cast<LinkId>(2 * to_nic + 1));
-  if (num_slots(target.run.node) > 0)
-    path.push_back(target.base + target.run.first_slot_link() +
-                   static_cast<LinkId>(2 * (to_nic / target.run.node.nics_per_slot) + 1));
-  target.run.wiring->route_from_nic(to_nic, to - target.first_gpu, target.base, path);
+[[gnu::flatten]] void Fabric::route_between_nodes(const Seat& from, std::int64_t from_nic,
+                                                  const Seat& to, std::int64_t to_nic,
+                                                  std::vector<LinkId>& path) const {
+  const NodeRun &source = runs_[from.run], &target = runs_[to.run];
+  const std::int64_t out = place_of(from.node), in = place_of(to.node);
+  if (!switches_->joins({out, from_nic}, {in, to_nic}))
+    from_nic = to_nic = to_nic < source.node.nics ? to_nic : from_nic;
+  source.wiring->route_to_nic(from.local, from_nic, from.base, path);
+  if (num_slots(source.node) > 0)
+    path.push_back(from.base + source.first_slot_link() +
+                   static_cast<LinkId>(2 * (from_nic / source.node.nics_per_slot)));
+  path.push_back(from.base + source.first_nic_link + static_cast<LinkId>(2 * from_nic));
+  switches_->route({out, from_nic}, {in, to_nic}, first_switch_link_, path);
+  path.push_back(to.base + target.first_nic_link + static_cast<LinkId>(2 * to_nic + 1));
+  if (num_slots(target.node) > 0)
+    path.push_back(to.base + target.first_slot_link() +
+                   static_cast<LinkId>(2 * (to_nic / target.node.nics_per_slot) + 1));
+  target.wiring->route_from_nic(to_nic, to.local, to.base, path);
 }
 
 std::vector<Wire> Fabric::wires_of_node(std::int64_t node) const {

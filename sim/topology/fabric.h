@@ -106,7 +106,7 @@ class Fabric {
   std::int64_t num_gpus() const { return num_gpus_; }
   std::int64_t num_nodes() const { return num_nodes_; }
   std::int64_t gpus_per_node() const { return most_gpus_per_node_; }  ///< of the fullest node
-  std::int64_t node_of(std::int64_t gpu) const;
+  std::int64_t node_of(std::int64_t gpu) const { return seat_of(gpu).node; }
   std::int64_t first_gpu_of(std::int64_t node) const;
   const Node& node(std::int64_t node) const { return runs_[run_of_node(node)].node; }
   std::optional<Grid> grid_of(std::int64_t node) const;  ///< nothing where there is a switch
@@ -138,7 +138,12 @@ class Fabric {
   /// node it is route().
   void route_on_rail(std::int64_t from, std::int64_t to, std::int64_t rail,
                      std::vector<LinkId>& path) const;
-  std::int64_t nic_of(std::int64_t gpu) const;  ///< local index of its NIC; -1 without NICs
+  /// Returns the local index of the GPU's NIC, or -1 without NICs.
+  std::int64_t nic_of(std::int64_t gpu) const { return seat_of(gpu).nic; }
+
+  /// Returns the first link of a GPU's node. Nodes for which node() returns the same object number
+  /// their links alike from there on.
+  LinkId first_link_at(std::int64_t gpu) const { return seat_of(gpu).base; }
 
   /// Where switches may route around busy links: the same fabric with fewer of these detours, down
   /// to one without any, which has none. The loads of a group are those of the fabric that gets
@@ -170,6 +175,15 @@ class Fabric {
     LinkId base = 0;
   };
 
+  /// Where a GPU is. A table of these saves several divisions in every route.
+  struct Seat {
+    std::uint32_t run = 0, node = 0;
+    std::int32_t local = 0, nic = 0;  ///< the indices of the GPU and its NIC within the node
+    LinkId base = 0;                  ///< the node's first link
+  };
+
+  const Seat& seat_of(std::int64_t gpu) const { return seats_.at(static_cast<std::size_t>(gpu)); }
+  void add_seats();
   void add_runs(const Topology& topology);
   void add_links_of_nodes();
   void add_fewer_detours();
@@ -178,10 +192,9 @@ class Fabric {
   }
   std::size_t run_of_node(std::int64_t node) const;
   Place place_of_node(std::int64_t node) const;
-  Place place_of_gpu(std::int64_t gpu) const;
   std::vector<Wire> wires_of_node(std::int64_t node) const;
   std::vector<Wire> wires_between_switches() const;
-  void route_between_nodes(std::int64_t from, std::int64_t from_nic, std::int64_t to,
+  void route_between_nodes(const Seat& from, std::int64_t from_nic, const Seat& to,
                            std::int64_t to_nic, std::vector<LinkId>& path) const;
 
   std::int64_t num_gpus_ = 0;
@@ -196,6 +209,7 @@ class Fabric {
   bool spreads_evenly_ = true;
   bool hashes_ = false;
   std::vector<Link> links_;
+  std::vector<Seat> seats_;  ///< by GPU, to the end of the last node
 };
 
 }  // namespace stepcast

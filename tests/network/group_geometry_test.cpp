@@ -28,6 +28,19 @@ std::uint32_t weight_on_wan(const Fabric& fabric, const LinkWeights& weights) {
   return most;
 }
 
+TEST(GroupGeometry, AGroupThatIsMovedToAnotherNodeEqualsOneThatIsPlacedThere) {
+  const Fabric fabric(two_sites(), 32);
+  using Gpus = std::vector<std::uint32_t>;
+  const GroupGeometry first(fabric, Gpus{25, 26, 29}), placed(fabric, Gpus{9, 10, 13});
+  const GroupGeometry moved = first.moved_to(fabric, placed.members()).value_or(first);
+  EXPECT_EQ(moved.members(), placed.members());
+  EXPECT_EQ(moved.ring(0), placed.ring(0));
+  for (const Algorithm algorithm : kAllAlgorithms)
+    EXPECT_EQ(moved.links_of(algorithm), placed.links_of(algorithm));
+  EXPECT_FALSE(first.moved_to(fabric, Gpus{10, 11, 14}));
+  EXPECT_FALSE(GroupGeometry(fabric, Gpus{0, 8}).moved_to(fabric, Gpus{16, 24}));
+}
+
 TEST(GroupGeometry, ARingCrossesTheWanOnceEachWay) {
   const Fabric fabric(two_sites(), 32);
   // The communicator takes nodes of east and west in turn.
