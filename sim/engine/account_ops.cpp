@@ -1,5 +1,6 @@
 #include "sim/engine/account_ops.h"
 
+#include <algorithm>
 #include <span>
 
 namespace stepcast {
@@ -14,32 +15,94 @@ AccountOp::Kind kind_of(const Op& op, const RankTiming& timing, bool is_paced) {
   return orders_streams(op) ? kOrder : kIssue;
 }
 
-void mark_shortcuts(const BlockIndex& block, std::span<AccountOp> ops) {
-  std::vector<int> waiters(block.num_signals);
-  for (const BlockIndex::Wait& wait : block.waits)
-    if (wait.signal != kNone) ++waiters[wait.signal];
-  for (const BlockIndex::Signal& last : block.last_signals) ++waiters[last.signal];
-  const auto is_kernel = [&](std::size_t i) {
-    return i < ops.size() && ops[i].kind == AccountOp::Kind::kKernel &&
-           ops[i].stream == Stream::kCompute;
-  };
-  const auto releases_only_next = [&](std::size_t i) {
-    return ops[i].signal != kNone && waiters[ops[i].signal] == 1 && ops[i + 1].num_waits == 1 &&
-           block.waits[ops[i + 1].first_wait].signal == ops[i].signal;
-  };
-  const auto only_precedes_kernel = [&](std::size_t i) {
-    return is_kernel(i) && ops[i].signal == kNone && is_kernel(i + 1);
-  };
-  for (std::size_t i = 0; i < ops.size(); ++i) {
-    if (!is_kernel(i) || ops[i].num_waits > 0) continue;
-    if (only_precedes_kernel(i))
-      ops[i].shortcut = AccountOp::Shortcut::kPlainKernel;
-    else if (only_precedes_kernel(i + 2) && ops[i + 1].kind == AccountOp::Kind::kOwnTransfer &&
-             ops[i + 1].stream != Stream::kCompute && releases_only_next(i) &&
-             releases_only_next(i + 1))
-      ops[i].shortcut = AccountOp::Shortcut::kBlockingTransfer;
+/// Appends `next` to `stretch`, unless their transfers are on different streams.
+void extend(Stretch& stretch, const Stretch& next) {
+  if (next.num_ops == 0) return;
+  if (next.stream != Stream::kCompute) {
+    if (stretch.stream != Stream::kCompute && stretch.stream != next.stream) return;
+    stretch.stream = next.stream;
+    stretch.last_channel = next.last_channel;
+    stretch.last_begin = stretch.duration + next.last_begin;
+    stretch.last_end = stretch.duration + next.last_end;
   }
+  stretch.num_ops += next.num_ops;
+  stretch.lead = std::max(stretch.lead, stretch.issue - stretch.duration + next.lead);
+  stretch.issue += next.issue;
+  stretch.duration += next.duration;
 }
+
+class StretchFinder {
+ public:
+  StretchFinder(const BlockIndex& block, std::span<AccountOp> ops)
+      : block_(block), ops_(ops), waiters_(block.num_signals) {
+    for (const BlockIndex::Wait& wait : block.waits)
+      if (wait.signal != kNone) ++waiters_[wait.signal];
+    for (const BlockIndex::Signal& last : block.last_signals) ++waiters_[last.signal];
+  }
+
+  void run() {
+    for (std::size_t i = ops_.size(); i-- > 0;) {
+      AccountOp& op = ops_[i];
+      op.is_plain = is_kernel(i) && op.num_waits == 0 && op.signal == kNone && is_kernel(i + 1);
+      op.stretch = shortest_from(i);
+      if (op.stretch.num_ops > 0) extend(op.stretch, ops_[i + op.stretch.num_ops].stretch);
+    }
+  }
+
+ private:
+  bool is_kernel(std::size_t i) const {
+    return i < ops_.size() && ops_[i].is_kernel() && ops_[i].stream == Stream::kCompute;
+  }
+  /// Returns whether `waiting` waits for `op` alone, and is the only op to do so.
+  bool releases_only(const AccountOp& op, const AccountOp& waiting) const {
+    return op.signal != kNone && waiters_[op.signal] == 1 && waiting.num_waits == 1 &&
+           block_.waits[waiting.first_wait].signal == op.signal;
+  }
+  bool starts_transfer(std::size_t kernel, const Stretch& stretch) const {
+    if (kernel + 1 == ops_.size()) return false;
+    const AccountOp& next = ops_[kernel + 1];
+    return next.kind == AccountOp::Kind::kOwnTransfer && next.stream != Stream::kCompute &&
+           (stretch.stream == Stream::kCompute || stretch.stream == next.stream) &&
+           releases_only(ops_[kernel], next);
+  }
+
+  /// Returns the shortest stretch that begins with op `first`, and sets `exposed` of its transfers.
+  Stretch shortest_from(std::size_t first) {
+    Stretch stretch;
+    const auto issue = [&](const AccountOp& op) {
+      ++stretch.num_ops;
+      stretch.issue += op.issue;
+      stretch.lead = std::max(stretch.lead, stretch.issue - stretch.duration);
+    };
+    AccountOp* running = nullptr;  // the transfer that no kernel has waited for yet
+    for (std::size_t i = first; is_kernel(i) && ops_[i].kind == AccountOp::Kind::kKernel; ++i) {
+      issue(ops_[i]);
+      if (ops_[i].num_waits > 0) {
+        if (!running || !releases_only(*running, ops_[i])) break;
+        running->exposed = std::max(0.0, stretch.last_end - stretch.duration);
+        stretch.duration += running->exposed;
+        running = nullptr;
+      }
+      stretch.duration += ops_[i].duration;
+      if (ops_[i].signal == kNone) {
+        if (running) continue;
+        return is_kernel(i + 1) ? stretch : Stretch{};
+      }
+      if (running || !starts_transfer(i, stretch)) break;
+      running = &ops_[++i];
+      issue(*running);
+      stretch.stream = running->stream;
+      stretch.last_channel = running->channel;
+      stretch.last_begin = stretch.duration;
+      stretch.last_end = stretch.duration + running->duration;
+    }
+    return {};
+  }
+
+  const BlockIndex& block_;
+  std::span<AccountOp> ops_;
+  std::vector<int> waiters_;  // by signal
+};
 
 }  // namespace
 
@@ -68,12 +131,13 @@ std::vector<std::vector<AccountOp>> account_ops(const Program& program, const Pr
       };
       if (entry.kind == AccountOp::Kind::kIssue && entry.issue == 0 && !entry.host_waits) continue;
       if (place.channel) entry.channel = *place.channel;
+      entry.place = index.block(block).place[static_cast<std::size_t>(entry.channel)];
       if (entry.kind == AccountOp::Kind::kOwnTransfer)
         entry.duration = timing.local_time(entry.channel, cost.transfer);
       if (const auto* compute = std::get_if<Compute>(&op.what)) entry.kernel = compute->kernel.kind;
       blocks[block].push_back(entry);
     }
-    mark_shortcuts(index.block(block), blocks[block]);
+    StretchFinder(index.block(block), blocks[block]).run();
   }
   return blocks;
 }

@@ -10,6 +10,19 @@
 
 namespace stepcast {
 
+/// Consecutive kernels of the compute stream, and transfers on one other stream that only these
+/// kernels start and wait for, as in layers with tensor parallelism. If the CPU is far enough ahead
+/// and the other stream is free, every op of a stretch takes the same time in every call. A kernel
+/// follows each stretch.
+struct Stretch {
+  std::uint32_t num_ops = 0;            ///< 0: no stretch begins at this op
+  Stream stream = Stream::kCompute;     ///< of the transfers, if it has any
+  Channel last_channel{};               ///< of the last transfer
+  double lead = 0;                      ///< seconds by which the CPU must be ahead at its start
+  double issue = 0, duration = 0;       ///< seconds of the CPU and of the compute stream
+  double last_begin = 0, last_end = 0;  ///< of the last transfer, in seconds after the start
+};
+
 struct AccountOp {
   enum class Kind : std::uint8_t {
     kIssue,        ///< occupies or blocks the CPU
@@ -20,14 +33,6 @@ struct AccountOp {
     kOwnTransfer,  ///< a transfer among equivalent ranks, which are simulated as one
     kMeeting,      ///< a transfer that synchronizes with ranks that are simulated separately
   };
-  /// Marks ops that matter only to a kernel that directly follows them on the compute stream.
-  enum class Shortcut : std::uint8_t {
-    kNone,
-    kPlainKernel,  ///< a kernel that neither waits nor signals
-    /// The first of three ops: a kernel, a kOwnTransfer of its result, and a kernel that waits for
-    /// the transfer. Tensor parallelism has them in every layer.
-    kBlockingTransfer,
-  };
   double issue = 0;             ///< CPU seconds to launch the op
   double duration = 0;          ///< seconds of a kernel, a host copy or a kOwnTransfer
   double unmeasured_sigma = 0;  ///< relative standard deviation of an unmeasured kernel's time
@@ -35,12 +40,18 @@ struct AccountOp {
   std::uint32_t first_wait = 0, num_waits = 0;
   std::uint32_t signal = kNone;  ///< index among the block's event signals, or kNone
   std::uint32_t ordinal = 0;     ///< index among the block's kMeeting ops
-  Shortcut shortcut = Shortcut::kNone;
+  std::uint8_t place = 0;        ///< BlockIndex::place of the channel
   Kind kind{};
   Stream stream{};
   Channel channel{};
   KernelKind kernel{};
   bool host_waits = false;  ///< the CPU waits for `stream` after this op
+  /// The op is a kernel that neither waits nor signals, and another kernel follows it.
+  bool is_plain = false;
+  double exposed = 0;    ///< seconds for which the kernels of a stretch wait for this transfer
+  Stretch stretch = {};  ///< the longest one that begins with this op
+
+  bool is_kernel() const { return kind == Kind::kKernel || kind == Kind::kPacedKernel; }
 };
 
 /// Returns the ops of `program` prepared for time attribution, one list per block (op sequence).

@@ -21,10 +21,16 @@ struct Activity {
   Cause held_by = kHost;        ///< else: what ended when it began
 };
 
+/// With `kOpByOp`, the walk takes no shortcut and records spans.
+template <bool kOpByOp>
 class Accountant {
  public:
-  Accountant(const WalkedRank& rank, bool with_spans)
-      : rank_(rank), with_spans_(with_spans), cpu_(rank.start), slots_(rank.index.num_slots()) {
+  explicit Accountant(const WalkedRank& rank)
+      : rank_(rank),
+        kernel_end_(rank.kernel_ends.data()),
+        cpu_(rank.start),
+        slots_(rank.index.num_slots()) {
+    for (const std::vector<AccountOp>& ops : rank.ops) skips_.emplace_back(ops.size());
     by_kind_.resize(kernel_table().size());
     free(Stream::kCompute) = rank.late;
     for (std::size_t c = 0; c < rank.program.channels.size(); ++c)
@@ -32,18 +38,17 @@ class Accountant {
   }
 
   RankAccount run(double step_time) {
-    const auto& calls = rank_.program.calls;
-    for (call_ = 0; call_ < calls.size(); ++call_) {
-      const std::vector<AccountOp>& ops = rank_.ops[calls[call_].block];
-      waits_ = rank_.index.block(calls[call_].block).waits.data();
-      first_signal_ = rank_.index.signal_slot(call_, 0);
+    for (const CallIndex& call : rank_.index.calls()) {
+      call_ = &call;
+      const std::vector<AccountOp>& ops = rank_.ops[call.block];
       const AccountOp* const end = ops.data() + ops.size();
       for (const AccountOp* op = ops.data(); op != end; ++op) {
-        if (op->shortcut != AccountOp::Shortcut::kNone && !with_spans_ && host_waits_.empty())
+        if (!kOpByOp && (op->is_plain || op->stretch.num_ops > 0) && host_waits_.empty())
           op = take_shortcuts(op);
         visit(*op);
       }
     }
+    charge_stretches();
     drain();
     time_.tail = Seconds(step_time + rank_.late - free(Stream::kCompute));
     if (!std::ranges::is_sorted(spans_, {}, &Span::begin))
@@ -73,21 +78,37 @@ class Accountant {
   Activity& last(Stream stream) { return last_[static_cast<int>(stream)]; }
   double& free(Stream stream) { return last(stream).end; }
 
-  std::uint32_t awaited_slot(std::uint32_t wait) const {
-    const std::uint32_t own = waits_[wait].signal;
-    return own != kNone ? first_signal_ + own : rank_.index.awaited_slot(call_, wait);
+  [[gnu::always_inline]] std::uint32_t awaited_slot(std::uint32_t wait) const {
+    const BlockIndex::Wait& entry = rank_.index.block(call_->block).waits[wait];
+    return entry.signal != kNone ? call_->first_signal + entry.signal
+                                 : rank_.index.earlier_slot(*call_, entry.before);
   }
 
   void visit(const AccountOp& op) {
     cpu_ += op.issue;
-    const bool is_simple = op.num_waits <= 1 && !with_spans_;
-    const bool on_compute = op.stream == Stream::kCompute;
-    if (is_simple && on_compute && op.kind == AccountOp::Kind::kKernel)
-      perform_simple<true>(op);
-    else if (is_simple && !on_compute && op.kind == AccountOp::Kind::kOwnTransfer)
-      perform_simple<false>(op);
-    else if (op.kind != AccountOp::Kind::kIssue)
-      perform(op);
+    using enum AccountOp::Kind;
+    switch (op.kind) {
+      case kIssue:
+        break;
+      case kOrder:
+        perform<kOrder>(op);
+        break;
+      case kKernel:
+        perform<kKernel>(op);
+        break;
+      case kPacedKernel:
+        perform<kPacedKernel>(op);
+        break;
+      case kHostCopy:
+        perform<kHostCopy>(op);
+        break;
+      case kOwnTransfer:
+        perform<kOwnTransfer>(op);
+        break;
+      case kMeeting:
+        perform<kMeeting>(op);
+        break;
+    }
     if (op.host_waits) wait_on_host(op.stream);
   }
 
@@ -99,79 +120,55 @@ class Accountant {
     cpu_ = awaited.end;
   }
 
-  /// Does what perform() does, with the same rounding, for the ops from `op` on that have a
-  /// shortcut. Returns the kernel that follows them.
+  /// Passes the stretches and plain kernels from `op` on. Returns the kernel that follows them.
   [[gnu::noinline]] const AccountOp* take_shortcuts(const AccountOp* op) {
-    using enum AccountOp::Shortcut;
-    Activity& compute = last(Stream::kCompute);
-    // Copies of the members stay in registers.
-    double cpu = cpu_, now = compute.end;
-    Seconds busy = time_.compute, work = work_, sigma = unmeasured_sigma_;
-    Seconds* const by_kind = by_kind_.data();
-    const auto run_kernel = [&](const AccountOp& kernel) {
-      const double begin = std::exchange(now, now + kernel.duration);
-      const Seconds duration(now - begin);
-      busy += duration;
-      work += Seconds(kernel.duration);
-      by_kind[static_cast<std::size_t>(kernel.kernel)] += duration;
-      sigma += duration * kernel.unmeasured_sigma;
-    };
+    double cpu = cpu_, now = free(Stream::kCompute);
     const AccountOp* const first = op;
-    for (;; op += 3) {
-      for (; op->shortcut == kPlainKernel; ++op) {
+    for (;;) {
+      const Stretch& stretch = op->stretch;
+      if (stretch.num_ops > 0 && cpu + stretch.lead < now && free(stretch.stream) <= now) {
+        last(stretch.stream) = {.begin = now + stretch.last_begin,
+                                .moving = now + stretch.last_begin,
+                                .end = now + stretch.last_end,
+                                .cause = causes_[static_cast<std::size_t>(stretch.last_channel)]};
+        cpu += stretch.issue;
+        now += stretch.duration;
+        const auto skips = skips_[call_->block].begin() + (op - rank_.ops[call_->block].data());
+        ++skips[0];
+        --skips[stretch.num_ops];
+        op += stretch.num_ops;
+      } else if (op->is_plain) {
         cpu += op->issue;
-        if (cpu > now) [[unlikely]]
-          time_.wait_host += Seconds(cpu - std::exchange(now, cpu));
-        run_kernel(*op);
+        if (cpu > now) time_.wait_host += Seconds(cpu - std::exchange(now, cpu));
+        const double begin = now;
+        now = op->kind == AccountOp::Kind::kKernel ? now + op->duration : *kernel_end_++;
+        charge_kernel(*op++, now - begin);
+      } else {
+        break;
       }
-      if (op->shortcut != kBlockingTransfer) break;
-      const double issued = cpu + op[0].issue + op[1].issue + op[2].issue;
-      Activity& transfer = last(op[1].stream);
-      if (issued >= now || transfer.end >= now) break;  // The CPU or the stream may delay them.
-      cpu = issued;
-      run_kernel(op[0]);
-      transfer = {.begin = now,
-                  .moving = now,
-                  .end = now + op[1].duration,
-                  .cause = causes_[static_cast<std::size_t>(op[1].channel)]};
-      charge(now, transfer.end, transfer);
-      now = transfer.end;
-      run_kernel(op[2]);
     }
-    if (op != first) compute = {.end = now};
+    if (op != first) last(Stream::kCompute) = {.end = now};
     cpu_ = cpu;
-    time_.compute = busy;
-    work_ = work;
-    unmeasured_sigma_ = sigma;
     return op;
   }
 
-  /// Does what perform() does for a kernel on the compute stream or a kOwnTransfer on another one,
-  /// if it waits for at most one event. Tensor parallelism has these ops in every layer.
-  template <bool kIsKernel>
-  void perform_simple(const AccountOp& op) {
-    Activity& activity = last(op.stream);
-    const double free = activity.end;
-    const std::uint32_t slot = op.num_waits == 0 ? kNone : awaited_slot(op.first_wait);
-    const double ready = std::max(free, cpu_);
-    const Activity* const released_by =
-        slot != kNone && slots_[slot].end > ready ? &slots_[slot] : nullptr;
-    const double begin = released_by ? released_by->end : ready;
-    activity = {.begin = begin,
-                .moving = begin,
-                .end = begin + op.duration,
-                .cause = kIsKernel ? kHost : causes_[static_cast<std::size_t>(op.channel)],
-                .began_at_issue = !released_by && begin > free,
-                .held_by = released_by ? released_by->cause : activity.cause};
-    if constexpr (kIsKernel) {
-      charge_idle(free, begin, released_by);
-      charge_kernel(op, activity);
-      host_waits_.clear();
+  /// Charges each op once for all the calls in which a stretch has passed it.
+  void charge_stretches() {
+    for (BlockId block = 0; block < skips_.size(); ++block) {
+      double times = 0;
+      for (auto change = skips_[block].begin(); const AccountOp& op : rank_.ops[block]) {
+        times += *change++;
+        if (times == 0) continue;
+        if (op.is_kernel())
+          charge_kernel(op, op.duration, times);
+        else
+          charge(0, times * op.exposed, {.cause = causes_[static_cast<std::size_t>(op.channel)]});
+      }
     }
-    if (op.signal != kNone) slots_[first_signal_ + op.signal] = activity;
   }
 
-  void perform(const AccountOp& op) {
+  template <AccountOp::Kind kKind>
+  [[gnu::always_inline]] void perform(const AccountOp& op) {
     Activity activity;
     activity.begin = std::max(free(op.stream), cpu_);
     const Activity* released_by = nullptr;
@@ -185,31 +182,26 @@ class Accountant {
     activity.held_by = released_by ? released_by->cause : last(op.stream).cause;
     if (op.stream == Stream::kCompute)
       charge_idle(free(Stream::kCompute), activity.begin, released_by);
-    const bool takes_time = op.kind != AccountOp::Kind::kOrder;
-    if (takes_time)
-      finish(op, activity);
+    constexpr bool kTakesTime = kKind != AccountOp::Kind::kOrder;
+    if (kTakesTime)
+      finish<kKind>(op, activity);
     else
       pass_on(released_by, op.stream, activity);
     if (op.stream == Stream::kCompute) {
-      if (is_kernel(op))
-        charge_kernel(op, activity);
-      else if (takes_time)
+      if (op.is_kernel())
+        charge_kernel(op, activity.end - activity.begin);
+      else if (kTakesTime)
         charge(activity.begin, activity.end, activity);
       host_waits_.clear();
     }
-    if (op.signal != kNone) slots_[first_signal_ + op.signal] = activity;
+    if (op.signal != kNone) slots_[call_->first_signal + op.signal] = activity;
     last(op.stream) = activity;
-    if (with_spans_ && takes_time) add_span(op, activity);
-  }
-
-  static bool is_kernel(const AccountOp& op) {
-    using enum AccountOp::Kind;
-    return op.kind == kKernel || op.kind == kPacedKernel;
+    if (kOpByOp && kTakesTime) add_span(op, activity);
   }
 
   void add_span(const AccountOp& op, const Activity& activity) {
     spans_.push_back({.rank = 0,
-                      .call = call_,
+                      .call = static_cast<std::uint32_t>(call_ - rank_.index.calls().data()),
                       .op = op.position,
                       .begin = Seconds(activity.begin),
                       .end = Seconds(activity.end)});
@@ -223,26 +215,26 @@ class Accountant {
   }
 
   /// Fills in what follows from the begin.
+  template <AccountOp::Kind kKind>
   void finish(const AccountOp& op, Activity& activity) {
+    using enum AccountOp::Kind;
     activity.moving = activity.begin;
-    activity.end = activity.begin + op.duration;
-    if (op.kind == AccountOp::Kind::kPacedKernel)
-      activity.end = rank_.kernel_ends[paced_kernels_++];
+    activity.end = kKind == kPacedKernel ? *kernel_end_++ : activity.begin + op.duration;
     // Who waits for a copy waits for the host.
-    if (is_kernel(op) || op.kind == AccountOp::Kind::kHostCopy) return;
+    if (kKind != kOwnTransfer && kKind != kMeeting) return;
     activity.cause = causes_[static_cast<std::size_t>(op.channel)];
-    if (op.kind != AccountOp::Kind::kMeeting) return;
+    if (kKind != kMeeting) return;
     const Meeting& meeting = rank_.meetings.meeting(
         rank_.meetings.id_of(rank_.channels.at(rank_.rank_class, op.channel),
-                             rank_.index.ordinal(call_, op.channel, op.ordinal)));
+                             rank_.index.earlier_uses(*call_, op.place) + op.ordinal));
     activity.moving = meeting.start;
     activity.end = meeting.end;
   }
 
-  void charge_kernel(const AccountOp& op, const Activity& activity) {
-    const Seconds duration(activity.end - activity.begin);
+  void charge_kernel(const AccountOp& op, double seconds, double times = 1) {
+    const Seconds duration(times * seconds);
     time_.compute += duration;
-    work_ += Seconds(op.duration);
+    work_ += Seconds(times * op.duration);
     by_kind_[static_cast<std::size_t>(op.kernel)] += duration;
     unmeasured_sigma_ += duration * op.unmeasured_sigma;
   }
@@ -305,16 +297,15 @@ class Accountant {
   };
 
   const WalkedRank& rank_;
-  bool with_spans_;
-  std::uint32_t call_ = 0;
-  const BlockIndex::Wait* waits_ = nullptr;  // the waits of the call's block
-  std::uint32_t first_signal_ = 0;           // the slot of the call's first signal
-  std::size_t paced_kernels_ = 0;
+  const CallIndex* call_ = nullptr;
+  const double* kernel_end_;  // the next of WalkedRank::kernel_ends
   double cpu_, cpu_blocked_ = 0;
   std::array<Activity, kMaxStreams> last_;    // by stream
   std::array<Cause, kMaxChannels> causes_{};  // by channel
   std::vector<Activity> slots_;
   std::vector<CpuWait> host_waits_;  // since the last op of the compute stream
+  // By block and op: the passed stretches that began there, minus those that ended before it.
+  std::vector<std::vector<std::int32_t>> skips_;
   TimeByCause time_;
   std::vector<Seconds> by_kind_;
   Seconds work_, unmeasured_sigma_;
@@ -323,8 +314,12 @@ class Accountant {
 
 }  // namespace
 
-RankAccount attribute(const WalkedRank& rank, double step_time, bool with_spans) {
-  return Accountant(rank, with_spans).run(step_time);
+RankAccount attribute(const WalkedRank& rank, double step_time) {
+  return Accountant<false>(rank).run(step_time);
+}
+
+RankAccount attribute_op_by_op(const WalkedRank& rank, double step_time) {
+  return Accountant<true>(rank).run(step_time);
 }
 
 }  // namespace stepcast

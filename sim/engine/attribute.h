@@ -37,6 +37,8 @@ struct RankAccount {
 /// the op whose event it awaited, by the report line of its channel, or the CPU. Where the awaited
 /// op itself had to wait, for the CPU or for an op of another kind, that part is theirs; where the
 /// CPU was waiting for a stream, that part is the stream's.
-RankAccount attribute(const WalkedRank& rank, double step_time, bool with_spans);
+RankAccount attribute(const WalkedRank& rank, double step_time);
+/// Returns the same up to rounding, and the spans. It is several times slower.
+RankAccount attribute_op_by_op(const WalkedRank& rank, double step_time);
 
 }  // namespace stepcast

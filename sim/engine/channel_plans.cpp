@@ -12,12 +12,6 @@ ChannelPlans::ChannelPlans(const FoldedChannels& channels, const Job& job, const
       transfers_(transfers),
       plans_(channels.classes().size() * transfers.size()) {}
 
-const ClassPlan& ChannelPlans::at(std::uint32_t channel_class, std::uint32_t transfer) {
-  auto& plan = plans_[channel_class * transfers_.size() + transfer];
-  if (!plan) plan = make(channel_class, transfers_[transfer]);
-  return *plan;
-}
-
 const NetworkProfile& ChannelPlans::slowest_network(std::uint32_t channel_class,
                                                     std::uint32_t transfer) const {
   const auto& models = costs_.models();

@@ -29,7 +29,11 @@ class ChannelPlans {
                const std::vector<TransferKey>& transfers);
 
   /// Made on demand. References stay good.
-  const ClassPlan& at(std::uint32_t channel_class, std::uint32_t transfer);
+  const ClassPlan& at(std::uint32_t channel_class, std::uint32_t transfer) {
+    auto& plan = plans_[channel_class * transfers_.size() + transfer];
+    if (!plan) plan = make(channel_class, transfers_[transfer]);
+    return *plan;
+  }
   /// Of the member that does worst at it: members on different devices know the network
   /// differently.
   const NetworkProfile& slowest_network(std::uint32_t channel_class, std::uint32_t transfer) const;

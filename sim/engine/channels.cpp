@@ -55,7 +55,7 @@ std::uint64_t colour_of(Channel channel, const GroupGeometry& geometry) {
 class ChannelFinder {
  public:
   ChannelFinder(const Job& job, const std::vector<ProgramIndex>& programs, const Fabric& fabric,
-                bool all_to_all, ChannelSet shifts, const std::vector<ScheduledWay>& ways)
+                ChannelSet all_to_all, ChannelSet shifts, const std::vector<ScheduledWay>& ways)
       : job_(job),
         programs_(programs),
         fabric_(fabric),
@@ -63,6 +63,7 @@ class ChannelFinder {
         shifts_(shifts),
         ways_(ways),
         ample_(fabric) {
+    result_.geometry.reserve(job.groups.size());
     result_.of_rank.resize(job.ranks.size());
     for (ChannelsOfRank& channels : result_.of_rank) channels.fill(kNone);
   }
@@ -92,9 +93,15 @@ class ChannelFinder {
     for (const Rank& rank : group.ranks) add_members(id, {&rank, 1});
   }
 
+  GroupGeometry geometry_of(Channel channel, std::span<const Rank> ranks) const {
+    if (!result_.channels.empty() && job_.groups[result_.channels.back().group].channel == channel)
+      if (auto moved = result_.geometry.back().moved_to(fabric_, ranks)) return std::move(*moved);
+    return {fabric_, ranks, contains(all_to_all_, channel), ways_};
+  }
+
   void add_members(std::uint32_t id, std::span<const Rank> ranks) {
     const Group& group = job_.groups[id];
-    GroupGeometry& geometry = result_.geometry.emplace_back(fabric_, ranks, all_to_all_, ways_);
+    GroupGeometry& geometry = result_.geometry.emplace_back(geometry_of(group.channel, ranks));
     if (contains(shifts_, group.channel)) geometry.find_shift(fabric_, ranks);
     if (group.servers.are_used()) geometry.find_servers(fabric_, group.servers);
     for (Rank rank : ranks) add_member(rank, group.channel);
@@ -145,19 +152,18 @@ class ChannelFinder {
     // Those of trees are made alike, and say more than comes out of the network cards.
     for (const LinkWeights* list : lists)
       if (list != &geometry.tree_links() && list != &geometry.nvls_links()) ample_.check(*list);
-    std::vector<std::size_t> at(lists.size(), 0);
-    for (;;) {
-      LinkId link = kNone;
-      for (std::size_t i = 0; i < lists.size(); ++i)
-        if (at[i] < lists[i]->size()) link = std::min(link, (*lists[i])[at[i]].link);
-      if (link == kNone) return;
-      Hash label;
-      for (std::size_t i = 0; i < lists.size(); ++i) {
-        const bool here = at[i] < lists[i]->size() && (*lists[i])[at[i]].link == link;
-        label << std::uint64_t{here ? (*lists[i])[at[i]++].weight : 0};
+    // A label is the sum of a hash for each list that has the link.
+    std::vector<FoldGraph::Use>& uses = result_.graph.uses;
+    const std::size_t first = uses.size();
+    for (std::uint64_t list = 0; list < lists.size(); ++list)
+      for (const LinkWeight& load : *lists[list]) {
+        if (use_end_[load.link] <= first) {
+          uses.emplace_back().link = load.link;
+          use_end_[load.link] = uses.size();
+        }
+        uses[use_end_[load.link] - 1].label +=
+            (Hash() << list << std::uint64_t{load.weight} << list).value();
       }
-      result_.graph.uses.push_back({link, label.value()});
-    }
   }
 
   void close(const JobChannel& channel, std::uint64_t colour) {
@@ -170,12 +176,14 @@ class ChannelFinder {
   const Job& job_;
   const std::vector<ProgramIndex>& programs_;
   const Fabric& fabric_;
-  bool all_to_all_;
+  ChannelSet all_to_all_;
   ChannelSet shifts_;  // whose members send to the next one
   const std::vector<ScheduledWay>& ways_;
   AmpleLinks ample_;
   JobChannels result_;
   std::vector<LinkId> path_;
+  // By link: one more than the index of its latest use by a group.
+  std::vector<std::size_t> use_end_ = std::vector<std::size_t>(fabric_.links().size());
 };
 
 std::uint64_t colour_of(const Link& link) {
@@ -194,30 +202,21 @@ std::uint64_t colour_of(Rank rank, const RankPlace& place, const SimulateOptions
 
 }  // namespace
 
-bool asks_for(const std::vector<TransferKey>& transfers, CollectiveKind kind) {
-  return std::ranges::any_of(transfers, [&](const TransferKey& transfer) {
-    return !transfer.message && transfer.kind == kind;
-  });
-}
-
-ChannelSet channels_that_shift(const Job& job, const std::vector<TransferKey>& transfers) {
+ChannelSet channels_with(CollectiveKind kind, const Job& job, const JobOps& ops) {
   ChannelSet channels = kNoChannels;
-  if (!asks_for(transfers, CollectiveKind::kSendRecv)) return channels;
-  for (const Program& program : job.programs)
-    for (const Block& block : program.blocks)
-      for (const Op& op : block.ops)
-        if (const auto* const collective = std::get_if<Collective>(&op.what);
-            collective != nullptr && collective->kind == CollectiveKind::kSendRecv)
-          channels |= set_of(collective->channel);
+  for (std::uint32_t program = 0; program < job.programs.size(); ++program)
+    for (std::size_t c = 0; c < job.programs[program].channels.size(); ++c)
+      for (const std::uint32_t id : ops.transfers_of(program, static_cast<Channel>(c)))
+        if (!ops.transfers()[id].message && ops.transfers()[id].kind == kind)
+          channels |= set_of(static_cast<Channel>(c));
   return channels;
 }
 
 JobChannels find_channels(const Job& job, const std::vector<ProgramIndex>& programs,
-                          const std::vector<TransferKey>& transfers, const Fabric& fabric,
-                          const SimulateOptions& options) {
+                          const JobOps& ops, const Fabric& fabric, const SimulateOptions& options) {
   JobChannels result =
-      ChannelFinder(job, programs, fabric, asks_for(transfers, CollectiveKind::kAllToAll),
-                    channels_that_shift(job, transfers), options.ways)
+      ChannelFinder(job, programs, fabric, channels_with(CollectiveKind::kAllToAll, job, ops),
+                    channels_with(CollectiveKind::kSendRecv, job, ops), options.ways)
           .run();
   for (Rank rank = 0; rank < job.ranks.size(); ++rank)
     result.graph.rank_colour.push_back(colour_of(rank, job.ranks[rank], options));
@@ -240,15 +239,16 @@ FoldedChannels::FoldedChannels(const JobChannels& channels, const Job& job,
     auto& pair = pairs_.emplace_back();
     if (!channel.is_group()) pair.emplace(fabric, channel.from, channel.to);
   }
-  if (allow_closed_form) find_closed_forms(job, first_alike);
+  if (allow_closed_form) find_closed_forms(job, programs, first_alike);
   find_participants(job, programs);
   find_paths();
 }
 
-void FoldedChannels::find_closed_forms(const Job& job,
+void FoldedChannels::find_closed_forms(const Job& job, const std::vector<ProgramIndex>& programs,
                                        const std::vector<std::uint32_t>& first_alike) {
-  const std::vector<bool> uncontended = find_uncontended(
-      channels_.graph, quotient(), job, channels_.of_rank, exclusive_channels(job, first_alike));
+  const std::vector<bool> uncontended =
+      find_uncontended(channels_.graph, quotient(), job, channels_.of_rank,
+                       exclusive_channels(job, programs, first_alike));
   for (std::uint32_t id = 0; id < classes_.size(); ++id) classes_[id].closed_form = uncontended[id];
 }
 
@@ -269,10 +269,7 @@ void FoldedChannels::find_participants(const Job& job, const std::vector<Program
           std::max(entry.uses, programs[job.ranks[rank].program].uses(static_cast<Channel>(port)));
     }
   }
-  for (ChannelClass& entry : classes_) {
-    entry.first_use = num_uses_;
-    num_uses_ += entry.uses;
-  }
+  for (const ChannelClass& entry : classes_) num_uses_ += entry.uses;
 }
 
 const std::vector<std::uint32_t>& FoldedChannels::path(std::uint32_t channel_class,

@@ -35,17 +35,14 @@ struct JobChannels {
   Quotient timed;           ///< of what tells when things happen: ample links are left out
 };
 
-/// Whether a collective of that kind is among them.
-bool asks_for(const std::vector<TransferKey>& transfers, CollectiveKind kind);
-/// Channels whose members send to the next one.
-ChannelSet channels_that_shift(const Job& job, const std::vector<TransferKey>& transfers);
+/// Returns the channels on which some program has a collective of that kind.
+ChannelSet channels_with(CollectiveKind kind, const Job& job, const JobOps& ops);
 
 /// `programs` by index of Job::programs. Ranks start in one class when they run the same program at
 /// the same speed and `options.folding` allows it. Nothing here depends on costs: links start in
 /// one class when their nominal capacities are equal, inside nodes and between them apart.
 JobChannels find_channels(const Job& job, const std::vector<ProgramIndex>& programs,
-                          const std::vector<TransferKey>& transfers, const Fabric& fabric,
-                          const SimulateOptions& options);
+                          const JobOps& ops, const Fabric& fabric, const SimulateOptions& options);
 
 /// One of each class of channels.
 struct ChannelClass {
@@ -58,9 +55,8 @@ struct ChannelClass {
   std::vector<Participant> participants;  ///< distinct
   bool closed_form =
       false;  ///< meets nobody on its links (contention.h): its times are known when it starts
-  bool eager = false;           ///< ChannelRow::eager
-  std::uint32_t uses = 0;       ///< transfers in a step
-  std::uint32_t first_use = 0;  ///< numbers transfers of all classes
+  bool eager = false;      ///< ChannelRow::eager
+  std::uint32_t uses = 0;  ///< transfers in a step
   bool is_local() const { return closed_form && participants.size() == 1; }
 };
 
@@ -91,7 +87,8 @@ class FoldedChannels {
                                          Algorithm algorithm) const;
 
  private:
-  void find_closed_forms(const Job& job, const std::vector<std::uint32_t>& first_alike);
+  void find_closed_forms(const Job& job, const std::vector<ProgramIndex>& programs,
+                         const std::vector<std::uint32_t>& first_alike);
   void find_participants(const Job& job, const std::vector<ProgramIndex>& programs);
   void find_paths();
 

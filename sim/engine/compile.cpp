@@ -10,6 +10,9 @@ namespace {
 template <int kColumns>
 using RowOf = std::array<double, kColumns>;
 
+/// A waiting step estimates the ends of all its kernels whenever a transfer ends, so it is short.
+constexpr std::size_t kMostKernelsPerStep = 32;
+
 bool is_transfer(const Op& op, const RankTiming& timing) {
   const auto channel = channel_of(op.what);
   return channel && !timing.is_local(*channel);
@@ -125,6 +128,7 @@ class Compiler {
   void add_local(const Op& op, std::uint32_t position, const Row& start);
   void add_transfer(const Op& op, std::uint32_t position);
   void add_kernel(const Op& op, std::uint32_t position);
+  bool extends_step(const Op& kernel) const;
   void signal_later(const Op& op, std::uint32_t lane);
   bool is_step(const Op& op, std::uint32_t position) const;
   void add_host_wait(const Op& op, std::uint32_t position);
@@ -255,10 +259,14 @@ typename Compiler<kColumns>::Row Compiler<kColumns>::add_waits(const Op& op,
       raise_to(start, latest_[event].end);
       continue;
     }
-    const std::uint32_t wait = index_.block(block_).ops[position].first_wait + i;
-    if (const std::uint32_t signal = index_.block(block_).waits[wait].signal; signal != kNone)
-      is_external_[signal] = true;
-    add_step(lane, StepKind::kGate, op.stream, position, wait);
+    const BlockIndex& block = index_.block(block_);
+    const BlockIndex::Wait& wait = block.waits[block.ops[position].first_wait + i];
+    if (wait.signal == kNone) {
+      add_step(lane, StepKind::kEarlierGate, op.stream, position, wait.before);
+    } else {
+      is_external_[wait.signal] = true;
+      add_step(lane, StepKind::kGate, op.stream, position, wait.signal);
+    }
   }
   return start;
 }
@@ -299,7 +307,11 @@ void Compiler<kColumns>::add_transfer(const Op& op, std::uint32_t position) {
   const auto& op_index = index_.block(block_).ops[position];
   add_step(lane, StepKind::kTransfer, op.stream, position,
            static_cast<std::uint32_t>(script_.transfers.size()));
+  const auto channel = static_cast<std::size_t>(*op_index.channel);
+  const ChannelRow& row = program_.channels[channel];
   script_.transfers.push_back({.channel = *op_index.channel,
+                               .place = index_.block(block_).place[channel],
+                               .receives_eagerly = row.eager && row.kind == ChannelKind::kReceive,
                                .ordinal = op_index.ordinal,
                                .transfer = costs_.at(block_, position).transfer,
                                .issue = cpu_,
@@ -312,13 +324,25 @@ void Compiler<kColumns>::add_kernel(const Op& op, std::uint32_t position) {
   const std::uint32_t lane = lane_of(op.stream);
   close_map(lane);
   const OpCost& cost = costs_.at(block_, position);
-  add_step(lane, StepKind::kKernel, op.stream, position,
-           static_cast<std::uint32_t>(script_.kernels.size()));
+  if (extends_step(op))
+    script_.kernels.back().is_last = false;
+  else
+    add_step(lane, StepKind::kKernels, op.stream, position,
+             static_cast<std::uint32_t>(script_.kernels.size()));
   script_.kernels.push_back({.work = duration_of(op, cost),
                              .memory_bound = cost.memory_bound,
                              .issue = cpu_,
                              .signal = index_.block(block_).ops[position].signal});
   signal_later(op, lane);
+}
+
+/// Returns whether the kernel directly follows kernels whose ends no other op waits for.
+template <int kColumns>
+bool Compiler<kColumns>::extends_step(const Op& kernel) const {
+  const std::vector<ScriptStep>& steps = steps_[lane_of(kernel.stream)];
+  return options_.macros && !steps.empty() && steps.back().kind == StepKind::kKernels &&
+         steps.back().segment == segment_ && script_.kernels.back().signal == kNone &&
+         script_.kernels.size() - steps.back().argument < kMostKernelsPerStep;
 }
 
 /// Its end is in no map.

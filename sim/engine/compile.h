@@ -49,16 +49,17 @@ struct RankTiming {
 
 struct CompileOptions {
   Lanes lanes = Lanes::kJoined;
-  bool macros = true;  ///< false: every op is a map of its own (to test the maps)
+  bool macros = true;  ///< false: every op is simulated and attributed separately, for tests
 };
 
 enum class StepKind : std::uint8_t {
-  kGate,      ///< a stream waits for an event: `argument` is the number of the wait in the block
-  kMap,       ///< `argument` indexes Script::maps
-  kJointMap,  ///< likewise, with collectives of RankTiming::joint
-  kTransfer,  ///< with other rank classes: `argument` indexes Script::transfers
-  kKernel,    ///< that transfers may slow down: `argument` indexes Script::kernels
-  kHostMark,  ///< the CPU waits for the stream here
+  kGate,         ///< a stream waits for the signal of its own call with the number `argument`
+  kEarlierGate,  ///< likewise for an earlier call: `argument` indexes BlockIndex::awaited_before
+  kMap,          ///< `argument` indexes Script::maps
+  kJointMap,     ///< likewise, with collectives of RankTiming::joint
+  kTransfer,     ///< with other rank classes: `argument` indexes Script::transfers
+  kKernels,      ///< that transfers may slow down: `argument` indexes the first in Script::kernels
+  kHostMark,     ///< the CPU waits for the stream here
 };
 
 struct ScriptStep {
@@ -78,7 +79,9 @@ struct MaxPlusMap {
 
 struct TransferStep {
   Channel channel{};
-  std::uint32_t ordinal = 0;  ///< in the block
+  std::uint8_t place = 0;         ///< BlockIndex::place of the channel
+  bool receives_eagerly = false;  ///< the message may arrive before this op is ready
+  std::uint32_t ordinal = 0;      ///< in the block
   std::uint32_t transfer = 0;
   double issue = 0;  ///< after the CPU entered the segment
   std::uint32_t signal = kNone;
@@ -87,7 +90,8 @@ struct TransferStep {
 struct KernelStep {
   double work = 0;  ///< seconds that it takes alone
   bool memory_bound = false;
-  double issue = 0;  ///< after the CPU entered the segment
+  bool is_last = true;  ///< of its step; no other kernel of the step signals an event
+  double issue = 0;     ///< after the CPU entered the segment
   std::uint32_t signal = kNone;
 };
 

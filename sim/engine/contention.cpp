@@ -1,6 +1,8 @@
 #include "sim/engine/contention.h"
 
 #include <algorithm>
+#include <bit>
+#include <memory>
 #include <numeric>
 
 #include "sim/program/issue_order.h"
@@ -14,24 +16,28 @@ template <int kStreams>
 class ChannelOrder {
  public:
   ChannelOrder(const Program& program, const std::vector<std::uint8_t>& is_called)
-      : order_(program, is_called) {
+      : order_(program, is_called),
+        microbatches_(program.num_microbatches),
+        issued_(order_, microbatches_) {
     exclusive_.fill(~kNoChannels);
     for (BlockId block = 0; block < program.blocks.size(); ++block)
       of_block_.push_back(transfers_of(program.blocks[block], order_.blocks[block]));
     in_blocks_ = exclusive_;
   }
 
-  /// `step` may be that of another program with such blocks, if it calls the same ones.
-  ExclusiveChannels result(const ShortStep& step) {
+  /// Compares the transfers of consecutive calls, which may be those of another program with such
+  /// blocks. What the clocks know of earlier calls orders no transfer of these, so they are reset
+  /// only to prevent an overflow.
+  ExclusiveChannels result(std::span<const Call> calls) {
+    if (issued_.position(Stream::kCompute, 0) > 1u << 20) issued_ = {order_, microbatches_};
     exclusive_ = in_blocks_;
     last_.clear();
-    IssueOrder<kStreams> order(order_, step.num_microbatches);
-    for (const Call& call : step.calls) {
-      order.enter(call);
-      for (const Transfers& transfers : of_block_[call.block]) compare(transfers, order);
+    for (const Call& call : calls) {
+      issued_.enter(call);
+      for (const Transfers& transfers : of_block_[call.block]) compare(transfers, issued_);
       for (const Transfers& transfers : of_block_[call.block])
-        last_of(last_, transfers).last = order.position(transfers.stream, transfers.last);
-      order.leave();
+        last_of(last_, transfers).last = issued_.position(transfers.stream, transfers.last);
+      issued_.leave();
     }
     return exclusive_;
   }
@@ -83,9 +89,88 @@ class ChannelOrder {
   }
 
   const ProgramOrder<kStreams> order_;
+  std::uint32_t microbatches_;
+  IssueOrder<kStreams> issued_;
   std::vector<std::vector<Transfers>> of_block_;
   std::vector<Transfers> last_;
   ExclusiveChannels in_blocks_{}, exclusive_{};
+};
+
+/// Answers AreExclusive for one program. Whether one transfer ends before another begins depends
+/// only on the calls between them, so a question needs only the calls in which its two channels
+/// alternate. For gradient collectives, these are the last few of the step.
+class ExclusivePairs {
+ public:
+  /// `alike` is null, or belongs to a program with the same blocks.
+  ExclusivePairs(const Program& program, const ProgramIndex& index, const ExclusivePairs* alike)
+      : program_(program),
+        index_(index),
+        is_called_(program.blocks.size()),
+        compared_from_(program.calls.size()) {
+    exclusive_.fill(~kNoChannels);
+    first_call_.fill(kNone);
+    for (std::uint32_t position = 0; const Call& call : program.calls) {
+      if (!is_called_[call.block]) add_first_call(call.block, position);
+      ++position;
+    }
+    if (alike && alike->is_called_ == is_called_ &&
+        alike->program_.num_microbatches == program.num_microbatches)
+      compare_ = alike->compare_;
+    else
+      with_clock_width(program, [&](auto width) {
+        using Order = ChannelOrder<width()>;
+        compare_ = std::bind_front(&Order::result, std::make_shared<Order>(program, is_called_));
+      });
+  }
+
+  bool are_exclusive(std::uint32_t a, std::uint32_t b) {
+    if (!(answered_[a] >> b & 1)) answer(a, b);
+    answered_[a] |= 1u << b;
+    return exclusive_[a] >> b & 1;
+  }
+
+ private:
+  /// Channels that overlap at all mostly do so within this many calls after they first alternate.
+  static constexpr std::size_t kFirstCalls = 32;
+
+  void add_first_call(BlockId id, std::uint32_t position) {
+    is_called_[id] = 1;
+    const BlockIndex& block = index_.block(id);
+    for (const std::uint8_t channel : block.channels) {
+      first_call_[channel] = std::min(first_call_[channel], position);
+      streams_[channel] |= block.streams[channel];
+    }
+  }
+
+  void answer(std::uint32_t a, std::uint32_t b) {
+    if (first_call_[a] > first_call_[b]) std::swap(a, b);
+    if (first_call_[b] == kNone || std::has_single_bit(streams_[a] | streams_[b])) return;
+    // The last transfer of `a` on a stream ends after its earlier ones.
+    std::size_t begin = std::has_single_bit(streams_[a]) ? first_call_[b] : first_call_[a];
+    while (begin > first_call_[a])
+      if (index_.block(program_.calls[--begin].block).uses[a] > 0) break;
+    const std::span<const Call> rest = std::span(program_.calls).subspan(begin);
+    const auto is_open = [&] { return begin < compared_from_ && (exclusive_[a] >> b & 1); };
+    if (is_open() && rest.size() > 2 * kFirstCalls) compare(rest.first(kFirstCalls));
+    if (!is_open()) return;
+    const bool is_short = rest.size() < program_.calls.size() / 8;
+    is_short ? compare(rest) : compare(short_step(program_).calls);
+    compared_from_ = is_short ? begin : 0;
+  }
+
+  void compare(std::span<const Call> calls) {
+    const ExclusiveChannels found = compare_(calls);
+    for (std::size_t c = 0; c < found.size(); ++c) exclusive_[c] &= found[c];
+  }
+
+  const Program& program_;
+  const ProgramIndex& index_;
+  std::vector<std::uint8_t> is_called_;                 // by block
+  std::array<std::uint32_t, kMaxChannels> first_call_;  // by channel
+  std::array<std::uint32_t, kMaxChannels> streams_{};   // by channel, as bits
+  std::function<ExclusiveChannels(std::span<const Call>)> compare_;
+  std::size_t compared_from_;  // `exclusive_` covers all calls from this one on
+  ExclusiveChannels exclusive_, answered_{};
 };
 
 /// The channels over each link.
@@ -105,8 +190,7 @@ struct LinkUsers {
 class ContentionFinder {
  public:
   ContentionFinder(const FoldGraph& graph, const Job& job,
-                   const std::vector<ChannelsOfRank>& of_rank,
-                   const std::vector<ExclusiveChannels>& exclusive)
+                   const std::vector<ChannelsOfRank>& of_rank, const AreExclusive& exclusive)
       : graph_(graph),
         job_(job),
         of_rank_(of_rank),
@@ -134,9 +218,9 @@ class ContentionFinder {
   bool are_ordered(std::uint32_t a, std::uint32_t b) const {
     if (graph_.members_of(b).size() < graph_.members_of(a).size()) std::swap(a, b);
     for (const auto& member : graph_.members_of(a)) {
-      const ChannelSet apart = exclusive_[job_.ranks[member.rank].program][member.port];
+      const std::uint32_t program = job_.ranks[member.rank].program;
       for (std::uint32_t port = 0; port < channels_; ++port)
-        if (of_rank_[member.rank][port] == b && (apart >> port & 1)) return true;
+        if (of_rank_[member.rank][port] == b && exclusive_(program, member.port, port)) return true;
     }
     return false;
   }
@@ -144,7 +228,7 @@ class ContentionFinder {
   const FoldGraph& graph_;
   const Job& job_;
   const std::vector<ChannelsOfRank>& of_rank_;
-  const std::vector<ExclusiveChannels>& exclusive_;
+  const AreExclusive& exclusive_;
   LinkUsers users_;
   std::vector<std::uint32_t> checked_for_;  // by channel: the channel it was last compared with
   std::uint32_t channels_ = 0;              // that programs have
@@ -155,32 +239,25 @@ class ContentionFinder {
 ExclusiveChannels exclusive_channels(const Program& program) {
   const ShortStep step = short_step(program);
   return with_clock_width(program, [&](auto width) {
-    return ChannelOrder<width()>(program, step.is_called).result(step);
+    return ChannelOrder<width()>(program, step.is_called).result(step.calls);
   });
 }
 
-std::vector<ExclusiveChannels> exclusive_channels(const Job& job,
-                                                  const std::vector<std::uint32_t>& first_alike) {
-  std::vector<ShortStep> steps;
-  for (const Program& program : job.programs) steps.push_back(short_step(program));
-  std::vector<ExclusiveChannels> exclusive;
-  while (exclusive.size() < job.programs.size()) {
-    const auto first = static_cast<std::uint32_t>(exclusive.size());
-    with_clock_width(job.programs[first], [&](auto width) {
-      ChannelOrder<width()> order(job.programs[first], steps[first].is_called);
-      for (std::uint32_t id = first; id < steps.size(); ++id) {
-        if (first_alike[id] != first_alike[first] || steps[id].is_called != steps[first].is_called)
-          break;
-        exclusive.push_back(order.result(steps[id]));
-      }
-    });
-  }
-  return exclusive;
+AreExclusive exclusive_channels(const Job& job, const std::vector<ProgramIndex>& programs,
+                                const std::vector<std::uint32_t>& first_alike) {
+  std::vector<ExclusivePairs> pairs;
+  pairs.reserve(programs.size());
+  for (std::uint32_t id = 0; id < programs.size(); ++id)
+    pairs.emplace_back(job.programs[id], programs[id],
+                       first_alike[id] == id ? nullptr : &pairs.back());
+  return [all = std::move(pairs)](std::uint32_t program, std::uint32_t a, std::uint32_t b) mutable {
+    return all[program].are_exclusive(a, b);
+  };
 }
 
 std::vector<bool> find_uncontended(const FoldGraph& graph, const Quotient& quotient, const Job& job,
                                    const std::vector<ChannelsOfRank>& of_rank,
-                                   const std::vector<ExclusiveChannels>& exclusive) {
+                                   const AreExclusive& exclusive) {
   ContentionFinder finder(graph, job, of_rank, exclusive);
   std::vector<bool> uncontended(quotient.channels.count(), true);
   // Every member is asked: alike channels may differ in which ranks they have in common.

@@ -10,6 +10,7 @@
 
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <vector>
 
 #include "sim/engine/fold.h"
@@ -23,14 +24,19 @@ using ExclusiveChannels = std::array<ChannelSet, kMaxChannels>;
 
 /// From streams, events and host waits of the whole step.
 ExclusiveChannels exclusive_channels(const Program& program);
-/// Of every program; `first_alike` is of the function of that name (alike_programs.h).
-std::vector<ExclusiveChannels> exclusive_channels(const Job& job,
-                                                  const std::vector<std::uint32_t>& first_alike);
+
+/// Returns whether the transfers on two channels of a program never run at the same time.
+using AreExclusive = std::function<bool(std::uint32_t program, std::uint32_t a, std::uint32_t b)>;
+/// Returns a function that agrees with exclusive_channels() of each program, but looks only at the
+/// calls that its questions need. It refers to `job` and `programs`. `first_alike` is the result of
+/// the function of that name (alike_programs.h).
+AreExclusive exclusive_channels(const Job& job, const std::vector<ProgramIndex>& programs,
+                                const std::vector<std::uint32_t>& first_alike);
 
 /// By channel class: no member ever shares a link with another channel, nor with itself.
-/// `of_rank`: by rank, then by channel of its program; `exclusive`: by program.
+/// `of_rank`: by rank, then by channel of its program.
 std::vector<bool> find_uncontended(const FoldGraph& graph, const Quotient& quotient, const Job& job,
                                    const std::vector<ChannelsOfRank>& of_rank,
-                                   const std::vector<ExclusiveChannels>& exclusive);
+                                   const AreExclusive& exclusive);
 
 }  // namespace stepcast

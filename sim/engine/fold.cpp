@@ -1,5 +1,6 @@
 #include "sim/engine/fold.h"
 
+#include <algorithm>
 #include <bit>
 #include <unordered_map>
 #include <utility>
@@ -23,20 +24,17 @@ std::uint64_t mix(std::uint64_t x) {
   return x ^ (x >> 33);
 }
 
-/// Returns the XOR of the two halves of a 128-bit product.
-std::uint64_t folded_product(std::uint64_t x, std::uint64_t y) {
-  const auto product = static_cast<unsigned __int128>(x) * y;
-  return static_cast<std::uint64_t>(product) ^ static_cast<std::uint64_t>(product >> 64);
-}
+/// An edge from a channel to a rank or a link.
+struct Edge {
+  std::uint32_t to = 0;      ///< Ranks come first, then links.
+  std::uint64_t factor = 0;  ///< an odd hash of the edge's label
 
-/// One neighbour, seen along an edge. Its colour is mixed already, so one product per half will do.
-inline Colour seen(std::uint64_t label, const Colour& colour) {
-  return {folded_product(colour.a + label * 0x9e3779b97f4a7c15ULL, colour.b),
-          folded_product(colour.b ^ (label * 0xd1342543de82ef95ULL), ~colour.a)};
-}
+  /// Returns a neighbour's colour as seen along the edge. Both numbers are mixed already.
+  Colour seen(const Colour& colour) const { return {colour.a * factor, colour.b * factor}; }
+};
 
 /// A thing's next colour: its own, and the multiset of what it sees.
-Colour next_colour(const Colour& own, const Colour& sum) {
+inline Colour next_colour(const Colour& own, const Colour& sum) {
   return {mix(own.a * 3 + sum.a), mix(own.b + std::rotl(sum.b, 23) + 0x632be59bd9b4e019ULL)};
 }
 
@@ -66,18 +64,20 @@ std::uint32_t count_distinct(const std::vector<Colour>& colours) {
   return index.count();
 }
 
-std::vector<Colour> initial(const std::vector<std::uint64_t>& colours) {
-  std::vector<Colour> result;
-  result.reserve(colours.size());
-  for (std::uint64_t colour : colours)
-    result.push_back({mix(colour + 0x2545f4914f6cdd1dULL), mix(~colour)});
-  return result;
+/// `kind` tells ranks from links with the same number.
+void append_initial(std::span<const std::uint64_t> numbers, std::uint64_t kind,
+                    std::vector<Colour>& colours) {
+  const std::size_t first = colours.size();
+  colours.resize(first + numbers.size());
+  std::ranges::transform(numbers, colours.data() + first, [kind](std::uint64_t number) {
+    return Colour{mix(number + kind * 0x2545f4914f6cdd1dULL), mix(~number)};
+  });
 }
 
-Classes number(const std::vector<Colour>& colours) {
+[[gnu::flatten]] Classes number(std::span<const Colour> colours) {
   Classes classes;
   ColourIndex index;
-  classes.of.reserve(colours.size());
+  classes.of.resize(colours.size());
   for (std::uint32_t thing = 0; thing < colours.size(); ++thing) {
     const std::uint32_t id = index.id_of(colours[thing]);
     if (id == classes.size.size()) {
@@ -85,7 +85,7 @@ Classes number(const std::vector<Colour>& colours) {
       classes.size.push_back(0);
     }
     ++classes.size[id];
-    classes.of.push_back(id);
+    classes.of[thing] = id;
   }
   return classes;
 }
@@ -93,12 +93,23 @@ Classes number(const std::vector<Colour>& colours) {
 class Refinement {
  public:
   Refinement(const FoldGraph& graph, const std::vector<bool>& left_out)
-      : graph_(graph),
-        left_out_(left_out.begin(), left_out.end()),
-        ranks_(initial(graph.rank_colour)),
-        channels_(initial(graph.channel_colour)),
-        links_(initial(graph.link_colour)) {
-    left_out_.resize(links_.size());
+      : num_ranks_(graph.rank_colour.size()), edges_(graph.members.size() + graph.uses.size()) {
+    append_initial(graph.channel_colour, 1, channels_);
+    append_initial(graph.rank_colour, 1, others_);
+    append_initial(graph.link_colour, 2, others_);
+    std::vector<std::uint8_t> is_left_out(left_out.begin(), left_out.end());
+    is_left_out.resize(graph.link_colour.size());
+    Edge* next = edges_.data();
+    const auto add = [&](std::size_t to, std::uint64_t label) {
+      *next++ = {static_cast<std::uint32_t>(to), mix(~label) | 1};
+    };
+    for (std::uint32_t channel = 0; channel < channels_.size(); ++channel) {
+      Edge* const first = next;
+      for (const auto& member : graph.members_of(channel)) add(member.rank, member.port);
+      for (const auto& use : graph.uses_of(channel))
+        if (!is_left_out[use.link]) add(num_ranks_ + use.link, use.label);
+      edges_of_.emplace_back(first, next);
+    }
   }
 
   Quotient run() {
@@ -110,9 +121,9 @@ class Refinement {
       if (std::exchange(before, now) == now) break;
     }
     Quotient quotient;
-    quotient.ranks = number(ranks_);
+    quotient.ranks = number(std::span(others_).first(num_ranks_));
     quotient.channels = number(channels_);
-    quotient.links = number(links_);
+    quotient.links = number(std::span(others_).subspan(num_ranks_));
     return quotient;
   }
 
@@ -121,31 +132,25 @@ class Refinement {
 
   void recolour_channels() {
     for (std::uint32_t channel = 0; channel < channels_.size(); ++channel) {
-      Colour rank_part, link_part;
-      for (const auto& member : graph_.members_of(channel))
-        rank_part += seen(member.port, ranks_[member.rank]);
-      for (const auto& use : graph_.uses_of(channel))
-        if (!left_out_[use.link]) link_part += seen(use.label, links_[use.link]);
-      channels_[channel] = next_colour(next_colour(channels_[channel], rank_part), link_part);
+      Colour sum;
+      for (const Edge& edge : edges_of_[channel]) sum += edge.seen(others_[edge.to]);
+      channels_[channel] = next_colour(channels_[channel], sum);
     }
   }
 
   void recolour_ranks_and_links() {
-    std::vector<Colour> rank_sum(ranks_.size()), link_sum(links_.size());
+    std::vector<Colour> sums(others_.size());
     for (std::uint32_t channel = 0; channel < channels_.size(); ++channel) {
       const Colour colour = channels_[channel];
-      for (const auto& member : graph_.members_of(channel))
-        rank_sum[member.rank] += seen(member.port, colour);
-      for (const auto& use : graph_.uses_of(channel))
-        if (!left_out_[use.link]) link_sum[use.link] += seen(use.label, colour);
+      for (const Edge& edge : edges_of_[channel]) sums[edge.to] += edge.seen(colour);
     }
-    for (std::size_t i = 0; i < ranks_.size(); ++i) ranks_[i] = next_colour(ranks_[i], rank_sum[i]);
-    for (std::size_t i = 0; i < links_.size(); ++i) links_[i] = next_colour(links_[i], link_sum[i]);
+    for (std::size_t i = 0; i < sums.size(); ++i) others_[i] = next_colour(others_[i], sums[i]);
   }
 
-  const FoldGraph& graph_;
-  std::vector<std::uint8_t> left_out_;
-  std::vector<Colour> ranks_, channels_, links_;
+  std::size_t num_ranks_;
+  std::vector<Edge> edges_;
+  std::vector<std::span<const Edge>> edges_of_;  // by channel
+  std::vector<Colour> channels_, others_;        // The others are the ranks, then the links.
 };
 
 }  // namespace

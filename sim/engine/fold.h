@@ -65,8 +65,8 @@ struct Quotient {
 };
 
 /// The coarsest stable partition finer than the initial colours. Deterministic. Takes
-/// O(edges * rounds); the colours are 128-bit hashes, so unlike things collide with probability
-/// 2^-100. Links that are `left_out`, by number, are taken to be used by nobody; empty: none.
+/// O(edges * rounds); colours and labels are hashed, so unlike things collide with a probability of
+/// about 2^-60. Links that are `left_out`, by number, are taken to be used by nobody; empty: none.
 Quotient fold(const FoldGraph& graph, const std::vector<bool>& left_out = {});
 
 }  // namespace stepcast

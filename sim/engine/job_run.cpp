@@ -25,6 +25,7 @@ class JobRun {
         folded_(prepared.folded),
         with_account_(choices.with_account &&
                       (prepared.options.attribute || prepared.options.spans)),
+        macros_(choices.compile.macros),
         solver_(choices.solver ? *choices.solver : simgrid_solver()),
         costs_(costs),
         plans_(folded_, prepared.job, costs, prepared.ops.transfers()),
@@ -360,27 +361,28 @@ class JobRun {
     if (scripted.account_ops.empty())
       scripted.account_ops = account_ops(program(of), prepared_.programs[of], costs_of(of),
                                          scripted.timing, overlaps_[of]);
-    RankAccount account = attribute({.rank_class = id,
-                                     .program = program(of),
-                                     .index = prepared_.programs[of],
-                                     .ops = scripted.account_ops,
-                                     .channels = folded_,
-                                     .meetings = meetings_,
-                                     .start = start_of(id),
-                                     .kernel_ends = walks_[id].kernel_ends(),
-                                     .late = late_start(id)},
-                                    step_time, prepared_.options.spans);
+    const WalkedRank walked{.rank_class = id,
+                            .program = program(of),
+                            .index = prepared_.programs[of],
+                            .ops = scripted.account_ops,
+                            .channels = folded_,
+                            .meetings = meetings_,
+                            .start = start_of(id),
+                            .kernel_ends = walks_[id].kernel_ends(),
+                            .late = late_start(id)};
+    RankAccount account = (macros_ ? attribute : attribute_op_by_op)(walked, step_time);
     rank.report.time = std::move(account.time);
     rank.report.compute_by_kind = std::move(account.compute_by_kind);
     rank.report.work = account.work;
     rank.report.unmeasured_sigma = account.unmeasured_sigma;
     rank.report.cpu_work = account.cpu_work;
-    rank.spans = std::move(account.spans);
+    // Spans have a separate walk, so that the times have the same bits with and without them.
+    if (prepared_.options.spans) rank.spans = attribute_op_by_op(walked, step_time).spans;
   }
 
   const PreparedJob& prepared_;
   const FoldedChannels& folded_;
-  bool with_account_;
+  bool with_account_, macros_;
   FlowSolver& solver_;
   const JobCosts& costs_;
   std::vector<OpCosts> op_costs_;  // by model, as is the next
@@ -400,7 +402,7 @@ class JobRun {
   std::deque<Scripted> scripts_;
   std::vector<Scripted*> scripted_;  // by rank class, as are the next two
   std::vector<RankWalk> walks_;
-  std::vector<bool> is_ready_;
+  std::vector<std::uint8_t> is_ready_;
   std::vector<std::uint32_t> ready_;
   bool advancing_ = false;
   std::uint64_t steps_ = 0;

@@ -35,25 +35,22 @@ void TransfersBeside::forget_before(double time) {
   });
 }
 
-double TransfersBeside::end_of(double begin, double work, const KernelRates::Beside& rates) const {
-  for (double from = begin;;) {
-    double rate = 1;
-    double until = kForever;  // the rate holds
-    for (const Posted& posted : posted_) {
-      const Meeting& meeting = meetings_.meeting(posted.meeting);
-      if (!has_begun(meeting)) continue;
-      const double end = stepcast::end_of(meeting);
-      if (from < meeting.start) {
-        until = std::min(until, meeting.start);
-      } else if (from < end) {
-        rate *= posted.is_collective ? rates.collective : rates.p2p;
-        until = std::min(until, end);
-      }
+void TransfersBeside::Pace::find_rates(double time) {
+  products_ = memory_bound_ = 1;
+  until_ = kForever;
+  for (const Posted& posted : transfers_.posted_) {
+    const Meeting& meeting = transfers_.meetings_.meeting(posted.meeting);
+    if (!has_begun(meeting)) continue;
+    const double end = stepcast::end_of(meeting);
+    if (time < meeting.start) {
+      until_ = std::min(until_, meeting.start);
+    } else if (time < end) {
+      const auto kind =
+          posted.is_collective ? &KernelRates::Beside::collective : &KernelRates::Beside::p2p;
+      products_ *= rates_.products.*kind;
+      memory_bound_ *= rates_.memory_bound.*kind;
+      until_ = std::min(until_, end);
     }
-    const double ended = from + work / rate;
-    if (ended <= until) return ended;
-    work = std::max(0.0, work - (until - from) * rate);
-    from = until;
   }
 }
 

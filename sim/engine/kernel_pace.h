@@ -9,7 +9,7 @@
 // takes while it waits for its partners is left out.
 #pragma once
 
-#include <array>
+#include <algorithm>
 #include <vector>
 
 #include "sim/cost/cost_model.h"
@@ -32,7 +32,6 @@ struct KernelRates {
   Beside memory_bound;  ///< all other kernels
 
   explicit KernelRates(const CostModel& costs);
-  const Beside& of(bool is_memory_bound) const { return is_memory_bound ? memory_bound : products; }
   /// Whose transfers slow any kernel of the program down.
   ChannelSet slowing_channels(const Program& program) const;
 };
@@ -49,9 +48,35 @@ class TransfersBeside {
   }
   /// Drops what has ended by `time`: no kernel that begins earlier will be asked for.
   void forget_before(double time);
-  /// When a kernel ends that begins at `begin` and takes `work` seconds alone. A transfer whose end
-  /// is not known yet is taken to last; one whose start is not known does not count.
-  double end_of(double begin, double work, const KernelRates::Beside& rates) const;
+
+  /// Times consecutive kernels beside the transfers as they are known now. A transfer whose end is
+  /// not known yet is taken to last, and one whose start is not known does not count.
+  class Pace {
+   public:
+    /// Keeps references to both.
+    Pace(const TransfersBeside& transfers, const KernelRates& rates)
+        : transfers_(transfers), rates_(rates) {}
+
+    /// Returns the end of a kernel that takes `work` seconds alone. It must not begin before the
+    /// previous one ends.
+    double end_of(double begin, double work, bool memory_bound) {
+      for (double from = begin;; from = until_) {
+        if (from >= until_) find_rates(from);
+        const double rate = memory_bound ? memory_bound_ : products_;
+        const double end = from + work / rate;
+        if (end <= until_) return end;
+        work = std::max(0.0, work - (until_ - from) * rate);
+      }
+    }
+
+   private:
+    void find_rates(double time);
+
+    const TransfersBeside& transfers_;
+    const KernelRates& rates_;
+    double products_ = 1, memory_bound_ = 1;  // the fractions of the kernels' rates
+    double until_ = 0;                        // the time at which the fractions change
+  };
 
  private:
   struct Posted {

@@ -16,9 +16,9 @@ std::size_t size_of(const JobChannels& channels) {
 }  // namespace
 
 KnownChannels::Key KnownChannels::key_of(const Job& job, const std::vector<ProgramIndex>& programs,
-                                         const std::vector<TransferKey>& transfers) {
-  Key key = {channels_that_shift(job, transfers),
-             asks_for(transfers, CollectiveKind::kAllToAll) ? 1u : 0u};
+                                         const JobOps& ops) {
+  Key key = {channels_with(CollectiveKind::kSendRecv, job, ops),
+             channels_with(CollectiveKind::kAllToAll, job, ops)};
   std::vector<std::vector<std::size_t>> messages;  // channels that each program uses for them
   for (std::size_t id = 0; id < job.programs.size(); ++id) {
     std::vector<std::size_t>& used = messages.emplace_back();
@@ -46,17 +46,15 @@ KnownChannels::Key KnownChannels::key_of(const Job& job, const std::vector<Progr
 
 std::shared_ptr<const JobChannels> KnownChannels::find(const Job& job,
                                                        const std::vector<ProgramIndex>& programs,
-                                                       const std::vector<TransferKey>& transfers,
-                                                       const Fabric& fabric,
+                                                       const JobOps& ops, const Fabric& fabric,
                                                        const SimulateOptions& options) {
   // Servers have rates of their own.
   if (std::ranges::any_of(job.groups, [](const Group& group) { return group.servers.are_used(); }))
-    return std::make_shared<const JobChannels>(
-        find_channels(job, programs, transfers, fabric, options));
-  Key key = key_of(job, programs, transfers);
+    return std::make_shared<const JobChannels>(find_channels(job, programs, ops, fabric, options));
+  Key key = key_of(job, programs, ops);
   if (const auto found = known_.find(key); found != known_.end()) return found->second;
   auto channels =
-      std::make_shared<const JobChannels>(find_channels(job, programs, transfers, fabric, options));
+      std::make_shared<const JobChannels>(find_channels(job, programs, ops, fabric, options));
   size_ += key.size() + size_of(*channels);
   if (size_ > kMostNumbers) {
     known_.clear();

@@ -19,15 +19,14 @@ class KnownChannels {
   /// possible. All calls must use the same fabric, and options that differ only in what is
   /// reported.
   std::shared_ptr<const JobChannels> find(const Job& job, const std::vector<ProgramIndex>& programs,
-                                          const std::vector<TransferKey>& transfers,
-                                          const Fabric& fabric, const SimulateOptions& options);
+                                          const JobOps& ops, const Fabric& fabric,
+                                          const SimulateOptions& options);
 
  private:
   /// Cache key that encodes who communicates with whom in a job. Jobs with equal keys get equal
   /// results from find_channels().
   using Key = std::vector<std::uint32_t>;
-  static Key key_of(const Job& job, const std::vector<ProgramIndex>& programs,
-                    const std::vector<TransferKey>& transfers);
+  static Key key_of(const Job& job, const std::vector<ProgramIndex>& programs, const JobOps& ops);
 
   std::map<Key, std::shared_ptr<const JobChannels>> known_;
   std::size_t size_ = 0;  ///< total size of the cache, in stored numbers

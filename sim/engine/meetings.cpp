@@ -21,7 +21,9 @@ Meetings::Meetings(const FoldedChannels& channels, ChannelPlans& plans, FlowSolv
       plans_(plans),
       solver_(solver),
       listener_(std::move(listener)),
-      meetings_(channels.num_uses()) {}
+      first_(channels.classes().size(), kNone) {
+  meetings_.reserve(channels.num_uses());
+}
 
 FlowSolver::Callback Meetings::finisher(std::uint32_t channel_class, MeetingId id) {
   return [this, channel_class, id] { finish(channel_class, id, solver_.now()); };
@@ -33,11 +35,15 @@ void Meetings::start_flow(std::uint32_t channel_class, MeetingId id) {
 }
 
 Meetings::MeetingId Meetings::post(std::uint32_t channel_class, std::uint32_t ordinal,
-                                   std::uint32_t transfer, double time, bool receives) {
+                                   std::uint32_t transfer, double time, bool receives_eagerly) {
   const ChannelClass& channel = channels_.classes()[channel_class];
   STEPCAST_CHECK(ordinal < channel.uses, "a channel has fewer transfers than a participant posts");
-  const MeetingId id = channel.first_use + ordinal;
-  if (channel.eager && receives) return id;
+  if (first_[channel_class] == kNone) {
+    first_[channel_class] = static_cast<MeetingId>(meetings_.size());
+    meetings_.resize(meetings_.size() + channel.uses);
+  }
+  const MeetingId id = id_of(channel_class, ordinal);
+  if (receives_eagerly) return id;
   Meeting& meeting = meetings_[id];
   if (meeting.missing == kNone)
     meeting.missing = channel.eager ? 1 : static_cast<std::uint32_t>(channel.participants.size());

@@ -50,13 +50,14 @@ class Meetings {
   /// at each moment (kernel_pace.h).
   void require_order() { in_order_ = true; }
 
-  /// A participant is ready at `time` for the `ordinal`-th transfer of the channel. Eager messages
-  /// don't wait for who `receives` them. Throws PostedTooLate.
+  /// A participant is ready at `time` for the `ordinal`-th transfer of the channel. An eager
+  /// message does not wait for its receiver. Throws PostedTooLate.
   MeetingId post(std::uint32_t channel_class, std::uint32_t ordinal, std::uint32_t transfer,
-                 double time, bool receives);
+                 double time, bool receives_eagerly);
   const Meeting& meeting(MeetingId id) const { return meetings_[id]; }
+  /// Some transfer of the channel must have been posted.
   MeetingId id_of(std::uint32_t channel_class, std::uint32_t ordinal) const {
-    return channels_.classes()[channel_class].first_use + ordinal;
+    return first_[channel_class] + ordinal;
   }
 
  private:
@@ -70,7 +71,10 @@ class Meetings {
   FlowSolver& solver_;
   Listener listener_;
   Carrier carrier_;
+  // A channel gets its meetings at its first post, since most transfers are local and need none.
+  // They never move.
   std::vector<Meeting> meetings_;
+  std::vector<MeetingId> first_;  // by channel class
   bool in_order_ = false;
 };
 

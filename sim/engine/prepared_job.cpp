@@ -43,9 +43,9 @@ PreparedJob::PreparedJob(const Job& the_job, const Fabric& the_fabric, SimulateO
       first_alike(stepcast::first_alike(job)),
       programs(index_programs(job, first_alike)),
       ops(job.programs, first_alike),
-      shared_channels(known ? known->find(job, programs, ops.transfers(), fabric, options)
+      shared_channels(known ? known->find(job, programs, ops, fabric, options)
                             : std::make_shared<const JobChannels>(
-                                  find_channels(job, programs, ops.transfers(), fabric, options))),
+                                  find_channels(job, programs, ops, fabric, options))),
       channels(*shared_channels),
       folded(channels, job, programs, first_alike, fabric,
              allow_closed_form && options.fidelity == Fidelity::kFluid) {}

@@ -21,9 +21,14 @@ BlockIndex index_block(const Block& block, std::vector<std::uint32_t>& signal_of
     }
     if (op.signals != kNone) signal_of[op.signals] = entry.signal = index.num_signals++;
     entry.channel = channel_of(op.what);
-    if (entry.channel) entry.ordinal = index.uses[static_cast<std::size_t>(*entry.channel)]++;
+    if (entry.channel) {
+      const auto channel = static_cast<std::size_t>(*entry.channel);
+      entry.ordinal = index.uses[channel]++;
+      index.streams[channel] |= 1u << static_cast<unsigned>(op.stream);
+    }
     entry.orders_streams = orders_streams(op);
     index.ops.push_back(entry);
+    if (std::holds_alternative<HostWait>(op.what)) ++index.num_segments;
   }
   for (const Op& op : block.ops)
     if (op.signals != kNone) signal_of[op.signals] = kNone;
@@ -106,22 +111,28 @@ ProgramIndex::ProgramIndex(const Program& program, const ProgramIndex& alike)
   first_uses_.reserve(program.calls.size());
   const InstanceIndex instances(program.events, program.num_microbatches);
   std::vector<std::uint32_t> latest(instances.size(), kNone);
-  for (const Call& call : program.calls) {
-    const BlockIndex& index = block(call.block);
-    calls_.push_back({.block = call.block,
-                      .first_signal = num_slots_,
-                      .first_wait = static_cast<std::uint32_t>(awaited_.size()),
-                      .first_use = static_cast<std::uint32_t>(first_uses_.size())});
-    for (const EventId event : index.awaited_before)
+  const BlockIndex* const blocks = blocks_->data();
+  CallIndex next;
+  for (const Call call : program.calls) {
+    const BlockIndex& index = blocks[call.block];
+    next.block = call.block;
+    calls_.emplace_back() = next;
+    for (const EventId event : index.awaited_before) {
       awaited_.push_back(latest[instances(event, call.microbatch)]);
+      ++next.first_wait;
+    }
     for (const BlockIndex::Signal& last : index.last_signals)
-      latest[instances(last.event, call.microbatch)] = num_slots_ + last.signal;
-    num_slots_ += index.num_signals;
+      latest[instances(last.event, call.microbatch)] = next.first_signal + last.signal;
+    next.first_signal += index.num_signals;
+    next.first_segment += index.num_segments;
     for (const std::uint8_t channel : index.channels) {
       first_uses_.push_back(uses_[channel]);
       uses_[channel] += index.uses[channel];
+      ++next.first_use;
     }
   }
+  num_slots_ = next.first_signal;
+  num_segments_ = next.first_segment;
 }
 
 }  // namespace stepcast

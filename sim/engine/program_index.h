@@ -60,9 +60,17 @@ struct BlockIndex {
   std::vector<EventId> awaited_before;
   std::vector<Signal> last_signals;  ///< of the events that some block awaits from before
   std::uint32_t num_signals = 0;
-  std::array<std::uint32_t, kMaxChannels> uses{};  ///< transfers by channel
-  std::vector<std::uint8_t> channels;              ///< those that it uses
-  std::array<std::uint8_t, kMaxChannels> place{};  ///< of a channel among these
+  std::uint32_t num_segments = 1;                     ///< runs of ops between host waits
+  std::array<std::uint32_t, kMaxChannels> uses{};     ///< transfers by channel
+  std::array<std::uint32_t, kMaxChannels> streams{};  ///< of these transfers, as bits
+  std::vector<std::uint8_t> channels;                 ///< those that it uses
+  std::array<std::uint8_t, kMaxChannels> place{};     ///< of a channel among these
+};
+
+/// A call, with the numbers that its first signal, wait, transfer and segment have in the step.
+struct CallIndex {
+  BlockId block = 0;
+  std::uint32_t first_signal = 0, first_wait = 0, first_use = 0, first_segment = 0;
 };
 
 class ProgramIndex {
@@ -75,30 +83,21 @@ class ProgramIndex {
   const BlockIndex& block(BlockId id) const { return (*blocks_)[id]; }
   /// Slots are signals in the order of issue, over the whole step.
   std::uint32_t num_slots() const { return num_slots_; }
-  std::uint32_t signal_slot(std::uint32_t call, std::uint32_t signal) const {
-    return calls_[call].first_signal + signal;
+  std::uint32_t num_segments() const { return num_segments_; }
+  std::span<const CallIndex> calls() const { return calls_; }
+  /// Returns the slot of the signal that entry `before` of BlockIndex::awaited_before refers to,
+  /// or kNone if no earlier call has signaled the event.
+  std::uint32_t earlier_slot(const CallIndex& call, std::uint32_t before) const {
+    return awaited_[call.first_wait + before];
   }
-  /// Slot of the signal that a wait refers to; kNone when there was none before it.
-  std::uint32_t awaited_slot(std::uint32_t call, std::uint32_t wait) const {
-    const CallIndex& index = calls_[call];
-    const BlockIndex::Wait& entry = block(index.block).waits[wait];
-    return entry.signal != kNone ? index.first_signal + entry.signal
-                                 : awaited_[index.first_wait + entry.before];
-  }
-  /// Number of a transfer among all of the step on its channel: the k-th meets the k-th of the
-  /// others.
-  std::uint32_t ordinal(std::uint32_t call, Channel channel, std::uint32_t in_block) const {
-    const CallIndex& index = calls_[call];
-    const std::uint8_t place = block(index.block).place[static_cast<std::size_t>(channel)];
-    return first_uses_[index.first_use + place] + in_block;
+  /// Returns the number of transfers before `call` on the channel at BlockIndex::place `place`.
+  /// The k-th transfer of a rank meets the k-th of the other ranks.
+  std::uint32_t earlier_uses(const CallIndex& call, std::uint8_t place) const {
+    return first_uses_[call.first_use + place];
   }
   std::uint32_t uses(Channel channel) const { return uses_[static_cast<std::size_t>(channel)]; }
 
  private:
-  struct CallIndex {
-    BlockId block = 0;
-    std::uint32_t first_signal = 0, first_wait = 0, first_use = 0;
-  };
   void index_calls(const Program& program);
 
   std::shared_ptr<const std::vector<BlockIndex>> blocks_;
@@ -106,7 +105,7 @@ class ProgramIndex {
   std::vector<std::uint32_t> awaited_;     ///< slots, of waits for signals from before
   std::vector<std::uint32_t> first_uses_;  ///< of each call, by channel that its block uses
   std::array<std::uint32_t, kMaxChannels> uses_{};  ///< by channel
-  std::uint32_t num_slots_ = 0;
+  std::uint32_t num_slots_ = 0, num_segments_ = 0;
 };
 
 }  // namespace stepcast

@@ -14,7 +14,9 @@
 //
 // Kernels that transfers may slow down (overlap.h), or ranks on the same processor (processors.h),
 // are taken only when the clock has come to their end: by then every transfer and every kernel that
-// began before is known, by the argument above.
+// began before is known, by the argument above. Of consecutive kernels whose ends no other op waits
+// for, only the last needs an event. Its estimated end can only prove too late if a transfer ends
+// before it, and then the rank estimates again.
 #pragma once
 
 #include <cstdint>
@@ -65,37 +67,41 @@ class RankWalk {
 
  private:
   struct Lane {
-    std::uint32_t call = 0;
-    std::uint32_t step = 0;          // within the lane's steps of the call's block
-    std::uint32_t posted = kNone;    // the meeting that the lane is waiting for
-    double posted_at = 0;            // when this rank came to it
-    double kernel_begin = kUnknown;  // of the kernel that the lane is waiting for
-    double kernel_end = kUnknown;    // of it, on a shared processor
-    double called_at = kUnknown;     // the end that was asked for last
-    const double* joined = nullptr;  // the flag of the joint map that the lane has posted
-    double* free = nullptr;          // when each of its streams has ended its ops so far
+    const Script::Range* blocks = nullptr;  // Script::Lane::blocks
+    std::size_t num_streams = 0;
+    const CallIndex* call = nullptr;
+    const ScriptStep* step = nullptr;  // the step of that call at which the lane waits
+    std::uint32_t kernel = 0;          // within the kernels of that step
+    std::uint32_t posted = kNone;      // the meeting that the lane is waiting for
+    double posted_at = 0;              // when this rank came to it
+    bool runs_shared = false;          // the kernel has started on a shared processor
+    double shared_end = kUnknown;      // the end of that kernel
+    double called_at = kUnknown;       // the end that was asked for last
+    const double* joined = nullptr;    // the flag of the joint map that the lane has posted
+    double* free = nullptr;            // when each of its streams has ended its ops so far
+    const double* awaited = nullptr;   // the result of the last take()
   };
 
-  std::uint64_t advance_lane(std::uint32_t lane);
-  // These four functions return null if the step was taken, and otherwise the time that it waits
+  std::uint64_t advance_lane(Lane& lane);
+  // These six functions return null if the step was taken, and otherwise the time that it waits
   // for. The step need not be tried again while that time is kUnknown.
-  const double* take(std::uint32_t lane, const ScriptStep& step);
-  const double* pass_gate(Lane& lane, const ScriptStep& step);
+  const double* take(Lane& lane, const ScriptStep& step);
+  const double* pass_gate(Lane& lane, const ScriptStep& step, std::uint32_t slot);
   const double* transfer(Lane& lane, const ScriptStep& step, double cpu);
-  const double* apply_jointly(std::uint32_t lane, const ScriptStep& step, double cpu);
-  bool run_kernel(Lane& lane, const ScriptStep& step);
-  void start_shared(Lane& lane, double work);
-  double paced_end(Lane& lane, const KernelStep& kernel);
+  const double* apply_jointly(Lane& lane, const ScriptStep& step, double cpu);
+  const double* run_paced(Lane& lane, const ScriptStep& step, double cpu);
+  const double* run_shared(Lane& lane, const ScriptStep& step, double cpu);
+  void end_kernel(Lane& lane, const ScriptStep& step, const KernelStep& kernel, double end);
+  void apply(Lane& lane, const ScriptStep& step, double cpu);
   /// `group` holds the latest inputs of all members for a joint map, and is null for any other.
-  void apply(std::uint32_t lane, const ScriptStep& step, double cpu, const double* group);
   /// `Count` is std::size_t, or a constant that lets the compiler unroll the loops.
   template <typename Count>
   void apply_to(Lane& lane, Count num_streams, const MaxPlusMap& map, double cpu,
                 const double* group);
   void run_cpu();
+  std::uint32_t calls_done(const Lane& lane) const;
 
-  std::vector<const double*> awaited_;  // by lane: the result of its last take()
-  std::vector<double> free_;            // the values of Lane::free
+  std::vector<double> free_;  // the values of Lane::free
   JointInputs* joint_;
   std::uint32_t rank_class_;
   const Program& program_;
@@ -112,12 +118,14 @@ class RankWalk {
   double pace_changed_ = 0;
   bool may_have_released_ = false;  // a step of this advance() may let another lane go on
   std::vector<double> kernel_ends_;
-  std::vector<double> slots_;                 // when signals are reached
-  std::vector<double> entered_;               // when the CPU entered its segments, or kUnknown
-  std::vector<std::uint32_t> first_segment_;  // by call
+  std::vector<double> slots_;    // when signals are reached
+  std::vector<double> entered_;  // when the CPU entered its segments, or kUnknown
+  const CallIndex* end_of_calls_;
   double cpu_;
-  std::uint32_t num_entered_ = 0;
-  std::uint32_t cpu_call_ = 0, cpu_segment_ = 0;  // where the CPU goes on
+  // The CPU goes on with `cpu_segment_`, or with the first segment of `cpu_call_` if that is null.
+  const CallIndex* cpu_call_;
+  const Script::Segment* cpu_segment_ = nullptr;
+  double* cpu_entry_;  // the next element of `entered_`
 };
 
 }  // namespace stepcast

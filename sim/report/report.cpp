@@ -85,7 +85,9 @@ std::vector<Share> idle_shares(const Scenario& scenario, const Job& job,
     return mean_over_ranks(simulation, [&](const RankReport& rank) { return rank.time.*member; });
   };
   shares.push_back({"waiting for the CPU", mean(&TimeByCause::wait_host)});
-  shares.push_back({"waiting for the last rank", mean(&TimeByCause::tail)});
+  // The tail is a difference of two sums, which rounding keeps from being exactly zero.
+  if (const Seconds tail = mean(&TimeByCause::tail); tail > simulation.step_time * 1e-9)
+    shares.push_back({"waiting for the last rank", tail});
   sort_shares(shares);
   return shares;
 }

@@ -55,7 +55,7 @@ BENCHMARK(BM_WalkMemory)->Unit(benchmark::kMillisecond);
 JobChannels channels_of(const Fabric& fabric) {
   std::vector<ProgramIndex> programs;
   for (const Program& program : gpt3_job().programs) programs.emplace_back(program);
-  return find_channels(gpt3_job(), programs, JobOps(gpt3_job()).transfers(), fabric, {});
+  return find_channels(gpt3_job(), programs, JobOps(gpt3_job()), fabric, {});
 }
 
 void BM_FindChannels(benchmark::State& state) {

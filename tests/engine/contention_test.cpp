@@ -92,7 +92,10 @@ std::vector<bool> two_channels(ChannelSet of_port_0) {
   exclusive.fill(~kNoChannels);
   exclusive[0] = of_port_0;
   if (!(of_port_0 & 2)) exclusive[1] = 0xfe;
-  return find_uncontended(graph, fold(graph), job, of_rank, {exclusive});
+  return find_uncontended(graph, fold(graph), job, of_rank,
+                          [&](std::uint32_t, std::uint32_t a, std::uint32_t b) {
+                            return (exclusive[a] >> b & 1) != 0;
+                          });
 }
 
 TEST(FindUncontended, ACommonRankThatOrdersThemKeepsChannelsApart) {
@@ -162,6 +165,44 @@ TEST(ExclusiveChannels, TheShortStepHasTheOrderAndOverlapOfTheWholeStep) {
     ASSERT_EQ(short_step(whole).calls.size(), program.calls.size());
     ASSERT_EQ(exclusive_channels(program), exclusive_channels(whole)) << round;
     ASSERT_EQ(find_overlap(program, ~kNoChannels), find_overlap(whole, ~kNoChannels)) << round;
+  }
+}
+
+/// Returns 400 calls of six blocks, each of which is called only during a random part of the step.
+Program random_phases(std::mt19937& random) {
+  constexpr std::uint32_t kCalls = 400, kBlocks = 6;
+  ProgramBuilder builder("rank", 1);
+  const EventId done = builder.event("done", Scope::kStep);
+  for (std::uint32_t block = 0; block < kBlocks; ++block) {
+    builder.begin_block("block");
+    const auto channel = static_cast<Channel>(random() % 4);
+    const auto stream = static_cast<Stream>(random() % 8 ? static_cast<int>(channel) : 4);
+    builder.collective(
+        stream, all_reduce(channel),
+        {random() % 4 ? std::vector{done} : std::vector<EventId>{}, random() % 4 ? done : kNone});
+    if (random() % 4 == 0) builder.host_wait(stream);
+  }
+  for (std::uint32_t call = 0, phase = 0; call < kCalls; ++call) {
+    if (random() % (call < 350 ? 150 : 10) == 0) ++phase;
+    builder.call((phase + random() % 2) % kBlocks, 0);
+  }
+  return std::move(builder).finish();
+}
+
+TEST(ExclusiveChannels, AQuestionAboutOnePairHasTheAnswerOfTheWholeStep) {
+  std::mt19937 random(1);
+  for (int round = 0; round < 500; ++round) {
+    Job job;
+    job.programs.assign(2, random_phases(random));
+    std::ranges::reverse(job.programs[1].calls);
+    const std::vector<ProgramIndex> indexes(job.programs.begin(), job.programs.end());
+    const AreExclusive are_exclusive = exclusive_channels(job, indexes, {0, 0});
+    const std::array whole = {exclusive_channels(job.programs[0]),
+                              exclusive_channels(job.programs[1])};
+    for (int question = 0; question < 12; ++question) {
+      const std::uint32_t program = random() % 2, a = random() % 4, b = random() % 4;
+      ASSERT_EQ(are_exclusive(program, a, b), (whole[program][a] >> b & 1) != 0) << round;
+    }
   }
 }
 

@@ -103,24 +103,78 @@ TEST(Equivalence, JointMapsEqualAMeetingForEveryCollective) {
   EXPECT_GT(shortened, kCases / 10);
 }
 
-// Without spans, time attribution takes shortcuts for the most frequent ops.
+std::vector<Seconds> times_by_cause(const Simulation& simulation) {
+  std::vector<Seconds> all;
+  for (const RankReport& rank : simulation.ranks) {
+    all.insert(all.end(),
+               {rank.time.compute, rank.time.wait_host, rank.time.tail, rank.work, rank.cpu_work});
+    all.insert(all.end(), rank.compute_by_kind.begin(), rank.compute_by_kind.end());
+    for (const ChannelWait& wait : rank.time.waits) all.insert(all.end(), {wait.time, wait.moving});
+  }
+  return all;
+}
+
 TEST(Equivalence, TimesByCauseHaveTheSameBitsWithSpans) {
   const auto solver = make_maxmin_solver();
   for (std::uint64_t seed = 0; seed < kCases; ++seed) {
     const RandomCase test = random_case(seed);
-    SimulateOptions options = test.options;
+    SimulateOptions with_spans = test.options;
+    with_spans.spans = true;
     const EngineChoices choices{.compile = {.lanes = Lanes::kSeparate}, .solver = solver.get()};
-    const auto times = [&](bool spans) {
-      options.spans = spans;
-      std::vector<Seconds> all;
-      for (const RankReport& rank : run(test, options, choices).ranks) {
-        all.insert(all.end(), {rank.time.compute, rank.time.wait_host, rank.time.tail, rank.work});
-        for (const ChannelWait& wait : rank.time.waits)
-          all.insert(all.end(), {wait.time, wait.moving});
-      }
-      return all;
-    };
-    EXPECT_EQ(times(false), times(true)) << "case " << seed;
+    EXPECT_EQ(times_by_cause(run(test, test.options, choices)),
+              times_by_cause(run(test, with_spans, choices)))
+        << "case " << seed;
+  }
+}
+
+/// Returns three calls of kernels with collectives that they mostly, but not always, start and wait
+/// for.
+Program random_layers(std::mt19937& random) {
+  ProgramBuilder builder("rank", 3);
+  const EventId computed = builder.event("computed"), reduced = builder.event("reduced");
+  const BlockId block = builder.begin_block("layers");
+  const auto duration = [&] { return 1 + static_cast<std::int64_t>(random() % 997); };
+  const auto mostly = [&](EventId event) {
+    return random() % 8 == 0 ? std::vector<EventId>{} : std::vector{event};
+  };
+  std::vector<EventId> waits;
+  for (int layer = 0; layer < 12; ++layer) {
+    while (random() % 3 != 0)
+      builder.compute(gemm_us(duration()), {}, {}, {std::exchange(waits, {})});
+    builder.compute(gemm_us(duration()), {}, {}, {waits, computed});
+    builder.collective(Stream::kTensor,
+                       {.kind = CollectiveKind::kAllReduce,
+                        .channel = random() % 2 ? Channel::kTensor : Channel::kModel,
+                        .size = nvlink_us(duration()),
+                        .dtype = Dtype::kFp16},
+                       {mostly(computed), reduced});
+    while (random() % 2 == 0) builder.compute(gemm_us(duration()), {}, {});
+    waits = mostly(reduced);
+    if (random() % 8 == 0) builder.host_wait(Stream::kTensor);
+  }
+  for (std::uint32_t microbatch = 0; microbatch < 3; ++microbatch) builder.call(block, microbatch);
+  return std::move(builder).finish();
+}
+
+TEST(Equivalence, StretchesHaveTheTimesByCauseOfTheirOps) {
+  const auto solver = make_maxmin_solver();
+  std::mt19937 random(1);
+  for (int round = 0; round < kCases; ++round) {
+    RandomCase test;
+    test.topology = nvswitch_cluster(1);
+    test.job.programs = {random_layers(random)};
+    test.job.ranks = {place(0), place(0)};
+    add_group(test.job, Channel::kTensor, {0, 1});
+    add_group(test.job, Channel::kModel, {0, 1});
+    test.stack = silent_cpu();
+    // The CPU ranges from far ahead to mostly behind.
+    test.stack.issue_forward = test.stack.issue_collective = Seconds(3.1415e-6 * round);
+    EngineChoices choices{.compile = {}, .solver = solver.get()};
+    const std::vector<Seconds> quick = times_by_cause(run(test, {}, choices));
+    choices.compile.macros = false;
+    const std::vector<Seconds> plain = times_by_cause(run(test, {}, choices));
+    for (std::size_t i = 0; i < plain.size(); ++i)
+      ASSERT_NEAR(quick[i].value(), plain[i].value(), 1e-12) << "case " << round << ", time " << i;
   }
 }
 

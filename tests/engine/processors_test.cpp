@@ -134,12 +134,14 @@ TEST(Processors, RandomJobsDoNotDependOnHowTheyAreComputed) {
   for (std::uint64_t seed = 0; seed < 100; ++seed) {
     const RandomCase test = random_case(seed);
     SimulateOptions options = random_sharing(test, seed);
-    EngineChoices choices{.compile = {.lanes = Lanes::kSeparate}, .solver = solver.get()};
+    // Macros save events, and the plain solver rounds at each. So SimGrid times both of these.
+    EngineChoices choices{.compile = {.lanes = Lanes::kSeparate}};
     const Simulation shared = run(test, options, choices);
     choices.compile.macros = false;
     expect_same(shared, run(test, options, choices), 1e-12, seed);
-    choices.solver = nullptr;  // SimGrid merges events closer than 1e-12 s
+    choices.solver = solver.get();  // SimGrid merges events closer than 1e-12 s
     expect_same(shared, run(test, options, choices), 1e-7 * shared.step_time.value(), seed);
+    choices.solver = nullptr;
     for (const RankReport& rank : shared.ranks)
       EXPECT_NEAR(sum_of(rank.time), shared.step_time.value(), 1e-12) << "case " << seed;
     const std::vector<std::uint32_t> processor = options.processor;
