@@ -125,9 +125,11 @@ endfunction()
 # A unity build has to compile quickly, so it fully optimizes only the modules in which long runs spend their time. The
 # options do not depend on whether tests are built: tools/test reuses the objects of tools/quickstart.
 set(hot_simulator_modules engine program lowering network memory cost model plan topology collective compute evidence
-                          search)
+                          search base)
 set(hot_modules ${hot_simulator_modules} kineto reference ranks launch live)
 # These files of hot modules take little of a prediction's or a search's time, and are not fully optimized either.
+set(cold_in_base "^(csv|fields|input|text)/|^(file|quantity)_|statistics$"
+                 "^(copy_json|error|input_guard|json_(fields|merge|syntax)|nearest_name|worker_pool)$")
 set(cold_in_model "_(json|fields|checks)$|^(huggingface|layers|part_kinds)/|^(pruned|vision_tower)$")
 set(cold_in_topology "_json$|^(chip_name|generation|inspect|max_flow|names|switchgear|upkeep)$")
 set(cold_in_cost "_(json|fields|profile|write)$")

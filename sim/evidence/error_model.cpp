@@ -216,11 +216,12 @@ ErrorModel::ErrorModel(std::span<const ErrorTerm> terms, std::vector<double> sig
 }
 
 /// The constants of different teams are independent, so each team's runs are whitened alone.
-void ErrorModel::add_team(std::span<const Run> runs, const Vector& errors) {
+[[gnu::flatten]] void ErrorModel::add_team(std::span<const Run> runs, const Vector& errors) {
   Triangle covariance(runs.size());
   std::map<std::size_t, Vector> weights;  // by column
   for (std::size_t i = 0; i < runs.size(); ++i) {
-    for (std::size_t j = 0; j <= i; ++j) covariance[i].push_back(team_covariance(runs[i], runs[j]));
+    covariance[i].resize(i + 1);
+    for (std::size_t j = 0; j <= i; ++j) covariance[i][j] = team_covariance(runs[i], runs[j]);
     covariance[i].back() += kRepeatSigma * kRepeatSigma;
     for (const auto& [column, weight] : runs[i].shared)
       weights.try_emplace(column, runs.size()).first->second[i] = weight;
@@ -238,6 +239,7 @@ void ErrorModel::add_team(std::span<const Run> runs, const Vector& errors) {
 
 ErrorModel::Run ErrorModel::run_of(const Regime& regime) const {
   Run run{.regime = &regime, .point = RegimePoint(regime), .weights = Vector(terms_.size())};
+  run.shared.reserve(terms_.size());
   for (std::size_t term = 0; term < terms_.size(); ++term) {
     const double weight = sigmas_[term] * terms_[term].weight(regime);
     const auto column = terms_[term].is_shared()
@@ -264,7 +266,8 @@ double ErrorModel::team_covariance(const Run& a, const Run& b, std::optional<Unk
   const double distance = a.point.distance_to(b.point);
   const double nearby = exponential(-distance / kNearbyDistance);
   const double layer = exponential(-a.point.layer_distance_to(b.point) / kNearbyDistance);
-  const double run = exponential(-distance / kSameRunDistance);
+  // Beyond a distance of 1, this correlation is too small to change the sum.
+  const double run = distance > 1 ? 0 : exponential(-distance / kSameRunDistance);
   const double by_scope[] = {1, framework, gpu, 1, framework * gpu, cluster, nearby, layer, run};
   double sum = 0;
   for (std::size_t term = 0; term < terms_.size(); ++term)

@@ -16,6 +16,7 @@ double exponential(double x) {
   const double halvings = std::floor(x / kLog2 + 0.5);
   const double rest = x - halvings * kLog2;  // at most 0.35
   double term = 1, sum = 1;
+#pragma GCC unroll 19
   for (int n = 1; n < 20; ++n) sum += term *= rest / n;
   return std::ldexp(sum, static_cast<int>(halvings));
 }
@@ -29,6 +30,7 @@ double natural_log(double x) {
   }
   const double part = (mantissa - 1) / (mantissa + 1), square = part * part;  // at most 0.03
   double term = part, sum = 0;
+#pragma GCC unroll 12
   for (int n = 1; n < 24; n += 2) {
     sum += term / n;
     term *= square;
