@@ -25,9 +25,15 @@ Prediction predict(const Scenario& scenario, const SimulateOptions& options) {
 }
 
 Prediction predict(const Scenario& scenario, Job job, const SimulateOptions& options) {
+  const Report memory = predict_memory(scenario, job);
+  return predict(scenario, std::move(job), options, memory);
+}
+
+Prediction predict(const Scenario& scenario, Job job, const SimulateOptions& options,
+                   const Report& memory) {
   return naming_file(scenario, [&] {
     StepMix mix = simulate_mix(scenario, job, options);
-    Report report = make_report(scenario, job, mix);
+    Report report = make_report(scenario, job, mix, memory);
     SimulatedStep& shown = mix.steps[mix.shown];
     return Prediction{.job = std::move(shown.job ? *shown.job : job),
                       .simulation = std::move(shown.simulation),

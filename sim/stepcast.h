@@ -72,6 +72,9 @@ Prediction predict(const Scenario& scenario, const SimulateOptions& options = {}
 /// job into the result. Results and options are as in predict(scenario, options). Throws the errors
 /// of simulate(), with the name of the scenario's file.
 Prediction predict(const Scenario& scenario, Job job, const SimulateOptions& options);
+/// Does the same for a caller that already has `memory`, the result of predict_memory() for `job`.
+Prediction predict(const Scenario& scenario, Job job, const SimulateOptions& options,
+                   const Report& memory);
 
 /// Returns the step time that predict() would report for `job`, without building a report. `job`
 /// must have been built from `scenario`. Throws the errors of simulate().

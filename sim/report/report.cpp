@@ -370,8 +370,8 @@ Report make_report(const Scenario& scenario, const Job& job, const Simulation& s
                   with_times(scenario, job, simulation, memory_report(scenario, job)));
 }
 
-Report make_report(const Scenario& scenario, const Job& job, const StepMix& mix) {
-  const Report memory = memory_report(scenario, job);
+Report make_report(const Scenario& scenario, const Job& job, const StepMix& mix,
+                   const Report& memory) {
   std::vector<StepReport> reports;
   for (const SimulatedStep& step : mix.steps)
     reports.push_back(

@@ -115,7 +115,8 @@ Joules energy_of_step(const Scenario& scenario, Seconds step_time,
 /// Returns the report of a scenario whose steps and microbatches are all alike.
 Report make_report(const Scenario& scenario, const Job& job, const Simulation& simulation);
 
-/// Returns the report of the mean step of `mix`. Memory is that of `job`.
-Report make_report(const Scenario& scenario, const Job& job, const StepMix& mix);
+/// Returns the report of the mean step of `mix`. `memory` is memory_report() of `job`.
+Report make_report(const Scenario& scenario, const Job& job, const StepMix& mix,
+                   const Report& memory);
 
 }  // namespace stepcast

@@ -43,7 +43,7 @@ Seconds PlanTimer::step_time(const Scenario& scenario, const Job& job) {
 
 Report PlanTimer::report(const Scenario& scenario, const Job& job) {
   if (!fabric_) return predict(scenario, job, SimulateOptions{}).report;
-  return make_report(scenario, job, run_mix(scenario, job, true));
+  return make_report(scenario, job, run_mix(scenario, job, true), memory_report(scenario, job));
 }
 
 }  // namespace stepcast

@@ -91,7 +91,7 @@ Sound check_source(const ScenarioSource& source, const Library& library) {
   }
   const Scenario scenario = source.load(library);
   Activity activity("building the programs");
-  stepcast::check(scenario, fitting_job(scenario, activity));
+  stepcast::check(scenario, fitting_job(scenario, activity).job);
   return {.parameters = count_parameters(scenario.model).total, .doubts = doubts(scenario)};
 }
 

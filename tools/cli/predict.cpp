@@ -1,5 +1,3 @@
-#include <malloc.h>
-
 #include <chrono>
 #include <cstdio>
 #include <memory>
@@ -14,6 +12,7 @@
 #include "sim/stepcast.h"
 #include "sim/stragglers/report.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/heap.h"
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
@@ -56,10 +55,11 @@ void write_events(const Prediction& prediction, const std::string& folder) {
 Prediction predict_aloud(const Scenario& scenario, const PredictArguments& arguments,
                          SimulateOptions options) {
   Activity activity("building the programs");
-  Job job = fitting_job(scenario, activity, arguments.ignore_memory, &arguments.scenario);
+  FittingJob fitting =
+      fitting_job(scenario, activity, arguments.ignore_memory, &arguments.scenario);
   activity.now("simulating");
   options.progress = [&](double share) { activity.advance(share); };
-  return predict(scenario, std::move(job), options);
+  return predict(scenario, std::move(fitting.job), options, fitting.memory);
 }
 
 UnevenSteps uneven_steps_aloud(const Scenario& even, const Prediction& prediction,
@@ -70,13 +70,6 @@ UnevenSteps uneven_steps_aloud(const Scenario& even, const Prediction& predictio
     activity.now("jitter: sample " + std::to_string(draw + 1) + " of " + std::to_string(draws));
     activity.advance((draw + share) / draws);
   });
-}
-
-/// A prediction fills and drops many large vectors. Memory that went back to the system in between
-/// would cost a page fault for every 4 KiB when it is taken again.
-void keep_freed_memory() {
-  mallopt(M_MMAP_THRESHOLD, 32 << 20);  // the most that glibc takes
-  mallopt(M_TRIM_THRESHOLD, 1 << 30);
 }
 
 void freeze(const PredictArguments& arguments, const ScenarioSource& source, const Library& library,
@@ -118,7 +111,7 @@ void say_if_measurement_is_dropped(const ScenarioSource& source, const Scenario&
 }
 
 int predict_command(const PredictArguments& arguments) {
-  keep_freed_memory();
+  prepare_heap();
   const Library library = find_library();
   const ScenarioSource source = arguments.scenario.source(library);
   Scenario scenario = source.load(library);

@@ -59,13 +59,14 @@ std::string old_software_text(const Scenario& scenario) {
 
 }  // namespace
 
-Job fitting_job(const Scenario& scenario, Activity& activity, bool ignore_memory,
-                const ScenarioArguments* arguments) {
+FittingJob fitting_job(const Scenario& scenario, Activity& activity, bool ignore_memory,
+                       const ScenarioArguments* arguments) {
   activity.now("building the programs");
   Job job = build_timed_programs(scenario);
   activity.now("computing peak memory");
-  if (!ignore_memory) require_fit(scenario, predict_memory(scenario, job), &activity, arguments);
-  return job;
+  Report memory = predict_memory(scenario, job);
+  if (!ignore_memory) require_fit(scenario, memory, &activity, arguments);
+  return {std::move(job), std::move(memory)};
 }
 
 void require_fit(const Scenario& scenario, const Report& report, Activity* activity,

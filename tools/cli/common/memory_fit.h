@@ -13,10 +13,15 @@ namespace stepcast::cli {
 void require_fit(const Scenario& scenario, const Report& report, Activity* activity = nullptr,
                  const ScenarioArguments* arguments = nullptr);
 
+struct FittingJob {
+  Job job;
+  Report memory;  ///< the result of predict_memory()
+};
+
 /// Builds the per-rank programs of a scenario and, unless `ignore_memory` is set, checks that they
 /// fit in memory. Throws the errors of build_programs() and require_fit(). The commands `check` and
 /// `predict` both start with it.
-Job fitting_job(const Scenario& scenario, Activity& activity, bool ignore_memory = false,
-                const ScenarioArguments* arguments = nullptr);
+FittingJob fitting_job(const Scenario& scenario, Activity& activity, bool ignore_memory = false,
+                       const ScenarioArguments* arguments = nullptr);
 
 }  // namespace stepcast::cli

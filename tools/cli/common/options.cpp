@@ -16,7 +16,9 @@ std::vector<std::string> Option::words() const {
 
 void Options::group(const std::string& title, const std::string& names) {
   for (Option& option : options_)
-    if (is_listed(option.words().back(), names)) option.in_group(title);
+    if (is_listed(std::string_view(option.names).substr(option.names.find_last_of(",!") + 1),
+                  names))
+      option.in_group(title);
 }
 
 }  // namespace stepcast::cli
