@@ -43,6 +43,13 @@ class CandidateQueue {
   /// Discards the candidate plans whose lower bound on cost exceeds `limit`, and returns the lowest
   /// bound of the remaining plans.
   std::optional<double> prune(double limit);
+  /// Returns whether two plans communicate alike, and differ only in details such as their virtual
+  /// stages or recomputed modules.
+  static bool are_variants(const Plan& a, Plan b) {
+    b.virtual_stages = a.virtual_stages;
+    return features_of(a) == features_of(b) &&
+           (a.recompute == Recompute::kFull) == (b.recompute == Recompute::kFull);
+  }
   std::size_t size() const { return heap_.size(); }
   std::int64_t num_discarded() const { return discarded_; }
 

@@ -33,6 +33,8 @@ constexpr double kFamilySlack = 1.1;
 /// After the thorough budget, a plan is simulated if its estimate is within this factor of the
 /// best.
 constexpr double kEstimateSlack = 1.02;
+/// A variant of simulated plans must then promise this gain instead.
+constexpr double kLeastGainOfVariant = 0.005;
 /// Memory bounds are about this much of the capacity too low.
 constexpr double kMemoryBoundGap = 0.02;
 /// After the time limit or the last budget, so many plans are tried to find one that fits.
@@ -270,7 +272,26 @@ void QuestionSearch::retry_with_more_recomputed(const Candidate& candidate) {
                            static_cast<std::size_t>(result_.counts.plans++)));
 }
 
+/// Returns whether the simulated variants of a plan show that it cannot clearly beat the best one.
+/// Each gives an estimate, and their spread serves as its error.
+bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
+  std::vector<double> estimates;
+  bool has_room = false;
+  for (const FoundPlan& found : result_.plans) {
+    if (!CandidateQueue::are_variants(found.plan, candidate.plan)) continue;
+    if (const double likely = candidate_of(found.plan, found.bound, 0).likely; likely > 0)
+      estimates.push_back(found.figure * candidate.likely / likely);
+    // A slower variant is still of use if it relieves tight memory.
+    has_room |= found.memory_share <= kTightFrom ||
+                found.bound.likely_memory_share() <= candidate.bound.likely_memory_share();
+  }
+  if (!best_ || estimates.size() < 2 || !has_room) return false;
+  const auto [least, most] = std::ranges::minmax(estimates);
+  return least - (most - least) > result_.plans[*best_].figure * (1 - kLeastGainOfVariant);
+}
+
 void QuestionSearch::simulate_candidates() {
+  std::vector<Candidate> skipped;
   const std::int64_t begin = work();
   int last_tries = 0;
   for (std::size_t done = 0;
@@ -298,12 +319,17 @@ void QuestionSearch::simulate_candidates() {
         continue;
       }
     }
+    if (has_spent(kThoroughSimulation, begin) && is_needless_variant(candidate)) {
+      skipped.push_back(std::move(candidate));
+      continue;
+    }
     if (options_.progress) options_.progress(done, done + 1 + queue_.size());
     ++done;
     last_tries += is_over ? 1 : 0;
     simulate(candidate);
     if (!options_.exhaustive) queue_.prune(limit());
   }
+  for (Candidate& candidate : skipped) queue_.push(std::move(candidate));
 }
 
 /// Turns over the switches of the best plan one at a time, and starts again from a better plan.

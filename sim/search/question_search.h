@@ -80,6 +80,7 @@ class QuestionSearch {
   void bound_shortlist();
   std::optional<double> bound_family(const PlanFamily& family);
   void bound_families();
+  bool is_needless_variant(const Candidate& candidate);
   void simulate_candidates();
   void try_switches();
   Trial run_trial(const Plan& plan, double memory_limit);

@@ -9,6 +9,7 @@
 
 #include "sim/frameworks/framework_rules.h"
 #include "sim/plan/stage_plan.h"
+#include "sim/search/candidates.h"
 #include "sim/search/plan_timer.h"
 #include "sim/search/ranking.h"
 #include "sim/search/search.h"
@@ -122,6 +123,24 @@ TEST(FrameworkSearch, NoRandomPlanIsBelowItsBoundsOrBeatsTheWinner) {
       EXPECT_LE(gain, kSearchMargin) << stack << ", " << question.scenario.model.name;
       if (plans) std::cout << stack << ", " << question.scenario.model.name << ": " << gain << "\n";
     }
+}
+
+TEST(FrameworkSearch, SimulatesFewVariantsOfOneLayoutAndStillFindsTheBest) {
+  OpenScenario question = question_for("megatron-core", R"("llama3-70b")", 256);
+  question.scenario.training.global_batch_size = 256;
+  question.scenario.training.seq_len = 8192;
+  SearchOptions options = options_of(question);
+  options.keeps_variants = true;
+  const SearchResult usual = search({question}, options);
+  options.effort = 4;
+  const SearchResult thorough = search({question}, options);
+  const auto variants = [&](const SearchResult& result) {
+    return std::ranges::count_if(result.plans, [&](const FoundPlan& found) {
+      return CandidateQueue::are_variants(usual.plans.front().plan, found.plan);
+    });
+  };
+  EXPECT_LT(variants(usual), variants(thorough));
+  EXPECT_NEAR(usual.plans.front().figure / thorough.plans.front().figure, 1, 0.005);
 }
 
 TEST(FrameworkSearch, KeepsItsHeadroomUnlessNoPlanCan) {
