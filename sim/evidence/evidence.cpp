@@ -24,6 +24,9 @@ constexpr EmbeddedFile kScalesFile[] = {
 #include "evidence_scales.inc"
 };
 
+/// A smaller part of the uncertainty comes from rounding in the shares of the step.
+constexpr double kRoundingSigma = 1e-9;
+
 /// Returns the model of step times without the teams that published `regime` or one of `own`.
 const ErrorModel& time_model(const Regime& regime, std::span<const Observation> own) {
   std::set<std::string_view> left_out;
@@ -115,7 +118,7 @@ Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own,
       forecast.all.mean, scale * forecast.all.sigma,
       regime.is_calibrated ? kNormalPercentiles : shipped_error_scales().time_percentiles);
   for (std::size_t i = 0; i < forecast.parts.size(); ++i)
-    if (forecast.parts[i].sigma > 0)
+    if (forecast.parts[i].sigma > kRoundingSigma)
       evidence.unknowns.push_back({.unknown = static_cast<Unknown>(i),
                                    .sigma = scale * forecast.parts[i].sigma,
                                    .factor = exponential(forecast.parts[i].mean)});
