@@ -1,6 +1,7 @@
 // The "traits" of a stack.
 #include "sim/plan/adapters.h"
 #include "sim/plan/fields/fields.h"
+#include "sim/plan/microbatches.h"
 #include "sim/plan/sequence_lengths.h"
 
 namespace stepcast {
