@@ -16,7 +16,7 @@ AccountOp::Kind kind_of(const Op& op, const RankTiming& timing, bool is_paced) {
 }
 
 /// Appends `next` to `stretch`, unless their transfers are on different streams.
-void extend(Stretch& stretch, const Stretch& next) {
+void extend(KernelStretch& stretch, const KernelStretch& next) {
   if (next.num_ops == 0) return;
   if (next.stream != Stream::kCompute) {
     if (stretch.stream != Stream::kCompute && stretch.stream != next.stream) return;
@@ -58,7 +58,7 @@ class StretchFinder {
     return op.signal != kNone && waiters_[op.signal] == 1 && waiting.num_waits == 1 &&
            block_.waits[waiting.first_wait].signal == op.signal;
   }
-  bool starts_transfer(std::size_t kernel, const Stretch& stretch) const {
+  bool starts_transfer(std::size_t kernel, const KernelStretch& stretch) const {
     if (kernel + 1 == ops_.size()) return false;
     const AccountOp& next = ops_[kernel + 1];
     return next.kind == AccountOp::Kind::kOwnTransfer && next.stream != Stream::kCompute &&
@@ -67,8 +67,8 @@ class StretchFinder {
   }
 
   /// Returns the shortest stretch that begins with op `first`, and sets `exposed` of its transfers.
-  Stretch shortest_from(std::size_t first) {
-    Stretch stretch;
+  KernelStretch shortest_from(std::size_t first) {
+    KernelStretch stretch;
     const auto issue = [&](const AccountOp& op) {
       ++stretch.num_ops;
       stretch.issue += op.issue;
@@ -86,7 +86,7 @@ class StretchFinder {
       stretch.duration += ops_[i].duration;
       if (ops_[i].signal == kNone) {
         if (running) continue;
-        return is_kernel(i + 1) ? stretch : Stretch{};
+        return is_kernel(i + 1) ? stretch : KernelStretch{};
       }
       if (running || !starts_transfer(i, stretch)) break;
       running = &ops_[++i];

@@ -14,7 +14,7 @@ namespace stepcast {
 /// kernels start and wait for, as in layers with tensor parallelism. If the CPU is far enough ahead
 /// and the other stream is free, every op of a stretch takes the same time in every call. A kernel
 /// follows each stretch.
-struct Stretch {
+struct KernelStretch {
   std::uint32_t num_ops = 0;            ///< 0: no stretch begins at this op
   Stream stream = Stream::kCompute;     ///< of the transfers, if it has any
   Channel last_channel{};               ///< of the last transfer
@@ -48,8 +48,8 @@ struct AccountOp {
   bool host_waits = false;  ///< the CPU waits for `stream` after this op
   /// The op is a kernel that neither waits nor signals, and another kernel follows it.
   bool is_plain = false;
-  double exposed = 0;    ///< seconds for which the kernels of a stretch wait for this transfer
-  Stretch stretch = {};  ///< the longest one that begins with this op
+  double exposed = 0;  ///< seconds for which the kernels of a stretch wait for this transfer
+  KernelStretch stretch = {};  ///< the longest one that begins with this op
 
   bool is_kernel() const { return kind == Kind::kKernel || kind == Kind::kPacedKernel; }
 };

@@ -125,7 +125,7 @@ class Accountant {
     double cpu = cpu_, now = free(Stream::kCompute);
     const AccountOp* const first = op;
     for (;;) {
-      const Stretch& stretch = op->stretch;
+      const KernelStretch& stretch = op->stretch;
       if (stretch.num_ops > 0 && cpu + stretch.lead < now && free(stretch.stream) <= now) {
         last(stretch.stream) = {.begin = now + stretch.last_begin,
                                 .moving = now + stretch.last_begin,
