@@ -5,20 +5,33 @@
 namespace stepcast {
 namespace {
 
-/// Some 400 MB. Beyond it all is forgotten: the search goes on, more slowly.
-constexpr std::size_t kMostNumbers = 100'000'000;
+Bytes size_of(const std::vector<std::uint32_t>& key, const JobChannels& channels) {
+  const std::size_t numbers = key.size() + channels.of_rank.size() * kMaxChannels +
+                              2 * channels.graph.members.size() + 4 * channels.graph.uses.size() +
+                              6 * channels.graph.link_colour.size();
+  return Bytes(static_cast<std::int64_t>(numbers * sizeof(std::uint32_t)));
+}
 
-std::size_t size_of(const JobChannels& channels) {
-  return channels.of_rank.size() * kMaxChannels + 2 * channels.graph.members.size() +
-         4 * channels.graph.uses.size() + 6 * channels.graph.link_colour.size();
+/// The key omits the rates of servers, and the options that tell ranks apart.
+bool has_key(const Job& job, const SimulateOptions& options) {
+  return options.fidelity == Fidelity::kFluid && options.folding == Folding::kFull &&
+         options.slowdown.empty() && options.start.empty() &&
+         std::ranges::none_of(job.groups,
+                              [](const Group& group) { return group.servers.are_used(); });
 }
 
 }  // namespace
 
 KnownChannels::Key KnownChannels::key_of(const Job& job, const std::vector<ProgramIndex>& programs,
-                                         const JobOps& ops) {
+                                         const JobOps& ops, const SimulateOptions& options) {
   Key key = {channels_with(CollectiveKind::kSendRecv, job, ops),
-             channels_with(CollectiveKind::kAllToAll, job, ops)};
+             channels_with(CollectiveKind::kAllToAll, job, ops),
+             static_cast<std::uint32_t>(options.ways.size()),
+             static_cast<std::uint32_t>(job.programs.size()),
+             static_cast<std::uint32_t>(job.groups.size())};
+  for (const ScheduledWay& way : options.ways)
+    key.push_back(static_cast<std::uint32_t>(way.kind) << 8 |
+                  static_cast<std::uint32_t>(way.algorithm));
   std::vector<std::vector<std::size_t>> messages;  // channels that each program uses for them
   for (std::size_t id = 0; id < job.programs.size(); ++id) {
     std::vector<std::size_t>& used = messages.emplace_back();
@@ -48,17 +61,17 @@ std::shared_ptr<const JobChannels> KnownChannels::find(const Job& job,
                                                        const std::vector<ProgramIndex>& programs,
                                                        const JobOps& ops, const Fabric& fabric,
                                                        const SimulateOptions& options) {
-  // Servers have rates of their own.
-  if (std::ranges::any_of(job.groups, [](const Group& group) { return group.servers.are_used(); }))
+  const auto find_anew = [&] {
     return std::make_shared<const JobChannels>(find_channels(job, programs, ops, fabric, options));
-  Key key = key_of(job, programs, ops);
+  };
+  if (&fabric != &fabric_ || !has_key(job, options)) return find_anew();
+  Key key = key_of(job, programs, ops, options);
   if (const auto found = known_.find(key); found != known_.end()) return found->second;
-  auto channels =
-      std::make_shared<const JobChannels>(find_channels(job, programs, ops, fabric, options));
-  size_ += key.size() + size_of(*channels);
-  if (size_ > kMostNumbers) {
+  auto channels = find_anew();
+  size_ += size_of(key, *channels);
+  if (size_ > limit_) {
     known_.clear();
-    size_ = key.size() + size_of(*channels);
+    size_ = size_of(key, *channels);
   }
   return known_.emplace(std::move(key), std::move(channels)).first->second;
 }

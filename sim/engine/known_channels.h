@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "sim/engine/channels.h"
@@ -15,9 +16,12 @@ namespace stepcast {
 
 class KnownChannels {
  public:
-  /// Returns the job's communicators and connections with their link loads, from the cache if
-  /// possible. All calls must use the same fabric, and options that differ only in what is
-  /// reported.
+  /// The cache starts again when it exceeds about `limit`.
+  KnownChannels(Fabric fabric, Bytes limit) : fabric_(std::move(fabric)), limit_(limit) {}
+
+  const Fabric& fabric() const { return fabric_; }
+
+  /// Returns what find_channels() does. Only results for fabric() itself are cached.
   std::shared_ptr<const JobChannels> find(const Job& job, const std::vector<ProgramIndex>& programs,
                                           const JobOps& ops, const Fabric& fabric,
                                           const SimulateOptions& options);
@@ -26,10 +30,12 @@ class KnownChannels {
   /// Cache key that encodes who communicates with whom in a job. Jobs with equal keys get equal
   /// results from find_channels().
   using Key = std::vector<std::uint32_t>;
-  static Key key_of(const Job& job, const std::vector<ProgramIndex>& programs, const JobOps& ops);
+  static Key key_of(const Job& job, const std::vector<ProgramIndex>& programs, const JobOps& ops,
+                    const SimulateOptions& options);
 
+  Fabric fabric_;
+  Bytes limit_, size_{};
   std::map<Key, std::shared_ptr<const JobChannels>> known_;
-  std::size_t size_ = 0;  ///< total size of the cache, in stored numbers
 };
 
 }  // namespace stepcast

@@ -4,6 +4,7 @@
 
 #include "sim/base/error.h"
 #include "sim/engine/alike_programs.h"
+#include "sim/engine/known_channels.h"
 
 namespace stepcast {
 namespace {
@@ -36,16 +37,17 @@ const Job& checked(const Job& job, const Fabric& fabric, const SimulateOptions& 
 }  // namespace
 
 PreparedJob::PreparedJob(const Job& the_job, const Fabric& the_fabric, SimulateOptions the_options,
-                         bool allow_closed_form, KnownChannels* known)
+                         bool allow_closed_form)
     : job(checked(the_job, the_fabric, the_options)),
       fabric(the_fabric),
       options(std::move(the_options)),
       first_alike(stepcast::first_alike(job)),
       programs(index_programs(job, first_alike)),
       ops(job.programs, first_alike),
-      shared_channels(known ? known->find(job, programs, ops, fabric, options)
-                            : std::make_shared<const JobChannels>(
-                                  find_channels(job, programs, ops, fabric, options))),
+      shared_channels(options.known_channels
+                          ? options.known_channels->find(job, programs, ops, fabric, options)
+                          : std::make_shared<const JobChannels>(
+                                find_channels(job, programs, ops, fabric, options))),
       channels(*shared_channels),
       folded(channels, job, programs, first_alike, fabric,
              allow_closed_form && options.fidelity == Fidelity::kFluid) {}

@@ -4,7 +4,7 @@
 #include <memory>
 #include <vector>
 
-#include "sim/engine/known_channels.h"
+#include "sim/engine/channels.h"
 #include "sim/engine/op_costs.h"
 #include "sim/engine/program_index.h"
 #include "sim/engine/simulate.h"
@@ -13,9 +13,9 @@ namespace stepcast {
 
 struct PreparedJob {
   /// Keeps references to job and fabric. `allow_closed_form`: for channels that meet nobody; false:
-  /// they are flows too. `known`: channels of other jobs on this fabric.
+  /// they are flows too.
   PreparedJob(const Job& the_job, const Fabric& the_fabric, SimulateOptions the_options,
-              bool allow_closed_form = true, KnownChannels* known = nullptr);
+              bool allow_closed_form = true);
   PreparedJob(const PreparedJob&) = delete;
   PreparedJob& operator=(const PreparedJob&) = delete;
 

@@ -32,6 +32,8 @@ enum class Folding : std::uint8_t {
   kOff,           ///< every rank apart
 };
 
+class KnownChannels;
+
 struct SimulateOptions {
   Fidelity fidelity = Fidelity::kFluid;
   Folding folding = Folding::kFull;
@@ -47,6 +49,8 @@ struct SimulateOptions {
   bool spans = false;     ///< fill Trace (implies attribute)
   /// Called now and then during a long simulation, with the share of it that is done (0 to 1).
   std::function<void(double share)> progress = {};
+  /// An optional cache (known_channels.h), which saves time and changes no result.
+  KnownChannels* known_channels = nullptr;
 };
 
 /// The options for the first `num_ranks` ranks of a topology: those that share GPUs there are told

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <cmath>
+#include <optional>
 #include <utility>
 
+#include "sim/engine/known_channels.h"
 #include "sim/engine/server_pace.h"
 #include "sim/predict/ecmp.h"
 #include "sim/predict/hardware.h"
@@ -17,11 +19,29 @@ namespace {
 /// A shape's share becomes a count of steps, with this total.
 constexpr double kStepsOfMix = 1 << 24;
 
+/// Returns the scenario's fabric with the channels of earlier jobs on it. Fits, sweeps and the
+/// shapes of a mix predict one rank grid many times, so the latest cluster is kept. Like the
+/// engine, it serves one thread and is never destroyed.
+KnownChannels& network_of(const Scenario& scenario) {
+  struct Cluster {
+    Topology topology;
+    std::int64_t ranks = 0;
+    KnownChannels network;
+  };
+  static auto& latest = *new std::optional<Cluster>;
+  Topology topology = topology_with_servers(scenario);
+  const std::int64_t ranks = scenario.plan.world_size();
+  if (!latest || latest->ranks != ranks || latest->topology != topology)
+    latest = {std::move(topology), ranks, {build_fabric(scenario), Bytes(40 << 20)}};
+  return latest->network;
+}
+
 /// Calls `act` with the job and the other arguments of simulate(), and returns its result.
 template <typename Act>
-auto on_cluster(const Scenario& scenario, const Job& job, const SimulateOptions& options, Act act) {
+auto on_cluster(const Scenario& scenario, const Job& job, const Fabric& fabric,
+                const SimulateOptions& options, Act act) {
   const std::vector<CostModel> models = cost_models(scenario);
-  return act(job, build_fabric(scenario), costs_by_device(models, job),
+  return act(job, fabric, costs_by_device(models, job),
              with_sharing(options, scenario.topology, scenario.plan.world_size()));
 }
 
@@ -40,8 +60,10 @@ ServersReport servers_report(const Job& job, const std::optional<ServerPace>& pa
 }
 
 std::vector<SimulatedStep> simulate_kinds(const Scenario& scenario, const Job& job,
-                                          const SimulateOptions& options) {
-  return on_cluster(scenario, job, options, [&](const Job& all, const auto&... rest) {
+                                          SimulateOptions options) {
+  options.known_channels = &network_of(scenario);
+  const Fabric& fabric = options.known_channels->fabric();
+  return on_cluster(scenario, job, fabric, options, [&](const Job& all, const auto&... rest) {
     std::vector<SimulatedStep> steps;
     for (const AlikeSteps& kind : kinds_of_steps(all)) {
       SimulatedStep& step = steps.emplace_back();
@@ -112,7 +134,7 @@ StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOpt
 }
 
 void check_steps(const Scenario& scenario, const Job& job) {
-  on_cluster(scenario, job, {}, check_simulation);
+  on_cluster(scenario, job, build_fabric(scenario), {}, check_simulation);
 }
 
 }  // namespace stepcast

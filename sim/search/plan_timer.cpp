@@ -11,7 +11,7 @@ namespace stepcast {
 
 PlanTimer::PlanTimer(const Scenario& question) : models_(cost_models(question)) {
   if (models_.size() > 1 || question.topology.ranks_per_gpu > 1) return;
-  fabric_.emplace(question.topology, question.num_gpus);
+  network_.emplace(Fabric(question.topology, question.num_gpus), Bytes(400 << 20));
   ways_ = scheduled_ways(models_.front().network().choices);
 }
 
@@ -19,9 +19,10 @@ Simulation PlanTimer::run(const Job& job, bool attributes) {
   SimulateOptions options;
   options.attribute = attributes;
   options.ways = ways_;
+  options.known_channels = &*network_;
   EngineChoices choices;
   choices.solver = solver_.get();
-  const PreparedJob prepared(job, *fabric_, std::move(options), true, &channels_);
+  const PreparedJob prepared(job, network_->fabric(), std::move(options));
   Simulation simulation = run_job_in_lanes(prepared, models_.front(), choices);
   simulated_ranks_ = simulation.ranks.size();
   ++simulations_;
@@ -37,12 +38,12 @@ StepMix PlanTimer::run_mix(const Scenario& scenario, const Job& job, bool attrib
 }
 
 Seconds PlanTimer::step_time(const Scenario& scenario, const Job& job) {
-  if (!fabric_) return predict_step_time(scenario, job);
+  if (!network_) return predict_step_time(scenario, job);
   return std::max(run_mix(scenario, job, false).step_time(), data_loading_time(scenario));
 }
 
 Report PlanTimer::report(const Scenario& scenario, const Job& job) {
-  if (!fabric_) return predict(scenario, job, SimulateOptions{}).report;
+  if (!network_) return predict(scenario, job, SimulateOptions{}).report;
   return make_report(scenario, job, run_mix(scenario, job, true), memory_report(scenario, job));
 }
 

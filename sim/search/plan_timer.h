@@ -15,7 +15,6 @@
 #include "sim/program/job.h"
 #include "sim/report/report.h"
 #include "sim/scenario/scenario.h"
-#include "sim/topology/fabric.h"
 
 namespace stepcast {
 
@@ -33,7 +32,7 @@ class PlanTimer {
 
   /// Returns whether the network uses hashed (ECMP) routing. Plans are then timed with one random
   /// choice of routes, whereas predict() takes the median of several.
-  bool uses_one_route_draw() const { return fabric_ && fabric_->num_route_draws() > 1; }
+  bool uses_one_route_draw() const { return network_ && network_->fabric().num_route_draws() > 1; }
   /// Returns how many ranks the last simulation ran after merging equivalent ranks into one, or 0
   /// if that is unknown.
   std::size_t simulated_ranks() const { return simulated_ranks_; }
@@ -47,11 +46,10 @@ class PlanTimer {
   std::vector<CostModel> models_;
   /// The network model, cached across plans. It is unset if the cluster has several device types,
   /// or if ranks share a GPU.
-  std::optional<Fabric> fabric_;
+  std::optional<KnownChannels> network_;
   std::vector<ScheduledWay> ways_;
   std::size_t simulated_ranks_ = 0;
   std::int64_t simulations_ = 0;
-  KnownChannels channels_;
   std::unique_ptr<FlowSolver> solver_ = make_quick_solver();
 };
 

@@ -32,6 +32,7 @@ struct Device {
   const Capabilities& capabilities() const {
     return own_capabilities ? *own_capabilities : find_generation(generation).capabilities;
   }
+  bool operator==(const Device&) const = default;
 };
 
 enum class IntraNode : std::uint8_t {
@@ -46,6 +47,7 @@ enum class IntraNode : std::uint8_t {
 struct MeshLink {
   std::int64_t a = 0, b = 0;  ///< local GPU indices
   std::int64_t count = 1;     ///< parallel NVLinks, each of Node::intra_bandwidth per direction
+  bool operator==(const MeshLink&) const = default;
 };
 
 struct Node {
@@ -82,6 +84,7 @@ struct Node {
 
   constexpr std::int64_t installed_gpus() const { return gpus + idle_gpus; }
   constexpr std::int64_t installed_nics() const { return nics + idle_nics + dead_nics; }
+  bool operator==(const Node&) const = default;
 };
 
 enum class FabricKind : std::uint8_t {
@@ -105,12 +108,14 @@ enum class FabricRouting : std::uint8_t {
 struct NicPlug {
   std::int64_t node = 0, nic = 0;
   std::int64_t plugged_into = 0;  ///< place in FabricSpec::switches
+  bool operator==(const NicPlug&) const = default;
 };
 /// Between two switches of an explicit graph, both ways.
 struct SwitchLink {
   std::int64_t a = 0, b = 0;  ///< places in FabricSpec::switches
   BytesPerSec bandwidth{};    ///< per direction
   Seconds latency{};
+  bool operator==(const SwitchLink&) const = default;
 };
 
 struct FabricSpec {
@@ -130,6 +135,7 @@ struct FabricSpec {
   std::vector<std::string> switches{};
   std::vector<SwitchLink> switch_links{};
   std::vector<NicPlug> nic_plugs{};
+  bool operator==(const FabricSpec&) const = default;
 };
 
 /// Consecutive nodes that are alike.
@@ -138,6 +144,7 @@ struct NodeGroup {
   Node node;
   Device device;
   std::string device_profile{};  ///< name of a file in topologies/calibrations/
+  bool operator==(const NodeGroup&) const = default;
 };
 
 /// Nodes at one place, which a fabric of their own joins.
@@ -145,6 +152,7 @@ struct DataCenter {
   std::string name;
   std::int64_t num_nodes = 1;
   FabricSpec fabric;
+  bool operator==(const DataCenter&) const = default;
 };
 
 /// Between two data centres, both ways.
@@ -152,6 +160,7 @@ struct WanLink {
   std::int64_t a = 0, b = 0;  ///< places in Topology::data_centers
   BytesPerSec bandwidth;      ///< per direction
   Seconds latency;            ///< one way
+  bool operator==(const WanLink&) const = default;
 };
 
 /// What switches and cables are bought, and what they cost (switchgear.h counts them). All prices
@@ -169,6 +178,7 @@ struct NetworkHardware {
                DollarsPerHour{} ||
            switch_power + transceiver_power > Watts{};
   }
+  bool operator==(const NetworkHardware&) const = default;
 };
 
 /// The date, source and spread of a cluster's rent, and its purchase price.
@@ -178,6 +188,7 @@ struct PriceFacts {
   std::string source;
   Dollars node_purchase;  ///< the price of one node with its share of the network; 0 if unknown
   std::string purchase_source;
+  bool operator==(const PriceFacts&) const = default;
 };
 
 /// A cluster (topologies/*.json).
@@ -219,6 +230,7 @@ struct Topology {
   /// take them: of G GPUs in a node place p is on GPU p % G. By rank, equal where they share one.
   std::vector<std::uint32_t> gpu_of_rank(std::int64_t num_ranks) const;
   std::int64_t gpus_of(const Node& of) const { return of.gpus / ranks_per_gpu; }
+  bool operator==(const Topology&) const = default;
 };
 
 /// The cluster of a job that has these nodes, distinct, in rank order.
