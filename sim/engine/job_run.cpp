@@ -38,11 +38,11 @@ class JobRun {
     for (std::uint32_t model = 0; model < costs.models().size(); ++model) cost_with(model);
     find_overlaps();
     if (choices.joint_maps && !with_account_) find_joint_groups();
+    solver_.reset(capacities_);
     compile_ranks(choices.compile);
   }
 
   Simulation run() {
-    solver_.reset(capacities_);
     for (std::uint32_t rank_class = 0; rank_class < walks_.size(); ++rank_class)
       ready_.push_back(rank_class);
     advance_ready();
@@ -140,10 +140,7 @@ class JobRun {
         .rates = rates_[costs_.model_of(program_of(rank_class))],
         .channels = overlaps_[program_of(rank_class)].channels,
         .network = solver_,
-        .call_at =
-            [this, rank_class](double date) {
-              solver_.at(date, [this, rank_class] { advance_kernels(rank_class); });
-            },
+        .timer = solver_.add_timer([this, rank_class] { advance_kernels(rank_class); }),
     };
     const Rank rank = ranks().representative[rank_class];
     if (processors_->is_shared(rank))

@@ -214,7 +214,7 @@ const double* RankWalk::apply_jointly(Lane& lane, const ScriptStep& step, double
     if (kernel->is_last) break;
   }
   if (end <= now) return nullptr;
-  if (end != lane.called_at) clock_.call_at(end);
+  if (end != lane.called_at) clock_.network.set_timer(clock_.timer, end);
   lane.called_at = end;
   pace_changed_ = kUnknown;
   return &pace_changed_;

@@ -35,9 +35,8 @@ namespace stepcast {
 struct KernelClock {
   KernelRates rates;
   ChannelSet channels = kNoChannels;  ///< whose transfers may run beside kernels of this rank
-  const FlowSolver& network;          ///< for the time
-  /// Asks for advance(true) at a date.
-  std::function<void(double date)> call_at;
+  FlowSolver& network;                ///< for the time
+  FlowSolver::TimerId timer = 0;      ///< of `network`; it calls advance(true)
   /// Where the rank shares its processor: runs a kernel there, and asks for advance() after
   /// `ended`.
   std::function<void(double begin, double work, FlowSolver::Callback ended)> run_shared = {};

@@ -24,6 +24,8 @@ class FlowClock final : public FlowSolver {
   void start(std::span<const std::uint32_t> path, double bytes, double rate_bound,
              Callback done) override;
   void at(double date, Callback callback) override;
+  TimerId add_timer(Callback callback) override;
+  void set_timer(TimerId timer, double date) override;
   void run() override;
   std::uint64_t num_flows() const override { return num_flows_; }
 
@@ -41,21 +43,27 @@ class FlowClock final : public FlowSolver {
 
   /// A transfer in flight.
   struct Flow {
-    std::uint64_t order = 0;
-    std::uint32_t done = 0;  ///< index into `callbacks_`
+    std::uint64_t done = 0;  ///< the ticket of its callback
     double left = 0;         ///< bytes that remained at time `since`
     double since = 0;        ///< time of the last rate change
     double rate = 0;
-    std::uint64_t end = 0;  ///< `order` of the transfer's valid entry in `ends_`; 0 if it has none
+    std::uint64_t end = 0;  ///< ticket of the transfer's valid entry in `ends_`; 0 if it has none
   };
-  /// An entry of `due_` or `ends_`.
+  struct Timer {
+    Callback callback;
+    std::uint64_t ticket = 0;  ///< of its valid entry in `due_`
+  };
+  /// An entry of `due_` or `ends_`. It is packed, since the heaps move it many times.
   struct Entry {
+    static constexpr int kIndexBits = 24;
     double date = 0;
-    std::uint64_t order = 0;
-    std::uint32_t index = 0;  ///< into `callbacks_` or `flows_`
+    std::uint64_t ticket = 0;  ///< the order of registration, followed by the bits of index()
+
+    /// Returns the index into `callbacks_` or `flows_`.
+    std::uint32_t index() const { return ticket & ((1 << kIndexBits) - 1); }
     /// Dates are not negative, so their bits sort as they do. Keys compare without a branch.
     unsigned __int128 key() const {
-      return static_cast<unsigned __int128>(std::bit_cast<std::uint64_t>(date)) << 64 | order;
+      return static_cast<unsigned __int128>(std::bit_cast<std::uint64_t>(date)) << 64 | ticket;
     }
     bool operator>(const Entry& other) const { return key() > other.key(); }
   };
@@ -86,6 +94,7 @@ class FlowClock final : public FlowSolver {
   static std::uint32_t store(Value& value, std::vector<Value>& slots,
                              std::vector<std::uint32_t>& unused) {
     if (unused.empty()) {
+      STEPCAST_CHECK(slots.size() >> Entry::kIndexBits == 0, "too many events are pending");
       slots.push_back(std::move(value));
       return static_cast<std::uint32_t>(slots.size() - 1);
     }
@@ -96,15 +105,23 @@ class FlowClock final : public FlowSolver {
   }
 
   std::size_t in_flight() const { return flows_.size() - unused_flows_.size(); }
-  bool is_outdated(const Entry& end) const { return flows_[end.index].end != end.order; }
+  /// The order has 40 bits, which last for days of simulation.
+  std::uint64_t ticket_of(std::uint32_t index) { return ++tickets_ << Entry::kIndexBits | index; }
+  bool is_outdated(const Entry& end) const { return flows_[end.index()].end != end.ticket; }
+  bool is_timer(const Entry& call) const { return call.index() < timers_.size(); }
+  bool is_canceled(const Entry& call) const {
+    return is_timer(call) && timers_[call.index()].ticket != call.ticket;
+  }
   void share();
   double next_end();
+  double next_call();
   void end_flows();
   void call_due();
 
   FlowShares shares_;
-  std::vector<Flow> flows_;  ///< by FlowId
-  std::vector<Callback> callbacks_;
+  std::vector<Flow> flows_;          ///< by FlowId
+  std::vector<Callback> callbacks_;  ///< It begins with an empty one for each timer.
+  std::vector<Timer> timers_;
   std::vector<std::uint32_t> unused_flows_, unused_callbacks_;
   bool shares_changed_ = false;  ///< a transfer has started or ended since share()
   /// Heap of finish times, earliest first. A rate change leaves an outdated entry behind.
@@ -112,8 +129,7 @@ class FlowClock final : public FlowSolver {
   std::vector<Entry> due_;    ///< heap of pending callbacks, earliest first
   std::vector<Entry> ready_;  ///< the callbacks of the present moment
   double now_ = 0;
-  std::uint64_t next_order_ = 0;
-  std::uint64_t rate_changes_ = 0;
+  std::uint64_t tickets_ = 0;
   std::uint64_t num_flows_ = 0;
 };
 
@@ -123,6 +139,7 @@ void FlowClock::reset(std::span<const double> capacities) {
   // An exception may have left transfers in flight.
   flows_.clear();
   callbacks_.clear();
+  timers_.clear();
   unused_flows_.clear();
   unused_callbacks_.clear();
   ends_.clear();
@@ -130,7 +147,7 @@ void FlowClock::reset(std::span<const double> capacities) {
   shares_.reset(capacities);
   shares_changed_ = false;
   now_ = 0;
-  next_order_ = 0;
+  tickets_ = 0;
   num_flows_ = 0;
 }
 
@@ -140,8 +157,7 @@ void FlowClock::start(std::span<const std::uint32_t> path, double bytes, double 
   STEPCAST_CHECK(std::isfinite(rate_bound), "a rate bound must be finite");
   ++num_flows_;
   if (bytes == 0 || (path.empty() && rate_bound <= 0)) return at(now_, std::move(done));
-  Flow flow{.order = next_order_++,
-            .done = store(done, callbacks_, unused_callbacks_),
+  Flow flow{.done = ticket_of(store(done, callbacks_, unused_callbacks_)),
             .left = whole(bytes),
             .since = now_};
   shares_.start(store(flow, flows_, unused_flows_), path, rate_bound);
@@ -150,9 +166,20 @@ void FlowClock::start(std::span<const std::uint32_t> path, double bytes, double 
 
 [[gnu::flatten]] void FlowClock::at(double date, Callback callback) {
   STEPCAST_CHECK(std::isfinite(date), "a date must be finite");
-  push(due_, {.date = std::max(now_, date),
-              .order = next_order_++,
-              .index = store(callback, callbacks_, unused_callbacks_)});
+  push(due_, {std::max(now_, date), ticket_of(store(callback, callbacks_, unused_callbacks_))});
+}
+
+FlowSolver::TimerId FlowClock::add_timer(Callback callback) {
+  STEPCAST_CHECK(tickets_ == 0, "timers must be added before any event");
+  timers_.push_back({std::move(callback)});
+  Callback none;
+  return store(none, callbacks_, unused_callbacks_);
+}
+
+[[gnu::flatten]] void FlowClock::set_timer(TimerId timer, double date) {
+  STEPCAST_CHECK(std::isfinite(date), "a date must be finite");
+  timers_[timer].ticket = ticket_of(timer);
+  push(due_, {std::max(now_, date), timers_[timer].ticket});
 }
 
 /// Updates a transfer's progress and finish time only when its rate changes, so that rounding
@@ -165,8 +192,8 @@ void FlowClock::start(std::span<const std::uint32_t> path, double bytes, double 
     flow.left = std::max(0.0, flow.left - flow.rate * (now_ - flow.since));
     flow.since = now_;
     flow.rate = member.rate;
-    flow.end = ++rate_changes_;
-    push(ends_, {.date = now_ + flow.left / flow.rate, .order = flow.end, .index = member.flow});
+    flow.end = ticket_of(member.flow);
+    push(ends_, {now_ + flow.left / flow.rate, flow.end});
   }
   if (ends_.size() < 4 * in_flight() + 16) return;
   std::erase_if(ends_, [this](const Entry& end) { return is_outdated(end); });
@@ -179,13 +206,19 @@ double FlowClock::next_end() {
   return ends_.empty() ? std::numeric_limits<double>::infinity() : ends_.front().date;
 }
 
+/// Returns the date of the earliest pending callback.
+double FlowClock::next_call() {
+  while (!due_.empty() && is_canceled(due_.front())) pop(due_);
+  return due_.empty() ? std::numeric_limits<double>::infinity() : due_.front().date;
+}
+
 /// Ends the transfers that are due, and leaves their callbacks to call_due().
 void FlowClock::end_flows() {
   while (next_end() <= now_ + kInstant) {
-    const FlowId id = pop(ends_).index;
+    const FlowId id = pop(ends_).index();
     Flow& flow = flows_[id];
     flow.end = 0;
-    ready_.push_back({.date = now_, .order = flow.order, .index = flow.done});
+    ready_.push_back({now_, flow.done});
     unused_flows_.push_back(id);
     shares_.end(id);
     shares_changed_ = true;
@@ -194,21 +227,26 @@ void FlowClock::end_flows() {
 
 void FlowClock::call_due() {
   while (!due_.empty() && due_.front().date <= now_) ready_.push_back(pop(due_));
-  if (ready_.size() > 1) std::ranges::sort(ready_, {}, &Entry::order);
+  if (ready_.size() > 1) std::ranges::sort(ready_, {}, &Entry::ticket);
   for (const Entry& entry : ready_) {
-    const Callback callback = std::move(callbacks_[entry.index]);
-    unused_callbacks_.push_back(entry.index);
+    if (is_timer(entry)) {
+      if (!is_canceled(entry)) timers_[entry.index()].callback();
+      continue;
+    }
+    const Callback callback = std::move(callbacks_[entry.index()]);
+    unused_callbacks_.push_back(entry.index());
     callback();
   }
 }
 
 [[gnu::flatten]] void FlowClock::run() {
-  while (in_flight() > 0 || !due_.empty()) {
+  for (double call = next_call(); in_flight() > 0 || !due_.empty(); call = next_call()) {
     if (shares_changed_) share();
-    now_ = due_.empty() ? next_end() : std::min(next_end(), due_.front().date);
+    const double end = next_end();
+    now_ = std::min(end, call);
     STEPCAST_CHECK(std::isfinite(now_), "the network simulation stands still");
     ready_.clear();
-    end_flows();
+    if (end <= now_ + kInstant) end_flows();
     call_due();
   }
 }

@@ -31,18 +31,23 @@ void FlowShares::reset(std::span<const double> capacities) {
   weights_.assign(capacities.size(), 0);
   started_.clear();
   freed_links_.clear();
-  cache_ = {};
+  clear_cache();
+}
+
+void FlowShares::clear_cache() {
+  cache_.clear();
+  cache_by_hash_ = {};
   cached_rates_.clear();
 }
 
 FlowShares::RouteId FlowShares::route_id(std::span<const std::uint32_t> path, double rate_bound) {
-  auto hash = std::bit_cast<std::uint64_t>(rate_bound);
+  std::uint64_t hash = hash_with(1, std::bit_cast<std::uint64_t>(rate_bound));
   for (const std::uint32_t link : path) hash = hash_with(hash, link);
-  for (auto at = routes_by_hash_.find(hash); at != routes_by_hash_.end();
-       at = routes_by_hash_.find(++hash))
-    if (const FlowRoute& known = *routes_[at->second];
-        known.rate_bound == rate_bound && std::ranges::equal(known.path, path))
-      return at->second;
+  const auto is_same = [&](RouteId known) {
+    return routes_[known]->rate_bound == rate_bound &&
+           std::ranges::equal(routes_[known]->path, path);
+  };
+  if (const auto known = routes_by_hash_.find(hash, is_same)) return *known;
   for (const std::uint32_t link : path)
     STEPCAST_CHECK(link < links_.size(),
                    "link " + std::to_string(link) + " is not in this simulation");
@@ -52,7 +57,9 @@ FlowShares::RouteId FlowShares::route_id(std::span<const std::uint32_t> path, do
     if (weights_[link]++ == 0) route.uses.push_back({.link = link});
   for (FlowRoute::Use& use : route.uses) use.weight = std::exchange(weights_[use.link], 0);
   rates_alone_.push_back(0);
-  return routes_by_hash_[hash] = static_cast<RouteId>(routes_.size() - 1);
+  const auto id = static_cast<RouteId>(routes_.size() - 1);
+  routes_by_hash_.add(hash, id);
+  return id;
 }
 
 void FlowShares::start(FlowId flow, std::span<const std::uint32_t> path, double rate_bound) {
@@ -117,18 +124,21 @@ void FlowShares::find_rates(std::span<Member> component) {
   std::ranges::sort(component, {}, route_of);
   std::uint64_t hash = 1;
   for (const Member& member : component) hash = hash_with(hash, route_of(member));
-  for (auto at = cache_.find(hash); at != cache_.end(); at = cache_.find(++hash)) {
-    const auto cached = std::span(cached_rates_).subspan(at->second.first, at->second.size);
-    if (!std::ranges::equal(cached, component, {}, &CachedRate::route, route_of)) continue;
-    for (std::size_t i = 0; i < cached.size(); ++i) component[i].rate = cached[i].rate;
+  const auto rates_of = [this](std::uint32_t entry) {
+    return std::span(cached_rates_).subspan(cache_[entry].first, cache_[entry].size);
+  };
+  const auto is_same = [&](std::uint32_t entry) {
+    return std::ranges::equal(rates_of(entry), component, {}, &CachedRate::route, route_of);
+  };
+  if (const auto known = cache_by_hash_.find(hash, is_same)) {
+    for (Member* member = component.data(); const CachedRate& cached : rates_of(*known))
+      (member++)->rate = cached.rate;
     return;
   }
   back_end_->solve(component);
-  if (cached_rates_.size() > kMostCachedRates) {
-    cache_.clear();
-    cached_rates_.clear();
-  }
-  cache_.emplace(hash, CachedComponent{cached_rates_.size(), component.size()});
+  if (cached_rates_.size() > kMostCachedRates) clear_cache();
+  cache_by_hash_.add(hash, static_cast<std::uint32_t>(cache_.size()));
+  cache_.push_back({cached_rates_.size(), component.size()});
   for (const Member& member : component) cached_rates_.push_back({route_of(member), member.rate});
 }
 

@@ -10,8 +10,9 @@
 #include <cstdint>
 #include <memory>
 #include <span>
-#include <unordered_map>
 #include <vector>
+
+#include "sim/network/hash_index.h"
 
 namespace stepcast {
 
@@ -81,21 +82,22 @@ class FlowShares {
     std::size_t first = 0, size = 0;
   };
 
+  void clear_cache();
   RouteId route_id(std::span<const std::uint32_t> path, double rate_bound);
   void update_component(FlowId seed);
   void find_rates(std::span<Member> component);
 
   std::unique_ptr<MaxminBackEnd> back_end_;
   std::vector<std::unique_ptr<FlowRoute>> routes_;
-  /// In this map and in `cache_`, an entry whose hash is taken gets the next free one.
-  std::unordered_map<std::uint64_t, RouteId> routes_by_hash_;
+  HashIndex routes_by_hash_;
   std::vector<Flow> flows_;  ///< by FlowId
   std::vector<LinkState> links_;
   std::vector<FlowId> started_;             ///< since the last update()
   std::vector<std::uint32_t> freed_links_;  ///< links of ended transfers that others still use
   std::uint64_t updates_ = 0;
   std::vector<Member> updated_;
-  std::unordered_map<std::uint64_t, CachedComponent> cache_;  ///< by a hash of the routes
+  std::vector<CachedComponent> cache_;
+  HashIndex cache_by_hash_;  ///< by a hash of the routes
   std::vector<CachedRate> cached_rates_;
   std::vector<double> rates_alone_;     ///< by route, for a component of one transfer; 0 if unknown
   std::vector<std::uint32_t> weights_;  ///< scratch counts by link; zero between calls

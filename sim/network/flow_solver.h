@@ -26,6 +26,7 @@ class FlowSolver {
   /// Runs at a moment of simulated time; may start transfers, ask for further calls, and throw: the
   /// exception leaves run(), and the solver is fit for the next reset().
   using Callback = std::function<void()>;
+  using TimerId = std::uint32_t;
 
   virtual ~FlowSolver() = default;
 
@@ -45,6 +46,11 @@ class FlowSolver {
 
   /// Calls back at `date` (seconds of this simulation; a date in the past means now).
   virtual void at(double date, Callback callback) = 0;
+
+  /// Adds a timer, which lasts until reset(). Timers must precede start() and at().
+  virtual TimerId add_timer(Callback callback) = 0;
+  /// Calls the timer back at `date`, as at() would, and cancels its pending call.
+  virtual void set_timer(TimerId timer, double date) = 0;
 
   /// Runs until no transfer is under way and no call is due. Callbacks of one date run in a fixed
   /// order: those of at() by order of registration, and ends of transfers by order of start.

@@ -59,6 +59,8 @@ class MaxminSolver final : public FlowSolver {
   void start(std::span<const std::uint32_t> path, double bytes, double rate_bound,
              Callback done) override;
   void at(double date, Callback callback) override;
+  TimerId add_timer(Callback callback) override;
+  void set_timer(TimerId timer, double date) override;
   void run() override;
   std::uint64_t num_flows() const override { return num_flows_; }
 
@@ -70,6 +72,12 @@ class MaxminSolver final : public FlowSolver {
   void call_due();
   void end_flows(double date);
 
+  struct Timer {
+    Callback callback;
+    std::uint64_t latest = 0;  // the order of its valid entry in `due_`
+  };
+
+  std::vector<Timer> timers_;
   std::vector<double> capacities_;
   std::vector<Flow> flows_;  // by order of start
   std::vector<Due> due_;     // heap, earliest first
@@ -108,6 +116,18 @@ void MaxminSolver::at(double date, Callback callback) {
   STEPCAST_CHECK(std::isfinite(date), "a date must be finite");
   due_.push_back({std::max(date, now_), next_order_++, std::move(callback)});
   std::push_heap(due_.begin(), due_.end(), std::greater<>());
+}
+
+FlowSolver::TimerId MaxminSolver::add_timer(Callback callback) {
+  timers_.push_back({std::move(callback)});
+  return static_cast<TimerId>(timers_.size() - 1);
+}
+
+void MaxminSolver::set_timer(TimerId timer, double date) {
+  timers_[timer].latest = next_order_;
+  at(date, [this, timer, order = next_order_] {
+    if (timers_[timer].latest == order) timers_[timer].callback();
+  });
 }
 
 /// The rate at which the next link is full or the next bound is met, were all unsettled flows at

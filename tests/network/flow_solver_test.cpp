@@ -147,6 +147,19 @@ TEST_P(FlowSolverTest, CallsComeByDateThenInOrderOfRegistration) {
   EXPECT_DOUBLE_EQ(solver().now(), 2e-6);
 }
 
+TEST_P(FlowSolverTest, TimerCallsBackOnlyAtTheDateThatWasSetLast) {
+  reset({1e9});
+  std::vector<double> calls;
+  const FlowSolver::TimerId timer = solver().add_timer([&] { calls.push_back(solver().now()); });
+  solver().set_timer(timer, 5);
+  solver().set_timer(timer, 1);
+  solver().at(2, [&] { solver().set_timer(timer, 3); });
+  // This call precedes the timer's own at the same date, and postpones it.
+  solver().at(3, [&] { solver().set_timer(timer, 4); });
+  solver().run();
+  EXPECT_EQ(calls, (std::vector<double>{1, 4}));
+}
+
 TEST_P(FlowSolverTest, EndsOfOneDateComeInOrderOfStart) {
   reset(std::vector<double>(20, 1e9));
   std::vector<std::uint32_t> order;
