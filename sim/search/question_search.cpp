@@ -1,6 +1,7 @@
 #include "sim/search/question_search.h"
 
 #include <algorithm>
+#include <cmath>
 #include <limits>
 #include <utility>
 
@@ -24,15 +25,15 @@ constexpr std::int64_t kMostWithoutFit = 600'000;
 constexpr double kThoroughFamilies = 300;
 constexpr std::int64_t kThoroughSimulation = 400'000, kMostSimulation = 2'500'000;
 /// Estimates end the simulations only after they have learned from this many plans.
-constexpr std::size_t kThoroughTrials = 8;
+constexpr std::size_t kThoroughTrials = 6;
 constexpr std::int64_t kMostForSwitches = 400'000;
 constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
 
 /// Families whose expected score is within this factor of the best one are bounded.
 constexpr double kFamilySlack = 1.1;
-/// After the thorough budget, a plan is simulated if its estimate is within this factor of the
-/// best.
-constexpr double kEstimateSlack = 1.02;
+/// After the thorough budget, a plan is simulated if its estimate exceeds the best plan by at most
+/// this share of what the best plan's bound has missed, and by at most the second figure.
+constexpr double kErrorOfEstimates = 0.25, kMostEstimateSlack = 0.02;
 /// A variant of simulated plans must then promise this gain instead.
 constexpr double kLeastGainOfVariant = 0.005;
 /// Memory bounds are about this much of the capacity too low.
@@ -290,6 +291,14 @@ bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
   return least - (most - least) > result_.plans[*best_].figure * (1 - kLeastGainOfVariant);
 }
 
+/// Estimates correct the bounds, so they are the surer the less the bounds have missed.
+double QuestionSearch::highest_promising_estimate() {
+  const FoundPlan& best = result_.plans[*best_];
+  const double missed = simulated_figure(best) / candidate_of(best.plan, best.bound, 0).likely - 1;
+  const double slack = std::min(kErrorOfEstimates * std::abs(missed), kMostEstimateSlack);
+  return best.figure / least_correction_ * (1 + slack);
+}
+
 void QuestionSearch::simulate_candidates() {
   std::vector<Candidate> skipped;
   const std::int64_t begin = work();
@@ -298,9 +307,9 @@ void QuestionSearch::simulate_candidates() {
        const std::optional<double> estimate = queue_.best_estimate(limit());) {
     const bool is_late = deadline_.has_passed();
     const bool is_over = is_late || has_spent(kMostSimulation, begin);
-    const bool is_unlikely =
-        best_ && done >= kThoroughTrials && has_spent(kThoroughSimulation, begin) &&
-        *estimate > result_.plans[*best_].figure / least_correction_ * kEstimateSlack;
+    const bool is_unlikely = best_ && done >= kThoroughTrials &&
+                             has_spent(kThoroughSimulation, begin) &&
+                             *estimate > highest_promising_estimate();
     result_.complete &= !is_late;
     if (is_unlikely || (is_over && (best_ || last_tries == kLastTries))) break;
     Candidate candidate = queue_.pop();
@@ -319,7 +328,7 @@ void QuestionSearch::simulate_candidates() {
         continue;
       }
     }
-    if (has_spent(kThoroughSimulation, begin) && is_needless_variant(candidate)) {
+    if (has_spent(kThoroughSimulation / 2, begin) && is_needless_variant(candidate)) {
       skipped.push_back(std::move(candidate));
       continue;
     }

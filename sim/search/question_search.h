@@ -81,6 +81,7 @@ class QuestionSearch {
   std::optional<double> bound_family(const PlanFamily& family);
   void bound_families();
   bool is_needless_variant(const Candidate& candidate);
+  double highest_promising_estimate();
   void simulate_candidates();
   void try_switches();
   Trial run_trial(const Plan& plan, double memory_limit);
