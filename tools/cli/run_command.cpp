@@ -91,9 +91,26 @@ constexpr About kAbout = {
         "unsupported, 7 a live rank failed, 70 internal error.",
 };
 
+/// Lists all commands. If `only` names one of kCommands, the others get no options, which saves
+/// time.
+void list_commands(std::string_view only, std::deque<Command>& commands) {
+  const bool wants_all = std::ranges::find(kCommands, only, &Row::name) == std::end(kCommands);
+  const char* group = "";
+  for (const Row& row : kCommands) {
+    if (row.heading != nullptr) group = row.heading;
+    Command& command = commands.emplace_back();
+    command.name = row.name;
+    command.group = group;
+    command.description = row.description;
+    if (wants_all || row.name == only) row.add(command.options, command.run);
+  }
+  add_manuals(kAbout, commands);
+}
+
 /// Ranks that mpirun started say a mistake once, so `live` refuses by itself.
-int refuse(const std::string& mistake, const std::deque<Command>& commands,
-           const std::vector<std::string>& words) {
+int refuse(const std::string& mistake, const std::vector<std::string>& words) {
+  std::deque<Command> commands;
+  list_commands("", commands);
   const std::string text = "stepcast: " + usage_text(mistake, words, commands);
   if (words[1] == "live")
     return refuse_live({.text = text, .kind = ErrorKind::kUsage},
@@ -137,16 +154,7 @@ int run_guarded(const Command& command) {
 
 int run_command(int argc, char** argv) {
   std::deque<Command> commands;
-  const char* group = "";
-  for (const Row& row : kCommands) {
-    if (row.heading != nullptr) group = row.heading;
-    Command& command = commands.emplace_back();
-    command.name = row.name;
-    command.group = group;
-    command.description = row.description;
-    row.add(command.options, command.run);
-  }
-  add_manuals(kAbout, commands);
+  list_commands(argc < 2 ? "" : argv[1], commands);
   if (argc < 2) {
     std::fputs(overview(kAbout, commands).c_str(), stderr);
     return static_cast<int>(ErrorKind::kUsage);
@@ -155,7 +163,7 @@ int run_command(int argc, char** argv) {
   std::vector<char*> pointers;
   for (std::string& word : words) pointers.push_back(word.data());
   const Parsed parsed = parse(kAbout, commands, argc, pointers.data());
-  if (parsed.wrong) return refuse(parsed.text, commands, words);
+  if (parsed.wrong) return refuse(parsed.text, words);
   if (parsed.command) return run_guarded(*parsed.command);
   print(parsed.text);
   return 0;

@@ -8,6 +8,8 @@
 #include <algorithm>
 #include <cstdlib>
 #include <map>
+#include <set>
+#include <span>
 #include <type_traits>
 
 #include "sim/base/error.h"
@@ -79,12 +81,38 @@ CLI::Option* declare(CLI::App& app, const Option& option) {
 /// By our option, which is known to others by its address.
 using Declared = std::map<const Option*, CLI::Option*>;
 
-Declared declare(CLI::App& app, const Options& options) {
+/// Returns whether `words` may give the option. A word with one dash may bundle any short options.
+bool may_give(std::span<char*> words, const Option& option) {
+  const std::vector<std::string> names = option.words();
+  return std::ranges::any_of(words, [&](std::string_view word) {
+    return std::ranges::any_of(names, [&](const std::string& name) {
+      return name.starts_with("--") ? word.starts_with(name)
+                                    : word.starts_with('-') && !word.starts_with("--");
+    });
+  });
+}
+
+/// Declares the options that matter for `words`. CLI11 compares each new option with all others.
+Declared declare(CLI::App& app, const Options& options, std::span<char*> words) {
+  const bool may_ask_for_help = std::ranges::any_of(words, [](std::string_view word) {
+    return word.starts_with("--help") || (word.starts_with('-') && !word.starts_with("--") &&
+                                          word.find('h') != std::string_view::npos);
+  });
+  std::set<const Option*> wanted;
+  for (const Option& option : options.all())
+    if (may_ask_for_help || option.has_place() || option.is_required || may_give(words, option)) {
+      wanted.insert(&option);
+      wanted.insert(option.needed.begin(), option.needed.end());
+    }
   Declared declared;
-  for (const Option& option : options.all()) declared[&option] = declare(app, option);
+  for (const Option& option : options.all())
+    if (wanted.contains(&option)) declared[&option] = declare(app, option);
   for (const Option& option : options.all()) {
-    for (const Option* other : option.needed) declared[&option]->needs(declared[other]);
-    for (const Option* other : option.excluded) declared[&option]->excludes(declared[other]);
+    if (!declared.contains(&option)) continue;
+    for (const Option* other : option.needed)
+      if (declared.contains(other)) declared[&option]->needs(declared[other]);
+    for (const Option* other : option.excluded)
+      if (declared.contains(other)) declared[&option]->excludes(declared[other]);
   }
   return declared;
 }
@@ -140,14 +168,16 @@ Parsed parse(const About& about, std::deque<Command>& commands, int argc, char**
   argc = take_command_line(commands, argc, argv);
   Parsed parsed;
   for (Command& command : commands) {
-    CLI::App* subcommand = app.add_subcommand(command.name, command.description);
-    // Declaring the options of every command would take most of the program's start.
+    // Declaring every command would take most of the program's start.
     if (std::find(argv, argv + argc, command.name) == argv + argc) continue;
+    CLI::App* subcommand = app.add_subcommand(command.name, command.description);
     subcommand->allow_extras(command.options.ignores_others());
-    subcommand->callback([&, declared = declare(*subcommand, command.options)] {
-      parsed.command = &command;
-      for (Option& option : command.options.all()) option.given = declared.at(&option)->count() > 0;
-    });
+    subcommand->callback(
+        [&, declared = declare(*subcommand, command.options, {argv, argv + argc})] {
+          parsed.command = &command;
+          for (Option& option : command.options.all())
+            option.given = declared.contains(&option) && declared.at(&option)->count() > 0;
+        });
   }
   try {
     app.parse(argc, argv);
