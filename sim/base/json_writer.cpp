@@ -30,6 +30,14 @@ std::size_t utf8_length(std::string_view text) {
   return 0;
 }
 
+/// Returns the number of printable ASCII characters at the start of `text` that need no escape.
+std::size_t plain_length(std::string_view text) {
+  const char* const begin = text.data();
+  const char* at = begin;
+  while (at != begin + text.size() && *at >= ' ' && *at <= '~' && *at != '"' && *at != '\\') ++at;
+  return static_cast<std::size_t>(at - begin);
+}
+
 void append_control(std::string& out, unsigned char c) {
   constexpr std::string_view kHex = "0123456789abcdef";
   out += "\\u00";
@@ -68,6 +76,10 @@ void append_ascii(std::string& out, char c) {
 void append_json_string(std::string& out, std::string_view text) {
   out += '"';
   while (!text.empty()) {
+    const std::size_t plain = plain_length(text);
+    out += text.substr(0, plain);
+    text.remove_prefix(plain);
+    if (text.empty()) break;
     const std::size_t length = utf8_length(text);
     if (length == 0)
       out += "\xEF\xBF\xBD";  // U+FFFD, the replacement character

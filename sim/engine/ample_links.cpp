@@ -20,14 +20,22 @@ struct SwitchWires {
 
 AmpleLinks::AmpleLinks(const Fabric& fabric)
     : beside_(fabric.links().size()), first_side_(fabric.links().size(), kNoSide) {
+  parts_.reserve(fabric.links().size());
   for (const Link& link : fabric.links()) parts_.push_back(link.parts);
   if (fabric.num_nodes() == 1) return;
   const std::vector<Wire> wires = fabric.wires();
   const auto is_switch = [](const Vertex& vertex) { return vertex.kind >= VertexKind::kLeaf; };
   std::map<Vertex, SwitchWires> switches;
+  // The two directions of a cable follow each other, so the latest switch is tried first.
+  auto latest = switches.end();
+  const auto wires_at = [&](const Vertex& vertex) -> SwitchWires& {
+    if (latest == switches.end() || latest->first != vertex)
+      latest = switches.try_emplace(vertex).first;
+    return latest->second;
+  };
   for (const Wire& wire : wires) {
-    if (is_switch(wire.from)) switches[wire.from].out.push_back(&wire);
-    if (is_switch(wire.to)) switches[wire.to].in.push_back(&wire);
+    if (is_switch(wire.from)) wires_at(wire.from).out.push_back(&wire);
+    if (is_switch(wire.to)) wires_at(wire.to).in.push_back(&wire);
   }
   const auto add_side = [&](const Wire& wire, const std::vector<const Wire*>& others,
                             Vertex Wire::*other_end, const Vertex& back) {
@@ -41,6 +49,7 @@ AmpleLinks::AmpleLinks(const Fabric& fabric)
     const auto side = static_cast<std::uint32_t>(sides_.size());
     if (first_side_[wire.link] == kNoSide) first_side_[wire.link] = side;
     sides_.push_back({.link = wire.link});
+    sides_.back().others.reserve(others.size());
     for (const Wire* other : others) {
       if (other->*other_end == back) continue;
       beside_[other->link].push_back(side);

@@ -106,29 +106,33 @@ ProgramIndex::ProgramIndex(const Program& program, const ProgramIndex& alike)
 }
 
 [[gnu::flatten]] void ProgramIndex::index_calls(const Program& program) {
-  calls_.reserve(program.calls.size());
-  awaited_.reserve(program.calls.size());
-  first_uses_.reserve(program.calls.size());
+  const BlockIndex* const blocks = blocks_->data();
+  std::vector<std::uint32_t> times(blocks_->size());
+  for (const Call call : program.calls) ++times[call.block];
+  std::size_t num_waits = 0, num_uses = 0;
+  for (BlockId block = 0; block < times.size(); ++block) {
+    num_waits += times[block] * blocks[block].awaited_before.size();
+    num_uses += times[block] * blocks[block].channels.size();
+  }
+  calls_.resize(program.calls.size());
+  awaited_.resize(num_waits);
+  first_uses_.resize(num_uses);
   const InstanceIndex instances(program.events, program.num_microbatches);
   std::vector<std::uint32_t> latest(instances.size(), kNone);
-  const BlockIndex* const blocks = blocks_->data();
   CallIndex next;
-  for (const Call call : program.calls) {
+  for (CallIndex* entry = calls_.data(); const Call call : program.calls) {
     const BlockIndex& index = blocks[call.block];
     next.block = call.block;
-    calls_.emplace_back() = next;
-    for (const EventId event : index.awaited_before) {
-      awaited_.push_back(latest[instances(event, call.microbatch)]);
-      ++next.first_wait;
-    }
+    *entry++ = next;
+    for (const EventId event : index.awaited_before)
+      awaited_[next.first_wait++] = latest[instances(event, call.microbatch)];
     for (const BlockIndex::Signal& last : index.last_signals)
       latest[instances(last.event, call.microbatch)] = next.first_signal + last.signal;
     next.first_signal += index.num_signals;
     next.first_segment += index.num_segments;
     for (const std::uint8_t channel : index.channels) {
-      first_uses_.push_back(uses_[channel]);
+      first_uses_[next.first_use++] = uses_[channel];
       uses_[channel] += index.uses[channel];
-      ++next.first_use;
     }
   }
   num_slots_ = next.first_signal;

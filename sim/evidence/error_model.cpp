@@ -189,10 +189,17 @@ ErrorModel::ErrorModel(std::span<const ErrorTerm> terms, std::vector<double> sig
                        std::span<const Slowdown> slowdowns)
     : terms_(terms), slowdowns_(slowdowns), sigmas_(std::move(sigmas)), ratio_(ratio) {
   STEPCAST_CHECK(sigmas_.size() == terms.size(), "every term needs a sigma");
-  for (const Observation* run : published)
+  const Regime* previous = nullptr;
+  for (const Observation* run : published) {
+    const Regime& regime = run->regime;
+    if (run->*ratio <= 0) continue;
+    if (previous && previous->framework == regime.framework && previous->gpu == regime.gpu)
+      continue;
+    previous = &regime;
     for (std::size_t term = 0; term < terms.size(); ++term)
-      if (run->*ratio > 0 && terms[term].is_shared())
-        columns_.try_emplace({term, label_in(terms[term].scope, run->regime)}, columns_.size());
+      if (terms[term].is_shared())
+        columns_.try_emplace({term, label_in(terms[term].scope, regime)}, columns_.size());
+  }
   // Weights include the sigmas, so the prior precision of the constants is the identity.
   for (std::size_t i = 0; i < columns_.size(); ++i) factor_.emplace_back(i + 1).back() = 1;
   means_.resize(columns_.size());

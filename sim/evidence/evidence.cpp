@@ -99,7 +99,7 @@ std::vector<Observation> runs_beside(const Regime& regime, std::span<const Obser
 }  // namespace
 
 std::span<const Observation> shipped_runs() {
-  static const std::vector<Observation> runs = read_observation_table(kRunTable[0].text);
+  static const auto& runs = *new std::vector(read_observation_table(kRunTable[0].text));
   return runs;
 }
 

@@ -63,6 +63,22 @@ std::string_view take_until(char separator, std::string_view& text) {
   return taken;
 }
 
+/// Takes a number and the tab after it, and returns false if there is no number. Most figures are
+/// one digit.
+bool take_figure(std::string_view& line, double& figure) {
+  const char* const end = line.data() + line.size();
+  const char* after = line.data() + 1;
+  if (line.size() > 1 && line[1] == '\t' && line[0] >= '0' && line[0] <= '9') {
+    figure = line[0] - '0';
+  } else {
+    const std::from_chars_result parsed = std::from_chars(line.data(), end, figure);
+    if (parsed.ec != std::errc()) return false;
+    after = parsed.ptr;
+  }
+  line = {after == end ? end : after + 1, end};
+  return after == end || *after == '\t';
+}
+
 double squared_distance(std::span<const double> a, std::span<const double> b) {
   double sum = 0;
   for (std::size_t i = 0; i < a.size(); ++i) sum += (a[i] - b[i]) * (a[i] - b[i]);
@@ -205,9 +221,7 @@ std::vector<Observation> read_observation_table(std::string_view text) {
     visit_members(
         run, [&](const char*, std::string& member) { member = take_until('\t', line); },
         [&](const char*, double& figure, NumberRange) {
-          const std::string_view cell = take_until('\t', line);
-          const auto parsed = std::from_chars(cell.data(), cell.data() + cell.size(), figure);
-          STEPCAST_CHECK(parsed.ec == std::errc(), "a figure of " + run.name + " is no number");
+          STEPCAST_CHECK(take_figure(line, figure), "a figure of " + run.name + " is no number");
         });
     if (run.regime.source.empty() && runs.size() > 1)
       run.regime.source = runs[runs.size() - 2].regime.source;

@@ -156,10 +156,10 @@ SharedBuffers StageBuffers::share(const ModelGraphs::Entry& entry) {
   SharedBuffers shared;
   shared.tensors.assign(graph.tensors.size(), kNone);
   shared.gradients.assign(graph.tensors.size(), kNone);
+  const std::string prefix = named(graph.name) + ".";
   const auto declare = [&](const std::string& name, Bytes size, Dtype dtype,
                            BufferCategory category) {
-    return writer_.program().buffer(named(graph.name) + "." + name, size, dtype, category,
-                                    step_.within_pass());
+    return writer_.program().buffer(prefix + name, size, dtype, category, step_.within_pass());
   };
   // What is gathered, of inputs and of gradients, lies in one buffer each.
   const auto gathers = [&](const Operator& op, bool gradient) {

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <iterator>
 #include <limits>
 #include <numeric>
 #include <utility>
@@ -75,13 +76,6 @@ std::vector<std::vector<std::uint32_t>> walks_in_grid(const Grid& grid, std::uin
   for (auto& walk : walks)
     for (std::uint32_t& gpu : walk) gpu += first;
   return walks;
-}
-
-/// The walk begun at `first`, which is on it.
-std::vector<std::uint32_t> rotated(const std::vector<std::uint32_t>& walk, std::uint32_t first) {
-  std::vector<std::uint32_t> result(walk);
-  std::rotate(result.begin(), std::find(result.begin(), result.end(), first), result.end());
-  return result;
 }
 
 /// Latencies of the hops of a ring.
@@ -234,6 +228,7 @@ const ScheduleLoads* GroupGeometry::schedule(CollectiveKind kind, Algorithm algo
 void GroupGeometry::place(const Fabric& fabric, std::span<const std::uint32_t> gpus) {
   std::vector<std::pair<std::int64_t, std::size_t>> seen;  // node, its place in nodes_; by node
   seen.reserve(gpus.size());
+  nodes_.reserve(std::min<std::size_t>(gpus.size(), 16));
   for (std::uint32_t gpu : gpus) {
     STEPCAST_CHECK(gpu < fabric.num_gpus(), "a group names a GPU that the fabric does not have");
     const std::int64_t node = fabric.node_of(gpu);
@@ -311,10 +306,11 @@ void GroupGeometry::find_walks(const Fabric& fabric) {
 std::vector<std::uint32_t> GroupGeometry::ring(int channel) const {
   const auto c = static_cast<std::size_t>(channel);
   std::vector<std::uint32_t> order;
+  order.reserve(static_cast<std::size_t>(num_ranks_));
   for (std::size_t node = 0; node < nodes_.size(); ++node) {
     const std::vector<std::uint32_t>& walk = walks_[node][c % walks_[node].size()];
-    const std::vector<std::uint32_t> part = rotated(walk, rails_[node][c % rails_[node].size()]);
-    order.insert(order.end(), part.begin(), part.end());
+    std::ranges::rotate_copy(walk, std::ranges::find(walk, rails_[node][c % rails_[node].size()]),
+                             std::back_inserter(order));
   }
   return order;
 }

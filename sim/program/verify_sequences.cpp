@@ -1,9 +1,11 @@
 #include "sim/program/verify_sequences.h"
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <tuple>
+#include <utility>
 
 #include "sim/base/quantity_text.h"
 #include "sim/program/channels.h"
@@ -107,6 +109,9 @@ class SequenceCheck {
   void add_pair(Side a, Side b) {
     const std::uint32_t program_a = job_.ranks[a.rank].program,
                         program_b = job_.ranks[b.rank].program;
+    // Consecutive ranks mostly have the same partners, which saves the search.
+    const std::pair programs(program_a, program_b);
+    if (std::exchange(latest_[static_cast<std::size_t>(a.channel)], programs) == programs) return;
     if (!listed_.insert({a.channel, program_a, program_b}).second) return;
     pairs_.emplace_back(a, b);
     compared_[program_a] |= 1u << static_cast<unsigned>(a.channel);
@@ -136,6 +141,8 @@ class SequenceCheck {
   const Job& job_;
   Findings& findings_;
   std::set<std::tuple<Channel, std::uint32_t, std::uint32_t>> listed_;
+  // By channel: the programs of the latest call of add_pair().
+  std::array<std::optional<std::pair<std::uint32_t, std::uint32_t>>, kMaxChannels> latest_;
   std::vector<std::pair<Side, Side>> pairs_;
   std::vector<ChannelBits> compared_;  // by program
 };

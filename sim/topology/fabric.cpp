@@ -264,6 +264,7 @@ std::vector<Wire> Fabric::wires_between_switches() const {
 
 std::vector<Wire> Fabric::wires() const {
   std::vector<Wire> wires;
+  wires.reserve(2 * links_.size());  // Some wires are no links.
   for (std::int64_t node = 0; node < num_nodes_; ++node) {
     const std::vector<Wire> of_node = wires_of_node(node);
     wires.insert(wires.end(), of_node.begin(), of_node.end());

@@ -110,8 +110,16 @@ void say_if_measurement_is_dropped(const ScenarioSource& source, const Scenario&
   std::fputs("left out: the measured figures, because the options describe another run\n", stderr);
 }
 
+/// Freeing a job's programs takes time, so that is left to a worker's next prediction or to the
+/// system.
+std::optional<Prediction>& latest_prediction() {
+  static auto& latest = *new std::optional<Prediction>;
+  return latest;
+}
+
 int predict_command(const PredictArguments& arguments) {
   prepare_heap();
+  latest_prediction().reset();
   const Library library = find_library();
   const ScenarioSource source = arguments.scenario.source(library);
   Scenario scenario = source.load(library);
@@ -127,7 +135,7 @@ int predict_command(const PredictArguments& arguments) {
     options = std::move(slow.options);
   }
   say_if_measurement_is_dropped(source, scenario, library);
-  Prediction prediction = predict_aloud(scenario, arguments, options);
+  Prediction& prediction = latest_prediction().emplace(predict_aloud(scenario, arguments, options));
   const UnevenSteps uneven = uneven_steps_aloud(even, prediction, asked);
   const Report as_simulated = prediction.report;  // JSON lists idle time by where ranks wait.
   if (!asked.slow.empty()) prediction.report.idle = uneven.idle;

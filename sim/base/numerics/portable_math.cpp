@@ -1,6 +1,8 @@
 #include "sim/base/numerics/portable_math.h"
 
+#include <bit>
 #include <cmath>
+#include <cstdint>
 #include <limits>
 
 namespace stepcast {
@@ -18,10 +20,14 @@ double exponential(double x) {
   double term = 1, sum = 1;
 #pragma GCC unroll 19
   for (int n = 1; n < 20; ++n) sum += term *= rest / n;
-  return std::ldexp(sum, static_cast<int>(halvings));
+  const int power = static_cast<int>(halvings);
+  if (std::abs(power) > 1000) return std::ldexp(sum, power);
+  // A product with a power of two is exact, and takes less time than ldexp().
+  return sum * std::bit_cast<double>(static_cast<std::uint64_t>(1023 + power) << 52);
 }
 
 double natural_log(double x) {
+  if (x == 1) return 0;  // Most parallel degrees are 1.
   int exponent = 0;
   double mantissa = std::frexp(x, &exponent);  // 0.5 to 1
   if (mantissa < 0.70710678118654752) {

@@ -12,6 +12,7 @@ class NvswitchWiring final : public NodeWiring {
   std::vector<Cable> cables() const override {
     const Vertex hub{VertexKind::kNodeSwitch, 0, 0};
     std::vector<Cable> cables;
+    cables.reserve(static_cast<std::size_t>(2 * (node().gpus + node().nics)));
     for (std::int64_t i = 0; i < node().gpus; ++i) {
       const Vertex gpu{VertexKind::kGpu, 0, i};
       cables.push_back({gpu, hub, Link{LinkKind::kGpuUp, node().intra_bandwidth}});
