@@ -176,6 +176,13 @@ std::int64_t head_copy_bytes_of(const Step& step) {
 
 bool Step::widens_frozen_weights() const { return !adapters || adapters->upcast_frozen; }
 
+std::int64_t Step::update_bytes() const {
+  // All state is read and written. A weight with a master copy is only written.
+  const std::int64_t state =
+      size_of(moment_dtype()) * optimizer.moments + (has_master_copy() ? 4 : 0);
+  return size_of(sum_dtype()) + 2 * state + size_of(weight_dtype()) * (has_master_copy() ? 1 : 2);
+}
+
 bool Step::has_transient_gradients() const {
   const bool only_the_update_reads = plan.sites == 1 && !plan.gradient_compression.is_used() &&
                                      !keeps_on_host(Offload::kGradients);

@@ -66,6 +66,8 @@ struct Step {
   bool widens_frozen_weights() const;
   bool has_master_copy() const { return size_of(weight_dtype()) < 4 && formats.master_weights; }
   Dtype moment_dtype() const { return formats.has_half_moments() ? shape.storage() : Dtype::kFp32; }
+  /// Returns the bytes that a fused optimizer reads and writes for one parameter.
+  std::int64_t update_bytes() const;
   /// The dtype of the unsharded gradients, which kernels write or add to.
   Dtype gradient_dtype() const {
     if (casts_weights)

@@ -58,6 +58,27 @@ TEST(MemoryOptions, PureBf16HoldsEightBytesOfEighteen) {
   EXPECT_EQ(state(), (2 + 2 + 4) * llama.parameters());
 }
 
+TEST(MemoryOptions, AdamMovesOnlyTheBytesOfItsState) {
+  SmallLlama llama;
+  const auto per_parameter = [&] {
+    const Program program = llama.program();
+    double bytes = 0;
+    for (const Block& block : program.blocks)
+      for (const Op& op : block.ops)
+        if (const auto* compute = std::get_if<Compute>(&op.what);
+            compute && compute->kernel.kind == KernelKind::kAdam)
+          bytes += static_cast<double>(bytes_of(compute->kernel).value());
+    return bytes / static_cast<double>(llama.parameters());
+  };
+  // The gradient is read, the master weight and the moments are read and written, and the 16-bit
+  // weight is written. Without a master weight, the latter is also read.
+  EXPECT_NEAR(per_parameter(), 4 + 2 * (4 + 8) + 2, 1e-3);
+  llama.training.formats.moments = StateDtype::kBf16;
+  EXPECT_NEAR(per_parameter(), 4 + 2 * (4 + 4) + 2, 1e-3);
+  llama.training.formats = {.master_weights = false};
+  EXPECT_NEAR(per_parameter(), 2 + 2 * (2 + 4), 1e-3);
+}
+
 TEST(MemoryOptions, TheLossHoldsTwelveSixOrAFewBytesPerLogit) {
   SmallLlama llama;
   llama.traits.eager_loss = true;

@@ -172,7 +172,14 @@ void OptimizerStep::update_elementwise(const std::vector<UpdatedTensor>& tensors
                              ? writer_.temporary("optimizer.temporary", buffers_.updated(),
                                                  step_.moment_dtype(), BufferCategory::kWorkspace)
                              : kNone;
-  writer_.compute(update_of(tensors));
+  Compute update = update_of(tensors);
+  // The kernel's traffic is that of fp32 state, so 16-bit state is timed as fewer parameters.
+  if (step_.formats.has_half_moments()) {
+    const Kernel one{.kind = update.kernel.kind, .dtype = update.kernel.dtype, .dims = {1}};
+    std::int64_t& count = update.kernel.dims[0];
+    count = std::max<std::int64_t>(count * step_.update_bytes() / bytes_of(one).value(), 1);
+  }
+  writer_.compute(std::move(update));
   if (foreach) writer_.free(roots);
 }
 

@@ -62,12 +62,7 @@ void StateOffload::update(std::vector<UpdatedTensor> parts, const Optimize& opti
     part.gradients = {.buffer = gradients_, .layout = there};
   }
   if (!step_.keeps_on_host(Offload::kGradients)) writer_.host_wait(down_);
-  // The gradient and the new weight once, all state twice: read and written.
-  const std::int64_t state =
-      size_of(step_.moment_dtype()) * step_.optimizer.moments + (step_.has_master_copy() ? 4 : 0);
-  work(all * (size_of(step_.sum_dtype()) + 2 * state +
-              size_of(step_.weight_dtype()) * (step_.has_master_copy() ? 1 : 2)),
-       optimize(parts));
+  work(all * step_.update_bytes(), optimize(parts));
   if (step_.keeps_on_host(Offload::kWeights)) return;
   for (std::size_t i = 0; i < parts.size(); ++i)
     copy(parts[i].parameters, on_device[i].parameters, parts[i].count, false);
