@@ -105,6 +105,11 @@ void apply_launch_time(const DeviceProfile& profile, StackProfile& stack) {
     *time = *time * (*library->launch_time / kNominalLaunch);
 }
 
+/// The CPU time to dequantize a matrix from Python, in launches. With its kernels stubbed out,
+/// bitsandbytes 0.43 took 5 launches' time more than a linear module, and 7 with quantized scales.
+/// GPTQ, which unpacks its codes with PyTorch operators, is assumed to take as long.
+constexpr double kDequantizeLaunches = 6;
+
 /// Returns the kernels that the CPU launches for one kernel of a program.
 double launches_in_stack(const Kernel& kernel, const StackProfile& stack) {
   using enum KernelKind;
@@ -112,6 +117,8 @@ double launches_in_stack(const Kernel& kernel, const StackProfile& stack) {
   if (kind == kRmsNormForward || kind == kRmsNormBackward || kind == kRotaryForward ||
       kind == kRotaryBackward)
     return stack.norm_launches;
+  if ((kind == kDequantizeWeights || kind == kDequantizeGptq) && stack.kernel_library.empty())
+    return kDequantizeLaunches;
   return launches_of(kernel, stack) * scan_launches(kernel, stack);
 }
 

@@ -344,6 +344,18 @@ TEST(CostModel, IssueTimesGoByThePassOfTheKernel) {
   EXPECT_EQ(costs.issue_compute(streaming(KernelKind::kAdam, 8)), Seconds(3e-6));
 }
 
+TEST(CostModel, DequantizingFromPythonTakesTheCpuSixLaunches) {
+  StackProfile stack;
+  stack.issue_forward = Seconds(1);
+  for (const KernelKind kind : {KernelKind::kDequantizeWeights, KernelKind::kDequantizeGptq})
+    EXPECT_EQ(model(quick_memory(), toy_profile(), stack).issue_compute(streaming(kind, 8)),
+              Seconds(6));
+  stack.kernel_library = "stepcast";
+  EXPECT_EQ(model(quick_memory(), toy_profile(), stack)
+                .issue_compute(streaming(KernelKind::kDequantizeWeights, 8)),
+            Seconds(1));
+}
+
 // 1,000 fp32 elements copied are 8,000 bytes. Of 1 us whatever the size, 8 kB and 32 kB take 1 and
 // 9 us more: 4 kB half of 1, 16 kB the geometric mean, 3, as a power law has it, and 128 kB four
 // times 9. Sizes in between ascend.
