@@ -60,6 +60,33 @@ TEST(FinetuneTable, ColumnsBecomeFieldsOfTheScenario) {
   EXPECT_EQ(scenario.training.lengths->batching, Batching::kPadded);
 }
 
+TEST(FinetuneTable, AdaptersWith16BitStateHaveNoMasterWeights) {
+  const RowOutcome outcome =
+      finetune_outcome("method,framework,gpu,n_gpus,optimizer_state", "lora,peft,H100,1,16bit");
+  EXPECT_FALSE(std::get<RowScenario>(outcome).scenario.training.formats.master_weights);
+}
+
+TEST(FinetuneTable, FullFineTuningIsShardedUnlessTheRowSaysOtherwise) {
+  const auto zero_stage = [](const std::string& cells) {
+    const RowOutcome outcome = finetune_outcome("method,framework,gpu,n_gpus,sharding", cells);
+    return std::get<RowScenario>(outcome).scenario.plan.zero_stage;
+  };
+  EXPECT_EQ(zero_stage("full,transformers,H100,2,"), 3);
+  EXPECT_EQ(zero_stage("full,transformers,H100,2,none"), 0);
+  EXPECT_EQ(zero_stage("full,transformers,H100,1,"), 0);
+  EXPECT_EQ(zero_stage("lora,transformers,H100,2,"), 0);
+}
+
+TEST(FinetuneTable, TransformersRecomputesALayerToItsEnd) {
+  const auto stops_early = [](const std::string& framework) {
+    const RowOutcome outcome =
+        finetune_outcome("method,gpu,n_gpus,recompute,framework", "lora,H100,1,full," + framework);
+    return std::get<RowScenario>(outcome).scenario.traits.checkpoint_early_stop;
+  };
+  EXPECT_FALSE(stops_early("transformers"));
+  EXPECT_TRUE(stops_early("torchtune"));
+}
+
 TEST(FinetuneTable, ADeviceWithoutATopologyGoesIntoAPcieBox) {
   const RowOutcome outcome =
       finetune_outcome("method,framework,gpu,n_gpus,precision", "full,trl,T4,1,fp16");

@@ -88,8 +88,10 @@ constexpr FieldRow<Traits> kTraitFields[] = {
         "DDP's buckets are a second copy of the gradients (no `gradient_as_bucket_view`)"),
     field<&Traits::foreach_optimizer>(
         "foreach_optimizer", "Adam is not fused, and needs a temporary as large as a moment"),
-    field<&Traits::checkpoint_early_stop>(
-        "checkpoint_early_stop", "Recomputation stops once the backward pass has all its tensors"),
+    field<&Traits::checkpoint_early_stop>("checkpoint_early_stop",
+                                          "Recomputation stops once the backward pass has all its "
+                                          "tensors, as with `use_reentrant=False`")
+        .affects(kStackSwitch),
     field<&Traits::packed_qkv>(
         "packed_qkv", "The saved values are a view that keeps the whole QKV projection alive"),
     field<&Traits::dtensor>("dtensor",

@@ -25,8 +25,8 @@ constexpr double kAssumedLimitInMeans = 8;
 /// here is passed on, so that the scenario's parser rejects it by name.
 class FinetuneChanges {
  public:
-  FinetuneChanges(const FinetuneRow& row, const Stack& stack, std::vector<std::string>& assumptions)
-      : row_(row),
+  FinetuneChanges(FinetuneRow row, const Stack& stack, std::vector<std::string>& assumptions)
+      : row_(std::move(row)),
         stack_(stack),
         assumptions_(assumptions),
         is_megatron_(stack.software.framework == Framework::kMegatron) {}
@@ -39,6 +39,9 @@ class FinetuneChanges {
     if (step.precision.empty()) step.precision = assume("precision", "bf16");
     if (step.sharding.starts_with("fsdp")) step.sharding = "zero3";
     if (step.sharding.empty() && is_megatron_) step.sharding = assume("sharding", "zero1");
+    // The scripts for full fine-tuning on several GPUs shard the model, usually with DeepSpeed.
+    if (step.sharding.empty() && step.num_gpus > 1 && !row_.has_adapters())
+      step.sharding = row_.step.sharding = assume("sharding", "zero3");
     // TRL, axolotl, LLaMA-Factory and ms-swift checkpoint every layer by default.
     if (step.recompute.empty() && !is_megatron_) step.recompute = assume("recompute", "full");
     if (!step.seq_len && row_.length_mean) {
@@ -107,6 +110,9 @@ class FinetuneChanges {
     // Most published runs are older than Transformers 4.49.
     if (stack_.software.framework == Framework::kAccelerate && row_.loss != "chunked")
       set_switch("shifted_logits", assume("shifted_logits", "true"));
+    // Before Transformers 5, checkpoints are reentrant, and so recompute a layer to its end.
+    if (stack_.software.framework == Framework::kAccelerate && row_.step.recompute != "none")
+      set_switch("checkpoint_early_stop", assume("checkpoint_early_stop", "false"));
     if (uses_deepspeed()) set_switch("sharding", "deepspeed");
     if (row_.step.sharding == "fsdp" && row_.has_adapters()) set_switch("sharding", "fsdp1");
     // Only the first FSDP keeps its root unit gathered until the backward pass.
@@ -170,7 +176,9 @@ class FinetuneChanges {
       set_switch("fused_optimizer", assume("fused_optimizer", "false"));
     std::string state = row_.optimizer_state;
     if (row_.has_adapters()) {
-      if (state == "16bit") set("training.adapters.dtype", "bf16");
+      if (state != "16bit") return;
+      set("training.adapters.dtype", "bf16");
+      set("training.master_weights", "false");
       return;
     }
     // Without sharding, a model is trained in the 16 bits in which it is loaded.
@@ -200,7 +208,7 @@ class FinetuneChanges {
                                                                            : batching);
   }
 
-  const FinetuneRow& row_;
+  FinetuneRow row_;
   const Stack& stack_;
   std::vector<std::string>& assumptions_;
   const bool is_megatron_;
