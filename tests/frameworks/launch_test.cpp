@@ -197,6 +197,14 @@ TEST(Launch, TorchtitanNeedsTheMainBranchForAChunkedLoss) {
        R"(["layers.63", "norm", "lm_head"])"});
 }
 
+TEST(Launch, TorchtitanMainPadsTheTokensOfQuantizedExperts) {
+  const ExportCase moe{"qwen3-30b-a3b",
+                       R"("dp": 64, "zero_stage": 3, "ep": 16, "dispatcher": "by_node")",
+                       R"("precision": "mxfp8")", "", "dgx-b200"};
+  expect_parts(torchtitan_script(moe.under("torchtitan"), TitanVersion::kMain, {}),
+               {"pad_multiple=128", "moe_comm_backend=\"hybridep\""});
+}
+
 TEST(Launch, TorchtitanGetsSizesThatItHasNoFlavorFor) {
   const ExportCase tied{"llama3.2-3b", R"("dp": 64, "zero_stage": 3)"};
   expect_parts(started_under("torchtitan", tied),

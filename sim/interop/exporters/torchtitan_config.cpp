@@ -54,15 +54,19 @@ std::string python_files_of_user(const LaunchOptions& options) {
 /// Returns the arguments of model_registry() in Python.
 std::string model_registry_arguments(const Scenario& scenario, const TitanModel& model) {
   std::string text = "\"" + std::string(model.flavor) + "\"";
+  const bool is_quantized = scenario.training.precision == Dtype::kFp8;
+  // Of DeepEP's two dispatchers, only HybridEP pads the tokens for quantized experts.
   if (scenario.plan.experts.dispatcher == ExpertPlan::Dispatcher::kByNode)
-    text += ", moe_comm_backend=\"deepep\"";
-  if (scenario.training.precision != Dtype::kFp8) return text;
+    text += is_quantized ? ", moe_comm_backend=\"hybridep\"" : ", moe_comm_backend=\"deepep\"";
+  if (!is_quantized) return text;
   const std::string compiled =
       std::string("model_compile_enabled=") + (scenario.traits.fused_norm ? "True" : "False");
   text += ", converters=[\n        quantization.MXFP8LinearConverter.Config(" + compiled +
           ", fqns=[\"attention\", \"feed_forward\", \"shared_experts\"]),\n";
+  // The quantization kernel of SM 10.0 needs a multiple of 128 tokens for each expert.
   if (scenario.model.experts.are_used())
-    text += "        quantization.MXFP8GroupedExpertsConverter.Config(" + compiled + "),\n";
+    text += "        quantization.MXFP8GroupedExpertsConverter.Config(" + compiled +
+            ", pad_multiple=128),\n";
   return text + "    ]";
 }
 
