@@ -112,6 +112,48 @@ class Keys(Importing):
                            {"targets": ["q_proj", "up_proj"]})
         self.assert_rejected(self.import_text(targets + r"'.*\.(3|7)\..*q_proj'"), 6, "in every layer")
 
+    def test_regular_expression_may_select_the_vision_tower(self) -> None:
+        def adapters(pattern: str) -> Run:
+            return self.run_import(self.write("adapter_config.json", {
+                "peft_type": "LORA", "base_model_name_or_path": "Qwen/Qwen2-VL-2B", "target_modules": pattern}))
+        self.assert_fields(adapters(".*(visual|layers).*(qkv|v_proj)"),
+                           {"targets": ["qkv", "v_proj"], "images": {"count": 1}})
+        self.assert_fields(adapters(".*v_proj"), {
+            "targets": ["v_proj"], "images": {"count": 1, "freeze_tower": True, "freeze_projector": True}})
+
+    def test_targets_may_name_every_layer_but_not_some(self) -> None:
+        def targets(layers: int) -> Run:
+            names = ["q_proj"] + [f"{layer}.mlp.up_proj" for layer in range(layers)]
+            return self.import_text(f"{AXOLOTL}{LORA}lora_target_modules: {names}\n")
+        self.assert_fields(targets(16), {"targets": ["q_proj", "up_proj"]})
+        self.assert_rejected(targets(15), 6, "single layers")
+
+    def test_modules_of_other_families_are_adapted(self) -> None:
+        for model, written, targets in (
+                ("microsoft/phi-1_5", "q_proj, dense, fc1, fc2", ["down_proj", "o_proj", "q_proj", "up_proj"]),
+                ("THUDM/chatglm3-6b", "query_key_value, dense_h_to_4h", ["gate_up_proj", "query_key_value"]),
+                (r"D:\models\Baichuan2-7B-Chat", "W_pack", ["qkv_proj"]),
+                ("Qwen/Qwen3-8B", "q_proj, dense", ["q_proj"])):
+            self.assert_fields(self.import_text(f"base_model: {model}\n{LORA}lora_target_modules: [{written}]\n"),
+                               {"targets": targets})
+
+    def test_rank_implies_adapters_only_in_a_file_that_trl_cannot_run(self) -> None:
+        text = "model_name_or_path: Qwen/Qwen3-8B\nlora_r: 4\n"
+        self.assert_fields(self.import_text(text), {"rank": None})
+        for key in ("target_modules: [q_proj]", "load_in_4bit: true"):
+            self.assert_fields(self.import_text(f"{text}{key}\n"), {"rank": 4})
+
+    def test_model_computes_in_its_own_dtype_without_autocast(self) -> None:
+        text = "model_name_or_path: Qwen/Qwen3-8B\nbf16: false\n"
+        self.assert_fields(self.import_text(text), {"precision": "fp32"})
+        self.assert_fields(self.import_text(text + "torch_dtype: bfloat16\n"),
+                           {"precision": "bf16", "master_weights": False})
+        self.assert_fields(self.import_text(text + "finetuning_type: lora\n"), {"precision": "bf16"})
+
+    def test_folder_may_name_the_method(self) -> None:
+        file = self.write("orpo/config.yaml", "model_name_or_path: Qwen/Qwen3-8B\nbeta: 0.1\n")
+        self.assert_rejected(self.run_import(file), 6, "orpo")
+
     def test_trl_trainer_follows_from_keys_and_names(self) -> None:
         text = "model_name_or_path: Qwen/Qwen2.5-0.5B\nbeta: 0.2\noutput_dir: out/qwen-orpo\n"
         self.assert_rejected(self.import_text(text), 6, "says orpo")
@@ -421,13 +463,57 @@ class LaunchScripts(Importing):
         self.write("train.py", 'class Arguments:\n    model_max_length: int = field(\n        default=384)\n'
                                '    # bits: int = 8\n    bits: int = 4\n\n'
                                'parser.add_argument("--lora_rank", type=int, default=64)\n'
-                               'DPOTrainer(peft_config=LoraConfig(target_modules="all-linear"))\n')
+                               'DPOTrainer(peft_config=LoraConfig(target_modules="all-linear") if a else None)\n')
         command = "python train.py" + self.ARGUMENTS
         self.assert_rejected(self.script(command), 2, "--set use_peft=true")
         self.assert_fields(self.script(command + " --use_lora True"), {
             "seq_len": 384, "rank": 64, "targets": ["all_linear"], "base_weights": "nf4", "objective": "dpo"})
         self.assert_fields(self.script(command + " --lora_r 4 --bits 16 --max_seq_length 128"),
                            {"seq_len": 128, "rank": 4, "base_weights": "unquantized"})
+
+    def test_defaults_may_be_in_a_module_of_arguments(self) -> None:
+        self.write("src/argument.py", "class Arguments:\n    lora_enable: bool = False\n    max_length: int = 96\n")
+        self.write("src/train.py", "from src.argument import Arguments\nif lora_enable:\n    LoraConfig()\n")
+        run = self.script(f"python src/train.py --data_path=a.json{self.ARGUMENTS} --data_flatten --vision_tower_lr 1"
+                          """ --gradient_checkpointing_kwargs '{"use_reentrant": false}'""")
+        self.assert_fields(run, {"rank": None, "seq_len": 96, "batching": "padding_free"})
+
+    def test_adapters_in_the_program_count_only_if_they_are_always_added(self) -> None:
+        def program(code: str) -> Run:
+            self.write("train.py", code)
+            return self.script("python train.py" + self.ARGUMENTS)
+        self.assert_fields(program("def main():\n    if a:\n        f()\n    get_peft_model(m, LoraConfig(r=4))\n"),
+                           {"rank": 4})
+        self.assert_fields(program("FastLanguageModel.from_pretrained(m)\nFastLanguageModel.get_peft_model(m, r=2)\n"),
+                           {"rank": 2, "like": "unsloth"})
+        for code in ("if a:\n    get_peft_model(m, c)\n", "def adapt():\n    get_peft_model(m, c)\n",
+                     "c = LoraConfig()\nSFTTrainer(peft_config=c if a else None)\n"):
+            self.assert_rejected(program(code), 2, "--set use_peft=true")
+
+    def test_ms_swift_has_its_own_defaults(self) -> None:
+        command = "swift sft --model Qwen/Qwen3-8B --max_length 512"
+        # The default accumulation gives at least 16 sequences: ceil(16 / 3) steps on each of 3 GPUs.
+        self.assert_fields(self.script("NPROC_PER_NODE=3 " + command), {
+            "num_gpus": 3, "global_batch_size": 18, "rank": 8, "alpha": 32, "targets": ["all_linear"],
+            "recompute": "full", "precision": "bf16", "too_long": "drop"})
+        self.assert_fields(self.script(command + " --quant_method bnb --quant_bits 4"),
+                           {"num_gpus": 1, "base_weights": "nf4_double"})
+        split = "CUDA_VISIBLE_DEVICES=0,1 " + command
+        self.assert_rejected(self.script(split), 6, "device_map")
+        self.assert_fields(self.script(split, "--set device_map=null"), {"num_gpus": 1})
+        self.assert_fields(self.script(f"NPROC_PER_NODE=$(count) {command} --train_type full --deepspeed zero3"),
+                           {"num_gpus": 8, "rank": None, "zero_stage": 3})
+        self.assert_fields(self.script("source absent.env\n" + command), {"seq_len": 512})
+        self.assert_fields(self.script(command.replace("sft", "rlhf")), {"objective": "dpo"})
+        self.assert_rejected(self.script(command.replace("sft", "rlhf") + " --rlhf_type grpo"), 6, "not modeled")
+        self.assert_rejected(self.script(command + " --freeze_parameters_ratio 0.5"), 6, "not supported")
+        self.assert_fields(self.import_text("model: Qwen/Qwen3-8B\ntuner_type: full\nENV: {NPROC_PER_NODE: 2}\n"),
+                           {"num_gpus": 2, "rank": None})
+
+    def test_ms_swift_takes_the_size_of_images_from_the_environment(self) -> None:
+        # A token of Qwen3-VL has 32 x 32 pixels.
+        self.assert_fields(self.script("IMAGE_MAX_TOKEN_NUM=256 swift sft --model Qwen/Qwen3-VL-2B"), {
+            "images": {"count": 1, "pixels": 256 * 32 * 32, "freeze_tower": True, "freeze_projector": True}})
 
     def test_literal_arguments_in_the_program_count(self) -> None:
         self.write("train.py", 'Trainer(args=TrainingArguments(\n    "a,b(", optim="adafactor" if x else "sgd",\n'

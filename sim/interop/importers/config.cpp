@@ -64,6 +64,22 @@ std::string Config::first_of(std::string_view keys) {
   return names.empty() ? first : names.front();
 }
 
+void Config::add_derived(const std::string& name, const std::string& origin,
+                         std::vector<std::string> values) {
+  const Flag flag = *find(origin);
+  if (has(name) || is_null(name)) return;
+  add({.name = name,
+       .values = std::move(values),
+       .line = flag.line,
+       .written_as = flag.written_as.empty() ? origin : flag.written_as});
+}
+
+void Config::add_current_names(std::span<const KeyRow> renamed) {
+  for (const KeyRow& row : renamed)
+    for (const std::string& name : split_at(row.keys, " "))
+      if (has(name)) add_derived(row.what, name, find(name)->values);
+}
+
 bool Config::has_scalar(std::string_view key) {
   const Flag* const flag = find(key);
   if (flag == nullptr || flag->values.size() <= 1) return flag != nullptr;

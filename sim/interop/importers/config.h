@@ -40,6 +40,12 @@ class Config : public FlagList {
   /// Returns the first of `keys` (separated by spaces) that is present, or else the first one.
   std::string first_of(std::string_view keys);
 
+  /// Adds the key `name` with the place of the setting `origin`, unless the key is there.
+  void add_derived(const std::string& name, const std::string& origin,
+                   std::vector<std::string> values);
+  /// Adds the key `what` of each row that has the value of one of the row's keys.
+  void add_current_names(std::span<const KeyRow> renamed);
+
   /// Returns whether `key` is present with a single value. A list is recorded as a problem.
   bool has_scalar(std::string_view key);
   // These two also reject a list.

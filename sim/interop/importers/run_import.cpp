@@ -113,6 +113,7 @@ constexpr RunFormat kRunFormats[] = {
     {"deepspeed", read_settings_input<read_deepspeed_run>},
     {"axolotl", read_fine_tuning_input},
     {"llama-factory", read_fine_tuning_input},
+    {"ms-swift", read_fine_tuning_input},
     {"trl", read_fine_tuning_input},
     {"torchtune", read_fine_tuning_input},
     {"peft", read_fine_tuning_input},

@@ -19,7 +19,8 @@ constexpr std::string_view kCommonPrograms =
     "ifconfig ip jq kill ln ls lscpu mkdir module mpiexec mpirun msrun mv nohup nproc numactl nvcc "
     "nvidia-smi pdsh pip* pkill printenv printf ps pwd pyenv python* ray readlink realpath rm "
     "rocm-smi rsync sbatch sbcast scontrol scp sed seq sh sleep sort srun ssh sudo tail tar tee "
-    "torchrun touch tr uname wait wandb wc wget which";
+    "torchrun touch tr uname wait wandb wc wget which "
+    "axolotl llamafactory-cli lmf swift trl tune";
 
 /// Programs that start a command with their own environment.
 constexpr std::string_view kLocalLaunchers = "srun nohup time timeout numactl stdbuf setsid";

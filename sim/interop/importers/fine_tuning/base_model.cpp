@@ -127,9 +127,11 @@ std::string find_moved_file(const std::string& path, const std::string& named_in
 
 void read_base_model(Config& config, const std::string& key, const std::string& name,
                      FineTune& tune) {
-  read_named_model(config, key, name, tune);
+  std::string path = name;
+  std::ranges::replace(path, '\\', '/');  // The file may come from Windows.
+  read_named_model(config, key, path, tune);
   const Model& model = tune.run.model;
-  if (names_multimodal_model(name) && model.num_layers > 0 && !model.vision)
+  if (names_multimodal_model(path) && model.num_layers > 0 && !model.vision)
     config.refuse(key, "= \"" + name + "\" has a vision or audio tower, but " + model.name +
                            " has none; pass the checkpoint's config.json with --model");
 }

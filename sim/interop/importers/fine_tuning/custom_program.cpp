@@ -10,17 +10,6 @@ namespace {
 constexpr ValueRow<Batching> kProgramPackings[] = {{"wrapped", Batching::kConcatenated},
                                                    {"bfd", Batching::kPacked}};
 
-/// Adds the key `name` with the place of the setting `origin`, unless the key is there.
-void add_derived(Config& config, const std::string& name, const std::string& origin,
-                 std::vector<std::string> values) {
-  const Flag flag = *config.find(origin);
-  if (config.has(name) || config.is_null(name)) return;
-  config.add({.name = name,
-              .values = std::move(values),
-              .line = flag.line,
-              .written_as = flag.written_as.empty() ? origin : flag.written_as});
-}
-
 void read_program_adapters(Config& config, FineTune& tune) {
   read_bitsandbytes_keys(config, tune);
   if (!config.on("use_peft")) return;
@@ -48,14 +37,12 @@ void add_trl_names(Config& config) {
   const std::string source = config.first_of("max_source_length source_max_len max_input_length"),
                     target = config.first_of("max_target_length target_max_len max_output_length");
   if (config.has(source) && config.has(target))
-    add_derived(config, "max_length", source,
-                {std::to_string(config.size(source) + config.size(target))});
-  for (const KeyRow& row : key_tables("trl").renamed)
-    for (const std::string& name : split_at(row.keys, " "))
-      if (config.has(name)) add_derived(config, row.what, name, config.find(name)->values);
+    config.add_derived("max_length", source,
+                       {std::to_string(config.size(source) + config.size(target))});
+  config.add_current_names(key_tables("trl").renamed);
   if (config.has("full_finetune"))
-    add_derived(config, "use_peft", "full_finetune",
-                {config.on("full_finetune") ? "false" : "true"});
+    config.add_derived("use_peft", "full_finetune",
+                       {config.on("full_finetune") ? "false" : "true"});
   if (const Flag* const saved = config.peek("*adapter_path *lora_path peft_path");
       saved != nullptr && !config.has("use_peft"))
     config.refuse(
@@ -67,8 +54,8 @@ void add_trl_names(Config& config) {
   if (!config.has(bits)) return;
   config.require_one_of(bits, "4 8 16 32");
   for (const std::string count : {"4", "8"})
-    add_derived(config, "load_in_" + count + "bit", bits,
-                {config.word(bits) == count ? "true" : "false"});
+    config.add_derived("load_in_" + count + "bit", bits,
+                       {config.word(bits) == count ? "true" : "false"});
 }
 
 void read_custom_program(Config& config, FineTune& tune) {
@@ -85,6 +72,9 @@ void read_custom_program(Config& config, FineTune& tune) {
   tune.run.training.seq_len = config.count(config.first_of("max_seq_length max_length"), 0);
   if (config.on("packing", config.has("block_size")))
     tune.lengths.batching = config.choice("packing_strategy", kProgramPackings, "wrapped");
+  // Qwen-VL's training program has these two keys.
+  if (config.on("data_flatten")) tune.lengths.batching = Batching::kPaddingFree;
+  if (config.on("data_packing")) tune.lengths.batching = Batching::kPacked;
   tune.data_files = config.words("dataset_name");
   if (config.on("use_unsloth")) tune.run.stack = "unsloth";
   read_trainer_arguments(config, {}, tune);

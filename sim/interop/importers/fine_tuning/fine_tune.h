@@ -78,6 +78,7 @@ struct FineTune {
 // Each of these reads one framework's training configuration, with the framework's defaults.
 void read_axolotl(Config& config, FineTune& tune);
 void read_llama_factory(Config& config, FineTune& tune);
+void read_ms_swift(Config& config, FineTune& tune);
 void read_trl(Config& config, FineTune& tune);
 void read_torchtune(Config& config, FineTune& tune);
 /// Reads the arguments of a program that is written around the Trainer, by their usual names.

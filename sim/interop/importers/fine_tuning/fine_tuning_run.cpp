@@ -19,6 +19,7 @@ struct TrainingFormat {
 };
 constexpr TrainingFormat kTrainingFormats[] = {{"axolotl", read_axolotl},
                                                {"llama-factory", read_llama_factory},
+                                               {"ms-swift", read_ms_swift},
                                                {"trl", read_trl},
                                                {"torchtune", read_torchtune},
                                                {kCustomProgramFormat, read_custom_program},

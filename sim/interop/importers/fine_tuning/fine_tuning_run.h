@@ -1,5 +1,5 @@
-// Imports a fine-tuning run from the files of axolotl, LLaMA-Factory, TRL, torchtune, PEFT and
-// Accelerate.
+// Imports a fine-tuning run from the files of axolotl, LLaMA-Factory, ms-swift, TRL, torchtune,
+// PEFT and Accelerate.
 #pragma once
 
 #include <map>

@@ -133,6 +133,11 @@ void read_llama_factory(Config& config, FineTune& tune) {
     if (config.on(key)) config.add({.name = "optim", .values = {name}, .written_as = key});
   tune.images.pixels = std::int64_t{768} * 768;
   read_trainer_arguments(config, {.freezes_vision_tower = true}, tune);
+  // Frozen weights keep the checkpoint's dtype, and so do their GEMMs.
+  if (!tune.precision && tune.has_adapters()) {
+    tune.precision = Dtype::kBf16;
+    tune.assume("the run is in the checkpoint's dtype, bf16, because no key selects one");
+  }
   tune.run.num_gpus = config.count("ray_num_workers", tune.run.num_gpus);
   if (stage != "dpo") return;
   config.require_one_of("pref_loss", kDpoLosses);

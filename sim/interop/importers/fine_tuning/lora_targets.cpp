@@ -15,6 +15,11 @@ constexpr std::string_view kLayerModules[] = {
 /// The layers of a language model, and those of the text model inside a multimodal one.
 constexpr std::string_view kLayerPrefixes[] = {"model.layers.", "model.language_model.layers.",
                                                "language_model.model.layers."};
+/// The linear modules of the vision towers of Qwen-VL and of CLIP.
+constexpr const char* kTowerModules[] = {
+    "visual.blocks.0.attn.qkv",    "visual.blocks.0.attn.proj",
+    "visual.blocks.0.mlp.up_proj", "visual.blocks.0.mlp.fc1",
+    "visual.blocks.0.mlp.fc2",     "vision_tower.vision_model.encoder.layers.0.self_attn.q_proj"};
 constexpr std::size_t kMaxPatternBytes = 1000, kMaxTargets = 100;
 constexpr std::int64_t kMaxMatchedLayers = 128;
 
@@ -35,19 +40,27 @@ std::string last_name(std::string_view module) {
   return std::string(module.substr(module.rfind('.') + 1));
 }
 
+/// Returns whether the model has the linear module `name`, also in a tower that it usually runs.
+bool has_module(const Model& model, std::string_view name) {
+  Problems problems;
+  return has_adapter_target(
+      usual_images(model) > 0 ? with_images(model, {.count = 1}, problems) : model, name);
+}
+
 void add_once(std::vector<std::string>& names, std::string name) {
   if (std::ranges::find(names, name) == names.end()) names.push_back(std::move(name));
 }
 
-/// Returns the modules that `pattern` matches, or nothing if they differ between layers.
-std::vector<std::string> matched_modules(const std::regex& pattern, std::int64_t num_layers) {
+/// Returns the modules whose paths `matches` accepts, or nothing if they differ between layers.
+template <typename Predicate>
+std::vector<std::string> matched_modules(const Predicate& matches, const Model& model) {
+  const auto num_layers = std::clamp<std::int64_t>(model.num_layers, 1, kMaxMatchedLayers);
   std::vector<std::string> modules;
   for (const std::string_view prefix : kLayerPrefixes) {
     for (const std::string_view module : kLayerModules) {
       std::int64_t matched = 0;
       for (std::int64_t layer = 0; layer < num_layers; ++layer)
-        if (std::regex_match(
-                std::string(prefix) + std::to_string(layer) + "." + std::string(module), pattern))
+        if (matches(std::string(prefix) + std::to_string(layer) + "." + std::string(module)))
           ++matched;
       if (matched == num_layers)
         modules.push_back(last_name(module));
@@ -56,7 +69,7 @@ std::vector<std::string> matched_modules(const std::regex& pattern, std::int64_t
     }
     if (!modules.empty()) break;
   }
-  if (std::regex_match("lm_head", pattern)) modules.emplace_back("lm_head");
+  if (matches("lm_head")) modules.emplace_back("lm_head");
   return modules;
 }
 
@@ -67,11 +80,18 @@ void read_target_pattern(Config& config, const std::string& key, FineTune& tune)
                          "mixers; list the modules");
   const std::string pattern = config.word(key);
   std::vector<std::string> modules;
+  bool matches_tower = false;
   try {
-    if (pattern.size() <= kMaxPatternBytes)
-      modules = matched_modules(
-          std::regex(pattern, kPatternSyntax),
-          std::clamp<std::int64_t>(tune.run.model.num_layers, 1, kMaxMatchedLayers));
+    const std::regex expression(pattern.size() <= kMaxPatternBytes ? pattern : "", kPatternSyntax);
+    const auto matches = [&](const std::string& path) {
+      return std::regex_match(path, expression);
+    };
+    modules = matched_modules(matches, tune.run.model);
+    for (const char* path : kTowerModules) {
+      if (modules.empty() || !tune.run.model.vision || !matches(path)) continue;
+      matches_tower = true;
+      if (has_module(tune.run.model, last_name(path))) add_once(modules, last_name(path));
+    }
   } catch (const std::regex_error&) {
     return config.refuse(key, ": stepcast cannot read this regular expression; list the modules");
   }
@@ -80,8 +100,36 @@ void read_target_pattern(Config& config, const std::string& key, FineTune& tune)
                          ": only a regular expression of at most 1000 characters that selects the "
                          "same projections in every layer is supported; list the modules");
   tune.adapters.targets = std::move(modules);
-  tune.adapts_only_text =
-      pattern.find("layers") != std::string::npos || pattern.find("visual") != std::string::npos;
+  tune.adapts_only_text = !matches_tower;
+}
+
+/// Reads a list in which entries name layers, such as "27.mlp.up_proj". LLaMA-Factory and PEFT
+/// write such lists to select every layer of the language model, but no block of its vision tower.
+void read_target_suffixes(Config& config, const std::string& key, FineTune& tune) {
+  const std::vector<std::string> suffixes = config.words(key);
+  const auto matches = [&](const std::string& path) {
+    return std::ranges::any_of(
+        suffixes, [&](const std::string& end) { return ("." + path).ends_with("." + end); });
+  };
+  tune.adapters.targets = matched_modules(matches, tune.run.model);
+  tune.adapts_only_text = true;
+  const auto unmatched = std::ranges::find_if(suffixes, [&](const std::string& end) {
+    return std::ranges::count(tune.adapters.targets, last_name(end)) == 0 ||
+           end.find("vis") != std::string::npos || end.find("blocks") != std::string::npos;
+  });
+  if (unmatched != suffixes.end() && tune.run.model.num_layers > 0)
+    config.refuse(key, ": \"" + *unmatched +
+                           "\" is in a list that names single layers; only adapters in every layer "
+                           "are supported, so name the modules alone");
+}
+
+/// Returns stepcast's name for a module of Phi, GPT-NeoX, BLOOM, OPT, ChatGLM or Baichuan.
+std::string usual_module_name(const std::string& name, const Model& model) {
+  if (model.num_layers == 0 || has_module(model, name)) return name;
+  if (is_listed(name, "W_pack Wqkv")) return "qkv_proj";
+  if (is_listed(name, "dense out_proj")) return "o_proj";
+  if (is_listed(name, "dense_h_to_4h fc1")) return model.gated_mlp ? "gate_up_proj" : "up_proj";
+  return is_listed(name, "dense_4h_to_h fc2") ? "down_proj" : name;
 }
 
 /// Removes the targets that are no modules of the model. PEFT ignores them if any other one
@@ -92,7 +140,7 @@ void drop_absent_targets(const std::string& key, FineTune& tune) {
   std::vector<std::string> present;
   std::string absent;
   for (const std::string& target : targets) {
-    if (has_adapter_target(tune.run.model, target))
+    if (has_module(tune.run.model, target))
       present.push_back(target);
     else
       absent += " " + target;
@@ -117,9 +165,7 @@ void read_lora_targets(Config& config, const std::string& key, FineTune& tune) {
     if (path.size() > 1 && std::ranges::any_of(path, [](const std::string& name) {
           return name.find_first_not_of("0123456789") == std::string::npos;
         }))
-      return config.refuse(key, ": \"" + module +
-                                    "\" names one layer; only adapters in every layer are "
-                                    "supported, so name the module alone");
+      return read_target_suffixes(config, key, tune);
     const std::string experts = module.find("shared_expert") < module.rfind('.') && path.size() > 1
                                     ? "shared_experts."
                                     : "";
@@ -129,7 +175,12 @@ void read_lora_targets(Config& config, const std::string& key, FineTune& tune) {
       return config.refuse(key, ": has more than " + std::to_string(kMaxTargets) +
                                     " different modules; list those of one layer, such as q_proj");
   }
-  tune.adapters.targets = std::move(targets);
+  // A list for a Llama-like model may have the other names only for the sake of other models.
+  const Model& model = tune.run.model;
+  const bool is_like_llama = model.gated_mlp && std::ranges::count(targets, "q_proj") > 0;
+  tune.adapters.targets.clear();
+  for (const std::string& target : targets)
+    add_once(tune.adapters.targets, is_like_llama ? target : usual_module_name(target, model));
   drop_absent_targets(key, tune);
 }
 

@@ -36,7 +36,7 @@ struct ShippedDeepspeedFile {
   std::string_view paths;  ///< as for is_listed()
   std::string_view zero_optimization;
 };
-/// The DeepSpeed files that come with axolotl and LLaMA-Factory, in stepcast's spelling.
+/// The DeepSpeed files that come with axolotl, LLaMA-Factory and ms-swift, in stepcast's spelling.
 constexpr ShippedDeepspeedFile kShippedDeepspeedFiles[] = {
     {"*deepspeed_configs/zero1.json", R"("stage": 1, "overlap_comm": true)"},
     {"*deepspeed_configs/zero2.json",
@@ -48,13 +48,15 @@ constexpr ShippedDeepspeedFile kShippedDeepspeedFiles[] = {
     {"*deepspeed_configs/zero3_bf16_cpuoffload_all.json",
      R"("stage": 3, "max_live_parameters": 0, "offload_optimizer.device": "cpu", )"
      R"("offload_param.device": "cpu")"},
-    {"*ds_z3_config.json", R"("stage": 3, "overlap_comm": false)"},
-    {"*ds_z3_offload_config.json",
+    {"*ds_z3_config.json zero3", R"("stage": 3, "overlap_comm": false)"},
+    {"*ds_z3_offload_config.json zero3_offload",
      R"("stage": 3, "overlap_comm": false, "offload_optimizer.device": "cpu", )"
      R"("offload_param.device": "cpu")"},
-    {"*ds_z0_config.json", R"("stage": 0)"},
-    {"*ds_z2_config.json", R"("stage": 2)"},
-    {"*ds_z2_offload_config.json", R"("stage": 2, "offload_optimizer.device": "cpu")"},
+    {"*ds_z0_config.json zero0", R"("stage": 0)"},
+    {"zero1", R"("stage": 1)"},
+    {"*ds_z2_config.json zero2", R"("stage": 2)"},
+    {"*ds_z2_offload_config.json zero2_offload",
+     R"("stage": 2, "offload_optimizer.device": "cpu")"},
 };
 
 /// Reads the keys below "fsdp_config", which may have the prefix "fsdp_". `words` is the value of

@@ -60,6 +60,11 @@ void read_trainer_arguments(Config& config, const TrainerDialect& dialect, FineT
   read_image_settings(config, dialect.freezes_vision_tower, tune);
   if (is_for_transformers_4(config) && !config.peek("fsdp_version")) tune.fsdp_version = 1;
   read_trainer_sharding(config, tune);
+  // Without autocast, the model computes in the dtype in which it is loaded.
+  if (const Flag* const dtype = config.peek("dtype torch_dtype");
+      dtype != nullptr && !dtype->values.empty() && tune.loads_16_bits &&
+      tune.precision.value_or(Dtype::kTf32) == Dtype::kTf32 && dtype->values[0].ends_with("16"))
+    tune.precision = dtype->values[0].starts_with('b') ? Dtype::kBf16 : Dtype::kFp16;
   if (!tune.has_deepspeed_optimizer) read_trainer_optimizer(config, dialect.optimizer_key, tune);
   config.find(dialect.optimizer_key);
 }

@@ -21,7 +21,11 @@ std::string trl_trainer(Config& config, FineTune& tune) {
   config.require_one_of("trainer", "sft dpo");
   if (config.has("trainer")) return config.word("trainer");
   const auto has_any = [&](std::string_view keys) { return config.has(config.first_of(keys)); };
-  const std::string file = std::filesystem::path(config.file()).filename().string();
+  const std::filesystem::path path = config.file();
+  const std::string folder = path.parent_path().filename();
+  // The alignment handbook names a folder after each method.
+  const std::string file =
+      (is_listed(folder, "dpo orpo kto") ? folder + "/" : "") + path.filename().string();
   std::string trainer = has_any("beta precompute_ref_log_probs max_prompt_length") ||
                                 is_listed(config.word("loss_type", "nll"), kDpoLosses)
                             ? "dpo"
@@ -47,11 +51,17 @@ std::string trl_trainer(Config& config, FineTune& tune) {
 
 void read_trl_adapters(Config& config, FineTune& tune) {
   read_bitsandbytes_keys(config, tune);
+  // TRL's scripts neither know these keys nor train a quantized model, so another program reads
+  // such a file.
+  const bool is_implied =
+      config.has("lora_r") &&
+      (!tune.quantized_by.empty() ||
+       config.peek("lora_rank target_modules max_seq_len train_file data_path"));
   if (!config.has("use_peft") && config.has("lora_r"))
-    tune.assume(
-        "all weights are trained: TRL ignores lora_r without use_peft; for LoRA add --set "
-        "use_peft=true");
-  if (!config.on("use_peft")) return;
+    tune.assume(is_implied ? "the program trains adapters, although the file lacks use_peft"
+                           : "all weights are trained: TRL ignores lora_r without use_peft; for "
+                             "LoRA add --set use_peft=true");
+  if (!config.on("use_peft", is_implied)) return;
   config.require_one_of("lora_task_type", "causal_lm");
   Adapters& adapters = tune.adapters;
   adapters.rank = config.count("lora_r", 16);
@@ -108,6 +118,7 @@ void read_trl(Config& config, FineTune& tune) {
   Training& training = tune.run.training;
   const std::string length_key = is_old ? "max_seq_length" : "max_length";
   training.seq_len = config.count(length_key, config.is_null(length_key) ? 0 : 1024);
+  if (config.on("use_unsloth")) tune.run.stack = "unsloth";
   tune.data_files = config.words("dataset_name");
   if (config.on("padding_free") && is_dpo)
     tune.assume("the pairs are padded, because TRL 1.7's DPO trainer turns padding_free off");

@@ -83,7 +83,8 @@ void complete_from_trainer_log(const TrainingLog& log, std::span<const RunFile> 
     return file.format == kCustomProgramFormat &&
            config_of(file, {}).has("per_device_train_batch_size");
   });
-  if (has_arguments || has_file({"axolotl", "llama-factory", "trl", "torchtune"})) return;
+  if (has_arguments || has_file({"axolotl", "llama-factory", "ms-swift", "trl", "torchtune"}))
+    return;
   reject_damage(log, log.broken_configuration);
   for (const auto& [name, value] : log.trainer_arguments)
     // Accelerate's mixed precision applies although both arguments are false.

@@ -18,33 +18,53 @@ constexpr std::string_view kDefaultedKeys =
     "model_name_or_path max_length max_seq_length use_peft lora_r lora_alpha lora_dropout "
     "lora_target_modules lora_modules_to_save load_in_4bit load_in_8bit use_bnb_nested_quant "
     "packing optim per_device_train_batch_size gradient_accumulation_steps gradient_checkpointing "
-    "num_train_epochs max_steps bf16 fp16 torch_dtype beta";
+    "num_train_epochs max_steps bf16 fp16 torch_dtype beta use_unsloth use_liger";
 /// The trainers of TRL. A program that has several runs the first.
 constexpr std::string_view kTrlTrainers = "GRPO PPO RLOO OnlineDPO KTO ORPO CPO GKD Reward DPO";
 constexpr std::string_view kOtherHeads =
     "SequenceClassification TokenClassification ImageClassification Seq2SeqLM MaskedLM "
     "QuestionAnswering";
 
+constexpr std::string_view kArgumentModules = "args argument arguments params *_args *_arguments";
+
+/// Returns the file of a Python program or module that the file `named_in` names, or "".
+std::string find_python_file(std::string name, const std::string& named_in) {
+  if (!name.ends_with(".py")) {
+    std::ranges::replace(name, '.', '/');
+    name += ".py";
+  }
+  return find_moved_file(name, named_in);
+}
+
 class TrainingProgram {
  public:
   TrainingProgram(const TrainingCommand& command, const std::string& script)
       : name_(std::filesystem::path(command.program).filename()) {
-    std::string path = command.program;
-    if (!path.ends_with(".py")) {
-      std::ranges::replace(path, '.', '/');
-      path += ".py";
-    }
-    path = find_moved_file(path, script);
-    if (!path.empty()) code_ = python_code(read_text_file(path, kMaxRunFileBytes));
+    const std::string path = find_python_file(command.program, script);
+    if (path.empty()) return;
+    code_ = python_code(read_text_file(path, kMaxRunFileBytes));
+    for (const std::string& module : imported_modules(code_))
+      if (is_listed(module.substr(module.rfind('.') + 1), kArgumentModules))
+        if (const std::string file = find_python_file(module, path); !file.empty())
+          imported_ += python_code(read_text_file(file, kMaxRunFileBytes)) + "\n";
   }
 
   const std::string& name() const { return name_; }
   const std::string& code() const { return code_; }
+  /// Returns the defaults of the program's arguments, also from the modules that declare them.
+  std::vector<Flag> defaults() const { return argument_defaults(imported_ + code_); }
   bool is_read() const { return !code_.empty(); }
   bool has(std::string_view text) const { return code_.find(text) != std::string::npos; }
   bool is_named(std::string_view words) const {
     return std::ranges::any_of(split_at(lower_case(name_), " _-."),
                                [&](const std::string& word) { return is_listed(word, words); });
+  }
+
+  /// Returns whether the program adds adapters whatever its arguments are.
+  bool always_adds_adapters() const {
+    if (has("get_peft_model(")) return always_runs(code_, "get_peft_model(");
+    return always_runs(code_, "LoraConfig(") && always_runs(code_, ",peft_config=") &&
+           !has("peft_config=None") && !has("peft_config = None");
   }
 
   /// Returns "sft", "dpo" or another of TRL's trainers, or "" if nothing shows which it is.
@@ -59,7 +79,7 @@ class TrainingProgram {
   }
 
  private:
-  std::string name_, code_;
+  std::string name_, code_, imported_;
 };
 
 void reject_other_heads(const TrainingProgram& program, const TrainingCommand& command,
@@ -76,6 +96,7 @@ void reject_other_heads(const TrainingProgram& program, const TrainingCommand& c
 
 /// Returns the format of a command that has no configuration file.
 std::string format_of_arguments(const TrainingProgram& program, Config& arguments) {
+  if (program.has("sft_main(")) return "ms-swift";
   if (program.is_named("llamafactory lmf") || program.has("run_exp(") ||
       arguments.has("finetuning_type") || (arguments.has("stage") && arguments.has("template")))
     return "llama-factory";
@@ -100,8 +121,9 @@ std::vector<std::string> modules_in_code(const TrainingProgram& program) {
 
 /// Returns the arguments that the program's code gives, by their names in TRL.
 Config defaults_in_code(const TrainingProgram& program, const Config& given) {
-  std::vector<Flag> flags = argument_defaults(program.code());
-  for (const char* function : {"TrainingArguments", "SFTConfig", "DPOConfig", "LoraConfig"})
+  std::vector<Flag> flags = program.defaults();
+  for (const char* function : {"TrainingArguments", "SFTConfig", "DPOConfig", "LoraConfig",
+                               "FastLanguageModel.get_peft_model"})
     for (Flag& flag : literal_arguments(program.code(), function)) {
       if (flag.name == "r") flag.name = "lora_r";
       flags.push_back(std::move(flag));
@@ -113,11 +135,14 @@ Config defaults_in_code(const TrainingProgram& program, const Config& given) {
   const bool loads_fp32 =
       program.has("dtype=torch.float32") || (program.has("ForCausalLM.from_pretrained(") &&
                                              !program.has("dtype") && is_for_transformers_4(given));
+  const char* const other_dtype = program.has("torch_dtype=torch.bfloat16") ? "bfloat16" : "auto";
   if (!defaults.has("torch_dtype") && program.is_read() && !program.has("ModelConfig"))
-    defaults.add({.name = "torch_dtype", .values = {loads_fp32 ? "float32" : "auto"}});
+    defaults.add({.name = "torch_dtype", .values = {loads_fp32 ? "float32" : other_dtype}});
   if (const auto modules = modules_in_code(program);
       !modules.empty() && !defaults.has("lora_target_modules"))
     defaults.add({.name = "lora_target_modules", .values = modules});
+  if (!defaults.has("use_unsloth") && always_runs(program.code(), "FastLanguageModel.from_pre"))
+    defaults.add({.name = "use_unsloth", .values = {"true"}});
   if (!defaults.has("load_in_4bit") && program.has("load_in_4bit=True"))
     defaults.add({.name = "load_in_4bit", .values = {"true"}});
   if (!defaults.has("use_bnb_nested_quant") && program.has("bnb_4bit_use_double_quant=True"))
@@ -134,9 +159,11 @@ void add_program_defaults(const TrainingProgram& program, Config given, RunFile&
                                    ? !program.has("ModelConfig") && !program.has("get_peft_config(")
                                    : file.format != "trl";
   if (has_own_options && !given.has("use_peft") && !defaults.has("use_peft")) {
-    if (given.peek("lora_r lora_alpha lora_target_modules") != nullptr) {
+    if (given.peek("lora_r lora_alpha lora_target_modules") != nullptr ||
+        program.always_adds_adapters()) {
       defaults.add({.name = "use_peft", .values = {"true"}});
-    } else if (program.has("LoraConfig(") || program.is_named("lora qlora peft")) {
+    } else if (program.has("LoraConfig(") || program.has("get_peft_model(") ||
+               program.is_named("lora qlora peft")) {
       throw Error(
           ErrorKind::kUsage,
           {{.file = file.path,
@@ -146,12 +173,13 @@ void add_program_defaults(const TrainingProgram& program, Config given, RunFile&
   }
   const bool uses_peft = given.has("use_peft") ? given.on("use_peft") : defaults.on("use_peft");
   const bool is_quantized = (given.has("load_in_4bit") ? given : defaults).on("load_in_4bit");
+  const bool is_dpo = config_of(file, {}).word("trainer") != "sft";
   std::string listed;
   for (const std::string& key : split_at(kDefaultedKeys, " ")) {
     const bool is_length = is_listed(key, "max_*length");
     if (!defaults.has(key) || given.has(key) ||
         (is_length && given.peek("max_length max_seq_length")) ||
-        (!uses_peft && is_listed(key, "lora_* load_in_*")) ||
+        (!uses_peft && is_listed(key, "lora_* load_in_*")) || (key == "beta" && !is_dpo) ||
         (!is_quantized && key == "use_bnb_nested_quant"))
       continue;
     const std::vector<std::string> values = defaults.find(key)->values;
@@ -184,13 +212,14 @@ std::optional<RunFile> take_config_file(const TrainingCommand& command, const st
                                                 " was not found; add it with --with FILE"}});
   RunFile file{.format = "", .path = path, .text = read_text_file(path, kMaxRunFileBytes)};
   file.format = format_of(file.text, path);
+  if (is_swift_program(command.program)) file.format = "ms-swift";
   if (file.format.empty() && command.program.starts_with("trl ")) file.format = "trl";
-  if (!is_one_of(file.format, {"axolotl", "llama-factory", "trl", "torchtune"}))
+  if (!is_one_of(file.format, {"axolotl", "llama-factory", "ms-swift", "trl", "torchtune"}))
     throw Error(ErrorKind::kUnsupported,
                 {{.file = script,
                   .line = command.line,
-                  .message = path + " is not a configuration of axolotl, LLaMA-Factory, TRL or "
-                                    "torchtune; other formats are not supported",
+                  .message = path + " is not a configuration of axolotl, LLaMA-Factory, "
+                                    "ms-swift, TRL or torchtune; other formats are not supported",
                   .unsupported = true}});
   return file;
 }
@@ -208,7 +237,12 @@ void add_training_file(const TrainingCommand& command, const std::string& script
   if (config)
     for (Flag& argument : file.arguments) argument.line = 0;
   Config given = config_of(file, settings);
-  if (!config) file.format = format_of_arguments(program, given);
+  if (!config)
+    file.format =
+        is_swift_program(command.program) ? "ms-swift" : format_of_arguments(program, given);
+  if (file.format == "ms-swift" && command.program.find("rlhf") != std::string::npos &&
+      !given.has("rlhf_type"))
+    file.arguments.push_back({.name = "rlhf_type", .values = {"dpo"}});
   if (is_one_of(file.format, {"trl", kCustomProgramFormat})) {
     std::string trainer = program.trainer();
     if (trainer.empty() && file.format != "trl") trainer = given.has("beta") ? "dpo" : "sft";

@@ -121,6 +121,34 @@ std::vector<Flag> argument_defaults(std::string_view code) {
   return defaults;
 }
 
+std::vector<std::string> imported_modules(std::string_view code) {
+  std::vector<std::string> modules;
+  for (const std::string& line : split_at(code, "\n"))
+    if (const auto words = split_at(line, " "); words.size() > 2 && words[0] == "from")
+      modules.push_back(
+          words[1].substr(std::min(words[1].find_first_not_of('.'), words[1].size())));
+  return modules;
+}
+
+bool always_runs(std::string_view code, std::string_view text) {
+  constexpr std::size_t kNone = std::string::npos;
+  std::size_t conditional = kNone;  // the indentation of the outermost block that may not run
+  bool is_found = false;
+  for (const std::string& statement : python_statements(code)) {
+    const std::size_t indentation = statement.find_first_not_of(" \t\r");
+    if (indentation == kNone) continue;
+    if (indentation <= conditional) conditional = kNone;
+    const std::string_view rest = std::string_view(statement).substr(indentation);
+    if (conditional == kNone && is_listed(rest, "if* el* def* class* for* while* except* case*") &&
+        rest.find(':') != kNone && !is_listed(rest, "if__name__* defmain(* deftrain(*"))
+      conditional = indentation;
+    if (rest.find(text) == kNone) continue;
+    if (conditional != kNone || rest.find("else") != kNone) return false;
+    is_found = true;
+  }
+  return is_found;
+}
+
 std::vector<Flag> literal_arguments(std::string_view code, std::string_view function) {
   const std::size_t begin = code.find(std::string(function) + "(");
   if (begin == std::string_view::npos) return {};

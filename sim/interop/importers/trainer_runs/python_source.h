@@ -16,6 +16,13 @@ std::string python_code(std::string_view source);
 /// string, a boolean or a list of strings.
 std::vector<Flag> argument_defaults(std::string_view code);
 
+/// Returns the modules of the statements "from MODULE import ..." in `code`, without leading dots.
+std::vector<std::string> imported_modules(std::string_view code);
+
+/// Returns whether `code` has `text`, which must have no spaces, and only in statements that always
+/// run: outside any condition, and outside any function but main() and train().
+bool always_runs(std::string_view code, std::string_view text);
+
 /// Returns the keyword arguments with such values in the first call of `function`.
 std::vector<Flag> literal_arguments(std::string_view code, std::string_view function);
 

@@ -18,8 +18,8 @@ constexpr const char* kBatchSizeFlag = "--per-device-train-batch-size";
 /// Programs with one of these flags train.
 constexpr std::string_view kTrainingFlags =
     "--per-device-train-batch-size --gradient-accumulation-steps --num-train-epochs --do-train";
-constexpr std::string_view kTrainingTools = "trl llamafactory-cli lmf axolotl tune";
-constexpr std::string_view kTrainingVerbs = "train run sft dpo grpo rloo kto reward";
+constexpr std::string_view kTrainingTools = "trl llamafactory-cli lmf axolotl tune swift";
+constexpr std::string_view kTrainingVerbs = "train run sft pt rlhf dpo grpo rloo kto reward";
 constexpr std::string_view kProcessLaunchers =
     "torchrun deepspeed accelerate torch.distributed.* accelerate.commands.launch mpirun mpiexec";
 constexpr std::string_view kConfigKeys = "config config_file config_path";
@@ -176,6 +176,7 @@ class TrainingCallReader {
 
  private:
   std::string shown(std::size_t word) const { return script_.unknowns.shown(words_[word].text); }
+  bool is_swift_tool() const { return command_.program.starts_with("swift "); }
   static std::int64_t count_in(const std::string& text) {
     return number_of<std::uint16_t>(text).value_or(0);
   }
@@ -213,7 +214,8 @@ class TrainingCallReader {
           key.size() < word.size() && !key.empty() && std::ranges::all_of(key, [](char letter) {
             return shell::is_name_letter(letter) || letter == '.';
           });
-      const bool is_config = i == program_ + 1 && is_listed(word, "*.yaml *.yml *.json");
+      const bool is_config =
+          i == program_ + 1 && !word.starts_with('-') && is_listed(word, "*.yaml *.yml *.json");
       const bool is_positional = !is_value && (is_setting || is_config);
       is_value = word.starts_with("--") && key.size() == word.size();
       if (!is_positional) {
@@ -251,10 +253,17 @@ class TrainingCallReader {
       return call_.environment.contains(name) ? call_.environment.at(name) : "";
     };
     command_.visible_gpus = std::ssize(split_at(variable("CUDA_VISIBLE_DEVICES"), ", "));
-    if (is_listed(command_.program, "llamafactory* lmf*")) {
+    if (is_listed(command_.program, "llamafactory* lmf*") || is_swift_tool()) {
       command_.nodes = count_in(variable("NNODES"));
       command_.processes_per_node = count_in(variable("NPROC_PER_NODE"));
     }
+    if (is_swift_program(command_.program))
+      for (const char* name : {"MAX_PIXELS", "IMAGE_MAX_TOKEN_NUM"})
+        if (!variable(name).empty())
+          command_.arguments.push_back({.name = std::string("ENV.") + name,
+                                        .values = {variable(name)},
+                                        .line = call_.line,
+                                        .written_as = name});
     FlagList slurm(file_, {});
     slurm.environment = call_.environment;
     shell::add_slurm_gpus(command_.is_one_process, slurm);
@@ -317,6 +326,26 @@ shell::EvaluatedScript evaluated_for_training(const std::string& text, const std
   throw Error(ErrorKind::kInput, std::move(problems));
 }
 
+/// Returns whether `script` has `code` outside its comments.
+bool has_code(std::string_view script, std::string_view code) {
+  return std::ranges::any_of(split_at(script, "\n"), [&](const std::string& line) {
+    return line.find(code) < line.find('#');
+  });
+}
+
+/// ms-swift starts NPROC_PER_NODE processes, or else one, and splits the model of each over any
+/// further visible GPUs. The script may set that variable to an unknown value.
+void settle_swift_processes(std::string_view script, TrainingCommand& command) {
+  if (command.processes_per_node == 0)
+    command.is_one_process = !has_code(script, "NPROC_PER_NODE=");
+  const std::int64_t processes = command.is_one_process ? 1 : command.processes_per_node;
+  if (processes > 0 && command.visible_gpus >= 2 * processes)
+    command.arguments.push_back({.name = "device_map",
+                                 .values = {"auto"},
+                                 .line = command.line,
+                                 .written_as = "CUDA_VISIBLE_DEVICES"});
+}
+
 /// A line that begins with a flag has lost its command.
 void reject_stray_flags(const shell::EvaluatedScript& script, const std::string& file) {
   for (const shell::Invocation& call : script.invocations)
@@ -332,6 +361,13 @@ void reject_stray_flags(const shell::EvaluatedScript& script, const std::string&
 
 }  // namespace
 
+bool is_swift_program(std::string_view program) {
+  return program.starts_with("swift ") ||
+         is_listed(program,
+                   "*swift/cli/sft.py *swift/cli/pt.py *swift/cli/rlhf.py swift.cli.sft "
+                   "swift.cli.pt swift.cli.rlhf");
+}
+
 bool starts_fine_tuning(std::string_view text) {
   constexpr std::string_view kSigns[] = {"--per_device_train_batch_size",
                                          "--per-device-train-batch-size",
@@ -342,14 +378,14 @@ bool starts_fine_tuning(std::string_view text) {
                                          "axolotl train",
                                          "axolotl.cli.train",
                                          "tune run",
+                                         "swift sft",
+                                         "swift pt",
+                                         "swift rlhf",
                                          "trl sft",
                                          "trl dpo",
                                          "trl grpo",
                                          "trl rloo"};
-  return std::ranges::any_of(split_at(text, "\n"), [&](const std::string& line) {
-    return std::ranges::any_of(
-        kSigns, [&](std::string_view sign) { return line.find(sign) < line.find('#'); });
-  });
+  return std::ranges::any_of(kSigns, [&](std::string_view sign) { return has_code(text, sign); });
 }
 
 TrainingCommand find_training_command(const std::string& text, const std::string& file,
@@ -392,6 +428,7 @@ TrainingCommand find_training_command(const std::string& text, const std::string
                                        std::to_string(runs.size()) + ", the runs of " + file);
   Candidate& run = runs[number - 1];
   if (!run.problems.empty()) reject_script(file, std::move(run.problems));
+  if (run.command.program.starts_with("swift ")) settle_swift_processes(text, run.command);
   std::vector<std::string>& assumed = run.command.assumed;
   assumed.insert(assumed.begin(), script.assumed.begin(), script.assumed.end());
   if (runs.size() > 1)

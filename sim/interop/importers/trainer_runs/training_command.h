@@ -27,8 +27,11 @@ struct TrainingCommand {
   std::vector<std::string> assumed = {};  ///< one sentence each
 };
 
-/// Returns whether the script `text` seems to start the Trainer, TRL, axolotl, LLaMA-Factory or
-/// torchtune.
+/// Returns whether TrainingCommand::program is one of ms-swift's.
+bool is_swift_program(std::string_view program);
+
+/// Returns whether the script `text` seems to start the Trainer, TRL, axolotl, LLaMA-Factory,
+/// ms-swift or torchtune.
 bool starts_fine_tuning(std::string_view text);
 
 /// Evaluates the script, and returns its first training command, or the one that the setting
