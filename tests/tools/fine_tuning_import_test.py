@@ -150,6 +150,16 @@ class Keys(Importing):
                            {"precision": "bf16", "master_weights": False})
         self.assert_fields(self.import_text(text + "finetuning_type: lora\n"), {"precision": "bf16"})
 
+    def test_samples_for_evaluation_are_split_off_after_the_limit(self) -> None:
+        text = "model_name_or_path: Qwen/Qwen3-8B\ntemplate: qwen\ndataset: a\nval_size: 0.1\n"
+        self.assert_fields(self.import_text(text + "train_mm_proj_only: false\n"), {"samples": None})
+        self.assert_fields(self.import_text(text + "max_samples: 1000\n"), {"samples": 900})
+
+    def test_key_and_its_synonym_may_both_be_set(self) -> None:
+        self.assert_fields(self.import_text(AXOLOTL + "fp16: true\nfloat16: true\n"), {"precision": "fp16"})
+        self.assert_fields(self.import_text("model_name_or_path: Qwen/Qwen3-8B\nuse_liger: true\n"
+                                            "use_liger_kernel: true\n"), {"like": "transformers-liger"})
+
     def test_folder_may_name_the_method(self) -> None:
         file = self.write("orpo/config.yaml", "model_name_or_path: Qwen/Qwen3-8B\nbeta: 0.1\n")
         self.assert_rejected(self.run_import(file), 6, "orpo")
@@ -457,6 +467,7 @@ class LaunchScripts(Importing):
                            {"zero_stage": 2, "seq_len": 256})
         run = self.script(f"tune run --nproc_per_node 2 x --config {PUBLIC}/torchtune/llama3.1-full.yaml batch_size=3")
         self.assert_fields(run, {"like": "torchtune", "num_gpus": 2, "micro_batch_size": 3})
+        self.assertIn("/moved/axolotl.yml is the file", self.script("axolotl train /moved/axolotl.yml").stderr)
         self.assert_rejected(self.script("axolotl train absent.yml"), 2, "--with")
 
     def test_program_supplies_its_defaults_and_its_trainer(self) -> None:

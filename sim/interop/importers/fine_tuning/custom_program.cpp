@@ -72,8 +72,8 @@ void read_custom_program(Config& config, FineTune& tune) {
   tune.run.training.seq_len = config.count(config.first_of("max_seq_length max_length"), 0);
   if (config.on("packing", config.has("block_size")))
     tune.lengths.batching = config.choice("packing_strategy", kProgramPackings, "wrapped");
-  // Qwen-VL's training program has these two keys.
-  if (config.on("data_flatten")) tune.lengths.batching = Batching::kPaddingFree;
+  if (config.on("padding_free")) tune.lengths.batching = Batching::kPaddingFree;
+  // This key is that of Qwen-VL's training program.
   if (config.on("data_packing")) tune.lengths.batching = Batching::kPacked;
   tune.data_files = config.words("dataset_name");
   if (config.on("use_unsloth")) tune.run.stack = "unsloth";

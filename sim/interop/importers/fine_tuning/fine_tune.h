@@ -1,6 +1,7 @@
 // A fine-tuning run while its files are read, and the readers that fill it.
 #pragma once
 
+#include <cmath>
 #include <optional>
 
 #include "sim/interop/importers/config.h"
@@ -59,6 +60,10 @@ struct FineTune {
   std::int64_t num_gpus() const {
     if (options.num_gpus != 0) return options.num_gpus;
     return run.num_gpus != 0 ? run.num_gpus : gpus_per_node;
+  }
+  /// Returns the number of samples that are trained on, of a data set of `samples`.
+  double without_held_out(double samples) const {
+    return std::max(std::round(samples - (held_out < 1 ? held_out * samples : held_out)), 1.0);
   }
   void assume(std::string sentence) { run.assumed.push_back(std::move(sentence)); }
   void leave_out(std::string sentence) { run.left_out.push_back(std::move(sentence)); }

@@ -180,11 +180,7 @@ void finish_run_length(const std::optional<DataSet>& data, FineTune& tune) {
                                   real(plan.micro_batch_size) * real(run.microbatches) *
                                   samples_per_sequence;
   run.samples = real(tune.options.samples);
-  if (run.samples == 0 && data) {
-    const double all = real(data->samples);
-    run.samples =
-        std::max(std::round(all - (tune.held_out < 1 ? tune.held_out * all : tune.held_out)), 1.0);
-  }
+  if (run.samples == 0 && data) run.samples = tune.without_held_out(real(data->samples));
   if (run.samples == 0)
     run.samples = std::round(real(tune.options.logged_samples) * samples_per_sequence);
   if (tune.max_steps > 0) {

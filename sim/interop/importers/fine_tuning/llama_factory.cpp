@@ -1,4 +1,5 @@
 // Reads a LLaMA-Factory configuration. The defaults are those of llamafactory/hparams.
+#include <cmath>
 #include <filesystem>
 
 #include "sim/interop/importers/fine_tuning/base_model.h"
@@ -89,9 +90,11 @@ void read_llama_factory_data(Config& config, const std::string& stage, FineTune&
   if (config.on("neat_packing")) tune.lengths.batching = Batching::kPacked;
   tune.data_files = registered_data_files(config);
   tune.held_out = config.number("val_size", 0);
-  // The limit applies to each data set.
-  tune.max_samples = config.count("max_samples", 0) *
-                     std::max<std::int64_t>(std::ssize(config.words("dataset")), 1);
+  if (!config.has("max_samples")) return;
+  // The limit applies to each data set, before the samples for evaluation are split off.
+  const auto limit = static_cast<double>(
+      config.size("max_samples") * std::max<std::int64_t>(std::ssize(config.words("dataset")), 1));
+  tune.max_samples = std::llround(tune.without_held_out(limit));
 }
 
 void read_llama_factory_kernels(Config& config, FineTune& tune) {

@@ -210,6 +210,9 @@ std::optional<RunFile> take_config_file(const TrainingCommand& command, const st
                                      .line = command.line,
                                      .message = "the configuration " + command.config_file +
                                                 " was not found; add it with --with FILE"}});
+  if (!path.ends_with(std::filesystem::path(command.config_file).lexically_normal().string()))
+    run.assumed.push_back(command.config_file + " is the file " + path +
+                          "; --with FILE gives another");
   RunFile file{.format = "", .path = path, .text = read_text_file(path, kMaxRunFileBytes)};
   file.format = format_of(file.text, path);
   if (is_swift_program(command.program)) file.format = "ms-swift";
