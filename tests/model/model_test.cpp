@@ -83,7 +83,7 @@ INSTANTIATE_TEST_SUITE_P(
         Published{"qwen3.5-4b", 4'205'751'296}, Published{"qwen3.5-9b", 8'953'803'264},
         Published{"baichuan2-7b", 7'505'973'248}, Published{"chatglm3-6b", 6'243'584'000},
         Published{"distilgpt2", 81'912'576}, Published{"phi1.5", 1'418'270'720},
-        Published{"qwen1.5-4b", 3'950'369'280},
+        Published{"qwen1.5-4b", 3'950'369'280}, Published{"gpt2-large", 774'030'080},
         // Less the image part, which has 871,932,416 in both.
         Published{"llama4-scout", 108'641'793'536 - 871'932'416},
         Published{"llama4-maverick", 401'583'781'376 - 871'932'416}),
