@@ -501,6 +501,56 @@ class LaunchScripts(Importing):
                      "c = LoraConfig()\nSFTTrainer(peft_config=c if a else None)\n"):
             self.assert_rejected(program(code), 2, "--set use_peft=true")
 
+    def test_options_that_the_program_passes_on_count_under_any_name(self) -> None:
+        self.write("train.py", 'parser.add_argument("--accum", default=3)\n'
+                               "TrainingArguments(per_device_train_batch_size=args.size,\n"
+                               "    gradient_accumulation_steps=args.accum, bf16=not my_args.exact,\n"
+                               "    max_steps=args.rounds * 2)\nSFTTrainer(max_seq_length=96, packing=True)\n")
+        command = "python train.py --model_name_or_path Qwen/Qwen3-8B --num_train_epochs 1 --size 5"
+        self.assert_fields(self.script(command), {
+            "micro_batch_size": 5, "global_batch_size": 15, "seq_len": 96, "batching": "concatenated"})
+        self.assert_fields(self.script(command + " --accum 2"), {"global_batch_size": 10})
+        self.assert_rejected(self.script(command + " --exact --rounds 4"), 6, "--accept exact,rounds")
+
+    def test_program_may_always_turn_checkpointing_on(self) -> None:
+        kbit = "model = prepare_model_for_kbit_training(model)\n"
+        for code, flags, recompute in (("model.gradient_checkpointing_enable()\n", "", "full"),
+                                       ("if a:\n    model.gradient_checkpointing_enable()\n", "", "none"),
+                                       (kbit, " --use_lora --load_in_4bit", "full"), (kbit, " --use_lora", "none")):
+            self.write("train.py", code)
+            self.assert_fields(self.script("python train.py" + self.ARGUMENTS + flags), {"recompute": recompute})
+
+    def test_names_that_resemble_harmless_ones_are_not_ignored(self) -> None:
+        command = "torchrun --nproc_per_node 2 train.py" + self.ARGUMENTS
+        self.assert_fields(self.script(command + " --do_lora --lora_dim 4 --lora_targets k_proj"
+                                                 " --ds_config_path zero2.json"),
+                           {"rank": 4, "targets": ["k_proj"], "zero_stage": 2})
+        for flag in ("--peft_config_path a.json", "--config_file a.json", "--use_lora --lora_layers 4"):
+            self.assert_rejected(self.script(f"{command} {flag}"), 6, "not supported")
+
+    def test_only_the_trained_samples_of_a_local_data_set_count(self) -> None:
+        data = self.write("data.jsonl", '{"text": "a sample"}\n' * 10)
+        self.assert_fields(self.script(f"python train.py{self.ARGUMENTS} --data_path {data} --val_size 0.2"),
+                           {"samples": 8})
+        shard = f"{AXOLOTL}datasets: [{{path: {data}}}]\ndataset_shard_num: 2\n"
+        self.assert_fields(self.import_text(shard), {"samples": None})
+        tune = ("model: {_component_: torchtune.models.llama3.llama3_8b}\nbatch_size: 1\ndtype: bf16\n"
+                f"optimizer: {{_component_: torch.optim.AdamW}}\ndataset: {{data_files: {data}, split: 'train[:5]'}}\n")
+        self.assert_fields(self.run_import(self.write("8B_single_device.yaml", tune)), {"samples": None, "num_gpus": 1})
+
+    def test_old_keys_select_the_defaults_of_old_trl(self) -> None:
+        model = "model_name_or_path: Qwen/Qwen3-8B\nper_device_train_batch_size: 1\nbf16: true\n"
+        self.assert_fields(self.import_text(model + "beta: 0.1\nmax_length: 64\nevaluation_strategy: steps\n"),
+                           {"recompute": "none", "seq_len": 64})
+        handbook = model + "max_seq_length: 64\ndataset_mixer: {example/chat: 1.0}\n"
+        self.assert_fields(self.import_text(handbook), {"batching": "concatenated"})
+        self.assert_fields(self.import_text(handbook, "--set packing=false"), {"batching": "padded"})
+
+    def test_rank_of_llama_factorys_saved_adapters_is_an_assumption(self) -> None:
+        command = f"llamafactory-cli train{self.ARGUMENTS} --finetuning_type lora --adapter_name_or_path out/sft"
+        self.assertIn("the saved adapters in out/sft", self.script(command).stderr)
+        self.assertNotIn("the saved adapters", self.script(command + " --create_new_adapter").stderr)
+
     def test_ms_swift_has_its_own_defaults(self) -> None:
         command = "swift sft --model Qwen/Qwen3-8B --max_length 512"
         # The default accumulation gives at least 16 sequences: ceil(16 / 3) steps on each of 3 GPUs.
@@ -594,6 +644,13 @@ class TrainerOutput(Importing):
                          "***** Running Evaluation *****\n  Num examples = 30\n")
         run = self.run_import(self.write("adapter_config.json", self.ADAPTERS), f"--log {log} --seq-len 64")
         self.assert_fields(run, {"samples": 1000, "epochs": 2})
+
+    def test_memory_tracker_casts_doubt_on_the_step_time(self) -> None:
+        for metric, has_note in (("", False), (", 'before_init_mem_cpu': 1000", True)):
+            log = self.write("train.log", f"{{'train_runtime': 10.0, 'train_steps_per_second': 0.5{metric}}}\n")
+            run = self.run_import(self.write("adapter_config.json", self.ADAPTERS), f"--log {log} --seq-len 64")
+            self.assertIn("a step takes", run.stderr)
+            self.assertEqual("memory tracker" in run.stderr, has_note)
 
 
 if __name__ == "__main__":

@@ -207,7 +207,7 @@ void add_import(Options& options, std::function<int()>& run) {
            "nvidia-smi-topo (nvidia-smi topo -m), huggingface-config (a model's config.json), "
            "megatron-lm (a launch script, a list of flags, or the arguments in a run's log), or a "
            "run configuration of megatron-bridge, nemo, torchtitan, nanotron, deepspeed, axolotl, "
-           "llama-factory, trl, torchtune, accelerate or peft (adapter_config.json), "
+           "llama-factory, ms-swift, trl, torchtune, accelerate or peft (adapter_config.json), "
            "trainer-script (a launch script of the Trainer or of these frameworks), trainer-output "
            "(the Trainer's output folder or trainer_state.json), or "
            "trainer-log (a log of the Hugging Face Trainer)")

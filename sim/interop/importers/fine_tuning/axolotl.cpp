@@ -74,7 +74,8 @@ void read_axolotl_data(Config& config, FineTune& tune) {
   tune.held_out = config.number("val_set_size", 0);
   for (int i = 0; config.has("datasets." + std::to_string(i) + ".path"); ++i) {
     Config data = config.below("datasets." + std::to_string(i) + ".");
-    const bool is_whole = !data.has("shards") && data.word("split").find('[') == std::string::npos;
+    const bool is_whole = !data.has("shards") && !config.has("dataset_shard_num") &&
+                          data.word("split").find('[') == std::string::npos;
     for (const std::string& file : data.words(data.first_of("data_files path")))
       tune.data_files.push_back(is_whole ? file : "");
   }

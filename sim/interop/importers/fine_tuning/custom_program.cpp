@@ -76,6 +76,7 @@ void read_custom_program(Config& config, FineTune& tune) {
   // This key is that of Qwen-VL's training program.
   if (config.on("data_packing")) tune.lengths.batching = Batching::kPacked;
   tune.data_files = config.words("dataset_name");
+  tune.held_out = config.number(config.first_of("val_size val_set_size val_ratio test_size"), 0);
   if (config.on("use_unsloth")) tune.run.stack = "unsloth";
   read_trainer_arguments(config, {}, tune);
   const bool has_master_weights =

@@ -97,6 +97,11 @@ void read_torchtune_plan(Config& config, FineTune& tune) {
     run.num_gpus = config.size("data_parallel_shard_dim") * run.shard_groups * plan.tp * plan.cp;
   else
     read_commented_command(config, tune);
+  if (run.num_gpus == 0 && tune.options.num_gpus == 0 &&
+      config.file().find("single_device", config.file().rfind('/') + 1) != std::string::npos) {
+    run.num_gpus = 1;
+    tune.assume("the run has 1 GPU, as the file's name says; --gpus changes that");
+  }
   // Every distributed recipe uses FSDP2.
   const bool offloads = config.on(config.first_of("fsdp_cpu_offload fsdp.cpu_offload"));
   const bool reshards = config.on("fsdp_reshard_after_forward", true);
@@ -157,7 +162,9 @@ void read_torchtune(Config& config, FineTune& tune) {
       config.count(config.first_of("tokenizer.max_seq_len dataset.max_seq_len"), 0);
   if (config.on(config.first_of("dataset.packed dataset.0.packed dataloader.packed")))
     tune.lengths.batching = Batching::kPacked;
-  tune.data_files = config.words("dataset.data_files");
+  // A split such as "train[:5%]" has only some of the file's samples.
+  if (config.word("dataset.split").find('[') == std::string::npos)
+    tune.data_files = config.words("dataset.data_files");
   run.epochs = config.number("epochs", 1);
   tune.max_steps_per_epoch = config.count("max_steps_per_epoch", 0);
   const Loss loss = config.choice("loss._component_", kTorchtuneLosses, ".crossentropyloss");

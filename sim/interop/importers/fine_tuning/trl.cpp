@@ -106,17 +106,18 @@ void read_trl(Config& config, FineTune& tune) {
   add_trl_names(config);
   tune.classify_keys(config, key_tables("trl"));
   const bool is_dpo = trl_trainer(config, tune) == "dpo";
-  // TRL 0.20 removed max_seq_length. The other defaults below changed in later versions.
-  const bool is_old = config.has("max_seq_length");
+  // These keys were gone by TRL 0.20. The other defaults below changed in later versions.
+  const Flag* const old_key = config.peek("max_seq_length evaluation_strategy");
+  const bool is_old = old_key != nullptr;
   if (is_old)
-    tune.assume("the defaults are those of TRL before 0.20, which had max_seq_length");
+    tune.assume("the defaults are those of TRL before 0.20, which had " + old_key->name);
   else
     assume_recent_defaults(config, is_dpo, tune);
   read_base_model(config, "model_name_or_path", config.word("model_name_or_path"), tune);
   read_trl_adapters(config, tune);
   read_trl_dtype(config, tune);
   Training& training = tune.run.training;
-  const std::string length_key = is_old ? "max_seq_length" : "max_length";
+  const std::string length_key = config.has("max_seq_length") ? "max_seq_length" : "max_length";
   training.seq_len = config.count(length_key, config.is_null(length_key) ? 0 : 1024);
   if (config.on("use_unsloth")) tune.run.stack = "unsloth";
   tune.data_files = config.words("dataset_name");
@@ -126,7 +127,13 @@ void read_trl(Config& config, FineTune& tune) {
     tune.lengths.batching = Batching::kPaddingFree;
   if (config.on("packing") && is_listed(config.word("packing_strategy"), "bfd_split bfd-requeue"))
     tune.lengths.too_long = TooLong::kSplit;
-  if (config.on("packing"))
+  const bool is_handbook =
+      is_old && !is_dpo && !config.has("packing") && config.has_below("dataset_mixer.");
+  if (is_handbook)
+    tune.assume(
+        "the samples are packed, as by the alignment handbook's run_sft.py, which reads "
+        "dataset_mixer; --set packing=false changes that");
+  if (config.on("packing", is_handbook))
     tune.lengths.batching =
         config.choice("packing_strategy", kPackingStrategies, is_old ? "wrapped" : "bfd");
   tune.run.plan.replicas.offload_activations = config.on("activation_offloading");

@@ -213,6 +213,11 @@ LogMeasurement measurement_of(const TrainingLog& log, const Scenario& scenario) 
   result.figures.is_own = true;
   result.figures.source = std::filesystem::path(log.file).filename().string();
   measure_time(log, scenario, result);
+  if (log.tracks_cpu_memory && result.figures.step_time > Seconds(0))
+    result.notes.emplace_back(
+        "the step time may not be representative: with skip_memory_metrics=False, Transformers' "
+        "memory tracker spins in a Python thread, which can make a CPU-bound step 2 to 10 times "
+        "slower");
   measure_memory(log, scenario, result);
   if (result.figures.step_time == Seconds(0) && result.figures.peak_memory == Bytes(0))
     result.figures = {};

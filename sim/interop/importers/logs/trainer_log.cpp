@@ -77,6 +77,7 @@ class TrainerLogReader final : public LogReader {
       read_bar(*drawing);
     // A new run may begin on the line where the previous one was cut off.
     if (line.has("{'") || line.has("train_") || line.has("_mem_gpu")) read_metrics(line);
+    run_.log.tracks_cpu_memory |= line.has("before_init_mem_cpu");
     if (begins_trainer_arguments(line)) {
       begin_run();
       is_before_training_ = true;

@@ -63,6 +63,7 @@ struct TrainingLog {
   StepSeries tokens_per_gpu = {};
   /// The Trainer's running time divided by its steps, with all pauses; 0: not logged.
   double whole_run_seconds_per_step = 0;
+  bool tracks_cpu_memory = false;  ///< The Trainer ran with skip_memory_metrics=False.
   LoggedMemory memory = {};
 
   std::optional<ArgumentTable> megatron_arguments = {};

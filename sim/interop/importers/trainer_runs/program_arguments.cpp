@@ -19,6 +19,10 @@ constexpr std::string_view kDefaultedKeys =
     "lora_target_modules lora_modules_to_save load_in_4bit load_in_8bit use_bnb_nested_quant "
     "packing optim per_device_train_batch_size gradient_accumulation_steps gradient_checkpointing "
     "num_train_epochs max_steps bf16 fp16 torch_dtype beta use_unsloth use_liger";
+/// The keyword arguments of these calls are settings of the run.
+constexpr std::string_view kConfiguringCalls =
+    "TrainingArguments SFTConfig DPOConfig SFTTrainer DPOTrainer LoraConfig "
+    "FastLanguageModel.get_peft_model";
 /// The trainers of TRL. A program that has several runs the first.
 constexpr std::string_view kTrlTrainers = "GRPO PPO RLOO OnlineDPO KTO ORPO CPO GKD Reward DPO";
 constexpr std::string_view kOtherHeads =
@@ -53,6 +57,24 @@ class TrainingProgram {
   const std::string& code() const { return code_; }
   /// Returns the defaults of the program's arguments, also from the modules that declare them.
   std::vector<Flag> defaults() const { return argument_defaults(imported_ + code_); }
+  /// Returns the keyword arguments that `find` sees in the calls that configure the run.
+  std::vector<Flag> keywords(decltype(literal_arguments) find) const {
+    std::vector<Flag> flags;
+    for (const std::string& function : split_at(kConfiguringCalls, " "))
+      for (Flag& flag : find(code_, function)) {
+        if (flag.name == "r") flag.name = "lora_r";
+        flags.push_back(std::move(flag));
+      }
+    return flags;
+  }
+  /// Returns the keys that get the value of an option with a custom name, each with that name.
+  std::vector<Flag> custom_names() const {
+    std::vector<Flag> flags = keywords(forwarded_options);
+    std::erase_if(flags, [](const Flag& flag) {
+      return !is_listed(flag.name, kDefaultedKeys) || is_listed(flag.values[0], kDefaultedKeys);
+    });
+    return flags;
+  }
   bool is_read() const { return !code_.empty(); }
   bool has(std::string_view text) const { return code_.find(text) != std::string::npos; }
   bool is_named(std::string_view words) const {
@@ -111,7 +133,7 @@ std::string format_of_arguments(const TrainingProgram& program, Config& argument
 
 /// Returns the modules that the program's code may adapt: all, or those whose names it has.
 std::vector<std::string> modules_in_code(const TrainingProgram& program) {
-  if (program.has("all-linear") || program.has("find_all_linear_names(")) return {"all-linear"};
+  if (program.has("all-linear") || program.has("_linear_names(")) return {"all-linear"};
   std::vector<std::string> modules;
   for (const std::string& name :
        split_at("q_proj k_proj v_proj o_proj gate_proj up_proj down_proj", " "))
@@ -122,13 +144,11 @@ std::vector<std::string> modules_in_code(const TrainingProgram& program) {
 /// Returns the arguments that the program's code gives, by their names in TRL.
 Config defaults_in_code(const TrainingProgram& program, const Config& given) {
   std::vector<Flag> flags = program.defaults();
-  for (const char* function : {"TrainingArguments", "SFTConfig", "DPOConfig", "LoraConfig",
-                               "FastLanguageModel.get_peft_model"})
-    for (Flag& flag : literal_arguments(program.code(), function)) {
-      if (flag.name == "r") flag.name = "lora_r";
-      flags.push_back(std::move(flag));
-    }
+  std::ranges::move(program.keywords(literal_arguments), std::back_inserter(flags));
   Config defaults(FlagList(program.name(), std::move(flags)));
+  for (const Flag& key : program.custom_names())
+    if (const Flag* const option = defaults.find(key.values[0]))
+      defaults.add_derived(key.name, key.values[0], option->values);
   add_trl_names(defaults);
   // A program without TRL's ModelConfig is taken to load the model itself, perhaps in another file.
   // It then gets the default of Transformers, not that of TRL.
@@ -148,6 +168,21 @@ Config defaults_in_code(const TrainingProgram& program, const Config& given) {
   if (!defaults.has("use_bnb_nested_quant") && program.has("bnb_4bit_use_double_quant=True"))
     defaults.add({.name = "use_bnb_nested_quant", .values = {"true"}});
   return defaults;
+}
+
+/// Gives the options that the program passes on unchanged the names of the keys that receive them.
+void rename_custom_options(const TrainingProgram& program, std::vector<Flag>& arguments) {
+  for (const Flag& key : program.custom_names())
+    if (std::ranges::find(arguments, key.name, &Flag::name) == arguments.end())
+      for (Flag& argument : arguments)
+        if (argument.name == key.values[0]) argument.name = key.name;
+}
+
+/// Returns whether the program turns activation checkpointing on, whatever its arguments are.
+bool always_checkpoints(const TrainingProgram& program, bool is_quantized) {
+  // By default, PEFT's function does that for a quantized model.
+  return always_runs(program.code(), ".gradient_checkpointing_enable(") ||
+         (is_quantized && always_runs(program.code(), "prepare_model_for_kbit_training(model)"));
 }
 
 /// Adds the defaults of a program that reads `given`, and whether it trains adapters, to `file`.
@@ -173,6 +208,8 @@ void add_program_defaults(const TrainingProgram& program, Config given, RunFile&
   }
   const bool uses_peft = given.has("use_peft") ? given.on("use_peft") : defaults.on("use_peft");
   const bool is_quantized = (given.has("load_in_4bit") ? given : defaults).on("load_in_4bit");
+  if (always_checkpoints(program, is_quantized))
+    defaults.add({.name = "gradient_checkpointing", .values = {"true"}});
   const bool is_dpo = config_of(file, {}).word("trainer") != "sft";
   std::string listed;
   for (const std::string& key : split_at(kDefaultedKeys, " ")) {
@@ -239,6 +276,7 @@ void add_training_file(const TrainingCommand& command, const std::string& script
   // An error would show the script's lines with the name of the other file.
   if (config)
     for (Flag& argument : file.arguments) argument.line = 0;
+  rename_custom_options(program, file.arguments);
   Config given = config_of(file, settings);
   if (!config)
     file.format =

@@ -149,7 +149,12 @@ bool always_runs(std::string_view code, std::string_view text) {
   return is_found;
 }
 
-std::vector<Flag> literal_arguments(std::string_view code, std::string_view function) {
+namespace {
+
+/// Returns the keyword arguments in the first call of `function` of which `read` finds values.
+/// `read` gets the text after the equals sign, up to the end of the statement.
+std::vector<Flag> keyword_arguments(std::string_view code, std::string_view function,
+                                    std::vector<std::string> (*read)(std::string_view)) {
   const std::size_t begin = code.find(std::string(function) + "(");
   if (begin == std::string_view::npos) return {};
   const std::string call = python_statements(code.substr(begin + function.size())).front();
@@ -164,11 +169,30 @@ std::vector<Flag> literal_arguments(std::string_view code, std::string_view func
     const std::string_view rest = std::string_view(call).substr(at + 1);
     const std::size_t end = rest.find_first_of("=,");
     if (end == std::string_view::npos || rest[end] != '=') continue;
-    Flag flag{.name = std::string(rest.substr(0, end)),
-              .values = python_literal(rest.substr(end + 1))};
+    Flag flag{.name = std::string(rest.substr(0, end)), .values = read(rest.substr(end + 1))};
     if (!flag.values.empty()) arguments.push_back(std::move(flag));
   }
   return arguments;
+}
+
+/// Returns "size" for "args.size,", and nothing for any other kind of expression.
+std::vector<std::string> option_in_expression(std::string_view text) {
+  const std::vector<std::string> path = split_at(text.substr(0, text.find_first_of(",)")), ".");
+  // Statements have no spaces, so "not" and "if" are joined to the names next to them.
+  if (path.size() != 2 || !is_listed(path[0], "args *_args") || path[0].starts_with("not") ||
+      !shell::is_name(path[0]) || !shell::is_name(path[1]))
+    return {};
+  return {path[1]};
+}
+
+}  // namespace
+
+std::vector<Flag> literal_arguments(std::string_view code, std::string_view function) {
+  return keyword_arguments(code, function, python_literal);
+}
+
+std::vector<Flag> forwarded_options(std::string_view code, std::string_view function) {
+  return keyword_arguments(code, function, option_in_expression);
 }
 
 }  // namespace stepcast

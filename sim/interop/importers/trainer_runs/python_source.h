@@ -26,4 +26,8 @@ bool always_runs(std::string_view code, std::string_view text);
 /// Returns the keyword arguments with such values in the first call of `function`.
 std::vector<Flag> literal_arguments(std::string_view code, std::string_view function);
 
+/// Returns the keyword arguments of the form `key=args.option` in the first call of `function`.
+/// Each has the option's name as its value.
+std::vector<Flag> forwarded_options(std::string_view code, std::string_view function);
+
 }  // namespace stepcast
