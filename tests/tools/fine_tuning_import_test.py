@@ -546,6 +546,13 @@ class LaunchScripts(Importing):
         self.assert_fields(self.import_text(handbook), {"batching": "concatenated"})
         self.assert_fields(self.import_text(handbook, "--set packing=false"), {"batching": "padded"})
 
+    def test_named_reference_model_is_a_second_model(self) -> None:
+        dpo = "model_name_or_path: Qwen/Qwen3-8B\nbeta: 0.1\nuse_peft: true\nref_model_path: Qwen/Qwen3-8B\n"
+        self.assert_fields(self.import_text(dpo), {"reference": "copy"})
+        self.assert_fields(self.import_text(dpo, "--set ref_model_path=null"), {"reference": "adapters_off"})
+        self.assert_fields(self.script(f"python a.py{self.ARGUMENTS} --beta 0.1 --use_lora --ref_model_path b"),
+                           {"objective": "dpo", "reference": "copy"})
+
     def test_rank_of_llama_factorys_saved_adapters_is_an_assumption(self) -> None:
         command = f"llamafactory-cli train{self.ARGUMENTS} --finetuning_type lora --adapter_name_or_path out/sft"
         self.assertIn("the saved adapters in out/sft", self.script(command).stderr)

@@ -58,6 +58,14 @@ void add_trl_names(Config& config) {
                        {config.word(bits) == count ? "true" : "false"});
 }
 
+bool names_reference_model(const Config& config, FineTune& tune) {
+  const Flag* const key = config.peek("ref_model_name* ref_model_path reference_model_*path");
+  if (key == nullptr || !tune.has_adapters()) return false;
+  tune.assume("DPO's reference is a second model in memory, because " + key->name +
+              " names one; with --set " + key->name + "=null it is the model without its adapters");
+  return true;
+}
+
 void read_custom_program(Config& config, FineTune& tune) {
   add_trl_names(config);
   tune.classify_keys(config, key_tables("trl"));
@@ -88,9 +96,10 @@ void read_custom_program(Config& config, FineTune& tune) {
         "default of Transformers 4, add --set dtype=float32");
   if (config.word("trainer") != "dpo") return;
   config.require_one_of("loss_type", kDpoLosses);
-  use_dpo(
-      {.beta = config.number("beta", 0.1), .is_precomputed = config.on("precompute_ref_log_probs")},
-      tune);
+  use_dpo({.beta = config.number("beta", 0.1),
+           .is_precomputed = config.on("precompute_ref_log_probs"),
+           .has_own_reference = names_reference_model(config, tune)},
+          tune);
 }
 
 }  // namespace stepcast

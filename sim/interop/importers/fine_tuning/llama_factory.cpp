@@ -9,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-constexpr ValueRow<bool> kFlashAttnIsOff[] = {{"auto sdpa fa2 fa3 true", false},
-                                              {"disabled off false", true}};
+constexpr ValueRow<bool> kFlashAttnIsOff[] = {{"auto sdpa fa2 fa3 true 1", false},
+                                              {"disabled off false 0", true}};
 
 /// These switches replace the Trainer's optimizer.
 constexpr std::pair<const char*, const char*> kOptimizerSwitches[] = {

@@ -142,12 +142,13 @@ void read_trl(Config& config, FineTune& tune) {
   read_trainer_arguments(config, {.checkpoints = !is_old, .bf16 = !is_old}, tune);
   if (!is_dpo) return;
   config.require_one_of("loss_type", std::string(kDpoLosses) + " sft");
-  use_dpo({.beta = config.number("beta", 0.1),
-           .is_precomputed = config.on("precompute_ref_log_probs"),
-           .has_own_reference = config.on("force_use_ref_model"),
-           .disables_dropout = config.on("disable_dropout", true),
-           .uses_liger_loss = config.on("use_liger_kernel")},
-          tune);
+  use_dpo(
+      {.beta = config.number("beta", 0.1),
+       .is_precomputed = config.on("precompute_ref_log_probs"),
+       .has_own_reference = config.on("force_use_ref_model") || names_reference_model(config, tune),
+       .disables_dropout = config.on("disable_dropout", true),
+       .uses_liger_loss = config.on("use_liger_kernel")},
+      tune);
 }
 
 }  // namespace stepcast
