@@ -112,6 +112,58 @@ class Keys(Importing):
                            {"targets": ["q_proj", "up_proj"]})
         self.assert_rejected(self.import_text(targets + r"'.*\.(3|7)\..*q_proj'"), 6, "in every layer")
 
+    def test_regular_expression_may_select_the_vision_tower(self) -> None:
+        def adapters(pattern: str) -> Run:
+            return self.run_import(self.write("adapter_config.json", {
+                "peft_type": "LORA", "base_model_name_or_path": "Qwen/Qwen2-VL-2B", "target_modules": pattern}))
+        self.assert_fields(adapters(".*(visual|layers).*(qkv|v_proj)"),
+                           {"targets": ["qkv", "v_proj"], "images": {"count": 1}})
+        self.assert_fields(adapters(".*v_proj"), {
+            "targets": ["v_proj"], "images": {"count": 1, "freeze_tower": True, "freeze_projector": True}})
+
+    def test_targets_may_name_every_layer_but_not_some(self) -> None:
+        def targets(layers: int) -> Run:
+            names = ["q_proj"] + [f"{layer}.mlp.up_proj" for layer in range(layers)]
+            return self.import_text(f"{AXOLOTL}{LORA}lora_target_modules: {names}\n")
+        self.assert_fields(targets(16), {"targets": ["q_proj", "up_proj"]})
+        self.assert_rejected(targets(15), 6, "single layers")
+
+    def test_modules_of_other_families_are_adapted(self) -> None:
+        for model, written, targets in (
+                ("microsoft/phi-1_5", "q_proj, dense, fc1, fc2", ["down_proj", "o_proj", "q_proj", "up_proj"]),
+                ("THUDM/chatglm3-6b", "query_key_value, dense_h_to_4h", ["gate_up_proj", "query_key_value"]),
+                (r"D:\models\Baichuan2-7B-Chat", "W_pack", ["qkv_proj"]),
+                ("Qwen/Qwen3-8B", "q_proj, dense", ["q_proj"])):
+            self.assert_fields(self.import_text(f"base_model: {model}\n{LORA}lora_target_modules: [{written}]\n"),
+                               {"targets": targets})
+
+    def test_rank_implies_adapters_only_in_a_file_that_trl_cannot_run(self) -> None:
+        text = "model_name_or_path: Qwen/Qwen3-8B\nlora_r: 4\n"
+        self.assert_fields(self.import_text(text), {"rank": None})
+        for key in ("target_modules: [q_proj]", "load_in_4bit: true"):
+            self.assert_fields(self.import_text(f"{text}{key}\n"), {"rank": 4})
+
+    def test_model_computes_in_its_own_dtype_without_autocast(self) -> None:
+        text = "model_name_or_path: Qwen/Qwen3-8B\nbf16: false\n"
+        self.assert_fields(self.import_text(text), {"precision": "fp32"})
+        self.assert_fields(self.import_text(text + "torch_dtype: bfloat16\n"),
+                           {"precision": "bf16", "master_weights": False})
+        self.assert_fields(self.import_text(text + "finetuning_type: lora\n"), {"precision": "bf16"})
+
+    def test_samples_for_evaluation_are_split_off_after_the_limit(self) -> None:
+        text = "model_name_or_path: Qwen/Qwen3-8B\ntemplate: qwen\ndataset: a\nval_size: 0.1\n"
+        self.assert_fields(self.import_text(text + "train_mm_proj_only: false\n"), {"samples": None})
+        self.assert_fields(self.import_text(text + "max_samples: 1000\n"), {"samples": 900})
+
+    def test_key_and_its_synonym_may_both_be_set(self) -> None:
+        self.assert_fields(self.import_text(AXOLOTL + "fp16: true\nfloat16: true\n"), {"precision": "fp16"})
+        self.assert_fields(self.import_text("model_name_or_path: Qwen/Qwen3-8B\nuse_liger: true\n"
+                                            "use_liger_kernel: true\n"), {"like": "transformers-liger"})
+
+    def test_folder_may_name_the_method(self) -> None:
+        file = self.write("orpo/config.yaml", "model_name_or_path: Qwen/Qwen3-8B\nbeta: 0.1\n")
+        self.assert_rejected(self.run_import(file), 6, "orpo")
+
     def test_trl_trainer_follows_from_keys_and_names(self) -> None:
         text = "model_name_or_path: Qwen/Qwen2.5-0.5B\nbeta: 0.2\noutput_dir: out/qwen-orpo\n"
         self.assert_rejected(self.import_text(text), 6, "says orpo")
@@ -415,19 +467,121 @@ class LaunchScripts(Importing):
                            {"zero_stage": 2, "seq_len": 256})
         run = self.script(f"tune run --nproc_per_node 2 x --config {PUBLIC}/torchtune/llama3.1-full.yaml batch_size=3")
         self.assert_fields(run, {"like": "torchtune", "num_gpus": 2, "micro_batch_size": 3})
+        self.assertIn("/moved/axolotl.yml is the file", self.script("axolotl train /moved/axolotl.yml").stderr)
         self.assert_rejected(self.script("axolotl train absent.yml"), 2, "--with")
 
     def test_program_supplies_its_defaults_and_its_trainer(self) -> None:
         self.write("train.py", 'class Arguments:\n    model_max_length: int = field(\n        default=384)\n'
                                '    # bits: int = 8\n    bits: int = 4\n\n'
                                'parser.add_argument("--lora_rank", type=int, default=64)\n'
-                               'DPOTrainer(peft_config=LoraConfig(target_modules="all-linear"))\n')
+                               'DPOTrainer(peft_config=LoraConfig(target_modules="all-linear") if a else None)\n')
         command = "python train.py" + self.ARGUMENTS
         self.assert_rejected(self.script(command), 2, "--set use_peft=true")
         self.assert_fields(self.script(command + " --use_lora True"), {
             "seq_len": 384, "rank": 64, "targets": ["all_linear"], "base_weights": "nf4", "objective": "dpo"})
         self.assert_fields(self.script(command + " --lora_r 4 --bits 16 --max_seq_length 128"),
                            {"seq_len": 128, "rank": 4, "base_weights": "unquantized"})
+
+    def test_defaults_may_be_in_a_module_of_arguments(self) -> None:
+        self.write("src/argument.py", "class Arguments:\n    lora_enable: bool = False\n    max_length: int = 96\n")
+        self.write("src/train.py", "from src.argument import Arguments\nif lora_enable:\n    LoraConfig()\n")
+        run = self.script(f"python src/train.py --data_path=a.json{self.ARGUMENTS} --data_flatten --vision_tower_lr 1"
+                          """ --gradient_checkpointing_kwargs '{"use_reentrant": false}'""")
+        self.assert_fields(run, {"rank": None, "seq_len": 96, "batching": "padding_free"})
+
+    def test_adapters_in_the_program_count_only_if_they_are_always_added(self) -> None:
+        def program(code: str) -> Run:
+            self.write("train.py", code)
+            return self.script("python train.py" + self.ARGUMENTS)
+        self.assert_fields(program("def main():\n    if a:\n        f()\n    get_peft_model(m, LoraConfig(r=4))\n"),
+                           {"rank": 4})
+        self.assert_fields(program("FastLanguageModel.from_pretrained(m)\nFastLanguageModel.get_peft_model(m, r=2)\n"),
+                           {"rank": 2, "like": "unsloth"})
+        for code in ("if a:\n    get_peft_model(m, c)\n", "def adapt():\n    get_peft_model(m, c)\n",
+                     "c = LoraConfig()\nSFTTrainer(peft_config=c if a else None)\n"):
+            self.assert_rejected(program(code), 2, "--set use_peft=true")
+
+    def test_options_that_the_program_passes_on_count_under_any_name(self) -> None:
+        self.write("train.py", 'parser.add_argument("--accum", default=3)\n'
+                               "TrainingArguments(per_device_train_batch_size=args.size,\n"
+                               "    gradient_accumulation_steps=args.accum, bf16=not my_args.exact,\n"
+                               "    max_steps=args.rounds * 2)\nSFTTrainer(max_seq_length=96, packing=True)\n")
+        command = "python train.py --model_name_or_path Qwen/Qwen3-8B --num_train_epochs 1 --size 5"
+        self.assert_fields(self.script(command), {
+            "micro_batch_size": 5, "global_batch_size": 15, "seq_len": 96, "batching": "concatenated"})
+        self.assert_fields(self.script(command + " --accum 2"), {"global_batch_size": 10})
+        self.assert_rejected(self.script(command + " --exact --rounds 4"), 6, "--accept exact,rounds")
+
+    def test_program_may_always_turn_checkpointing_on(self) -> None:
+        kbit = "model = prepare_model_for_kbit_training(model)\n"
+        for code, flags, recompute in (("model.gradient_checkpointing_enable()\n", "", "full"),
+                                       ("if a:\n    model.gradient_checkpointing_enable()\n", "", "none"),
+                                       (kbit, " --use_lora --load_in_4bit", "full"), (kbit, " --use_lora", "none")):
+            self.write("train.py", code)
+            self.assert_fields(self.script("python train.py" + self.ARGUMENTS + flags), {"recompute": recompute})
+
+    def test_names_that_resemble_harmless_ones_are_not_ignored(self) -> None:
+        command = "torchrun --nproc_per_node 2 train.py" + self.ARGUMENTS
+        self.assert_fields(self.script(command + " --do_lora --lora_dim 4 --lora_targets k_proj"
+                                                 " --ds_config_path zero2.json"),
+                           {"rank": 4, "targets": ["k_proj"], "zero_stage": 2})
+        for flag in ("--peft_config_path a.json", "--config_file a.json", "--use_lora --lora_layers 4"):
+            self.assert_rejected(self.script(f"{command} {flag}"), 6, "not supported")
+
+    def test_only_the_trained_samples_of_a_local_data_set_count(self) -> None:
+        data = self.write("data.jsonl", '{"text": "a sample"}\n' * 10)
+        self.assert_fields(self.script(f"python train.py{self.ARGUMENTS} --data_path {data} --val_size 0.2"),
+                           {"samples": 8})
+        shard = f"{AXOLOTL}datasets: [{{path: {data}}}]\ndataset_shard_num: 2\n"
+        self.assert_fields(self.import_text(shard), {"samples": None})
+        tune = ("model: {_component_: torchtune.models.llama3.llama3_8b}\nbatch_size: 1\ndtype: bf16\n"
+                f"optimizer: {{_component_: torch.optim.AdamW}}\ndataset: {{data_files: {data}, split: 'train[:5]'}}\n")
+        self.assert_fields(self.run_import(self.write("8B_single_device.yaml", tune)), {"samples": None, "num_gpus": 1})
+
+    def test_old_keys_select_the_defaults_of_old_trl(self) -> None:
+        model = "model_name_or_path: Qwen/Qwen3-8B\nper_device_train_batch_size: 1\nbf16: true\n"
+        self.assert_fields(self.import_text(model + "beta: 0.1\nmax_length: 64\nevaluation_strategy: steps\n"),
+                           {"recompute": "none", "seq_len": 64})
+        handbook = model + "max_seq_length: 64\ndataset_mixer: {example/chat: 1.0}\n"
+        self.assert_fields(self.import_text(handbook), {"batching": "concatenated"})
+        self.assert_fields(self.import_text(handbook, "--set packing=false"), {"batching": "padded"})
+
+    def test_named_reference_model_is_a_second_model(self) -> None:
+        dpo = "model_name_or_path: Qwen/Qwen3-8B\nbeta: 0.1\nuse_peft: true\nref_model_path: Qwen/Qwen3-8B\n"
+        self.assert_fields(self.import_text(dpo), {"reference": "copy"})
+        self.assert_fields(self.import_text(dpo, "--set ref_model_path=null"), {"reference": "adapters_off"})
+        self.assert_fields(self.script(f"python a.py{self.ARGUMENTS} --beta 0.1 --use_lora --ref_model_path b"),
+                           {"objective": "dpo", "reference": "copy"})
+
+    def test_rank_of_llama_factorys_saved_adapters_is_an_assumption(self) -> None:
+        command = f"llamafactory-cli train{self.ARGUMENTS} --finetuning_type lora --adapter_name_or_path out/sft"
+        self.assertIn("the saved adapters in out/sft", self.script(command).stderr)
+        self.assertNotIn("the saved adapters", self.script(command + " --create_new_adapter").stderr)
+
+    def test_ms_swift_has_its_own_defaults(self) -> None:
+        command = "swift sft --model Qwen/Qwen3-8B --max_length 512"
+        # The default accumulation gives at least 16 sequences: ceil(16 / 3) steps on each of 3 GPUs.
+        self.assert_fields(self.script("NPROC_PER_NODE=3 " + command), {
+            "num_gpus": 3, "global_batch_size": 18, "rank": 8, "alpha": 32, "targets": ["all_linear"],
+            "recompute": "full", "precision": "bf16", "too_long": "drop"})
+        self.assert_fields(self.script(command + " --quant_method bnb --quant_bits 4"),
+                           {"num_gpus": 1, "base_weights": "nf4_double"})
+        split = "CUDA_VISIBLE_DEVICES=0,1 " + command
+        self.assert_rejected(self.script(split), 6, "device_map")
+        self.assert_fields(self.script(split, "--set device_map=null"), {"num_gpus": 1})
+        self.assert_fields(self.script(f"NPROC_PER_NODE=$(count) {command} --train_type full --deepspeed zero3"),
+                           {"num_gpus": 8, "rank": None, "zero_stage": 3})
+        self.assert_fields(self.script("source absent.env\n" + command), {"seq_len": 512})
+        self.assert_fields(self.script(command.replace("sft", "rlhf")), {"objective": "dpo"})
+        self.assert_rejected(self.script(command.replace("sft", "rlhf") + " --rlhf_type grpo"), 6, "not modeled")
+        self.assert_rejected(self.script(command + " --freeze_parameters_ratio 0.5"), 6, "not supported")
+        self.assert_fields(self.import_text("model: Qwen/Qwen3-8B\ntuner_type: full\nENV: {NPROC_PER_NODE: 2}\n"),
+                           {"num_gpus": 2, "rank": None})
+
+    def test_ms_swift_takes_the_size_of_images_from_the_environment(self) -> None:
+        # A token of Qwen3-VL has 32 x 32 pixels.
+        self.assert_fields(self.script("IMAGE_MAX_TOKEN_NUM=256 swift sft --model Qwen/Qwen3-VL-2B"), {
+            "images": {"count": 1, "pixels": 256 * 32 * 32, "freeze_tower": True, "freeze_projector": True}})
 
     def test_literal_arguments_in_the_program_count(self) -> None:
         self.write("train.py", 'Trainer(args=TrainingArguments(\n    "a,b(", optim="adafactor" if x else "sgd",\n'
@@ -497,6 +651,13 @@ class TrainerOutput(Importing):
                          "***** Running Evaluation *****\n  Num examples = 30\n")
         run = self.run_import(self.write("adapter_config.json", self.ADAPTERS), f"--log {log} --seq-len 64")
         self.assert_fields(run, {"samples": 1000, "epochs": 2})
+
+    def test_memory_tracker_casts_doubt_on_the_step_time(self) -> None:
+        for metric, has_note in (("", False), (", 'before_init_mem_cpu': 1000", True)):
+            log = self.write("train.log", f"{{'train_runtime': 10.0, 'train_steps_per_second': 0.5{metric}}}\n")
+            run = self.run_import(self.write("adapter_config.json", self.ADAPTERS), f"--log {log} --seq-len 64")
+            self.assertIn("a step takes", run.stderr)
+            self.assertEqual("memory tracker" in run.stderr, has_note)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
 // Reads a LLaMA-Factory configuration. The defaults are those of llamafactory/hparams.
+#include <cmath>
 #include <filesystem>
 
 #include "sim/interop/importers/fine_tuning/base_model.h"
@@ -8,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-constexpr ValueRow<bool> kFlashAttnIsOff[] = {{"auto sdpa fa2 fa3 true", false},
-                                              {"disabled off false", true}};
+constexpr ValueRow<bool> kFlashAttnIsOff[] = {{"auto sdpa fa2 fa3 true 1", false},
+                                              {"disabled off false 0", true}};
 
 /// These switches replace the Trainer's optimizer.
 constexpr std::pair<const char*, const char*> kOptimizerSwitches[] = {
@@ -58,6 +59,10 @@ void read_finetuning_type(Config& config, FineTune& tune) {
   adapters.targets = {"all_linear"};
   read_lora_targets(config, "lora_target", tune);
   read_modules_to_save(config, "additional_target", tune);
+  if (!config.words("adapter_name_or_path").empty() && !config.on("create_new_adapter"))
+    tune.assume("the saved adapters in " + config.words("adapter_name_or_path").back() +
+                ", which were not read, have rank " + std::to_string(adapters.rank) +
+                "; --set lora_rank=N gives the r of their adapter_config.json");
 }
 
 /// Returns the file of each data set by dataset_info.json, or "" for one that is not local.
@@ -89,9 +94,11 @@ void read_llama_factory_data(Config& config, const std::string& stage, FineTune&
   if (config.on("neat_packing")) tune.lengths.batching = Batching::kPacked;
   tune.data_files = registered_data_files(config);
   tune.held_out = config.number("val_size", 0);
-  // The limit applies to each data set.
-  tune.max_samples = config.count("max_samples", 0) *
-                     std::max<std::int64_t>(std::ssize(config.words("dataset")), 1);
+  if (!config.has("max_samples")) return;
+  // The limit applies to each data set, before the samples for evaluation are split off.
+  const auto limit = static_cast<double>(
+      config.size("max_samples") * std::max<std::int64_t>(std::ssize(config.words("dataset")), 1));
+  tune.max_samples = std::llround(tune.without_held_out(limit));
 }
 
 void read_llama_factory_kernels(Config& config, FineTune& tune) {
@@ -133,6 +140,11 @@ void read_llama_factory(Config& config, FineTune& tune) {
     if (config.on(key)) config.add({.name = "optim", .values = {name}, .written_as = key});
   tune.images.pixels = std::int64_t{768} * 768;
   read_trainer_arguments(config, {.freezes_vision_tower = true}, tune);
+  // Frozen weights keep the checkpoint's dtype, and so do their GEMMs.
+  if (!tune.precision && tune.has_adapters()) {
+    tune.precision = Dtype::kBf16;
+    tune.assume("the run is in the checkpoint's dtype, bf16, because no key selects one");
+  }
   tune.run.num_gpus = config.count("ray_num_workers", tune.run.num_gpus);
   if (stage != "dpo") return;
   config.require_one_of("pref_loss", kDpoLosses);

@@ -21,7 +21,11 @@ std::string trl_trainer(Config& config, FineTune& tune) {
   config.require_one_of("trainer", "sft dpo");
   if (config.has("trainer")) return config.word("trainer");
   const auto has_any = [&](std::string_view keys) { return config.has(config.first_of(keys)); };
-  const std::string file = std::filesystem::path(config.file()).filename().string();
+  const std::filesystem::path path = config.file();
+  const std::string folder = path.parent_path().filename();
+  // The alignment handbook names a folder after each method.
+  const std::string file =
+      (is_listed(folder, "dpo orpo kto") ? folder + "/" : "") + path.filename().string();
   std::string trainer = has_any("beta precompute_ref_log_probs max_prompt_length") ||
                                 is_listed(config.word("loss_type", "nll"), kDpoLosses)
                             ? "dpo"
@@ -47,11 +51,17 @@ std::string trl_trainer(Config& config, FineTune& tune) {
 
 void read_trl_adapters(Config& config, FineTune& tune) {
   read_bitsandbytes_keys(config, tune);
+  // TRL's scripts neither know these keys nor train a quantized model, so another program reads
+  // such a file.
+  const bool is_implied =
+      config.has("lora_r") &&
+      (!tune.quantized_by.empty() ||
+       config.peek("lora_rank target_modules max_seq_len train_file data_path"));
   if (!config.has("use_peft") && config.has("lora_r"))
-    tune.assume(
-        "all weights are trained: TRL ignores lora_r without use_peft; for LoRA add --set "
-        "use_peft=true");
-  if (!config.on("use_peft")) return;
+    tune.assume(is_implied ? "the program trains adapters, although the file lacks use_peft"
+                           : "all weights are trained: TRL ignores lora_r without use_peft; for "
+                             "LoRA add --set use_peft=true");
+  if (!config.on("use_peft", is_implied)) return;
   config.require_one_of("lora_task_type", "causal_lm");
   Adapters& adapters = tune.adapters;
   adapters.rank = config.count("lora_r", 16);
@@ -96,18 +106,20 @@ void read_trl(Config& config, FineTune& tune) {
   add_trl_names(config);
   tune.classify_keys(config, key_tables("trl"));
   const bool is_dpo = trl_trainer(config, tune) == "dpo";
-  // TRL 0.20 removed max_seq_length. The other defaults below changed in later versions.
-  const bool is_old = config.has("max_seq_length");
+  // These keys were gone by TRL 0.20. The other defaults below changed in later versions.
+  const Flag* const old_key = config.peek("max_seq_length evaluation_strategy");
+  const bool is_old = old_key != nullptr;
   if (is_old)
-    tune.assume("the defaults are those of TRL before 0.20, which had max_seq_length");
+    tune.assume("the defaults are those of TRL before 0.20, which had " + old_key->name);
   else
     assume_recent_defaults(config, is_dpo, tune);
   read_base_model(config, "model_name_or_path", config.word("model_name_or_path"), tune);
   read_trl_adapters(config, tune);
   read_trl_dtype(config, tune);
   Training& training = tune.run.training;
-  const std::string length_key = is_old ? "max_seq_length" : "max_length";
+  const std::string length_key = config.has("max_seq_length") ? "max_seq_length" : "max_length";
   training.seq_len = config.count(length_key, config.is_null(length_key) ? 0 : 1024);
+  if (config.on("use_unsloth")) tune.run.stack = "unsloth";
   tune.data_files = config.words("dataset_name");
   if (config.on("padding_free") && is_dpo)
     tune.assume("the pairs are padded, because TRL 1.7's DPO trainer turns padding_free off");
@@ -115,7 +127,13 @@ void read_trl(Config& config, FineTune& tune) {
     tune.lengths.batching = Batching::kPaddingFree;
   if (config.on("packing") && is_listed(config.word("packing_strategy"), "bfd_split bfd-requeue"))
     tune.lengths.too_long = TooLong::kSplit;
-  if (config.on("packing"))
+  const bool is_handbook =
+      is_old && !is_dpo && !config.has("packing") && config.has_below("dataset_mixer.");
+  if (is_handbook)
+    tune.assume(
+        "the samples are packed, as by the alignment handbook's run_sft.py, which reads "
+        "dataset_mixer; --set packing=false changes that");
+  if (config.on("packing", is_handbook))
     tune.lengths.batching =
         config.choice("packing_strategy", kPackingStrategies, is_old ? "wrapped" : "bfd");
   tune.run.plan.replicas.offload_activations = config.on("activation_offloading");
@@ -124,12 +142,13 @@ void read_trl(Config& config, FineTune& tune) {
   read_trainer_arguments(config, {.checkpoints = !is_old, .bf16 = !is_old}, tune);
   if (!is_dpo) return;
   config.require_one_of("loss_type", std::string(kDpoLosses) + " sft");
-  use_dpo({.beta = config.number("beta", 0.1),
-           .is_precomputed = config.on("precompute_ref_log_probs"),
-           .has_own_reference = config.on("force_use_ref_model"),
-           .disables_dropout = config.on("disable_dropout", true),
-           .uses_liger_loss = config.on("use_liger_kernel")},
-          tune);
+  use_dpo(
+      {.beta = config.number("beta", 0.1),
+       .is_precomputed = config.on("precompute_ref_log_probs"),
+       .has_own_reference = config.on("force_use_ref_model") || names_reference_model(config, tune),
+       .disables_dropout = config.on("disable_dropout", true),
+       .uses_liger_loss = config.on("use_liger_kernel")},
+      tune);
 }
 
 }  // namespace stepcast

@@ -121,7 +121,40 @@ std::vector<Flag> argument_defaults(std::string_view code) {
   return defaults;
 }
 
-std::vector<Flag> literal_arguments(std::string_view code, std::string_view function) {
+std::vector<std::string> imported_modules(std::string_view code) {
+  std::vector<std::string> modules;
+  for (const std::string& line : split_at(code, "\n"))
+    if (const auto words = split_at(line, " "); words.size() > 2 && words[0] == "from")
+      modules.push_back(
+          words[1].substr(std::min(words[1].find_first_not_of('.'), words[1].size())));
+  return modules;
+}
+
+bool always_runs(std::string_view code, std::string_view text) {
+  constexpr std::size_t kNone = std::string::npos;
+  std::size_t conditional = kNone;  // the indentation of the outermost block that may not run
+  bool is_found = false;
+  for (const std::string& statement : python_statements(code)) {
+    const std::size_t indentation = statement.find_first_not_of(" \t\r");
+    if (indentation == kNone) continue;
+    if (indentation <= conditional) conditional = kNone;
+    const std::string_view rest = std::string_view(statement).substr(indentation);
+    if (conditional == kNone && is_listed(rest, "if* el* def* class* for* while* except* case*") &&
+        rest.find(':') != kNone && !is_listed(rest, "if__name__* defmain(* deftrain(*"))
+      conditional = indentation;
+    if (rest.find(text) == kNone) continue;
+    if (conditional != kNone || rest.find("else") != kNone) return false;
+    is_found = true;
+  }
+  return is_found;
+}
+
+namespace {
+
+/// Returns the keyword arguments in the first call of `function` of which `read` finds values.
+/// `read` gets the text after the equals sign, up to the end of the statement.
+std::vector<Flag> keyword_arguments(std::string_view code, std::string_view function,
+                                    std::vector<std::string> (*read)(std::string_view)) {
   const std::size_t begin = code.find(std::string(function) + "(");
   if (begin == std::string_view::npos) return {};
   const std::string call = python_statements(code.substr(begin + function.size())).front();
@@ -136,11 +169,30 @@ std::vector<Flag> literal_arguments(std::string_view code, std::string_view func
     const std::string_view rest = std::string_view(call).substr(at + 1);
     const std::size_t end = rest.find_first_of("=,");
     if (end == std::string_view::npos || rest[end] != '=') continue;
-    Flag flag{.name = std::string(rest.substr(0, end)),
-              .values = python_literal(rest.substr(end + 1))};
+    Flag flag{.name = std::string(rest.substr(0, end)), .values = read(rest.substr(end + 1))};
     if (!flag.values.empty()) arguments.push_back(std::move(flag));
   }
   return arguments;
+}
+
+/// Returns "size" for "args.size,", and nothing for any other kind of expression.
+std::vector<std::string> option_in_expression(std::string_view text) {
+  const std::vector<std::string> path = split_at(text.substr(0, text.find_first_of(",)")), ".");
+  // Statements have no spaces, so "not" and "if" are joined to the names next to them.
+  if (path.size() != 2 || !is_listed(path[0], "args *_args") || path[0].starts_with("not") ||
+      !shell::is_name(path[0]) || !shell::is_name(path[1]))
+    return {};
+  return {path[1]};
+}
+
+}  // namespace
+
+std::vector<Flag> literal_arguments(std::string_view code, std::string_view function) {
+  return keyword_arguments(code, function, python_literal);
+}
+
+std::vector<Flag> forwarded_options(std::string_view code, std::string_view function) {
+  return keyword_arguments(code, function, option_in_expression);
 }
 
 }  // namespace stepcast
