@@ -51,6 +51,15 @@ def catalog():
                      if isinstance(names, list) and category != "stack_details")
 
 
+def model_types():
+    """Returns the text models that the Hugging Face reader names when it rejects a config."""
+    with tempfile.TemporaryDirectory() as folder:
+        config = pathlib.Path(folder, "config.json")
+        config.write_text('{"model_type": "unknown"}')
+        message = subprocess.run([STEPCAST, "check", config], capture_output=True, text=True).stderr
+    return ", ".join(sorted(re.findall(r"; known: ([^.]+)", message)[0].split())) + "\n"
+
+
 def abridged(value: Any, shown: set[tuple[str, ...]], indent: str = "") -> str:
     """Formats JSON for reading, with rounded numbers, shortened text and only the first element of each list.
 
@@ -136,11 +145,13 @@ class Manual(unittest.TestCase):
                     self.assert_current(page, text)
 
     def test_generated_pages_are_current(self):
-        for name, content in (("commands", command_reference()), ("catalog", catalog())):
-            page = MANUAL / f"{name}.md"
+        for file, name, content in (("commands.md", "commands", command_reference()),
+                                    ("catalog.md", "catalog", catalog()), ("models.md", "model_types", model_types())):
+            page = MANUAL / file
             marker = f"<!-- generated: {name} -->\n"
             with self.subTest(name):
-                self.assert_current(page, page.read_text().split(marker)[0] + marker + content + "<!-- end -->\n")
+                before, rest = page.read_text().split(marker)
+                self.assert_current(page, before + marker + content + rest[rest.index("<!-- end -->\n"):])
 
     def test_commands_that_are_not_run_have_their_flags(self):
         unknown = []
