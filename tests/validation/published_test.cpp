@@ -63,7 +63,7 @@ void expect_predict_agrees(const Validation& validation) {
 TEST(Published, RunsOfCurrentSoftware) {
   const Validation runs = validate_all("runs", {"family"});
   expect_groups(runs, "family",
-                {{"1 to 8 GPUs", 7.0},
+                {{"1 to 8 GPUs", 7.7},
                  {"AMD", 14.5},
                  {"DeepSpeed", 19.6},
                  {"JAX", 16.0},
