@@ -11,6 +11,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/framework_rules.h"
+#include "sim/model/vision_tower.h"
 #include "sim/plan/compressors.h"
 #include "sim/scenario/rank_placement.h"
 
@@ -208,9 +209,16 @@ void append(std::vector<Problem>& doubts, std::vector<Problem> more, const std::
 std::vector<Problem> doubts(const Model& model) {
   const std::optional<double> said = parameters_in(model.name);
   const std::int64_t total = count_parameters(model).total;
-  const double share = said ? static_cast<double>(total) / *said : 1;
+  const auto suits_name = [&](std::int64_t parameters) {
+    const double share = said ? static_cast<double>(parameters) / *said : 1;
+    return share >= kFewestOfName && share <= kMostOfName;
+  };
   std::vector<Problem> all = model.warnings;
-  if (share >= kFewestOfName && share <= kMostOfName) return all;
+  if (suits_name(total)) return all;
+  // Some names also count the vision tower.
+  if (Problems ignored;
+      model.vision && suits_name(count_parameters(with_vision_tower(model, ignored)).total))
+    return all;
   all.push_back(
       {.path = "name",
        .message = "= \"" + model.name + "\" suggests a different size than the model's " +
