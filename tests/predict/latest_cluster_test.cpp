@@ -34,7 +34,7 @@ TEST(LatestCluster, ServesOnlyPredictionsWithItsTopologyGridAndAlgorithms) {
       {"plan.dp=4"},
       {"topology.node.nic_bandwidth=100 Gb/s"},
       {"topology.fabric.nodes_per_leaf=1", "topology.fabric.oversubscription=8"},
-      {R"(collectives={"algorithm": {"all_gather": "hierarchical"}})"}};
+      {R"(collectives={"algorithm": {"all_gather": "halving_doubling"}})"}};
   const Scenario usual = two_stages_with({});
   std::set<Seconds> times = {uncached_step_time(usual)};
   for (const std::vector<std::string>& changes : variants) {
