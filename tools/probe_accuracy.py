@@ -3,7 +3,7 @@
 
 simulated  The cluster is a simulation with hidden random constants. Probes on two nodes predict 512 GPUs.
 cpu        The cluster is this machine, which must be idle. The probes and then the targets train under
-           Transformers, whose environment must be on PATH. It takes about 15 minutes.
+           Transformers, whose environment must be on PATH. It takes about 25 minutes.
 """
 import argparse
 import dataclasses
@@ -46,6 +46,7 @@ class Outcome:
     before: Any  # the output of predict --json
     after: Any  # the same with --measured
     real_s: float = 0
+    repeat_error: float = 0  # how far one real run is from another of the same target
 
     def error(self, prediction: Any) -> float:
         return float(prediction["expected_step_time_s"] / self.real_s - 1)
@@ -137,7 +138,7 @@ def trained_step_time(stepcast: Stepcast, target: Scenario, folder: pathlib.Path
 
 
 def cpu_outcomes(stepcast: Stepcast, work: pathlib.Path, hidden_size: int, kinds: list[str]) -> list[Outcome]:
-    """Probes one job of each kind, predicts it and two other jobs, and only then trains these."""
+    """Probes one job of each kind, predicts it and two other jobs, and only then trains these twice."""
     path = os.path.dirname(stepcast.program) + os.pathsep + os.environ["PATH"]
     variations: dict[str, dict[str, int]] = {
         "as probed": {}, "batch 3 x 2": {"micro_batch": 3, "steps": 2},
@@ -151,8 +152,12 @@ def cpu_outcomes(stepcast: Stepcast, work: pathlib.Path, hidden_size: int, kinds
         predicted = [Outcome(f"{kind}, {name}", stepcast.json("predict", target),
                              stepcast.json("predict", target, "--measured", folder))
                      for name, target in zip(variations, targets)]
-        for number, (outcome, target) in enumerate(zip(predicted, targets)):
-            outcome.real_s = trained_step_time(stepcast, target, work / f"{kind}-target-{number}")
+        # A shared machine changes its speed within a minute, so the other targets run in between.
+        passes = [[trained_step_time(stepcast, target, work / f"{kind}-target-{number}{letter}")
+                   for number, target in enumerate(targets)] for letter in "ab"]
+        for outcome, first, second in zip(predicted, *passes):
+            outcome.real_s = (first + second) / 2
+            outcome.repeat_error = first / second - 1
         outcomes += predicted
     return outcomes
 
@@ -161,6 +166,7 @@ def summary(outcomes: list[Outcome]) -> dict[str, float]:
     return {"targets": len(outcomes),
             "median_error_before": statistics.median(abs(one.error(one.before)) for one in outcomes),
             "median_error": statistics.median(abs(one.error(one.after)) for one in outcomes),
+            "median_repeat_error": statistics.median(abs(one.repeat_error) for one in outcomes),
             "inside": sum(one.is_inside() for one in outcomes),
             "median_half_width": statistics.median(
                 (one.after["step_time_high_s"] - one.after["step_time_low_s"]) / 2 / one.after["expected_step_time_s"]
