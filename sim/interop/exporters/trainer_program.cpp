@@ -382,9 +382,14 @@ std::string trainer_program(const Scenario& scenario, const LaunchOptions& optio
     text += program_fsdp(scenario);
   text += "trainer.train()\n";
   if (!options.dataset.empty()) text += program_saving(scenario);
-  return text +
-         "if torch.distributed.is_initialized():\n    torch.distributed.barrier()\n    "
-         "torch.distributed.destroy_process_group()\n";
+  text +=
+      "if torch.distributed.is_initialized():\n    torch.distributed.barrier()\n    "
+      "torch.distributed.destroy_process_group()\n";
+  if (runs_on_cpus(scenario) && is_sharded(scenario))
+    text +=
+        "# FSDP keeps Gloo's threads alive, and they sometimes abort while Python shuts down.\n"
+        "print(end=\"\", flush=True)\nos._exit(0)\n";
+  return text;
 }
 
 }  // namespace stepcast
