@@ -29,6 +29,10 @@ double scale_weight(const Regime& regime) {
 /// The CPU matters little until it nearly limits the step.
 double cpu_weight(const Regime& regime) { return regime.cpu_load * regime.cpu_load; }
 
+/// The stacks' CPU times are fitted where GPUs hide most of them, so they may be several times too
+/// short. Beyond a quarter of the step, a term of the logarithm would overstate that.
+double dispatch_weight(const Regime& regime) { return std::min(regime.dispatch, 0.25); }
+
 using enum ErrorScope;
 using enum Unknown;
 
@@ -45,6 +49,7 @@ constexpr ErrorTerm kTimeTerms[] = {
     {"setup.memory_bound", kSetup, kKernels, 0.2, weight_of<&Regime::memory_bound>},
     {"setup.cpu", kSetup, kCpu, 0.3, cpu_weight},
     {"setup.experts", kSetup, kExperts, 0.1, weight_of<&Regime::experts>},
+    {"setup.dispatch", kSetup, kCpu, 2, dispatch_weight},
     {"cluster.node", kCluster, kNode, 0.3, weight_of<&Regime::node_wait>},
     {"cluster.network", kCluster, kNetwork, 0.3, network_weight},
     {"cluster.scale", kCluster, kNetwork, 0.3, scale_weight},

@@ -51,6 +51,7 @@ void visit_members(Run& run, Text text, Figure figure) {
   figure("network_wait", regime.network_wait, kShareRange);
   figure("network_load", regime.network_load, kShareRange);
   figure("cpu_load", regime.cpu_load, kShareRange);
+  figure("dispatch", regime.dispatch, kShareRange);
   figure("input_sigma", regime.input_sigma, kShareRange);
   figure("transient_memory", regime.transient_memory, kShareRange);
   text("source", regime.source);

@@ -29,7 +29,10 @@ struct Regime {
   double gemm = 0, attention = 0, memory_bound = 0, node_wait = 0, network_wait = 0;
   double network_load = 0;  ///< the utilization of the busiest link between nodes
   double cpu_load = 0;      ///< the share of the step in which the CPU launches work
-  double input_sigma = 0;   ///< Report::input_sigma
+  /// This is `cpu_load` if a framework runs its kernels on the launching core, and 0 otherwise. The
+  /// simulation overlaps that work with the kernels, as on a GPU.
+  double dispatch = 0;
+  double input_sigma = 0;  ///< Report::input_sigma
   /// The share of the reserved memory that is not resident between the passes.
   double transient_memory = 0;
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/frameworks/accelerate_rules.h"
 #include "sim/plan/step_flops.h"
 #include "sim/predict/workload_regime.h"
 #include "sim/report/measured_report.h"
@@ -37,6 +38,8 @@ Regime simulated_regime(const Scenario& scenario, const Report& report) {
     kernel_share_in(regime, share) += share.time / report.step_time;
   add_link_loads(report, regime);
   regime.cpu_load = report.cpu_load;
+  if (runs_on_cpus(scenario) && scenario.stack.kernel_library.empty())
+    regime.dispatch = report.cpu_load;
   regime.input_sigma = report.input_sigma;
   regime.transient_memory = report.memory[report.fullest_stage].transient_share();
   return regime;

@@ -187,6 +187,17 @@ class Accuracy(ProbeCase):
         self.assertGreater(factors["network"], 3)
         self.assertAlmostEqual(factors["kernels"], 1, delta=0.15)
 
+    def test_on_cpus_the_overhead_of_small_probes_does_not_carry_over(self) -> None:
+        def with_overhead(scenario: dict[str, Any]) -> float:
+            predicted = self.predicted(scenario)
+            return float(predicted["step_time_s"] * (1 + 4 * predicted["evidence"]["cpu_load"]))
+        target = probe_accuracy.cpu_job(320, "ddp", micro_batch=3, steps=2)
+        self.plan(target, 2)
+        for number, probe in enumerate(self.probes(), 1):
+            probe_accuracy.write_measured(self.folder / f"probe-{number}.json", probe, with_overhead(probe))
+        after = self.predicted(target, "--measured", self.folder)
+        self.assertAlmostEqual(after["expected_step_time_s"] / with_overhead(target), 1, delta=0.05)
+
     def test_two_nodes_predict_512_gpus_of_a_cluster_with_hidden_constants(self) -> None:
         figures = probe_accuracy.summary(
             probe_accuracy.simulated_outcomes(probe_accuracy.Stepcast(STEPCAST), self.work, draws=2, seed=1))
