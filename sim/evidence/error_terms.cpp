@@ -30,7 +30,7 @@ double scale_weight(const Regime& regime) {
 double cpu_weight(const Regime& regime) { return regime.cpu_load * regime.cpu_load; }
 
 /// The stacks' CPU times are fitted where GPUs hide most of them, so they may be several times too
-/// short. Beyond a quarter of the step, a term of the logarithm would overstate that.
+/// short. The weight is capped, because the overhead adds to the step and does not multiply it.
 double dispatch_weight(const Regime& regime) { return std::min(regime.dispatch, 0.25); }
 
 using enum ErrorScope;

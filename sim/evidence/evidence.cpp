@@ -99,6 +99,7 @@ std::vector<Observation> runs_beside(const Regime& regime, std::span<const Obser
 }  // namespace
 
 std::span<const Observation> shipped_runs() {
+  // The table is never destroyed, which would delay the end of every prediction.
   static const auto& runs = *new std::vector(read_observation_table(kRunTable[0].text));
   return runs;
 }

@@ -34,7 +34,7 @@ constexpr double kFamilySlack = 1.1;
 /// After the thorough budget, a plan is simulated if its estimate exceeds the best plan by at most
 /// this share of what the best plan's bound has missed, and by at most the second figure.
 constexpr double kErrorOfEstimates = 0.25, kMostEstimateSlack = 0.02;
-/// A variant of simulated plans must then promise this gain instead.
+/// From half of that budget on, a variant of simulated plans must promise this gain.
 constexpr double kLeastGainOfVariant = 0.005;
 /// Memory bounds are about this much of the capacity too low.
 constexpr double kMemoryBoundGap = 0.02;

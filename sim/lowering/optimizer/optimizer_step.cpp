@@ -174,6 +174,7 @@ void OptimizerStep::update_elementwise(const std::vector<UpdatedTensor>& tensors
                              : kNone;
   Compute update = update_of(tensors);
   // The kernel's traffic is that of fp32 state, so 16-bit state is timed as fewer parameters.
+  // Live launchers take their sizes from the operands.
   if (step_.formats.has_half_moments()) {
     const Kernel one{.kind = update.kernel.kind, .dtype = update.kernel.dtype, .dims = {1}};
     std::int64_t& count = update.kernel.dims[0];
