@@ -18,9 +18,7 @@ void read_program_adapters(Config& config, FineTune& tune) {
   adapters.alpha = config.number("lora_alpha", 8);
   adapters.dropout = config.number("lora_dropout", 0);
   if (config.is_used("adapter_name_or_path"))
-    tune.assume("the saved adapters in " + config.word("adapter_name_or_path") +
-                ", which were not read, have rank " + std::to_string(adapters.rank) +
-                "; --set lora_r=N gives the r of their adapter_config.json");
+    assume_saved_rank(config.word("adapter_name_or_path"), "lora_r", tune);
   else if (!config.has("lora_r"))
     tune.assume("the adapters have PEFT's default rank, 8; --set lora_r=N changes that");
   if (!config.has("lora_target_modules"))

@@ -60,9 +60,7 @@ void read_finetuning_type(Config& config, FineTune& tune) {
   read_lora_targets(config, "lora_target", tune);
   read_modules_to_save(config, "additional_target", tune);
   if (!config.words("adapter_name_or_path").empty() && !config.on("create_new_adapter"))
-    tune.assume("the saved adapters in " + config.words("adapter_name_or_path").back() +
-                ", which were not read, have rank " + std::to_string(adapters.rank) +
-                "; --set lora_rank=N gives the r of their adapter_config.json");
+    assume_saved_rank(config.words("adapter_name_or_path").back(), "lora_rank", tune);
 }
 
 /// Returns the file of each data set by dataset_info.json, or "" for one that is not local.

@@ -199,4 +199,10 @@ void read_modules_to_save(Config& config, const std::string& key, FineTune& tune
   }
 }
 
+void assume_saved_rank(const std::string& folder, const std::string& rank_key, FineTune& tune) {
+  tune.assume("the saved adapters in " + folder + ", which were not read, have rank " +
+              std::to_string(tune.adapters.rank) + "; --set " + rank_key +
+              "=N gives the r of their adapter_config.json");
+}
+
 }  // namespace stepcast

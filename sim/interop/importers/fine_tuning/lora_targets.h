@@ -12,4 +12,8 @@ void read_lora_targets(Config& config, const std::string& key, FineTune& tune);
 /// Sets the modules that are trained in full from `key`, PEFT's modules_to_save.
 void read_modules_to_save(Config& config, const std::string& key, FineTune& tune);
 
+/// Reports that the adapters saved in `folder` are assumed to have the rank in `tune`, which the
+/// setting `rank_key` changes.
+void assume_saved_rank(const std::string& folder, const std::string& rank_key, FineTune& tune);
+
 }  // namespace stepcast

@@ -29,10 +29,7 @@ void read_swift_adapters(Config& config, FineTune& tune) {
   adapters.targets = {"all_linear"};
   read_lora_targets(config, config.first_of("target_regex target_modules"), tune);
   read_modules_to_save(config, "modules_to_save", tune);
-  if (config.is_used("adapters"))
-    tune.assume("the saved adapters in " + config.word("adapters") +
-                ", which were not read, have rank " + std::to_string(adapters.rank) +
-                "; --set lora_rank=N gives the r of their adapter_config.json");
+  if (config.is_used("adapters")) assume_saved_rank(config.word("adapters"), "lora_rank", tune);
 }
 
 void read_swift_data(Config& config, FineTune& tune) {
