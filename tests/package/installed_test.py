@@ -96,6 +96,17 @@ class Installed(unittest.TestCase):
         example = "\n".join(re.findall(r"^//   (.*)$", comment, re.MULTILINE))
         self.assertRegex(run(self.build("example", example), cwd=self.empty), r"^[\d.]+ s\n$")
 
+    def test_the_examples_of_the_manual_build_and_run(self):
+        pages = "".join(page.read_text() for page in sorted((self.prefix / "share/stepcast/tools/manual").glob("*.md")))
+        examples = re.findall(r"^```cpp\n(.*?)^```", pages, re.MULTILINE | re.DOTALL)
+        self.assertGreaterEqual(len(examples), 2)
+        work, inputs = self.folder / "work", SOURCE / "tools/manual/examples"
+        work.mkdir()
+        run(self.program, "import", "auto", inputs / "pretrain.sh", "--log", inputs / "pretrain.log", "--topology",
+            "h100", "-o", work / "mine.json")
+        for number, example in enumerate(examples):
+            self.assertRegex(run(self.build(f"manual-{number}", example), cwd=work), r"[\d.]+ m?s\b")
+
     def test_the_manual_has_every_command(self):
         page = self.prefix / "share" / "man" / "man1" / "stepcast.1"
         commands = re.findall(r"^  ([a-z-]+) ", run(self.program, "--help").split("Usage:")[1], re.MULTILINE)
