@@ -13,12 +13,13 @@ namespace {
 
 constexpr std::string_view kTargetRecord = "target.capture.gz";
 
-/// Returns the captured command as shell words, or "" if the record does not have all of it.
+/// Returns the captured command as shell words. If the record hides some of it, the target's
+/// scenario stands for it, which works where the user has captured it.
 std::string captured_command(const std::string& record) {
   const std::string command = load_record(record).ranks.front().header.command;
-  if (command.find_first_of("<'") != std::string::npos || command.ends_with("...")) return "";
   const std::vector<std::string> words = split_at(command, " ");
-  if (words.empty()) return "";
+  if (words.empty() || command.find_first_of("<'") != std::string::npos || command.ends_with("..."))
+    return " \"$here/" + std::string(kProbeTargetFile) + "\"";
   std::string text = words[0].starts_with('-') || words[0].ends_with(".py") ? " python3" : "";
   for (const std::string& word : words) text += " " + shell_word(word);
   return text;
@@ -32,7 +33,6 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 (($# > 0)) || set --)script" +
          command + R"script(
-(($# > 0)) || { echo "usage: $0 COMMAND...; the record does not have the whole command"; exit 2; }
 profile() {
   stepcast profile --for "$here/$1.json" --run-compiled -o "$here/device-profile.json"
 }

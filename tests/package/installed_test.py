@@ -49,7 +49,7 @@ class Installed(unittest.TestCase):
         self.assertIn(f"models  ({self.prefix}/share/stepcast/models)", run(self.program, "list", cwd=self.empty))
 
     def test_captures_from_any_folder(self):
-        for library in ("null_driver", "python_hook"):
+        for library in ("null_driver", "preload"):
             self.assertTrue((self.prefix / f"lib/stepcast/libstepcast_{library}.so").exists())
         if python := os.environ.get("STEPCAST_PYTHON"):
             script = pathlib.Path(__file__).resolve().parents[2] / "tools/manual/examples/train.py"

@@ -7,9 +7,10 @@ from captures import GPT, PARAMETERS, PYTHON, InAFolder, main
 SHELL_SCRIPT = f"""set -e
 LAYERS=$(python -c "print(2)")
 python prepare.py > prepared
-export PYTHONPATH=/nowhere
+cat prepared
+export PYTHONPATH=/nowhere LD_PRELOAD=libm.so.6
 torchrun --nnodes 2 --nproc-per-node 8 --rdzv-endpoint node1:29500 {GPT} --layers $LAYERS
-touch uploaded
+echo uploaded
 """
 FORKING_SCRIPT = """import os, runpy, torch.multiprocessing as mp
 def run(rank):
@@ -38,8 +39,8 @@ class Launchers(InAFolder):
         (self.folder / "run.sh").write_text(SHELL_SCRIPT)
         capture = self.capture("run.sh", 0)
         self.assertEqual((capture.report["plan"], capture.sent("all_reduce")), ("dp 16", 4 * PARAMETERS))
-        self.assertEqual((self.folder / "prepared").read_text(), "tokens\n")
-        self.assertFalse((self.folder / "uploaded").exists())
+        self.assertIn("\ntokens\n", capture.done.stderr)
+        self.assertNotIn("uploaded", capture.done.stderr)
 
     def test_gpus_replaces_the_count_of_a_launcher(self) -> None:
         capture = self.capture(f"accelerate launch --multi_gpu --num_processes 4 {GPT}", 32)

@@ -7,10 +7,12 @@ import json
 import os
 import pathlib
 import shutil
+import stat
 import subprocess
 import sys
 import tempfile
 import unittest
+import zlib
 from typing import Any
 
 FOLDER = pathlib.Path(__file__).resolve().parents[1] / "capture"
@@ -21,11 +23,25 @@ LAYER_WEIGHTS, HEAD_WEIGHTS = 2 * 12 * 256 * 256, 1024 * 256
 PARAMETERS = LAYER_WEIGHTS + 2 * HEAD_WEIGHTS + 2 * 4 * 256
 
 
-def stepcast(folder: pathlib.Path, *words: str) -> subprocess.CompletedProcess[str]:
-    variables = {"PATH": os.pathsep.join([os.path.dirname(PYTHON), os.environ["PATH"]]), "OMP_NUM_THREADS": "1",
-                 "HF_HUB_OFFLINE": "1", "XDG_CACHE_HOME": str(CACHE)}
-    return subprocess.run([os.environ["STEPCAST_BINARY"], *words], cwd=folder, env={**os.environ, **variables},
-                          capture_output=True, text=True)
+def environment(**others: str) -> dict[str, str]:
+    return {**os.environ, "PATH": os.pathsep.join([os.path.dirname(PYTHON), os.environ["PATH"]]),
+            "OMP_NUM_THREADS": "1", "HF_HUB_OFFLINE": "1", "XDG_CACHE_HOME": str(CACHE), **others}
+
+
+def stepcast(folder: pathlib.Path, *words: str, input: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([os.environ["STEPCAST_BINARY"], *words], cwd=folder, env=environment(**variables),
+                          input=input, capture_output=True, text=True)
+
+
+def tree_of(folder: pathlib.Path) -> dict[str, Any]:
+    """Returns all that can be changed about the files below `folder`. Any change of a file sets its ctime."""
+    tree = {}
+    for parent, folders, files in os.walk(folder):
+        for path in (pathlib.Path(parent, name) for name in [".", *folders, *files]):
+            facts = path.lstat()
+            contents = path.read_bytes() if stat.S_ISREG(facts.st_mode) and facts.st_size < 1 << 24 else b""
+            tree[str(path)] = facts.st_mode, facts.st_size, facts.st_mtime_ns, facts.st_ctime_ns, zlib.crc32(contents)
+    return tree
 
 
 class Capture:

@@ -11,6 +11,7 @@
 #include "sim/scenario/references.h"
 #include "sim/stepcast.h"
 #include "sim/stragglers/report.h"
+#include "tools/cli/capture/recipes.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/heap.h"
 #include "tools/cli/common/memory_fit.h"
@@ -139,6 +140,7 @@ int predict_command(const PredictArguments& arguments) {
   const ScenarioSource source = arguments.scenario.source(library);
   if (source.is_rl(library)) return predict_rl_step(arguments, source.load_rl(library));
   Scenario even = source.load(library);
+  warn_if_outdated(even);
   even.run.tokens = arguments.tokens.value_or(even.run.tokens);
   SimulateOptions options = arguments.simulation.options();
   options.spans = !arguments.trace.empty() || !arguments.page.empty();

@@ -117,6 +117,7 @@ bool is_open_to_other_gpus(const Scenario& captured, const ScenarioArguments& ar
 
 void capture_again_for(OfferQuestion& question, const Scenario& captured, const Library& library) {
   const std::string& file = captured.recorded->origin.file;
+  warn_if_outdated(captured);
   if (const auto recipe = remembered_recipe(file))
     question.capture = [=](const Topology& topology, std::int64_t gpus) {
       return captured_again(file, *recipe, topology, gpus, {}, library);

@@ -13,6 +13,7 @@
 #include "sim/base/json_writer.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/output.h"
+#include "tools/cli/isolation/interrupts.h"
 #include "tools/cli/run_command.h"
 
 namespace stepcast::cli {
@@ -87,6 +88,7 @@ int worker_command() {
     json.member("message", given.message);
     json.end_object();
     print(json.text());
+    abort_if_interrupted();
   }
   return 0;
 }

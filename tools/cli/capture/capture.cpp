@@ -5,12 +5,15 @@
 
 #include "sim/base/copy_json.h"
 #include "sim/base/file_io.h"
+#include "sim/base/file_pieces.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/named_by.h"
 #include "sim/scenario/resolve.h"
 #include "sim/stepcast.h"
-#include "tools/cli/capture/recapture.h"
+#include "sim/workload/recorded_step.h"
+#include "tools/cli/capture/recipes.h"
+#include "tools/cli/capture/user_command.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/progress.h"
@@ -23,7 +26,7 @@ struct CaptureArguments {
   std::vector<std::string> command;
   CaptureRecipe recipe;
   std::int64_t gpus = 0, tokens_per_step = 0, samples_per_step = 0, measured_steps = 0;
-  bool json = false;
+  bool json = false, closes_network = false;
 };
 
 /// `measured` is the JSON of that field, or empty.
@@ -56,6 +59,47 @@ std::string captured_scenario(const CaptureArguments& arguments,
   return json.text();
 }
 
+/// A scenario in place of the script stands for the command that has captured it.
+CaptureRecipe recipe_of(const CaptureArguments& arguments, const Library& library) {
+  const std::vector<std::string> words =
+      arguments.command.empty() ? std::vector{arguments.script} : arguments.command;
+  CaptureRecipe recipe = arguments.recipe;
+  for (std::string& stand_in : recipe.stand_ins)
+    if (stand_in.ends_with(".py")) stand_in = std::filesystem::absolute(stand_in);
+  if (words.size() > 1 || !words.front().ends_with(".json")) {
+    recipe.command = user_command(words);
+  } else {
+    const InputGuard may_be_the_output;
+    const Scenario earlier = load_scenario(words.front(), library);
+    const auto known =
+        earlier.recorded ? remembered_recipe(earlier.recorded->origin.file) : std::nullopt;
+    if (!known)
+      throw Error(ErrorKind::kUsage, words.front() +
+                                         " was not captured by this user on this machine, so its "
+                                         "command is not known; give the command instead");
+    recipe.command = known->command;
+    recipe.stand_ins.insert(recipe.stand_ins.begin(), known->stand_ins.begin(),
+                            known->stand_ins.end());
+    recipe.force |= known->force;
+    if (recipe.most_steps == CaptureRecipe().most_steps) recipe.most_steps = known->most_steps;
+  }
+  recipe.command.closes_network |= arguments.closes_network;
+  return recipe;
+}
+
+/// Replaces both files or neither, as far as a full disk or an interrupt is concerned.
+void write_capture(const CaptureArguments& arguments, const std::filesystem::path& record,
+                   const Recording& recording, const CaptureRecipe& recipe) {
+  const DeferInterrupts whole;
+  ReplacingFile record_file(record), scenario_file(arguments.output);
+  record_file.write(recording.record);
+  scenario_file.write(captured_scenario(arguments, record, ""));
+  record_file.commit();
+  scenario_file.commit();
+  remember_recipe(recipe, record);
+  std::fprintf(stderr, "capture: wrote %s and %s\n", arguments.output.c_str(), record.c_str());
+}
+
 int capture_command(CaptureArguments arguments) {
   if (arguments.output == "-")
     throw Error(ErrorKind::kUsage, "--output needs a file, since the record is written beside it");
@@ -65,20 +109,18 @@ int capture_command(CaptureArguments arguments) {
   const std::filesystem::path record =
       std::filesystem::path(arguments.output).replace_extension(".capture.gz");
   check_can_write(record);
-  CaptureRecipe& recipe = arguments.recipe;
-  recipe.command =
-      user_command(arguments.command.empty() ? std::vector{arguments.script} : arguments.command);
-  for (std::string& stand_in : recipe.stand_ins)
-    if (stand_in.ends_with(".py")) stand_in = std::filesystem::absolute(stand_in);
-  arguments.gpus = record_script(recipe, topology, arguments.gpus, record, library);
-  remember_recipe(recipe, record);
-  write_output(arguments.output, captured_scenario(arguments, record, ""));
-  std::fprintf(stderr, "capture: wrote %s and %s\n", arguments.output.c_str(), record.c_str());
-  if (arguments.measured_steps > 0)
-    write_output(arguments.output,
-                 captured_scenario(arguments, record,
-                                   measure_script(recipe, topology, arguments.gpus,
-                                                  arguments.measured_steps, library)));
+  CaptureRecipe recipe = recipe_of(arguments, library);
+  const Recording recording = record_script(recipe, topology, arguments.gpus, library);
+  arguments.gpus = recording.gpus;
+  write_capture(arguments, record, recording, recipe);
+  abort_if_interrupted();
+  if (arguments.measured_steps > 0) {
+    const std::string measured =
+        measure_script(recipe, topology, arguments.gpus, arguments.measured_steps, library);
+    const DeferInterrupts whole;
+    write_output(arguments.output, captured_scenario(arguments, record, measured));
+  }
+  abort_if_interrupted();
   const InputGuard reading;  // The outputs are the inputs from here on.
   const Scenario scenario = load_scenario(arguments.output, library);
   const Prediction prediction = [&] {
@@ -99,7 +141,7 @@ void add_capture(Options& options, std::function<int()>& run) {
   options
       .add("script", arguments->script,
            "the training script, or after -- the command that starts it, such as -- torchrun "
-           "--nproc-per-node 8 train.py ARGS...")
+           "--nproc-per-node 8 train.py ARGS...; an earlier capture's scenario repeats its command")
       .required()
       .or_command(arguments->command);
   options
@@ -142,6 +184,8 @@ void add_capture(Options& options, std::function<int()>& run) {
            "20)")
       .between(1, 10'000)
       .bare_means("20");
+  options.add("--no-network", arguments->closes_network,
+              "keep the script off the network, so that it cannot change remote storage");
   options.add("--json", arguments->json, "print JSON instead of the table");
   run = [arguments] { return capture_command(*arguments); };
 }

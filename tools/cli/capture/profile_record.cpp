@@ -9,12 +9,11 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/temporary_folder.h"
 #include "sim/frameworks/accelerate_rules.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/stepcast.h"
 #include "sim/workload/recorded_step.h"
-#include "tools/cli/capture/recapture.h"
+#include "tools/cli/capture/recipes.h"
 #include "tools/cli/commands.h"
 
 namespace stepcast::cli {
@@ -48,16 +47,18 @@ JsonDocument time_operators(const RecordProfileArguments& arguments, const Scena
   const std::string python = !arguments.python.empty() ? arguments.python
                              : knows_python            ? recipe->python
                                                        : "python3";
-  const TemporaryFolder folder("profile");
-  const std::string result = folder.file("result");
-  const int code =
-      run_until({.words = {python, "-B", recorder_file("timing/__main__.py", library),
-                           request_of(arguments, scenario, recipe.has_value(), result)}},
-                "");
-  if (code != 0)
-    throw Error(code == static_cast<int>(ErrorKind::kUnsupported) ? ErrorKind::kUnsupported
-                                                                  : ErrorKind::kLiveRank,
-                scenario.file + ": its operators were not timed; the reason is above");
+  IsolatedRun isolated;
+  const std::string result = isolated.shared_folder() + "/result";
+  const Ending ending =
+      isolated.run({.words = {python, "-B", recorder_file("timing/__main__.py", library),
+                              request_of(arguments, scenario, recipe.has_value(), result)},
+                    .closes_network = recipe && recipe->command.closes_network},
+                   "profile: your PyTorch runs the step's operators.");
+  if (ending.code != 0)
+    isolated.fail(ending,
+                  ending.code == static_cast<int>(ErrorKind::kUnsupported) ? ErrorKind::kUnsupported
+                                                                           : ErrorKind::kLiveRank,
+                  scenario.file + ": its operators were not timed; the reason is above");
   return read_json_file(result);
 }
 
@@ -142,6 +143,7 @@ int profile_record(const RecordProfileArguments& arguments) {
   DeviceProfile profile = profile_to_extend(arguments, scenario, library);
   const Report before = predict(scenario).report;
   const JsonValue result = time_operators(arguments, scenario, library).root();
+  abort_if_interrupted();
   Problems problems;
   TimedOperators timed = read_timed_operators(*result.member("operators"), problems);
   problems.raise_if_any();

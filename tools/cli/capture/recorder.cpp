@@ -3,25 +3,25 @@
 #include <unistd.h>
 
 #include <cstdio>
-#include <cstdlib>
 #include <filesystem>
 
 #include "sim/base/file_io.h"
+#include "sim/base/input_guard.h"
 #include "sim/base/json_fields.h"
 #include "sim/base/json_list.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/program_part.h"
-#include "sim/base/temporary_folder.h"
 #include "sim/predict/load/load_capture.h"
+#include "tools/cli/capture/user_command.h"
+#include "tools/preload/protocol.h"
 
 namespace stepcast::cli {
 namespace {
 
 struct Run {
-  const CaptureRecipe& recipe;
+  CaptureRecipe& recipe;
   const Topology& topology;
   std::int64_t gpus = 0, measured_steps = 0;
-  std::string output;
 };
 
 void require_capturable(const Topology& topology, std::int64_t gpus) {
@@ -35,15 +35,13 @@ void require_capturable(const Topology& topology, std::int64_t gpus) {
 }
 
 /// Returns the JSON of tools/python/stepcast_capture/settings.py.
-std::string settings_of(const Run& run, const std::string& folder) {
+std::string settings_of(const Run& run, const IsolatedRun& isolated) {
   const Device& device = run.topology.device;
-  const std::vector<std::string>& words = run.recipe.command.words;
-  const bool is_python = std::filesystem::path(words[0]).filename().string().starts_with("python");
   JsonWriter json(JsonWriter::Layout::kOneLine);
   json.begin_object();
-  write_list(json, "command", {words.begin() + (is_python ? 1 : 0), words.end()});
-  json.member("output", std::filesystem::absolute(run.output).string());
-  json.member("folder", folder);
+  json.member("command", shown_command(run.recipe.command));
+  json.member("folder", isolated.shared_folder());
+  json.member("cache", isolated.cache_folder());
   json.member("owner", getpid());
   json.member("gpus", std::max<std::int64_t>(run.gpus, 1));
   json.member("gpus_are_stated", run.gpus > 0);
@@ -62,70 +60,79 @@ std::string settings_of(const Run& run, const std::string& folder) {
   return json.text();
 }
 
-/// Returns LD_PRELOAD with the hook. That variable cannot hold a path with spaces, hence the link.
-std::string preload_of(const UserCommand& command, const TemporaryFolder& folder) {
-  const std::filesystem::path hook = program_part("libstepcast_python_hook.so");
-  if (!std::filesystem::exists(hook))
-    throw Error(ErrorKind::kIo, hook.string() + " is missing; install stepcast again");
-  std::filesystem::create_symlink(hook, folder.file("hook.so"));
-  const char* const inherited = std::getenv("LD_PRELOAD");
-  std::string others = inherited != nullptr ? inherited : "";
-  for (const std::string& variable : command.variables)
-    if (variable.starts_with("LD_PRELOAD=")) others = variable.substr(variable.find('=') + 1);
-  return "LD_PRELOAD=" + folder.file("hook.so") + (others.empty() ? "" : ":" + others);
-}
-
-/// Returns the outcome that settings.py has written, if it is a success.
-JsonDocument run_recorder(const Run& run, const Library& library) {
-  const TemporaryFolder folder("capture");
+/// Returns what the recorder has written, and completes the recipe.
+Recording run_recorder(const Run& run, const std::string& introduction, const Library& library) {
+  IsolatedRun isolated;
+  const std::filesystem::path recorder = recorder_file("__main__.py", library);
   UserCommand command = run.recipe.command;
-  command.variables.insert(
-      command.variables.end(),
-      {preload_of(command, folder), "STEPCAST_RECORDER=" + recorder_file("__main__.py", library),
-       "STEPCAST_SETTINGS=" + settings_of(run, folder.path())});
-  const int code = run_until(command, folder.file("outcome"));
-  if (!std::filesystem::exists(folder.file("outcome"))) {
-    const std::string reason = std::filesystem::exists(folder.file("no-step"))
-                                   ? read_text_file(folder.file("no-step"), kMaxJsonBytes)
-                               : code == 0 ? "it has run no Python script that imports PyTorch"
-                                           : "its output is above";
-    throw Error(code == static_cast<int>(ErrorKind::kUnsupported) ? ErrorKind::kUnsupported
-                                                                  : ErrorKind::kInput,
-                "the command ended with the code " + std::to_string(code) +
-                    ", and without a training step: " + reason);
+  command.variables.push_back(preload::kRecorderVariable + ("=" + recorder.string()));
+  command.variables.push_back(preload::kSettingsVariable + ("=" + settings_of(run, isolated)));
+  if (const std::string scheme = remote_storage_in(run.recipe.command);
+      !scheme.empty() && !command.closes_network)
+    std::fprintf(stderr,
+                 "capture: warning: the command names an %s address, where the script can write "
+                 "and delete for real; --no-network prevents that\n",
+                 scheme.c_str());
+  const auto start = std::chrono::system_clock::now();
+  const Ending ending = isolated.run(command, introduction);
+  const InputGuard not_inputs;
+  if (ending.outcome.empty()) {
+    const std::string no_step = isolated.shared_folder() + "/no-step";
+    const std::string reason = ending.code != 0 ? "its output is above"
+                               : std::filesystem::exists(no_step)
+                                   ? read_text_file(no_step, kMaxJsonBytes)
+                                   : "it has run no Python script that imports PyTorch";
+    isolated.fail(ending,
+                  ending.code == static_cast<int>(ErrorKind::kUnsupported) ? ErrorKind::kUnsupported
+                                                                           : ErrorKind::kInput,
+                  "the command ended with the code " + std::to_string(ending.code) +
+                      ", and without a training step: " + reason);
   }
-  JsonDocument outcome = read_json_file(folder.file("outcome"));
-  if (const auto message = outcome.root().member("message"))
-    throw Error(static_cast<ErrorKind>(*outcome.root().member("code")->as_integer()),
-                *message->as_string());
-  return outcome;
+  const JsonValue outcome = parse_json(ending.outcome, "the recorder's outcome").root();
+  if (const auto message = outcome.member("message"))
+    isolated.fail(ending, static_cast<ErrorKind>(*outcome.member("code")->as_integer()),
+                  *message->as_string());
+  run.recipe.python = *outcome.member("python")->as_string();
+  run.recipe.inputs = inputs_among(isolated.files_read(), start,
+                                   {recorder.parent_path(), isolated.cache_folder(),
+                                    std::filesystem::path(isolated.shared_folder()).parent_path()});
+  return {read_file_bytes(isolated.shared_folder() + "/output", kMostRecordBytes),
+          *outcome.member("gpus")->as_integer()};
 }
 
 }  // namespace
 
-std::int64_t record_script(CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
-                           const std::string& file, const Library& library) {
+Recording record_script(CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
+                        const Library& library) {
   require_capturable(topology, gpus);
-  std::fprintf(
-      stderr,
-      "capture: your script really runs, as rank 0 on %s, %s. Checkpoints and trackers "
-      "are off, but it may write other files\n",
-      (gpus > 0 ? std::to_string(gpus) + " x " + topology.device.name : topology.name).c_str(),
-      topology.device.generation == "cpu" ? "for a few steps" : "on fake tensors");
-  const JsonValue outcome = run_recorder({recipe, topology, gpus, 0, file}, library).root();
-  recipe.python = *outcome.member("python")->as_string();
-  gpus = *outcome.member("gpus")->as_integer();
-  require_capturable(topology, gpus);
-  return gpus;
+  Recording recording = run_recorder(
+      {recipe, topology, gpus, 0},
+      "capture: your script really runs, as rank 0 on " +
+          (gpus > 0 ? std::to_string(gpus) + " x " + topology.device.name : topology.name) +
+          (topology.device.generation == "cpu" ? ", for a few steps." : ", on fake tensors."),
+      library);
+  abort_if_interrupted();
+  require_capturable(topology, recording.gpus);
+  return recording;
 }
 
-std::string measure_script(const CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
+std::string measure_script(CaptureRecipe recipe, const Topology& topology, std::int64_t gpus,
                            std::int64_t steps, const Library& library) {
-  std::fprintf(stderr, "capture: training for real on %s of this machine\n",
-               counted(gpus, "device").c_str());
-  const TemporaryFolder folder("measure");
-  run_recorder({recipe, topology, gpus, steps, folder.file("measured")}, library);
-  return read_text_file(folder.file("measured"), kMaxJsonBytes);
+  const std::string introduction =
+      "capture: training for real on " + counted(gpus, "device") + " of this machine.";
+  Recording recording = run_recorder({recipe, topology, gpus, steps}, introduction, library);
+  abort_if_interrupted();
+  return std::move(recording.record);
+}
+
+std::string recorder_file(const std::string& file, const Library& library) {
+  const std::string inside = "tools/python/stepcast_capture/" + file;
+  std::vector<std::string> roots = library.further;
+  roots.push_back(library.root);
+  for (const std::filesystem::path root : roots)
+    if (std::filesystem::exists(root / inside)) return std::filesystem::absolute(root / inside);
+  throw Error(ErrorKind::kIo,
+              inside + " is not among the files in " + library.root + "; install stepcast again");
 }
 
 }  // namespace stepcast::cli

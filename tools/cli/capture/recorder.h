@@ -2,11 +2,13 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "sim/scenario/scenario.h"
-#include "tools/cli/capture/user_process.h"
+#include "tools/cli/capture/script_inputs.h"
+#include "tools/cli/isolation/isolated_run.h"
 
 namespace stepcast::cli {
 
@@ -16,16 +18,26 @@ struct CaptureRecipe {
   std::vector<std::string> stand_ins = {};
   std::int64_t most_steps = 6;
   bool force = false;
-  std::string python = {};  ///< the interpreter that trained, once that is known
+  /// These two are known after the capture. Recipes of d5d8a3f8 have no inputs.
+  std::string python = {};  ///< the interpreter that trained
+  std::optional<ScriptInputs> inputs = {};
 };
 
-/// Writes the record to `file`, sets `recipe.python`, and returns the number of ranks. That is
-/// `gpus`, or what the command states if `gpus` is 0. Throws Error with the recorder's message.
-std::int64_t record_script(CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
-                           const std::string& file, const Library& library);
+struct Recording {
+  std::string record;  ///< the bytes of its file
+  std::int64_t gpus = 0;
+};
+
+/// Captures `gpus` ranks, or as many as the command states if that is 0, and completes `recipe`.
+/// Throws Error with the recorder's message, and what IsolatedRun::run() throws.
+Recording record_script(CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
+                        const Library& library);
 
 /// Really trains on this machine, and returns the scenario field `measured` for `steps` steps.
-std::string measure_script(const CaptureRecipe& recipe, const Topology& topology, std::int64_t gpus,
+std::string measure_script(CaptureRecipe recipe, const Topology& topology, std::int64_t gpus,
                            std::int64_t steps, const Library& library);
+
+/// Returns the path of `file` in the recorder's package. Throws Error(kIo) if it is not there.
+std::string recorder_file(const std::string& file, const Library& library);
 
 }  // namespace stepcast::cli

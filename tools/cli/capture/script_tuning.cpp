@@ -31,7 +31,10 @@ class ScriptVariants {
         library_(library),
         base_(load_scenario(scenario, library)),
         recipe_(remembered_recipe(base_.recorded->origin.file)) {
-    if (std::ranges::none_of(fields, is_script_argument)) return;
+    if (std::ranges::none_of(fields, is_script_argument)) {
+      warn_if_outdated(base_);
+      return;
+    }
     if (!recipe_)
       throw Error(
           ErrorKind::kUnsupported,

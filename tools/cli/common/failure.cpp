@@ -4,6 +4,7 @@
 #include <new>
 
 #include "sim/base/input_guard.h"
+#include "tools/cli/common/abort.h"
 
 namespace stepcast::cli {
 
@@ -11,6 +12,8 @@ Failure failure_of(const std::exception_ptr& thrown) {
   try {
     std::rethrow_exception(thrown);
   } catch (const Error& error) {
+    return {.text = error.what(), .kind = error.kind()};
+  } catch (const Abort& error) {
     return {.text = error.what(), .kind = error.kind()};
   } catch (const OutputIsInput& error) {
     return {.text = error.what(), .kind = ErrorKind::kUsage};

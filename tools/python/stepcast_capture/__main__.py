@@ -1,5 +1,5 @@
-"""Each Python of a captured command runs this file in front of its script (python_hook.cpp)."""
-import pathlib
+"""Each Python of a captured command runs this file in front of its program (tools/preload/python_hook.cpp)."""
+import os
 import sys
 
 
@@ -8,7 +8,10 @@ def main() -> None:
         print(f"capture: {sys.executable} is older than Python 3.10; use a later one", file=sys.stderr)
         sys.exit(6)
     # The package is found beside this file, and its modules must not hide those of the script.
-    sys.path[:] = [str(pathlib.Path(__file__).parents[1]), *sys.path[not getattr(sys.flags, "safe_path", False):]]
+    own = not getattr(sys.flags, "safe_path", sys.flags.isolated)
+    sys.path[:] = [os.path.dirname(os.path.dirname(__file__)), *sys.path[own:]]
+    from stepcast_capture.caches import keep_bytecode
+    keep_bytecode(os.environ["STEPCAST_CACHE"])
     from stepcast_capture import rank, ranks
     from stepcast_capture.settings import Settings
     del sys.path[0]

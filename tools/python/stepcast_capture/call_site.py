@@ -13,6 +13,8 @@ from typing import Any
 
 import torch
 
+from stepcast_capture.command import INLINE_FILE
+
 MODULE_CALL = torch.nn.Module._call_impl.__code__
 FRAMEWORK_FOLDERS = tuple(os.path.dirname(file) + os.sep for file in (torch.__file__, __file__))
 # DDP, torch.compile, FSDP1 and activation checkpointing hold a module under these names.
@@ -31,6 +33,8 @@ class CallSite:
 def _shown_file(code: CodeType) -> tuple[str, bool]:
     """Returns the path under which a record shows the file of `code`, or "", and whether the user wrote it."""
     file = code.co_filename
+    if file == INLINE_FILE:
+        return file, True
     if file.startswith(("<", *FRAMEWORK_FOLDERS)) or "torchinductor" in file or code.co_name == "call":
         return "", False
     if "-packages" + os.sep in file:

@@ -1,43 +1,28 @@
-"""Reads the user's command: which script or module it starts, and which of its arguments are secrets."""
+"""Reads and runs the program that follows Python's own options."""
 from __future__ import annotations
 
 import dataclasses
 import importlib
+import linecache
 import os
-import re
 import runpy
 import sys
+import types
 
 from stepcast_capture.settings import USAGE, fail
 
-HIDDEN = "<hidden>"
-SECRET_NAME = re.compile(
-    r"(^|[-_.])(token|secret|passw(or)?d|credentials?|auth|(api|access|private|wandb)[-_]?key)$", re.I)
-SECRET_VALUE = re.compile(
-    r"\b(hf_|sk-|gh[pousr]_|xox[a-z]-|AKIA)[\w-]{12,}|(?<=://)[^/@\s]+(?=@)|(?<=[?&])\w+=[^&\s]{16,}")
 # These programs and modules start the ranks of another program.
 LAUNCHERS = ("torchrun", "accelerate", "accelerate-launch", "deepspeed", "ds", "torch.distributed.run",
              "torch.distributed.launch", "accelerate.commands.launch", "deepspeed.launcher.runner")
-
-
-def shown_command(words: list[str]) -> str:
-    """Returns the command without its secrets."""
-    shown = []
-    for before, word in zip(["", *words], words):
-        name, equals, _ = word.partition("=")
-        if equals and SECRET_NAME.search(name):
-            word = f"{name}={HIDDEN}"
-        elif before.startswith("-") and SECRET_NAME.search(before) and not word.startswith("--"):
-            word = HIDDEN
-        shown.append(SECRET_VALUE.sub(HIDDEN, word))
-    return " ".join(f"'{word}'" if " " in word else word for word in shown)
+INLINE_FILE = "<command>"  # the file name of a program from -c or from standard input
 
 
 @dataclasses.dataclass
 class Program:
-    name: str
-    is_module: bool
+    name: str  # a file, a module, "-c" or "-"
     arguments: list[str]
+    is_module: bool = False
+    text: str | None = None  # the source of a program that has no file
 
     @property
     def is_launcher(self) -> bool:
@@ -45,10 +30,16 @@ class Program:
 
     def run(self) -> None:
         sys.argv = [self.name, *self.arguments]
-        if not self.is_module and not os.path.exists(self.name):
+        if self.text is None and not self.is_module and not os.path.exists(self.name):
             fail(f"{self.name}: no such file in {os.getcwd()}", USAGE)
-        sys.path.insert(0, os.getcwd() if self.is_module else os.path.dirname(os.path.abspath(self.name)))
-        if not self.is_module:
+        if not getattr(sys.flags, "safe_path", sys.flags.isolated):
+            sys.path.insert(0, "" if self.text is not None else os.getcwd() if self.is_module else
+                            os.path.dirname(os.path.realpath(self.name)))
+        if self.text is not None:
+            linecache.cache[INLINE_FILE] = (len(self.text), None, self.text.splitlines(True), INLINE_FILE)
+            main = sys.modules["__main__"] = types.ModuleType("__main__")
+            exec(compile(self.text, INLINE_FILE, "exec", dont_inherit=True), vars(main))
+        elif not self.is_module:
             runpy.run_path(os.path.abspath(self.name), run_name="__main__")
         elif self.is_launcher:  # runpy would run a copy of the module, without the changes of launchers.py.
             importlib.import_module(self.name).main()
@@ -56,9 +47,18 @@ class Program:
             runpy.run_module(self.name, run_name="__main__", alter_sys=True)
 
 
-def program_of(words: list[str]) -> Program:
-    """Returns the program of the arguments that follow Python's own options."""
-    if words[0].startswith("-m"):
-        words = words[1:] if words[0] == "-m" else [words[0][2:], *words[1:]]
-        return Program(words[0], True, words[1:])
-    return Program(words[0], False, words[1:])
+def reads_standard_input(words: list[str]) -> bool:
+    return words in ([], ["--"]) or words[0] == "-"
+
+
+def program_of(words: list[str], standard_input: str = "") -> Program:
+    """`standard_input` names a file that has what the first process has read from there."""
+    if reads_standard_input(words):
+        with open(standard_input or 0, encoding="utf-8", closefd=bool(standard_input)) as file:
+            return Program("-", words[1:], text=file.read())
+    if words[0] == "--":
+        return Program(words[1], words[2:])
+    if not words[0].startswith(("-m", "-c")):
+        return Program(words[0], words[1:])
+    value, *arguments = words[1:] if len(words[0]) == 2 else [words[0][2:], *words[1:]]
+    return Program(value, arguments, is_module=True) if words[0][1] == "m" else Program("-c", arguments, text=value)

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from stepcast_capture.call_site import source_line
+from stepcast_capture.settings import printable
 
 
 class Findings:
@@ -25,7 +26,7 @@ class Findings:
         self.warn(f"a value that only real training knows {use}; it was taken to be 1, so a real step may differ")
 
     def texts(self) -> list[str]:
-        return [", ".join(lines) + ": " + text if lines else text for text, lines in self._lines.items()]
+        return [printable(f"{', '.join(lines)}: {text}" if lines else text) for text, lines in self._lines.items()]
 
 
 def guessed_float_type(findings: Findings) -> type:

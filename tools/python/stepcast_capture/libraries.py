@@ -68,7 +68,9 @@ def _refuse_quantization() -> None:
 
 
 def _transformers_without_weights(module: Any) -> None:
-    def from_pretrained(cls: Any, name: Any, *args: Any, config: Any = None, **options: Any) -> Any:
+    def from_pretrained(cls: Any, pretrained_model_name_or_path: Any, *args: Any, config: Any = None,
+                        **options: Any) -> Any:
+        name = pretrained_model_name_or_path
         dtype = options.pop("dtype", None) or options.pop("torch_dtype", None)
         attention, device_map = options.pop("attn_implementation", None), options.pop("device_map", None)
         quantization = options.pop("quantization_config", None)
@@ -95,17 +97,18 @@ def _transformers_without_weights(module: Any) -> None:
             return model
         return model.cuda() if device_map not in (None, "cpu") else model
 
-    replace(module.PreTrainedModel, from_pretrained=classmethod(from_pretrained), save_pretrained=returning(None))
+    replace(module.PreTrainedModel, from_pretrained=classmethod(from_pretrained))
 
 
 def _diffusers_without_weights(module: Any) -> None:
-    def from_pretrained(cls: Any, name: Any, **options: Any) -> Any:
+    def from_pretrained(cls: Any, pretrained_model_name_or_path: Any, **options: Any) -> Any:
         if options.get("quantization_config"):
             _refuse_quantization()
-        config = cls.load_config(name, **{key: options[key] for key in FILE_OPTIONS if options.get(key)})
+        config = cls.load_config(pretrained_model_name_or_path,
+                                 **{key: options[key] for key in FILE_OPTIONS if options.get(key)})
         return cls.from_config(config).to(options.get("torch_dtype") or torch.float32).eval()
 
-    replace(module.ModelMixin, from_pretrained=classmethod(from_pretrained), save_pretrained=returning(None))
+    replace(module.ModelMixin, from_pretrained=classmethod(from_pretrained))
 
 
 def _unfuse_recurrent_layers(gpu: FakeGpu) -> None:

@@ -20,14 +20,14 @@ def load(settings: Settings) -> None:
     # conda keeps PyTorch's libraries and headers in the prefix, and pip in the package.
     roots = [package, pathlib.Path(sys.prefix)]
     is_cuda_build = any((root / "lib" / "libtorch_cuda.so").exists() for root in roots)
-    ctypes.CDLL(settings.null_driver if is_cuda_build else _compiled_guard(package, roots), ctypes.RTLD_GLOBAL)
+    ctypes.CDLL(settings.null_driver if is_cuda_build else _compiled_guard(package, roots, settings.cache),
+                ctypes.RTLD_GLOBAL)
 
 
-def _compiled_guard(package: pathlib.Path, roots: list[pathlib.Path]) -> str:
+def _compiled_guard(package: pathlib.Path, roots: list[pathlib.Path], cache: str) -> str:
     """Returns the guard for a CPU build. It depends on PyTorch's C++ interface, so it is compiled once for each."""
     identity = GUARD_SOURCE.read_bytes() + (package / "version.py").read_bytes() + bytes(package)
-    cache = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "stepcast")
-    library = cache / f"null-guard-{hashlib.sha256(identity).hexdigest()[:16]}.so"
+    library = pathlib.Path(cache, f"null-guard-{hashlib.sha256(identity).hexdigest()[:16]}.so")
     if library.exists():
         return str(library)
     compiler = shutil.which(os.environ.get("CXX", "c++"))
@@ -35,7 +35,6 @@ def _compiled_guard(package: pathlib.Path, roots: list[pathlib.Path]) -> str:
         fail("PyTorch's CPU build needs a small library that a C++ compiler builds once; install g++, or use "
              "PyTorch's CUDA build, which needs neither a compiler nor a GPU", UNSUPPORTED)
     say("compiling a small library for this build of PyTorch, once")
-    cache.mkdir(parents=True, exist_ok=True)
     unfinished = library.with_suffix(f".{os.getpid()}")
     places = [flag for root in roots for flag in (f"-I{root}/include", f"-L{root}/lib", f"-Wl,-rpath,{root}/lib")]
     built = subprocess.run([compiler, "-std=c++20", "-shared", "-fPIC", str(GUARD_SOURCE), "-o", str(unfinished),

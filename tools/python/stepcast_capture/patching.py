@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import importlib.abc
+import importlib.machinery
 import importlib.util
 import sys
 from collections.abc import Callable
@@ -47,9 +48,26 @@ class _AfterImport(importlib.abc.MetaPathFinder):
         return spec
 
 
+def _when_finished(module: ModuleType, change: Callable[[ModuleType], None]) -> None:
+    """A module that imports PyTorch is still running when the session starts, and would define its members anew. The
+    importer clears this flag of its spec when it has finished."""
+    class Watched(importlib.machinery.ModuleSpec):
+        def __setattr__(self, name: str, value: Any) -> None:
+            super().__setattr__(name, value)
+            if name == "_initializing" and not value:
+                self.__class__ = kind  # type: ignore[assignment]
+                if sys.modules.get(self.name) is module:  # Otherwise, its import has failed.
+                    change(module)
+
+    spec: Any = module.__spec__
+    if not getattr(spec, "_initializing", False):
+        return change(module)
+    kind, spec.__class__ = type(spec), Watched
+
+
 def after_import(name: str, change: Callable[[Any], None], before: Callable[[], None] = lambda: None) -> None:
     """Calls `change` with the module `name` once it is imported, so that an unused library costs nothing."""
     if name in sys.modules:
-        change(sys.modules[name])
+        _when_finished(sys.modules[name], change)
     else:
         sys.meta_path.insert(0, _AfterImport(name, change, before))

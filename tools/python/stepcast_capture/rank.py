@@ -3,13 +3,14 @@ from __future__ import annotations
 
 import dataclasses
 import faulthandler
+import io
 import os
 import random
 import sys
 import traceback
 from typing import Any, NoReturn
 
-from stepcast_capture import launchers, native, outputs, releases, stand_in
+from stepcast_capture import bypasses, caches, launchers, native, releases, stand_in, trackers
 from stepcast_capture.command import program_of
 from stepcast_capture.patching import after_import
 from stepcast_capture.settings import Settings, fail, say
@@ -53,11 +54,18 @@ class Rank:
         fail(f"rank {self._settings.rank} failed{progress}{advice}:\n" + traceback.format_exc().rstrip())
 
     def run(self) -> None:
-        settings, program = self._settings, program_of(sys.argv[1:])
+        settings, program = self._settings, program_of(sys.argv[1:], self._settings.standard_input)
+        settings.standard_input = ""
+        os.environ.update(settings.variables())  # A Python that this one starts has its own input.
         faulthandler.enable()
+        if isinstance(sys.stdout, io.TextIOWrapper):  # stepcast reads it through a pipe.
+            sys.stdout.reconfigure(line_buffering=True)
         random.seed(0)
         launchers.install(settings, program)
-        outputs.turn_trackers_off(settings.folder)
+        trackers.turn_off(settings.folder)
+        bypasses.install(settings.folder)
+        os.environ["TORCHINDUCTOR_CACHE_DIR"] = f"{settings.folder}/torchinductor"  # It must compile, to be recorded.
+        after_import("huggingface_hub.file_download", lambda module: caches.keep_downloads(settings.cache, module))
         if settings.on_cpus:  # A rank is one core.
             os.environ.update(CUDA_VISIBLE_DEVICES="", OMP_NUM_THREADS="1", MKL_NUM_THREADS="1")
         is_fake = not settings.measured_steps and not settings.on_cpus
@@ -70,6 +78,9 @@ class Rank:
             if ended.code:
                 raise
         except Exception as error:
+            # A shell script may test for a package with `python -c`, and go on without it.
+            if program.text is not None and not (self._session and self._session.has_begun):
+                raise
             self._on_error(error)
         if self._session:
             self._session.end_early()

@@ -13,6 +13,7 @@ import sys
 import time
 from typing import NoReturn
 
+from stepcast_capture.command import reads_standard_input
 from stepcast_capture.settings import UNSUPPORTED, Settings, conclude, fail, say, write_at_once
 
 FORMAT_LINE = b"stepcast-capture 1\n"
@@ -23,7 +24,7 @@ def _start_rank(settings: Settings, rank: int) -> subprocess.Popen[bytes]:
     variables = {**os.environ, **dataclasses.replace(settings, rank=rank).variables()}
     command = [sys.executable, *sys.orig_argv[1:]]
     if rank == 0:
-        return subprocess.Popen(command, env=variables)
+        return subprocess.Popen(command, env=variables, close_fds=False)  # A shell may pass it <(...).
     if not settings.measured_steps:
         say(f"rank {rank} exchanges messages with a captured rank, so it is captured too")
     with open(settings.file(f"{rank}.log"), "wb") as log:
@@ -67,8 +68,11 @@ def _results(settings: Settings) -> list[bytes]:
 def run(settings: Settings) -> NoReturn:
     if settings.measured_steps:
         settings.port = _free_port()
+    if reads_standard_input(sys.argv[1:]):  # Every rank needs the program.
+        settings.standard_input = str(settings.file(f"{os.getpid()}.input"))
+        write_at_once(pathlib.Path(settings.standard_input), sys.stdin.buffer.read())
     results = _results(settings)
-    write_at_once(pathlib.Path(settings.output), results[0] if settings.measured_steps else
+    write_at_once(settings.file("output"), results[0] if settings.measured_steps else
                   gzip.compress(FORMAT_LINE + b"".join(results), 6, mtime=0))
     ranks = settings.gpus if settings.measured_steps else json.loads(results[0].split(b"\n")[0][5:])["ranks"]
     conclude(code=0, gpus=ranks, python=sys.executable)

@@ -1,20 +1,22 @@
 """`capture --measure`: lets the script really train on this machine, and times its steps."""
 from __future__ import annotations
 
+import functools
 import inspect
 import json
 import statistics
 import time
+from collections.abc import Callable
 from typing import Any
 
 import torch
 import torch.distributed as dist
 from torch.optim.optimizer import register_optimizer_step_post_hook
 
-from stepcast_capture import launchers, libraries, outputs
+from stepcast_capture import launchers, libraries
 from stepcast_capture.call_site import source_line
 from stepcast_capture.devices import require_device
-from stepcast_capture.patching import replace
+from stepcast_capture.patching import after_import, replace
 from stepcast_capture.settings import UNSUPPORTED, Settings, fail, say, wait_for_the_end, write_at_once
 
 WARM_UP_STEPS = 4
@@ -26,6 +28,7 @@ class RealRun:
         self._settings = settings
         self._ends: list[float] = []
         self._backward_passes = self._first_optimizer = 0
+        self._seconds_saving = 0.0
         try:
             require_device(settings.gpu_name, settings.on_cpus, settings.gpus)
         except LookupError as error:
@@ -51,8 +54,28 @@ class RealRun:
         for module in (dist, dist.distributed_c10d, dist.device_mesh):
             replace(module, init_process_group=with_other_ranks)
         libraries.skip_downloads()
-        outputs.skip_checkpoints(torch, lambda: bool(self._ends), lambda tensor: False)
+        replace(torch, save=self._untimed(torch.save))
+        after_import("safetensors.torch", lambda module: replace(module, save_file=self._untimed(module.save_file)))
+        after_import("torch.distributed.checkpoint.state_dict_saver",
+                     lambda module: replace(module, save=self._untimed(module.save)))
         register_optimizer_step_post_hook(torch._disable_dynamo(lambda optimizer, *args: self._on_update(optimizer)))
+
+    def _untimed(self, save: Callable[..., Any]) -> Callable[..., Any]:
+        """A predicted step has no checkpoint, so the clock stops while one is written."""
+        @functools.wraps(save)
+        def call(*args: Any, **kwargs: Any) -> Any:
+            if self._ends and not self._settings.on_cpus:
+                torch.cuda.synchronize()
+            before, start = self._seconds_saving, time.perf_counter()
+            result = save(*args, **kwargs)
+            self._seconds_saving = before + time.perf_counter() - start  # One save may call another.
+            return result
+
+        return call
+
+    @property
+    def has_begun(self) -> bool:
+        return bool(self._ends or self._backward_passes)
 
     def progress(self) -> str:
         return f"{len(self._ends)} real steps"
@@ -66,7 +89,7 @@ class RealRun:
         # A synchronization in every step would keep the CPU from running ahead.
         if not self._settings.on_cpus and (is_last or len(self._ends) == WARM_UP_STEPS - 1):
             torch.cuda.synchronize()
-        self._ends.append(time.perf_counter())
+        self._ends.append(time.perf_counter() - self._seconds_saving)
         if len(self._ends) % 5 == 0:
             say(self.progress())
         if is_last:

@@ -7,6 +7,7 @@ from typing import Any
 
 from stepcast_capture.collectives import Group
 from stepcast_capture.log import Allocation, Entry, Operator, TensorFacts
+from stepcast_capture.settings import printable
 from stepcast_capture.steps import Step
 
 # Outside the predicted step, only what decides the allocator's state is kept.
@@ -59,5 +60,5 @@ def rank_text(header: dict[str, Any], groups: Iterable[Group], entries: list[Ent
     lines = list(_entry_lines(entries, predicted, texts, calls))
     head = ["rank " + json.dumps(header)]
     head += [f"group {group.role} " + " ".join(map(str, group.ranks)) for group in groups]
-    head += ["text " + " ".join(text.split()) for text in texts if text]
+    head += ["text " + " ".join(printable(text).split()) for text in texts if text]
     return "\n".join([*head, *calls, *lines]) + "\n"

@@ -8,10 +8,9 @@ from typing import Any, NoReturn
 import torch
 from torch.optim.optimizer import register_optimizer_step_post_hook, register_optimizer_step_pre_hook
 
-from stepcast_capture import device, extensions, inductor, libraries, outputs, stand_in, streams, tensors
+from stepcast_capture import checkpoints, device, extensions, inductor, libraries, stand_in, streams, tensors
 from stepcast_capture.call_site import CallSites, source_line
 from stepcast_capture.collectives import Collectives
-from stepcast_capture.command import shown_command
 from stepcast_capture.dispatch import FakeGpu
 from stepcast_capture.guesses import Findings
 from stepcast_capture.log import Log
@@ -44,6 +43,7 @@ class Session:
         self._collectives = Collectives(self.mode, settings)
         self.mode.run_collective, self.mode.on_operator = self._collectives.run, self._on_operator
         tensors.install_for_any_device(self.mode)
+        checkpoints.install_for_any_device()
         libraries.skip_downloads()
         # A compiled optimizer must not trace the hooks.
         register_optimizer_step_pre_hook(torch._disable_dynamo(lambda optimizer, *call: self._before_update(*call)))
@@ -56,15 +56,17 @@ class Session:
         extensions.install()
         for module in (tensors, inductor, libraries):
             module.install(gpu)
-        outputs.skip_checkpoints(torch, lambda: self._sites.has_begun,
-                                 lambda tensor: tensor.is_cuda or gpu.host.lacks_values(tensor))
+        checkpoints.install()
         return gpu
 
     def _real_cpu(self) -> Recorder:
         cpu = RealCpu(self._log, self._sites, self._findings)
         inductor.install_on_cpus(cpu)
-        outputs.skip_checkpoints(torch, lambda: self._sites.has_begun, lambda tensor: False)
         return cpu
+
+    @property
+    def has_begun(self) -> bool:
+        return self._sites.has_begun
 
     def progress(self) -> str:
         return self.steps.progress()
@@ -191,7 +193,7 @@ class Session:
         allocator = os.environ.get("PYTORCH_ALLOC_CONF") or os.environ.get("PYTORCH_CUDA_ALLOC_CONF") or ""
         return {"rank": settings.rank, "ranks": settings.gpus, "gpu": settings.gpu_name,
                 "generation": settings.generation, "torch": torch.__version__,
-                "command": shown_command(settings.command),
+                "command": settings.command,
                 **self._models.summary(*map(self._collectives.size_of_role, ("tensor", "experts"))),
                 "samples": step.samples, "tokens": step.tokens, "seq_len": step.seq_len,
                 "tf32_matmul": has_tf32 and _uses_tf32(torch.backends.cuda.matmul),

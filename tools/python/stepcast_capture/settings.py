@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import dataclasses
+import fcntl
 import json
 import os
 import pathlib
@@ -10,16 +11,16 @@ import time
 from typing import Any, NoReturn
 
 # These are exit codes of stepcast.
-USAGE, BAD_INPUT, UNSUPPORTED = 2, 3, 6
+USAGE, BAD_INPUT, CANNOT_WRITE, UNSUPPORTED = 2, 3, 5, 6
 SECONDS_BETWEEN_REPORTS = 10
 VARIABLE = "STEPCAST_SETTINGS"
 
 
 @dataclasses.dataclass
 class Settings:
-    command: list[str]  # as the record shows it
-    output: str
+    command: str  # as the record shows it
     folder: str  # shared by the processes of one capture
+    cache: str  # the only folder whose files outlast the capture
     owner: int  # the process ID of stepcast
     gpus: int
     gpus_are_stated: bool  # If not, a launcher may change their number.
@@ -35,6 +36,7 @@ class Settings:
     force: bool
     measured_steps: int  # If it is positive, the script really trains, and so many steps are timed.
     port: int = 29500
+    standard_input: str = ""  # the file with the program of `python -`, once that has been read
     rank: int = -1  # -1 is the process that starts the ranks.
 
     @property
@@ -53,14 +55,22 @@ class Settings:
         return pathlib.Path(self.folder, name)
 
 
+def printable(text: str) -> str:
+    """Returns `text` for one line of a record. A file's name may have any byte."""
+    return "".join(letter if letter.isprintable() else " " for letter in text)
+
+
 def say(message: str) -> None:
     print(f"capture: {message}", file=sys.__stderr__, flush=True)
 
 
 def write_at_once(file: pathlib.Path, data: bytes) -> None:
     unfinished = file.with_name(f"{file.name}.{os.getpid()}")
-    unfinished.write_bytes(data)
-    unfinished.replace(file)
+    try:
+        unfinished.write_bytes(data)
+        unfinished.replace(file)
+    except OSError as error:
+        fail(f"{file}: cannot write: {error.strerror}", CANNOT_WRITE)
 
 
 def wait_for_the_end() -> NoReturn:
@@ -77,9 +87,11 @@ def conclude(**outcome: Any) -> NoReturn:
     """Tells stepcast how the capture has ended (tools/cli/capture/recorder.cpp). The script cannot catch this."""
     sys.stdout.flush()
     sys.stderr.flush()
-    write_at_once(Settings.from_environment().file("outcome"), json.dumps(outcome).encode())
-    wait_for_the_end()
+    with open(Settings.from_environment().file("outcome"), "w") as pipe:
+        fcntl.flock(pipe, fcntl.LOCK_EX)  # Several ranks may fail at once.
+        print(json.dumps(outcome), file=pipe, flush=True)
+        wait_for_the_end()
 
 
 def fail(message: str, exit_code: int = BAD_INPUT) -> NoReturn:
-    conclude(code=exit_code, message=message)
+    conclude(code=exit_code, message=message.encode(errors="replace").decode())

@@ -9,7 +9,6 @@ import torch
 from torch._subclasses.fake_tensor import FakeTensor
 from torch.optim import optimizer
 from torch.utils import _foreach_utils
-from torch.utils._pytree import tree_map_only
 
 from stepcast_capture.dispatch import FakeGpu
 from stepcast_capture.guesses import guessed_float_type
@@ -47,13 +46,6 @@ def install(gpu: FakeGpu) -> None:
     _move_in_place()
     _read_through_the_mode(gpu)
     _construct_through_the_mode()
-    load = torch.load
-
-    def load_on_cpu(file: Any, map_location: Any = None, *args: Any, **kwargs: Any) -> Any:
-        value = load(file, "cpu", *args, **kwargs)
-        return tree_map_only(torch.Tensor, torch.Tensor.cuda, value) if "cuda" in str(map_location) else value
-
-    replace(torch, load=load_on_cpu)
 
 
 class _TypedTensor(type):

@@ -1,0 +1,195 @@
+"""Real training scripts keep their files and their secrets under `stepcast capture`, and end when they are told to."""
+import gzip
+import http.server
+import os
+import pathlib
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import threading
+import unittest
+
+from captures import PYTHON, InAFolder, environment, main, stepcast, tree_of
+
+LOOP = """import torch
+model = torch.nn.Sequential(*(torch.nn.Linear(64, 64) for _ in range(LAYERS))).cuda()
+optimizer = torch.optim.SGD(model.parameters())
+for _ in range(9):
+    model(torch.randn(BATCH, 64, device="cuda")).sum().backward()
+    optimizer.step()
+"""
+SMALL_LOOP = "LAYERS, BATCH = 2, 8\n" + LOOP
+CONFIGURED_LOOP = """import json, os, sys, time
+from sizes import LAYERS
+BATCH = json.load(open("batch.json")) * int(sys.argv[2])
+if BATCH > 100:
+    print("waiting")
+    time.sleep(600)
+""" + LOOP
+
+
+class WithOutputsElsewhere(InAFolder):
+    def setUp(self) -> None:
+        super().setUp()
+        self.outputs = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.scenario = str(self.outputs / "run.json")
+
+    def captured(self, *words: str, flags: str = "--topology h100", code: int = 0, **options: str) -> str:
+        """Returns the output of a capture that has left the folder as it was."""
+        before = tree_of(self.folder)
+        done = stepcast(self.folder, "capture", *flags.split(), "-o", self.scenario, "--", *words, **options)
+        self.assertEqual(done.returncode, code, done.stderr)
+        self.assertEqual(tree_of(self.folder), before)
+        return done.stderr + done.stdout
+
+
+class Checkpoints(WithOutputsElsewhere):
+    def trained(self, *words: str) -> str:
+        done = subprocess.run([PYTHON, "checkpointing.py", *words], cwd=self.folder, env=environment(), text=True,
+                              capture_output=True)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
+
+    def test_training_resumes_after_a_capture_that_saves_in_every_step(self) -> None:
+        cases = {"trainer": (1, ""), "lightning": (1, "library"), "accelerate": (1, "library"), "distributed": (8, "")}
+        for library, (gpus, mechanism) in cases.items():
+            with self.subTest(library):
+                shutil.rmtree(self.folder / "out", ignore_errors=True)
+                self.trained(library, "2")
+                output = self.captured("checkpointing.py", library, "50", flags=f"--topology h100 --gpus {gpus}",
+                                       STEPCAST_ISOLATION=mechanism)
+                self.assertIn("resumed from 2\n", output)
+                self.assertIn("resumed from 2\n", self.trained(library, "3"))
+
+    def test_a_checkpoint_without_values_takes_no_space(self) -> None:
+        # The weights have 4.3 GB, and Adam's moments twice as much.
+        sizes = re.findall(r"bytes on disk (\d+)", self.captured("checkpointing.py", "large", "9"))
+        self.assertLess(max(map(int, sizes)), 2e6)
+
+    def test_a_real_run_keeps_the_checkpoints_too(self) -> None:
+        self.trained("by_hand", "1")
+        for mechanism in "", "library":
+            output = self.captured("checkpointing.py", "by_hand", "9", flags="--topology cpu-2 --gpus 1 --measure 2",
+                                   STEPCAST_ISOLATION=mechanism)
+            self.assertIn("training for real", output)
+
+
+class NoRealTraining(WithOutputsElsewhere):
+    def test_programs_without_a_file_are_captured(self) -> None:
+        (self.folder / "loop.py").write_text(SMALL_LOOP)
+        script = f"python -c 'import torch; 1 / 0' || env -i {PYTHON} <<END\n{SMALL_LOOP}END"
+        (self.folder / "run.sh").write_text(script)
+        for words in ["python", "-c", SMALL_LOOP], ["python", "-"], ["python", "-um", "loop"], ["run.sh"]:
+            self.assertIn("8.32 k parameters", self.captured(*words, input=SMALL_LOOP))
+
+    def test_a_python_without_the_recorder_is_stopped(self) -> None:
+        shutil.copy(PYTHON, self.folder / "trainer")
+        prefix = pathlib.Path(PYTHON).parents[1]
+        output = self.captured(f"PYTHONHOME={prefix}", f"LD_LIBRARY_PATH={prefix}/lib", "./trainer", "-c", SMALL_LOOP,
+                               code=6)
+        self.assertIn("stopped ./trainer, which imports PyTorch without the recorder", output)
+
+
+class Secrets(WithOutputsElsewhere):
+    def test_only_harmless_words_are_shown(self) -> None:
+        harmless = "--lr 3e-4 --betas=[0.9,0.95] -v --dtype BF16 model.n_layer=12 --max-tokens 8k --base small.py"
+        secret = ["--secret_key", "DUMMY1", "--config", '{"token":"DUMMY2"}', "hub.token", "DUMMY3", "-pDUMMY4",
+                  "--url=https://me:DUMMY5@host/", "DUMMY6==", "--pin", "771177", "--password=772277", "a.b=DUMMY7",
+                  "--phone", "7733771234567", "--key", "-7", "--DummyEightMixed", "Q:\n\tDUMMY9\x1b", "\udcffDUMMY"]
+        (self.folder / "loop.py").write_text(SMALL_LOOP)
+        self.captured("TOKEN=DUMMY0", "python", "loop.py", *harmless.split(), *secret)
+        shared = stepcast(self.outputs, "predict", "run.json", "--json", "--report", "page.html").stdout
+        self.assertIn(f"loop.py {harmless} --secret_key <hidden> --config <hidden>", shared)
+        stepcast(self.outputs, "probe", "run.json", "-o", "probes")
+        for file in filter(pathlib.Path.is_file, self.outputs.rglob("*")):
+            shared += (gzip.decompress if file.suffix == ".gz" else bytes)(file.read_bytes()).decode()
+        self.assertIn("stepcast capture --topology", shared)
+        self.assertEqual(re.findall(r"(?i)dummy|\b77(?:11|22|33)77|key -7", shared), [])
+
+    def test_any_file_name_gives_a_valid_record(self) -> None:
+        name = "odd\t\x1b\nname.py"
+        (self.folder / name).write_text(SMALL_LOOP + "    assert model[0].weight.sum().item() > 0\n")
+        self.assertIn("odd   name.py:8: a value", self.captured(name))
+
+
+class CapturedAgain(WithOutputsElsewhere):
+    def setUp(self) -> None:
+        super().setUp()
+        for name, text in ("sized.py", CONFIGURED_LOOP), ("sizes.py", "LAYERS = 2"), ("batch.json", "8"):
+            (self.folder / name).write_text(text)
+        subprocess.run([PYTHON, "-c", "import sizes"], cwd=self.folder, check=True)  # This writes its bytecode.
+        self.captured("sized.py", "--scale", "1")
+
+    def test_a_record_is_reused_only_while_its_inputs_are_unchanged(self) -> None:
+        def tuned() -> subprocess.CompletedProcess[str]:
+            return stepcast(self.outputs, "tune", "run.json", "--vary", "scale=2")
+
+        first = tuned()
+        self.assertIn("really runs", first.stderr)
+        for name, text in ("sized.py", CONFIGURED_LOOP + "\n"), ("batch.json", "4"), ("sizes.py", "LAYERS = 10"):
+            old = (self.folder / name).read_text()
+            (self.folder / name).write_text(text)
+            self.assertEqual((tuned().returncode, tuned().stdout), (3, ""))
+            for done in tuned(), stepcast(self.outputs, "predict", "run.json"):
+                self.assertIn(f"/{name} has changed since", done.stderr)
+            (self.folder / name).write_text(old)
+        self.assertEqual((tuned().stdout, tuned().stderr), (first.stdout, ""))
+        (self.folder / "sizes.py").write_text("LAYERS = 10")
+        self.assertIn("41.6 k parameters", self.captured(self.scenario))
+        self.assertNotEqual(tuned().stdout, first.stdout)
+
+    def test_a_signal_ends_all_captures_of_a_search(self) -> None:
+        before = tree_of(self.outputs)
+        process = subprocess.Popen([os.environ["STEPCAST_BINARY"], "tune", self.scenario, "--vary", "scale=50,1,2"],
+                                   env=environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        assert process.stdout
+        self.assertIn("waiting\n", process.stdout)
+        process.send_signal(signal.SIGINT)
+        self.assertEqual((process.communicate()[0], process.returncode), ("interrupted\n", 5))
+        self.assertEqual(tree_of(self.outputs), before)
+
+    @unittest.skipIf(os.geteuid() != 0, "only root can mount")
+    def test_a_full_disk_keeps_the_earlier_capture(self) -> None:
+        script = """mkdir full; mount -t tmpfs -o size=64k full full; cp run.* full; cd full; cat /dev/zero > rest
+            sum=$(md5sum *); $0 capture --topology a100 -o run.json run.json; echo $?
+            $0 tune run.json --vary scale=2,3; echo $?; [ "$sum" = "$(md5sum *)" ] && ls -A"""
+        done = subprocess.run(["unshare", "--mount", "sh", "-c", script, os.environ["STEPCAST_BINARY"]],
+                              cwd=self.outputs, env=environment(), capture_output=True, text=True)
+        self.assertEqual(done.stdout.split(), ["5", "5", "rest", "run.capture.gz", "run.json"], done.stderr)
+        self.assertEqual(done.stderr.count(".capture.gz: cannot write: No space left on device"), 2)
+
+
+class Downloads(WithOutputsElsewhere):
+    def test_a_file_of_the_hub_is_downloaded_once_and_not_into_the_users_cache(self) -> None:
+        downloads = []
+
+        class Hub(http.server.BaseHTTPRequestHandler):
+            def do_HEAD(self) -> None:
+                self.send_response(200)
+                for header in ("ETag", "b" * 40), ("X-Repo-Commit", "a" * 40), ("Content-Length", "6"):
+                    self.send_header(*header)
+                self.end_headers()
+
+            def log_message(self, *words: object) -> None:
+                pass
+
+            def do_GET(self) -> None:
+                downloads.append(self.path)
+                self.do_HEAD()
+                self.wfile.write(b"tokens")
+
+        hub = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Hub))
+        threading.Thread(target=hub.serve_forever, daemon=True).start()
+        self.addCleanup(hub.shutdown)
+        program = "import huggingface_hub as hub; print(open(hub.hf_hub_download('a/b', 'vocab.txt')).read())"
+        for mechanism in "", "library":
+            self.assertIn("tokens\n", self.captured(
+                "python", "-c", program, code=3, HF_ENDPOINT=f"http://127.0.0.1:{hub.server_port}", HF_HUB_OFFLINE="0",
+                HF_HOME=str(self.folder / "hub"), XDG_CACHE_HOME=str(self.outputs), STEPCAST_ISOLATION=mechanism))
+        self.assertEqual([path for path in downloads if "vocab.txt" in path], ["/a/b/resolve/main/vocab.txt"])
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,141 @@
+#include "tools/cli/capture/recipes.h"
+
+#include <algorithm>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+
+#include "sim/base/file_io.h"
+#include "sim/base/fingerprint.h"
+#include "sim/base/input_guard.h"
+#include "sim/base/json_fields.h"
+#include "sim/base/json_list.h"
+#include "sim/base/printed.h"
+#include "sim/base/text_encoding.h"
+#include "sim/predict/load/load_capture.h"
+#include "sim/workload/recorded_step.h"
+
+namespace stepcast::cli {
+namespace {
+
+namespace fs = std::filesystem;
+
+/// Two commands may give equal records, so a recipe is filed under the record's path too. The other
+/// file serves a record that was moved or copied.
+struct RecipeFiles {
+  fs::path of_this_file, of_any_copy;
+};
+
+RecipeFiles recipe_files(const std::string& record) {
+  if (user_cache().empty()) return {};
+  const auto file_of = [](std::uint64_t key) {
+    return user_cache() / printed("commands/%016llx.json", static_cast<unsigned long long>(key));
+  };
+  const std::uint64_t contents = fingerprint_of_record(record);
+  return {file_of(fingerprint(fs::canonical(record).string(), contents)), file_of(contents)};
+}
+
+std::vector<std::string> texts_of(const JsonValue& root, std::string_view key) {
+  std::vector<std::string> texts;
+  if (const auto list = root.member(key); list && list->is_array())
+    for (const JsonValue& text : list->elements()) texts.push_back(text.as_string().value_or(""));
+  return texts;
+}
+
+std::optional<CaptureRecipe> read_recipe(const fs::path& file) {
+  if (std::error_code absent; !fs::exists(file, absent)) return {};
+  const InputGuard not_an_input;  // A new capture may replace it.
+  const JsonValue root = read_json_file(file).root();
+  Problems problems;
+  Fields fields(root, problems);
+  CaptureRecipe recipe{.command = {texts_of(root, "variables"), texts_of(root, "words"),
+                                   fields.text("folder"), fields.boolean("no_network", false)},
+                       .stand_ins = texts_of(root, "stand_ins"),
+                       .most_steps = fields.integer("most_steps"),
+                       .force = fields.boolean("force"),
+                       .python = fields.text("python")};
+  if (root.member("inputs")) recipe.inputs.emplace();
+  for (const std::string& line : texts_of(root, "inputs"))
+    (*recipe.inputs)[line.substr(line.find(' ') + 1)] = line.substr(0, line.find(' '));
+  if (recipe.command.words.empty()) fields.reject("words", "is empty; capture the script again");
+  problems.raise_if_any();
+  return recipe;
+}
+
+/// Makes the command independent of this process's folder and search paths.
+void make_repeatable(UserCommand& command) {
+  if (!command.folder.empty()) return;  // It comes from a recipe.
+  command.folder = fs::current_path();
+  for (const char* name : {"PYTHONPATH", "PATH"})
+    if (const char* const value = std::getenv(name))
+      command.variables.insert(command.variables.begin(), std::string(name) + "=" + value);
+}
+
+void require_utf8(const UserCommand& command) {
+  std::string all = command.folder;
+  for (const auto* list : {&command.variables, &command.words})
+    for (const std::string& word : *list) all += " " + word;
+  if (first_invalid_utf8(all)) throw Error(ErrorKind::kUnsupported, "it is not UTF-8 text");
+}
+
+}  // namespace
+
+std::uint64_t fingerprint_of_record(const std::string& file) {
+  const InputGuard not_an_input;  // `capture` has just written it.
+  return fingerprint(read_file_bytes(file, kMostRecordBytes));
+}
+
+std::string recipe_json(const CaptureRecipe& recipe) {
+  JsonWriter json;
+  json.begin_object();
+  json.member("folder", recipe.command.folder);
+  write_list(json, "variables", recipe.command.variables);
+  write_list(json, "words", recipe.command.words);
+  json.member("no_network", recipe.command.closes_network);
+  write_list(json, "stand_ins", recipe.stand_ins);
+  json.member("most_steps", recipe.most_steps);
+  json.member("force", recipe.force);
+  json.member("python", recipe.python);
+  if (recipe.inputs) {
+    std::vector<std::string> lines;
+    for (const auto& [path, signature] : *recipe.inputs) lines.push_back(signature + " " + path);
+    write_list(json, "inputs", lines);
+  }
+  json.end_object();
+  return json.text();
+}
+
+void remember_recipe(CaptureRecipe recipe, const std::string& file) {
+  try {
+    make_repeatable(recipe.command);
+    require_utf8(recipe.command);
+    const RecipeFiles files = recipe_files(file);
+    const fs::path folder = files.of_this_file.parent_path();
+    fs::create_directories(folder);
+    fs::permissions(folder, fs::perms::owner_all);  // A command may have secrets.
+    for (const fs::path& kept : {files.of_this_file, files.of_any_copy})
+      write_text_file_atomically(kept, recipe_json(recipe));
+  } catch (const std::exception& error) {
+    std::fprintf(stderr, "capture: search and tune cannot run this command again: %s\n",
+                 error.what());
+  }
+}
+
+std::optional<CaptureRecipe> remembered_recipe(const std::string& file) {
+  const RecipeFiles files = recipe_files(file);
+  auto recipe = read_recipe(files.of_this_file);
+  return recipe ? recipe : read_recipe(files.of_any_copy);
+}
+
+void warn_if_outdated(const Scenario& scenario) {
+  if (!scenario.recorded) return;
+  const std::string& file = scenario.recorded->origin.file;
+  const auto recipe = read_recipe(recipe_files(file).of_this_file);
+  if (const auto changed = recipe && recipe->inputs ? changed_input(*recipe->inputs) : std::nullopt)
+    std::fprintf(stderr,
+                 "warning: %s has changed since %s was captured; capture the script again to "
+                 "predict it as it is now\n",
+                 changed->c_str(), file.c_str());
+}
+
+}  // namespace stepcast::cli

@@ -1,0 +1,223 @@
+#include "tools/cli/isolation/isolated_run.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <cstring>
+#include <fstream>
+#include <set>
+
+#include "sim/base/plain_text.h"
+#include "tools/cli/common/abort.h"
+#include "tools/cli/isolation/mechanism.h"
+#include "tools/cli/isolation/process_tree.h"
+#include "tools/cli/isolation/system_call.h"
+#include "tools/preload/protocol.h"
+
+namespace stepcast::cli {
+namespace {
+
+/// The codes with which env reports a program that it cannot start.
+constexpr int kNotExecutable = 126, kNotFound = 127;
+
+/// A search captures many times, and starts with the mechanism that its last capture needed.
+Mechanism g_first_mechanism = Mechanism::kOverlay;
+
+std::vector<std::string> paths_in(const std::filesystem::path& list) {
+  std::set<std::string> paths;
+  std::ifstream file(list);
+  for (std::string path; std::getline(file, path, '\0');) paths.insert(path);
+  return {paths.begin(), paths.end()};
+}
+
+/// Returns what `file` has now, which is nothing at its end.
+std::string read_some(const Descriptor& file) {
+  std::string bytes(1 << 16, '\0');
+  bytes.resize(
+      static_cast<std::size_t>(std::max(read(file.number(), bytes.data(), bytes.size()), 0L)));
+  return bytes;
+}
+
+std::string own_preloads(const UserCommand& command) {
+  const char* const inherited = std::getenv("LD_PRELOAD");
+  std::string preloads = inherited != nullptr ? inherited : "";
+  for (const std::string& variable : command.variables)
+    if (variable.starts_with("LD_PRELOAD=")) preloads = variable.substr(variable.find('=') + 1);
+  return preloads;
+}
+
+/// env sets the variables, and searches the PATH that they may name.
+[[noreturn]] void become(const UserCommand& command, const std::vector<std::string>& variables) {
+  std::vector<std::string> words = {"env"};
+  for (const auto* list : {&command.variables, &variables, &command.words})
+    words.insert(words.end(), list->begin(), list->end());
+  std::vector<char*> pointers(words.size() + 1);
+  std::ranges::transform(words, pointers.begin(), [](std::string& word) { return word.data(); });
+  std::signal(SIGPIPE, SIG_DFL);
+  execv("/usr/bin/env", pointers.data());
+  std::perror("/usr/bin/env");
+  _exit(kNotExecutable);
+}
+
+/// Runs a command under one mechanism.
+class Attempt {
+ public:
+  Attempt(const UserCommand& command, Mechanism mechanism, const Scratch& scratch,
+          const std::string& shared_folder)
+      : scratch_(scratch), has_overlays_(mechanism == Mechanism::kOverlay) {
+    scratch.clear();
+    const std::vector<std::string> variables =
+        prepare_library(mechanism, scratch, own_preloads(command));
+    const std::string pipe = shared_folder + "/outcome";
+    checked(mkdir(shared_folder.c_str(), S_IRWXU), shared_folder);
+    checked(mkfifo(pipe.c_str(), S_IRUSR | S_IWUSR), pipe);
+    outcome_pipe_ = Descriptor(checked(open(pipe.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC), pipe));
+    Pipe setup;
+    const auto start = [&] {
+      dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
+      // The command gets no descriptor of the file or terminal behind stepcast's own output.
+      for (const int number : {STDOUT_FILENO, STDERR_FILENO}) dup2(output_.writer.number(), number);
+      try {
+        if (!command.folder.empty()) std::filesystem::current_path(command.folder);
+        enter(mechanism, scratch, command.closes_network);
+      } catch (const std::exception& error) {
+        std::ignore = write(setup.writer.number(), error.what(), std::strlen(error.what()));
+        _exit(kNotExecutable);
+      }
+      become(command, variables);
+    };
+    processes_.emplace(start, [&] { scratch.remove(); });
+    setup.writer.close();
+    output_.writer.close();
+    setup_failure_ = read_some(setup.reader);
+  }
+
+  /// Returns why the kernel does not allow the mechanism, or nothing if the command has started.
+  const std::string& setup_failure() const { return setup_failure_; }
+
+  Ending finish() {
+    constexpr int kMillisecondsBetweenChecks = 20;
+    pollfd waited[] = {{output_.reader.number(), POLLIN, 0}, {outcome_pipe_.number(), POLLIN, 0}};
+    while (!was_interrupted() && !outcome_.ends_with('\n') && !processes_->has_ended() &&
+           refused_path().empty() && !(is_disk_full_ = scratch_.is_disk_full())) {
+      if (poll(waited, std::size(waited), kMillisecondsBetweenChecks) <= 0) continue;
+      if (waited[0].revents != 0 && !relay()) waited[0].fd = -1;
+      outcome_ += read_some(outcome_pipe_);
+    }
+    const int code = processes_->stop();
+    fcntl(output_.reader.number(), F_SETFL, O_NONBLOCK);
+    while (refused_path().empty() && relay()) continue;
+    outcome_ += read_some(outcome_pipe_);
+    if (!last_output_.empty() && !last_output_.ends_with('\n')) std::fputc('\n', stderr);
+    return {.code = code, .outcome = outcome_.substr(0, outcome_.find('\n') + 1), .advice = {}};
+  }
+
+  /// Returns a path that the overlays could not change, or nothing.
+  std::string refused_path() const {
+    const std::filesystem::path list = scratch_.folder() / preload::kRefusalsFile;
+    std::error_code failed;
+    if (!has_overlays_ || std::filesystem::file_size(list, failed) == 0 || failed) return "";
+    return paths_in(list).front();
+  }
+
+  bool is_disk_full() const { return is_disk_full_; }
+
+  /// Returns whether the command's last words have the system's text for the error `number`.
+  bool has_reported(int number) const {
+    return (last_output_ + outcome_).find(std::strerror(number)) != std::string::npos;
+  }
+
+ private:
+  /// Copies output to standard error, and returns whether there was any.
+  bool relay() {
+    constexpr std::size_t kKeptBytes = 4096;
+    const std::string bytes = read_some(output_.reader);
+    std::fwrite(bytes.data(), 1, bytes.size(), stderr);
+    last_output_ += bytes;
+    last_output_.erase(0, std::max(last_output_.size(), kKeptBytes) - kKeptBytes);
+    return !bytes.empty();
+  }
+
+  const Scratch& scratch_;
+  const bool has_overlays_;
+  Pipe output_;
+  Descriptor outcome_pipe_{-1};
+  std::optional<ProcessTree> processes_;
+  std::string setup_failure_, outcome_, last_output_;
+  bool is_disk_full_ = false;
+};
+
+}  // namespace
+
+Ending IsolatedRun::run(const UserCommand& command, const std::string& introduction) try {
+  if (std::error_code failed;
+      !command.folder.empty() && !std::filesystem::is_directory(command.folder, failed))
+    throw Error(ErrorKind::kIo,
+                command.folder + ": the command's folder is gone; capture it again");
+  std::optional<Mechanism> requested = requested_mechanism();
+  for (Mechanism mechanism = requested.value_or(g_first_mechanism);;
+       mechanism = static_cast<Mechanism>(static_cast<int>(mechanism) + 1)) {
+    if (command.closes_network && mechanism >= Mechanism::kLandlock)
+      throw Error(ErrorKind::kUnsupported,
+                  "--no-network needs namespaces, which cannot be used here; close the network "
+                  "from outside, such as with `docker run --network none`");
+    Attempt attempt(command, mechanism, scratch_, shared_folder());
+    if (!attempt.setup_failure().empty()) {
+      if (!requested && mechanism != Mechanism::kLibrary) continue;
+      throw Error(ErrorKind::kUnsupported,
+                  "the isolation is not available: " + attempt.setup_failure() +
+                      (requested ? "; unset STEPCAST_ISOLATION to use another" : ""));
+    }
+    std::fprintf(stderr, "%s %s %s\n", introduction.c_str(), protection_text(mechanism).c_str(),
+                 command.closes_network
+                     ? "The network is closed."
+                     : "The network is open, so remote storage is not protected.");
+    Ending ending = attempt.finish();
+    abort_if_interrupted();
+    if (attempt.is_disk_full()) abort_for_full_disk();
+    if (const std::string path = attempt.refused_path(); !path.empty()) {
+      std::fprintf(stderr,
+                   "An overlay cannot take the change to %s, so the command starts again.\n",
+                   path.c_str());
+      requested.reset();
+      g_first_mechanism = Mechanism::kReadOnly;
+      continue;
+    }
+    if (ending.outcome.empty() && (ending.code == kNotExecutable || ending.code == kNotFound))
+      throw Error(ErrorKind::kIo, "cannot start " + command.words.front() +
+                                      " or a program that it calls; activate the environment in "
+                                      "which you train");
+    ending.has_run_out_of_space = attempt.has_reported(ENOSPC) || attempt.has_reported(EDQUOT);
+    if (mechanism != Mechanism::kLibrary &&
+        (attempt.has_reported(EROFS) || attempt.has_reported(EACCES)))
+      ending.advice =
+          "\nThe kernel denies a write that cannot be redirected, such as one of a static program. "
+          "If that is the error above, run that program beforehand, and remove it from the command "
+          "(tools/manual/isolation.md)";
+    return ending;
+  }
+} catch (const std::system_error& error) {
+  if (error.code().value() == ENOSPC || error.code().value() == EDQUOT) abort_for_full_disk();
+  throw Error(ErrorKind::kIo, std::string("cannot start the command: ") + error.what());
+}
+
+std::vector<std::string> IsolatedRun::files_read() const {
+  return paths_in(scratch_.folder() / preload::kReadsFile);
+}
+
+void IsolatedRun::fail(const Ending& ending, ErrorKind kind, const std::string& message) const {
+  if (!ending.has_run_out_of_space) throw Error(kind, message + ending.advice);
+  abort_for_full_disk();
+}
+
+void IsolatedRun::abort_for_full_disk() const {
+  throw Abort(ErrorKind::kIo, scratch_.folder().parent_path().string() +
+                                  ": no space left on the device for the files that the command "
+                                  "writes; free some, or set TMPDIR to a larger local disk");
+}
+
+}  // namespace stepcast::cli

@@ -1,0 +1,21 @@
+// Denies writes with Landlock, which needs no privileges and no namespace.
+#pragma once
+
+#include <filesystem>
+#include <vector>
+
+namespace stepcast::cli {
+
+/// Before these versions of Landlock, it denies every move between folders (Linux 5.19), and
+/// allows every truncation (Linux 6.2).
+inline constexpr int kLandlockWithMoves = 2, kLandlockWithTruncation = 3;
+
+/// Returns the kernel's version of Landlock, or 0 if it has none.
+int landlock_version();
+
+/// Keeps this process and its children from writing, creating, removing or renaming any file
+/// outside `folders`. Permissions and times can still be changed. Needs PR_SET_NO_NEW_PRIVS.
+/// Throws std::system_error.
+void allow_writes_only_in(const std::vector<std::filesystem::path>& folders);
+
+}  // namespace stepcast::cli

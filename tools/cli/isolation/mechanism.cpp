@@ -1,0 +1,104 @@
+#include "tools/cli/isolation/mechanism.h"
+
+#include <fcntl.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include <cstdlib>
+
+#include "sim/base/error.h"
+#include "sim/base/program_part.h"
+#include "tools/cli/isolation/landlock.h"
+#include "tools/cli/isolation/namespaces.h"
+#include "tools/cli/isolation/system_call.h"
+#include "tools/preload/protocol.h"
+
+namespace stepcast::cli {
+namespace {
+
+constexpr std::string_view kNames[] = {"overlay", "read-only", "landlock", "library"};
+
+/// Returns a path of the library that LD_PRELOAD can hold: spaces and colons separate its entries.
+std::string preloadable_library(const Scratch& scratch) {
+  const auto can_hold = [](const std::string& path) {
+    return path.find_first_of(" :") == std::string::npos;
+  };
+  std::string library = program_part("libstepcast_preload.so");
+  if (!std::filesystem::exists(library))
+    throw Error(ErrorKind::kIo, library + " is missing; install stepcast again");
+  if (can_hold(library)) return library;
+  std::string link = scratch.folder() / "preload.so";
+  if (!can_hold(link))
+    throw Error(ErrorKind::kIo, library +
+                                    " and TMPDIR both have a space or a colon, so the library "
+                                    "cannot be preloaded; set TMPDIR to another folder");
+  std::filesystem::create_symlink(library, link);
+  return link;
+}
+
+}  // namespace
+
+std::optional<Mechanism> requested_mechanism() {
+  const char* const name = std::getenv("STEPCAST_ISOLATION");
+  if (name == nullptr || *name == 0) return {};
+  for (std::size_t i = 0; i < std::size(kNames); ++i)
+    if (kNames[i] == name) return static_cast<Mechanism>(i);
+  throw Error(ErrorKind::kUsage, "STEPCAST_ISOLATION = " + std::string(name) +
+                                     " must be overlay, read-only, landlock or library");
+}
+
+std::string protection_text(Mechanism mechanism) {
+  switch (mechanism) {
+    case Mechanism::kOverlay:
+      return "The kernel protects your files (read-only mounts): writes go to overlays, which are "
+             "discarded.";
+    case Mechanism::kReadOnly:
+      return "The kernel protects your files (read-only mounts): a preloaded library sends writes "
+             "to copies, which are discarded.";
+    case Mechanism::kLandlock:
+      return std::string("The kernel protects your files (Landlock") +
+             (landlock_version() < kLandlockWithTruncation ? ", here without truncation" : "") +
+             "): a preloaded library sends writes to copies, which are discarded.";
+    case Mechanism::kLibrary:
+      break;
+  }
+  return "Your files have weaker protection, which the kernel does not enforce: a preloaded "
+         "library "
+         "sends writes to copies, which are discarded, but a program that bypasses the C library "
+         "can change your files.";
+}
+
+void enter(Mechanism mechanism, const Scratch& scratch, bool closes_network) {
+  // sudo would run a program without the library, and Landlock requires this too.
+  checked(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "cannot give up privileges");
+  const bool has_mounts = mechanism == Mechanism::kOverlay || mechanism == Mechanism::kReadOnly;
+  // Beside the mounts, Landlock covers later mounts and the paths through other processes in /proc.
+  const bool has_landlock =
+      mechanism == Mechanism::kLandlock || (has_mounts && landlock_version() >= kLandlockWithMoves);
+  std::vector<std::filesystem::path> writable;
+  if (has_mounts)
+    writable = enter_read_only_mounts(scratch, mechanism == Mechanism::kOverlay, has_landlock);
+  if (closes_network) close_network();
+  writable.insert(writable.end(), {scratch.folder(), scratch.cache(), "/dev", "/proc"});
+  if (has_landlock) allow_writes_only_in(writable);
+}
+
+std::vector<std::string> prepare_library(Mechanism mechanism, const Scratch& scratch,
+                                         const std::string& other_preloads) {
+  using namespace preload;
+  for (const char* const name : {kReadsFile, kRefusalsFile, kLockFile})
+    close(checked(creat((scratch.folder() / name).c_str(), S_IRUSR | S_IWUSR), name));
+  const bool redirects = mechanism != Mechanism::kOverlay;
+  const std::filesystem::path changes = scratch.folder() / "changes";
+  if (redirects) std::filesystem::create_directory(changes);
+  const auto variable = [](const std::string& name, const std::string& value) {
+    return name + "=" + value;
+  };
+  return {variable("LD_PRELOAD", preloadable_library(scratch) +
+                                     (other_preloads.empty() ? "" : ":" + other_preloads)),
+          variable(kScratchVariable, scratch.folder()), variable(kCacheVariable, scratch.cache()),
+          variable(kChangesVariable, redirects ? changes : ""),
+          variable(kSharedMemoryVariable, redirects ? scratch.shared_memory() : "")};
+}
+
+}  // namespace stepcast::cli

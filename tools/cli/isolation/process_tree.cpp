@@ -1,0 +1,153 @@
+#include "tools/cli/isolation/process_tree.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <csignal>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <sstream>
+#include <vector>
+
+#include "tools/cli/isolation/system_call.h"
+
+namespace stepcast::cli {
+namespace {
+
+struct Process {
+  pid_t id = 0, session = 0;
+  std::string name;
+};
+
+std::vector<Process> descendants() {
+  std::multimap<pid_t, Process> by_parent;
+  std::error_code ignored;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc", ignored)) {
+    // The line is "ID (NAME) STATE PARENT GROUP SESSION ...", and the name may have any character.
+    std::string line;
+    std::getline(std::ifstream(entry.path() / "stat"), line, '\0');
+    const std::size_t begin = line.find('('), end = line.rfind(')');
+    Process process{.id = std::atoi(entry.path().filename().c_str()), .session = 0, .name = {}};
+    if (process.id <= 0 || end == std::string::npos) continue;
+    process.name = line.substr(begin + 1, end - begin - 1);
+    char state = 0;
+    pid_t parent = 0, group = 0;
+    if (std::istringstream(line.substr(end + 1)) >> state >> parent >> group >> process.session)
+      by_parent.emplace(parent, process);
+  }
+  std::vector<Process> found;
+  for (std::size_t next = 0; next <= found.size(); ++next) {
+    const pid_t parent = next == 0 ? getpid() : found[next - 1].id;
+    for (auto child = by_parent.extract(parent); child; child = by_parent.extract(parent))
+      found.push_back(child.mapped());
+  }
+  return found;
+}
+
+int exit_code_of(int status) {
+  return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+}
+
+class Supervisor {
+ public:
+  explicit Supervisor(pid_t first) : first_(first) {}
+
+  /// Returns when the command has ended or `lifeline` can be read.
+  void watch(int lifeline) {
+    constexpr int kMillisecondsBetweenChecks = 20, kMillisecondsBetweenSearches = 200;
+    // A shell script may leave its training in the background.
+    const auto may_train = [&](const Process& process) {
+      return process.session == first_ || process.name.starts_with("python");
+    };
+    pollfd waited{.fd = lifeline, .events = POLLIN, .revents = 0};
+    while (poll(&waited, 1, code_ ? kMillisecondsBetweenSearches : kMillisecondsBetweenChecks) <= 0)
+      if (!reap() || (code_ && std::ranges::none_of(descendants(), may_train))) return;
+  }
+
+  /// A process may fork between the search and its death, so this repeats until none is left.
+  int kill_all() {
+    constexpr useconds_t kMicrosecondsToDie = 5'000;
+    for (; reap(); usleep(kMicrosecondsToDie))
+      for (const Process& process : descendants()) kill(process.id, SIGKILL);
+    return code_.value_or(0);
+  }
+
+ private:
+  /// Collects the children that have ended, and returns whether any is left.
+  bool reap() {
+    int status = 0;
+    pid_t ended = 0;
+    while ((ended = waitpid(-1, &status, WNOHANG)) > 0)
+      if (ended == first_) code_ = exit_code_of(status);
+    return ended == 0;
+  }
+
+  const pid_t first_;
+  std::optional<int> code_;
+};
+
+[[noreturn]] void supervise(int lifeline, const std::function<void()>& start,
+                            const std::function<void()>& on_orphaned) noexcept {
+  setsid();
+  prctl(PR_SET_CHILD_SUBREAPER, 1);
+  prctl(PR_SET_NAME, "supervisor");  // It must outlive `pkill -9 stepcast`.
+  const pid_t first = fork();
+  if (first == 0) {
+    setsid();
+    start();
+  }
+  if (first <= 0) _exit(126);
+  // The command's pipes end when the command has closed them.
+  dup2(lifeline, STDIN_FILENO);
+  closefrom(STDOUT_FILENO);
+  Supervisor supervisor(first);
+  supervisor.watch(STDIN_FILENO);
+  const int code = supervisor.kill_all();
+  pollfd line{.fd = STDIN_FILENO, .events = POLLIN, .revents = 0};
+  if (poll(&line, 1, 0) > 0 && (line.revents & POLLHUP) != 0) on_orphaned();
+  _exit(code);
+}
+
+}  // namespace
+
+Pipe::Pipe() {
+  int ends[2] = {};
+  checked(pipe2(ends, O_CLOEXEC), "cannot create a pipe");
+  reader = Descriptor(ends[0]);
+  writer = Descriptor(ends[1]);
+}
+
+ProcessTree::ProcessTree(const std::function<void()>& start,
+                         const std::function<void()>& on_orphaned) {
+  Pipe lifeline;
+  std::signal(SIGCHLD, SIG_DFL);  // If the caller ignores it, no exit code can be read.
+  supervisor_ = checked(fork(), "cannot start a process");
+  if (supervisor_ == 0) {
+    lifeline.writer.close();
+    supervise(lifeline.reader.number(), start, on_orphaned);
+  }
+  lifeline_ = std::move(lifeline.writer);
+}
+
+bool ProcessTree::has_ended() {
+  if (int status = 0; !code_ && waitpid(supervisor_, &status, WNOHANG) != 0)
+    code_ = exit_code_of(status);
+  return code_.has_value();
+}
+
+int ProcessTree::stop() {
+  if (!has_ended()) {
+    std::ignore = write(lifeline_.number(), "", 1);
+    int status = 0;
+    while (waitpid(supervisor_, &status, 0) < 0 && errno == EINTR) continue;
+    code_ = exit_code_of(status);
+  }
+  return *code_;
+}
+
+}  // namespace stepcast::cli

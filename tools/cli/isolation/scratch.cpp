@@ -1,0 +1,79 @@
+#include "tools/cli/isolation/scratch.h"
+
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <system_error>
+
+#include "sim/base/error.h"
+#include "tools/preload/protocol.h"
+
+namespace stepcast::cli {
+namespace {
+
+namespace fs = std::filesystem;
+
+/// Returns an empty path and sets errno if it fails. The name is hidden, since job scripts run
+/// `rm -rf $TMPDIR/*`.
+fs::path new_folder_in(const fs::path& parent) {
+  std::string path = parent / (std::string(preload::kHiddenPrefix) + "XXXXXX");
+  return mkdtemp(path.data()) == nullptr ? fs::path() : fs::canonical(path);
+}
+
+/// Overlays and scripts leave folders that their owner may not enter or change.
+void remove_contents(const fs::path& folder) {
+  std::error_code ignored;
+  fs::permissions(folder, fs::perms::owner_all, ignored);
+  for (fs::directory_iterator entry(folder, ignored), end; entry != end; entry.increment(ignored)) {
+    if (fs::is_directory(entry->symlink_status(ignored))) remove_contents(entry->path());
+    fs::remove(entry->path(), ignored);
+  }
+}
+
+fs::path lasting_cache() {
+  if (user_cache().empty()) return {};
+  const fs::path folder = user_cache() / "capture";
+  std::error_code failed;
+  fs::create_directories(folder, failed);
+  if (!failed) fs::permissions(folder, fs::perms::owner_all, failed);
+  return failed ? fs::path() : fs::canonical(folder);
+}
+
+}  // namespace
+
+fs::path user_cache() {
+  const char *const cache = std::getenv("XDG_CACHE_HOME"), *const home = std::getenv("HOME");
+  if (cache != nullptr && *cache != 0) return fs::absolute(cache) / "stepcast";
+  return home != nullptr && *home != 0 ? fs::absolute(home) / ".cache/stepcast" : fs::path();
+}
+
+Scratch::Scratch() : cache_(lasting_cache()) {
+  const char* const variable = std::getenv("TMPDIR");
+  const fs::path temporary = variable != nullptr && *variable != 0 ? variable : "/tmp";
+  folder_ = new_folder_in(temporary);
+  if (folder_.empty())
+    throw Error(ErrorKind::kIo, temporary.string() + ": cannot create a scratch folder: " +
+                                    std::generic_category().message(errno) +
+                                    "; set TMPDIR to a writable folder on a local disk");
+  shared_memory_ = new_folder_in(preload::kSharedMemoryFolder);
+  if (cache_.empty()) cache_ = folder_;
+}
+
+void Scratch::clear() const {
+  for (const fs::path& folder : {folder_, shared_memory_})
+    if (!folder.empty()) remove_contents(folder);
+}
+
+void Scratch::remove() const {
+  clear();
+  for (const fs::path& folder : {folder_, shared_memory_}) rmdir(folder.c_str());
+}
+
+bool Scratch::is_disk_full() const {
+  struct statvfs facts {};
+  return statvfs(folder_.c_str(), &facts) == 0 && facts.f_blocks > 0 &&
+         (geteuid() == 0 ? facts.f_bfree : facts.f_bavail) == 0;
+}
+
+}  // namespace stepcast::cli

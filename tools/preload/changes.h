@@ -1,0 +1,52 @@
+// Changes the command's view of the files (view.h), and never the user's files. The functions
+// behave like the system calls of their names: they return -1 and set errno if they fail.
+#pragma once
+
+#include <dirent.h>
+
+#include "tools/preload/kernel.h"
+#include "tools/preload/view.h"
+
+namespace stepcast::preload {
+
+/// Makes `place.real` a file that the command may change, by copying the user's file if necessary.
+/// Needs a ChangeLock.
+bool make_own(Place& place, bool keeps_data);
+
+/// Checks that a missing `place` may be created, and returns where to build it: `place.real`, or
+/// a path beside it for finish_creating(). The path is empty on failure. Needs a ChangeLock.
+Path begin_creating(const Place& place);
+/// Moves what was built at `built` to `place`.
+int finish_creating(const Place& place, const Path& built);
+
+/// Returns whether the user may write `path`, were it not for the read-only mounts.
+bool may_write(const char* path);
+
+/// Calls `create` with the real path at which it should create what `path` names.
+template <class Create>
+int create_at(int folder, const char* path, const Create& create) {
+  const ChangeLock lock;
+  Place place;
+  if (!locate(folder, path, false, place)) return -1;
+  if (place.exists()) return failure(EEXIST);
+  const Path built = begin_creating(place);
+  return built.empty() || create(built.text()) != 0 ? -1 : finish_creating(place, built);
+}
+
+/// Calls `change` with the real path of a file or folder whose data or attributes it may change.
+template <class Change>
+int change_at(int folder, const char* path, bool follows_link, const Change& change) {
+  const ChangeLock lock;
+  Place place;
+  if (!locate(folder, path, follows_link, place)) return -1;
+  if (!place.exists()) return failure(ENOENT);
+  return make_own(place, true) ? change(place.real.text()) : -1;
+}
+
+/// `flags` must ask for writing, creating or truncating.
+int open_to_write(int folder, const char* path, int flags, mode_t mode);
+int unlink_at(int folder, const char* path, int flags);
+int rename_at(int from_folder, const char* from, int to_folder, const char* to, unsigned flags);
+int link_at(int from_folder, const char* from, int to_folder, const char* to, int flags);
+
+}  // namespace stepcast::preload

@@ -1,0 +1,187 @@
+// Wraps the functions that open files. The C library calls its own open() directly, so every
+// function that does so needs a wrapper.
+#include <sys/mman.h>
+#include <sys/random.h>
+
+#include <cstdarg>
+#include <cstdio>
+#include <cstdlib>
+
+#include "tools/preload/calls.h"
+#include "tools/preload/changes.h"
+#include "tools/preload/protocol.h"
+#include "tools/preload/wrapping.h"
+
+namespace stepcast::preload {
+namespace {
+
+bool changes_something(int flags) {
+  return (flags & O_PATH) == 0 && (flags & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC)) != 0;
+}
+
+void note_read(int folder, const char* path, int flags) {
+  if ((flags & (O_WRONLY | O_TRUNC | O_EXCL | O_DIRECTORY | O_PATH)) == 0 &&
+      !below(path, "/proc") && !below(path, "/sys"))
+    add_to_list(kReadsFile, folder, path);
+}
+
+mode_t mode_in(int flags, va_list others) {
+  return (flags & O_CREAT) != 0 || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(others, mode_t) : 0;
+}
+
+int flags_of(const char* mode) {
+  const std::size_t size = std::strcspn(mode, ",");
+  const auto has = [&](char letter) { return std::memchr(mode, letter, size) != nullptr; };
+  const int access = has('+') ? O_RDWR : mode[0] == 'r' ? O_RDONLY : O_WRONLY;
+  const int start = mode[0] == 'w' ? O_CREAT | O_TRUNC : mode[0] == 'a' ? O_CREAT | O_APPEND : 0;
+  return access | start | (has('x') ? O_EXCL : 0) | (has('e') ? O_CLOEXEC : 0);
+}
+
+/// `open` takes a path and a mode, as fopen() does.
+template <class Open>
+FILE* open_stream(const char* path, const char* mode, const Open& open) {
+  if (path == nullptr) return open(path, mode);
+  const int flags = flags_of(mode);
+  FILE* stream = nullptr;
+  if (!changes_something(flags)) {
+    stream = reading(AT_FDCWD, path, true, [&](int, const char* real) { return open(real, mode); });
+  } else if (!redirects()) {
+    stream = open(path, mode);
+    if (stream == nullptr) note_refusal(AT_FDCWD, path);
+  } else if (const int file = open_to_write(AT_FDCWD, path, flags | O_CLOEXEC, 0666); file >= 0) {
+    Path without_x;  // The file exists by now.
+    for (const char* letter = mode; *letter != 0; ++letter)
+      if (*letter != 'x') without_x.append(letter, 1);
+    stream = open(Path("/proc/self/fd/").append_number(static_cast<unsigned>(file)).text(),
+                  without_x.text());
+    const KeepErrno kept;
+    close(file);
+  }
+  if (stream != nullptr) note_read(AT_FDCWD, path, flags);
+  return stream;
+}
+
+/// Replaces the six X before the suffix of `pattern` until `create` finds that name free.
+template <class Create>
+int with_unique_name(char* pattern, int suffix_size, const Create& create) {
+  constexpr char kLetters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
+  unsigned char random[6];
+  const long start = static_cast<long>(std::strlen(pattern) - sizeof random) - suffix_size;
+  if (suffix_size < 0 || start < 0 || !starts_with(pattern + start, "XXXXXX"))
+    return failure(EINVAL);
+  for (int attempt = 0; attempt < TMP_MAX; ++attempt) {
+    if (getrandom(random, sizeof random, 0) < 0) return -1;
+    for (std::size_t i = 0; i < sizeof random; ++i)
+      pattern[start + i] = kLetters[random[i] % (sizeof kLetters - 1)];
+    if (const int result = create(); result >= 0 || errno != EEXIST) return result;
+  }
+  return -1;
+}
+
+int open_unique(char* pattern, int suffix_size, int flags) {
+  return with_unique_name(pattern, suffix_size, [&] {
+    return open_at(AT_FDCWD, pattern, (flags & ~O_ACCMODE) | O_RDWR | O_CREAT | O_EXCL, 0600);
+  });
+}
+
+Path shared_memory_path(const char* name) {
+  return {kSharedMemoryFolder, name + std::strspn(name, "/")};
+}
+
+}  // namespace
+
+int open_at(int folder, const char* path, int flags, mode_t mode) {
+  const auto open = [&](int real_folder, const char* real) {
+    return STEPCAST_NEXT(openat)(real_folder, real, flags, mode);
+  };
+  const int file = changes_something(flags)
+                       ? changing(
+                             folder, path, [&] { return open(folder, path); },
+                             [&] { return open_to_write(folder, path, flags, mode); })
+                       : reading(folder, path, (flags & O_NOFOLLOW) == 0, open);
+  if (file >= 0) note_read(folder, path, flags);
+  return file;
+}
+
+STEPCAST_WRAP(int, open, (const char* path, int flags, ...)) {
+  va_list others;
+  va_start(others, flags);
+  const mode_t mode = mode_in(flags, others);
+  va_end(others);
+  return open_at(AT_FDCWD, path, flags, mode);
+}
+STEPCAST_ALSO(open64, open);
+
+STEPCAST_WRAP(int, openat, (int folder, const char* path, int flags, ...)) {
+  va_list others;
+  va_start(others, flags);
+  const mode_t mode = mode_in(flags, others);
+  va_end(others);
+  return open_at(folder, path, flags, mode);
+}
+STEPCAST_ALSO(openat64, openat);
+
+STEPCAST_WRAP(int, __open_2, (const char* path, int flags)) {
+  return open_at(AT_FDCWD, path, flags, 0);
+}
+STEPCAST_ALSO(__open64_2, __open_2);
+
+STEPCAST_WRAP(int, __openat_2, (int folder, const char* path, int flags)) {
+  return open_at(folder, path, flags, 0);
+}
+STEPCAST_ALSO(__openat64_2, __openat_2);
+
+STEPCAST_WRAP(int, creat, (const char* path, mode_t mode)) {
+  return open_at(AT_FDCWD, path, O_WRONLY | O_CREAT | O_TRUNC, mode);
+}
+STEPCAST_ALSO(creat64, creat);
+
+STEPCAST_WRAP(FILE*, fopen, (const char* path, const char* mode)) {
+  return open_stream(path, mode, STEPCAST_NEXT(fopen));
+}
+STEPCAST_ALSO(fopen64, fopen);
+
+STEPCAST_WRAP(FILE*, freopen, (const char* path, const char* mode, FILE* stream)) {
+  Path same("/proc/self/fd/");  // Without a path, freopen() changes the mode of the same file.
+  if (path == nullptr) path = same.append_number(static_cast<unsigned>(fileno(stream))).text();
+  return open_stream(path, mode, [&](const char* real, const char* real_mode) {
+    return STEPCAST_NEXT(freopen)(real, real_mode, stream);
+  });
+}
+STEPCAST_ALSO(freopen64, freopen);
+
+STEPCAST_WRAP(int, mkstemp, (char* pattern)) { return open_unique(pattern, 0, 0); }
+STEPCAST_ALSO(mkstemp64, mkstemp);
+STEPCAST_WRAP(int, mkostemp, (char* pattern, int flags)) { return open_unique(pattern, 0, flags); }
+STEPCAST_ALSO(mkostemp64, mkostemp);
+STEPCAST_WRAP(int, mkstemps, (char* pattern, int suffix)) {
+  return open_unique(pattern, suffix, 0);
+}
+STEPCAST_ALSO(mkstemps64, mkstemps);
+STEPCAST_WRAP(int, mkostemps, (char* pattern, int suffix, int flags)) {
+  return open_unique(pattern, suffix, flags);
+}
+STEPCAST_ALSO(mkostemps64, mkostemps);
+
+STEPCAST_WRAP(char*, mkdtemp, (char* pattern)) {
+  return with_unique_name(pattern, 0, [&] { return mkdir(pattern, S_IRWXU); }) == 0 ? pattern
+                                                                                    : nullptr;
+}
+
+STEPCAST_WRAP(FILE*, tmpfile, ()) {
+  if (!redirects()) return STEPCAST_NEXT(tmpfile)();
+  Path path(settings().scratch, "XXXXXX");
+  const int file = open_unique(path.buffer(), 0, 0);
+  kernel::unlink(path.text());
+  return file < 0 ? nullptr : fdopen(file, "w+");
+}
+STEPCAST_ALSO(tmpfile64, tmpfile);
+
+STEPCAST_WRAP(int, shm_open, (const char* name, int flags, mode_t mode)) {
+  return open_at(AT_FDCWD, shared_memory_path(name).text(), flags | O_NOFOLLOW | O_CLOEXEC, mode);
+}
+STEPCAST_WRAP(int, shm_unlink, (const char* name)) {
+  return unlink(shared_memory_path(name).text());
+}
+
+}  // namespace stepcast::preload

@@ -1,0 +1,235 @@
+// Wraps the functions that start a program or load a library. A new program gets this library and
+// its settings even if a script has replaced LD_PRELOAD or has cleared the environment.
+#include <alloca.h>
+#include <spawn.h>
+
+#include <cstdarg>
+#include <cstdio>
+#include <cstdlib>
+
+#include "tools/preload/calls.h"
+#include "tools/preload/protocol.h"
+#include "tools/preload/python_hook.h"
+#include "tools/preload/wrapping.h"
+
+namespace stepcast::preload {
+namespace {
+
+using Words = char* const*;
+constexpr char kPreload[] = "LD_PRELOAD=";
+
+std::size_t count_of(Words words) {
+  std::size_t count = 0;
+  while (words != nullptr && words[count] != nullptr) ++count;
+  return count;
+}
+
+constinit const char* g_own_path = "";
+
+/// dladdr() takes a lock, which the child of vfork() must not wait for.
+[[gnu::constructor(101)]] void find_own_path() {
+  if (Dl_info facts{}; dladdr(&g_own_path, &facts) != 0) g_own_path = facts.dli_fname;
+}
+
+bool have_same_name(const char* a, const char* b) {
+  return std::strncmp(a, b, std::strcspn(b, "=") + 1) == 0;
+}
+
+/// Returns what `start` returns for `environment` with this library and its settings.
+template <class Start>
+auto with_settings(Words environment, const Start& start) {
+  const std::size_t count = count_of(environment);
+  auto** const all = static_cast<const char**>(alloca((count + Settings::kVariables + 2) * 8));
+  const char** end = all;
+  const char* others = "";
+  for (std::size_t i = 0; i < count; ++i)
+    if (starts_with(environment[i], kPreload))
+      others = environment[i] + std::strlen(kPreload);
+    else
+      *end++ = environment[i];
+  for (const char* const variable : settings().variables) {
+    bool is_missing = variable != nullptr;
+    for (std::size_t i = 0; i < count && is_missing; ++i)
+      is_missing = !have_same_name(environment[i], variable);
+    if (is_missing) *end++ = variable;
+  }
+  Path preload(kPreload);
+  if (std::strstr(others, g_own_path) == nullptr) preload.append(g_own_path).append(":");
+  *end++ = preload.append(others).text();
+  *end = nullptr;
+  return start(const_cast<Words>(all));
+}
+
+/// system() and popen() read `environ` themselves. It keeps the variables, since other threads may
+/// be reading it.
+void restore_settings_in_environ() {
+  with_settings(environ, [](Words environment) {
+    for (; *environment != nullptr; ++environment) {
+      bool is_there = false;
+      for (std::size_t i = count_of(environ); i > 0 && !is_there; --i)
+        is_there = std::strcmp(environ[i - 1], *environment) == 0;
+      if (!is_there) STEPCAST_NEXT(putenv)(strdup(*environment));
+    }
+  });
+}
+
+/// Returns the program that execvp() would start, or `name` if the view has none.
+Path searched(const char* name) {
+  const char* folders = nullptr;
+  for (std::size_t i = count_of(environ); i > 0; --i)
+    if (starts_with(environ[i - 1], "PATH=")) folders = environ[i - 1] + 4;
+  while (redirects() && std::strchr(name, '/') == nullptr && folders != nullptr && *folders != 0) {
+    const std::size_t size = std::strcspn(++folders, ":");
+    Path path(size == 0 ? "." : "");
+    path.append(folders, size).append("/").append(name);
+    if (struct stat facts{};
+        stat(path.text(), &facts) == 0 && S_ISREG(facts.st_mode) && access(path.text(), X_OK) == 0)
+      return path;
+    folders += size;
+  }
+  return Path(name);
+}
+
+/// Returns what `start` returns for the real path of a program and its environment.
+template <class Start>
+int starting(const char* path, bool is_searched, Words environment, const Start& start) {
+  const auto start_real = [&](int, const char* real) {
+    return with_settings(environment, [&](Words complete) { return start(real, complete); });
+  };
+  if (!is_searched) return reading(AT_FDCWD, path, true, start_real);
+  const Path found = searched(path);
+  return std::strchr(found.text(), '/') == nullptr
+             ? start_real(AT_FDCWD, path)
+             : reading(AT_FDCWD, found.text(), true, start_real);
+}
+
+/// Returns what `start` returns for the arguments of execl(). `others` then follows their end.
+template <class Start>
+int with_words(const char* first, va_list others, const Start& start) {
+  va_list counted;
+  va_copy(counted, others);
+  std::size_t count = 1;
+  while (va_arg(counted, const char*) != nullptr) ++count;
+  va_end(counted);
+  auto** const words = static_cast<const char**>(alloca((count + 1) * 8));
+  words[0] = first;
+  for (std::size_t i = 1; i <= count; ++i) words[i] = va_arg(others, const char*);
+  return start(const_cast<Words>(words), others);
+}
+
+/// Returns a path that lasts until the thread's next call.
+[[gnu::noinline]] const char* real_library(const char* path) {
+  static thread_local char real[PATH_MAX + 1];
+  if (path == nullptr || std::strchr(path, '/') == nullptr) return path;
+  stop_unrecorded_pytorch(path);
+  if (!redirects() || std::strchr(path, '$') != nullptr) return path;
+  Place place;
+  if (!locate(AT_FDCWD, path, true, place) || place.is_as_given) return path;
+  return static_cast<char*>(std::memcpy(real, place.real.text(), place.real.size() + 1));
+}
+
+}  // namespace
+
+STEPCAST_WRAP(int, execve, (const char* path, Words words, Words environment)) {
+  return starting(path, false, environment, [&](const char* real, Words complete) {
+    return kernel::call(SYS_execve, real, words, complete);
+  });
+}
+STEPCAST_WRAP(int, execv, (const char* path, Words words)) {
+  return wrapped_execve(path, words, environ);
+}
+STEPCAST_WRAP(int, execvpe, (const char* name, Words words, Words environment)) {
+  return starting(name, true, environment, [&](const char* real, Words complete) {
+    return STEPCAST_NEXT(execvpe)(real, words, complete);
+  });
+}
+STEPCAST_WRAP(int, execvp, (const char* name, Words words)) {
+  return wrapped_execvpe(name, words, environ);
+}
+STEPCAST_WRAP(int, fexecve, (int file, Words words, Words environment)) {
+  return with_settings(
+      environment, [&](Words complete) { return STEPCAST_NEXT(fexecve)(file, words, complete); });
+}
+
+STEPCAST_WRAP(int, execl, (const char* path, const char* first, ...)) {
+  va_list others;
+  va_start(others, first);
+  with_words(first, others, [&](Words words, va_list) { return wrapped_execv(path, words); });
+  va_end(others);
+  return -1;
+}
+STEPCAST_WRAP(int, execlp, (const char* name, const char* first, ...)) {
+  va_list others;
+  va_start(others, first);
+  with_words(first, others, [&](Words words, va_list) { return wrapped_execvp(name, words); });
+  va_end(others);
+  return -1;
+}
+STEPCAST_WRAP(int, execle, (const char* path, const char* first, ...)) {
+  va_list others;
+  va_start(others, first);
+  with_words(first, others, [&](Words words, va_list rest) {
+    return wrapped_execve(path, words, va_arg(rest, Words));
+  });
+  va_end(others);
+  return -1;
+}
+
+STEPCAST_WRAP(int, posix_spawn,
+              (pid_t * process, const char* path, const posix_spawn_file_actions_t* files,
+               const posix_spawnattr_t* attributes, Words words, Words environment)) {
+  const int result = starting(path, false, environment, [&](const char* real, Words complete) {
+    return STEPCAST_NEXT(posix_spawn)(process, real, files, attributes, words, complete);
+  });
+  return result < 0 ? errno : result;
+}
+STEPCAST_WRAP(int, posix_spawnp,
+              (pid_t * process, const char* name, const posix_spawn_file_actions_t* files,
+               const posix_spawnattr_t* attributes, Words words, Words environment)) {
+  const int result = starting(name, true, environment, [&](const char* real, Words complete) {
+    return STEPCAST_NEXT(posix_spawnp)(process, real, files, attributes, words, complete);
+  });
+  return result < 0 ? errno : result;
+}
+
+// The child opens the file without this library, so its copy is made now.
+STEPCAST_WRAP(int, posix_spawn_file_actions_addopen,
+              (posix_spawn_file_actions_t * files, int number, const char* path, int flags,
+               mode_t mode)) {
+  if (redirects() && (flags & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC)) != 0) {
+    const int file = open_at(AT_FDCWD, path, flags | O_CLOEXEC | O_NONBLOCK, mode);
+    if (file < 0) return errno;
+    close(file);
+    flags &= ~(O_CREAT | O_EXCL);
+  }
+  const int result = reading(AT_FDCWD, path, true, [&](int, const char* real) {
+    Path absolute;  // An earlier action may change the child's working folder.
+    if (redirects() && real[0] != '/' && kernel::path_of(AT_FDCWD, absolute)) absolute.append("/");
+    return STEPCAST_NEXT(posix_spawn_file_actions_addopen)(
+        files, number, absolute.append(real).text(), flags, mode);
+  });
+  return result < 0 ? errno : result;
+}
+STEPCAST_WRAP(int, posix_spawn_file_actions_addchdir_np,
+              (posix_spawn_file_actions_t * files, const char* path)) {
+  const int result = reading(AT_FDCWD, path, true, [&](int, const char* real) {
+    return STEPCAST_NEXT(posix_spawn_file_actions_addchdir_np)(files, real);
+  });
+  return result < 0 ? errno : result;
+}
+
+STEPCAST_WRAP(int, system, (const char* command)) {
+  restore_settings_in_environ();
+  return STEPCAST_NEXT(system)(command);
+}
+STEPCAST_WRAP(FILE*, popen, (const char* command, const char* mode)) {
+  restore_settings_in_environ();
+  return STEPCAST_NEXT(popen)(command, mode);
+}
+
+// This must be a tail call: dlopen() searches the run path of the library to which it returns.
+STEPCAST_WRAP(void*, dlopen, (const char* path, int flags)) {
+  return STEPCAST_NEXT(dlopen)(real_library(path), flags);
+}
+
+}  // namespace stepcast::preload

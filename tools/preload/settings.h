@@ -1,0 +1,22 @@
+// The variables of protocol.h as this process got them. A program may later change its environment.
+#pragma once
+
+namespace stepcast::preload {
+
+/// Each text is empty if its variable is not set.
+struct Settings {
+  static constexpr int kVariables = 6;
+
+  const char *scratch, *cache, *changes, *shared_memory_changes, *recorder;
+  const char* variables[kVariables];  ///< NAME=VALUE, or null for one that is not set
+};
+
+const Settings& settings();
+
+/// Returns whether the library redirects changes. Otherwise overlays do.
+inline bool redirects() { return settings().changes[0] != 0; }
+
+/// Appends the absolute form of `path` to the file `list` of the scratch folder. Keeps errno.
+void add_to_list(const char* list, int folder, const char* path);
+
+}  // namespace stepcast::preload

@@ -1,0 +1,76 @@
+// The file tree as the command sees it: the user's files under the command's changes.
+//
+// The folder of changes mirrors the tree from "/". For a name, it has one of these entries:
+//   none                          The name is looked up in the original folder of its parent.
+//   a file, link, pipe or socket  The command has created or changed it.
+//   a folder                      Its link kOriginal, if any, names its original folder.
+//   a link to kDeleted            The command has deleted it.
+//   a link to kMoved + PATH       The command has renamed the user's file PATH to this name.
+// So deleting and renaming copy no data, however large a checkpoint is.
+#pragma once
+
+#include <sys/stat.h>
+
+#include "tools/preload/path.h"
+
+namespace stepcast::preload {
+
+inline constexpr const char* kOriginal = ".stepcast-original";
+inline constexpr const char* kDeleted = ".stepcast-deleted";
+inline constexpr const char* kMoved = ".stepcast-moved:";
+
+/// Describes what a path names in the command's view.
+struct Place {
+  enum class Entry { kNone, kOwn, kDeleted, kMoved };
+
+  Path name;  ///< absolute and without links; empty for the root
+  /// The user's file or folder whose contents it has, or empty. It is "/" for the root.
+  Path original;
+  Path real;        ///< the file to read; the original for a folder that has kept its name
+  mode_t type = 0;  ///< such as S_IFREG; 0 if nothing has this name
+  Entry entry = Entry::kNone;
+  bool is_direct = false;   ///< It is a device or in a folder of stepcast's, and is not redirected.
+  bool is_as_given = true;  ///< The kernel finds `real` by the path that the program gave.
+  bool hides_original = false;  ///< The parent's original folder may have this name.
+
+  bool exists() const { return type != 0; }
+  bool is_folder() const { return type == S_IFDIR; }
+};
+
+/// Resolves `path`, which is relative to the descriptor `folder`, as the kernel would. A last name
+/// that does not exist is no failure. Returns false and sets errno otherwise.
+bool locate(int folder, const char* path, bool follows_link, Place& place);
+
+/// Gives every folder above `name` an entry in the folder of changes. Needs a ChangeLock.
+bool prepare_parents(const Path& name);
+
+/// Gives an existing place an entry, without a copy of its data. Needs a ChangeLock.
+bool prepare_entry(const Place& place);
+
+/// Works like locate(), but fails with ENOENT for a missing name. A folder below a renamed one
+/// gets an entry, since a descriptor of its original would tell its old name.
+bool locate_to_read(int folder, const char* path, bool follows_link, Place& place);
+
+/// Returns the path of the entry for `name`, whether or not it exists.
+Path entry_of(const Path& name);
+
+/// Returns a free path beside the entry for `name`, at which a new entry can be built.
+Path unfinished_entry_of(const Path& name);
+
+/// Turns the path of an entry into its name in the view. Returns whether it was one.
+bool to_view(Path& path);
+
+/// Keeps other threads and processes from changing the view, and delays signals, whose handlers
+/// may change it too. Readers need no lock, since entries are replaced by renaming.
+class ChangeLock {
+ public:
+  ChangeLock();
+  ~ChangeLock();
+  ChangeLock(const ChangeLock&) = delete;
+
+ private:
+  int file_;
+  unsigned long signals_ = 0;
+};
+
+}  // namespace stepcast::preload

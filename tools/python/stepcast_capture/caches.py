@@ -1,0 +1,65 @@
+"""Keeps bytecode and downloads in stepcast's cache. The script's own caches are discarded after every capture."""
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from importlib.machinery import SourceFileLoader
+
+TYPE_CHECKING = False  # Every Python of the command compiles and runs this file, so it imports little.
+if TYPE_CHECKING:
+    from typing import Any
+
+
+def keep_bytecode(cache: str) -> None:
+    """Some installers, such as uv, leave it to the first import to compile a package."""
+    loader: Any = SourceFileLoader
+    get_data, set_data, path_stats = loader.get_data, loader.set_data, loader.path_stats
+    folders = (os.path.dirname(__file__), os.path.dirname(os.__file__))
+
+    def kept(path: Any) -> str:
+        """Returns where the bytecode file `path` is kept, or "" if it is the user's own or no bytecode."""
+        is_kept = isinstance(path, str) and path.endswith(".pyc") and ("-packages/" in path or path.startswith(folders))
+        return f"{cache}/bytecode/{os.path.abspath(path)}" if is_kept else ""
+
+    def get_kept_data(self: Any, path: Any) -> Any:
+        return get_data(self, kept(path) if kept(path) and os.path.exists(kept(path)) else path)
+
+    def set_kept_data(self: Any, path: Any, *args: Any, **kwargs: Any) -> None:
+        set_data(self, kept(path) or path, *args, **kwargs)
+
+    def read_stats(self: Any, path: str) -> Any:
+        """stepcast watches the files that were opened, and Python does not open a source that has bytecode."""
+        os.close(os.open(path, os.O_RDONLY))
+        return path_stats(self, path)
+
+    loader.get_data, loader.set_data, loader.path_stats = get_kept_data, set_kept_data, read_stats
+
+
+def keep_downloads(cache: str, module: Any) -> None:
+    """`module` is huggingface_hub.file_download. A file's ETag is the hash of its contents."""
+    import hashlib
+    import inspect
+    import shutil
+    download: Any = getattr(module, "_download_to_tmp_and_move", None)
+    if download is None or not {"etag", "destination_path"} <= inspect.signature(download).parameters.keys():
+        print("capture: downloads of this release of huggingface_hub are not kept", file=sys.stderr)
+        return
+
+    def download_once(*args: Any, **kwargs: Any) -> None:
+        given = inspect.signature(download).bind(*args, **kwargs).arguments
+        file = f"{cache}/downloads/{hashlib.sha256(str(given['etag']).encode()).hexdigest()}"
+        destination, unfinished = given["destination_path"], f"{file}.{os.getpid()}"
+        if not given["etag"] or given.get("force_download") or os.path.exists(destination):
+            download(*args, **kwargs)
+        elif os.path.exists(file):
+            shutil.copyfile(file, destination)
+        else:
+            download(*args, **kwargs)
+            with contextlib.suppress(OSError):  # A full cache must not end the capture.
+                os.makedirs(os.path.dirname(file), exist_ok=True)
+                os.replace(shutil.copyfile(destination, unfinished), file)
+            with contextlib.suppress(FileNotFoundError):
+                os.remove(unfinished)
+
+    module._download_to_tmp_and_move = download_once

@@ -1,0 +1,147 @@
+"""Lets the script save tensors that have no values, and load them again, without the time and space of their data.
+
+The files never outlast the capture, since its writes are isolated (tools/manual/isolation.md).
+"""
+from __future__ import annotations
+
+import concurrent.futures
+import contextvars
+import ctypes
+import functools
+import inspect
+import json
+import os
+import struct
+from typing import Any
+
+import torch
+from torch.utils._python_dispatch import _disable_current_modes
+from torch.utils._pytree import tree_map_only
+
+from stepcast_capture import stand_in
+from stepcast_capture.patching import after_import, replace
+from stepcast_capture.recorder import is_plain_cpu_tensor
+from stepcast_capture.settings import say
+from stepcast_capture.values import is_fake
+
+Tensor = Any
+_map_location: contextvars.ContextVar[Any] = contextvars.ContextVar("map_location", default=None)
+
+
+def install_for_any_device() -> None:
+    after_import("torch.distributed.checkpoint.state_dict_saver", _save_without_other_ranks)
+    after_import("torch.distributed.checkpoint.state_dict_loader", _load_without_other_ranks)
+
+
+def install() -> None:
+    _pickle_without_values()
+    after_import("safetensors.torch", _save_safetensors_with_holes)
+
+
+def _values_of(tensor: Tensor) -> Tensor | None:
+    """Returns a plain tensor's values on the CPU, or None if only real training would know them."""
+    gpu = stand_in.gpu
+    if is_fake(tensor):
+        return gpu.values.get(tensor).clone() if gpu.values.knows([tensor]) else None
+    return tensor if is_plain_cpu_tensor(tensor) and not (gpu and gpu.host.lacks_values(tensor)) else None
+
+
+def _without_values(shape: tuple[int, ...], dtype: Any) -> Tensor:
+    """Returns a tensor on the CPU as a copy from the GPU would: with ones, or with untouched pages if it is large."""
+    tensor, gpu = torch.empty(shape, dtype=dtype, device="cpu"), stand_in.gpu
+    return gpu.host.without_values(tensor) if gpu and gpu.host.is_large(tensor) else tensor.fill_(1)
+
+
+def restored(values: Tensor | None, shape: tuple[int, ...], dtype: Any, was_on_gpu: bool, requires_grad: bool,
+             is_parameter: bool) -> Tensor:
+    """Pickles name this function in place of a tensor."""
+    tensor, target = _without_values(shape, dtype) if values is None else values, _map_location.get()
+    if was_on_gpu if target is None else "cuda" in str(target):
+        tensor = tensor.cuda()
+        if values is None:
+            stand_in.gpu.values.drop([tensor])
+    return torch.nn.Parameter(tensor, requires_grad) if is_parameter else tensor.requires_grad_(requires_grad)
+
+
+def _pickle_without_values() -> None:
+    reduce, load, gpu = torch.Tensor.__reduce_ex__, torch.load, stand_in.gpu
+
+    def reduce_to_shape(tensor: Tensor, protocol: int) -> Any:
+        if not (tensor.fake_mode is gpu.fake if is_fake(tensor) else
+                is_plain_cpu_tensor(tensor) and gpu.host.lacks_values(tensor)):
+            return reduce(tensor, protocol)
+        return restored, (_values_of(tensor), tuple(tensor.shape), tensor.dtype, is_fake(tensor), tensor.requires_grad,
+                          isinstance(tensor, torch.nn.Parameter))
+
+    @functools.wraps(load)
+    def load_through_the_cpu(f: Any, map_location: Any = None, *args: Any, **kwargs: Any) -> Any:
+        outer = _map_location.set(map_location)
+        try:
+            value = load(f, "cpu", *args, **kwargs)
+        finally:
+            _map_location.reset(outer)
+        return tree_map_only(torch.Tensor, torch.Tensor.cuda, value) if "cuda" in str(map_location) else value
+
+    torch.serialization.add_safe_globals([restored])
+    replace(torch.Tensor, __reduce_ex__=reduce_to_shape)
+    replace(torch, load=load_through_the_cpu)
+
+
+def _save_safetensors_with_holes(module: Any) -> None:
+    """The format is the length of a JSON header, the header, and the bytes of the tensors."""
+    names = {dtype: name for name, dtype in module._TYPES.items()}
+
+    def save_file(tensors: dict[str, Tensor], filename: Any, metadata: dict[str, str] | None = None) -> None:
+        header: dict[str, Any] = {"__metadata__": metadata} if metadata else {}
+        end = 0
+        for name, tensor in sorted(tensors.items(), key=lambda item: -item[1].element_size()):  # That aligns them.
+            begin, end = end, end + tensor.numel() * tensor.element_size()
+            header[name] = {"dtype": names[tensor.dtype], "shape": list(tensor.shape), "data_offsets": [begin, end]}
+        text = json.dumps(header).encode()
+        text += b" " * (-len(text) % 8)
+        unfinished = f"{os.fspath(filename)}.{os.getpid()}"  # Loaded weights may be mapped from the old file.
+        with open(unfinished, "wb") as file, _disable_current_modes():
+            start = file.write(struct.pack("<Q", len(text)) + text)
+            for name, tensor in tensors.items():
+                if (values := _values_of(tensor)) is not None and values.numel():
+                    values = values.contiguous()
+                    file.seek(start + header[name]["data_offsets"][0])
+                    file.write((ctypes.c_char * values.nbytes).from_address(values.data_ptr()))
+            file.truncate(start + end)
+        os.replace(unfinished, filename)
+
+    replace(module, save_file=save_file)
+
+
+def _save_without_other_ranks(module: Any) -> None:
+    """The other ranks do not exist, so this one saves every distributed tensor in its full shape."""
+    save_state_dict, save, async_save = module._save_state_dict, module.save, module.async_save
+
+    def unsharded(tensor: Tensor) -> Tensor:
+        values = _values_of(tensor)
+        return _without_values(tuple(tensor.size()), tensor.dtype) if values is None else values
+
+    def save_alone(state_dict: Any, storage_writer: Any, *args: Any, **kwargs: Any) -> Any:
+        if not isinstance(getattr(storage_writer, "fs", None), torch.distributed.checkpoint.filesystem.FileSystem):
+            return say(f"not written, since it may be remote: {getattr(storage_writer, 'path', 'a checkpoint')}")
+        with _disable_current_modes():
+            return save_state_dict(tree_map_only(torch.Tensor, unsharded, state_dict), storage_writer, no_dist=True)
+
+    @functools.wraps(async_save)
+    def save_at_once(*args: Any, **kwargs: Any) -> Any:
+        given = inspect.signature(async_save).bind(*args, **kwargs).arguments
+        future: concurrent.futures.Future[Any] = concurrent.futures.Future()
+        future.set_result(save(**{name: given[name] for name in inspect.signature(save).parameters if name in given}))
+        stages_later = getattr(getattr(given.get("async_stager"), "_config", None), "use_async_staging", False)
+        return module.AsyncSaveResponse(future, future) if stages_later else future
+
+    replace(module, _save_state_dict=save_alone, async_save=save_at_once)
+
+
+def _load_without_other_ranks(module: Any) -> None:
+    load_state_dict = module._load_state_dict
+
+    def load_alone(*args: Any, **kwargs: Any) -> None:
+        load_state_dict(**{**inspect.signature(load_state_dict).bind(*args, **kwargs).arguments, "no_dist": True})
+
+    replace(module, _load_state_dict=load_alone)
