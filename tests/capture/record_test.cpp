@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "sim/base/file_io.h"
-#include "sim/interop/capture/captured_step.h"
+#include "sim/capture/captured_step.h"
 #include "sim/stepcast.h"
 #include "tests/support/scratch_folder.h"
 

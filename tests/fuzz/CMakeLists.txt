@@ -23,7 +23,7 @@ fuzzed_library(topologies FILES topology/*.cpp interop/topologies/bounded_xml.cp
 fuzzed_library(kineto FILES interop/kineto/*.cpp compute/*.cpp diagnosis/message_matching.cpp diagnosis/traced_run.cpp
                             diagnosis/what_if.cpp
                LIBRARIES fuzzed_base)
-fuzzed_library(capture FILES interop/capture/*.cpp memory/caching_allocator.cpp LIBRARIES fuzzed_base stepcast_workload)
+fuzzed_library(capture FILES capture/*.cpp memory/caching_allocator.cpp LIBRARIES fuzzed_base stepcast_workload)
 # The importers are instrumented, and the modules that check their scenarios are not.
 fuzzed_library(frameworks FILES interop/settings/*.cpp interop/shell/*.cpp interop/importers/*.cpp
                LIBRARIES fuzzed_base stepcast_predict PkgConfig::YAML PkgConfig::TOML)

@@ -1,5 +1,5 @@
 // Records of captured scripts, from their text to a verified job and the replay of their memory.
-#include "sim/interop/capture/captured_step.h"
+#include "sim/capture/captured_step.h"
 #include "tests/fuzz/fuzz.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

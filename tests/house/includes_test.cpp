@@ -84,6 +84,29 @@ TEST(House, EveryModuleIncludesOnlyWhatItLinks) {
   }
 }
 
+// A folder such as sim/interop has several modules, which could be on different layers.
+TEST(House, NoFolderIncludesOneAboveIt) {
+  const auto folder_of = [](const std::string& path) {
+    return path.substr(0, path.find_first_of("/.", std::string("sim/").size()));
+  };
+  std::map<std::string, std::set<std::string>> below;
+  for (const auto& [file, included] : includes_by_file())
+    for (const std::string& header : included)
+      if (file.starts_with("sim/") && header.starts_with("\"sim/"))
+        below[folder_of(file)].insert(folder_of(header.substr(1)));
+  // The lowest layer is removed again and again, and only a cycle can remain.
+  for (std::size_t left = 0; left != below.size();) {
+    left = below.size();
+    for (auto& [folder, included] : below)
+      std::erase_if(included, [&, &own = folder](const std::string& other) {
+        return other == own || !below.contains(other);
+      });
+    std::erase_if(below, [](const auto& folder) { return folder.second.empty(); });
+  }
+  for (const auto& [folder, included] : below)
+    ADD_FAILURE() << folder << " includes " << *included.begin() << ", which leads to a cycle";
+}
+
 TEST(House, LoweringSeesNoTimesAndTheEngineNoPlan) {
   const Modules modules = declared_modules();
   EXPECT_FALSE(modules.at("sim/lowering").contains("sim/cost"));

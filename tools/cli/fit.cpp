@@ -11,7 +11,7 @@
 #include "sim/calibration/shipped/constants_fit.h"
 #include "sim/calibration/shipped/evidence_fit.h"
 #include "sim/calibration/shipped/profiles_fit.h"
-#include "sim/rl/tables/rl_fit.h"
+#include "sim/rl_tables/rl_fit.h"
 #include "sim/validation/scenario_folder.h"
 #include "sim/validation/validation_text.h"
 #include "tools/cli/commands.h"

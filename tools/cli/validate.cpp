@@ -8,7 +8,7 @@
 #include "sim/base/input_guard.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
-#include "sim/rl/tables/rl_validation.h"
+#include "sim/rl_tables/rl_validation.h"
 #include "sim/validation/scenario_folder.h"
 #include "sim/validation/validation_text.h"
 #include "tools/cli/commands.h"

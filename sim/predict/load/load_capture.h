@@ -2,7 +2,7 @@
 #pragma once
 
 #include "sim/base/json_document.h"
-#include "sim/interop/capture/record.h"
+#include "sim/capture/record.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {

@@ -1,4 +1,4 @@
-#include "sim/rl/tables/rl_fit.h"
+#include "sim/rl_tables/rl_fit.h"
 
 #include <algorithm>
 #include <cmath>

@@ -1,4 +1,4 @@
-#include "sim/interop/capture/other_replicas.h"
+#include "sim/capture/other_replicas.h"
 
 #include <algorithm>
 #include <set>

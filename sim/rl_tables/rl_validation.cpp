@@ -1,4 +1,4 @@
-#include "sim/rl/tables/rl_validation.h"
+#include "sim/rl_tables/rl_validation.h"
 
 #include <algorithm>
 

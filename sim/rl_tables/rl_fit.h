@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/rl/tables/rl_rows.h"
+#include "sim/rl_tables/rl_rows.h"
 
 namespace stepcast {
 

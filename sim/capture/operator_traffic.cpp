@@ -1,4 +1,4 @@
-#include "sim/interop/capture/operator_traffic.h"
+#include "sim/capture/operator_traffic.h"
 
 #include <algorithm>
 #include <span>

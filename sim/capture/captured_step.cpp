@@ -1,4 +1,4 @@
-#include "sim/interop/capture/captured_step.h"
+#include "sim/capture/captured_step.h"
 
 #include <algorithm>
 #include <array>
@@ -9,10 +9,10 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
-#include "sim/interop/capture/other_replicas.h"
-#include "sim/interop/capture/recorded_channels.h"
-#include "sim/interop/capture/recorded_kernels.h"
-#include "sim/interop/capture/recorded_program.h"
+#include "sim/capture/other_replicas.h"
+#include "sim/capture/recorded_channels.h"
+#include "sim/capture/recorded_kernels.h"
+#include "sim/capture/recorded_program.h"
 #include "sim/program/verify.h"
 
 namespace stepcast {

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "sim/cost/timed_operators.h"
-#include "sim/interop/capture/record.h"
+#include "sim/capture/record.h"
 #include "sim/workload/recorded_step.h"
 
 namespace stepcast {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/rl/tables/rl_rows.h"
+#include "sim/rl_tables/rl_rows.h"
 #include "sim/validation/validation.h"
 
 namespace stepcast {

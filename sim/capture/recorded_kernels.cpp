@@ -1,4 +1,4 @@
-#include "sim/interop/capture/recorded_kernels.h"
+#include "sim/capture/recorded_kernels.h"
 
 #include <algorithm>
 #include <array>

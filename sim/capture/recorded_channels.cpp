@@ -1,4 +1,4 @@
-#include "sim/interop/capture/recorded_channels.h"
+#include "sim/capture/recorded_channels.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "sim/rl/tables/rl_rows.h"
+#include "sim/rl_tables/rl_rows.h"
 
 #include <algorithm>
 #include <cmath>

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "sim/cost/timed_operators.h"
-#include "sim/interop/capture/operator_traffic.h"
-#include "sim/interop/capture/record.h"
+#include "sim/capture/operator_traffic.h"
+#include "sim/capture/record.h"
 
 namespace stepcast {
 

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/interop/capture/record.h"
+#include "sim/capture/record.h"
 
 namespace stepcast {
 

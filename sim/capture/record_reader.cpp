@@ -6,7 +6,7 @@
 #include "sim/base/json_fields.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
-#include "sim/interop/capture/record.h"
+#include "sim/capture/record.h"
 
 namespace stepcast {
 namespace {

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "sim/interop/capture/record.h"
+#include "sim/capture/record.h"
 
 namespace stepcast {
 

@@ -5,8 +5,8 @@
 #include <cstddef>
 
 #include "sim/cost/timed_operators.h"
-#include "sim/interop/capture/record.h"
-#include "sim/interop/capture/recorded_channels.h"
+#include "sim/capture/record.h"
+#include "sim/capture/recorded_channels.h"
 
 namespace stepcast {
 

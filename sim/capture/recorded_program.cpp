@@ -1,4 +1,4 @@
-#include "sim/interop/capture/recorded_program.h"
+#include "sim/capture/recorded_program.h"
 
 #include <algorithm>
 #include <array>
@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "sim/base/error.h"
-#include "sim/interop/capture/recorded_kernels.h"
+#include "sim/capture/recorded_kernels.h"
 #include "sim/program/op_text.h"
 
 namespace stepcast {

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "sim/compute/operator_kernel.h"
-#include "sim/interop/capture/record.h"
+#include "sim/capture/record.h"
 
 namespace stepcast {
 
