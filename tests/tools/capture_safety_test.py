@@ -94,10 +94,12 @@ class NoRealTraining(WithOutputsElsewhere):
 
 class Secrets(WithOutputsElsewhere):
     def test_only_harmless_words_are_shown(self) -> None:
-        harmless = "--lr 3e-4 --betas=[0.9,0.95] -v --dtype BF16 model.n_layer=12 --max-tokens 8k --base small.py"
+        harmless = "--lr 3e-4 --betas=[0.9,0.95] -v --dtype BF16 model.n_layer=12 --max-tokens 8k --base small.py "
+        harmless += "--num_key_value_heads 8 --use-auth --seed 1"
         secret = ["--secret_key", "DUMMY1", "--config", '{"token":"DUMMY2"}', "hub.token", "DUMMY3", "-pDUMMY4",
                   "--url=https://me:DUMMY5@host/", "DUMMY6==", "--pin", "771177", "--password=772277", "a.b=DUMMY7",
-                  "--phone", "7733771234567", "--key", "-7", "--DummyEightMixed", "Q:\n\tDUMMY9\x1b", "\udcffDUMMY"]
+                  "--phone", "7733771234567", "--key", "-7", "--DummyEightMixed",
+                  "--token", "--DUMMY", "Q:\n\tDUMMY9\x1b", "\udcffDUMMY"]
         (self.folder / "loop.py").write_text(SMALL_LOOP)
         self.captured("TOKEN=DUMMY0", "python", "loop.py", *harmless.split(), *secret)
         shared = stepcast(self.outputs, "predict", "run.json", "--json", "--report", "page.html").stdout

@@ -150,7 +150,7 @@ class RandomOperations(Isolated):
                 for _ in range(SEEDS):
                     self.make_project(seed := chance.randrange(1000))
                     before = tree_of(self.home / "work")
-                    # Nothing stops a system call where only the library protects the files.
+                    # Nothing stops every system call where only the library protects the files.
                     bypass = "bypass" if self.mechanism != "library" else ""
                     line = f"{PYTHON} {PREFIX}/file_operations.py"
                     process = self.start("sh", "-c", f"setsid {line} {seed} 5000 {bypass} > /dev/null & "
@@ -169,12 +169,26 @@ class RandomOperations(Isolated):
 
 class Files(Isolated):
     def test_the_first_line_names_the_mechanism(self) -> None:
-        texts = {"overlay": "(read-only mounts): writes go to overlays", "landlock": "(Landlock",
-                 "read-only": "(read-only mounts): a preloaded library", "library": "weaker protection"}
         for setting in self.settings():
             with setting:
                 self.make_project()
-                self.assertIn(texts[self.mechanism], self.output("echo", "hello").splitlines()[0])
+                line = self.output("echo", "hello").splitlines()[0]
+                self.assertIn(f"(isolation: {self.mechanism})", line)
+                self.assertIn("is weaker" if self.mechanism == "library" else "the kernel protects", line)
+
+    def test_the_output_does_not_replace_a_file_of_the_command(self) -> None:
+        self.make_project()
+        (self.home / "results/run.json").write_text("{}")
+        process = self.start("cat", "../../results/run.json")
+        self.assertIn("would overwrite a file that the command reads", process.communicate()[0])
+        self.assertEqual(process.returncode, 2)
+
+    def test_a_folder_of_root_above_the_project_needs_no_second_start(self) -> None:
+        self.user, self.mechanism = USERS[-1], "overlay"
+        self.make_project()
+        if os.geteuid() == 0:
+            os.chown(self.home / "work", 0, 0)
+        self.assertNotIn("starts again", self.output("touch", "new"))
 
     def test_a_folder_and_a_huge_checkpoint_are_renamed_and_extended(self) -> None:
         for setting in self.settings():
@@ -230,7 +244,7 @@ print(ctypes.CDLL('./liba.so').answer() + shared['a'])"; /bin/pwd"""
         self.make_project()
         os.chown(self.project / "last.pt", NOBODY, 12345)
         output = self.output("sh", "-c", "echo 2 >> last.pt; cat last.pt")
-        self.assertRegex(output, r"(?s)cannot take the change to \S*/last.pt, so the command starts again.*weights2")
+        self.assertRegex(output, r"(?s)do not support the change to \S*/last.pt, .* starts again.*weights2")
 
     @unittest.skipIf(os.geteuid() != 0, "only root can mount")
     def test_a_mount_below_the_project_is_read_and_protected(self) -> None:
@@ -285,7 +299,7 @@ class Processes(Isolated):
                 with setting:
                     self.make_project()
                     self.assertRegex(self.output(PYTHON, "-c", connect, "s3://bucket"),
-                                     r"(?s)names an s3:// address.*The network is open.*error False")
+                                     r"(?s)names an s3:// address.*Remote storage is not protected.*error False")
                     self.assertRegex(self.output(PYTHON, "-c", connect, flags=("--no-network",)),
                                      r"The network is closed.\nerror True")
 

@@ -16,6 +16,14 @@ bool may_change_parent(const Place& place) {
          may_write(parent.real.text());
 }
 
+bool are_links_of_one_file(const Place& first, const Place& second) {
+  struct stat one {};
+  struct stat other {};
+  return !first.is_folder() && kernel::lstat(first.real.text(), one) == 0 &&
+         kernel::lstat(second.real.text(), other) == 0 && one.st_dev == other.st_dev &&
+         one.st_ino == other.st_ino;
+}
+
 bool is_empty_folder(const Place& place) {
   const Path entry = entry_of(place.name);
   const bool has_entry = place.entry == Entry::kOwn;
@@ -147,12 +155,13 @@ int rename_at(int from_folder, const char* from_path, int to_folder, const char*
   if (!from.exists()) return failure(ENOENT);
   if (from.is_direct != to.is_direct) return failure(EXDEV);
   if (from.is_direct)
-    return kernel::call(SYS_renameat2, AT_FDCWD, from.real.text(), AT_FDCWD, to.real.text(), flags);
+    return kernel::call(SYS_renameat2, kernel::own(AT_FDCWD), from.real.text(), AT_FDCWD,
+                        to.real.text(), flags);
   // A program that gets EINVAL for another flag takes it for a limit of the file system.
   if ((flags & ~RENAME_NOREPLACE) != 0) return failure(EINVAL);
   if (to.exists() && flags != 0) return failure(EEXIST);
   if (from.name.empty() || from.name == kSharedMemoryFolder) return failure(EBUSY);
-  if (from.name == to.name.text()) return 0;
+  if (from.name == to.name.text() || (to.exists() && are_links_of_one_file(from, to))) return 0;
   if (below(to.name.text(), from.name.text())) return failure(EINVAL);
   if (below(from.name.text(), to.name.text())) return failure(ENOTEMPTY);
   if (!may_change_parent(from) || !may_change_parent(to)) return -1;
@@ -176,8 +185,8 @@ int link_at(int from_folder, const char* from_path, int to_folder, const char* t
   if (to.is_direct && !from.is_direct) return failure(EXDEV);
   if (!make_own(from, true)) return -1;
   const Path built = begin_creating(to);
-  if (built.empty() || kernel::call(SYS_linkat, AT_FDCWD, from.real.text(), AT_FDCWD, built.text(),
-                                    from.is_direct ? flags : 0) != 0)
+  if (built.empty() || kernel::call(SYS_linkat, kernel::own(AT_FDCWD), from.real.text(), AT_FDCWD,
+                                    built.text(), from.is_direct ? flags : 0) != 0)
     return -1;
   return finish_creating(to, built);
 }

@@ -38,6 +38,13 @@ int call(long number, Arguments... arguments) {
   return static_cast<int>(syscall(number, arguments...));
 }
 
+/// The filter of direct_calls.cpp passes a call whose first argument has this in its high half.
+/// That argument is a descriptor, of which the kernel reads only the low half.
+inline constexpr unsigned kOwnCall = 0x73746570;
+inline long own(int folder) {
+  return static_cast<long>(kOwnCall) << 32 | static_cast<unsigned>(folder);
+}
+
 inline int open(const char* path, int flags, mode_t mode = 0) {
   return call(SYS_openat, AT_FDCWD, path, flags | O_CLOEXEC, mode);
 }
@@ -45,14 +52,14 @@ inline int lstat(const char* path, struct stat& facts, int folder = AT_FDCWD) {
   return call(SYS_newfstatat, folder, path, &facts, AT_SYMLINK_NOFOLLOW);
 }
 inline int unlink(const char* path, int flags = 0, int folder = AT_FDCWD) {
-  return call(SYS_unlinkat, folder, path, flags);
+  return call(SYS_unlinkat, own(folder), path, flags);
 }
 inline int mkdir(const char* path, mode_t mode) { return call(SYS_mkdirat, AT_FDCWD, path, mode); }
 inline int symlink(const char* target, const char* path) {
   return call(SYS_symlinkat, target, AT_FDCWD, path);
 }
 inline int rename(const char* from, const char* to) {
-  return call(SYS_renameat, AT_FDCWD, from, AT_FDCWD, to);
+  return call(SYS_renameat, own(AT_FDCWD), from, AT_FDCWD, to);
 }
 inline int chmod(const char* path, mode_t mode) { return call(SYS_fchmodat, AT_FDCWD, path, mode); }
 inline int access(const char* path, int mode) { return call(SYS_faccessat, AT_FDCWD, path, mode); }

@@ -3,6 +3,8 @@
 
 namespace stepcast::preload {
 
+inline constexpr const char* kLibraryFile = "libstepcast_preload.so";
+
 /// The environment variable with the scratch folder, in which the command really writes.
 inline constexpr const char* kScratchVariable = "STEPCAST_SCRATCH";
 /// The variable with stepcast's cache for the command, in which it really writes too.

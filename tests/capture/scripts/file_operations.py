@@ -119,6 +119,8 @@ OPERATIONS = {
     "listdir": lambda a, b: sorted(os.listdir(a)), "realpath": lambda a, b: os.path.realpath(a), "chdir": after_chdir,
     "fopen": lambda a, b: write_stream(a, RANDOM.choice([b"w", b"a", b"r+", b"wx"])),
     "mkstemp": replace_with_temporary, "libc remove": lambda a, b: native(LIBC.remove(a.encode())),
+    "direct rename": lambda a, b: native(LIBC.syscall(RENAMEAT, AT_FDCWD, a.encode(), AT_FDCWD, b.encode())),
+    "direct unlink": lambda a, b: native(LIBC.syscall(UNLINKAT, AT_FDCWD, a.encode(), 0)),
     "sqlite": insert_row, "sh >": shell('echo x > "$1"'), "sh >>": shell('echo x >> "$1"'),
     "rm": shell('rm -rf "$1"'), "mv": shell('mv -T "$1" "$2"'), "touch": shell('touch "$1"'),
     # A copy into itself fails at a point that depends on the order of the inodes.

@@ -1,4 +1,5 @@
 // stepcast capture: records the user's training script, writes a scenario and predicts it.
+#include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <memory>
@@ -87,6 +88,23 @@ CaptureRecipe recipe_of(const CaptureArguments& arguments, const Library& librar
   return recipe;
 }
 
+/// Throws if the output is one of `files`, which the command names or has read. An earlier
+/// capture's scenario may be replaced, although a script that copies its folder reads it.
+void require_other_output(const std::string& output, const std::vector<std::string>& files) {
+  if (!std::filesystem::exists(output) || std::ranges::none_of(files, [&](const std::string& file) {
+        return is_same_file(output, file);
+      }))
+    return;
+  try {
+    const InputGuard not_an_input;
+    if (read_json_file(output).root().member("capture")) return;
+  } catch (const Error&) {  // It is no JSON.
+  }
+  throw Error(
+      ErrorKind::kUsage,
+      "-o " + output + " would overwrite a file that the command reads; choose another name");
+}
+
 /// Replaces both files or neither, as far as a full disk or an interrupt is concerned.
 void write_capture(const CaptureArguments& arguments, const std::filesystem::path& record,
                    const Recording& recording, const CaptureRecipe& recipe) {
@@ -110,7 +128,11 @@ int capture_command(CaptureArguments arguments) {
       std::filesystem::path(arguments.output).replace_extension(".capture.gz");
   check_can_write(record);
   CaptureRecipe recipe = recipe_of(arguments, library);
+  require_other_output(arguments.output, recipe.command.words);
   const Recording recording = record_script(recipe, topology, arguments.gpus, library);
+  require_other_output(arguments.output, recording.files_read);
+  std::erase_if(*recipe.inputs,
+                [&](const auto& input) { return is_same_file(input.first, arguments.output); });
   arguments.gpus = recording.gpus;
   write_capture(arguments, record, recording, recipe);
   abort_if_interrupted();

@@ -93,11 +93,12 @@ Recording run_recorder(const Run& run, const std::string& introduction, const Li
     isolated.fail(ending, static_cast<ErrorKind>(*outcome.member("code")->as_integer()),
                   *message->as_string());
   run.recipe.python = *outcome.member("python")->as_string();
-  run.recipe.inputs = inputs_among(isolated.files_read(), start,
+  std::vector<std::string> files = isolated.files_read();
+  run.recipe.inputs = inputs_among(files, start,
                                    {recorder.parent_path(), isolated.cache_folder(),
                                     std::filesystem::path(isolated.shared_folder()).parent_path()});
   return {read_file_bytes(isolated.shared_folder() + "/output", kMostRecordBytes),
-          *outcome.member("gpus")->as_integer()};
+          *outcome.member("gpus")->as_integer(), std::move(files)};
 }
 
 }  // namespace

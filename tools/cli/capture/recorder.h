@@ -26,6 +26,7 @@ struct CaptureRecipe {
 struct Recording {
   std::string record;  ///< the bytes of its file
   std::int64_t gpus = 0;
+  std::vector<std::string> files_read;
 };
 
 /// Captures `gpus` ranks, or as many as the command states if that is 0, and completes `recipe`.

@@ -27,10 +27,12 @@ constexpr std::string_view kHarmlessWords =
     "full_shard zero1 zero2 zero3 tp pp cp ep adam adamw adamw_torch adamw_torch_fused adafactor "
     "sgd lion muon constant linear cosine eager sdpa flash_attention_2 inductor max-autotune "
     "reduce-overhead selective lora qlora sft dpo epoch steps";
-/// After a name with one of these words, even a number is hidden.
-constexpr std::string_view kNamesOfSecrets =
-    "token *key *secret* passw* pass pwd passphrase passcode pin otp credential* auth* bearer "
-    "cookie session account id";
+/// After a name that has one of the first words, or ends with one of the second, even a number is
+/// hidden. So --api-key has a secret, and --num-key-value-heads has none.
+constexpr std::string_view kWordsOfSecrets =
+    "*secret* passw* passphrase passcode credential* account";
+constexpr std::string_view kEndsOfSecrets =
+    "token *key pass pwd pin otp auth authorization bearer cookie session";
 
 bool has_only(std::string_view text, std::initializer_list<std::string_view> alphabets) {
   return !text.empty() && std::ranges::all_of(text, [&](char letter) {
@@ -76,9 +78,11 @@ bool is_switch(std::string_view word) {
 }
 
 bool names_a_secret(std::string_view name) {
-  return std::ranges::any_of(split_at(lower_case(name), "-_.+"), [](const std::string& part) {
-    return is_listed(part, kNamesOfSecrets);
-  });
+  const std::vector<std::string> parts = split_at(lower_case(name), "-_.+");
+  return !parts.empty() && (is_listed(parts.back(), kEndsOfSecrets) ||
+                            std::ranges::any_of(parts, [](const std::string& part) {
+                              return is_listed(part, kWordsOfSecrets);
+                            }));
 }
 
 bool is_plain_path(std::string_view word) {
@@ -148,12 +152,15 @@ std::string shown_command(const UserCommand& command) {
                            before.ends_with('m');
     const bool is_python_option =
         !has_program && word.starts_with('-') && has_only(word.substr(1), {"bBEIOqsSucm"});
+    // A switch such as --use-auth has no value, but a secret may begin with dashes too.
+    const bool is_no_value =
+        !names_a_secret(before) || (name.starts_with("--") && has_only(name, {kLowerCase, "-_."}));
     text += text.empty() ? "" : " ";
     if (((i == 0 || is_module) && is_plain_path(word)) || is_python_option ||
-        (is_switch(word) && (word.starts_with("--") || !names_a_secret(before))))
+        (is_switch(word) && is_no_value))
       text += word;
-    else if (equals != std::string::npos && is_name(name) && !word.ends_with('=') &&
-             (name.starts_with("--") || !names_a_secret(before)) && before != "-c")
+    else if (equals != std::string::npos && is_name(name) && !word.ends_with('=') && is_no_value &&
+             before != "-c")
       text += name + "=" + shown_value(word.substr(equals + 1), name, command);
     else
       text += shown_value(word, before.ends_with(".py") ? "" : before, command);

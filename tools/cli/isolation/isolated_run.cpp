@@ -10,6 +10,7 @@
 #include <cstring>
 #include <fstream>
 #include <set>
+#include <utility>
 
 #include "sim/base/plain_text.h"
 #include "tools/cli/common/abort.h"
@@ -26,6 +27,16 @@ constexpr int kNotExecutable = 126, kNotFound = 127;
 
 /// A search captures many times, and starts with the mechanism that its last capture needed.
 Mechanism g_first_mechanism = Mechanism::kOverlay;
+
+/// Prints the first line of a run. The protection is repeated only if it has changed.
+void announce(const std::string& introduction, Mechanism mechanism, bool closes_network) {
+  static std::string announced;
+  const std::string protection =
+      " " + protection_text(mechanism) +
+      (closes_network ? " The network is closed." : " Remote storage is not protected.");
+  const bool is_news = std::exchange(announced, protection) != protection;
+  std::fprintf(stderr, "%s%s\n", introduction.c_str(), is_news ? protection.c_str() : "");
+}
 
 std::vector<std::string> paths_in(const std::filesystem::path& list) {
   std::set<std::string> paths;
@@ -90,7 +101,8 @@ class Attempt {
       }
       become(command, variables);
     };
-    processes_.emplace(start, [&] { scratch.remove(); });
+    processes_.emplace(
+        start, [&] { scratch.remove(); }, variables);
     setup.writer.close();
     output_.writer.close();
     setup_failure_ = read_some(setup.reader);
@@ -162,9 +174,12 @@ Ending IsolatedRun::run(const UserCommand& command, const std::string& introduct
   for (Mechanism mechanism = requested.value_or(g_first_mechanism);;
        mechanism = static_cast<Mechanism>(static_cast<int>(mechanism) + 1)) {
     if (command.closes_network && mechanism >= Mechanism::kLandlock)
-      throw Error(ErrorKind::kUnsupported,
-                  "--no-network needs namespaces, which cannot be used here; close the network "
-                  "from outside, such as with `docker run --network none`");
+      throw Error(
+          ErrorKind::kUnsupported,
+          requested ? "--no-network needs namespaces; unset STEPCAST_ISOLATION, or set it to "
+                      "overlay or read-only"
+                    : "--no-network needs namespaces, which cannot be used here; close the network "
+                      "from outside, such as with `docker run --network none`");
     Attempt attempt(command, mechanism, scratch_, shared_folder());
     if (!attempt.setup_failure().empty()) {
       if (!requested && mechanism != Mechanism::kLibrary) continue;
@@ -172,16 +187,15 @@ Ending IsolatedRun::run(const UserCommand& command, const std::string& introduct
                   "the isolation is not available: " + attempt.setup_failure() +
                       (requested ? "; unset STEPCAST_ISOLATION to use another" : ""));
     }
-    std::fprintf(stderr, "%s %s %s\n", introduction.c_str(), protection_text(mechanism).c_str(),
-                 command.closes_network
-                     ? "The network is closed."
-                     : "The network is open, so remote storage is not protected.");
+    announce(introduction, mechanism, command.closes_network);
     Ending ending = attempt.finish();
     abort_if_interrupted();
     if (attempt.is_disk_full()) abort_for_full_disk();
     if (const std::string path = attempt.refused_path(); !path.empty()) {
       std::fprintf(stderr,
-                   "An overlay cannot take the change to %s, so the command starts again.\n",
+                   "isolation: overlays do not support the change to %s, so ignore any error "
+                   "above. The command "
+                   "starts again; STEPCAST_ISOLATION=read-only would skip the first attempt\n",
                    path.c_str());
       requested.reset();
       g_first_mechanism = Mechanism::kReadOnly;

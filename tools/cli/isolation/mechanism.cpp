@@ -23,7 +23,7 @@ std::string preloadable_library(const Scratch& scratch) {
   const auto can_hold = [](const std::string& path) {
     return path.find_first_of(" :") == std::string::npos;
   };
-  std::string library = program_part("libstepcast_preload.so");
+  std::string library = program_part(preload::kLibraryFile);
   if (!std::filesystem::exists(library))
     throw Error(ErrorKind::kIo, library + " is missing; install stepcast again");
   if (can_hold(library)) return library;
@@ -48,24 +48,17 @@ std::optional<Mechanism> requested_mechanism() {
 }
 
 std::string protection_text(Mechanism mechanism) {
-  switch (mechanism) {
-    case Mechanism::kOverlay:
-      return "The kernel protects your files (read-only mounts): writes go to overlays, which are "
-             "discarded.";
-    case Mechanism::kReadOnly:
-      return "The kernel protects your files (read-only mounts): a preloaded library sends writes "
-             "to copies, which are discarded.";
-    case Mechanism::kLandlock:
-      return std::string("The kernel protects your files (Landlock") +
-             (landlock_version() < kLandlockWithTruncation ? ", here without truncation" : "") +
-             "): a preloaded library sends writes to copies, which are discarded.";
-    case Mechanism::kLibrary:
-      break;
-  }
-  return "Your files have weaker protection, which the kernel does not enforce: a preloaded "
-         "library "
-         "sends writes to copies, which are discarded, but a program that bypasses the C library "
-         "can change your files.";
+  const std::string name =
+      "Its writes are discarded (isolation: " + std::string(kNames[static_cast<int>(mechanism)]) +
+      ")";
+  if (mechanism == Mechanism::kLibrary)
+    return name +
+           ", but this protection is weaker: the kernel does not enforce it, so a program that "
+           "bypasses the C library can change your files.";
+  const bool allows_truncation =
+      mechanism == Mechanism::kLandlock && landlock_version() < kLandlockWithTruncation;
+  return name + ", and the kernel protects your files" +
+         (allows_truncation ? ", except from truncation without the C library." : ".");
 }
 
 void enter(Mechanism mechanism, const Scratch& scratch, bool closes_network) {

@@ -182,6 +182,9 @@ void bind_folder(const std::string& from, const fs::path& to) {
 std::vector<fs::path> enter_read_only_mounts(const Scratch& scratch, bool has_overlays,
                                              bool follows_new_mounts) {
   const fs::path working_folder = fs::current_path();
+  // In a user namespace, the folders of other users would seem to be those of the user nobody.
+  const std::set<fs::path> wanted =
+      has_overlays ? overlay_tops(scratch, read_mounts()) : std::set<fs::path>();
   enter_mount_namespace();
   checked(
       mount(nullptr, "/", nullptr, MS_REC | (follows_new_mounts ? MS_SLAVE : MS_PRIVATE), nullptr),
@@ -196,7 +199,7 @@ std::vector<fs::path> enter_read_only_mounts(const Scratch& scratch, bool has_ov
   make_read_only(mounts, writable);
   std::vector<Overlay> overlays;
   std::vector<fs::path> tops;
-  for (const fs::path& top : has_overlays ? overlay_tops(scratch, mounts) : std::set<fs::path>()) {
+  for (const fs::path& top : wanted) {
     const bool is_in_memory = is_inside(top, preload::kSharedMemoryFolder);
     overlays.push_back(
         prepare_overlay(top, (is_in_memory ? scratch.shared_memory() : scratch.folder()) /

@@ -14,6 +14,7 @@
 #include <sstream>
 #include <vector>
 
+#include "tools/cli/isolation/direct_calls.h"
 #include "tools/cli/isolation/system_call.h"
 
 namespace stepcast::cli {
@@ -58,15 +59,22 @@ class Supervisor {
   explicit Supervisor(pid_t first) : first_(first) {}
 
   /// Returns when the command has ended or `lifeline` can be read.
-  void watch(int lifeline) {
+  void watch(int lifeline, const DirectCalls& calls) {
     constexpr int kMillisecondsBetweenChecks = 20, kMillisecondsBetweenSearches = 200;
     // A shell script may leave its training in the background.
     const auto may_train = [&](const Process& process) {
       return process.session == first_ || process.name.starts_with("python");
     };
-    pollfd waited{.fd = lifeline, .events = POLLIN, .revents = 0};
-    while (poll(&waited, 1, code_ ? kMillisecondsBetweenSearches : kMillisecondsBetweenChecks) <= 0)
-      if (!reap() || (code_ && std::ranges::none_of(descendants(), may_train))) return;
+    pollfd waited[] = {{lifeline, POLLIN, 0}, {calls.listener(), POLLIN, 0}};
+    while (true) {
+      poll(waited, std::size(waited),
+           code_ ? kMillisecondsBetweenSearches : kMillisecondsBetweenChecks);
+      if (waited[0].revents != 0) return;
+      if ((waited[1].revents & POLLIN) != 0)
+        calls.answer_one();
+      else if (!reap() || (code_ && std::ranges::none_of(descendants(), may_train)))
+        return;
+    }
   }
 
   /// A process may fork between the search and its death, so this repeats until none is left.
@@ -92,23 +100,26 @@ class Supervisor {
 };
 
 [[noreturn]] void supervise(int lifeline, const std::function<void()>& start,
-                            const std::function<void()>& on_orphaned) noexcept {
+                            const std::function<void()>& on_orphaned,
+                            const std::vector<std::string>& library_variables) noexcept {
   setsid();
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   prctl(PR_SET_NAME, "supervisor");  // It must outlive `pkill -9 stepcast`.
-  const pid_t first = fork();
-  if (first == 0) {
+  DirectCalls calls(library_variables);
+  const pid_t first = calls.start_child([&] {
     setsid();
     start();
-  }
+  });
   if (first <= 0) _exit(126);
   // The command's pipes end when the command has closed them.
-  dup2(lifeline, STDIN_FILENO);
-  closefrom(STDOUT_FILENO);
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd"))
+    if (const int number = std::stoi(entry.path().filename());
+        number != lifeline && entry.is_fifo())
+      close(number);
   Supervisor supervisor(first);
-  supervisor.watch(STDIN_FILENO);
+  supervisor.watch(lifeline, calls);
   const int code = supervisor.kill_all();
-  pollfd line{.fd = STDIN_FILENO, .events = POLLIN, .revents = 0};
+  pollfd line{.fd = lifeline, .events = POLLIN, .revents = 0};
   if (poll(&line, 1, 0) > 0 && (line.revents & POLLHUP) != 0) on_orphaned();
   _exit(code);
 }
@@ -123,13 +134,14 @@ Pipe::Pipe() {
 }
 
 ProcessTree::ProcessTree(const std::function<void()>& start,
-                         const std::function<void()>& on_orphaned) {
+                         const std::function<void()>& on_orphaned,
+                         const std::vector<std::string>& library_variables) {
   Pipe lifeline;
   std::signal(SIGCHLD, SIG_DFL);  // If the caller ignores it, no exit code can be read.
   supervisor_ = checked(fork(), "cannot start a process");
   if (supervisor_ == 0) {
     lifeline.writer.close();
-    supervise(lifeline.reader.number(), start, on_orphaned);
+    supervise(lifeline.reader.number(), start, on_orphaned, library_variables);
   }
   lifeline_ = std::move(lifeline.writer);
 }

@@ -5,6 +5,8 @@
 
 #include <functional>
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "sim/base/file_pieces.h"
 
@@ -17,7 +19,9 @@ class ProcessTree {
   /// `start` runs in a new process and session, and must not return. `on_orphaned` runs in the
   /// supervisor after it has killed the command, if this process has died. Throws
   /// std::system_error.
-  ProcessTree(const std::function<void()>& start, const std::function<void()>& on_orphaned);
+  /// `library_variables` are those of prepare_library().
+  ProcessTree(const std::function<void()>& start, const std::function<void()>& on_orphaned,
+              const std::vector<std::string>& library_variables);
   ~ProcessTree() { stop(); }
   ProcessTree(const ProcessTree&) = delete;
 

@@ -1,0 +1,109 @@
+// Redirects the renames, links and removals that a program asks of the kernel directly. Rust's
+// tempfile crate, which uv and safetensors use, creates a file through the C library and renames it
+// in that way. A seccomp filter suspends such a call, and stepcast's supervisor carries it out with
+// this library (tools/cli/isolation/direct_calls.h).
+#include <linux/audit.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <sys/ioctl.h>
+#include <sys/prctl.h>
+
+#include <cstddef>
+#include <iterator>
+
+#include "tools/preload/changes.h"
+#include "tools/preload/protocol.h"
+
+namespace stepcast::preload {
+namespace {
+
+#if defined(__aarch64__)
+constexpr unsigned kArchitecture = AUDIT_ARCH_AARCH64;
+#else
+constexpr unsigned kArchitecture = AUDIT_ARCH_X86_64;
+#endif
+
+/// Finds the path by which another process reaches what the caller has named. Returns false if the
+/// kernel should handle it: the library's own folders, devices, and the C library's semaphores.
+bool path_of_caller(const seccomp_notif& call, int argument, Path& path) {
+  const Path process = Path("/proc/").append_number(call.pid);
+  const kernel::File memory(Path(process.text(), "mem").text(), O_RDONLY);
+  Path given;
+  const int size = kernel::call(SYS_pread64, memory.number(), given.buffer(), std::size_t{PATH_MAX},
+                                call.data.args[argument + 1]);
+  if (size <= 0 || given.buffer()[0] == 0) return false;
+  given.resize(strnlen(given.buffer(), static_cast<std::size_t>(size)));
+  const auto folder = static_cast<int>(call.data.args[argument]);
+  if (const char* const own = below(given.text(), "/proc/self"))
+    path = Path(process).append(own);
+  else if (given.text()[0] == '/')
+    path = given;
+  else if (folder == AT_FDCWD)
+    path = Path(process).append("/cwd/").append(given.text());
+  else
+    path = Path(process).append("/fd/").append_number(folder).append("/").append(given.text());
+  return true;
+}
+
+bool is_redirected(const Path& path) {
+  Place place;
+  return locate(AT_FDCWD, path.text(), false, place) && !place.is_direct &&
+         !below(place.name.text(), kSharedMemoryFolder);
+}
+
+void answer(const seccomp_notif& call, seccomp_notif_resp& response) {
+  const long number = call.data.nr;
+  Path from, to;
+  if (!path_of_caller(call, 0, from) || (number != SYS_unlinkat && !path_of_caller(call, 2, to)) ||
+      !is_redirected(number == SYS_unlinkat ? from : to)) {
+    response.flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE;
+    return;
+  }
+  const auto flags = static_cast<int>(call.data.args[number == SYS_unlinkat ? 2 : 4]);
+  const int result = number == SYS_unlinkat ? unlink_at(AT_FDCWD, from.text(), flags)
+                     : number == SYS_linkat
+                         ? link_at(AT_FDCWD, from.text(), AT_FDCWD, to.text(), flags)
+                         : rename_at(AT_FDCWD, from.text(), AT_FDCWD, to.text(),
+                                     number == SYS_renameat2 ? flags : 0);
+  response.error = result == 0 ? 0 : -errno;
+}
+
+}  // namespace
+
+/// Filters the calling thread and its future children. Returns the descriptor on which their calls
+/// arrive, or -1 before Linux 5.7 and where seccomp is not allowed.
+extern "C" [[gnu::visibility("default")]] int stepcast_trap_direct_calls() {
+  constexpr unsigned kHighHalfOfFirstArgument = offsetof(seccomp_data, args) + 4;
+  sock_filter filter[] = {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, arch)),
+                          BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, kArchitecture, 0, 8),
+                          BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr)),
+                          BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_renameat, 3, 0),
+                          BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_renameat2, 2, 0),
+                          BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_linkat, 1, 0),
+                          BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_unlinkat, 0, 3),
+                          BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kHighHalfOfFirstArgument),
+                          BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, kernel::kOwnCall, 1, 0),
+                          BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF),
+                          BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)};
+  const sock_fprog program{.len = std::size(filter), .filter = filter};
+  const auto install = [&](unsigned long flag) {
+    return kernel::call(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
+                        SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_SPEC_ALLOW | flag,
+                        &program);
+  };
+  prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+  // With the first flag, a signal does not repeat a call. The second only proves the kernel's age.
+  const int listener = install(SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV);
+  return listener >= 0 ? listener : install(SECCOMP_FILTER_FLAG_TSYNC_ESRCH);
+}
+
+/// Carries out one call that has arrived on `listener`.
+extern "C" [[gnu::visibility("default")]] void stepcast_answer_direct_call(int listener) {
+  seccomp_notif call{};
+  if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) != 0) return;
+  seccomp_notif_resp response{.id = call.id, .val = 0, .error = 0, .flags = 0};
+  answer(call, response);
+  ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &response);
+}
+
+}  // namespace stepcast::preload
