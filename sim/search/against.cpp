@@ -88,6 +88,7 @@ double closed_between(const Gap& gap, double inner, double gap_inner, double out
 
 /// Looks on both sides of 1 at once, outwards, so that the nearest turning point is found.
 std::optional<double> turning_point(const Gap& gap, double gap_now) {
+  if (gap_now == 0) return 1;
   constexpr std::array<double, 3> kFactors = {2, 4, 8};
   struct Side {
     double sign, last, gap;

@@ -22,6 +22,13 @@ double ratio_at(const Scenario& slower, const Scenario& faster, const TurningPoi
   return time(slower, *point.factor) / time(faster, point.of_both ? *point.factor : 1);
 }
 
+TEST(Against, EqualScenariosAreAtEveryTurningPoint) {
+  const Scenario full = load_scenario("gpt-22b-8xa100-full", kShipped);
+  const Duel even = duel(full, full);
+  ASSERT_FALSE(even.points.empty());
+  for (const TurningPoint& point : even.points) EXPECT_EQ(point.factor, 1) << point.rate;
+}
+
 // Full recomputation takes longer than a selective one, on the same node.
 TEST(Against, AtEachTurningPointBothTakeAsLong) {
   const Scenario selective = load_scenario("gpt-22b-8xa100-selective", kShipped);
