@@ -1,8 +1,10 @@
 // What a calibration prints.
 #include <cstdio>
 
+#include "sim/base/document/table.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/numerics/statistics.h"
+#include "sim/base/printed.h"
 #include "sim/base/text/text_wrap.h"
 #include "sim/calibration/collective_calibration.h"
 
@@ -33,28 +35,21 @@ std::vector<CalibrationLine> lines_of(const Calibration& calibration) {
 }  // namespace
 
 std::string to_table(const Calibration& calibration) {
-  std::string text = "median absolute errors in percent\n";
-  char cells[160];
-  std::snprintf(cells, sizeof cells, "%-15s %6s %9s %9s %9s\n", "size", "points", "shipped",
-                "fitted", "corrected");
-  text += cells;
-  for (const CalibrationLine& line : lines_of(calibration)) {
-    std::snprintf(cells, sizeof cells, "%-15s %6zu %9.1f %9.1f %9.1f\n", line.size.c_str(),
-                  line.before.size(), 100 * summarize(line.before).median_abs,
-                  100 * summarize(line.fitted).median_abs,
-                  100 * summarize(line.corrected).median_abs);
-    text += cells;
-  }
+  const auto median = [](const auto& errors) {
+    return printed("%.1f", 100 * summarize(errors).median_abs);
+  };
+  Table errors{.columns = {text_column("size"), "points", "shipped", "fitted", "corrected"},
+               .indent = 0};
+  for (const CalibrationLine& line : lines_of(calibration))
+    errors.add({line.size, std::to_string(line.before.size()), median(line.before),
+                median(line.fitted), median(line.corrected)});
+  std::string text = "median absolute errors in percent\n" + to_text(errors);
   for (const std::string& note : calibration.notes) text += "note: " + wrap_text(note, 6);
-  std::snprintf(cells, sizeof cells, "\n%-32s %12s %12s %8s\n", "parameter", "shipped", "fitted",
-                "+- %");
-  text += cells;
-  for (const CalibratedParameter& parameter : calibration.parameters) {
-    std::snprintf(cells, sizeof cells, "%-32s %12.4g %12.4g %8.0f\n", parameter.name.c_str(),
-                  parameter.before, parameter.value, 100 * parameter.sigma);
-    text += cells;
-  }
-  return text;
+  Table parameters{.columns = {text_column("parameter"), "shipped", "fitted", "+- %"}, .indent = 0};
+  for (const CalibratedParameter& parameter : calibration.parameters)
+    parameters.add({parameter.name, printed("%.4g", parameter.before),
+                    printed("%.4g", parameter.value), printed("%.0f", 100 * parameter.sigma)});
+  return text + "\n" + to_text(parameters);
 }
 
 std::string to_json(const Calibration& calibration) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/base/document/table.h"
 #include "sim/base/json_list.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
@@ -23,17 +24,10 @@ std::string signed_text(Seconds time) {
 }
 
 std::string aligned(const TextTable& table) {
-  std::vector<int> widths(table.front().size());
-  for (const auto& row : table)
-    for (std::size_t c = 0; c < row.size(); ++c)
-      widths[c] = std::max(widths[c], static_cast<int>(row[c].size()));
-  std::string text;
-  for (const auto& row : table) {
-    for (std::size_t c = 0; c < row.size(); ++c)
-      text += printed(c == 0 ? "  %-*s" : "   %*s", widths[c], row[c].c_str());
-    text += '\n';
-  }
-  return text;
+  Table aligned_table{{table.front().begin(), table.front().end()}};
+  aligned_table.columns.front().is_text = true;
+  for (const auto& row : std::span(table).subspan(1)) aligned_table.add(row);
+  return to_text(aligned_table);
 }
 
 std::string listed_ranks(std::vector<StepSplit> ranks) {

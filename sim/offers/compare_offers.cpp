@@ -8,33 +8,13 @@
 
 #include "sim/base/numerics/portable_math.h"
 #include "sim/offers/cluster_plans.h"
-#include "sim/offers/replica_search.h"
 #include "sim/offers/run_pricing.h"
 #include "sim/offers/savings.h"
 #include "sim/offers/size_choice.h"
-#include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/references.h"
 
 namespace stepcast {
 namespace {
-
-/// What the scenario says of its run, with the question's tokens.
-RunSettings run_of(const OfferQuestion& question, const Library& library) {
-  const JsonValue root =
-      open_own_or_named(question.scenario, library, &Library::scenario_file).root();
-  RunSettings run = default_run_settings();
-  Problems problems;
-  if (const auto value = root.member("run")) run = read_run_settings(*value, problems);
-  problems.raise_if_any();
-  run.tokens = question.tokens.value_or(run.tokens);
-  if (!run.has_length())
-    throw Error(ErrorKind::kInput,
-                {{.file = file_of(root),
-                  .path = "run.tokens",
-                  .message = ": missing, but the cost of an offer depends on the length of the "
-                             "run; set it or run.samples, or pass --tokens"}});
-  return run;
-}
 
 /// Returns the probability that `other` is really cheaper, if it is expected to cost `ratio` times
 /// as much as `best`.
@@ -108,7 +88,6 @@ std::vector<PricedPlan::AgainstRent> against_rent(const OfferComparison& compari
 std::optional<FabricComparison> fabrics_of_best(const OfferComparison& comparison, double margin) {
   if (!comparison.first()) return std::nullopt;
   const ClusterAnswer& best = comparison.answers[comparison.first()->answer];
-  if (best.scenario->recorded) return std::nullopt;  // A capture has no plan to show.
   std::vector<FabricCandidate> candidates;
   for (const ClusterAnswer& answer : comparison.answers)
     if (answer.best && answer.num_gpus == best.num_gpus &&
@@ -192,6 +171,23 @@ void rank_by_money(OfferComparison& comparison) {
   }
 }
 
+RunSettings run_of(const OfferQuestion& question, const Library& library) {
+  const JsonValue root =
+      open_own_or_named(question.scenario, library, &Library::scenario_file).root();
+  RunSettings run = default_run_settings();
+  Problems problems;
+  if (const auto value = root.member("run")) run = read_run_settings(*value, problems);
+  problems.raise_if_any();
+  run.tokens = question.tokens.value_or(run.tokens);
+  if (!run.has_length())
+    throw Error(ErrorKind::kInput,
+                {{.file = file_of(root),
+                  .path = "run.tokens",
+                  .message = ": missing, but the cost of an offer depends on the length of the "
+                             "run; set it or run.samples, or pass --tokens"}});
+  return run;
+}
+
 OfferComparison empty_comparison(const OfferQuestion& question, const RunSettings& run) {
   OfferComparison comparison;
   comparison.run = run;
@@ -205,10 +201,7 @@ OfferComparison empty_comparison(const OfferQuestion& question, const RunSetting
 
 OfferComparison compare_offers(const OfferQuestion& question, const Library& library) {
   OfferComparison comparison = empty_comparison(question, run_of(question, library));
-  const bool is_captured = is_captured_scenario(question.scenario, library);
-  if (is_captured) {
-    comparison.plans = search_replicas(question, library, comparison);
-  } else if (question.searches_sizes) {
+  if (question.searches_sizes) {
     choose_sizes(question, library, comparison);
   } else {
     ClusterPlans clusters(question, library, comparison.answers);
@@ -219,7 +212,7 @@ OfferComparison compare_offers(const OfferQuestion& question, const Library& lib
             priced_plan(comparison, offer, clusters.search(question.offers[offer].topology, gpus)));
   }
   rank_by_money(comparison);
-  if (!is_captured) add_savings(question, library, comparison);
+  add_savings(question, library, comparison);
   // Providers' offers include a network that the renter does not buy.
   if (std::ranges::all_of(question.offers,
                           [](const Offer& offer) { return offer.provider.empty(); }))

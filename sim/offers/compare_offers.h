@@ -42,6 +42,8 @@ struct ClusterAnswer {
   std::string refused{};                    ///< why there is no plan
   std::vector<std::string> economies = {};  ///< the settings that `best` adds to `scenario`
   std::vector<std::string> settings = {};   ///< further overrides that belong to the plan
+  /// Says where a plan comes from that stepcast has not chosen. JSON then has that plan as text.
+  std::vector<Fact> origin = {};
 };
 
 /// The run that a larger global batch would allow under the same offer.
@@ -90,6 +92,15 @@ struct PricedPlan {
   bool meets_limits() const { return refused.empty() && lateness <= 1 && overspending <= 1; }
 };
 
+/// What a comparison says about its workload. The defaults suit a described model.
+struct WorkloadNotes {
+  /// What the intervals rest on, and how to time a choice, if training steps are not the evidence.
+  std::string evidence = {}, trial = {};
+  std::int64_t trial_nodes = 2;  ///< the nodes that `stepcast probe` can use
+  std::string how_to_time = "; --launch prints its script.";
+  bool has_fixed_batch = true;  ///< Otherwise, the batch grows with the GPUs.
+};
+
 struct OfferComparison {
   RunSettings run;
   Dollars value_per_day;  ///< value of finishing one day earlier
@@ -105,9 +116,7 @@ struct OfferComparison {
 
   std::vector<Saving> savings = {};  ///< The largest is first.
 
-  /// For a workload whose evidence is not that of training steps, these say what its intervals rest
-  /// on and how to time it.
-  std::string evidence_note = {}, trial_note = {};
+  WorkloadNotes workload = {};
 
   /// Returns the best choice, which may miss the limits, or null if no offer can serve the run.
   const PricedPlan* first() const {
@@ -147,19 +156,20 @@ struct OfferQuestion {
   std::function<void(const std::string& cluster)> now = {};
   /// Called with a cluster's best choice in words, as soon as a search of GPU counts has found it.
   std::function<void(const std::string& choice)> found = {};
-  /// Captures the script of a captured scenario again, and returns the file of the record. Without
-  /// it, a choice that needs another capture is rejected with that reason.
-  std::function<std::string(const Topology& topology, std::int64_t gpus)> capture = {};
 };
 
-/// Finds the best parallelism plan on the cluster of each GPU price offer, and ranks the offers
-/// (ranking_key()). Throws Error(kInput) if the scenario is invalid or the number of tokens is
-/// not given. An error that affects only one cluster or offer is stored in that result's `refused`
-/// field instead.
+/// For a described model, finds the best parallelism plan on the cluster of each offer, and ranks
+/// the offers (ranking_key()). Throws Error(kInput) if the scenario is invalid or the number of
+/// tokens is not given. An error that affects only one cluster or offer is stored in that result's
+/// `refused` field instead.
 OfferComparison compare_offers(const OfferQuestion& question, const Library& library);
 
 /// Returns the comparison of `question` without any choice. `run` is the scenario's.
 OfferComparison empty_comparison(const OfferQuestion& question, const RunSettings& run);
+
+/// Returns what the scenario says of its run, with the question's tokens. Throws Error(kInput) if
+/// the run has no length.
+RunSettings run_of(const OfferQuestion& question, const Library& library);
 
 /// A larger batch or count is worth mentioning or continuing if it is this many times as fast.
 inline constexpr double kClearSpeedup = 1.15;

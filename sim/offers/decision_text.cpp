@@ -215,19 +215,17 @@ Lines signing_lines(const OfferComparison& comparison, const PricedPlan& first) 
   const ClusterAnswer& answer = comparison.answers[first.answer];
   const Report& report = report_of(comparison, first);
   Lines lines;
-  const std::int64_t trial = (report.facts->is_captured ? 1 : 2) *
+  const std::int64_t trial = comparison.workload.trial_nodes *
                              std::min<std::int64_t>(answer.scenario->topology.node.gpus, 8);
-  if (!comparison.trial_note.empty())
-    lines.push_back(comparison.trial_note);
+  if (!comparison.workload.trial.empty())
+    lines.push_back(comparison.workload.trial);
   else if (answer.num_gpus > trial)
     lines.push_back("Rent " + counted(trial, "GPU") +
                     " for a trial. Save this choice with -o best.json; "
                     "stepcast probe best.json --gpus " +
                     std::to_string(trial) + " -o probes writes the runs to time.");
   else
-    lines.push_back(std::string("Time 20 steps of this choice") +
-                    (report.facts->is_captured ? " with stepcast capture --measure."
-                                               : "; --launch prints its script."));
+    lines.push_back("Time 20 steps of this choice" + comparison.workload.how_to_time);
   if (!report.evidence.unknowns.empty())
     lines.push_back("Least certain: " + evidence_lines(report).back().second + ".");
   if (first.meets_limits() && comparison.limits.deadline && !comparison.limits.is_assumed)
@@ -282,13 +280,14 @@ std::vector<std::string> cautions(const OfferComparison& comparison, Date today)
   Lines lines;
   if (!first) return lines;
   if (first->larger_batch) lines.push_back(batch_caution(comparison, *first));
-  if (const StepFacts& facts = *report_of(comparison, *first).facts; facts.is_captured) {
+  if (const StepFacts& facts = *report_of(comparison, *first).facts;
+      !comparison.workload.has_fixed_batch) {
     lines.push_back("Its global batch is " + facts.batch +
                     "; check that the model converges with it.");
     for (const std::string& warning : facts.warnings) lines.push_back("Warning: " + warning + ".");
   }
-  if (!comparison.evidence_note.empty())
-    lines.push_back(comparison.evidence_note);
+  if (!comparison.workload.evidence.empty())
+    lines.push_back(comparison.workload.evidence);
   else if (const std::string gap = evidence_gap(report_of(comparison, *first)); !gap.empty())
     lines.push_back(gap_text(comparison, gap));
   const auto is_old = [&](const Offer& offer) { return !age_text(offer, today).empty(); };

@@ -5,7 +5,6 @@
 #include "sim/base/csv/csv_line.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text/text_wrap.h"
 #include "sim/offers/decision_text.h"
 #include "sim/offers/run_pricing.h"
 #include "sim/predict/result/network_notes.h"
@@ -118,47 +117,53 @@ void write_fabric(JsonWriter& json, const PricedFabric& fabric) {
 
 }  // namespace
 
-FabricWords fabric_words(const FabricComparison& comparison) {
-  FabricWords words{.header = {"network", "step", "longer", "switches", "optics", "price",
-                               "owned/1T tokens", "more", "plan"},
-                    .rows = {},
-                    .plans = {},
-                    .verdicts = fabric_verdicts(comparison),
-                    .notes = fabric_notes(comparison)};
-  for (const PricedFabric& fabric : comparison.fabrics)
-    words.rows.push_back(fabric_row(comparison, fabric, words.plans));
-  for (std::size_t i = 0; i < words.plans.size(); ++i)
-    words.plans[i].insert(0, plan_letter(i) + ": ");
-  return words;
-}
-
-std::string fabric_job_text(const FabricComparison& comparison) {
+std::string fabrics_title(const FabricComparison& comparison) {
   const FabricCandidate& chosen = comparison.fabrics[comparison.chosen].candidate;
-  return chosen.report->facts->model + " on " + devices_text(chosen.topology, chosen.num_gpus);
+  return "Networks for " + chosen.report->facts->model + " on " +
+         devices_text(chosen.topology, chosen.num_gpus) + ", by " + comparison.heading;
 }
 
-std::string fabric_table(const FabricComparison& comparison) {
-  FabricWords words = fabric_words(comparison);
-  words.rows.insert(words.rows.begin(), words.header);
-  std::vector<int> widths(words.header.size());
-  for (const std::vector<std::string>& row : words.rows)
-    for (std::size_t column = 0; column < (row.size() == widths.size() ? row.size() : 1); ++column)
-      widths[column] = std::max(widths[column], static_cast<int>(row[column].size()));
-  std::string text =
-      wrap_text("Networks for " + fabric_job_text(comparison) + ", by " + comparison.heading, 0) +
-      "\n";
-  for (std::size_t i = 0; i < words.rows.size(); ++i) {
-    const std::vector<std::string>& row = words.rows[i];
-    text += printed("%s %-*s", i == comparison.chosen + 1 ? "*" : " ", widths[0], row[0].c_str());
-    for (std::size_t column = 1; column < row.size(); ++column)
-      text += printed("  %*s", widths[column], row[column].c_str());
-    text += "\n";
+std::size_t fabric_colour(const FabricComparison& comparison, std::size_t index) {
+  if (index == comparison.chosen) return kChosenFabricColour;
+  const PricedFabric& fabric = comparison.fabrics[index];
+  return fabric.candidate.report && fabric.relative_time <= 1 + comparison.within
+             ? kNearFabricColour
+             : kSlowFabricColour;
+}
+
+void add_fabrics(Document& document, const FabricComparison& comparison) {
+  const bool is_page = document.shows(Detail::kPage);
+  Table table{.columns = {text_column(is_page ? "network" : "  network"), "step", "longer",
+                          "switches", "optics", "price", "owned/1T tokens", "more", "plan"},
+              .indent = 0};
+  std::vector<std::string> plans;
+  for (std::size_t i = 0; i < comparison.fabrics.size(); ++i) {
+    Table::Row& row = table.add(fabric_row(comparison, comparison.fabrics[i], plans));
+    // The page's chart numbers its dots.
+    row.cells.front().insert(0, is_page                  ? std::to_string(i + 1) + ". "
+                                : i == comparison.chosen ? "* "
+                                                         : "  ");
+    row.colour = fabric_colour(comparison, i);
   }
-  for (const std::vector<std::string>* lines : {&words.verdicts, &words.plans, &words.notes}) {
-    if (!lines->empty()) text += "\n";
-    for (const std::string& line : *lines) text += "  " + wrap_text(line, 4, " ", kTextWidth + 2);
-  }
-  return text;
+  for (std::size_t i = 0; i < plans.size(); ++i) plans[i].insert(0, plan_letter(i) + ": ");
+  const auto add_list = [&](std::vector<std::string> items) {
+    if (!items.empty()) document.gap();
+    document.list(std::move(items));
+  };
+  if (is_page) add_list(fabric_verdicts(comparison));
+  document.gap();
+  document.figure("networks");
+  document.table(std::move(table));
+  if (!is_page) add_list(fabric_verdicts(comparison));
+  add_list(plans);
+  add_list(fabric_notes(comparison));
+}
+
+Document fabrics_document(const FabricComparison& comparison, Detail detail) {
+  Document document(detail);
+  document.title(fabrics_title(comparison));
+  add_fabrics(document, comparison);
+  return document;
 }
 
 std::string fabric_csv(const FabricComparison& comparison) {

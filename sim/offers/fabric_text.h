@@ -4,26 +4,24 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/document/document.h"
 #include "sim/base/json_writer.h"
 #include "sim/offers/fabric_choice.h"
 
 namespace stepcast {
 
-/// The comparison in words, as the text and the HTML page show it.
-struct FabricWords {
-  std::vector<std::string> header;
-  /// One for each fabric. A fabric that was rejected has only its label and the reason.
-  std::vector<std::vector<std::string>> rows;
-  std::vector<std::string> plans;     ///< "A: tp 4, ...", for the letters in the rows
-  std::vector<std::string> verdicts;  ///< the chosen network first
-  std::vector<std::string> notes;     ///< the assumptions
-};
-FabricWords fabric_words(const FabricComparison& comparison);
+/// Returns "Networks for Llama 3 70B on 1,024 x H100-SXM-80GB, by routing".
+std::string fabrics_title(const FabricComparison& comparison);
 
-/// Describes the job in one line: "Llama 3 70B on 1,024 x H100-SXM-80GB".
-std::string fabric_job_text(const FabricComparison& comparison);
+/// Adds the table of the networks, the verdicts and the assumptions. Its figure is "networks".
+void add_fabrics(Document& document, const FabricComparison& comparison);
+/// Returns the same under its title.
+Document fabrics_document(const FabricComparison& comparison, Detail detail);
 
-std::string fabric_table(const FabricComparison& comparison);
+/// The colors of the chosen network, of those within the margin of the fastest, and of the others.
+inline constexpr std::size_t kChosenFabricColour = 2, kNearFabricColour = 0, kSlowFabricColour = 7;
+std::size_t fabric_colour(const FabricComparison& comparison, std::size_t index);
+
 std::string fabric_csv(const FabricComparison& comparison);
 
 /// Writes the member "networks" of the current JSON object.

@@ -69,10 +69,9 @@ void write_bill(JsonWriter& json, const OfferComparison& comparison, const Price
   json.member("global_batch_size", best.report->facts->global_batch_size);
   json.member("seq_len", best.report->facts->seq_len);
   json.key("plan");
-  if (const auto& recorded = comparison.answers[plan.answer].scenario->recorded) {
+  if (const auto& origin = comparison.answers[plan.answer].origin; !origin.empty()) {
     json.value(best.report->facts->plan);
-    json.member("record", recorded->origin.file);
-    json.member("captured_gpus", recorded->origin.ranks);
+    write_facts(json, origin);
   } else {
     write_plan(json, best.plan);
   }

@@ -6,7 +6,6 @@
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
-#include "sim/base/text/text_wrap.h"
 #include "sim/offers/decision_text.h"
 #include "sim/offers/fabric_text.h"
 #include "sim/predict/facts.h"
@@ -33,13 +32,6 @@ std::string common_software(const OfferComparison& comparison, const Scenario& f
   return text;
 }
 
-std::vector<std::string> choice_header(const OfferComparison& comparison) {
-  std::vector<std::string> cells = {"  ", "offer", "GPUs", "time", "cost in USD", "USD/GPU h"};
-  if (!comparison.limits.ranks_by_time()) cells.emplace_back("even at");
-  if (comparison.limits.any()) cells.emplace_back("chance");
-  return cells;
-}
-
 std::vector<std::string> choice_cells(const OfferComparison& comparison, const PricedPlan& plan) {
   const bool wins = &plan == comparison.first() && plan.meets_limits();
   std::vector<std::string> cells = {
@@ -58,38 +50,34 @@ std::vector<std::string> choice_cells(const OfferComparison& comparison, const P
   return cells;
 }
 
-/// A search of the GPU counts has many rows, so only its first one shows the plan.
-std::string choice_details(const OfferComparison& comparison, const PricedPlan& plan) {
-  const FoundPlan& best = *comparison.answers[plan.answer].best;
-  std::string text = "      " + wrap_text(reason_text(comparison, plan), 8);
-  if (!comparison.sizes_are_searched || &plan == comparison.first())
-    text += "      " + wrap_text(best.report->facts->plan, 8, ", ");
-  if (!comparison.evidence_note.empty()) return text;
-  const Report& report = *best.report;
-  std::string nearest = "nearest run: " + nearest_run_name(report);
+/// A search of the GPU counts has many rows, so a terminal shows only the first one's plan.
+std::vector<std::string> choice_notes(const OfferComparison& comparison, const PricedPlan& plan,
+                                      bool shows_every_plan) {
+  const Report& report = *comparison.answers[plan.answer].best->report;
+  std::vector<std::string> notes = {reason_text(comparison, plan)};
+  if (shows_every_plan || !comparison.sizes_are_searched || &plan == comparison.first())
+    notes.push_back(report.facts->plan);
+  if (!comparison.workload.evidence.empty()) return notes;
+  notes.push_back("nearest run: " + nearest_run_name(report));
   if (report.evidence.has_near_run())
-    nearest += ", " + count_text(report.evidence.nearest->tokens_per_gpu_s) + " " +
-               report.facts->unit + "/s per GPU (here " +
-               count_text(report.expected_tokens_per_s() / report.regime.gpus) + ")";
-  return text + "      " + wrap_text(nearest, 8);
+    notes.back() += ", " + count_text(report.evidence.nearest->tokens_per_gpu_s) + " " +
+                    report.facts->unit + "/s per GPU (here " +
+                    count_text(report.expected_tokens_per_s() / report.regime.gpus) + ")";
+  return notes;
 }
 
-std::string choice_table(const OfferComparison& comparison) {
-  std::vector<std::vector<std::string>> rows = {choice_header(comparison)};
+Table choice_table(const OfferComparison& comparison, bool shows_every_plan) {
+  Table table{.columns = {text_column("", 2), text_column("offer"), "GPUs", "time", "cost in USD",
+                          "USD/GPU h"},
+              .notes_title = "verdict and plan",
+              .indent = 1};
+  if (!comparison.limits.ranks_by_time()) table.columns.emplace_back("even at");
+  if (comparison.limits.any()) table.columns.emplace_back("chance");
   for (const PricedPlan& plan : comparison.plans)
-    if (plan.refused.empty()) rows.push_back(choice_cells(comparison, plan));
-  std::vector<int> widths(rows.front().size());
-  for (const auto& row : rows)
-    for (std::size_t i = 0; i < row.size(); ++i)
-      widths[i] = std::max(widths[i], static_cast<int>(row[i].size()));
-  std::string text;
-  for (std::size_t row = 0; row < rows.size(); ++row) {
-    for (std::size_t i = 0; i < widths.size(); ++i)
-      text +=
-          printed(i < 2 ? " %*s" : "  %*s", i < 2 ? -widths[i] : widths[i], rows[row][i].c_str());
-    text += "\n" + (row > 0 ? choice_details(comparison, comparison.plans[row - 1]) : "");
-  }
-  return text;
+    if (plan.refused.empty())
+      table.add(choice_cells(comparison, plan)).notes =
+          choice_notes(comparison, plan, shows_every_plan);
+  return table;
 }
 
 std::string marks_text(const OfferComparison& comparison) {
@@ -160,24 +148,22 @@ void add_training_notes(const OfferComparison& comparison, std::vector<std::stri
         plan.refused.empty() && !settings.empty())
       notes.push_back(remark(comparison, plan, "its plans" + economies_text(settings)));
   for (const ClusterAnswer& answer : comparison.answers) {
-    const std::string text = answer.scenario && comparison.evidence_note.empty()
+    const std::string text = answer.scenario && comparison.workload.evidence.empty()
                                  ? memory_assumptions_text(workload_facts(*answer.scenario))
                                  : "";
     if (!text.empty()) return notes.push_back(text);
   }
 }
 
-}  // namespace
-
+/// Describes the model, the length of the run, its batch and its software in one line.
 std::string workload_text(const OfferComparison& comparison) {
-  // The batch of a captured script depends on the choice.
   const PricedPlan* const first = comparison.first();
   for (const ClusterAnswer& answer : comparison.answers)
-    if (answer.scenario &&
-        (!answer.scenario->recorded || !first || &answer == &comparison.answers[first->answer])) {
+    if (answer.scenario && (comparison.workload.has_fixed_batch || !first ||
+                            &answer == &comparison.answers[first->answer])) {
       const Scenario& scenario = *answer.scenario;
       const WorkloadFacts facts =
-          first && !comparison.evidence_note.empty()
+          first && !comparison.workload.evidence.empty()
               ? WorkloadFacts(*comparison.answers[first->answer].best->report->facts)
               : workload_facts(scenario);
       return facts.model + ", " + run_length_text(comparison.run, facts.unit) + ", global batch " +
@@ -187,28 +173,52 @@ std::string workload_text(const OfferComparison& comparison) {
   return "";
 }
 
-std::string offers_table(const OfferComparison& comparison, std::chrono::year_month_day today) {
-  std::string text = wrap_text(summary_text(comparison), 0);
-  for (const std::string& caution : cautions(comparison, today)) text += wrap_text(caution, 0);
-  text += "\n  " + wrap_text(workload_text(comparison), 2, ", ") + "\n";
-  if (comparison.first())
-    text += choice_table(comparison) + "\n  " + wrap_text(marks_text(comparison), 2);
-  for (const std::string& note : offers_notes(comparison)) text += "  " + wrap_text(note, 4);
-  std::vector<DecisionSection> sections = decision_sections(comparison, today);
-  sections.push_back({"Prices", price_sources(comparison, today)});
-  for (const DecisionSection& section : sections) {
-    text += "\n" + section.title + "\n";
-    for (const std::string& line : section.lines) text += "  " + wrap_text(line, 4);
+void add_all_choices(Document& document, const OfferComparison& comparison) {
+  if (comparison.first()) {
+    document.page_heading("All choices and their plans");
+    document.table(choice_table(comparison, document.shows(Detail::kVerbose)));
+    document.gap();
+    document.paragraph(marks_text(comparison));
   }
-  return comparison.fabrics ? text + "\n" + fabric_table(*comparison.fabrics) : text;
-}
-
-std::vector<std::string> offers_notes(const OfferComparison& comparison) {
   std::vector<std::string> notes;
   add_owned_notes(comparison, notes);
   add_payment_notes(comparison, notes);
   add_training_notes(comparison, notes);
-  return notes;
+  document.list(std::move(notes));
+}
+
+}  // namespace
+
+Document offers_document(const OfferComparison& comparison, std::chrono::year_month_day today,
+                         Detail detail) {
+  Document document(detail);
+  document.title(summary_text(comparison));
+  document.input_warnings(comparison.warnings);
+  document.begin_group("cautions");
+  for (std::string& caution : cautions(comparison, today)) document.subtitle(std::move(caution));
+  document.end_group();
+  document.gap();
+  document.paragraph(workload_text(comparison), ", ");
+  // A page begins with the leading choices, and prints on one sheet without its details.
+  const bool has_sheet = document.shows(Detail::kPage) && comparison.first() != nullptr;
+  has_sheet ? document.figure("choices") : add_all_choices(document, comparison);
+  for (DecisionSection& section : decision_sections(comparison, today)) {
+    document.heading(section.title);
+    document.list(std::move(section.lines));
+  }
+  const auto add_networks = [&] {
+    if (!comparison.fabrics) return;
+    document.heading(fabrics_title(*comparison.fabrics));
+    add_fabrics(document, *comparison.fabrics);
+  };
+  if (has_sheet) add_networks();
+  document.begin_group("details");
+  if (has_sheet) add_all_choices(document, comparison);
+  document.heading("Prices");
+  document.list(price_sources(comparison, today));
+  document.end_group();
+  if (!has_sheet) add_networks();
+  return document;
 }
 
 }  // namespace stepcast

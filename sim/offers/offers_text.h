@@ -1,25 +1,20 @@
-// Formats a comparison of offers as text, CSV or JSON.
+// Formats a comparison of offers for people, as CSV or as JSON.
 #pragma once
 
 #include <chrono>
 #include <string>
 #include <vector>
 
+#include "sim/base/document/document.h"
 #include "sim/offers/compare_offers.h"
 
 namespace stepcast {
 
-/// Formats a comparison of GPU price offers as a text table. Prices that are more than 90 days old
-/// on `today` are shown with their age.
-std::string offers_table(const OfferComparison& comparison, std::chrono::year_month_day today);
-
-/// Returns the notes below a comparison of GPU price offers. They say when owning is cheaper than
-/// renting, which payments come on top of the hourly price, and which offers cannot serve the
-/// training run.
-std::vector<std::string> offers_notes(const OfferComparison& comparison);
-
-/// Describes the model, the length of the run, its batch and its software in one line.
-std::string workload_text(const OfferComparison& comparison);
+/// Describes the decision and the choices. Prices that are more than 90 days old on `today` are
+/// shown with their age. Its figures are "choices" and "networks", and its groups are "cautions"
+/// and "details".
+Document offers_document(const OfferComparison& comparison, std::chrono::year_month_day today,
+                         Detail detail);
 
 /// Formats a comparison of GPU price offers as CSV, with a row for each offer and number of GPUs,
 /// best first.

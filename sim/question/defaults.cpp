@@ -21,7 +21,7 @@
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/question/assumed_values.h"
 #include "sim/question/rl_question.h"
-#include "sim/rl/rl_scenario.h"
+#include "sim/question/workload.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/stack_reader.h"
@@ -340,7 +340,7 @@ std::int64_t number_set(const Changes& changes, const std::string& path, std::in
 }
 
 QuestionDefaults defaults_for(const OpenQuestion& question, const Library& library) {
-  if (is_rl_scenario(question.scenario, library, question.given))
+  if (kind_of(question.scenario, question.given, library) == WorkloadKind::kRl)
     return rl_defaults(question, library);
   return DefaultsChooser(question, library).choose();
 }

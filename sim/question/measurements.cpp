@@ -93,9 +93,10 @@ std::string run_name(const CheckedRun& run, const std::vector<CheckedRun>& runs)
   throw Error(ErrorKind::kInput, {{.file = names, .message = message}});
 }
 
-/// Callers that show no notes after an error need the reasons in its message.
-[[noreturn]] void reject_without_runs(std::span<const std::string> paths,
-                                      std::span<const Note> notes) {
+}  // namespace
+
+// Callers that show no notes after an error need the reasons in its message.
+void reject_without_runs(std::span<const std::string> paths, std::span<const Note> notes) {
   const auto reason = std::ranges::find(notes, Note::Kind::kWarning, &Note::kind);
   reject_measured(
       paths, "holds no measured run that can count; " +
@@ -103,8 +104,6 @@ std::string run_name(const CheckedRun& run, const std::vector<CheckedRun>& runs)
                       ? reason->text
                       : "--measured reads scenarios, logs, and the folders of runs and probes"));
 }
-
-}  // namespace
 
 Changes UserMeasurements::changes() const {
   Changes all = profiles;

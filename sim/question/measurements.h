@@ -34,6 +34,10 @@ struct UserMeasurements {
 UserMeasurements read_user_measurements(std::span<const std::string> paths,
                                         const MeasurementContext& context);
 
+/// Throws the Error for `paths` in which no run counts, with the first warning of `notes`.
+[[noreturn]] void reject_without_runs(std::span<const std::string> paths,
+                                      std::span<const Note> notes);
+
 /// Returns the shipped name or the JSON text of the topology of `source`.
 std::string topology_argument(const ScenarioSource& source, const Library& library);
 

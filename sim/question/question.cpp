@@ -14,7 +14,7 @@
 #include "sim/question/measurements.h"
 #include "sim/question/rl_question.h"
 #include "sim/question/user_files.h"
-#include "sim/rl/rl_scenario.h"
+#include "sim/question/workload.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/written_out.h"
@@ -79,14 +79,17 @@ ScenarioSource changed_source(const std::string& scenario, const Library& librar
                               Changes changes) {
   changes = spelled_out(std::move(changes));
   const auto is_set = [&](const char* path) { return value_set(changes, path).has_value(); };
-  if (is_set("plan") || is_set("plan.dp") ||
-      std::ranges::none_of(std::array{"num_gpus", "plan.tp", "plan.pp", "plan.cp"}, is_set))
-    return {scenario, std::move(changes)};
+  const bool changes_dp =
+      !is_set("plan") && !is_set("plan.dp") &&
+      std::ranges::any_of(std::array{"num_gpus", "plan.tp", "plan.pp", "plan.cp"}, is_set);
+  const bool changes_steps = is_set("run.samples") && !is_set("rl.steps");
+  if (!changes_dp && !changes_steps) return {scenario, std::move(changes)};
   const JsonValue root = open_own_or_named(scenario, library, &Library::scenario_file).root();
-  const auto plan = root.member("plan");
+  const auto plan = root.member("plan"), rl = root.member("rl");
+  if (changes_steps && rl && rl->member("steps")) changes.emplace_back("rl.steps=null");
   const bool has_gpus =
       value_set(changes, "num_gpus").value_or(root.member("num_gpus") ? "" : "null") != "null";
-  if (plan && plan->member("dp") && has_gpus) changes.emplace_back("plan.dp=null");
+  if (changes_dp && plan && plan->member("dp") && has_gpus) changes.emplace_back("plan.dp=null");
   return {scenario, std::move(changes)};
 }
 
@@ -102,16 +105,6 @@ OpenScenario ScenarioSource::load_open(const Library& library, std::int64_t num_
   return open;
 }
 
-bool ScenarioSource::is_rl(const Library& library) const {
-  return is_rl_scenario(scenario, library, changes);
-}
-
-RlScenario ScenarioSource::load_rl(const Library& library) const {
-  RlScenario loaded = load_rl_scenario(scenario, library, changes);
-  loaded.trainer.input_warnings = notes.warnings();
-  return loaded;
-}
-
 std::string ScenarioSource::as_argument(const Library& library) const {
   return changes.empty() ? scenario : changed_scenario_text(scenario, library, changes);
 }
@@ -123,7 +116,7 @@ ScenarioSource resolve(const Question& question, const Library& library) {
     const std::string topology =
         question.has_several_clusters ? "" : topology_argument(source, library);
     const MeasurementContext context{topology, library, notes, question.on_work};
-    const Changes changes = source.is_rl(library)
+    const Changes changes = kind_of(source.scenario, source.changes, library) == WorkloadKind::kRl
                                 ? Changes{rl_observations(question.measured, context)}
                                 : read_user_measurements(question.measured, context).changes();
     source.changes.insert(source.changes.end(), changes.begin(), changes.end());

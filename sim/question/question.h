@@ -21,7 +21,6 @@
 namespace stepcast {
 
 class DataSetCache;
-struct RlScenario;
 /// Returns an empty cache, with which several variants of one question read a data set only once.
 /// It does not notice that a file has changed, so drop it with the question.
 std::shared_ptr<DataSetCache> new_data_set_cache();
@@ -52,12 +51,9 @@ struct ScenarioSource {
   std::string checkpoint = {}, data_set = {};
   Notes notes{};
 
-  /// These load the scenario with its warnings. They throw as load_scenario() does.
+  /// These load the scenario with its warnings. They throw as load_scenario() does, also for RL.
   Scenario load(const Library& library) const;
   OpenScenario load_open(const Library& library, std::int64_t num_gpus = 0) const;
-  /// Returns whether the scenario has `rl`, so that only load_rl() accepts it (rl/rl_prediction.h).
-  bool is_rl(const Library& library) const;
-  RlScenario load_rl(const Library& library) const;
   /// Returns the scenario as a single command-line argument: its JSON text with the changes applied
   /// or, if there are none, the argument as it was given.
   std::string as_argument(const Library& library) const;
@@ -68,7 +64,7 @@ struct ScenarioSource {
 ScenarioSource resolve(const Question& question, const Library& library);
 
 /// Returns `scenario` with `changes`. If they change the number of GPUs, tp, pp or cp but not dp,
-/// adds a change that makes dp be derived again.
+/// adds a change that makes dp be derived again. Likewise, `run.samples` replaces `rl.steps`.
 ScenarioSource changed_source(const std::string& scenario, const Library& library, Changes changes);
 
 /// Returns `changes` with "gpus" as num_gpus and "3T" as its number.

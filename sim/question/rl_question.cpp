@@ -3,14 +3,16 @@
 #include <algorithm>
 #include <bit>
 #include <filesystem>
+#include <map>
 #include <numeric>
+#include <set>
 
 #include "sim/base/named_by.h"
 #include "sim/base/quantity_text.h"
 #include "sim/interop/verl/verl_import.h"
 #include "sim/question/assumed_values.h"
-#include "sim/rl/rl_evidence.h"
-#include "sim/rl/rl_work.h"
+#include "sim/question/run_checks.h"
+#include "sim/rl/rl_prediction.h"
 
 namespace stepcast {
 namespace {
@@ -148,6 +150,62 @@ RlScenario measured_rl_run(const std::string& path, const MeasurementContext& co
   return run;
 }
 
+/// Returns `path`, or the scenarios and logs in it if it is a folder.
+std::set<std::string> rl_files_in(const std::string& path, Notes& notes) {
+  if (std::error_code failed; !std::filesystem::is_directory(path, failed)) return {path};
+  FoundRuns found;
+  find_runs(path, found, notes);
+  std::set<std::string> files;
+  for (const RunFiles& run : found.runs) {
+    const bool needs_script = !run.log.empty() && !run.is_scenario && !run.is_fallback;
+    if (run.is_scenario || run.log.empty()) files.insert(run.file);
+    if (!run.log.empty()) files.insert(needs_script ? run.file + "+" + run.log : run.log);
+  }
+  return files;
+}
+
+/// Simulates the runs, and gives them the checks of any other run (run_checks.h).
+class RlRuns {
+ public:
+  explicit RlRuns(const MeasurementContext& context) : context_(context) {}
+
+  void add(const std::string& file) {
+    if (context_.on_work) context_.on_work("simulating " + file);
+    const RlScenario run = measured_rl_run(file, context_);
+    const RlPrediction prediction = finish_prediction(run, rl_work(run));
+    const Seconds measured = run.rl.measured.step_time, simulated = prediction.report.step_time;
+    Observation step;
+    step.regime = prediction.report.regime;
+    step.time_ratio = measured / simulated;
+    if (const std::string reason = wrong_unit_text(measured, simulated, step); !reason.empty())
+      return context_.notes.warn("left out: " + file + ": " + reason);
+    runs_.push_back({.file = file, .observation = std::move(step)});
+    details_[file] = {observation_of(run, prediction.simulated),
+                      file + ": " + to_text(measured) + " per step, simulated " +
+                          to_text(simulated) + ". Its responses have " +
+                          with_thousands(run.rl.responses.mean) +
+                          " tokens; the question keeps its own --response-length"};
+  }
+
+  std::vector<RlObservation> checked() {
+    drop_repeated_and_outlying_runs(runs_, context_.notes);
+    std::vector<RlObservation> observations;
+    for (const CheckedRun& run : runs_) {
+      const auto& [observation, summary] = details_.at(run.file);
+      context_.notes.name_source(summary);
+      if (const std::string text = surprise_text(run.observation); !text.empty())
+        context_.notes.warn(run.file + ": " + text);
+      observations.push_back(observation);
+    }
+    return observations;
+  }
+
+ private:
+  const MeasurementContext& context_;
+  std::vector<CheckedRun> runs_;
+  std::map<std::string, std::pair<RlObservation, std::string>> details_;  // by file
+};
+
 }  // namespace
 
 QuestionDefaults rl_defaults(const OpenQuestion& question, const Library& library) {
@@ -155,17 +213,18 @@ QuestionDefaults rl_defaults(const OpenQuestion& question, const Library& librar
 }
 
 std::string rl_observations(std::span<const std::string> paths, const MeasurementContext& context) {
-  std::vector<RlObservation> observations;
-  for (const std::string& path : paths) {
-    if (context.on_work) context.on_work("simulating " + path);
-    const RlScenario run = measured_rl_run(path, context);
-    const ByPhase<Seconds> simulated = phase_times(run, rl_work(run), run.rl.costs);
-    observations.push_back(observation_of(run, simulated));
-    context.notes.name_source(path + ": " + to_text(run.rl.measured.step_time) +
-                              " per step, simulated " + to_text(rl_step_time(run.rl, simulated)) +
-                              ". Its responses have " + with_thousands(run.rl.responses.mean) +
-                              " tokens; the question keeps its own --response-length");
-  }
+  const std::size_t earlier_notes = context.notes.all().size();
+  RlRuns runs(context);
+  for (const std::string& path : paths)
+    for (const std::string& file : rl_files_in(path, context.notes)) try {
+        runs.add(file);
+      } catch (const Error& error) {
+        if (file == path) throw;
+        context.notes.warn("left out: " + error.problems().front().text());
+      }
+  const std::vector<RlObservation> observations = runs.checked();
+  if (observations.empty())
+    reject_without_runs(paths, std::span(context.notes.all()).subspan(earlier_notes));
   return "rl.observations=" + observations_json(observations);
 }
 

@@ -39,9 +39,8 @@ std::string implausible_time(const RunScenario& run, const Report& report,
   const Seconds measured = run.scenario.published.step_time;
   if (observation.time_ratio == 0) return "";
   const std::string given = "step_time = " + to_text(measured);
-  if (is_beyond(observation.time_ratio, kWrongUnitFactor))
-    return given + ", but the simulated step takes " + to_text(report.step_time) +
-           "; check the unit";
+  if (std::string text = wrong_unit_text(measured, report.step_time, observation); !text.empty())
+    return text;
   // The kernels of CPUs may exceed their nominal peak, which the floor then is not.
   if (measured < report.least_busy_time && report.least_busy_time < report.busy_time)
     return given + " is less than the " + to_text(report.least_busy_time) +
@@ -156,6 +155,12 @@ std::string implausibility(const RunScenario& run, const Report& report,
                  "measured.step_time, or measured.memory_kind";
   const std::string memory = implausible_memory(run, report, observation);
   return memory.empty() ? implausible_time(run, report, observation) : memory;
+}
+
+std::string wrong_unit_text(Seconds measured, Seconds simulated, const Observation& observation) {
+  if (!is_beyond(observation.time_ratio, kWrongUnitFactor)) return "";
+  return "step_time = " + to_text(measured) + ", but the simulated step takes " +
+         to_text(simulated) + "; check the unit";
 }
 
 std::string surprise_text(const Observation& observation) {

@@ -21,6 +21,9 @@ struct CheckedRun {
 std::string implausibility(const RunScenario& run, const Report& report,
                            const Observation& observation);
 
+/// Returns that reason if the step time has a wrong unit, or "".
+std::string wrong_unit_text(Seconds measured, Seconds simulated, const Observation& observation);
+
 /// Returns a warning about a step time that is far from the simulated one but still counts, or "".
 std::string surprise_text(const Observation& observation);
 

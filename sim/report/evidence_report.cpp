@@ -7,6 +7,8 @@
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
+#include "sim/predict/result/evidence_notes.h"
+#include "sim/report/facts_report.h"
 
 namespace stepcast {
 namespace {
@@ -115,9 +117,7 @@ void write_nearest_run(JsonWriter& json, const Observation& run, const Evidence&
 
 std::string nearest_run_text(const Report& report) {
   const Evidence& evidence = report.evidence;
-  if (!evidence.nearest && report.facts->is_captured)
-    return "none; the interval comes from the first errors of other captures";
-  if (!evidence.nearest) return "none; the stack and its profiles were measured directly";
+  if (!evidence.nearest) return "none; " + evidence_notes(report).without_runs;
   if (!evidence.has_near_run())
     return "none is near; the least different is " + evidence.nearest->name;
   return run_summary(*evidence.nearest) + differences_text(evidence.nearest->regime, report.regime);
@@ -138,15 +138,7 @@ LabeledLines evidence_lines(const Report& report) {
   lines.emplace_back("nearest run", nearest_run_text(report));
   if (evidence.nearest && evidence.has_near_run() && !evidence.nearest->regime.source.empty())
     lines.emplace_back("its source", evidence.nearest->regime.source);
-  if (report.facts->profiled_share > 0)
-    lines.emplace_back("profiled",
-                       printed("%.0f %% of the kernels' time was measured on this device",
-                               100 * report.facts->profiled_share));
-  if (report.facts->is_captured)
-    lines.emplace_back("by bytes alone",
-                       printed("%.0f %% of the step is timed by its memory traffic, "
-                               "without a measured kernel",
-                               100 * report.bytes_only_share));
+  std::ranges::move(evidence_notes(report).lines, std::back_inserter(lines));
   if (const std::string limit = close_limit_text(report); !limit.empty())
     lines.emplace_back("near a limit", limit);
   if (report.is_limited_by_loader())
@@ -212,10 +204,7 @@ void write_evidence(JsonWriter& json, const Report& report) {
   json.begin_object();
   json.member("own_runs", evidence.own_runs);
   json.member("has_near_run", evidence.has_near_run());
-  if (report.facts->is_captured) {
-    json.member("bytes_only_share", report.bytes_only_share);
-    json.member("profiled_share", report.facts->profiled_share);
-  }
+  write_facts(json, evidence_notes(report).facts);
   if (evidence.nearest) write_nearest_run(json, *evidence.nearest, evidence);
   json.member("network_load", report.regime.network_load);
   json.member("cpu_load", report.regime.cpu_load);

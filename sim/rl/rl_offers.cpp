@@ -13,8 +13,11 @@ namespace {
 
 class RlSizeSearch {
  public:
-  RlSizeSearch(const OfferQuestion& question, const Library& library, OfferComparison& comparison)
-      : question_(question), library_(library), comparison_(comparison) {}
+  RlSizeSearch(const OfferQuestion& question, const RlSearchOptions& options,
+               const Library& library, OfferComparison& comparison)
+      : question_(question), options_(options), library_(library), comparison_(comparison) {
+    options_.plans = 1;
+  }
 
   void add_choices(std::size_t offer) {
     if (question_.searches_sizes) return add_sizes(offer);
@@ -44,7 +47,7 @@ class RlSizeSearch {
     if (answer.num_gpus > topology.num_gpus()) return;
     answer.refused = "no settings fit in memory";
     if (scenario.trainer.num_gpus < 1) return;
-    const std::vector<RlChoice> choices = search_rl(scenario, 1);
+    const std::vector<RlChoice> choices = search_rl(scenario, options_);
     if (choices.empty()) return;
     const RlChoice& best = choices.front();
     answer.refused.clear();
@@ -87,27 +90,29 @@ class RlSizeSearch {
   }
 
   const OfferQuestion& question_;
+  RlSearchOptions options_;
   const Library& library_;
   OfferComparison& comparison_;
 };
 
 }  // namespace
 
-OfferComparison compare_rl_offers(const OfferQuestion& question, const Library& library) {
+OfferComparison compare_rl_offers(const OfferQuestion& question, const RlSearchOptions& options,
+                                  const Library& library) {
   const RlScenario asked = load_rl_scenario(question.scenario, library);
   OfferComparison comparison = empty_comparison(question, asked.trainer.run);
   if (!comparison.run.has_length())
     throw Error(ErrorKind::kUsage,
                 "the cost of an offer depends on the length of the run; add --rl-steps");
-  comparison.evidence_note =
+  comparison.workload.evidence =
       "The intervals come from published RL runs alone, and RL memory is not validated.";
   if (asked.rl.pool_gpus > 0)
-    comparison.evidence_note += " No measured run tests the size of a separate pool.";
-  comparison.trial_note =
+    comparison.workload.evidence += " No measured run tests the size of a separate pool.";
+  comparison.workload.trial =
       "Run three steps of this choice, whose script --launch prints, and add its log with "
       "--measured. "
       "The log also shows the real length of the responses, on which the time depends most.";
-  RlSizeSearch search(question, library, comparison);
+  RlSizeSearch search(question, options, library, comparison);
   for (std::size_t offer = 0; offer < question.offers.size(); ++offer) search.add_choices(offer);
   rank_by_money(comparison);
   return comparison;

@@ -6,9 +6,9 @@
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
-#include "sim/base/text/text_wrap.h"
 #include "sim/report/evidence_report.h"
 #include "sim/report/facts_report.h"
+#include "sim/report/report_document.h"
 #include "sim/report/report_json.h"
 
 namespace stepcast {
@@ -60,8 +60,6 @@ void write_phases(JsonWriter& json, const RlScenario& scenario, const RlPredicti
   json.end_array();
 }
 
-}  // namespace
-
 std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPrediction& prediction) {
   const Scenario& trainer = scenario.trainer;
   const RlSettings& rl = scenario.rl;
@@ -78,10 +76,7 @@ std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPredicti
 LabeledLines rl_figures(const RlScenario& scenario, const RlPrediction& prediction) {
   const Report& report = prediction.report;
   const std::int64_t own_runs = prediction.expected.own_runs;
-  LabeledLines lines = {{"step time", to_text(report.expected_step_time) +
-                                          "   (90 %: " + to_text(report.step_time_low) + " to " +
-                                          to_text(report.step_time_high) + ", " +
-                                          std::string(name_of(report.grade)) + ")"}};
+  LabeledLines lines = {{"step time", step_time_text(report)}};
   if (const Seconds measured = scenario.rl.measured.step_time; measured > Seconds(0))
     lines.emplace_back(
         "measured",
@@ -114,26 +109,27 @@ LabeledLines rl_figures(const RlScenario& scenario, const RlPrediction& predicti
   return lines;
 }
 
-std::vector<std::vector<std::string>> phase_rows(const RlScenario& scenario,
-                                                 const RlPrediction& prediction) {
+Table phase_table(const RlScenario& scenario, const RlPrediction& prediction) {
   const RlEstimate& expected = prediction.expected;
   const bool is_measured = scenario.rl.measured.step_time > Seconds(0);
-  std::vector<std::vector<std::string>> rows = {{"phase", "time", "of the step", "90 %", "memory"}};
-  if (is_measured) rows.front().emplace_back("measured");
+  Table table{{text_column("phase"), "time", "of the step", "90 %", "memory"}};
+  if (is_measured) table.columns.emplace_back("measured");
   for (const RlPhase phase : kRlPhases) {
     const Seconds time = expected.phases[phase], measured = measured_phases(scenario.rl)[phase];
     if (time == Seconds(0)) continue;
     const bool is_given = phase == kReward;
-    rows.push_back({std::string(kPhaseLabels[phase]), to_text(time),
-                    whole_percent(time / expected.step_time),
-                    is_given ? "given"
-                             : to_text(interval_end(expected, phase, -1)) + " to " +
-                                   to_text(interval_end(expected, phase, 1)),
-                    is_given ? "-" : to_text(prediction.memory.phases[phase])});
-    if (is_measured) rows.back().push_back(measured > Seconds(0) ? to_text(measured) : "-");
+    Table::Row& row = table.add({std::string(kPhaseLabels[phase]), to_text(time),
+                                 whole_percent(time / expected.step_time),
+                                 is_given ? "given"
+                                          : to_text(interval_end(expected, phase, -1)) + " to " +
+                                                to_text(interval_end(expected, phase, 1)),
+                                 is_given ? "-" : to_text(prediction.memory.phases[phase])});
+    if (is_measured) row.cells.push_back(measured > Seconds(0) ? to_text(measured) : "-");
   }
-  return rows;
+  return table;
 }
+
+}  // namespace
 
 std::string rl_memory_text(const RlMemory& memory) {
   const Bytes peak = memory.phases[memory.peak_phase];
@@ -147,25 +143,23 @@ std::string rl_memory_text(const RlMemory& memory) {
          " of " + to_text(memory.capacity);
 }
 
-std::string rl_table(const RlScenario& scenario, const RlPrediction& prediction) {
-  constexpr int kLabelWidth = 16;
-  std::string text = scenario.trainer.name + "\n";
-  for (const std::string& line : rl_heading(scenario, prediction))
-    text += "  " + wrap_text(line, 4, ", ");
-  text += "\n";
-  for (const auto& [label, value] : rl_figures(scenario, prediction))
-    text += printed("  %-*s", kLabelWidth, label.c_str()) + wrap_text(value, kLabelWidth + 2);
-  text += "\n";
-  constexpr int kWidths[] = {-28, 9, 13, 22, 11, 11};
-  for (const std::vector<std::string>& row : phase_rows(scenario, prediction)) {
-    text += "  ";
-    for (std::size_t i = 0; i < row.size(); ++i) text += printed("%*s", kWidths[i], row[i].c_str());
-    text += "\n";
-  }
+Document rl_document(const RlScenario& scenario, const RlPrediction& prediction, Detail detail) {
+  Document document(detail);
+  document.title(scenario.trainer.name);
+  for (std::string& line : rl_heading(scenario, prediction))
+    document.paragraph(std::move(line), ", ");
+  document.input_warnings(scenario.trainer.input_warnings);
+  document.gap();
+  document.figure("answer");
+  document.lines(rl_figures(scenario, prediction));
+  document.gap();
+  document.page_heading("Phases");
+  document.figure("phases");
+  document.table(phase_table(scenario, prediction));
   const std::vector<std::string>& warnings = prediction.report.warnings;
   for (std::size_t i = scenario.trainer.input_warnings.size(); i < warnings.size(); ++i)
-    text += "  " + wrap_text("warning: " + warnings[i], 4);
-  return text;
+    document.paragraph("warning: " + warnings[i]);
+  return document;
 }
 
 std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,

@@ -6,9 +6,7 @@
 #include <numeric>
 #include <utility>
 
-#include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text/text_wrap.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/rl/rl_evidence.h"
 #include "sim/search/training_changes.h"
@@ -66,10 +64,18 @@ std::vector<Plan> trainer_plans(const RlScenario& question) {
   return plans;
 }
 
+/// Returns the memory that no phase may exceed.
+Bytes memory_limit(Bytes capacity, double headroom) {
+  return capacity - std::max(kRlMemoryRisk,
+                             Bytes(std::llround(headroom * static_cast<double>(capacity.value()))));
+}
+
 class RlSearch {
  public:
-  explicit RlSearch(const RlScenario& question)
+  RlSearch(const RlScenario& question, const RlSearchOptions& options)
       : tried_(question),
+        kept_tp_(options.keeps_engine_tp ? question.rl.engine.tp : 0),
+        limit_(memory_limit(question.trainer.topology.device.memory_capacity, options.headroom)),
         responses_(response_lengths(question.rl.responses, question.rl.prompts,
                                     question.rl.samples_per_prompt)),
         lengths_(sequence_moments(question.rl, responses_)) {
@@ -101,7 +107,6 @@ class RlSearch {
   std::optional<TrainerMemory> take_largest_budget() {
     RlSettings& rl = tried_.rl;
     const Plan& plan = tried_.trainer.plan;
-    const Bytes limit = tried_.trainer.topology.device.memory_capacity - kRlMemoryRisk;
     const std::int64_t unit = 1024 * plan.cp,
                        least = (rl.longest_sequence() + unit - 1) / unit * unit;
     const double needed = lengths_.mean * static_cast<double>(rl.sequences()) /
@@ -112,7 +117,7 @@ class RlSearch {
       const Scenario update = update_scenario(tried_, lengths_);
       if (!plan_problems(update, update.plan).empty()) break;
       const TrainerMemory memory = trainer_memory(tried_, lengths_);
-      if (memory.update > limit || memory.weights + memory.forward > limit) break;
+      if (memory.update > limit_ || memory.weights + memory.forward > limit_) break;
       fitting = memory;
       chosen = rl.token_budget;
       // A pipeline needs many microbatches.
@@ -127,15 +132,18 @@ class RlSearch {
   void try_engines(const TrainerMemory& memory, const TrainerTimes& times,
                    std::optional<RlChoice>& best) {
     RlSettings& rl = tried_.rl;
+    const std::int64_t most_tp = kept_tp_ > 0 ? kept_tp_ : tried_.engine_gpus();
     for (const bool offload : {false, true})
-      for (std::int64_t tp = 1, fitting = 0; fitting < 3 && tp <= tried_.engine_gpus(); tp *= 2) {
+      for (std::int64_t tp = std::max<std::int64_t>(kept_tp_, 1), fitting = 0;
+           fitting < 3 && tp <= most_tp; tp *= 2) {
         if (!why_not_engine_tp(tried_, tp).empty()) break;
         rl.offload = offload;
         rl.engine.tp = tp;
         rl.engine.memory_utilization = largest_share(memory);
         if (rl.engine.memory_utilization <= 0) break;
         const Rollout& rollout = current_rollout();
-        if (rl_memory(tried_, rollout.decoder(), memory).fit != Fit::kFits) continue;
+        const RlMemory needed = rl_memory(tried_, rollout.decoder(), memory);
+        if (needed.fit != Fit::kFits || needed.phases[needed.peak_phase] > limit_) continue;
         ++fitting;
         RlWork work{lengths_, rollout, memory, times};
         const Seconds time = estimate_step(tried_, phase_times(tried_, work, rl.costs)).step_time;
@@ -145,7 +153,8 @@ class RlSearch {
 
   /// Returns the engine's largest share in steps of 0.05, and at most vLLM's default of 0.9.
   double largest_share(const TrainerMemory& memory) const {
-    Bytes beside = kRlMemoryRisk + Bytes(std::int64_t{2} << 30);
+    Bytes beside =
+        tried_.trainer.topology.device.memory_capacity - limit_ + Bytes(std::int64_t{2} << 30);
     if (tried_.rl.pool_gpus == 0 && !tried_.rl.offload) beside += memory.state + memory.reference;
     return std::min(std::floor(20 * (1 - beside / tried_.trainer.topology.device.memory_capacity)),
                     18.0) /
@@ -159,6 +168,8 @@ class RlSearch {
   }
 
   RlScenario tried_;
+  const std::int64_t kept_tp_;  // 0: it is searched
+  const Bytes limit_;
   std::vector<std::int64_t> responses_;
   SequenceMoments lengths_;
   std::map<std::pair<std::int64_t, double>, Rollout> rollouts_;
@@ -166,7 +177,8 @@ class RlSearch {
 
 }  // namespace
 
-std::vector<RlChoice> search_rl(const RlScenario& question, std::size_t plans) {
+std::vector<RlChoice> search_rl(const RlScenario& question, const RlSearchOptions& options) {
+  const std::size_t plans = options.is_exhaustive ? SIZE_MAX : options.plans;
   const std::int64_t gpus = question.num_gpus();
   std::vector<std::int64_t> pools = {question.rl.pool_gpus};
   if (question.rl.pool_gpus > 0 && gpus % 4 == 0)
@@ -177,8 +189,10 @@ std::vector<RlChoice> search_rl(const RlScenario& question, std::size_t plans) {
     RlScenario divided = question;
     divided.rl.pool_gpus = pool;
     divided.trainer.num_gpus = gpus - pool;
-    RlSearch(divided).add_choices(std::max<std::size_t>(plans / pools.size(), 1), choices);
+    RlSearch(divided, options).add_choices(std::max<std::size_t>(plans / pools.size(), 1), choices);
   }
+  if (RlSearchOptions without = options; choices.empty() && std::exchange(without.headroom, 0) > 0)
+    return search_rl(question, without);
   std::ranges::stable_sort(choices, {}, &RlChoice::step_time);
   return choices;
 }
@@ -198,16 +212,22 @@ std::vector<std::string> changes_to(const RlScenario& chosen) {
           "rl.measured=null"};
 }
 
-std::string choices_text(const std::vector<RlChoice>& choices) {
-  constexpr std::size_t kIndent = 12;
-  std::string text =
-      "  The best settings for each simulated plan; batches, lengths and staleness are "
-      "unchanged:\n";
-  for (const RlChoice& choice : choices)
-    text += printed("  %8s  ", to_text(choice.step_time).c_str()) +
-            wrap_text(trainer_text(choice.scenario), kIndent, ", ") + std::string(kIndent, ' ') +
-            wrap_text(engine_text(choice.scenario), kIndent, ", ");
-  return text;
+void add_choices(Document& document, const RlScenario& question,
+                 const std::vector<RlChoice>& choices) {
+  document.gap();
+  document.page_heading("Other settings");
+  document.paragraph(
+      "The best settings for each simulated plan; batches, lengths and staleness are unchanged:");
+  for (const RlChoice& choice : choices) {
+    document.line(to_text(choice.step_time), trainer_text(choice.scenario), ", ");
+    document.line("", engine_text(choice.scenario), ", ");
+  }
+  if (const Seconds measured = question.rl.measured.step_time; measured > Seconds(0))
+    document.paragraph("Your run took " + to_text(measured) + " per step.");
+  document.paragraph(
+      question.rl.pool_gpus > 0
+          ? "Beside the given pool, those of 1/4, 1/2 and 3/4 of the GPUs are tried."
+          : "--generation-gpus tries a separate pool, whose responses are one step old.");
 }
 
 }  // namespace stepcast

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/document/document.h"
 #include "sim/rl/rl_work.h"
 
 namespace stepcast {
@@ -17,15 +18,23 @@ struct RlChoice {
   Seconds step_time;  ///< the expected one
 };
 
-/// Simulates up to `plans` plans of the trainer that fit, those with the least model parallelism
-/// first, and returns the best choice for each, the fastest first. Every choice leaves
-/// kRlMemoryRisk free in all phases, so the result is empty if none can.
-std::vector<RlChoice> search_rl(const RlScenario& question, std::size_t plans = 6);
+struct RlSearchOptions {
+  std::size_t plans = 6;       ///< how many plans of the trainer are simulated
+  bool is_exhaustive = false;  ///< All plans are simulated instead.
+  double headroom = 0;         ///< the share of a GPU's memory to leave free, if any choice can
+  bool keeps_engine_tp = false;
+};
+
+/// Simulates plans of the trainer that fit, those with the least model parallelism first, and
+/// returns the best choice for each, the fastest first. Every choice leaves kRlMemoryRisk free in
+/// all phases, so the result is empty if none can.
+std::vector<RlChoice> search_rl(const RlScenario& question, const RlSearchOptions& options = {});
 
 /// Returns the overrides that give the question the settings of `chosen`.
 std::vector<std::string> changes_to(const RlScenario& chosen);
 
-/// Returns a table of the choices.
-std::string choices_text(const std::vector<RlChoice>& choices);
+/// Adds a table of the choices, and what they are to be compared with.
+void add_choices(Document& document, const RlScenario& question,
+                 const std::vector<RlChoice>& choices);
 
 }  // namespace stepcast

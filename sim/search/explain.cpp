@@ -179,36 +179,35 @@ Explanation explain(const Scenario& scenario) {
   return explanation;
 }
 
-std::string explanation_table(const Scenario& scenario, const Explanation& explanation) {
-  constexpr double kBarWidth = 30;
+Document explanation_document(const Scenario& scenario, const Explanation& explanation,
+                              Detail detail) {
+  Document document(detail);
+  document.title(scenario.name);
+  document.paragraph(explanation.report.facts->plan, ", ");
+  document.input_warnings(explanation.report.warnings);
+  document.paragraph("step time " + to_text(explanation.step_time));
+  document.paragraph(bound_by_text(explanation));
+  document.paragraph(limit_text(explanation));
+  document.paragraph("Nearest measured run: " + nearest_run_text(explanation.report) + ".");
+  document.paragraph(own_runs_paragraph(scenario));
+  document.gap();
+  document.page_heading("What the step is bound by");
+  document.figure("tornado");
   const Seconds widest = explanation.inputs.front().slow - explanation.inputs.front().fast;
-  std::string text = scenario.name + "\n  " + wrap_text(explanation.report.facts->plan, 2, ", ") +
-                     "\n  step time " + to_text(explanation.step_time) + "\n  " +
-                     wrap_text(bound_by_text(explanation), 2);
-  if (const std::string limit = limit_text(explanation); !limit.empty())
-    text += "  " + wrap_text(limit, 2);
-  text +=
-      "  " + wrap_text("Nearest measured run: " + nearest_run_text(explanation.report) + ".", 2);
-  if (const std::string runs = own_runs_paragraph(scenario); !runs.empty())
-    text += "  " + wrap_text(runs, 2);
-  text += printed("\n  %-24s %10s  %s\n", "factor, varied alone", "10 % more",
-                  "step in its 90 % range");
+  Table table{{text_column("factor, varied alone", 24), "10 % more",
+               text_column("step in its 90 % range")}};
   for (const ExplanationRow& row : explanation_rows(explanation)) {
     const InputEffect& effect = *row.effect;
-    const double share =
-        widest > Seconds(0) ? std::min((effect.slow - effect.fast) / widest, 1.0) : 0;
-    const std::string bar(static_cast<std::size_t>(std::max(0L, std::lround(kBarWidth * share))),
-                          '#');
-    const std::string range = to_text(effect.fast) + " to " + to_text(effect.slow);
-    text += printed("  %-24s %10s  %s", ((row.is_link ? "  " : "") + row.label).c_str(),
-                    gain_text(effect.gain).c_str(), range.c_str());
-    if (!bar.empty()) text += std::string(range.size() < 22 ? 23 - range.size() : 1, ' ') + bar;
-    text += "\n";
+    const char* const indent = !row.is_link ? "" : document.shows(Detail::kPage) ? "\u2003" : "  ";
+    table
+        .add({indent + row.label, gain_text(effect.gain),
+              to_text(effect.fast) + " to " + to_text(effect.slow)})
+        .bar = widest > Seconds(0) ? std::min((effect.slow - effect.fast) / widest, 1.0) : 0;
   }
   if (std::abs(explanation.other) >= 0.01)
-    text +=
-        printed("  %-24s %10s\n", "none of these", gain_text(gain_of(explanation.other)).c_str());
-  return text;
+    table.add({"none of these", gain_text(gain_of(explanation.other)), ""});
+  document.table(std::move(table));
+  return document;
 }
 
 std::string explanation_json(const Scenario& scenario, const Explanation& explanation) {

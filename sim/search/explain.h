@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/base/document/document.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/scenario/scenario.h"
 
@@ -68,7 +69,9 @@ const InputEffect* close_limit_of(const Explanation& explanation);
 /// Returns a sentence about what that input can cost, or "".
 std::string limit_text(const Explanation& explanation);
 
-std::string explanation_table(const Scenario& scenario, const Explanation& explanation);
+/// Its figure is "tornado".
+Document explanation_document(const Scenario& scenario, const Explanation& explanation,
+                              Detail detail);
 std::string explanation_json(const Scenario& scenario, const Explanation& explanation);
 
 }  // namespace stepcast

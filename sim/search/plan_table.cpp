@@ -92,31 +92,38 @@ std::string settings_text(const Plan& plan) {
 
 }  // namespace
 
-std::string plan_table(const SearchResult& result, const std::vector<PlanRow>& rows) {
-  // Line 0 is the header.
-  std::vector<std::string> lines(rows.size() + 1);
-  const auto add_column = [&](const std::vector<std::string>& cells, std::size_t gap) {
-    const std::size_t width = std::ranges::max(cells, {}, &std::string::size).size();
-    for (std::size_t i = 0; i < lines.size(); ++i)
-      lines[i] += std::string(gap + width - cells[i].size(), ' ') + cells[i];
+std::vector<PlanRow> shown_plans(const SearchResult& result, bool is_numbered) {
+  const auto colour = [](const FoundPlan& plan) {
+    return plan.tied ? kTiedPlanColour : kWorsePlanColour;
   };
-  std::vector<std::string> cells = {""};
-  for (const PlanRow& row : rows) cells.push_back(row.mark);
-  add_column(cells, 2);
-  const std::string indent(lines.front().size() + 4, ' ');
-  for (const PlanColumn& column : plan_columns(result, rows)) {
-    cells = {column.title};
-    for (const PlanRow& row : rows) cells.push_back(column.cell(*row.plan));
-    const bool is_degree = column.title.size() <= 3 && column.title != "MFU";
-    add_column(cells, is_degree ? 1 : 2);
+  std::vector<PlanRow> rows;
+  for (const FoundPlan& plan : result.plans)
+    if (plan.report)
+      rows.push_back({is_numbered || rows.empty() ? std::to_string(rows.size() + 1)
+                      : plan.tied                 ? "="
+                                                  : "+",
+                      &plan, rows.empty() ? kBestPlanColour : colour(plan)});
+  int number = 0;
+  for (const FoundPlan& plan : result.alternatives)
+    rows.push_back({is_numbered ? "alt " + std::to_string(++number) : "alt", &plan, colour(plan)});
+  if (result.supported) rows.push_back({"safer", &*result.supported, colour(*result.supported)});
+  if (result.own && result.own->found && result.own->found->report)
+    rows.push_back({"yours", &*result.own->found, kOwnPlanColour});
+  return rows;
+}
+
+Table plan_table(const SearchResult& result, const std::vector<PlanRow>& rows) {
+  const std::vector<PlanColumn> columns = plan_columns(result, rows);
+  Table table{.columns = {""}, .notes_title = "other settings"};
+  for (const PlanColumn& column : columns) table.columns.emplace_back(column.title);
+  for (const PlanRow& plan : rows) {
+    Table::Row& row = table.add({plan.mark});
+    for (const PlanColumn& column : columns) row.cells.push_back(column.cell(*plan.plan));
+    if (std::string text = settings_text(plan.plan->plan); !text.empty())
+      row.notes = {std::move(text)};
+    row.colour = plan.colour;
   }
-  std::string text = lines.front() + "\n";
-  for (std::size_t i = 0; i < rows.size(); ++i) {
-    text += lines[i + 1] + "\n";
-    if (const std::string settings = settings_text(rows[i].plan->plan); !settings.empty())
-      text += indent + settings + "\n";
-  }
-  return text;
+  return table;
 }
 
 }  // namespace stepcast

@@ -35,9 +35,49 @@ std::string noun(Goal goal) {
   return "";
 }
 
-std::string paragraph(const std::string& text) { return "  " + wrap_text(text, 2); }
+std::vector<std::string> support_paragraphs(const SearchResult& result) {
+  const Report& report = *result.plans.front().report;
+  const std::string nearest = "Nearest measured run: " + nearest_run_text(report) + ".";
+  std::vector<std::string> paragraphs = {own_runs_paragraph(result.questions.front())};
+  std::erase(paragraphs, "");
+  if (is_supported(report)) {
+    paragraphs.push_back(nearest);
+    return paragraphs;
+  }
+  const std::string limit = close_limit_text(report);
+  std::string warning = report.evidence.has_near_run() ? "" : "no measured run is near this plan";
+  if (!limit.empty()) warning += (warning.empty() ? "" : ", and ") + limit;
+  paragraphs.push_back("Warning: " + warning +
+                       ". Time it before you rely on it, and pass the run with --measured.");
+  if (report.evidence.has_near_run()) paragraphs.push_back(nearest);
+  if (const std::optional<FoundPlan>& safer = result.supported)
+    paragraphs.push_back(
+        "Safer: " + to_text(safer->plan) + ". It takes " + to_text(safer->expected_step_time) +
+        ", and is the best plan that measured runs support. Nearest measured run: " +
+        nearest_run_text(*safer->report) + ".");
+  return paragraphs;
+}
 
-std::string headline(const SearchResult& result) {
+std::string safety_note(const SearchResult& result) {
+  if (result.plans.size() < 2 || result.plans[1].figure >= result.plans.front().figure) return "";
+  return "It ranks first because the " + noun(result.goal) + " plans gain less than " +
+         percent(kPriceOfSafety) + " and are tight on memory.";
+}
+
+std::vector<std::string> training_paragraphs(const SearchResult& result) {
+  std::vector<std::string> paragraphs;
+  for (std::size_t i = 0; i < result.economies.size(); ++i)
+    if (!result.economies[i].empty())
+      paragraphs.push_back("The plans on " + counted(result.questions[i].num_gpus, "GPU") +
+                           economies_text(result.economies[i]) + ".");
+  const std::size_t best = result.plans.empty() ? 0 : result.plans.front().question;
+  if (std::string text = memory_assumptions_text(workload_facts(result.questions[best]));
+      !text.empty())
+    paragraphs.push_back(std::move(text));
+  return paragraphs;
+}
+
+std::string job_text(const SearchResult& result) {
   const Scenario& scenario = result.questions.front();
   const bool is_mixed = !scenario.topology.has_one_device();
   std::string gpus;
@@ -47,11 +87,8 @@ std::string headline(const SearchResult& result) {
         (is_mixed ? devices_text(question.topology, question.num_gpus) : count(question.num_gpus));
   if (!is_mixed) gpus += " x " + scenario.topology.device.name;
   const WorkloadFacts facts = workload_facts(scenario);
-  return scenario.name + "\n" +
-         paragraph(facts.model + " on " + gpus + " (" + scenario.topology.name + "), " +
-                   scenario.stack.name + ", global batch " + facts.batch + ", " +
-                   facts.precision_name) +
-         "\n";
+  return facts.model + " on " + gpus + " (" + scenario.topology.name + "), " + scenario.stack.name +
+         ", global batch " + facts.batch + ", " + facts.precision_name;
 }
 
 /// Returns why the scenario's own plan has no row, or "".
@@ -59,65 +96,62 @@ std::string own_text(const SearchResult& result) {
   if (!result.own || result.own->found) return "";
   const OwnPlan& own = *result.own;
   if (own.too_large)
-    return paragraph("yours does not fit: " + own.too_large->name + " needs " +
-                     to_text(own.too_large->reserved) + " of " + to_text(own.too_large->capacity));
-  return paragraph("yours can't run: " + own.refused.front().text());
+    return "yours does not fit: " + own.too_large->name + " needs " +
+           to_text(own.too_large->reserved) + " of " + to_text(own.too_large->capacity);
+  return "yours can't run: " + own.refused.front().text();
 }
 
-std::string plans_text(const SearchResult& result) {
-  std::string text;
+void add_plans(Document& document, const SearchResult& result) {
   if (result.questions.size() > 1) {
     std::vector<PlanRow> rows;
-    std::string without;
+    std::vector<std::string> without;
     for (std::size_t i = 0; i < result.questions.size(); ++i)
       if (const std::optional<FoundPlan>& best = result.best_of_question[i])
         rows.push_back({"", &*best});
       else
-        without += "  No plan fits on " + count(result.questions[i].num_gpus) + " GPUs.\n";
-    text = "  The best plan for each number of GPUs:\n" + plan_table(result, rows) + without +
-           "\n  The best plans of all:\n";
+        without.push_back("No plan fits on " + count(result.questions[i].num_gpus) + " GPUs.");
+    document.paragraph("The best plan for each number of GPUs:");
+    document.table(plan_table(result, rows));
+    document.list(without);
+    document.gap();
+    document.paragraph("The best plans of all:");
   }
-  std::vector<PlanRow> rows;
-  for (const FoundPlan& plan : result.plans)
-    if (plan.report) rows.push_back({rows.empty() ? "1" : plan.tied ? "=" : "+", &plan});
-  const std::int64_t more = std::ssize(result.plans) - std::ssize(rows);
-  for (const FoundPlan& plan : result.alternatives) rows.push_back({"alt", &plan});
-  if (result.supported) rows.push_back({"safer", &*result.supported});
-  if (result.own && result.own->found) rows.push_back({"yours", &*result.own->found});
-  text += plan_table(result, rows);
-  if (more > 0)
-    text +=
-        "  and " + count(more) + " more within " + percent(result.within) + "; --top shows them\n";
-  if (!result.alternatives.empty()) text += paragraph(kAlternativesNote);
-  return text + own_text(result);
+  document.figure("plans");
+  document.table(plan_table(result, shown_plans(result, document.shows(Detail::kPage))));
+  const std::int64_t more =
+      std::ranges::count_if(result.plans, [](const FoundPlan& plan) { return !plan.report; });
+  if (more > 0 && !document.shows(Detail::kPage))
+    document.paragraph("and " + count(more) + " more within " + percent(result.within) +
+                       "; --top shows them");
+  if (!result.alternatives.empty())
+    document.paragraph(
+        "alt: the best simulated plan of another strategy; --why \"pp 1\" searches one "
+        "thoroughly.");
+  document.paragraph(own_text(result));
 }
 
 /// Describes the recommended plan in full.
-std::string best_text(const SearchResult& result) {
+void add_best(Document& document, const SearchResult& result) {
   const FoundPlan& best = result.plans.front();
   const Report& report = *best.report;
-  std::string text =
-      paragraph("Best: " + to_text(best.plan)) +
-      paragraph("Its step takes " + to_text(best.expected_step_time) + " (90 % interval " +
-                to_text(report.step_time_low) + " to " + to_text(report.step_time_high) + ").");
-  for (const std::string& support : support_paragraphs(result)) text += paragraph(support);
-  if (const std::string note = safety_note(result); !note.empty()) text += paragraph(note);
+  document.paragraph("Best: " + to_text(best.plan));
+  document.paragraph("Its step takes " + to_text(best.expected_step_time) + " (90 % interval " +
+                     to_text(report.step_time_low) + " to " + to_text(report.step_time_high) +
+                     ").");
+  for (const std::string& support : support_paragraphs(result)) document.paragraph(support);
+  document.paragraph(safety_note(result));
   if (result.techniques.offload)
-    text += paragraph("Offloading was tried because no plan fits without it.");
-  return text;
-}
-
-std::string marks_text(const SearchResult& result) {
-  std::string days = result.value_per_day > Dollars(0)
-                         ? "  Cost includes " + to_text(result.value_per_day) +
-                               " per day of training in addition to the rent.\n"
-                         : "";
+    document.paragraph("Offloading was tried because no plan fits without it.");
+  if (result.value_per_day > Dollars(0))
+    document.paragraph("Cost includes " + to_text(result.value_per_day) +
+                       " per day of training in addition to the rent.");
   const auto tied = std::ranges::count_if(result.plans, &FoundPlan::tied);
-  if (tied < 2) return days;
-  return days + "  = statistically tied with the best: each is " + noun(result.goal) +
-         " with a probability of at least 10 %.\n"
-         "    To decide, run " +
-         (tied == 2 ? "both" : "the first three") + " for 20 steps.\n";
+  if (tied < 2) return;
+  document.paragraph((document.shows(Detail::kPage) ? "Plans that are" : "=") +
+                     (" statistically tied with the best: each is " + noun(result.goal)) +
+                     " with a probability of at least 10 %.");
+  document.paragraph(std::string("  To decide, run ") + (tied == 2 ? "both" : "the first three") +
+                     " for 20 steps.");
 }
 
 std::string counts_text(const SearchResult& result) {
@@ -187,7 +221,21 @@ std::string certificate(const SearchResult& result) {
          " other plan is within " + percent(result.within) + " of the best.";
 }
 
-/// Returns the statements about the extent of the search, one paragraph each.
+std::string snippet(const Plan& plan) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  write_plan(json, plan);
+  std::string text = json.text();
+  while (!text.empty() && text.back() == '\n') text.pop_back();
+  return "\"plan\": " + text;
+}
+
+}  // namespace
+
+std::string economies_text(const std::vector<std::string>& settings) {
+  return " save memory with" + set_options(settings) +
+         "; without that, a plan needs slower sharding or offload, or none fits";
+}
+
 std::vector<std::string> certificate_paragraphs(const SearchResult& result) {
   std::vector<std::string> paragraphs = {counts_text(result)};
   if (result.variants > 0)
@@ -204,84 +252,39 @@ std::vector<std::string> certificate_paragraphs(const SearchResult& result) {
   return paragraphs;
 }
 
-std::string snippet(const Plan& plan) {
-  JsonWriter json(JsonWriter::Layout::kOneLine);
-  write_plan(json, plan);
-  std::string text = json.text();
-  while (!text.empty() && text.back() == '\n') text.pop_back();
-  return "\"plan\": " + text;
-}
-
-}  // namespace
-
-std::vector<std::string> support_paragraphs(const SearchResult& result) {
-  const Report& report = *result.plans.front().report;
-  const std::string nearest = "Nearest measured run: " + nearest_run_text(report) + ".";
-  std::vector<std::string> paragraphs = {own_runs_paragraph(result.questions.front())};
-  std::erase(paragraphs, "");
-  if (is_supported(report)) {
-    paragraphs.push_back(nearest);
-    return paragraphs;
+Document search_document(const SearchResult& result, Detail detail) {
+  Document document(detail);
+  document.title(result.questions.front().name);
+  document.paragraph(job_text(result));
+  document.input_warnings(result.questions.front().input_warnings);
+  document.gap();
+  if (result.plans.empty()) {
+    document.paragraph(own_text(result));
+    document.paragraph(counts_text(result));
+    return document;
   }
-  const std::string limit = close_limit_text(report);
-  std::string warning = report.evidence.has_near_run() ? "" : "no measured run is near this plan";
-  if (!limit.empty()) warning += (warning.empty() ? "" : ", and ") + limit;
-  paragraphs.push_back("Warning: " + warning +
-                       ". Time it before you rely on it, and pass the run with --measured.");
-  if (report.evidence.has_near_run()) paragraphs.push_back(nearest);
-  if (const std::optional<FoundPlan>& safer = result.supported)
-    paragraphs.push_back(
-        "Safer: " + to_text(safer->plan) + ". It takes " + to_text(safer->expected_step_time) +
-        ", and is the best plan that measured runs support. Nearest measured run: " +
-        nearest_run_text(*safer->report) + ".");
-  return paragraphs;
-}
-
-std::string safety_note(const SearchResult& result) {
-  if (result.plans.size() < 2 || result.plans[1].figure >= result.plans.front().figure) return "";
-  return "It ranks first because the " + noun(result.goal) + " plans gain less than " +
-         percent(kPriceOfSafety) + " and are tight on memory.";
-}
-
-std::vector<std::string> training_paragraphs(const SearchResult& result) {
-  std::vector<std::string> paragraphs;
-  for (std::size_t i = 0; i < result.economies.size(); ++i)
-    if (!result.economies[i].empty())
-      paragraphs.push_back("The plans on " + counted(result.questions[i].num_gpus, "GPU") +
-                           economies_text(result.economies[i]) + ".");
-  const std::size_t best = result.plans.empty() ? 0 : result.plans.front().question;
-  if (std::string text = memory_assumptions_text(workload_facts(result.questions[best]));
-      !text.empty())
-    paragraphs.push_back(std::move(text));
-  return paragraphs;
-}
-
-std::string economies_text(const std::vector<std::string>& settings) {
-  return " save memory with" + set_options(settings) +
-         "; without that, a plan needs slower sharding or offload, or none fits";
-}
-
-std::string certificate_text(const SearchResult& result) {
-  std::string text;
-  for (const std::string& line : certificate_paragraphs(result)) text += "  " + line + "\n";
-  return text;
-}
-
-std::string search_table(const SearchResult& result, bool with_method) {
-  std::string text = headline(result);
-  if (result.plans.empty()) return text + own_text(result) + paragraph(counts_text(result));
-  text += plans_text(result) + "\n" + best_text(result) + marks_text(result) + "\n";
-  for (const std::string& line : training_paragraphs(result)) text += paragraph(line);
-  if (with_method)
-    for (const std::string& line : certificate_paragraphs(result)) text += paragraph(line);
-  else
-    text += (result.counts.failed > 0 ? paragraph(counts_text(result)) : "") +
-            paragraph(certificate(result) + " --verbose shows what was tried.");
+  document.figure("answer");
+  add_plans(document, result);
+  document.gap();
+  add_best(document, result);
+  document.gap();
+  for (const std::string& line : training_paragraphs(result)) document.paragraph(line);
+  document.figure("more plans");
+  document.page_heading("Method");
+  if (document.shows(Detail::kVerbose)) {
+    for (const std::string& line : certificate_paragraphs(result)) document.paragraph(line);
+  } else {
+    if (result.counts.failed > 0) document.paragraph(counts_text(result));
+    document.paragraph(certificate(result) + " --verbose shows what was tried.");
+  }
   const FoundPlan& best = result.plans.front();
-  text += "\n  For the scenario";
-  if (result.questions.size() > 1)
-    text += ", with \"num_gpus\": " + std::to_string(result.questions[best.question].num_gpus);
-  return text + " (-o saves it, --launch prints its command):\n" + paragraph(snippet(best.plan));
+  const std::string gpus = std::to_string(result.questions[best.question].num_gpus);
+  document.gap();
+  document.paragraph("For the scenario" +
+                     (result.questions.size() > 1 ? ", with \"num_gpus\": " + gpus : "") +
+                     " (-o saves it, --launch prints its command):");
+  document.paragraph(snippet(best.plan));
+  return document;
 }
 
 std::string why_text(const SearchResult& result, const SearchResult& why) {
@@ -297,7 +300,7 @@ std::string why_text(const SearchResult& result, const SearchResult& why) {
     text += behind <= 0 ? ", and no other plan is " + noun(result.goal)
                         : ", " + percent(behind) + " worse than the overall best";
   }
-  return text + ":\n" + paragraph(to_text(best.plan));
+  return text + ":\n  " + wrap_text(to_text(best.plan), 2);
 }
 
 }  // namespace stepcast

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "sim/base/csv/csv_line.h"
+#include "sim/base/document/table.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -29,43 +30,34 @@ bool has_runs(const std::vector<StudyAnswer>& answers) {
   return found;
 }
 
-/// "18.6 s   1,030,000 USD  tp 4, ...", or why there is none.
-std::string outcome(const StudyAnswer& answer, bool of_run) {
-  if (!answer.answer) return answer.failure.empty() ? "not answered yet" : answer.failure;
+/// Returns the step, the duration, the rent and the plan, or only why there are none.
+std::vector<std::string> outcome(const StudyAnswer& answer, bool of_run) {
+  if (!answer.answer) return {answer.failure.empty() ? "not answered yet" : answer.failure};
   const JsonValue root = parse_json(*answer.answer, "answer").root();
-  if (const auto why = root.member("refused")) return *why->as_string();
+  if (const auto why = root.member("refused")) return {*why->as_string()};
   const auto number = [&](const char* key) { return *root.member(key)->as_number(); };
   // A store of an earlier release has only the simulated time.
   const char* const time =
       root.member("expected_step_time_s") ? "expected_step_time_s" : "step_time_s";
-  const std::string step = to_text(Seconds(number(time)));
-  if (of_run)
-    return printed("%-9s %12s %12s  %s", step.c_str(),
-                   duration_text(Seconds(number("run_time_s"))).c_str(),
-                   to_text(Dollars(number("run_rent_usd"))).c_str(),
-                   root.member("plan_text")->as_string()->c_str());
-  return printed("%-9s %9.3g %15s  %s", step.c_str(), number("time_per_trillion_tokens_s") / 86400,
-                 to_text(Dollars(number("rent_per_trillion_tokens_usd"))).c_str(),
-                 root.member("plan_text")->as_string()->c_str());
+  return {to_text(Seconds(number(time))),
+          of_run ? duration_text(Seconds(number("run_time_s")))
+                 : printed("%.3g", number("time_per_trillion_tokens_s") / 86400),
+          to_text(Dollars(number(of_run ? "run_rent_usd" : "rent_per_trillion_tokens_usd"))),
+          *root.member("plan_text")->as_string()};
 }
 
 }  // namespace
 
 std::string study_table(const Study& study, const std::vector<StudyAnswer>& answers) {
-  std::size_t width = 8;
-  for (const StudyAnswer& answer : answers)
-    width = std::max(width, joined(study.changes(answer.number)).size());
-  const int column = static_cast<int>(width);
   const bool of_run = has_runs(answers);
-  std::string text = study.name + "\n  " +
-                     counted(static_cast<std::int64_t>(answers.size()), "question") +
-                     "; each row shows the best plan for one question\n\n" +
-                     printed("  %-*s  %-9s %s  plan\n", column, "question", "step",
-                             of_run ? "         run         rent" : "days/1e12       rent/1e12");
-  for (const StudyAnswer& answer : answers)
-    text += printed("  %-*s  %s\n", column, joined(study.changes(answer.number)).c_str(),
-                    outcome(answer, of_run).c_str());
-  return text;
+  Table table{{text_column("question"), text_column("step"), of_run ? "run" : "days/1e12",
+               of_run ? "rent" : "rent/1e12", text_column("plan")}};
+  for (const StudyAnswer& answer : answers) {
+    std::vector<std::string>& cells = table.add(outcome(answer, of_run)).cells;
+    cells.insert(cells.begin(), joined(study.changes(answer.number)));
+  }
+  return study.name + "\n  " + counted(std::ssize(answers), "question") +
+         "; each row shows the best plan for one question\n\n" + to_text(table);
 }
 
 std::string study_csv(const Study& study, const std::vector<StudyAnswer>& answers) {
@@ -92,7 +84,7 @@ std::string study_csv(const Study& study, const std::vector<StudyAnswer>& answer
       const std::optional<JsonValue> value = root.member(key);
       cells.push_back(value ? value->as_string().value_or(value->excerpt()) : "");
     }
-    if (!answer.answer) cells.back() = outcome(answer, false);
+    if (!answer.answer) cells.back() = outcome(answer, false).front();
     text += csv_line(cells);
   }
   return text;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/base/csv/csv_line.h"
 #include "sim/base/json_list.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
@@ -78,9 +79,9 @@ void predict_one(TunedPrediction& tuned, const Tuning& tuning, const Library& li
 }
 
 /// What the other side of the bargain is: bytes between sites, age of what servers hand out.
-std::string remark(const Report& report) {
+std::string remark(const Report& report, bool shows_memory) {
   std::string text;
-  if (report.facts->is_captured) text = to_text(report.memory[report.fullest_stage].reserved);
+  if (shows_memory) text = to_text(report.memory[report.fullest_stage].reserved);
   if (report.sites)
     text +=
         to_text(report.sites->sent) + " sent by a site in " + counted(report.sites->period, "step");
@@ -151,38 +152,58 @@ Tuning tune(const std::string& scenario, const std::vector<TunedField>& fields,
   return tuning;
 }
 
-std::string tuning_table(const Tuning& tuning) {
-  std::size_t width = 6;
-  for (const TunedPrediction& tuned : tuning.predictions)
-    width = std::max(width, tuned_text(tuning.fields, tuned.values).size());
-  const int column = static_cast<int>(width);
-  const Goal goal = tuning.options.goal;
-  std::string text = tuning.scenario + ", predicted\n\n" +
-                     printed("  %-*s  %9s %9s %9s %15s\n", column, "values", "step", "days/1e12",
-                             ("by " + std::string(name_of(goal))).c_str(), "rent/1e12");
+Document tuning_document(const Tuning& tuning, Detail detail) {
+  Document document(detail);
+  document.title(tuning.scenario + ", predicted");
+  document.gap();
+  Table table{{text_column("values"), "step", "days/1e12",
+               "by " + std::string(name_of(tuning.options.goal)), "rent/1e12", text_column("")}};
   for (const TunedPrediction& tuned : tuning.predictions) {
-    text += printed("  %-*s  ", column, tuned_text(tuning.fields, tuned.values).c_str());
-    if (!tuned.report) {
-      text += tuned.refused + "\n";
-      continue;
-    }
+    Table::Row& row = table.add({tuned_text(tuning.fields, tuned.values), tuned.refused});
+    if (!tuned.report) continue;
     const Report& report = *tuned.report;
     const double steps = report.steps_per_trillion_tokens;
-    const std::string more = remark(report);
-    text += printed("%9s %9.3g %+7.1f %% %15s", to_text(report.expected_step_time).c_str(),
-                    report.expected_step_time.value() * steps / 86400,
-                    100 * (tuned.figure / tuning.best - 1),
-                    to_text((report.rent_per_step + report.network_per_step) * steps).c_str()) +
-            (more.empty() ? "" : "  " + more) + "\n";
+    row.cells = {row.cells.front(),
+                 to_text(report.expected_step_time),
+                 printed("%.3g", report.expected_step_time.value() * steps / 86400),
+                 printed("%+.1f %%", 100 * (tuned.figure / tuning.best - 1)),
+                 to_text((report.rent_per_step + report.network_per_step) * steps),
+                 remark(report, tuning.options.shows_memory)};
   }
-  for (const std::string& note : tuning.notes) text += "\n  " + note;
-  const TunedPrediction& chosen = tuning.predictions[*tuning.chosen];
-  const std::string loss =
-      std::string("\n  Predictions do not cover the effect on the loss") +
-      (tuning.options.load ? ".\n" : "; use --live to train with each value.\n");
-  return text + "\n  " + tuned_text(tuning.fields, chosen.values) +
-         printed(" is the first within %.3g %% of the best.", 100 * tuning.options.within) +
-         (tuning.fabrics ? "\n\n" + fabric_table(*tuning.fabrics) : loss);
+  document.table(std::move(table));
+  document.gap();
+  document.list(tuning.notes);
+  document.paragraph(
+      tuned_text(tuning.fields, tuning.predictions[*tuning.chosen].values) +
+      printed(" is the first within %.3g %% of the best.", 100 * tuning.options.within));
+  if (tuning.fabrics) {
+    document.heading(fabrics_title(*tuning.fabrics));
+    add_fabrics(document, *tuning.fabrics);
+  } else {
+    document.paragraph(std::string("Predictions do not cover the effect on the loss") +
+                       (tuning.options.load ? "." : "; use --live to train with each value."));
+  }
+  return document;
+}
+
+std::string tuning_csv(const Tuning& tuning) {
+  std::vector<std::string> cells;
+  for (const TunedField& field : tuning.fields) cells.push_back(field.name);
+  cells.insert(cells.end(),
+               {"expected_step_time_s", "relative_to_best", "reserved_bytes", "refused"});
+  std::string text = csv_line(cells);
+  for (const TunedPrediction& tuned : tuning.predictions) {
+    cells = tuned.values;
+    if (const std::optional<Report>& report = tuned.report)
+      cells.insert(cells.end(),
+                   {number_text(report->expected_step_time.value(), 9),
+                    number_text(tuned.figure / tuning.best, 9),
+                    std::to_string(report->memory[report->fullest_stage].reserved.value()), ""});
+    else
+      cells.insert(cells.end(), {"", "", "", tuned.refused});
+    text += csv_line(cells);
+  }
+  return text;
 }
 
 std::string tuning_json(const Tuning& tuning) {

@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/document/document.h"
 #include "sim/offers/fabric_choice.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/scenario/scenario.h"
@@ -35,6 +36,7 @@ struct TuningOptions {
   /// If these are set, they replace all combinations, and the changed scenario for one of them.
   std::vector<TunedValues> combinations = {};
   std::function<Scenario(const TunedValues&)> load = {};
+  bool shows_memory = false;  ///< The table has each row's peak memory.
 };
 
 struct TunedPrediction {
@@ -64,7 +66,8 @@ struct Tuning {
 Tuning tune(const std::string& scenario, const std::vector<TunedField>& fields,
             const TuningOptions& options, const Library& library);
 
-std::string tuning_table(const Tuning& tuning);
+Document tuning_document(const Tuning& tuning, Detail detail);
+std::string tuning_csv(const Tuning& tuning);
 std::string tuning_json(const Tuning& tuning);
 
 }  // namespace stepcast

@@ -107,6 +107,17 @@ TEST(House, NoFolderIncludesOneAboveIt) {
     ADD_FAILURE() << folder << " includes " << *included.begin() << ", which leads to a cycle";
 }
 
+TEST(House, OffersReportsAndPagesDoNotAskForTheKindOfAWorkload) {
+  const std::regex reader("(sim/(report|html|offers)|tools/cli/common)/.*");
+  const std::regex question(R"(is_captur|is_rl\b|is_rl_scenario|WorkloadKind::|(\.|->)capture\b)");
+  for (const auto& [file, included] : includes_by_file()) {
+    if (!std::regex_match(file, reader)) continue;
+    std::ifstream in(kRoot / file);
+    for (std::string line; std::getline(in, line);)
+      EXPECT_FALSE(std::regex_search(line, question)) << file << ": " << line;
+  }
+}
+
 TEST(House, LoweringSeesNoTimesAndTheEngineNoPlan) {
   const Modules modules = declared_modules();
   EXPECT_FALSE(modules.at("sim/lowering").contains("sim/cost"));

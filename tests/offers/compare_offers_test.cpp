@@ -210,7 +210,8 @@ TEST(CompareOffers, EachClusterHasItsOwnBestPlan) {
                 comparison.offers[plan.offer].price.value() * 8 * plan.bill.run.time.value() / 3600,
                 1e-6);
   }
-  const std::string text = offers_table(comparison, *parse_date("2026-12-01"));
+  const std::string text =
+      to_text(offers_document(comparison, *parse_date("2026-12-01"), Detail::kUsual));
   EXPECT_EQ(text.find("with days"), std::string::npos) << text;
   EXPECT_NE(text.find("even at"), std::string::npos) << text;
 }

@@ -91,7 +91,7 @@ TEST(Rl, AMeasuredRunCorrectsItsSlowPhaseAndNarrowsTheInterval) {
 
 TEST(Rl, TheSearchKeepsWhatAffectsLearning) {
   const RlScenario asked = grpo({"rl.generation.tp=2", "rl.generation.cuda_graphs=false"});
-  const std::vector<RlChoice> choices = search_rl(asked, 2);
+  const std::vector<RlChoice> choices = search_rl(asked, {.plans = 2});
   ASSERT_FALSE(choices.empty());
   EXPECT_LT(choices.front().step_time, predict_rl(asked).expected.step_time);
   const RlScenario saved = grpo(changes_to(choices.front().scenario));

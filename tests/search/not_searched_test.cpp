@@ -14,11 +14,11 @@ TEST(FieldsNotSearched, AreNamedUnderNotTried) {
   SearchResult result;
   result.questions = {load_scenario(kMoe, kShipped)};
   result.plans.emplace_back();
-  const std::string text = certificate_text(result);
+  const std::string text = certificate_paragraphs(result).back();
   EXPECT_NE(text.find("dispatcher, capacity_factor", text.find("Not tried")), std::string::npos)
       << text;
   result.questions = {load_scenario("gpt-22b-8xa100-full", kShipped)};
-  EXPECT_EQ(certificate_text(result).find("ep_overlap"), std::string::npos);
+  EXPECT_EQ(certificate_paragraphs(result).back().find("ep_overlap"), std::string::npos);
 }
 
 }  // namespace

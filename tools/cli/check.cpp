@@ -18,7 +18,7 @@
 #include "tools/cli/commands.h"
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/progress.h"
-#include "tools/cli/rl_commands.h"
+#include "tools/cli/common/rl_step.h"
 
 namespace stepcast::cli {
 namespace {
@@ -90,10 +90,12 @@ Sound check_rl(const RlScenario& scenario) {
 
 /// All that `predict` does before its clocks start.
 Sound check_source(const ScenarioSource& source, const Library& library) {
+  const Workload workload(source, library);
+  if (workload.kind() == WorkloadKind::kRl) return check_rl(workload.rl());
   const JsonValue root =
       open_own_or_named(source.as_argument(library), library, &Library::scenario_file).root();
-  if (root.member("rl")) return check_rl(source.load_rl(library));
-  if (root.member("num_gpus") && !root.member("plan") && !root.member("capture")) {
+  if (workload.kind() == WorkloadKind::kDescribed && root.member("num_gpus") &&
+      !root.member("plan")) {
     const Scenario question = source.load_open(library).scenario;
     return {.parameters = count_parameters(question.model).total,
             .doubts = {{.path = "plan",

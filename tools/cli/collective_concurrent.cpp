@@ -78,7 +78,7 @@ struct LoadedLink {
   std::vector<std::int64_t> first_gpus;
 };
 
-struct Table {
+struct ConcurrentResults {
   std::vector<AlikeGroups> rows;
   std::vector<LoadedLink> hot_links;  ///< at the largest size
   bool has_collisions = false;        ///< whether the times include the mean ECMP collisions
@@ -138,7 +138,7 @@ Figures figures_of(const CollectiveSetup& setup, const ConcurrentBench& bench,
 }
 
 std::string to_json(const CollectiveSetup& setup, const std::string& split,
-                    const ConcurrentBench& bench, const Table& table) {
+                    const ConcurrentBench& bench, const ConcurrentResults& table) {
   JsonWriter json;
   json.begin_object();
   json.member("topology", setup.topology.name);
@@ -189,7 +189,7 @@ std::string to_json(const CollectiveSetup& setup, const std::string& split,
 }
 
 std::string to_table(const CollectiveSetup& setup, const std::string& split,
-                     const ConcurrentBench& bench, const Table& table) {
+                     const ConcurrentBench& bench, const ConcurrentResults& table) {
   std::string text = "# " + std::string(name_of(setup.op)) + " in " +
                      counted(std::ssize(bench.groups()), "group") + " at once (" + split + "), " +
                      counted(setup.gpus, "GPU") + " of " + setup.topology.name +
@@ -239,7 +239,7 @@ std::string concurrent_collectives(const CollectiveSetup& setup, const std::stri
   do draws.emplace_back(setup, split, draws.size());
   while (std::ssize(draws) < draws.front().fabric.num_route_draws());
   const ConcurrentBench& bench = draws.front().bench;
-  Table table;
+  ConcurrentResults table;
   table.has_collisions = draws.front().fabric.has_hashed_cables();
   for (const std::int64_t size : setup.sizes) {
     std::vector<Together> runs;

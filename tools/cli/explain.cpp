@@ -6,6 +6,7 @@
 #include "sim/html/pages/explain_page.h"
 #include "sim/search/against.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/modes.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/common/scenario_arguments.h"
 
@@ -29,10 +30,17 @@ int compare_with(const Scenario& scenario, const ExplainArguments& arguments) {
   return 0;
 }
 
-int explain_command(const ExplainArguments& arguments) {
+constexpr Mode kBottlenecks = {.name = "the bottlenecks",
+                               .reads = {kScenarioFlags, "--json --report"},
+                               .ignores = {"--price --samples --epochs"}};
+constexpr Mode kTwoScenarios = {.name = "a comparison of two scenarios",
+                                .reads = {kScenarioFlags, "--json --against"},
+                                .ignores = {"--samples --epochs"},
+                                .advice = "remove --against"};
+
+int explain_command(const ExplainArguments& arguments, const Options& options) {
   const Scenario scenario = arguments.scenario.load(find_library());
-  if (!arguments.against.empty() && !arguments.page.empty())
-    throw Error(ErrorKind::kUsage, "--report supports only a single scenario; remove --against");
+  check_flags(arguments.against.empty() ? kBottlenecks : kTwoScenarios, options);
   if (!arguments.against.empty()) return compare_with(scenario, arguments);
   Explanation explanation;
   {
@@ -41,7 +49,7 @@ int explain_command(const ExplainArguments& arguments) {
   }
   if (!arguments.page.empty()) write_output(arguments.page, explain_page(scenario, explanation));
   print(arguments.json ? explanation_json(scenario, explanation)
-                       : explanation_table(scenario, explanation));
+                       : to_text(explanation_document(scenario, explanation, Detail::kUsual)));
   return 0;
 }
 
@@ -60,7 +68,7 @@ void add_explain(Options& options, std::function<int()>& run) {
            "write a self-contained HTML report with the table as a chart")
       .writes_file();
   options.add("--json", arguments->json, "print JSON instead of the table");
-  run = [arguments] { return explain_command(*arguments); };
+  run = [arguments, &options] { return explain_command(*arguments, options); };
 }
 
 }  // namespace stepcast::cli

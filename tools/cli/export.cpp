@@ -10,7 +10,6 @@
 #include "sim/interop/exporters/megatron_command.h"
 #include "sim/interop/exporters/torchtitan_config.h"
 #include "sim/interop/topologies/platform_xml.h"
-#include "sim/interop/verl/verl_export.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/scenario.h"
 #include "sim/scenario/training_step.h"
@@ -69,20 +68,20 @@ void script_for(const ExportArguments& arguments) {
 
 void verl_overrides(const ExportArguments& arguments) {
   const Library library = find_library();
-  const ScenarioSource source = changed_source(arguments.name, library, arguments.changes);
-  if (!source.is_rl(library))
+  const Workload workload(changed_source(arguments.name, library, arguments.changes), library);
+  if (workload.kind() != WorkloadKind::kRl)
     throw Error(
         ErrorKind::kUnsupported,
         "export verl needs a scenario with \"rl\"; `stepcast search --rl -o FILE` writes one");
-  LaunchOptions options = arguments.script.options(source, library, Framework::kAny);
+  LaunchOptions options = arguments.script.options(workload.source(), library, Framework::kAny);
   if (arguments.slurm) options.launcher = Launcher::kSlurm;
-  write_output(arguments.output, verl_script(source.load_rl(library), options));
+  write_output(arguments.output, workload.launch_script(options));
 }
 
 void launch(const ExportArguments& arguments) {
-  (is_rl_scenario(arguments.name, find_library(), arguments.changes)
-       ? verl_overrides
-       : script_for<launch_script>)(arguments);
+  const bool is_verl =
+      kind_of(arguments.name, arguments.changes, find_library()) == WorkloadKind::kRl;
+  (is_verl ? verl_overrides : script_for<launch_script>)(arguments);
 }
 
 /// Returns the TOML file alone, or a script that contains it if there are options.

@@ -3,8 +3,10 @@
 #include <memory>
 #include <utility>
 
+#include "sim/base/document/table.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/question/measurements.h"
 #include "sim/report/evidence_report.h"
@@ -38,21 +40,18 @@ std::string gpus_text(const std::vector<std::uint32_t>& gpus) {
 std::string to_table(const SharedCluster& cluster, const SharedPrediction& prediction) {
   std::string text = "# " + cluster.name + ": " + counted(std::ssize(cluster.jobs), "job") +
                      " on " + cluster.topology.name + "\n";
-  char line[256];
-  std::snprintf(line, sizeof line, "%-24s %14s %10s %6s %12s %12s %9s  %s\n", "job", "GPUs",
-                "start", "steps", "alone", "together", "slowdown", "grade");
-  text += line;
+  Table table{.columns = {text_column("job"), "GPUs", "start", "steps", "alone", "together",
+                          "slowdown", text_column("grade")},
+              .indent = 0};
   for (std::size_t id = 0; id < cluster.jobs.size(); ++id) {
     const ClusterJob& job = cluster.jobs[id];
     const JobOutcome& outcome = prediction.jobs[id];
-    std::snprintf(line, sizeof line, "%-24s %14s %10s %6u %12s %12s %9.4f  %s\n", job.name.c_str(),
-                  gpus_text(job.gpus).c_str(), to_text(job.start).c_str(), job.steps,
-                  to_text(outcome.expected_step_time_alone).c_str(),
-                  to_text(outcome.expected_step_time).c_str(),
-                  outcome.expected_step_time / outcome.expected_step_time_alone,
-                  name_of(outcome.grade).data());
-    text += line;
+    table.add({job.name, gpus_text(job.gpus), to_text(job.start), std::to_string(job.steps),
+               to_text(outcome.expected_step_time_alone), to_text(outcome.expected_step_time),
+               printed("%.4f", outcome.expected_step_time / outcome.expected_step_time_alone),
+               std::string(name_of(outcome.grade))});
   }
+  text += to_text(table);
   if (const std::string runs = own_runs_paragraph(cluster.jobs.front().scenario); !runs.empty())
     text += runs + "\n";
   return text + hot_links_text(prediction.hot_links);

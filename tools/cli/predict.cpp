@@ -15,11 +15,12 @@
 #include "tools/cli/commands.h"
 #include "tools/cli/common/heap.h"
 #include "tools/cli/common/memory_fit.h"
+#include "tools/cli/common/modes.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/common/rl_step.h"
 #include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/common/simulation_arguments.h"
 #include "tools/cli/common/trace_file.h"
-#include "tools/cli/rl_commands.h"
 
 namespace stepcast::cli {
 namespace {
@@ -122,23 +123,15 @@ std::optional<Prediction>& latest_prediction() {
   return latest;
 }
 
-int predict_rl_step(const PredictArguments& arguments, RlScenario scenario) {
-  if (!(arguments.trace + arguments.tensorboard + arguments.quote + arguments.jitter).empty() ||
-      !arguments.slow.empty())
-    throw Error(ErrorKind::kUnsupported,
-                "--trace, --tensorboard, --freeze, --slow and --jitter are not supported for RL; "
-                "--report shows its phases");
-  scenario.trainer.run.tokens = arguments.tokens.value_or(scenario.trainer.run.tokens);
-  return predict_rl_command(scenario, {.json = arguments.json, .page = arguments.page},
-                            arguments.ignore_memory);
-}
+constexpr Mode kRlStep = {.name = "an RL step",
+                          .reads = {kScenarioFlags, "--json --report --tokens --ignore-memory"},
+                          .ignores = {"--memory --fidelity --no-fold"},
+                          .advice = "--report shows its phases",
+                          .rejection = ErrorKind::kUnsupported};
 
-int predict_command(const PredictArguments& arguments) {
-  prepare_heap();
-  latest_prediction().reset();
-  const Library library = find_library();
-  const ScenarioSource source = arguments.scenario.source(library);
-  if (source.is_rl(library)) return predict_rl_step(arguments, source.load_rl(library));
+/// A described or captured step reads every flag.
+int predict_step(const PredictArguments& arguments, const ScenarioSource& source,
+                 const Library& library) {
   Scenario even = source.load(library);
   warn_if_outdated(even);
   even.run.tokens = arguments.tokens.value_or(even.run.tokens);
@@ -172,6 +165,20 @@ int predict_command(const PredictArguments& arguments) {
   print(uneven_steps_text(asked, uneven));
   if (!remark.empty()) print("\n  " + remark + "\n");
   if (arguments.memory) print("\n" + peak_table(prediction.report));
+  return 0;
+}
+
+int predict_command(const PredictArguments& arguments, const Options& options) {
+  prepare_heap();
+  latest_prediction().reset();
+  const Library library = find_library();
+  const Workload workload = arguments.scenario.workload(library);
+  if (workload.kind() != WorkloadKind::kRl)
+    return predict_step(arguments, workload.source(), library);
+  RlScenario scenario = workload.rl();
+  check_flags(kRlStep, options);
+  scenario.trainer.run.tokens = arguments.tokens.value_or(scenario.trainer.run.tokens);
+  print_rl_step(scenario, arguments.json, arguments.page, arguments.ignore_memory);
   return 0;
 }
 
@@ -234,7 +241,7 @@ void add_predict(Options& options, std::function<int()>& run) {
   options.group("Output", "--json --trace* --report --tensorboard --memory --freeze");
   options.group("Stragglers and simulation",
                 "--ignore-memory --slow --jitter --draws --seed --fidelity --no-fold");
-  run = [arguments] { return predict_command(*arguments); };
+  run = [arguments, &options] { return predict_command(*arguments, options); };
 }
 
 }  // namespace stepcast::cli

@@ -52,13 +52,18 @@ int probe_command(const ProbeArguments& arguments) {
   check_can_write_into(arguments.folder);
   const Library library = find_library();
   const ScenarioSource source = changed_source(arguments.scenario, library, arguments.changes);
+  const WorkloadKind kind = kind_of(source.scenario, source.changes, library);
+  if (kind == WorkloadKind::kRl)
+    throw Error(ErrorKind::kUnsupported,
+                "probe is not supported for RL; run three steps of the script that `stepcast "
+                "export verl` writes, and add their log with --measured");
   std::string text = changed_scenario_text(source.scenario, library, source.changes);
   const Question question{
       .scenario = arguments.scenario, .sets = arguments.changes, .measured = arguments.measured};
   Scenario target = resolve_aloud(question, library).load(library);
   const std::int64_t gpus =
       std::min(arguments.gpus > 0 ? arguments.gpus : target.topology.node.gpus, target.num_gpus);
-  if (target.recorded) {
+  if (kind == WorkloadKind::kCaptured) {
     if (gpus > target.topology.node.gpus)
       throw Error(ErrorKind::kUnsupported,
                   "--gpus " + std::to_string(gpus) +

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/document/table.h"
 #include "sim/base/file_io.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/printed.h"
@@ -153,25 +154,20 @@ std::string range_text(const LinkCount& row) {
 }
 
 std::string links_text(const FabricReport& fabric) {
-  std::string text = printed("\n  %-12s %9s  %s\n", "links", "number", "capacity, each direction");
+  Table table{{text_column("links"), "number", text_column("capacity, each direction")}};
   for (const LinkCount& row : fabric.links)
-    text += printed("  %-12s %9lld  ", std::string(name_of(row.kind)).c_str(),
-                    static_cast<long long>(row.count)) +
-            range_text(row) + "\n";
-  return text;
+    table.add({std::string(name_of(row.kind)), std::to_string(row.count), range_text(row)});
+  return "\n" + to_text(table);
 }
 
 std::string levels_text(const FabricReport& fabric) {
-  if (fabric.levels.empty()) return "";
-  std::string text = printed("\n  %-12s %12s %12s %12s  %s\n", "switches", "from below", "to peers",
-                             "to above", "oversubscription");
-  for (std::size_t i = 0; i < fabric.levels.size(); ++i) {
-    const SwitchLevel& level = fabric.levels[i];
-    text += printed("  level %-6zu %12s %12s %12s  ", i + 1, rate_or_dash(level.from_below).c_str(),
-                    rate_or_dash(level.to_peers).c_str(), rate_or_dash(level.to_above).c_str());
-    text += level.oversubscription > 0 ? number_text(level.oversubscription, 3) + " : 1\n" : "-\n";
-  }
-  return text;
+  Table table{{text_column("switches"), "from below", "to peers", "to above",
+               text_column("oversubscription")}};
+  for (const SwitchLevel& level : fabric.levels)
+    table.add({"level " + std::to_string(table.rows.size() + 1), rate_or_dash(level.from_below),
+               rate_or_dash(level.to_peers), rate_or_dash(level.to_above),
+               level.oversubscription > 0 ? number_text(level.oversubscription, 3) + " : 1" : "-"});
+  return table.rows.empty() ? "" : "\n" + to_text(table);
 }
 
 /// What every GPU of the smaller half can send to the other half while all of them do.

@@ -2,7 +2,6 @@
 #include <memory>
 
 #include "sim/html/pages/fabrics_page.h"
-#include "sim/predict/load/load_scenario.h"
 #include "sim/report/evidence_report.h"
 #include "sim/study/tuning.h"
 #include "tools/cli/capture/script_tuning.h"
@@ -30,32 +29,34 @@ int tune_command(const TuneArguments& arguments) {
   LiveTuning live = arguments.live;
   const Question question{
       .scenario = live.scenario, .sets = arguments.changes, .measured = arguments.measured};
-  const ScenarioSource source = resolve_aloud(question, library);
-  live.scenario = source.as_argument(library);
+  const Workload workload(resolve_aloud(question, library), library);
+  if (workload.kind() == WorkloadKind::kRl)
+    throw Error(ErrorKind::kUnsupported,
+                "tune is not supported for RL; `stepcast search` chooses its settings");
+  live.scenario = workload.source().as_argument(library);
   if (arguments.trains) {
     live.fields = std::move(fields);
     return tune_live(live);
   }
   const Tuning tuning = [&] {
     Progress progress("predictions");
-    return (is_captured_scenario(live.scenario, library) ? tune_script : tune)(
-        live.scenario, fields,
-        {.goal = goal_named(arguments.goal),
-         .within = arguments.within_percent / 100,
-         .progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); }},
-        library);
+    const TuningOptions options{
+        .goal = goal_named(arguments.goal),
+        .within = arguments.within_percent / 100,
+        .progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); }};
+    return workload.kind() == WorkloadKind::kCaptured
+               ? tune_script(live.scenario, fields, options, library).tuning
+               : tune(live.scenario, fields, options, library);
   }();
   if (!arguments.page.empty() && !tuning.fabrics)
     throw Error(ErrorKind::kUsage,
                 "--report compares networks for the same GPUs, but the values do not change the "
                 "network; vary a field such as oversubscription");
   if (!arguments.page.empty()) write_output(arguments.page, fabrics_page(*tuning.fabrics));
-  print(arguments.live.json ? tuning_json(tuning) : tuning_table(tuning));
+  print(arguments.live.json ? tuning_json(tuning)
+                            : to_text(tuning_document(tuning, Detail::kUsual)));
   if (!arguments.live.json && !arguments.measured.empty())
-    print(own_runs_paragraph(is_captured_scenario(live.scenario, library)
-                                 ? source.load(library)
-                                 : source.load_open(library).scenario) +
-          "\n");
+    print(own_runs_paragraph(workload.trainer()) + "\n");
   return 0;
 }
 

@@ -2,7 +2,7 @@
 #include <memory>
 
 #include "sim/base/error.h"
-#include "sim/predict/load/load_scenario.h"
+#include "sim/question/workload.h"
 #include "tools/cli/capture/profile_record.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/live/collective_live.h"
@@ -43,8 +43,9 @@ void add_profile(Options& options, std::function<int()>& run) {
   options.add("--again", arguments->again, "replace the output instead of extending it");
   options.add("--json", arguments->json, "print JSON instead of the table");
   run = [arguments, refusal = refuse(options, "profile")] {
-    const bool is_capture = arguments->scenario.ends_with(".json") &&
-                            is_captured_scenario(arguments->scenario, find_library());
+    const bool is_capture =
+        arguments->scenario.ends_with(".json") &&
+        kind_of(arguments->scenario, {}, find_library()) == WorkloadKind::kCaptured;
     return is_capture ? profile_record(*arguments) : refusal();
   };
 }

@@ -4,11 +4,9 @@
 
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/version.h"
 #include "sim/base/xml_text.h"
-#include "sim/html/pages/page.h"
+#include "sim/html/pages/document_page.h"
 #include "sim/html/pages/time_axis.h"
-#include "sim/report/evidence_report.h"
 
 namespace stepcast {
 namespace {
@@ -51,24 +49,8 @@ void add_tornado(Page& page, const Explanation& explanation) {
 }  // namespace
 
 std::string explain_page(const Scenario& scenario, const Explanation& explanation) {
-  Page page(scenario.name);
-  page.paragraph(explanation.report.facts->plan);
-  for (const std::string& warning : explanation.report.warnings)
-    page.paragraph("Warning: " + warning);
-  page.cards({{"step time", to_text(explanation.step_time), bound_by_text(explanation)}});
-  if (const std::string limit = limit_text(explanation); !limit.empty()) page.paragraph(limit);
-  if (const std::string runs = own_runs_paragraph(scenario); !runs.empty()) page.paragraph(runs);
-  page.heading("What the step is bound by");
-  add_tornado(page, explanation);
-  std::vector<TableRow> rows;
-  for (const ExplanationRow& row : explanation_rows(explanation))
-    rows.push_back({(row.is_link ? "\u2003" : "") + row.label, gain_text(row.effect->gain),
-                    to_text(row.effect->fast), to_text(row.effect->slow)});
-  rows.push_back({"none of these", gain_text(gain_of(explanation.other)), "", ""});
-  page.table({"factor, varied alone", "step if 10 % faster", "at its best", "at its worst"}, rows);
-  page.paragraph("Best and worst are the ends of each factor's 90 % interval. stepcast " +
-                 std::string(stepcast_version()));
-  return page.text();
+  return document_page(explanation_document(scenario, explanation, Detail::kPage),
+                       {{"tornado", [&](Page& page) { add_tornado(page, explanation); }}});
 }
 
 }  // namespace stepcast

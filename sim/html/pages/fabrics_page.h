@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// Adds the verdict, the chart, the table and the assumptions of a comparison to a page.
-void add_fabric_comparison(Page& page, const FabricComparison& comparison);
+/// Draws the figure of add_fabrics().
+void add_price_plot(Page& page, const FabricComparison& comparison);
 
 std::string fabrics_page(const FabricComparison& comparison);
 

@@ -41,7 +41,6 @@ void add_network_load(Page& page, const Scenario& scenario, const Prediction& pr
       "Peak demand is the rate that transfers which run together would send over a link at the "
       "speed of their NICs, as a share of its capacity; with ECMP, on its busiest cable. Lost time "
       "is what the step would gain if the level were unlimited. The levels do not add up.");
-  for (const std::string& note : report.network_notes) page.paragraph("Network: " + note + ".");
 }
 
 }  // namespace stepcast

@@ -6,9 +6,8 @@
 
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/version.h"
+#include "sim/html/pages/document_page.h"
 #include "sim/html/pages/fabrics_page.h"
-#include "sim/html/pages/page.h"
 #include "sim/html/pages/range_chart.h"
 #include "sim/html/pages/time_axis.h"
 #include "sim/offers/decision_text.h"
@@ -114,53 +113,23 @@ void add_choice_table(Page& page, const OfferComparison& comparison, const Shown
   page.table(header, rows, text_from, colours);
 }
 
-void add_choice_plans(Page& page, const OfferComparison& comparison, const ShownChoices& choices) {
-  std::vector<TableRow> rows;
-  for (const PricedPlan* plan : choices)
-    rows.push_back({choice_name(comparison, *plan), time_range_text(*plan),
-                    money_text(plan->bill.money), price_text(plan->bill.price),
-                    plan->even_at ? price_text(*plan->even_at) : "-",
-                    comparison.answers[plan->answer].best->report->facts->plan});
-  page.heading("All choices and their plans");
-  page.table({"choice", "time", "cost", "USD per GPU hour", "breaks even at", "plan"}, rows, 5);
+void add_leading_choices(Page& page, const OfferComparison& comparison) {
+  ShownChoices choices;
+  for (const PricedPlan& plan : comparison.plans)
+    if (plan.refused.empty()) choices.push_back(&plan);
+  choices = leading_choices(std::move(choices));
+  add_choice_charts(page, comparison, choices);
+  add_choice_table(page, comparison, choices);
 }
 
 }  // namespace
 
 std::string offers_page(const OfferComparison& comparison, std::chrono::year_month_day today) {
-  Page page(summary_text(comparison));
-  for (const std::string& warning : comparison.warnings) page.paragraph("Warning: " + warning);
-  page.add_style(kDecisionStyle);
-  page.paragraph(workload_text(comparison) + ". Predicted by stepcast " +
-                 std::string(stepcast_version()) + ".");
-  page.begin_group("cautions");
-  for (const std::string& caution : cautions(comparison, today)) page.paragraph(caution);
-  page.end_group();
-  ShownChoices choices;
-  for (const PricedPlan& plan : comparison.plans)
-    if (plan.refused.empty()) choices.push_back(&plan);
-  if (choices.empty()) {
-    page.list(offers_notes(comparison));
-    return page.text();
-  }
-  const ShownChoices leading = leading_choices(choices);
-  add_choice_charts(page, comparison, leading);
-  add_choice_table(page, comparison, leading);
-  for (const DecisionSection& section : decision_sections(comparison, today)) {
-    page.heading(section.title);
-    page.list(section.lines);
-  }
-  if (comparison.fabrics) {
-    page.heading("Which network to buy");
-    add_fabric_comparison(page, *comparison.fabrics);
-  }
-  page.begin_group("details");
-  add_choice_plans(page, comparison, choices);
-  for (const std::string& note : offers_notes(comparison)) page.paragraph(note);
-  page.heading("Prices");
-  page.list(price_sources(comparison, today));
-  page.end_group();
-  return page.text();
+  return document_page(
+      offers_document(comparison, today, Detail::kPage),
+      {{"choices", [&](Page& page) { add_leading_choices(page, comparison); }},
+       {"networks", [&](Page& page) { add_price_plot(page, *comparison.fabrics); }}},
+      kDecisionStyle);
 }
 
 }  // namespace stepcast

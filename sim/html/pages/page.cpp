@@ -29,6 +29,8 @@ p { margin: .4rem 0; color: var(--quiet); overflow-wrap: anywhere; }
 .wide { overflow-x: auto; margin-bottom: 1rem; } .wide img { min-width: 60rem; } table { border-collapse: collapse; font-variant-numeric: tabular-nums; width: 100%; font-size: .92rem; }
 th, td { text-align: right; padding: .3rem .45rem; border-bottom: 1px solid var(--line); vertical-align: top; } th { color: var(--quiet); font-weight: 600; }
 td { white-space: nowrap; } th:first-child, td:first-child, .t, .long { text-align: left; } .long { white-space: normal; }
+dl { display: grid; grid-template-columns: fit-content(30%) 1fr; gap: .25rem 1rem; font-size: .92rem; }
+dt { grid-column: 1; color: var(--quiet); } dd { grid-column: 2; margin: 0; overflow-wrap: anywhere; }
 img { max-width: 100%; height: auto; }
 svg { width: 100%; max-width: 52rem; height: auto; display: block; margin: .6rem 0; }
 svg rect { stroke: var(--ground); stroke-width: .5; } svg text { fill: var(--text); font: 10.5px system-ui, sans-serif; } .axis { stroke: var(--line); }
@@ -100,6 +102,14 @@ void Page::list(const std::vector<std::string>& items) {
 void Page::begin_group(const std::string& name) { body_ += "<div class=\"" + name + "\">\n"; }
 
 void Page::end_group() { body_ += "</div>\n"; }
+
+void Page::labeled_lines(const std::vector<std::pair<std::string, std::string>>& lines) {
+  body_ += "<dl>\n";
+  for (const auto& [label, text] : lines)
+    body_ += (label.empty() ? "" : "<dt>" + xml_escaped(label) + "</dt>") + "<dd>" +
+             xml_escaped(text) + "</dd>\n";
+  body_ += "</dl>\n";
+}
 
 void Page::cards(const std::vector<Card>& cards) {
   body_ += "<div class=\"cards\">\n";

@@ -47,6 +47,8 @@ class Page {
   void end_group();
   /// Adds rules for such classes to the page's style sheet.
   void add_style(std::string_view css) { style_ += css; }
+  /// Adds texts with their labels. A text without one belongs to the label before it.
+  void labeled_lines(const std::vector<std::pair<std::string, std::string>>& lines);
   void cards(const std::vector<Card>& cards);
   /// Adds a table. The first column and the columns from `text_from` on are text; the others are
   /// numbers. `colours` are the colors of the bar segments that the rows describe, if any.

@@ -5,18 +5,14 @@
 #include <cmath>
 #include <utility>
 
-#include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/human_text.h"
-#include "sim/base/version.h"
+#include "sim/html/pages/document_page.h"
 #include "sim/html/pages/network_section.h"
-#include "sim/html/pages/page.h"
 #include "sim/html/pages/plot.h"
 #include "sim/html/pages/timeline.h"
-#include "sim/html/pages/training_cost.h"
-#include "sim/report/evidence_report.h"
-#include "sim/report/facts_report.h"
-#include "sim/report/measured_report.h"
+#include "sim/report/report_document.h"
+#include "sim/report/training_cost.h"
 
 namespace stepcast {
 namespace {
@@ -25,13 +21,6 @@ constexpr Bytes kGibibyte(std::int64_t{1} << 30);
 
 std::string percent(double share) { return printed("%.1f %%", 100 * share); }
 std::string text_of(Fit fit) { return std::string(name_of(fit)); }
-
-void add_question(Page& page, const Scenario& scenario, const StepFacts& facts) {
-  const std::string stack = scenario.stack.name.empty() ? "" : ", " + scenario.stack.name;
-  page.paragraph(facts.model + " on " + counted(scenario.num_gpus, "GPU") + " of " +
-                 scenario.topology.name + stack + ": " + facts.description);
-  if (const std::string text = memory_assumptions_text(facts); !text.empty()) page.paragraph(text);
-}
 
 void add_answer(Page& page, const Scenario& scenario, const Report& report) {
   const StageMemory& fullest = report.memory[report.fullest_stage];
@@ -52,77 +41,34 @@ void add_answer(Page& page, const Scenario& scenario, const Report& report) {
                      cost.ends ? rent + to_text(cost.energy) : ""});
   }
   page.cards(cards);
-  if (!scenario.published.is_own && scenario.published.step_time > Seconds(0))
-    page.paragraph(
-        "Published: " + to_text(scenario.published.step_time) + ", predicted " +
-        printed("%+.1f %%", 100 * (report.expected_step_time / scenario.published.step_time - 1)) +
-        " (" + scenario.published.source + ")");
-  for (const std::string& warning : report.warnings) page.paragraph("Warning: " + warning);
 }
 
-void add_evidence(Page& page, const Scenario& scenario, const Report& report) {
-  std::vector<TableRow> rows = {
-      {"simulated step", to_text(report.step_time) + ", which the charts below show"}};
-  for (const auto& [label, line] : own_run_lines(scenario)) rows.push_back({label, line});
-  for (const auto& [label, line] : evidence_lines(report)) rows.push_back({label, line});
-  page.heading("Evidence");
-  page.table({"item", "finding"}, rows, 1);
+void add_step(Page& page, const Report& report) {
+  std::vector<std::pair<std::string, std::vector<BarPart>>> bars;
+  for (const bool is_idle : {false, true}) {
+    bars.push_back({is_idle ? "idle" : "computing", {}});
+    for (const auto& [share, colour] : shown_shares(report, is_idle))
+      bars.back().second.push_back({share.name, share.time / report.step_time, colour});
+  }
+  page.bars(bars, "share of the step time");
 }
 
-void add_measured(Page& page, const Scenario& scenario, const Report& report) {
-  std::vector<TableRow> rows;
-  for (const auto& [label, line] : measured_lines(scenario, report)) rows.push_back({label, line});
-  if (rows.empty()) return;
-  page.heading("Measured and predicted");
-  page.table({"figure", "value"}, rows, 1);
-}
-
-void add_features(Page& page, const Report& report) {
-  std::vector<TableRow> rows;
-  for (const auto& [label, line] : feature_lines(report)) rows.push_back({label, line});
-  if (rows.empty()) return;
-  page.heading("Workload");
-  page.table({"figure", "value"}, rows, 1);
-  if (report.facts->microbatches_differ)
+void add_pipeline(Page& page, const Scenario& scenario, const Prediction& prediction,
+                  const SimulateOptions& options) {
+  page.heading("Pipeline timeline");
+  add_timeline(page, prediction.job, prediction.simulation);
+  if (prediction.report.facts->microbatches_differ)
     page.paragraph(
         "Times are means over all microbatches. The timeline, the links and the memory over time "
         "show a step in which all microbatches have a typical length.");
-}
-
-/// Shares below this are in no picture and in no table.
-constexpr double kLeastShare = 0.0005;
-
-/// Kernels get cool colors and waits get warm ones, largest first. Small shares use the last color.
-constexpr std::array<std::size_t, 5> kComputeColours = {0, 5, 2, 8, 6},
-                                     kIdleColours = {1, 7, 3, 4, 9};
-
-void add_step(Page& page, const Report& report) {
-  page.heading("Step time breakdown");
-  std::vector<TableRow> rows;
-  std::vector<std::size_t> colours;
-  std::vector<std::pair<std::string, std::vector<BarPart>>> bars = {{"computing", {}},
-                                                                    {"idle", {}}};
-  for (const bool is_idle : {false, true}) {
-    std::vector<BarPart>& parts = bars[is_idle ? 1 : 0].second;
-    const auto& palette = is_idle ? kIdleColours : kComputeColours;
-    for (const Share& share : is_idle ? report.idle : report.compute) {
-      const double part = share.time / report.step_time;
-      if (part < kLeastShare) continue;
-      colours.push_back(palette[std::min(parts.size(), palette.size() - 1)]);
-      parts.push_back({.name = share.name, .share = part, .colour = colours.back()});
-      rows.push_back(
-          {share.name, percent(part), to_text(share.time), is_idle ? "idle" : "computing"});
-    }
-  }
-  page.bars(bars, "share of the step time");
-  page.table({"mean over all GPUs", "share", "time", ""}, rows, 3, colours);
+  if (prediction.report.num_nodes > 1) add_network_load(page, scenario, prediction, options);
+  if (!prediction.report.hot_links.empty()) page.heading("Busiest links");
 }
 
 constexpr std::array<const char*, kNumBufferCategories> kCategories = {
     "weights", "gradients", "optimizer", "activations", "workspace", "communication"};
 
 void add_memory(Page& page, const Report& report) {
-  page.heading("Memory of each stage");
   double most = 0;
   for (const StageMemory& stage : report.memory)
     most = std::max({most, stage.share(), stage.reserved / report.memory_capacity});
@@ -247,20 +193,10 @@ void add_whole_run(Page& page, const RunSettings& settings, const WholeRun& run)
 }
 
 void add_links(Page& page, const Report& report) {
-  if (report.hot_links.empty()) return;
-  page.heading("Busiest links");
   std::vector<std::pair<std::string, std::vector<BarPart>>> bars;
-  std::vector<TableRow> rows;
-  for (const HotLink& link : report.hot_links) {
-    std::string loads;
-    for (const auto& [group, share] : link.loads)
-      if (share >= 0.005)
-        loads += (loads.empty() ? "" : ", ") + group + printed(" %.0f %%", 100 * share);
-    rows.push_back({link.name, percent(link.busy), std::to_string(link.alike), loads});
+  for (const HotLink& link : report.hot_links)
     bars.push_back({link.place, {{.name = link.name, .share = link.busy}}});
-  }
   page.bars(bars, "bandwidth utilization over the step", 1);
-  page.table({"link", "busy", "equivalent links", "loaded by"}, rows, 3);
 }
 
 }  // namespace
@@ -268,25 +204,18 @@ void add_links(Page& page, const Report& report) {
 std::string report_page(const Scenario& scenario, const Prediction& prediction,
                         const SimulateOptions& options) {
   const Report& report = prediction.report;
-  Page page(scenario.name);
-  add_question(page, scenario, *report.facts);
-  add_answer(page, scenario, report);
-  add_evidence(page, scenario, report);
-  add_measured(page, scenario, report);
-  add_features(page, report);
-  add_step(page, report);
-  page.heading("Pipeline timeline");
-  add_timeline(page, prediction.job, prediction.simulation);
-  if (report.facts->has_memory) {
-    add_memory(page, report);
-    add_memory_over_time(page, prediction);
-  }
-  if (report.num_nodes > 1) add_network_load(page, scenario, prediction, options);
-  add_links(page, report);
-  if (report.run) add_whole_run(page, scenario.run, *report.run);
-  page.paragraph("stepcast " + std::string(stepcast_version()) + ", profiles " +
-                 scenario.device_profile.name + " and " + scenario.network_profile.name);
-  return page.text();
+  return document_page(
+      report_document(scenario, report, Detail::kPage),
+      {{"answer", [&](Page& page) { add_answer(page, scenario, report); }},
+       {"step", [&](Page& page) { add_step(page, report); }},
+       {"timeline", [&](Page& page) { add_pipeline(page, scenario, prediction, options); }},
+       {"links", [&](Page& page) { add_links(page, report); }},
+       {"memory",
+        [&](Page& page) {
+          add_memory(page, report);
+          add_memory_over_time(page, prediction);
+        }},
+       {"run", [&](Page& page) { add_whole_run(page, scenario.run, *report.run); }}});
 }
 
 }  // namespace stepcast

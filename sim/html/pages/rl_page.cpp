@@ -1,14 +1,11 @@
 #include "sim/html/pages/rl_page.h"
 
 #include <algorithm>
-#include <utility>
-#include <vector>
 
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
-#include "sim/html/pages/page.h"
+#include "sim/html/pages/document_page.h"
 #include "sim/html/pages/time_axis.h"
-#include "sim/rl/rl_report.h"
 
 namespace stepcast {
 namespace {
@@ -37,32 +34,23 @@ void add_phase_timeline(Page& page, const RlSettings& rl, const RlEstimate& expe
                svg + axis.labels(y, "time in the step"));
 }
 
-}  // namespace
-
-std::string rl_page(const RlScenario& scenario, const RlPrediction& prediction) {
-  std::vector<std::string> heading = rl_heading(scenario, prediction);
-  Page page(heading.front());
-  page.add_style("@media (max-width: 760px) { td:first-child { white-space: normal; } }");
-  heading.erase(heading.begin());
-  page.list(heading);
-  for (const std::string& warning : prediction.report.warnings)
-    page.paragraph("Warning: " + warning);
-  const Report& report = prediction.report;
+void add_rl_answer(Page& page, const Report& report) {
   page.cards({{"step time", to_text(report.expected_step_time),
                "90 %: " + to_text(report.step_time_low) + " to " + to_text(report.step_time_high)},
               {"rent per step", to_text(report.rent_per_step),
                with_thousands(report.expected_tokens_per_s()) + " tokens/s"},
-              {"memory", std::string(name_of(prediction.memory.fit)), "not validated"}});
-  page.heading("Phases");
-  add_phase_timeline(page, scenario.rl, prediction.expected);
-  std::vector<TableRow> rows = phase_rows(scenario, prediction);
-  page.table(rows.front(), {rows.begin() + 1, rows.end()});
-  page.heading("Results");
-  std::vector<std::string> figures;
-  for (const auto& [label, text] : rl_figures(scenario, prediction))
-    figures.push_back(label + ": " + text);
-  page.list(figures);
-  return page.text();
+              {"memory", std::string(name_of(report.fit)), "not validated"}});
+}
+
+}  // namespace
+
+std::string rl_page(const Document& document, const RlScenario& scenario,
+                    const RlPrediction& prediction) {
+  return document_page(
+      document,
+      {{"answer", [&](Page& page) { add_rl_answer(page, prediction.report); }},
+       {"phases", [&](Page& page) { add_phase_timeline(page, scenario.rl, prediction.expected); }}},
+      "@media (max-width: 760px) { td:first-child { white-space: normal; } }");
 }
 
 }  // namespace stepcast

@@ -8,6 +8,7 @@
 #include "sim/base/fingerprint.h"
 #include "sim/base/printed.h"
 #include "sim/predict/load/load_capture.h"
+#include "sim/workload/recorded_step.h"
 #include "tools/cli/common/abort.h"
 
 namespace stepcast::cli {
@@ -27,8 +28,8 @@ std::string plain_name(std::string_view word) {
 void require_unchanged(const std::string& file, const CaptureRecipe& recipe) {
   if (const auto changed = recipe.inputs ? changed_input(*recipe.inputs) : std::nullopt)
     throw Abort(ErrorKind::kInput, *changed + " has changed since " + file +
-                                       " was captured; capture the script again, and repeat this "
-                                       "command");
+                                       " was captured; capture it again first, as with `stepcast "
+                                       "capture SCENARIO --topology GPU -o SCENARIO`");
 }
 
 bool is_reusable(const std::string& file) {
@@ -115,6 +116,15 @@ std::string captured_again(const std::string& file, const CaptureRecipe& origina
     throw Error(ErrorKind::kInput, "the script now trains another model than in " + file +
                                        "; capture it again, and repeat the question");
   return again;
+}
+
+CaptureOnGpus capture_again_for(const Scenario& captured, const Library& library) {
+  const std::string& file = captured.recorded->origin.file;
+  const auto recipe = remembered_recipe(file);
+  if (!recipe) return {};
+  return [=, &library](const Topology& topology, std::int64_t gpus) {
+    return captured_again(file, *recipe, topology, gpus, {}, library);
+  };
 }
 
 }  // namespace stepcast::cli

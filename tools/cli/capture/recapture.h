@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/question/replica_search.h"
 #include "tools/cli/capture/recipes.h"
 
 namespace stepcast::cli {
@@ -23,5 +24,9 @@ UserCommand with_argument(UserCommand command, const std::string& name, const st
 std::string captured_again(const std::string& file, const CaptureRecipe& original,
                            const Topology& topology, std::int64_t gpus,
                            const ScriptArguments& arguments, const Library& library);
+
+/// Returns the function that captures the script of `captured` on other GPUs, or an empty one if
+/// its command is not known. `library` must outlive it.
+CaptureOnGpus capture_again_for(const Scenario& captured, const Library& library);
 
 }  // namespace stepcast::cli

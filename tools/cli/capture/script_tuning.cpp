@@ -5,7 +5,7 @@
 #include <map>
 
 #include "sim/base/plain_text.h"
-#include "sim/offers/replica_search.h"
+#include "sim/question/replica_search.h"
 #include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "sim/workload/recorded_step.h"
@@ -46,7 +46,12 @@ class ScriptVariants {
                   "each value with its --tokens-per-step or --samples-per-step");
   }
 
-  Scenario load(const TunedValues& values) const {
+  struct Variant {
+    std::vector<std::string> changes;  ///< those of the values, and of the record that they need
+    Scenario scenario;
+  };
+
+  Variant load(const TunedValues& values) const {
     ScriptArguments arguments;
     std::vector<std::string> changes;
     for (std::size_t f = 0; f < fields_.size(); ++f)
@@ -55,7 +60,7 @@ class ScriptVariants {
       else
         changes.push_back(fields_[f].name + "=" + values[f]);
     if (arguments.empty()) try {
-        return load_changed_scenario(scenario_, library_, changes);
+        return {changes, load_changed_scenario(scenario_, library_, changes)};
       } catch (const Error& error) {
         if (error.kind() != ErrorKind::kInfeasible || !recipe_) throw;
       }
@@ -66,12 +71,12 @@ class ScriptVariants {
                                             cluster.num_gpus, arguments, library_);
     for (std::string& change : changes_to_record(base_, file, cluster.num_gpus, cluster.num_gpus))
       changes.push_back(std::move(change));
-    return load_changed_scenario(scenario_, library_, changes);
+    return {changes, load_changed_scenario(scenario_, library_, changes)};
   }
 
   /// Returns the share of the GPU's memory that the job needs, and whether it fits.
   std::pair<double, bool> memory(const TunedValues& values) const {
-    const Scenario scenario = load(values);
+    const Scenario scenario = load(values).scenario;
     const Report report = predict_memory(scenario, scenario.recorded->job);
     const StageMemory& stage = report.memory[report.fullest_stage];
     const bool fits = report.fit != Fit::kDoesNotFit;
@@ -136,11 +141,12 @@ void warn_of_equal_steps(Tuning& tuning) {
 
 }  // namespace
 
-Tuning tune_script(const std::string& scenario, const std::vector<TunedField>& fields,
-                   const TuningOptions& asked, const Library& library) {
+TunedScript tune_script(const std::string& scenario, const std::vector<TunedField>& fields,
+                        const TuningOptions& asked, const Library& library) {
   TuningOptions options = asked;
+  options.shows_memory = true;
   const ScriptVariants variants(scenario, fields, library);
-  options.load = [&](const TunedValues& values) { return variants.load(values); };
+  options.load = [&](const TunedValues& values) { return variants.load(values).scenario; };
   std::vector<TunedField> listed = fields;
   const auto range = std::ranges::find_if(listed, &TunedField::is_range);
   std::vector<std::string> notes;
@@ -171,7 +177,7 @@ Tuning tune_script(const std::string& scenario, const std::vector<TunedField>& f
   tuning.notes.push_back(tuned_text(fields, fastest->values) + " is the best by " +
                          std::string(name_of(options.goal)) + ".");
   warn_of_equal_steps(tuning);
-  return tuning;
+  return {tuning, variants.load(tuning.predictions[*tuning.chosen].values).changes};
 }
 
 }  // namespace stepcast::cli

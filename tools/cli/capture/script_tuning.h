@@ -8,10 +8,15 @@
 
 namespace stepcast::cli {
 
+struct TunedScript {
+  Tuning tuning;
+  std::vector<std::string> chosen;  ///< the changes that give the scenario the chosen values
+};
+
 /// Works like tune(). A field that a captured scenario does not have is an argument of its script.
 /// One such field may be a range, of which the largest integer that fits in memory is searched.
 /// Throws Error(kUnsupported) if the script would have to run, but was not captured here.
-Tuning tune_script(const std::string& scenario, const std::vector<TunedField>& fields,
-                   const TuningOptions& asked, const Library& library);
+TunedScript tune_script(const std::string& scenario, const std::vector<TunedField>& fields,
+                        const TuningOptions& asked, const Library& library);
 
 }  // namespace stepcast::cli

@@ -57,6 +57,8 @@ class Option {
   Option& or_command(std::vector<std::string>& words) { return command = &words, *this; }
   /// Lists the option under the heading `title` in --help.
   Option& in_group(std::string title) { return group = std::move(title), *this; }
+  /// Declares that the option changes the scenario, which most modes of a command read (modes.h).
+  Option& changes_scenario() { return sets_scenario = true, *this; }
   Option& needs(const Option& other) { return needed.push_back(&other), *this; }
   Option& excludes(const Option& other) { return excluded.push_back(&other), *this; }
 
@@ -71,7 +73,7 @@ class Option {
   const std::string names;
   const Target target;
   const std::string help;
-  bool is_required = false, shows_default = false, repeats = false;
+  bool is_required = false, shows_default = false, repeats = false, sets_scenario = false;
   std::vector<std::string> choices;
   std::optional<std::pair<std::int64_t, std::int64_t>> whole_range;
   std::optional<std::pair<double, double>> number_range;

@@ -186,7 +186,8 @@ void declare_measured(Options& options, std::vector<std::string>& paths) {
            "learn from a run of yours: a scenario with a measured step time or peak memory, a log, "
            "FILE+LOG for a log and its scenario or configuration, a run's output folder, or a "
            "folder of these")
-      .may_repeat();
+      .may_repeat()
+      .changes_scenario();
 }
 
 void declare_set(Options& options, std::vector<std::string>& changes) {
@@ -195,7 +196,8 @@ void declare_set(Options& options, std::vector<std::string>& changes) {
            "change a field, such as plan.tp=4, topology.node.nic_bandwidth=\"200 Gb/s\", "
            "topology.wan[0].latency=\"5 ms\", topology=dgx-h200 or stack.gemm_efficiency=0.9; null "
            "removes it")
-      .may_repeat();
+      .may_repeat()
+      .changes_scenario();
 }
 
 void ScenarioArguments::declare_flags(std::span<const FieldFlag> flags, const char* group,
@@ -203,9 +205,12 @@ void ScenarioArguments::declare_flags(std::span<const FieldFlag> flags, const ch
   for (const FieldFlag& flag : flags) {
     FlagValue& value = flags_.emplace_back(FlagValue{.flag = &flag});
     if (flag.value != nullptr)
-      options.add(flag.names, value.is_on, flag.help).in_group(group);
+      options.add(flag.names, value.is_on, flag.help).in_group(group).changes_scenario();
     else
-      options.add(flag.names, value.text, flag.help).named_in(flag.category).in_group(group);
+      options.add(flag.names, value.text, flag.help)
+          .named_in(flag.category)
+          .in_group(group)
+          .changes_scenario();
   }
 }
 
@@ -217,7 +222,8 @@ void ScenarioArguments::declare(Options& options, const std::string& help) {
   options
       .add("--tokenizer", question_.tokenizer,
            "the tokenizer.json for the data set of --lengths (default: the model's)")
-      .in_group("Fine-tuning");
+      .in_group("Fine-tuning")
+      .changes_scenario();
   declare_flags(kRlFlags, "RL", options);
   declare_flags(kImageFlags, "Images", options);
   declare_set(options, question_.sets);
@@ -232,7 +238,8 @@ void ScenarioArguments::declare_plan(Options& options) {
       .add("--gradient-accumulation-steps", question_.accumulation_steps,
            "microbatches per step, instead of --global-batch-size")
       .between(1, 1'000'000)
-      .in_group("Parallel plan");
+      .in_group("Parallel plan")
+      .changes_scenario();
 }
 
 ScenarioArguments ScenarioArguments::with_switch(const std::string& name) const {
@@ -291,6 +298,12 @@ ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t nu
   question.flags = changes_of_flags();
   question.num_gpus = num_gpus;
   return resolve_aloud(std::move(question), library, is_quiet_);
+}
+
+WorkloadKind ScenarioArguments::kind(const Library& library) const {
+  Changes given = changes_of_flags();
+  given.insert(given.end(), question_.sets.begin(), question_.sets.end());
+  return kind_of(question_.scenario, given, library);
 }
 
 ScenarioSource resolve_aloud(Question question, const Library& library, bool is_quiet) {

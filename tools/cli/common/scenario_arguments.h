@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/question/question.h"
+#include "sim/question/workload.h"
 #include "sim/scenario/scenario.h"
 #include "tools/cli/common/options.h"
 
@@ -45,6 +45,11 @@ class ScenarioArguments {
   /// nonzero `num_gpus` is used in place of --gpus. Throws Error(kUsage) if there is neither a file
   /// nor a model and a topology.
   ScenarioSource source(const Library& library, std::int64_t num_gpus = 0) const;
+  Workload workload(const Library& library, std::int64_t num_gpus = 0) const {
+    return {source(library, num_gpus), library};
+  }
+  /// Returns the kind of that workload, without reading more than the scenario's file.
+  WorkloadKind kind(const Library& library) const;
   Scenario load(const Library& library) const { return source(library).load(library); }
 
   /// Returns a copy with the switch `name`, such as "--qlora", instead of any other flag for its

@@ -15,6 +15,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/named_by.h"
+#include "sim/question/workload.h"
 #include "sim/rl/rl_work.h"
 #include "sim/stepcast.h"
 #include "tools/cli/capture/profile_record.h"
@@ -92,7 +93,7 @@ std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
                                          const Library& library) {
   std::optional<Scenario> scenario;
   GpuChoice choice = arguments.gpu_choice;
-  if (is_rl_scenario(arguments.scenario, library)) {
+  if (kind_of(arguments.scenario, {}, library) == WorkloadKind::kRl) {
     const RlScenario rl = load_rl_scenario(arguments.scenario, library);
     const RlWork work = rl_work(rl);
     scenario = update_scenario(rl, work.lengths);
@@ -240,7 +241,7 @@ int transfer(const ProfileArguments& arguments) {
 
 int profile_command(const ProfileArguments& arguments) {
   if (arguments.overlap) return overlap(arguments);
-  if (is_captured_scenario(arguments.scenario, find_library())) {
+  if (kind_of(arguments.scenario, {}, find_library()) == WorkloadKind::kCaptured) {
     RecordProfileArguments of_record = arguments;
     of_record.gpu = arguments.gpu_choice.number;
     return profile_record(of_record);

@@ -1,5 +1,4 @@
-#include "tools/cli/search_offers.h"
-
+// stepcast search with limits or offers: the cluster and the number of its GPUs.
 #include <algorithm>
 #include <charconv>
 #include <cstdio>
@@ -10,21 +9,28 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/number_suffix.h"
+#include "sim/html/pages/offers_page.h"
 #include "sim/offers/offer_files.h"
-#include "sim/offers/replica_search.h"
+#include "sim/offers/offers_text.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/rl/rl_offers.h"
-#include "sim/rl/rl_scenario.h"
-#include "sim/workload/recorded_step.h"
 #include "tools/cli/capture/recapture.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/search/arguments.h"
 
 namespace stepcast::cli {
 namespace {
 
 /// Without any limit, the cheapest choice would be the fewest GPUs that fit, for years.
 constexpr const char* kAssumedDeadline = "90d";
+
+/// Returns --today, or the system's date.
+std::chrono::year_month_day date_of(const SearchArguments& arguments) {
+  const std::string& today = arguments.today;
+  if (today.empty()) return std::chrono::floor<std::chrono::days>(std::chrono::system_clock::now());
+  if (const auto day = parse_date(today)) return *day;
+  throw Error(ErrorKind::kUsage, "--today " + today + ": expected a date such as 2026-06-01");
+}
 
 /// Reads a duration such as "60d" or "2 weeks", or a date after `today`.
 Seconds deadline_of(const std::string& text, std::chrono::year_month_day today) {
@@ -56,14 +62,14 @@ Seconds deadline_of(const std::string& text, std::chrono::year_month_day today) 
 }
 
 /// `prices` is the text of --price, which has a price for each of --topologies or is empty.
-std::vector<Offer> named_offers(const OfferArguments& arguments, const std::string& prices,
+std::vector<Offer> named_offers(const SearchArguments& arguments, const std::string& prices,
                                 const Library& library, std::vector<std::string>& warnings) {
   std::vector<Offer> offers;
   const auto warn = [&](const std::string& line) {
     std::fprintf(stderr, "%s\n", line.c_str());
     warnings.push_back(line);
   };
-  for (const std::string& file : arguments.files)
+  for (const std::string& file : arguments.offers)
     for (Offer& offer : load_offers(file, warn)) offers.push_back(std::move(offer));
   std::vector<double> quotes;
   for (const std::string& price : split_at(prices, ","))
@@ -88,10 +94,10 @@ std::vector<Offer> named_offers(const OfferArguments& arguments, const std::stri
 }
 
 /// Sets the limits of `question`, and whether its GPU counts are searched.
-void choose_limits(OfferQuestion& question, const OfferArguments& arguments, bool lacks_size) {
+void choose_limits(OfferQuestion& question, const SearchArguments& arguments, bool lacks_size) {
   RunLimits& limits = question.limits;
   if (!arguments.deadline.empty())
-    limits.deadline = deadline_of(arguments.deadline, arguments.date());
+    limits.deadline = deadline_of(arguments.deadline, date_of(arguments));
   if (arguments.budget) limits.budget = Dollars(*arguments.budget);
   if (arguments.confidence) {
     if (!limits.any())
@@ -101,80 +107,18 @@ void choose_limits(OfferQuestion& question, const OfferArguments& arguments, boo
   question.searches_sizes = question.gpus.empty() && (limits.any() || lacks_size);
   limits.is_assumed =
       question.searches_sizes && !limits.any() && question.value_per_day == Dollars(0);
-  if (limits.is_assumed) limits.deadline = deadline_of(kAssumedDeadline, arguments.date());
+  if (limits.is_assumed) limits.deadline = deadline_of(kAssumedDeadline, date_of(arguments));
 }
 
-/// A capture needs some cluster, so a current GPU at its list price is not yet the user's choice.
-bool is_open_to_other_gpus(const Scenario& captured, const ScenarioArguments& arguments,
-                           const Library& library) {
-  const auto is_its_own = [&](const Offer& offer) {
-    return offer.topology == captured.topology.name;
-  };
-  return !arguments.has_changes() && !captured.own_prices &&
-         captured.device_profile.operators.empty() &&
-         std::ranges::any_of(current_offers(library), is_its_own);
-}
-
-void capture_again_for(OfferQuestion& question, const Scenario& captured, const Library& library) {
-  const std::string& file = captured.recorded->origin.file;
-  warn_if_outdated(captured);
-  if (const auto recipe = remembered_recipe(file))
-    question.capture = [=](const Topology& topology, std::int64_t gpus) {
-      return captured_again(file, *recipe, topology, gpus, {}, library);
-    };
-}
-
-}  // namespace
-
-std::vector<Option*> OfferArguments::declare(Options& options) {
-  std::vector<Option*> comparing = {
-      &options.add(
-          "--deadline", deadline,
-          "find the cheapest cluster, GPU count and plan that finish in this time, such as 60d, "
-          "12h or a date; without a cluster, the current GPUs are compared"),
-      &options
-           .add("--budget", budget,
-                "the most that the run may cost in USD, such as 500k; without --deadline, find the "
-                "fastest choice within it")
-           .number_in(0.01, 1e15),
-      &options
-           .add("--confidence", confidence,
-                "probability in percent with which the deadline and the budget must hold (default: "
-                "90)")
-           .number_in(50, 99),
-      &options
-           .add("--offers", files,
-                "compare the quotes in these JSON or CSV files, with the columns gpu (or topology) "
-                "and "
-                "price (per GPU hour), and optionally provider, name, term (on_demand, spot, "
-                "reserved, block or owned), valid_on (such as 2026-06-01) and source")
-           .separated_by(','),
-      &options
-           .add("--topologies", topologies,
-                "compare these clusters at the prices in their topology files, such as h100,b200")
-           .separated_by(',')};
-  options.add("--today", today,
-              "date from which deadlines and the age of prices are counted (default: today)");
-  return comparing;
-}
-
-std::chrono::year_month_day OfferArguments::date() const {
-  if (today.empty()) return std::chrono::floor<std::chrono::days>(std::chrono::system_clock::now());
-  if (const auto day = parse_date(today)) return *day;
-  throw Error(ErrorKind::kUsage, "--today " + today + ": expected a date such as 2026-06-01");
-}
-
-ScenarioSource complete_question(OfferQuestion& question, const OfferArguments& arguments,
-                                 ScenarioArguments scenario, const Library& library) {
+/// Gives `question` its scenario, offers and limits, and returns its workload. Unless
+/// `names_cluster` is set, a scenario's own cluster does not keep the current GPUs from being
+/// compared.
+Workload complete_question(OfferQuestion& question, const SearchArguments& arguments,
+                           bool names_cluster, const Library& library) {
+  ScenarioArguments scenario = arguments.scenario;
   choose_limits(question, arguments, scenario.leaves_open("num_gpus"));
   question.keeps_topology =
-      arguments.files.empty() && arguments.topologies.empty() && !scenario.leaves_open("topology");
-  std::optional<Scenario> captured;
-  if (is_captured_scenario(scenario.name(), library)) {
-    captured = load_scenario(scenario.name(), library);
-    question.keeps_topology &= !is_open_to_other_gpus(*captured, scenario, library);
-    capture_again_for(question, *captured, library);
-  }
+      arguments.offers.empty() && arguments.topologies.empty() && names_cluster;
   std::vector<std::string> warnings;
   if (!question.keeps_topology)
     question.offers = named_offers(arguments, scenario.take_flag("--price"), library, warnings);
@@ -194,17 +138,14 @@ ScenarioSource complete_question(OfferQuestion& question, const OfferArguments& 
   }
   if (!question.keeps_topology) {
     scenario = scenario.with_default_topology(question.offers.front().topology);
-    if (arguments.files.empty()) question.small_offers = small_gpu_offers(library);
+    if (arguments.offers.empty()) question.small_offers = small_gpu_offers(library);
   }
   if (std::ranges::adjacent_find(question.offers, std::not_equal_to(), &Offer::topology) !=
       question.offers.end())
     scenario.compare_several_clusters();
   if (question.searches_sizes || question.limits.any())
     scenario.leave_size_open({question.tokens.value_or(0)});
-  const std::int64_t gpus = captured                  ? 0
-                            : question.searches_sizes ? 1
-                            : question.gpus.empty()   ? 0
-                                                      : std::ranges::max(question.gpus);
+  const std::int64_t gpus = question.searches_sizes ? 1 : arguments.most_gpus();
   ScenarioSource source = scenario.source(library, gpus);
   for (std::string& warning : warnings) source.notes.warn(std::move(warning));
   for (const std::string& change : source.changes)
@@ -215,56 +156,84 @@ ScenarioSource complete_question(OfferQuestion& question, const OfferArguments& 
               ": the compared clusters would ignore it; use --topology, or compare topology files");
   if (question.limits.is_assumed)
     std::fprintf(stderr, "assuming --deadline %s\n", kAssumedDeadline);
-  // An RL scenario is loaded before its size is chosen.
-  if (source.is_rl(library) && gpus > 0 && scenario.name().empty())
-    source.changes.push_back("num_gpus=" +
-                             std::to_string(std::max<std::int64_t>(
-                                 gpus, 1 + number_set(source.changes, "rl.generation.gpus", 0))));
-  question.scenario = source.as_argument(library);
-  if (question.keeps_topology)
-    question.offers = {offer_of_topology(
-        captured ? load_scenario(question.scenario, library).topology
-        : source.is_rl(library)
-            ? load_rl_scenario(question.scenario, library).trainer.topology
-            : load_open_scenario(question.scenario, library, 1).scenario.topology)};
+  Workload workload(std::move(source), library);
+  if (gpus > 0 && scenario.name().empty()) workload = workload.loadable_on(gpus);
+  question.scenario = workload.source().as_argument(library);
+  if (question.keeps_topology) question.offers = {offer_of_topology(workload.trainer(1).topology)};
   if (std::ranges::none_of(question.offers, &Offer::has_price))
     throw Error(ErrorKind::kInput,
                 "topology \"" + question.offers.front().topology +
                     "\" has no price_per_gpu_hour; give one with --price or --offers");
-  return source;
+  return workload;
 }
 
-OfferComparison compare_aloud(OfferQuestion question, const Library& library) {
+OfferComparison compare_aloud(const Workload& workload, OfferQuestion question,
+                              const WorkloadOptions& options) {
   Activity activity("searching", Activity::Start::kEarly);
   question.now = [&](const std::string& cluster) { activity.now("searching " + cluster); };
   question.found = [&](const std::string& choice) { activity.report("searched " + choice); };
-  return (is_rl_scenario(question.scenario, library) ? compare_rl_offers : compare_offers)(question,
-                                                                                           library);
+  return workload.compare_offers(question, options);
 }
 
-Changes settings_of_choice(const OfferQuestion& question, const OfferComparison& comparison) {
+/// Returns the workload with the cluster, the price and the plan of the first choice.
+Workload first_choice(const Workload& workload, const OfferQuestion& question,
+                      const OfferComparison& comparison) {
   const PricedPlan& first = *comparison.first();
   const Offer& offer = comparison.offers[first.offer];
-  Changes settings = comparison.answers[first.answer].economies;
-  std::ranges::copy(comparison.answers[first.answer].settings, std::back_inserter(settings));
-  if (!question.keeps_topology) settings.push_back("topology=" + offer.topology);
+  Changes changes = workload.changes_to(comparison.answers[first.answer]);
+  if (!question.keeps_topology) changes.push_back("topology=" + offer.topology);
   if (!offer.file.empty())
-    settings.push_back("prices.price_per_gpu_hour=" + number_text(first.bill.price.value()) +
-                       " USD/h");
-  return settings;
+    changes.push_back("prices.price_per_gpu_hour=" + number_text(first.bill.price.value()) +
+                      " USD/h");
+  return workload.with(changes);
 }
 
-void save_captured_choice(const std::string& file, ScenarioSource source,
-                          const OfferQuestion& question, const OfferComparison& comparison,
-                          const Library& library) {
-  if (file.empty()) return;
-  const Scenario& chosen = *comparison.answers[comparison.first()->answer].scenario;
-  const RecordOrigin& record = chosen.recorded->origin;
-  for (const Changes& more : {changes_to_record(chosen, record.file, record.ranks, chosen.num_gpus),
-                              settings_of_choice(question, comparison)})
-    source.changes.insert(source.changes.end(), more.begin(), more.end());
-  if (question.tokens) source.changes.push_back("run.tokens=" + number_text(*question.tokens, 17));
-  write_output(file, source.as_argument(library));
+int choose_cluster(const SearchArguments& arguments, bool names_cluster,
+                   const WorkloadOptions& options, const Library& library) {
+  if (arguments.goal != "time")
+    throw Error(ErrorKind::kUsage, "--goal compares plans on one cluster; add --topology");
+  const auto today = date_of(arguments);
+  OfferQuestion question = arguments.offer_question();
+  const Workload workload = complete_question(question, arguments, names_cluster, library);
+  const LaunchOptions launch = arguments.launch_options(workload, 1);
+  OfferComparison comparison = compare_aloud(workload, question, options);
+  comparison.warnings = workload.source().notes.warnings();
+  arguments.print_result(arguments.json
+                             ? offers_json(comparison, today)
+                             : to_text(offers_document(comparison, today, arguments.detail())));
+  if (!arguments.page.empty()) write_output(arguments.page, offers_page(comparison, today));
+  if (!arguments.csv.empty()) write_output(arguments.csv, offers_csv(comparison));
+  const PricedPlan* const first = comparison.first();
+  if (first) arguments.write_best(first_choice(workload, question, comparison), launch);
+  const bool is_met = first && (first->meets_limits() || question.limits.is_assumed);
+  return is_met ? 0 : static_cast<int>(ErrorKind::kInfeasible);
+}
+
+/// A capture needs some cluster, so a current GPU at its list price is not yet the user's choice.
+bool is_open_to_other_gpus(const Scenario& captured, const ScenarioArguments& arguments,
+                           const Library& library) {
+  const auto is_its_own = [&](const Offer& offer) {
+    return offer.topology == captured.topology.name;
+  };
+  return !arguments.has_changes() && !captured.own_prices &&
+         captured.device_profile.operators.empty() &&
+         std::ranges::any_of(current_offers(library), is_its_own);
+}
+
+}  // namespace
+
+int search_clusters(const SearchArguments& arguments, const Library& library) {
+  return choose_cluster(arguments, !arguments.scenario.leaves_open("topology"),
+                        arguments.workload_options(), library);
+}
+
+int search_replicas(const SearchArguments& arguments, const Library& library) {
+  const Scenario captured = load_scenario(arguments.scenario.name(), library);
+  warn_if_outdated(captured);
+  WorkloadOptions options = arguments.workload_options();
+  options.replicas.capture = capture_again_for(captured, library);
+  return choose_cluster(arguments, !is_open_to_other_gpus(captured, arguments.scenario, library),
+                        options, library);
 }
 
 }  // namespace stepcast::cli

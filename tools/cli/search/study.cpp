@@ -1,12 +1,13 @@
-#include "tools/cli/search_study.h"
-
+// stepcast search for a study: many plan searches, spread over worker processes and machines.
 #include <algorithm>
 #include <memory>
 
 #include "sim/base/plain_text.h"
+#include "sim/base/quantity_text.h"
 #include "sim/study/sqlite_store.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/search/arguments.h"
 
 namespace stepcast::cli {
 namespace {
@@ -36,12 +37,24 @@ void report(const Study& study, const std::vector<StudyAnswer>& answers, bool js
             " failed because the worker process crashed twice; rerun the command to retry them");
 }
 
+/// Returns what an answer depends on besides the scenario.
+std::string options_text(const SearchArguments& arguments) {
+  std::string text = "goal " + arguments.goal;
+  for (const std::string& field : arguments.fixed) text += ", fixed " + field;
+  for (const std::string& field : arguments.freed) text += ", free " + field;
+  if (arguments.headroom != SearchArguments().headroom)
+    text += ", headroom " + number_text(arguments.headroom);
+  if (arguments.effort != 1) text += ", effort " + number_text(arguments.effort);
+  return text + (arguments.exhaustive ? ", exhaustive" : "");
+}
+
 }  // namespace
 
-int search_study(const std::string& file, StudyOptions options, const StudyArguments& arguments,
-                 bool json, const std::string& csv) {
-  const Study study = load_study(file);
-  const Library library = find_library();
+int search_study(const SearchArguments& arguments, const Library& library) {
+  const Study study = load_study(arguments.scenario.name());
+  StudyOptions options;
+  options.options_for = [&](const Scenario& asked) { return arguments.search_options(asked); };
+  options.options_text = options_text(arguments);
   options.workers = arguments.workers;
   if (arguments.merge) {
     if (arguments.store.empty())
@@ -49,7 +62,7 @@ int search_study(const std::string& file, StudyOptions options, const StudyArgum
                   "--merge needs --store, with the name that the shards were given");
     const std::unique_ptr<AnswerStore> store = open_store(arguments.store);
     merge_stores(arguments.store, *store);
-    report(study, known_answers(study, library, options, *store), json, csv);
+    report(study, known_answers(study, library, options, *store), arguments.json, arguments.csv);
     return 0;
   }
   options.shard = arguments.shard.empty() ? shard_of_environment() : parse_shard(arguments.shard);
@@ -65,7 +78,7 @@ int search_study(const std::string& file, StudyOptions options, const StudyArgum
     options.progress = [&](std::size_t done, std::size_t total) { progress.update(done, total); };
     answers = run_study(study, library, options, store.get());
   }
-  report(study, answers, json, csv);
+  report(study, answers, arguments.json, arguments.csv);
   return 0;
 }
 

@@ -1,4 +1,4 @@
-// The time and cost of training that HTML pages show for a prediction.
+// The time and cost of training that tables and pages show for a prediction.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-#include "sim/offers/replica_search.h"
+#include "sim/question/replica_search.h"
 
 #include <algorithm>
 #include <filesystem>
@@ -21,8 +21,10 @@ constexpr int kMostConfirmations = 3;
 
 class ReplicaSearch {
  public:
-  ReplicaSearch(const OfferQuestion& question, const Library& library, OfferComparison& comparison)
+  ReplicaSearch(const OfferQuestion& question, const ReplicaOptions& options,
+                const Library& library, OfferComparison& comparison)
       : question_(question),
+        options_(options),
         library_(library),
         comparison_(comparison),
         base_(load_scenario(question.scenario, library)),
@@ -41,7 +43,7 @@ class ReplicaSearch {
       for (const std::int64_t gpus : question_.gpus) visit(offer, gpus);
       if (tried_[offer].empty()) visit(offer, base_.num_gpus);
     }
-    for (int round = 0; round < kMostConfirmations && question_.capture; ++round) {
+    for (int round = 0; round < kMostConfirmations && options_.capture; ++round) {
       const auto winner = std::ranges::min(all, {}, [&](std::size_t o) { return key(o, best(o)); });
       const std::int64_t gpus = best(winner);
       ClusterAnswer& answer = comparison_.answers[tried_[winner].at(gpus)];
@@ -59,15 +61,19 @@ class ReplicaSearch {
     if (!question_.keeps_topology) changes.push_back("topology=" + answer.topology);
     if (question_.now) question_.now(answer.topology + ", " + counted(gpus, "GPU"));
     answer.scenario = load_changed_scenario(question_.scenario, library_, changes);
+    const RecordOrigin& origin = answer.scenario->recorded->origin;
+    answer.origin = {{"record", origin.file}, {"captured_gpus", origin.ranks}};
     const Report report = predict(*answer.scenario).report;
     const StageMemory& fullest = report.memory[report.fullest_stage];
     if (report.facts->tokens == 0)
       throw Error(ErrorKind::kInput, base_.file +
                                          ": the capture does not show the batch size, which a "
                                          "search needs; set capture.samples_per_step");
-    if (report.fit == Fit::kDoesNotFit)
+    const bool fits = report.fit != Fit::kDoesNotFit;
+    if (!fits || (options_.headroom > 0 && fullest.share() > 1 - options_.headroom))
       answer.refused = "the script needs " + to_text(fullest.reserved) + " of " +
                        to_text(report.memory_capacity) +
+                       (fits ? ", which leaves less than --headroom" : "") +
                        "; `stepcast tune --vary` tries its arguments";
     else
       answer.best = FoundPlan{.plan = {},
@@ -91,7 +97,7 @@ class ReplicaSearch {
   ClusterAnswer newly_captured(std::size_t offer, std::int64_t gpus) {
     try {
       auto& records = records_[topologies_[offer].device.generation];
-      RecordOrigin record{question_.capture(topologies_[offer], gpus), gpus};
+      RecordOrigin record{options_.capture(topologies_[offer], gpus), gpus};
       ClusterAnswer answer = predicted(offer, gpus, record);
       records.push_back(answer.scenario->recorded->origin);
       return answer;
@@ -113,7 +119,7 @@ class ReplicaSearch {
         if (error.kind() != ErrorKind::kInfeasible) throw;
         if (!refusal) refusal = refused(offer, gpus, error);
       }
-    may_capture &= question_.capture && gpus <= topologies_[offer].num_gpus();
+    may_capture &= options_.capture && gpus <= topologies_[offer].num_gpus();
     return may_capture ? newly_captured(offer, gpus) : *refusal;
   }
 
@@ -189,6 +195,7 @@ class ReplicaSearch {
   }
 
   const OfferQuestion& question_;
+  const ReplicaOptions& options_;
   const Library& library_;
   OfferComparison& comparison_;
   const Scenario base_;
@@ -211,9 +218,15 @@ std::vector<std::string> changes_to_record(const Scenario& base, const std::stri
   return changes;
 }
 
-std::vector<PricedPlan> search_replicas(const OfferQuestion& question, const Library& library,
-                                        OfferComparison& comparison) {
-  return ReplicaSearch(question, library, comparison).run();
+OfferComparison compare_replica_offers(const OfferQuestion& question, const ReplicaOptions& options,
+                                       const Library& library) {
+  OfferComparison comparison = empty_comparison(question, run_of(question, library));
+  comparison.workload = {.trial_nodes = 1,
+                         .how_to_time = " with stepcast capture --measure.",
+                         .has_fixed_batch = false};
+  comparison.plans = ReplicaSearch(question, options, library, comparison).run();
+  rank_by_money(comparison);
+  return comparison;
 }
 
 }  // namespace stepcast

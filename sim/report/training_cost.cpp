@@ -1,4 +1,4 @@
-#include "sim/html/pages/training_cost.h"
+#include "sim/report/training_cost.h"
 
 #include "sim/base/text/human_text.h"
 

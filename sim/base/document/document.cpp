@@ -1,0 +1,46 @@
+#include "sim/base/document/document.h"
+
+namespace stepcast {
+namespace {
+
+struct BlockText {
+  std::size_t width, margin;
+
+  std::string operator()(const Document::Title& title) const { return wrap_text(title.text, 0); }
+  std::string operator()(const Document::Heading& heading) const {
+    return "\n" + wrap_text(heading.text, 0);
+  }
+  std::string operator()(const Document::Paragraph& paragraph) const {
+    return "  " + wrap_text(paragraph.text, 2, paragraph.separator, paragraph.width);
+  }
+  /// A label that reaches the margin gets a line to itself.
+  std::string operator()(const Document::Line& line) const {
+    const std::string label = "  " + line.label;
+    const std::size_t hanging = line.text.starts_with("- ") ? 2 : 0;
+    return label +
+           (label.size() < margin ? std::string(margin - label.size(), ' ')
+                                  : "\n" + std::string(margin, ' ')) +
+           line.text.substr(0, hanging) +
+           wrap_text(line.text.substr(hanging), margin + hanging, line.separator, width);
+  }
+  std::string operator()(const Document::List& list) const {
+    std::string text;
+    for (const std::string& item : list.items) text += "  " + wrap_text(item, 4, " ", width);
+    return text;
+  }
+  std::string operator()(const Table& table) const { return to_text(table); }
+  std::string operator()(const Document::Figure&) const { return ""; }
+  std::string operator()(const Document::Group&) const { return ""; }
+  std::string operator()(const Document::Gap&) const { return "\n"; }
+};
+
+}  // namespace
+
+std::string to_text(const Document& document) {
+  std::string text;
+  for (const Document::Block& block : document.blocks())
+    text += std::visit(BlockText{document.width(), document.margin()}, block);
+  return text;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,46 @@
+// A table of a report, and its form in a terminal.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace stepcast {
+
+struct Table {
+  struct Column {
+    /// A title alone makes a column of numbers, which is aligned to the right.
+    Column(const char* name) : title(name) {}             // NOLINT(google-explicit-constructor)
+    Column(std::string name) : title(std::move(name)) {}  // NOLINT(google-explicit-constructor)
+
+    std::string title;
+    bool is_text = false;
+    std::size_t least_width = 0;  ///< aligns it with the same column of another table
+  };
+
+  struct Row {
+    /// If there are fewer cells than columns, the last cell spans the rest.
+    std::vector<std::string> cells;
+    std::vector<std::string> notes = {};  ///< lines below the row; a further column on a page
+    double bar = 0;  ///< the length of a bar after the row in a terminal, from 0 to 1
+    std::optional<std::size_t> colour = {};  ///< of the row's mark in a page's chart
+  };
+
+  std::vector<Column> columns;
+  std::vector<Row> rows = {};
+  std::string notes_title = {};  ///< of the column for the rows' notes on a page
+  std::size_t indent = 2;
+  bool has_header = true;  ///< A page always shows it.
+
+  Row& add(std::vector<std::string> cells) { return rows.emplace_back(Row{std::move(cells)}); }
+};
+
+/// Returns a column that is aligned to the left.
+Table::Column text_column(std::string title, std::size_t least_width = 0);
+Table::Column number_column(std::string title, std::size_t least_width);
+
+/// Pads every column to its widest cell.
+std::string to_text(const Table& table);
+
+}  // namespace stepcast

@@ -1,0 +1,92 @@
+#include "sim/question/workload.h"
+
+#include <algorithm>
+
+#include "sim/interop/exporters/launch.h"
+#include "sim/interop/verl/verl_export.h"
+#include "sim/predict/load/load_scenario.h"
+#include "sim/rl/rl_offers.h"
+#include "sim/search/training_changes.h"
+#include "sim/workload/recorded_step.h"
+
+namespace stepcast {
+
+WorkloadKind kind_of(const std::string& scenario, std::span<const std::string> changes,
+                     const Library& library) {
+  if (is_rl_scenario(scenario, library, changes)) return WorkloadKind::kRl;
+  return is_captured_scenario(scenario, library) ? WorkloadKind::kCaptured
+                                                 : WorkloadKind::kDescribed;
+}
+
+Workload Workload::with(const Changes& changes) const {
+  Workload changed = *this;
+  Changes& all = changed.source_.changes;
+  if (value_set(changes, "plan"))
+    std::erase_if(all, [](const std::string& change) { return change.starts_with("plan"); });
+  all.insert(all.end(), changes.begin(), changes.end());
+  return changed;
+}
+
+Workload Workload::loadable_on(std::int64_t gpus) const {
+  if (kind_ != WorkloadKind::kRl) return *this;
+  const std::int64_t pool = number_set(source_.changes, "rl.generation.gpus", 0);
+  return with({"num_gpus=" + std::to_string(std::max(gpus, 1 + pool))});
+}
+
+RlScenario Workload::rl() const {
+  RlScenario loaded = load_rl_scenario(source_.scenario, *library_, source_.changes);
+  loaded.trainer.input_warnings = source_.notes.warnings();
+  return loaded;
+}
+
+Scenario Workload::trainer(std::int64_t gpus) const {
+  switch (kind_) {
+    case WorkloadKind::kCaptured:
+      return scenario();
+    case WorkloadKind::kRl:
+      return rl().trainer;
+    case WorkloadKind::kDescribed:
+      break;
+  }
+  return source_.load_open(*library_, gpus).scenario;
+}
+
+OfferComparison Workload::compare_offers(const OfferQuestion& question,
+                                         const WorkloadOptions& options) const {
+  switch (kind_) {
+    case WorkloadKind::kCaptured:
+      return compare_replica_offers(question, options.replicas, *library_);
+    case WorkloadKind::kRl:
+      return compare_rl_offers(question, options.rl, *library_);
+    case WorkloadKind::kDescribed:
+      break;
+  }
+  return stepcast::compare_offers(question, *library_);
+}
+
+Changes Workload::changes_to(const ClusterAnswer& answer) const {
+  Changes changes =
+      kind_ == WorkloadKind::kCaptured
+          ? changes_to_record(*answer.scenario, answer.scenario->recorded->origin.file,
+                              answer.scenario->recorded->origin.ranks, answer.num_gpus)
+          : changes_to_plan(answer.best->plan);
+  for (const Changes* more : {&answer.economies, &answer.settings})
+    changes.insert(changes.end(), more->begin(), more->end());
+  return changes;
+}
+
+std::optional<Scenario> Workload::exported_trainer(std::int64_t gpus) const {
+  if (kind_ == WorkloadKind::kRl) return std::nullopt;
+  return source_.load_open(*library_, gpus).scenario;
+}
+
+std::string Workload::launch_script(const LaunchOptions& options) const {
+  return kind_ == WorkloadKind::kRl ? verl_script(rl(), options)
+                                    : stepcast::launch_script(scenario(), options);
+}
+
+Changes changes_to_plan(const Plan& plan) {
+  return {"num_gpus=" + std::to_string(plan.world_size()), plan_setting(plan), "published=null"};
+}
+
+}  // namespace stepcast

@@ -1,0 +1,393 @@
+#include "sim/report/report_document.h"
+
+#include <algorithm>
+#include <array>
+#include <functional>
+
+#include "sim/base/printed.h"
+#include "sim/base/quantity_text.h"
+#include "sim/base/text/human_text.h"
+#include "sim/base/version.h"
+#include "sim/report/evidence_report.h"
+#include "sim/report/facts_report.h"
+#include "sim/report/measured_report.h"
+#include "sim/report/report_text.h"
+#include "sim/scenario/rank_placement.h"
+#include "sim/topology/prices.h"
+
+namespace stepcast {
+namespace {
+
+constexpr std::size_t kReportWidth = 80;
+/// Smaller shares of the step or of the run are not shown.
+constexpr double kLeastShare = 0.0005;
+
+void add_shares(Document& document, const std::string& title,
+                const std::vector<std::pair<Share, std::size_t>>& shares, Seconds step) {
+  Table table{
+      .columns = {text_column(title, 29), number_column("share", 7), number_column("time", 9)},
+      .indent = 4,
+      .has_header = false};
+  for (const auto& [share, colour] : shares) {
+    Table::Row& row =
+        table.add({share.name, printed("%.1f %%", 100 * (share.time / step)), to_text(share.time)});
+    row.bar = share.time / step;
+    row.colour = colour;
+  }
+  if (!shares.empty()) document.table(std::move(table));
+}
+
+void add_stages(Document& document, const Report& report) {
+  // Two decimals of a GiB would show nothing of a tiny model.
+  constexpr Bytes kGibibyte(std::int64_t{1} << 30);
+  const bool is_tiny = std::ranges::all_of(
+      report.memory, [&](const StageMemory& stage) { return stage.peak.total < kGibibyte / 2; });
+  const std::string unit = is_tiny ? "MiB" : "GiB";
+  const auto cell = [&](Bytes size) {
+    return printed("%.2f", size / (is_tiny ? kGibibyte / 1024 : kGibibyte));
+  };
+  Table table{{text_column(unit), "params", "grads", "optim", "activ", "other", "peak", "reserved",
+               text_column("")}};
+  for (const StageMemory& stage : report.memory) {
+    const auto at_peak = [&](BufferCategory category) {
+      return stage.peak.at_peak[static_cast<std::size_t>(category)];
+    };
+    using enum BufferCategory;
+    table.add({stage.name, cell(at_peak(kParameters)), cell(at_peak(kGradients)),
+               cell(at_peak(kOptimizerState)), cell(at_peak(kActivations)),
+               cell(at_peak(kWorkspace) + at_peak(kCommunication)), cell(stage.peak.total),
+               cell(stage.reserved), std::string(name_of(stage.fit))});
+  }
+  document.table(std::move(table));
+  for (const StageMemory& stage : report.memory)
+    if (stage.on_host > Bytes(0))
+      document.paragraph(stage.name + ", in host memory: " + cell(stage.on_host) + " of " +
+                         cell(stage.host_capacity) + " " + unit + " per rank");
+}
+
+/// "16 x A100-SXM-80GB and 8 x H100-SXM-80GB"
+std::string devices_text(const Report& report) {
+  std::string text;
+  for (const DeviceUse& device : report.devices) {
+    if (device.gpus == 0) continue;
+    text += (text.empty() ? "" : " and ") + std::to_string(device.gpus) + " x " + device.name;
+  }
+  return text;
+}
+
+/// "data 80 %, pipeline 20 %"
+std::string loads_text(const HotLink& link) {
+  std::string text;
+  for (const auto& [group, share] : link.loads)
+    if (share >= 0.005)
+      text += (text.empty() ? "" : ", ") + group + printed(" %.0f %%", 100 * share);
+  return text;
+}
+
+void add_hot_links(Document& document, const std::vector<HotLink>& links) {
+  if (links.empty()) return;
+  document.paragraph("busiest links (bandwidth utilization over the whole step)");
+  document.figure("links");
+  for (const HotLink& link : links)
+    document.line(printed("  %-6s%5.1f %%", link.place.c_str(), 100 * link.busy),
+                  link.name + (link.alike > 1 ? ", one of " + std::to_string(link.alike) : "") +
+                      ": " + loads_text(link),
+                  ", ");
+}
+
+/// Returns the reserved memory of the stage with the most: "61 GiB (90 %: 52 GiB to 72 GiB)".
+std::string reserved_text(const Report& report) {
+  const StageMemory& fullest = report.memory[report.fullest_stage];
+  return to_text(fullest.reserved) + " (90 %: " + to_text(fullest.reserved_low) + " to " +
+         to_text(fullest.reserved_high) + ")";
+}
+
+/// Returns what the plan depends on to fit, if anything.
+std::string savings_text(const Report& report) {
+  if (report.fit == Fit::kTight && std::ranges::any_of(report.memory, &StageMemory::releases_cache))
+    return "it fits only if PyTorch releases the blocks that it caches for FSDP2; these "
+           "allocation retries slow the step and are not modeled";
+  if (report.fit == Fit::kMayFit && report.memory_savings.empty())
+    return "it exceeds the capacity by at most 1 %, less than the prediction's error";
+  std::string text;
+  for (const std::string& saving : report.memory_savings)
+    text += (text.empty() ? "not modeled: " : ", ") + saving;
+  return text;
+}
+
+/// Adds the job, its software, and what is needed to repeat the prediction.
+void add_headline(Document& document, const Scenario& scenario, const Report& report) {
+  const Topology& topology = scenario.topology;
+  document.title(scenario.name);
+  document.sentence(report.facts->model + " on " + devices_text(report) + " (" + topology.name +
+                    ")" + (scenario.stack.name.empty() ? "" : ", " + scenario.stack.name));
+  document.paragraph(report.facts->description, ", ");
+  // A topology called "X-wiring-Y" has only the links of the system X.
+  if (const std::size_t end = topology.name.find("-wiring-"); end != std::string::npos)
+    document.paragraph("topology: only the wiring is that of " + topology.name.substr(0, end) +
+                       "; the chips and their kernel times are " + topology.device.name);
+  if (!scenario.software.name.empty())
+    document.paragraph("software: " + software_of(scenario) +
+                       (scenario.newer_stack.empty()
+                            ? ""
+                            : "; for later versions use stack \"" + scenario.newer_stack + "\""));
+  std::string profiles = "profiles: " + scenario.device_profile.name;
+  for (const DeviceKind& kind : scenario.further_devices)
+    profiles += ", " + kind.device_profile.name;
+  if (!scenario.network_profile.name.empty()) profiles += ", " + scenario.network_profile.name;
+  document.paragraph(profiles + "; stepcast " + std::string(stepcast_version()));
+  document.input_warnings(scenario.input_warnings);
+  document.gap();
+}
+
+std::string servers_text(const ServersReport& servers) {
+  std::string text =
+      servers.fullest > 1 + 1e-9
+          ? "the most loaded one holds " + number_text(servers.fullest, 3) + " times the mean bytes"
+          : "evenly loaded";
+  if (servers.updates_per_s > 0)
+    text += "; " + number_text(servers.updates_per_s, 4) +
+            " replica updates per second; mean staleness " + number_text(servers.staleness, 3) +
+            " updates";
+  return text;
+}
+
+std::string sites_text(const SitesReport& sites) {
+  std::string text = "each sends " + to_text(sites.sent) + " to other sites in " +
+                     (sites.period == 1 ? "a step" : std::to_string(sites.period) + " steps");
+  if (sites.slowest_step > sites.usual_step)
+    text += "; the slowest step takes " + to_text(sites.slowest_step) + ", most others " +
+            to_text(sites.usual_step);
+  if (sites.gossip)
+    text += "; an update reaches all sites after " +
+            std::to_string(sites.gossip->exchanges_to_all) + " exchanges, spectral gap " +
+            number_text(1 - sites.gossip->left, 4);
+  return text;
+}
+
+void add_speed(Document& document, const Scenario& scenario, const Report& report) {
+  constexpr double kSmallestShownSigma = 0.02;
+  document.line("step time", step_time_text(report));
+  document.line("",
+                "50 %: " + to_text(report.step_time_p25) + " to " + to_text(report.step_time_p75));
+  if (const Published& published = scenario.published;
+      !published.is_own && published.step_time > Seconds(0)) {
+    document.line("published",
+                  to_text(published.step_time) +
+                      printed(", predicted %+.1f %%",
+                              100 * (report.expected_step_time / published.step_time - 1)));
+    if (document.shows(Detail::kVerbose)) document.line("", published.source);
+  }
+  document.lines(measured_lines(scenario, report));
+  document.lines(own_run_lines(scenario));
+  document.lines(evidence_lines(report));
+  if (const auto& open = report.open_switches;
+      !open.empty() && open.front().relative_sigma >= kSmallestShownSigma)
+    document.line("unset switch", printed("stack.%s matters most: +-%.0f %% of the step time",
+                                          open.front().key.c_str(),
+                                          100 * kSigmasOf90Percent * open.front().relative_sigma));
+  if (report.sites) document.line("sites", sites_text(*report.sites));
+  if (report.servers) document.line("servers", servers_text(*report.servers));
+  if (report.route_draws > 1 || report.draws_to > Seconds(0))
+    document.line(
+        "ECMP routing",
+        (report.route_draws > 1 ? printed("median of %d seeds, most of them ", report.route_draws)
+                                : "mean collisions; most hash seeds simulate to ") +
+            to_text(report.draws_from) + " to " + to_text(report.draws_to));
+  for (const std::string& note : report.network_notes) document.line("network", note);
+  if (!report.warning.empty()) document.line("warning", report.warning);
+  for (const Problem& doubt : report.facts->doubts) document.line("warning", doubt.text());
+  if (report.num_nodes > 1 || report.idle_gpus > 0)
+    document.line("placement", placement_text(scenario));
+  if (report.facts->tokens > 0)
+    document.line(report.facts->unit + "/s", with_thousands(report.expected_tokens_per_s()));
+  document.lines(feature_lines(report));
+  if (report.model_flops_utilization > 0) document.line("utilization", utilization_text(report));
+}
+
+/// "15.3 USD rent, 6.27 kWh, 0.627 USD electricity"; what has no price is left out.
+std::string bill(Dollars rent, Dollars network, Joules energy, Dollars electricity) {
+  std::string text = rent > Dollars(0) ? to_text(rent) + " rent, " : "";
+  if (network > Dollars(0)) text += to_text(network) + " network, ";
+  text += to_text(energy);
+  return text + (electricity > Dollars(0) ? ", " + to_text(electricity) + " electricity" : "");
+}
+
+std::string source_of_prices(const Scenario& scenario) {
+  const Topology& topology = scenario.topology;
+  if (topology.price_per_gpu_hour == DollarsPerHour{} &&
+      topology.electricity_price == DollarsPerJoule{})
+    return "no prices given: set \"prices\" in the scenario";
+  const PriceFacts& facts = topology.price_facts;
+  if (!facts.valid_on.empty() || facts.high > DollarsPerHour{}) return rent_summary(topology);
+  return scenario.own_prices ? "prices from the scenario" : "prices assumed: see the topology";
+}
+
+void add_money(Document& document, const Report& report) {
+  const auto bill_of = [&](double steps) {
+    return bill(report.rent_per_step * steps, report.network_per_step * steps,
+                report.energy_per_step * steps, report.electricity_per_step * steps);
+  };
+  document.line("per step", bill_of(1), ", ");
+  if (report.run || report.facts->tokens == 0) return;
+  const double count = report.facts->counts_tokens() ? 1e12 : 1e9;
+  const double steps = report.steps_per_trillion_tokens * (count / 1e12);
+  document.line("per " + count_text(count) + " " + report.facts->unit,
+                duration_text(report.expected_step_time * steps) + ", " + bill_of(steps), ", ");
+}
+
+void add_assumptions(Document& document, const Report& report) {
+  const char* label = "memory assumes";
+  for (const MemoryAssumption& assumption : report.facts->memory_assumptions)
+    document.line(std::exchange(label, ""), "- " + assumption.text);
+}
+
+/// Adds "66.9 days of training, 5 days of restarts, ...", with the largest loss first.
+void add_run(Document& document, const Scenario& scenario, const Report& report) {
+  const WholeRun& run = *report.run;
+  const std::string label = run_length_text(scenario.run, report.facts->unit);
+  if (!run.ends)
+    return document.line(label,
+                         "never finishes: failures are too frequent to reach the next checkpoint");
+  std::vector<std::pair<Seconds, std::string>> losses = {{run.restarts, "of restarts"},
+                                                         {run.repeated, "of repeated work"},
+                                                         {run.saving, "of saving checkpoints"},
+                                                         {run.planned_stops, "of planned stops"}};
+  std::ranges::stable_sort(losses, std::ranges::greater(), &std::pair<Seconds, std::string>::first);
+  std::string parts = duration_text(run.time) + ": " + duration_text(run.training) + " of training";
+  for (const auto& [time, what] : losses)
+    if (time / run.time >= kLeastShare) parts += ", " + duration_text(time) + " " + what;
+  if (scenario.run.counts_epochs())  // A short run loses next to nothing.
+    parts = (run.goodput() > 0.99 ? duration_text(run.time) : parts) + ", " +
+            with_thousands(run.steps) + (run.steps == 1 ? " step, " : " steps, ") +
+            count_text(run.tokens) + " " + report.facts->unit;
+  document.line(label, parts, ", ");
+  document.line(
+      "", bill(run.rent, run.network, run.energy, scenario.topology.electricity_price * run.energy),
+      ", ");
+  if (run.between_failures < run.time)
+    document.line("", "fails every " + duration_text(run.between_failures) + " (" +
+                          scenario.run.failures + "); save every " +
+                          duration_text(run.checkpoint_interval));
+}
+
+void add_breakdown(Document& document, const Report& report) {
+  document.gap();
+  document.page_heading("Step time breakdown");
+  document.paragraph("time breakdown (mean over ranks) of the simulated step, " +
+                     to_text(report.step_time));
+  document.figure("step");
+  add_shares(document, "kernels", shown_shares(report, false), report.step_time);
+  document.paragraph("idle");
+  add_shares(document, "waiting for", shown_shares(report, true), report.step_time);
+  if (report.devices.size() == 1) return;
+  std::vector<std::pair<Share, std::size_t>> devices;
+  for (const DeviceUse& device : report.devices)
+    if (device.gpus > 0 && device.compute / report.step_time >= kLeastShare)
+      devices.push_back({{std::to_string(device.gpus) + " x " + device.name, device.compute}, 0});
+  document.paragraph("busy");
+  add_shares(document, "GPUs", devices, report.step_time);
+}
+
+void add_memory(Document& document, const Scenario& scenario, const Report& report) {
+  const Published& published = scenario.published;
+  const bool has_published = !published.is_own && published.peak_memory > Bytes(0);
+  document.gap();
+  document.page_heading("Memory of each stage");
+  document.sentence("memory per rank: " + reserved_text(report) + " of " +
+                    to_text(report.memory_capacity) + ", " + std::string(name_of(report.fit)) +
+                    (has_published ? "; published " + to_text(published.peak_memory) : ""));
+  document.paragraph(savings_text(report));
+  // The page's chart comes with a table of every category.
+  document.shows(Detail::kPage) ? document.figure("memory") : add_stages(document, report);
+}
+
+void add_peak(Document& document, const Report& report) {
+  const StageMemory& fullest = report.memory[report.fullest_stage];
+  document.sentence("peak of " + fullest.name + ": " + fullest.peak.cause);
+  Table table{.columns = {text_column("tensors", 40), number_column("size", 9)},
+              .indent = 4,
+              .has_header = false};
+  for (const auto& [name, size] : fullest.peak.largest) table.add({name, to_text(size)});
+  document.table(std::move(table));
+}
+
+}  // namespace
+
+std::string step_time_text(const Report& report) {
+  return to_text(report.expected_step_time) + "   (90 %: " + to_text(report.step_time_low) +
+         " to " + to_text(report.step_time_high) + ", " + std::string(name_of(report.grade)) + ")";
+}
+
+std::vector<std::pair<Share, std::size_t>> shown_shares(const Report& report, bool is_idle) {
+  // Kernels get cool colors and waits get warm ones. Small shares have the last color.
+  constexpr std::array<std::size_t, 5> kCool = {0, 5, 2, 8, 6}, kWarm = {1, 7, 3, 4, 9};
+  std::vector<std::pair<Share, std::size_t>> shown;
+  for (const Share& share : is_idle ? report.idle : report.compute)
+    if (share.time / report.step_time >= kLeastShare)
+      shown.emplace_back(share,
+                         (is_idle ? kWarm : kCool)[std::min(shown.size(), kCool.size() - 1)]);
+  return shown;
+}
+
+std::string utilization_text(const Report& report) {
+  const double speed = report.expected_speed();
+  return printed("MFU %.1f %%, HFU %.1f %%; %s per GPU", 100 * report.expected_mfu(),
+                 100 * speed * report.hardware_flops_utilization,
+                 to_text(report.causal_rate_per_gpu() * speed).c_str());
+}
+
+Document report_document(const Scenario& scenario, const Report& report, Detail detail) {
+  Document document(detail, kReportWidth);
+  add_headline(document, scenario, report);
+  document.figure("answer");
+  if (report.facts->is_fine_tuning)  // Whether it fits is then the first question.
+    document.line("memory", std::string(name_of(report.fit)) + ": " +
+                                to_text(report.memory[report.fullest_stage].reserved) + " of " +
+                                to_text(report.memory_capacity) + " per GPU");
+  add_assumptions(document, report);
+  add_speed(document, scenario, report);
+  add_money(document, report);
+  if (report.run) add_run(document, scenario, report);
+  document.line("", "(" + source_of_prices(scenario) + ")");
+  add_breakdown(document, report);
+  document.figure("timeline");
+  add_hot_links(document, report.hot_links);
+  if (report.facts->has_memory) add_memory(document, scenario, report);
+  if (report.run) document.figure("run");
+  return document;
+}
+
+std::string report_table(const Scenario& scenario, const Report& report) {
+  return to_text(report_document(scenario, report, Detail::kUsual));
+}
+
+std::string hot_links_text(const std::vector<HotLink>& links) {
+  Document document(Detail::kUsual, kReportWidth);
+  add_hot_links(document, links);
+  return to_text(document);
+}
+
+std::string peak_table(const Report& report) {
+  Document document(Detail::kUsual);
+  add_peak(document, report);
+  return to_text(document);
+}
+
+std::string memory_table(const Scenario& scenario, const Report& report) {
+  Document document(Detail::kUsual, kReportWidth);
+  add_headline(document, scenario, report);
+  document.sentence("reserved " + reserved_text(report) + "; capacity " +
+                    to_text(report.memory_capacity) + ", " + std::string(name_of(report.fit)));
+  document.lines(measured_lines(scenario, report));
+  document.lines(own_run_lines(scenario));
+  document.paragraph(savings_text(report));
+  add_assumptions(document, report);
+  document.lines(feature_lines(report));
+  add_stages(document, report);
+  document.gap();
+  add_peak(document, report);
+  return to_text(document);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,21 @@
+// Describes a predicted step for people: first what was asked for, then why.
+#pragma once
+
+#include <vector>
+
+#include "sim/base/document/document.h"
+#include "sim/predict/result/step_report.h"
+
+namespace stepcast {
+
+/// Its figures are "answer", "step", "timeline", "links", "memory" and "run".
+Document report_document(const Scenario& scenario, const Report& report, Detail detail);
+
+/// Returns "2.1 s   (90 %: 1.7 s to 2.8 s, fitted)".
+std::string step_time_text(const Report& report);
+
+/// Returns the shares of the step that a report shows, those of kernels or those of waits, each
+/// with its color.
+std::vector<std::pair<Share, std::size_t>> shown_shares(const Report& report, bool is_idle);
+
+}  // namespace stepcast

@@ -1,0 +1,30 @@
+// Declares which flags each mode of a command reads, so that none is silently ignored.
+#pragma once
+
+#include <array>
+#include <string_view>
+
+#include "sim/base/error.h"
+#include "tools/cli/common/options.h"
+
+namespace stepcast::cli {
+
+/// Each text has long names of flags, separated by spaces.
+using FlagLists = std::array<std::string_view, 5>;
+/// Stands for --set, --measured and the flags that set a scenario's fields.
+inline constexpr std::string_view kScenarioFlags = "SCENARIO";
+
+/// A flag that a mode neither reads nor ignores is rejected.
+struct Mode {
+  std::string_view name;  ///< completes "--top has no effect on ..."
+  FlagLists reads;
+  /// A release has accepted these without reading them, so they get only a warning.
+  FlagLists ignores = {};
+  std::string_view advice = {};  ///< follows the rejection of a flag
+  ErrorKind rejection = ErrorKind::kUsage;
+};
+
+/// Warns of the given flags that `mode` ignores, and throws for those that it rejects.
+void check_flags(const Mode& mode, const Options& options);
+
+}  // namespace stepcast::cli

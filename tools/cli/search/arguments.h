@@ -1,0 +1,72 @@
+// The arguments of `stepcast search`, and what its modes make of them.
+#pragma once
+
+#include <chrono>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/question/workload.h"
+#include "tools/cli/common/launch_arguments.h"
+#include "tools/cli/common/scenario_arguments.h"
+
+namespace stepcast::cli {
+
+struct SearchArguments {
+  ScenarioArguments scenario;
+  std::vector<std::string> gpus, fixed, freed, vary;
+  std::string goal = "time";
+  std::string why;
+  double within = 5, headroom = 100 * SearchOptions().headroom, effort = 1;
+  std::int64_t top = 10;
+  std::optional<double> time_limit, tokens, value_per_day;
+  bool exhaustive = false, variants = false, verbose = false;
+  bool json = false, launch = false;
+  std::string page, csv, output;
+  LaunchArguments script;
+  /// These choose among clusters: the files of --offers, and clusters at their own prices.
+  std::vector<std::string> offers, topologies;
+  std::string deadline, today;
+  std::optional<double> budget, confidence;
+  /// These belong to a study.
+  std::string store, shard;
+  bool merge = false;
+  int workers = 0;
+  const Option* headroom_option = nullptr;
+
+  void declare(Options& options);
+
+  /// Returns whether the command has quotes or limits for a whole run.
+  bool prices_a_run() const { return !offers.empty() || !deadline.empty() || budget || confidence; }
+  std::vector<std::int64_t> gpu_counts() const;
+  /// Returns the largest of --gpus, or 0.
+  std::int64_t most_gpus() const;
+  Detail detail() const { return verbose ? Detail::kVerbose : Detail::kUsual; }
+
+  SearchOptions search_options(const Scenario& question) const;
+  WorkloadOptions workload_options() const;
+  /// The result keeps a reference to these arguments.
+  OfferQuestion offer_question() const;
+
+  /// Returns the options of --launch, or throws if the workload cannot be exported.
+  LaunchOptions launch_options(const Workload& workload, std::int64_t num_gpus) const;
+  /// Prints the result. It goes to standard error if a script or a scenario takes standard output.
+  void print_result(const std::string& text) const;
+  /// Saves and launches the recommended job, as far as the command asks for that.
+  void write_best(const Workload& best, const LaunchOptions& launch_options) const;
+};
+
+/// These are the modes. Each returns the exit code.
+int search_plans(const SearchArguments& arguments, const Library& library);
+int search_rl_settings(const SearchArguments& arguments, const Library& library);
+int search_clusters(const SearchArguments& arguments, const Library& library);
+int search_replicas(const SearchArguments& arguments, const Library& library);
+int search_networks(const SearchArguments& arguments, const Library& library);
+int search_script_arguments(const SearchArguments& arguments, const Library& library);
+int search_study(const SearchArguments& arguments, const Library& library);
+
+/// Returns whether a command asks only which of several --topologies with the same GPU is the
+/// better network: it has one GPU count, and no run, limit or offer to price.
+bool names_networks_alone(const SearchArguments& arguments, const Library& library);
+
+}  // namespace stepcast::cli

@@ -1,0 +1,144 @@
+// stepcast search on one cluster: the best parallel plan.
+#include <algorithm>
+#include <cstdio>
+#include <utility>
+
+#include "sim/base/plain_text.h"
+#include "sim/frameworks/framework_rules.h"
+#include "sim/html/pages/search_page.h"
+#include "sim/search/search_text.h"
+#include "sim/search/training_changes.h"
+#include "tools/cli/commands.h"
+#include "tools/cli/common/adapter_advice.h"
+#include "tools/cli/common/progress.h"
+#include "tools/cli/search/arguments.h"
+
+namespace stepcast::cli {
+namespace {
+
+std::vector<OpenScenario> questions_of(const SearchArguments& arguments,
+                                       const ScenarioSource& source, const Library& library) {
+  std::vector<OpenScenario> questions;
+  const auto add = [&](std::int64_t gpus) { questions.push_back(source.load_open(library, gpus)); };
+  for (const std::int64_t gpus : arguments.gpu_counts()) add(gpus);
+  if (questions.empty()) add(0);
+  for (OpenScenario& open : questions) {
+    open.scenario.run.tokens = arguments.tokens.value_or(open.scenario.run.tokens);
+    const Topology& topology = open.scenario.topology;
+    if (open.scenario.num_gpus > topology.num_gpus())
+      throw Error(ErrorKind::kInfeasible,
+                  {{.file = open.scenario.file,
+                    .path = "num_gpus",
+                    .message = "= " + std::to_string(open.scenario.num_gpus) + ": " +
+                               topology.name + " has " + counted(topology.num_gpus(), "GPU") +
+                               "; use fewer, or a cluster with more nodes"}});
+  }
+  return questions;
+}
+
+SearchResult search_aloud(const std::vector<OpenScenario>& questions, SearchOptions options) {
+  Activity activity("bounding plans", Activity::Start::kEarly);
+  options.progress = [&](std::size_t done, std::size_t total) {
+    activity.now(total == 0 ? "bounding plans: " + std::to_string(done)
+                            : "simulating plans: " + std::to_string(done + 1) + " of at most " +
+                                  std::to_string(total));
+  };
+  return search(questions, options);
+}
+
+/// Searches for the best plan of the command `changed`.
+std::optional<FittingRun> fitting_plan(const SearchArguments& arguments,
+                                       const ScenarioArguments& changed) {
+  const Library library = find_library();
+  const std::vector<OpenScenario> questions =
+      questions_of(arguments, changed.source(library, arguments.most_gpus()), library);
+  SearchOptions options = arguments.search_options(questions.front().scenario);
+  options.top = 1;
+  options.within = 0;
+  options.exhaustive = false;
+  const SearchResult result = search(questions, options);
+  if (result.plans.empty()) return std::nullopt;
+  const FoundPlan& best = result.plans.front();
+  return FittingRun{set_options(result.economies[best.question]), *best.report};
+}
+
+/// Says on how many GPUs a plan fits, if the cluster has them, and whether adapters would.
+[[noreturn]] void refuse_all(const SearchArguments& arguments, const SearchResult& result,
+                             SearchOptions options) {
+  if (options.time_limit) *options.time_limit -= result.seconds;
+  const Scenario& scenario = result.questions.back();
+  if (result.counts.failed > 0) throw Error(ErrorKind::kUnsupported, result.failure);
+  std::string text = ": no plan fits in memory on " + counted(scenario.num_gpus, "GPU");
+  const Activity activity("looking for a number of GPUs that fits", Activity::Start::kEarly);
+  if (!result.complete)
+    text += " among those tried within --time-limit; raise it";
+  else if (const auto fit = smallest_fit(scenario, options))
+    text += "; one fits on " + std::to_string(fit->num_gpus) + ": " + to_text(fit->plan);
+  else if (options.time_limit)
+    text += "; without --time-limit, search also looks for a number of GPUs that fits";
+  else
+    text += ", nor on any larger part of " + scenario.topology.name +
+            " that was tried; use GPUs with more memory, or a cluster with more nodes";
+  if (constexpr std::int64_t kLongSequence = 32768;
+      is_data_parallel_only(options.techniques.framework) &&
+      scenario.training.seq_len >= kLongSequence)
+    text +=
+        "; --free framework also tries context parallelism, which Accelerate runs but stepcast "
+        "does not export";
+  if (!options.time_limit)
+    text += adapter_advice(arguments.scenario, scenario, [&](const ScenarioArguments& changed) {
+      return fitting_plan(arguments, changed);
+    });
+  throw Error(ErrorKind::kInfeasible, {{.file = scenario.file, .path = "plan", .message = text}});
+}
+
+/// Compares the best plan like `pattern` with the winner, even if the framework has no such plan.
+std::string answer_why(const std::string& pattern, const std::vector<OpenScenario>& questions,
+                       SearchOptions options, const SearchResult& result) {
+  options.pattern = read_plan_pattern(pattern);
+  options.techniques.add(options.pattern.values);
+  options.top = 1;
+  options.within = 0;
+  try {
+    return why_text(result, search_aloud(questions, options));
+  } catch (const Error& error) {
+    const Framework framework = std::exchange(options.techniques.framework, Framework::kAny);
+    if (framework == Framework::kAny ||
+        (error.kind() != ErrorKind::kInfeasible && error.kind() != ErrorKind::kUnsupported))
+      throw;
+    return why_text(result, search_aloud(questions, options)) + "  " +
+           std::string(name_of(framework)) + " cannot run such a plan.\n";
+  }
+}
+
+}  // namespace
+
+int search_plans(const SearchArguments& arguments, const Library& library) {
+  const Workload workload = arguments.scenario.workload(library, arguments.most_gpus());
+  if (arguments.tokens && arguments.gpus.empty() && arguments.scenario.leaves_open("num_gpus"))
+    std::fputs("to find the number of GPUs instead, add --deadline or --budget\n", stderr);
+  if (arguments.value_per_day && arguments.goal != "rent")
+    throw Error(ErrorKind::kUsage,
+                "--value-per-day trades training time against cost: use it with --goal rent, "
+                "--offers or --topologies");
+  const std::vector<OpenScenario> questions = questions_of(arguments, workload.source(), library);
+  const Scenario& first = questions.front().scenario;
+  const LaunchOptions launch = arguments.launch_options(workload, first.num_gpus);
+  const SearchOptions options = arguments.search_options(first);
+  SearchOptions with_safer_plan = options;
+  with_safer_plan.finds_supported = true;
+  const SearchResult result = search_aloud(questions, with_safer_plan);
+  if (result.plans.empty()) refuse_all(arguments, result, options);
+  arguments.print_result(arguments.json ? search_json(result)
+                                        : to_text(search_document(result, arguments.detail())));
+  if (!arguments.page.empty()) write_output(arguments.page, search_page(result));
+  if (!arguments.csv.empty()) write_output(arguments.csv, search_csv(result));
+  const FoundPlan& best = result.plans.front();
+  arguments.write_best(
+      workload.with(changes_to_plan(best.plan)).with(result.economies[best.question]), launch);
+  if (arguments.why.empty()) return 0;
+  print("\n  " + arguments.why + ": " + answer_why(arguments.why, questions, options, result));
+  return 0;
+}
+
+}  // namespace stepcast::cli

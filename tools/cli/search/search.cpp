@@ -1,0 +1,118 @@
+// stepcast search: chooses the mode that the workload and the flags ask for.
+#include <memory>
+
+#include "sim/study/study.h"
+#include "tools/cli/commands.h"
+#include "tools/cli/common/modes.h"
+#include "tools/cli/search/arguments.h"
+
+namespace stepcast::cli {
+namespace {
+
+struct SearchMode {
+  Mode flags;
+  int (*run)(const SearchArguments&, const Library&);
+};
+
+constexpr std::string_view kResult =
+    "--json --report --output --launch --checkpoint --dataset --steps";
+constexpr std::string_view kPurchase =
+    "--deadline --budget --confidence --offers --topologies --today --value-per-day --gpus "
+    "--tokens --goal --csv";
+constexpr std::string_view kPlanSpace = "--fix --free --effort";
+
+constexpr SearchMode kPlans = {
+    {.name = "a search for a plan",
+     .reads = {kScenarioFlags, kResult, kPlanSpace,
+               "--gpus --tokens --goal --value-per-day --within --headroom --time-limit "
+               "--exhaustive --variants --verbose --top --why --csv"},
+     .ignores = {"--today"}},
+    search_plans};
+constexpr SearchMode kRlSettings = {
+    {.name = "an RL search on one cluster",
+     .reads = {kScenarioFlags, kResult, "--gpus --tokens --headroom --exhaustive --top"},
+     .ignores = {"--goal --value-per-day --today --free --within --effort --time-limit --variants "
+                 "--verbose"},
+     .advice = "--topologies compares several clusters"},
+    search_rl_settings};
+constexpr SearchMode kClusters = {
+    {.name = "a comparison of clusters",
+     .reads = {kScenarioFlags, kResult, kPurchase, kPlanSpace,
+               "--within --headroom --time-limit --exhaustive --verbose"},
+     .ignores = {"--top --variants"},
+     .advice = "to compare plans on one cluster, add --topology"},
+    search_clusters};
+constexpr SearchMode kRlClusters = {
+    {.name = "a comparison of clusters for RL",
+     .reads = {kScenarioFlags, kResult, kPurchase, "--headroom --exhaustive --verbose"},
+     .ignores = {kPlanSpace, "--within --time-limit --top --variants"}},
+    search_clusters};
+constexpr SearchMode kReplicas = {
+    {.name = "a comparison of clusters for a capture",
+     .reads = {kScenarioFlags, kResult, kPurchase, "--headroom --verbose"},
+     .ignores = {kPlanSpace, "--within --time-limit --exhaustive --top --variants"}},
+    search_replicas};
+constexpr SearchMode kNetworks = {
+    {.name = "a comparison of networks",
+     .reads =
+         {kScenarioFlags, kResult, kPlanSpace,
+          "--vary --topologies --gpus --goal --csv --within --headroom --time-limit --exhaustive"},
+     .ignores = {"--today --price --epochs --top --variants --verbose"},
+     .advice = "--vary compares them by step time and cost per token, for one number of GPUs"},
+    search_networks};
+constexpr SearchMode kScriptArguments = {
+    {.name = "a comparison of a script's arguments",
+     .reads = {kScenarioFlags, "--vary --goal --within --json --report --csv --output"},
+     .ignores = {kPlanSpace,
+                 "--tokens --value-per-day --today --headroom --time-limit --exhaustive --variants "
+                 "--verbose --top --why --launch --checkpoint --dataset --steps"},
+     .advice = "ask that of a capture with the best arguments, which -o saves"},
+    search_script_arguments};
+constexpr SearchMode kStudy = {
+    {.name = "a study",
+     .reads = {kPlanSpace,
+               "--goal --headroom --exhaustive --json --csv --store --shard --merge --workers"},
+     .ignores = {"--today --tokenizer --within --variants --verbose --top"},
+     .advice = "change its scenario, list num_gpus and topology in its \"vary\", and write its "
+               "results with --csv"},
+    search_study};
+
+const SearchMode& mode_of(const SearchArguments& arguments, const Library& library) {
+  const ScenarioArguments& asked = arguments.scenario;
+  if (is_study(asked.name())) return kStudy;
+  if (!arguments.vary.empty())
+    return kind_of(asked.name(), {}, library) == WorkloadKind::kCaptured ? kScriptArguments
+                                                                         : kNetworks;
+  const bool compares_clusters = arguments.prices_a_run() || !arguments.topologies.empty() ||
+                                 (asked.leaves_open("topology") && !asked.leaves_open("model"));
+  switch (asked.kind(library)) {
+    case WorkloadKind::kCaptured:
+      return kReplicas;
+    case WorkloadKind::kRl:
+      return compares_clusters ? kRlClusters : kRlSettings;
+    case WorkloadKind::kDescribed:
+      break;
+  }
+  if (names_networks_alone(arguments, library)) return kNetworks;
+  return compares_clusters ? kClusters : kPlans;
+}
+
+int search_command(const SearchArguments& arguments, const Options& options) {
+  if (arguments.script.any() && !arguments.launch)
+    throw Error(ErrorKind::kUsage,
+                "--checkpoint, --dataset and --steps apply to the script; add --launch");
+  const Library library = find_library();
+  const SearchMode& mode = mode_of(arguments, library);
+  check_flags(mode.flags, options);
+  return mode.run(arguments, library);
+}
+
+}  // namespace
+
+void add_search(Options& options, std::function<int()>& run) {
+  const auto arguments = std::make_shared<SearchArguments>();
+  arguments->declare(options);
+  run = [arguments, &options] { return search_command(*arguments, options); };
+}
+
+}  // namespace stepcast::cli
