@@ -8,6 +8,7 @@ option(STEPCAST_WERROR "treat warnings as errors, for development and CI" OFF)
 set(STEPCAST_MODULES "" CACHE STRING
     "modules under development (tools/test MODULE): they and their tests compile file by file, with -Werror")
 set(STEPCAST_SANITIZE OFF CACHE STRING "ON: address and undefined-behaviour sanitizers; thread: data races")
+option(STEPCAST_CCACHE "compile through ccache, where it is found" ${PROJECT_IS_TOP_LEVEL})
 option(STEPCAST_FUZZ "libFuzzer targets of the parsers, with clang (tools/fuzz)" OFF)
 option(STEPCAST_KERNELS "kernels that run: stepcast live, profile and collective --live"
        ${PROJECT_IS_TOP_LEVEL})
@@ -68,6 +69,13 @@ if(STEPCAST_SANITIZE)
   endif()
   add_compile_options("$<$<COMPILE_LANGUAGE:CXX>:-fsanitize=${sanitizers};-fno-sanitize-recover=all;-fno-omit-frame-pointer>")
   add_link_options(-fsanitize=${sanitizers})
+endif()
+
+# These settings let ccache keep what uses precompiled headers, and spare it the preprocessor on a miss.
+find_program(STEPCAST_CCACHE_PROGRAM ccache)
+if(STEPCAST_CCACHE AND STEPCAST_CCACHE_PROGRAM AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
+  set_property(GLOBAL PROPERTY RULE_LAUNCH_COMPILE
+               "env CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros ${STEPCAST_CCACHE_PROGRAM}")
 endif()
 
 # Links ten times as fast, where it is installed.

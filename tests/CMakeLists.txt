@@ -105,8 +105,37 @@ foreach(folder drawing pages)
     target_link_libraries(test_${folder} PRIVATE PkgConfig::PUGIXML)
   endif()
 endforeach()
+foreach(folder house closed_form)
+  stepcast_tests(${folder} stepcast_validation)
+endforeach()
+foreach(folder golden validation mixes)
+  stepcast_program_tests(${folder})
+endforeach()
+target_link_libraries(test_mixes PRIVATE stepcast_search stepcast_exporters)
+
+find_package(Python3 COMPONENTS Interpreter)
+# A script that skips one of its tests counts as skipped, so that CI notices it.
+set(partly_skipped "OK \\(skipped=")
+# A build without kernels (tools/test --fast) leaves out the scripts that need kernels, PyTorch or a browser.
+set(scripts_of_whole_suite "^(capture(_libraries|_questions|_safety)?|gpu_check|isolation|live_compare|manual"
+                           "pages_in_browser|pytorch_step|serve|transformers_.*)$")
+list(JOIN scripts_of_whole_suite "|" scripts_of_whole_suite)
+if(Python3_FOUND)
+  # Scripts of tools/: tests/tools/<script>_test.py. Their COST starts them first, so that no core idles at the end.
+  file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/tools/*_test.py)
+  foreach(file ${scripts})
+    string(REGEX REPLACE ".*/(.*)_test\\.py" "\\1" script ${file})
+    if(TARGET stepcast_live OR NOT script MATCHES "${scripts_of_whole_suite}")
+      add_test(NAME Tools.${script} COMMAND Python3::Interpreter -B ${file} --verbose)
+      set_tests_properties(
+        Tools.${script} PROPERTIES LABELS tools SKIP_RETURN_CODE 77 SKIP_REGULAR_EXPRESSION "${partly_skipped}"
+                                   TIMEOUT 1500 COST 100 ENVIRONMENT STEPCAST_BINARY=$<TARGET_FILE:stepcast>)
+    endif()
+  endforeach()
+  add_custom_target(test_tools DEPENDS stepcast)
+endif()
+
 if(NOT TARGET stepcast_live)
-  message(STATUS "without kernels only the tests of sim/ are built")
   return()
 endif()
 foreach(module reference ranks profiler compare training results)
@@ -144,13 +173,7 @@ foreach(folder cpu live)
   target_sources(test_${folder} PRIVATE support/products.cpp)
   target_link_libraries(test_${folder} PRIVATE stepcast_openblas)
 endforeach()
-foreach(folder house closed_form)
-  stepcast_tests(${folder} stepcast_validation)
-endforeach()
-foreach(folder golden cli validation mixes)
-  stepcast_program_tests(${folder})
-endforeach()
-target_link_libraries(test_mixes PRIVATE stepcast_search stepcast_exporters)
+stepcast_program_tests(cli)
 if(TARGET test_cli)
   target_compile_definitions(
     test_cli PRIVATE STEPCAST_SIMULATED_MODULE="$<TARGET_FILE:simulated_gpu_module>"
@@ -199,21 +222,7 @@ endif()
 if(STEPCAST_BENCHMARKS)
   add_subdirectory(bench EXCLUDE_FROM_ALL)
 endif()
-# Predicted and measured steps of a few plans, on the cores at hand: nothing else may run beside it.
-find_package(Python3 COMPONENTS Interpreter)
 if(Python3_FOUND)
-  # A script that skips one of its tests counts as skipped, so that CI notices it.
-  set(partly_skipped "OK \\(skipped=")
-  # Scripts of tools/: tests/tools/<script>_test.py. Their COST starts them first, so that no core idles at the end.
-  file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/tools/*_test.py)
-  foreach(file ${scripts})
-    string(REGEX REPLACE ".*/(.*)_test\\.py" "\\1" script ${file})
-    add_test(NAME Tools.${script} COMMAND Python3::Interpreter -B ${file})
-    set_tests_properties(
-      Tools.${script} PROPERTIES LABELS tools SKIP_RETURN_CODE 77 SKIP_REGULAR_EXPRESSION "${partly_skipped}"
-                                 TIMEOUT 1500 COST 100 ENVIRONMENT STEPCAST_BINARY=$<TARGET_FILE:stepcast>)
-  endforeach()
-  add_custom_target(test_tools DEPENDS stepcast)
   add_custom_target(test_package DEPENDS stepcast stepcast_library)
   # All that is installed must have been built.
   add_test(NAME Package.Installed
@@ -224,6 +233,7 @@ if(Python3_FOUND)
   if(STEPCAST_SANITIZE)
     set_property(TEST Package.Installed APPEND PROPERTY ENVIRONMENT LDFLAGS=-fsanitize=${sanitizers})
   endif()
+  # Predicted and measured steps of a few plans, on the cores at hand: nothing else may run beside it.
   add_test(NAME LiveAccuracy.GateOfTheShortestPlans
            COMMAND Python3::Interpreter ${PROJECT_SOURCE_DIR}/tools/live_accuracy
                    --stepcast $<TARGET_FILE:stepcast> --quick --gate)

@@ -44,6 +44,18 @@ class Skips(WithFolder):
         self.assertEqual(checked.stderr.splitlines()[1:], ["Gpu.OpsOfAnotherKind"])
 
 
+class SkipReasons(WithFolder):
+    def test_skipped_tests_are_listed_under_their_reasons(self) -> None:
+        (self.folder / "partly.py").write_text("import unittest\nclass T(unittest.TestCase):\n"
+                                               "    def test(self): self.skipTest('needs root')\nunittest.main()\n")
+        (self.folder / "CTestTestfile.cmake").write_text(
+            f'add_test(Partly {sys.executable} partly.py --verbose)\nadd_test(Whole echo "SKIPPED: needs root")\n'
+            'add_test(Native printf "a.cpp:3: Skipped\\nneeds a GPU\\n")\nadd_test(Passes true)\n')
+        run("ctest", "--test-dir", self.folder)
+        self.assertEqual(run(ROOT / "tools" / "test-skips", self.folder).stdout,
+                         "Skipped: needs a GPU\n  Native\nSkipped: needs root\n  Partly, Whole\n")
+
+
 class Scripts(WithFolder):
     def test_without_debian_packages_what_is_missing_is_listed(self) -> None:
         for program in ("cat", "grep", "id"):

@@ -33,7 +33,7 @@ def tab_to(page, condition):
     raise AssertionError("no key leads to " + condition)
 
 
-@unittest.skipUnless(browser.found_chromium(), "chromium is not installed")
+@unittest.skipUnless(browser.found_chromium(), "this test needs chromium, which tools/install-browser installs")
 class BrowserTest(unittest.TestCase):
     def test_pictures_are_part_of_the_file(self):
         with tempfile.TemporaryDirectory() as folder, browser.Browser() as page:
@@ -102,7 +102,7 @@ class BrowserTest(unittest.TestCase):
             subprocess.run([BINARY, *words, str(SCENARIO), "--trace", trace], capture_output=True, check=True)
         return traces
 
-    @unittest.skipUnless(AXE, "STEPCAST_AXE does not name axe.min.js")
+    @unittest.skipUnless(AXE, "this test needs axe-core; set STEPCAST_AXE=$(tools/install-browser)")
     def test_axe_finds_nothing_serious_in_light_and_dark(self):
         def check(what):
             page.value(pathlib.Path(AXE).read_text())

@@ -11,7 +11,7 @@ try:
 except ImportError:
     if sys.executable != "/usr/bin/python3" and os.path.exists("/usr/bin/python3"):
         os.execv("/usr/bin/python3", ["/usr/bin/python3", "-B", *sys.argv])
-    print("skipped: python3-jsonschema is not installed")
+    print("SKIPPED: this test needs jsonschema (Debian: python3-jsonschema)")
     sys.exit(77)
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]

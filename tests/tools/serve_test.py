@@ -189,7 +189,8 @@ class GuardTest(ServerCase):
             self.assertIn(text, result.stderr)
 
 
-@unittest.skipUnless(browser.found_chromium() and AXE, "needs chromium, and axe.min.js in STEPCAST_AXE")
+@unittest.skipUnless(browser.found_chromium() and AXE,
+                     "this test needs chromium and axe-core; set STEPCAST_AXE=$(tools/install-browser)")
 class PageTest(ServerCase):
     page: browser.Browser
 
