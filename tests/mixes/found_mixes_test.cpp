@@ -1,5 +1,5 @@
-// Combinations of features that once ended in an internal error. predict() verifies the programs,
-// so that a prediction shows them to be sound.
+// Combinations of features that once ended in an internal error or a wrong result. predict()
+// verifies the programs, so that a prediction shows them to be sound.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -7,6 +7,7 @@
 #include <string>
 
 #include "sim/memory/memory.h"
+#include "sim/search/bounds/plan_bounds.h"
 #include "sim/stepcast.h"
 #include "tests/support/parameter_names.h"
 
@@ -153,6 +154,33 @@ TEST(FoundMixes, GradientsThatAreShardedByTensorReachTheHostAfterTheirCast) {
                               "offload": "optimizer")",
                    "", R"("zero_by_tensor": true, "fp32_gradients": false)"});
   EXPECT_NO_THROW(build_programs(scenario));
+}
+
+// A layer's gradients are copied to the host after the next layer's kernels. With a frozen
+// embedding, the copies of two layers follow the last kernel, and the bound charged both to every
+// layer. With quantized weights, it undercounts dequantization, which hid all but 0.002 % of that.
+TEST(FoundMixes, TheHostBoundCountsOffloadedAdapterGradientsOnce) {
+  const std::string unfinished = R"({"topology": "dgx-h100",
+      "stack": {"like": "megatron-deepspeed",
+                "traits": {"flash_attention": false, "stand_in_gradients": true}},
+      "model": {"name": "small", "num_layers": 4, "hidden_size": 128, "num_heads": 4,
+          "ffn_hidden_size": 352, "vocab_size": 256, "activation": "swiglu", "norm": "rms_norm",
+          "position_embedding": "rotary", "tied_embeddings": false, "linear_bias": false,
+          "attention_output_bias": true, "q_lora_rank": 48, "kv_lora_rank": 32,
+          "qk_nope_head_dim": 32, "qk_rope_head_dim": 16, "v_head_dim": 32, "num_experts": 4,
+          "num_experts_per_tok": 2, "moe_router_score_function": "sigmoid"},
+      "plan": {"dp": 4, "micro_batch_size": 4, "zero_stage": 3, "secondary_group": 2,
+               "offload": "weights"},
+      "training": {"global_batch_size": 16, "seq_len": 32, "optimizer": "lamb", "precision": "fp16",
+                   "adapters": {"rank": 4, "targets": "all_linear"})";
+  for (const char* const base_weights : {R"(, "base_weights": "gptq_int4")", ""}) {
+    const Scenario scenario =
+        parse_scenario(unfinished + base_weights + "}}", Library{STEPCAST_SOURCE_DIR});
+    PlanBounds bounds(scenario);
+    const PlanBound bound = bounds.sharpened(scenario.plan, bounds.of(scenario.plan));
+    EXPECT_EQ(bound.line, BoundLine::kHost);
+    EXPECT_LE(bound.step_time / predict(scenario).report.step_time, 1) << base_weights;
+  }
 }
 
 TEST(FoundMixes, LayersWithLatentAttentionCannotGroupTheirKeys) {

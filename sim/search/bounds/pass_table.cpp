@@ -35,6 +35,16 @@ std::vector<std::size_t> starts_of_parts(const Block& block, bool is_forward) {
   return starts;
 }
 
+/// Returns the position of the first copy to the host after the last kernel of a backward pass, or
+/// the end of the block. A layer's gradients are offloaded after the kernels of the next module, so
+/// if the embedding is frozen, the copies of both layers follow the last kernel.
+std::size_t start_of_last_offload(const Block& block) {
+  std::size_t start = block.ops.size();
+  for (std::size_t op = start; op-- > 0 && !std::holds_alternative<Compute>(block.ops[op].what);)
+    if (std::holds_alternative<HostCopy>(block.ops[op].what)) start = op;
+  return start;
+}
+
 /// Reads a program of the small model.
 class Reader {
  public:
@@ -49,7 +59,9 @@ class Reader {
   void read(Pass pass, BlockId id, PartPasses& embedding, PartPasses& layer, PartPasses& head) {
     const Block& block = program_.blocks[id];
     const bool is_forward = pass == Pass::kForward;
-    const std::vector<std::size_t> starts = starts_of_parts(block, is_forward);
+    std::vector<std::size_t> starts = starts_of_parts(block, is_forward);
+    if (!is_forward && shares_weights_)
+      starts[kLayers + 1] = std::min(starts[kLayers + 1], start_of_last_offload(block));
     PartPasses& first = is_forward ? embedding : head;
     PartPasses& last = is_forward ? head : embedding;
     // The small model has two layers, and one of them is read: the one that another layer follows.
