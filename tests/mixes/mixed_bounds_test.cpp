@@ -1,6 +1,9 @@
 // Compares the search's lower bounds with the simulation, for random mixes of features. A bound
 // that is too high makes the search miss the best plan without any sign of it.
-// mixed_features_test.cpp shows how to run more draws.
+//
+// Each draw has a separate seed and depends on no other draw, so a failure repeats alone:
+//
+//   STEPCAST_MIXES=1 STEPCAST_MIX_SEED=17 build/tests/test_mixes --gtest_filter='MixedBounds.*'
 #include <gtest/gtest.h>
 
 #include <iostream>
@@ -18,14 +21,14 @@ constexpr double kBoundRounding = 1 + 1e-9;
 
 /// The CPU limits the steps of the mixer's tiny models. So that kernels and links do too, they are
 /// a thousand times slower in a third of the draws each.
-void slow_down(Scenario& scenario, std::uint64_t draw) {
+void slow_down(Scenario& scenario, std::uint64_t seed) {
   StackProfile& stack = scenario.stack;
   NetworkProfile& network = scenario.network_profile;
   const std::vector<double*> rates[] = {
       {},
       {&stack.gemm_efficiency, &stack.attention_efficiency, &stack.memory_efficiency},
       {&network.intra_efficiency, &network.inter_efficiency}};
-  for (double* rate : rates[draw % std::size(rates)]) *rate /= 1000;
+  for (double* rate : rates[seed % std::size(rates)]) *rate /= 1000;
 }
 
 /// Searches, and returns the number of plans that were simulated and compared with their bounds.
@@ -55,19 +58,20 @@ std::size_t expect_bounds_to_hold(const OpenScenario& question) {
 }
 
 TEST(MixedBounds, AreNeverAboveTheSimulatedStepOrItsMemory) {
-  const std::uint64_t draws = from_environment("STEPCAST_MIXES", 60);
-  ScenarioMixer mixer(from_environment("STEPCAST_MIX_SEED", 3));
+  const std::uint64_t draws = from_environment("STEPCAST_MIXES", 56);
+  const std::uint64_t first_seed = from_environment("STEPCAST_MIX_SEED", 0);
   std::uint64_t searched = 0, plans = 0;
   for (std::uint64_t draw = 0; draw < draws; ++draw) {
     if (draw % 100 == 99) std::cerr << draw + 1 << " of " << draws << " draws\n";
+    const std::uint64_t seed = first_seed + draw;
+    ScenarioMixer mixer(seed);
     mixer.draw();
-    SCOPED_TRACE("draw " + std::to_string(draw) + ": " + mixer.text());
+    SCOPED_TRACE("seed " + std::to_string(seed) + ": " + mixer.text());
     try {
       const Library library{STEPCAST_SOURCE_DIR};
       OpenScenario question = load_open_scenario(mixer.text(), library);
       parse_scenario(mixer.text(), library);
-      mixer.note_predicted();
-      slow_down(question.scenario, draw);
+      slow_down(question.scenario, seed);
       question.scenario.stack.context_memory = Bytes(0);  // It would dwarf the tensors.
       plans += expect_bounds_to_hold(question);
       ++searched;

@@ -9,6 +9,7 @@
 #include <memory>
 
 #include "sim/base/file_io.h"
+#include "sim/base/fingerprint.h"
 #include "sim/base/numerics/random_draws.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/interop/exporters/accelerate_script.h"
@@ -158,11 +159,19 @@ class ScenarioMixer {
       transformers_.push_back(json_text(model, model.path(), "num_layers", layers));
   }
 
+  /// Chooses by rendezvous hashing, so that a new model changes only the draws that choose it.
+  const std::string& any_model(const Texts& models) {
+    const std::uint64_t salt = random_.next();
+    return *std::ranges::max_element(models, {}, [&](const std::string& model) {
+      return RandomDraws(salt ^ fingerprint(model)).next();
+    });
+  }
+
   void start() {
     draft_ = {};
     draft_.cluster = &clusters_[one_in(4) ? 1 : 0];
     draft_.stack = &any(draft_.cluster->stacks);
-    read(kModel, any(one_in(3) ? composed_models_ : transformers_));
+    read(kModel, any_model(one_in(3) ? composed_models_ : transformers_));
     read(kPlan, "{}");
     const Model& model = section(kModel).model;
     read(kTraining, counts_samples(model) ? R"({"global_batch_size":16})"
