@@ -54,10 +54,13 @@ void expect_recovered(const Plant& plant, const std::vector<TitanRun>& runs, con
 
 const std::vector<TitanRun> kThreeLengths = {{8, 2048}, {8, 4096}, {8, 8192}};
 
-// Attention is at most 13 % of these runs, so they leave some chance that it is not the cause.
+// Attention is 3 to 13 % of these runs, and 56 % of the target. Three runs give its slowdown a
+// weight of 62 % against ordinary errors, which also explain them. The estimate is a weighted mean
+// of both, so it is 19 % short. A fourth run in the same range raises the weight to 93 %.
 TEST(PlantedSlowdown, OfAttentionCarriesOverToEightTimesTheLength) {
-  expect_recovered([](Scenario& s) { s.stack.attention_efficiency /= 3; }, kThreeLengths,
-                   {8, 65536}, 0.22);
+  const Plant plant = [](Scenario& s) { s.stack.attention_efficiency /= 3; };
+  expect_recovered(plant, kThreeLengths, {8, 65536}, 0.2);
+  expect_recovered(plant, {{8, 2048}, {8, 4096}, {8, 6144}, {8, 8192}}, {8, 65536}, 0.05);
 }
 
 TEST(PlantedSlowdown, OfGemms) {

@@ -52,7 +52,10 @@ TEST(Against, AtEachTurningPointBothTakeAsLong) {
 
 // Products of the other GPU are 20 % faster, and nothing else is: so these would have to be here.
 TEST(Against, RatesOfAnotherGpuAreItsOwn) {
-  const Scenario scenario = load_scenario("gpt-22b-8xa100-selective", kShipped);
+  Scenario scenario = load_scenario("gpt-22b-8xa100-selective", kShipped);
+  // Duels compare expected times. Published runs correct those of the A100 by another 0.16 %, which
+  // moves the factor by 0.004, so neither GPU may have published runs.
+  scenario.topology.device.name = "one GPU";
   Scenario other = scenario;
   other.topology.device.name = "another GPU";
   other.stack.gemm_efficiency *= 1.2;
@@ -61,8 +64,7 @@ TEST(Against, RatesOfAnotherGpuAreItsOwn) {
   const auto products = std::ranges::find(duel.points, "matrix products", &TurningPoint::rate);
   EXPECT_FALSE(products->of_both);
   ASSERT_TRUE(products->factor);
-  // The evidence expects a little more of a GPU that has no measured run.
-  EXPECT_NEAR(*products->factor, 1.2, 0.01);
+  EXPECT_NEAR(*products->factor, 1.2, 1e-3);
 }
 
 TEST(Against, TakesAPlanInWords) {

@@ -84,18 +84,19 @@ TEST(AmdKernels, AreNearTheTimesOfHipKittens) {
 }
 
 TEST(StepsOf2026, AreNearTheirPublishedTimes) {
-  // A log of hisohara/ai-scripts, and Megatron Bridge's performance summary.
+  // A log of hisohara/ai-scripts, and Megatron Bridge's performance summary. The log has
+  // overlap_grad_reduce with Megatron-LM's default bucket: 1e6 parameters of 2 B for each replica.
   const CsvTable table = parse_csv(
       "id,framework,cluster,n_gpus,model,seq_len,precision,tp,pp,ep,sharding,micro_batch_size,"
-      "global_batch_size,step_time_s,notes\n"
-      "a,primus-megatron,mi325x-8x400,64,Mixtral 8x7B,4096,bf16,1,1,8,zero1,2,256,3.062,\n"
+      "global_batch_size,step_time_s,notes,ddp_bucket_mb\n"
+      "a,primus-megatron,mi325x-8x400,64,Mixtral 8x7B,4096,bf16,1,1,8,zero1,2,256,3.062,,128\n"
       "b,megatron-bridge,gb200-nvl72,8,Nemotron 3.5 Lightning,8192,mxfp8,1,1,8,zero1,2,512,18.29,"
-      "NeMo 26.08\n",
+      "NeMo 26.08,\n",
       "t");
   const std::vector<RowAnswer> rows =
       predict_runs(table_runs(LedgerKind::kStepTimes, table, find_library()), {});
   for (const RowAnswer& row : rows)
-    EXPECT_NEAR(row.error().value_or(1), 0, 0.13) << row.id << row.skipped;
+    EXPECT_NEAR(row.error().value_or(1), 0, 0.08) << row.id << row.skipped;
   EXPECT_EQ(std::ranges::count(rows[1].assumptions, "mtp_num_layers 2 (recipe)"), 1);
 }
 
