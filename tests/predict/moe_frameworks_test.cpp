@@ -1,11 +1,11 @@
 // MoE layers and optimizer state as each framework holds and moves them.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <variant>
 
-#include "sim/cost/moe_costs.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
@@ -64,30 +64,44 @@ TEST(MoeFrameworks, RecomputedAllToAllsTradeMemoryForTwoMoreExchanges) {
   EXPECT_LT(first_stage_of(repeats).peak.total, first_stage_of(saves).peak.total);
 }
 
-// Each of 7 NVLink peers has 32 channels of 12 MiB. DeepEP does not use NCCL.
 TEST(MoeFrameworks, AnAllToAllHasBuffersForEveryPeer) {
-  const auto buffers = [](const std::string& plan) {
+  // Returns the GB that NCCL holds on a GPU.
+  const auto nccl = [](const std::string& plan) {
     Scenario scenario = two_moe_layers(R"("megatron-core")", plan);
-    scenario.stack.communicator_memory = Bytes(1);
     const Bytes with = first_stage_of(scenario).reserved;
     scenario.stack.communicator_memory = Bytes(0);
-    return (with - first_stage_of(scenario).reserved).value() >> 20;
+    return static_cast<double>((with - first_stage_of(scenario).reserved).value()) / 1e9;
   };
-  EXPECT_EQ(buffers(R"("ep": 8)"), 7 * 32 * 12);
-  EXPECT_EQ(buffers(R"("ep": 16)"), 7 * 2 * 12);
-  EXPECT_EQ(buffers(R"("ep": 8, "dispatcher": "by_node")"), 0);
+  // On 8 H100, the first all-to-all raised the memory outside PyTorch from 1.06 to 4.34 GB
+  // (github.com/NVIDIA/nccl/issues/1685).
+  const double eight_ranks = nccl(R"("ep": 8)");
+  EXPECT_NEAR((eight_ranks - nccl(R"("ep": 1)")) / (4.34 - 1.06), 1, 0.1);
+  // DeepEP has a communicator, but no all-to-all of NCCL.
+  const double deep_ep = nccl(R"("ep": 8, "dispatcher": "by_node")");
+  EXPECT_NEAR((eight_ranks - deep_ep) / (nccl(R"("ep": 2)") - deep_ep), 7, 1e-3);
+  // Across nodes, the NICs limit the number of channels.
+  EXPECT_LT(nccl(R"("ep": 16)") - deep_ep, (eight_ranks - deep_ep) / 4);
 }
 
+// A grouped GEMM has a fixed cost for each expert, so it weighs most where experts have few rows.
 TEST(MoeFrameworks, AnExpertWithFewRowsIsLessEfficient) {
-  StackProfile stack;
-  stack.expert_fixed_rows = 256;
-  const auto efficiency = [&](std::int64_t rows, std::int64_t experts) {
-    return grouped_efficiency(
-        {.kind = KernelKind::kGemmForward, .dims = {rows, 768, 2048, experts}}, stack);
+  const auto gemm_time = [](const Scenario& scenario) {
+    const Report report = predict(scenario).report;
+    return std::ranges::find(report.compute, "gemm", &Share::name)->time;
   };
-  EXPECT_EQ(efficiency(256, 16), 0.5);
-  EXPECT_EQ(efficiency(768, 16), 0.75);
-  EXPECT_EQ(efficiency(256, 1), 1);
+  const auto fixed_cost = [&](int ep, std::int64_t seq_len) {
+    Scenario scenario = two_moe_layers(R"("megatron-core")", R"("ep": )" + std::to_string(ep),
+                                       R"(, "expert_load": {"router": "balanced"})");
+    scenario.training.seq_len = seq_len;
+    const Seconds with = gemm_time(scenario);
+    scenario.stack.expert_fixed_rows = 0;
+    return with - gemm_time(scenario);
+  };
+  // A rank has the same number of rows with any ep, for 128 / ep experts.
+  const Seconds of_16_experts = fixed_cost(8, 4096);
+  EXPECT_GT(of_16_experts, Seconds(0));
+  EXPECT_NEAR(of_16_experts / fixed_cost(16, 4096), 2, 0.2);
+  EXPECT_NEAR(of_16_experts / fixed_cost(8, 16384), 1, 0.1);
 }
 
 // Adam has 4 + 8 bytes for a parameter, and Muon 4 + 4 for a matrix.
