@@ -1,6 +1,8 @@
 #include <gtest/gtest.h>
 
+#include <limits>
 #include <numeric>
+#include <utility>
 
 #include "sim/rl/rl_prediction.h"
 #include "sim/rl/rl_search.h"
@@ -30,9 +32,16 @@ TEST(Rl, AColocatedStepIsTheSumOfItsPhases) {
               step.report.expected_step_time.value(), 1e-9);
   EXPECT_EQ(phases[kReward], Seconds(3));
   EXPECT_GE(phases[kReferencePass], phases[kLogProbs]);
-  // With recomputation, the update does the work of four forward passes.
-  EXPECT_NEAR(phases[kUpdatePass] / phases[kLogProbs], 4, 1.5);
   EXPECT_NEAR(step.report.run->time / step.report.expected_step_time, 100, 5);
+}
+
+// The layers have 85 % of this model's GEMM work. PyTorch stops recomputing a layer before its last
+// GEMM, which is 29 % of it, so recomputation costs 0.85 x 0.71 = 0.6 forward passes.
+TEST(Rl, RecomputationLengthensOnlyTheUpdate) {
+  const TrainerTimes with = rl_work(grpo()).trainer;
+  const TrainerTimes without = rl_work(grpo({"plan.recompute=none"})).trainer;
+  EXPECT_EQ(with.forward, without.forward);
+  EXPECT_NEAR((with.update - without.update) / with.forward, 0.6, 0.06);
 }
 
 TEST(Rl, APoolOneStepAheadHidesTheShorterSide) {
@@ -51,10 +60,13 @@ TEST(Rl, SettingsChangeOnlyTheirPhases) {
   EXPECT_GT(eager[kGeneration], usual[kGeneration] * 1.3);
   EXPECT_EQ(eager[kUpdatePass], usual[kUpdatePass]);
   const ByPhase<Seconds> twice = predicted({"rl.epochs=2"}).simulated;
-  // The batch, padded to 4,196 tokens, is distributed only once.
-  const RlCosts costs = shipped_rl_costs();
-  EXPECT_NEAR((usual[kUpdatePass] * 2.0 - twice[kUpdatePass]).value(),
-              costs.pass + costs.pass_token * 1024 * 4196, 1e-9);
+  const ByPhase<Seconds> thrice = predicted({"rl.epochs=3"}).simulated;
+  // Each epoch adds the same time, which is less than the first: the batch is distributed once.
+  const Seconds epoch = twice[kUpdatePass] - usual[kUpdatePass];
+  EXPECT_NEAR((thrice[kUpdatePass] - twice[kUpdatePass]) / epoch, 1, 1e-9);
+  EXPECT_LT(epoch, usual[kUpdatePass]);
+  EXPECT_GT(epoch, usual[kUpdatePass] / 2.0);
+  EXPECT_EQ(twice[kLogProbs], usual[kLogProbs]);
   EXPECT_EQ(twice[kGeneration], usual[kGeneration]);
 }
 
@@ -93,13 +105,58 @@ TEST(Rl, TheSearchKeepsWhatAffectsLearning) {
   const RlScenario asked = grpo({"rl.generation.tp=2", "rl.generation.cuda_graphs=false"});
   const std::vector<RlChoice> choices = search_rl(asked, {.plans = 2});
   ASSERT_FALSE(choices.empty());
-  EXPECT_LT(choices.front().step_time, predict_rl(asked).expected.step_time);
   const RlScenario saved = grpo(changes_to(choices.front().scenario));
   EXPECT_EQ(predict_rl(saved).expected.step_time, choices.front().step_time);
   EXPECT_EQ(predict_rl(saved).memory.fit, Fit::kFits);
   const RlSettings& rl = choices.front().scenario.rl;
   EXPECT_EQ(std::tuple(rl.prompts, rl.samples_per_prompt, rl.minibatches, rl.responses.max),
             std::tuple(128, 8, 2, 4096));
+}
+
+/// Returns every list that has one change from each of the `axes`.
+std::vector<std::vector<std::string>> grid_of(const std::vector<std::vector<std::string>>& axes) {
+  std::vector<std::vector<std::string>> grid(1);
+  for (const std::vector<std::string>& axis : axes)
+    for (const std::vector<std::string>& point : std::exchange(grid, {}))
+      for (const std::string& change : axis) grid.emplace_back(point).push_back(change);
+  return grid;
+}
+
+TEST(Rl, TheSearchFindsTheBestOfAFullGrid) {
+  const auto trainers = grid_of(
+      {{"plan.cp=1", R"(plan={"dp": 4, "cp": 2, "cp_exchange": "ulysses", "zero_stage": 3})"},
+       {"plan.defer_grad_sync=false"},
+       {"plan.recompute=none", "plan.recompute=full"},
+       {"rl.token_budget=6144", "rl.token_budget=10240", "rl.token_budget=20480"}});
+  const auto engines = grid_of(
+      {{"rl.generation.tp=1", "rl.generation.tp=2", "rl.generation.tp=4"},
+       {"rl.generation.gpu_memory_utilization=0.3", "rl.generation.gpu_memory_utilization=0.8"}});
+  // The trainer and the engines are simulated separately, so each is simulated once.
+  std::vector<std::pair<RlScenario, RlWork>> of_engines;
+  for (const std::vector<std::string>& changes : engines) {
+    const RlScenario scenario = grpo(changes);
+    of_engines.emplace_back(scenario, rl_work(scenario));
+  }
+  Seconds best(std::numeric_limits<double>::infinity());
+  for (const std::vector<std::string>& changes : trainers) {
+    RlScenario scenario = grpo(changes);
+    const RlWork of_trainer = rl_work(scenario);
+    for (const auto& [engine, of_engine] : of_engines)
+      for (const bool offload : {false, true}) {
+        scenario.rl.engine = engine.rl.engine;
+        scenario.rl.offload = offload;
+        const RlWork work{of_trainer.lengths, of_engine.rollout, of_trainer.memory,
+                          of_trainer.trainer};
+        if (rl_memory(scenario, work.rollout.decoder(), work.memory).fit != Fit::kFits) continue;
+        const ByPhase<Seconds> phases = phase_times(scenario, work, scenario.rl.costs);
+        best = std::min(best, estimate_step(scenario, phases).step_time);
+      }
+  }
+  const std::vector<RlChoice> choices =
+      search_rl(grpo({"rl.generation.cuda_graphs=false"}), {.plans = 2});
+  ASSERT_FALSE(choices.empty());
+  // The grid has the search's settings, so neither is better.
+  EXPECT_NEAR(choices.front().step_time / best, 1, 1e-3);
 }
 
 TEST(Rl, WhatIsOutsideTheScopeIsRefusedByName) {

@@ -1,8 +1,10 @@
 """Tests RL through the command line: verl's scripts and logs, the search, the export and the tables."""
+import configparser
 import json
 import os
 import pathlib
 import pprint
+import re
 import shlex
 import subprocess
 import tempfile
@@ -37,6 +39,20 @@ def made_up_log(generation: float) -> str:
     return "\n".join([line(1, 5), line(2, 1), line(3, 1), ""])
 
 
+def verl_settings(trainer: str) -> "set[str]":
+    """Returns the settings that one of verl's trainers has."""
+    groups = configparser.ConfigParser()
+    groups.read(TABLES / "verl_settings.ini")
+    return {f"{group}.{name}" for section in ("both", trainer)
+            for group, names in groups[section].items() for name in names.split()}
+
+
+def quantities(text: str) -> "list[float]":
+    """Returns the times in a text in seconds, and its sizes in bytes."""
+    units = {"ms": 1e-3, "s": 1, "GiB": 2**30}
+    return [float(number) * units[unit] for number, unit in re.findall(r"([\d.]+)\s(ms|s|GiB)\b", text)]
+
+
 class Rl(unittest.TestCase):
     def setUp(self) -> None:
         folder = tempfile.TemporaryDirectory()
@@ -55,6 +71,19 @@ class Rl(unittest.TestCase):
         (self.folder / "run.sh").write_text(script)
         self.stepcast(f"import auto run.sh --topology h100 -o run.json {options}")
         return json.loads((self.folder / "run.json").read_text())
+
+    def exported(self, trainer: str, options: str, changes: str) -> "dict[str, str]":
+        """Exports QUESTION, and returns the overrides that its script passes to verl, without their worker's prefix."""
+        settings = " ".join(f"--set {shlex.quote(change)}" for change in changes.split())
+        self.stepcast(f"search {QUESTION} --topology h100 --gpus 16 {options} -o asked.json")
+        script = self.stepcast(f"export verl asked.json {settings} --checkpoint model --dataset train -o -").stdout
+        printed = subprocess.run(["bash", "-c", 'python3() { printf "%s\\n" "$@"; }\n' + script], check=True,
+                                 capture_output=True, text=True, env={**os.environ, "VAL_FILES": "val"}).stdout
+        overrides = dict(word.split("=", 1) for word in printed.splitlines() if "=" in word)
+        self.assertEqual(overrides.pop("--config-name", "ppo_trainer"), trainer)
+        # Hydra rejects a setting that the configuration lacks, unless "+" adds it.
+        self.assertEqual({key for key in overrides if not key.startswith("+")} - verl_settings(trainer), set())
+        return {key.removeprefix("actor_rollout_ref."): value for key, value in overrides.items()}
 
     def test_a_script_is_read_in_the_units_of_verl(self) -> None:
         scenario = self.imported(SCRIPT, "--set N=5 --mean-length 700")
@@ -111,28 +140,60 @@ class Rl(unittest.TestCase):
             self.assertEqual(again["engines"], found["engines"])
             self.assertAlmostEqual(again["step_time_s"] / found["step_time_s"], 1, delta=0.02)
 
+    def test_an_export_has_the_settings_and_units_of_verl(self) -> None:
+        common = "rl.minibatches=4 rl.token_budget=12288 rl.generation.tp=2 rl.generation.cuda_graphs=false"
+        fsdp = self.exported("ppo_trainer", "--stack transformers", f"""{common} rl.reference=true rl.algorithm=dr_grpo
+            plan={{"dp":8,"cp":2,"cp_exchange":"ulysses","zero_stage":3,"shard_group":4,"recompute":"full"}}
+            rl.old_log_probs=false rl.steps=5 training.adapters={{"rank":8,"targets":"all_linear"}}""")
+        megatron = self.exported("ppo_megatron_trainer", "--stack megatron-core", f"""{common} rl.algorithm=gspo
+            plan={{"dp":2,"tp":2,"pp":2,"cp":2,"virtual_stages":2,"schedule":"interleaved","zero_stage":1}}""")
+        for verl, sequence_parallel in ((fsdp, "actor.ulysses_sequence_parallel_size"),
+                                        (megatron, "actor.megatron.context_parallel_size")):
+            # verl's workers multiply the minibatch by rollout.n, and the token limit by the sequence-parallel size.
+            samples = int(verl["rollout.n"])
+            self.assertEqual(int(verl["data.train_batch_size"]) * samples, 128 * 8)
+            self.assertEqual(int(verl["actor.ppo_mini_batch_size"]) * samples, 128 * 8 // 4)
+            self.assertEqual((verl[sequence_parallel], verl["actor.use_dynamic_bsz"]), ("2", "True"))
+            self.assertEqual(int(verl["actor.ppo_max_token_len_per_gpu"]) * 2, 12288)
+            self.assertEqual((verl["trainer.nnodes"], verl["trainer.n_gpus_per_node"]), ("2", "8"))
+            self.assertEqual((verl["rollout.tensor_model_parallel_size"], verl["rollout.enforce_eager"]), ("2", "True"))
+            # The default estimator is PPO's, which trains a critic.
+            self.assertEqual(verl["algorithm.adv_estimator"], "grpo")
+
     def test_a_deadline_chooses_the_gpus(self) -> None:
         line = f"search {QUESTION} --topologies h100 --rl-steps 1000 --deadline "
         slow, fast = (self.answer(line + deadline)["recommendation"] for deadline in ("9d", "20h -o best.json"))
         self.assertGreater(fast["num_gpus"], slow["num_gpus"])
         self.assertAlmostEqual(self.answer("predict best.json")["run"]["rent_usd"] / fast["cost_usd"], 1, places=4)
 
-    def test_the_page_shows_the_phases(self) -> None:
-        self.stepcast(f"predict {QUESTION} --topology h100 --report page.html")
+    def test_the_page_shows_the_figures_of_each_phase(self) -> None:
+        answer = self.answer(f"predict {QUESTION} --topology h100 --report page.html")
         page = (self.folder / "page.html").read_text()
-        for words in "<svg", "generation", "update", "not validated":
-            self.assertIn(words, page)
+        labels = {"weight_sync": "weight synchronization", "log_probs": "log-probabilities"}
+        rows = [re.sub(r"<[^>]*>", " ", row).strip() for row in re.findall(r"<tr\b.*?</tr>", page, re.DOTALL)]
+        bars = re.findall(r'<rect [^>]*\bwidth="([\d.]+)"[^>]*><title>([^,<]*),', page)
+        widths = {label: float(width) for width, label in bars}
+        self.assertEqual(len(widths), len(answer["phases"]))
+        for phase in answer["phases"]:
+            label = labels.get(phase["name"], phase["name"])
+            time, *_, memory = next(figures for row in rows if row.startswith(label) and (figures := quantities(row)))
+            # The page rounds to three digits.
+            self.assertAlmostEqual(time / phase["expected_time_s"], 1, delta=0.005)
+            self.assertAlmostEqual(memory / phase["memory_bytes"], 1, delta=0.005)
+            self.assertAlmostEqual(widths[label] / sum(widths.values()),
+                                   phase["expected_time_s"] / answer["expected_step_time_s"], delta=0.001)
+        self.assertIn("not validated", page)
 
     def test_other_commands_refuse_rl(self) -> None:
         self.imported(SCRIPT)
         for command in "live run.json", "explain run.json", "export megatron-lm run.json -o -":
             self.assertRegex(self.stepcast(command, 6).stderr, "rl|RL")
 
-    def test_published_runs_keep_their_errors(self) -> None:
-        for table, median in ("published_steps.csv", 0.297), ("published_decoding.csv", 0.149):
+    def test_the_errors_of_published_runs_do_not_grow(self) -> None:
+        for table, median in ("published_steps.csv", 0.30), ("published_decoding.csv", 0.155):
             scores = self.answer(f"validate {TABLES / table}")
             self.assertEqual(scores["coverage"], 1)
-            self.assertAlmostEqual(scores["error"]["median_abs"], median, delta=0.01)
+            self.assertLess(scores["error"]["median_abs"], median)
 
     def test_a_fit_follows_its_table(self) -> None:
         def fitted(table: str) -> Any:
