@@ -24,9 +24,8 @@ Traits traits_under(const Schedule& schedule, const Model& model, const Plan& pl
                     const Training& training, Traits traits) {
   const bool in_groups =
       plan.virtual_stages > 1 && position_of(plan, traits, schedule, 0, 1).group > 0;
-  const bool runs_ahead =
-      host_keeps_in_step(model, plan, training, traits) && (schedule.sends_ahead || in_groups);
-  if (!runs_ahead && !(traits.interleaved_p2p_overlap && plan.virtual_stages > 1)) return traits;
+  if (!forces_p2p_overlap(schedule.sends_ahead || in_groups, model, plan, training, traits))
+    return traits;
   traits.p2p_host_wait = false;
   traits.p2p_overlap = true;
   return traits;

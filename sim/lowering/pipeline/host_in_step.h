@@ -17,4 +17,13 @@ inline bool host_keeps_in_step(const Model& model, const Plan& plan, const Train
          (training.adapters && training.adapters->base_weights == BaseWeights::kInt8);
 }
 
+/// Returns whether pipeline messages overlap with compute even if the stack otherwise waits for
+/// them. `sends_ahead` is whether messages arrive long before their turn, in which case a CPU that
+/// waited for them would deadlock.
+inline bool forces_p2p_overlap(bool sends_ahead, const Model& model, const Plan& plan,
+                               const Training& training, const Traits& traits) {
+  return (traits.interleaved_p2p_overlap && plan.virtual_stages > 1) ||
+         (sends_ahead && host_keeps_in_step(model, plan, training, traits));
+}
+
 }  // namespace stepcast

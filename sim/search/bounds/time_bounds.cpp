@@ -269,12 +269,11 @@ Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
   const BoundaryMessages& messages = boundaries_.of(plan);
   PipelineTimes times;
   const Traits& traits = scenario_.traits;
-  const bool sends_ahead = schedule.sends_ahead || traits.interleaves_groups;
-  const bool overlaps = traits.interleaved_p2p_overlap && plan.virtual_stages > 1;
-  times.awaits_sends =
-      messages.awaited && !overlaps &&
-      !(sends_ahead && host_keeps_in_step(scenario_.model, plan, scenario_.training, traits));
-  times.host_waits = traits.p2p_host_wait && !sends_ahead && !overlaps;
+  // Lowering needs virtual stages for groups. Assuming overlap without them only lowers the bound.
+  const bool overlaps = forces_p2p_overlap(schedule.sends_ahead || traits.interleaves_groups,
+                                           scenario_.model, plan, scenario_.training, traits);
+  times.awaits_sends = messages.awaited && !overlaps;
+  times.host_waits = traits.p2p_host_wait && !overlaps;
   double first_layers = 0, last_layers = 0;
   for (const ModelCut::Part& part : cut.parts) {
     times.passes.push_back(times_of(part, kinds));
