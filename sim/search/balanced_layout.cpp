@@ -7,6 +7,21 @@
 #include "sim/plan/layout_text.h"
 
 namespace stepcast {
+namespace {
+
+/// Returns `stages` with `layers[c]` layers on virtual stage c, the embedding on the first and the
+/// head on the last.
+std::shared_ptr<const StagePlan> with_layout(const std::shared_ptr<const StagePlan>& stages,
+                                             const std::vector<std::int64_t>& layers) {
+  StagePlan result = stages ? *stages : StagePlan{};
+  result.parts.clear();
+  for (const std::int64_t count : layers) result.parts.push_back({.layers = count});
+  result.parts.front().embedding = result.parts.back().head = true;
+  result.layout = layout_text(result.parts, 0);
+  return std::make_shared<const StagePlan>(std::move(result));
+}
+
+}  // namespace
 
 std::int64_t head_in_layers(const Model& model) {
   const auto head = static_cast<double>(model.vocab_size * model.hidden_size);
@@ -26,13 +41,10 @@ std::shared_ptr<const StagePlan> balanced_layout(const std::shared_ptr<const Sta
   const std::int64_t shorter = others - (layers - last) % others;
   const bool is_even = shorter == others && each == last;
   if (is_even || (each == 0 && shorter > 1)) return nullptr;
-  StagePlan result = stages ? *stages : StagePlan{};
-  result.parts.clear();
-  for (std::int64_t chunk = 0; chunk < others; ++chunk)
-    result.parts.push_back({.embedding = chunk == 0, .layers = chunk < shorter ? each : each + 1});
-  result.parts.push_back({.layers = last, .head = true});
-  result.layout = layout_text(result.parts, 0);
-  return std::make_shared<const StagePlan>(std::move(result));
+  std::vector<std::int64_t> counts(static_cast<std::size_t>(chunks), each + 1);
+  std::fill_n(counts.begin(), shorter, each);
+  counts.back() = last;
+  return with_layout(stages, counts);
 }
 
 std::shared_ptr<const StagePlan> layout_by_speed(const std::shared_ptr<const StagePlan>& stages,
@@ -40,23 +52,19 @@ std::shared_ptr<const StagePlan> layout_by_speed(const std::shared_ptr<const Sta
                                                  std::int64_t chunks,
                                                  const std::vector<double>& speeds) {
   if (layers < chunks) return nullptr;
-  StagePlan result = stages ? *stages : StagePlan{};
-  result.parts.assign(static_cast<std::size_t>(chunks), {.layers = 1});
-  result.parts.front().embedding = result.parts.back().head = true;
+  std::vector<std::int64_t> counts(static_cast<std::size_t>(chunks), 1);
   const auto time_with_one_more = [&](std::size_t chunk) {
-    const auto& part = result.parts[chunk];
-    return static_cast<double>(part.layers + 1 + (part.head ? head : 0)) /
+    return static_cast<double>(counts[chunk] + 1 + (chunk + 1 == counts.size() ? head : 0)) /
            speeds[chunk % speeds.size()];
   };
   // Each further layer goes where it ends first; of equal virtual stages, to the last one.
   for (std::int64_t left = layers - chunks; left > 0; --left) {
     std::size_t best = 0;
-    for (std::size_t chunk = 1; chunk < result.parts.size(); ++chunk)
+    for (std::size_t chunk = 1; chunk < counts.size(); ++chunk)
       if (time_with_one_more(chunk) <= time_with_one_more(best)) best = chunk;
-    ++result.parts[best].layers;
+    ++counts[best];
   }
-  result.layout = layout_text(result.parts, 0);
-  return std::make_shared<const StagePlan>(std::move(result));
+  return with_layout(stages, counts);
 }
 
 }  // namespace stepcast
