@@ -146,9 +146,8 @@ Tuning tune(const std::string& scenario, const std::vector<TunedField>& fields,
       tuning.chosen = i;
   if (!tuning.chosen) throw Error(*first);
   if (options.load || !differ_in_network_alone(networks)) return tuning;
-  for (std::size_t i = 0; i < all.size(); ++i)
-    name_and_price(networks[i], scenario, library, fields, all[i]);
-  tuning.fabrics = compare_fabrics(std::move(networks), field_names(fields), options.within);
+  tuning.fabrics =
+      compare_networks(std::move(networks), scenario, library, fields, all, options.within);
   return tuning;
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <functional>
 #include <map>
 #include <utility>
 
@@ -14,6 +15,13 @@ namespace stepcast {
 namespace {
 
 constexpr std::string_view kNvlinkDomain = "nvlink_domain";
+
+template <typename T, typename Text = std::identity>
+std::string comma_separated(const std::vector<T>& items, Text text_of = {}) {
+  std::string list;
+  for (const T& item : items) list += (list.empty() ? "" : ", ") + std::invoke(text_of, item);
+  return list;
+}
 
 /// Returns the path in a scenario that a field's name stands for.
 std::string path_of_field(const std::string& name) {
@@ -111,23 +119,25 @@ std::vector<std::string> varied_changes(const std::string& scenario, const Libra
   return changes;
 }
 
-void name_and_price(FabricCandidate& candidate, const std::string& scenario, const Library& library,
-                    const std::vector<TunedField>& fields, const TunedValues& values) {
-  candidate.name = tuned_text(fields, values);
-  candidate.label.clear();
-  for (const std::string& value : values)
-    candidate.label += (candidate.label.empty() ? "" : ", ") + value;
-  if (!candidate.report) return;
+FabricComparison compare_networks(std::vector<FabricCandidate> candidates,
+                                  const std::string& scenario, const Library& library,
+                                  const std::vector<TunedField>& fields,
+                                  const std::vector<TunedValues>& all, double margin) {
   const bool varies_price = std::ranges::any_of(
       fields, [](const TunedField& field) { return field.name.ends_with("_purchase_price"); });
-  candidate.server_price_per_gpu = server_price_per_gpu(
-      varies_price ? candidate.topology : unvaried_topology(scenario, library, fields, values));
-}
-
-std::string field_names(const std::vector<TunedField>& fields) {
-  std::string names;
-  for (const TunedField& field : fields) names += (names.empty() ? "" : ", ") + field.name;
-  return names;
+  std::map<std::vector<std::string>, Topology> unvaried;  // by topology_choice()
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    FabricCandidate& candidate = candidates[i];
+    candidate.name = tuned_text(fields, all[i]);
+    candidate.label = comma_separated(all[i]);
+    if (!candidate.report) continue;
+    const std::vector<std::string> choice = topology_choice(fields, all[i]);
+    if (!varies_price && !unvaried.contains(choice))
+      unvaried.emplace(choice, unvaried_topology(scenario, library, fields, all[i]));
+    candidate.server_price_per_gpu =
+        server_price_per_gpu(varies_price ? candidate.topology : unvaried.at(choice));
+  }
+  return compare_fabrics(std::move(candidates), comma_separated(fields, &TunedField::name), margin);
 }
 
 NetworkSearch search_networks(OfferQuestion question, const std::vector<TunedField>& fields,
@@ -148,13 +158,12 @@ NetworkSearch search_networks(OfferQuestion question, const std::vector<TunedFie
   for (const TunedValues& values : all) clusters.load(tuned_text(fields, values), gpus);
   for (const TunedValues& values : all) clusters.search(tuned_text(fields, values), gpus);
   std::vector<FabricCandidate> candidates;
-  for (const TunedValues& values : all) {
+  candidates.reserve(all.size());
+  for (const TunedValues& values : all)
     candidates.push_back(
         fabric_candidate(answers[clusters.screen(tuned_text(fields, values), gpus)]));
-    name_and_price(candidates.back(), question.scenario, library, fields, values);
-  }
-  NetworkSearch result{.comparison = compare_fabrics(std::move(candidates), field_names(fields),
-                                                     question.fabric_margin),
+  NetworkSearch result{.comparison = compare_networks(std::move(candidates), question.scenario,
+                                                      library, fields, all, question.fabric_margin),
                        .changes = {}};
   const std::string& chosen = result.comparison.fabrics[result.comparison.chosen].candidate.name;
   result.changes = changes.at(chosen);

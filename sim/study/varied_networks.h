@@ -18,13 +18,13 @@ std::vector<std::string> varied_changes(const std::string& scenario, const Libra
                                         const std::vector<TunedField>& fields,
                                         const TunedValues& values);
 
-/// Names a candidate after its values, and prices its servers as those of the topology that the
-/// values change.
-void name_and_price(FabricCandidate& candidate, const std::string& scenario, const Library& library,
-                    const std::vector<TunedField>& fields, const TunedValues& values);
-
-/// Returns the names of the fields: "oversubscription, routing".
-std::string field_names(const std::vector<TunedField>& fields);
+/// Compares networks as compare_fabrics() does, where `candidates[i]` results from the values
+/// `all[i]`. Names each candidate after its values, and prices its servers as those of the topology
+/// that the values change.
+FabricComparison compare_networks(std::vector<FabricCandidate> candidates,
+                                  const std::string& scenario, const Library& library,
+                                  const std::vector<TunedField>& fields,
+                                  const std::vector<TunedValues>& all, double margin);
 
 struct NetworkSearch {
   FabricComparison comparison;
