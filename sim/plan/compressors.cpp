@@ -1,10 +1,5 @@
 #include "sim/plan/compressors.h"
 
-#include <string>
-#include <vector>
-
-#include "sim/base/named_table.h"
-
 namespace stepcast {
 namespace {
 
@@ -20,10 +15,6 @@ constexpr Compressor kCompressors[] = {
 }  // namespace
 
 std::span<const Compressor> compressor_table() { return kCompressors; }
-
-const Compressor& find_compressor(std::string_view name) {
-  return find_row(compressor_table(), name, "compression of gradients");
-}
 
 double traffic_beside_a_ring(const GradientCompression& compression, std::int64_t ranks) {
   const double n = static_cast<double>(ranks);

@@ -19,9 +19,6 @@ struct Compressor {
 };
 
 std::span<const Compressor> compressor_table();
-/// Returns the gradient compression method called `name`. Throws Error(kInput), listing the valid
-/// names, if there is none.
-const Compressor& find_compressor(std::string_view name);
 
 /// Returns the bytes that a rank receives with gradient compression, relative to an fp32 ring
 /// all-reduce over `ranks` ranks. Above 1 the method cannot pay off. Returns 1 without compression.
