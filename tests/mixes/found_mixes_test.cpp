@@ -183,6 +183,18 @@ TEST(FoundMixes, TheHostBoundCountsOffloadedAdapterGradientsOnce) {
   }
 }
 
+// Groups of microbatches make messages overlap, whether the stack or the plan asks for them.
+TEST(FoundMixes, ThePipelineBoundOverlapsTheMessagesOfMicrobatchGroups) {
+  Scenario scenario = scenario_of(
+      {"", "",
+       R"("pp": 2, "virtual_stages": 2, "schedule": "interleaved", "microbatch_group_size": 8)", "",
+       R"("interleaves_groups": false, "interleaved_p2p_overlap": false, "p2p_host_wait": true)"});
+  scenario.network_profile.intra_efficiency /= 100000;
+  PlanBounds bounds(scenario);
+  const PlanBound bound = bounds.sharpened(scenario.plan, bounds.of(scenario.plan));
+  EXPECT_LE(bound.step_time / predict(scenario).report.step_time, 1);
+}
+
 TEST(FoundMixes, LayersWithLatentAttentionCannotGroupTheirKeys) {
   EXPECT_THROW(scenario_of({"", kLatent + R"(, "layers": [{"num_kv_heads": 2}])", ""}), Error);
 }

@@ -269,8 +269,10 @@ Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
   const BoundaryMessages& messages = boundaries_.of(plan);
   PipelineTimes times;
   const Traits& traits = scenario_.traits;
+  const auto count = static_cast<std::uint32_t>(microbatches(plan, scenario_.training));
+  const StagePosition position = position_of(plan, traits, schedule, 0, count);
   // Lowering needs virtual stages for groups. Assuming overlap without them only lowers the bound.
-  const bool overlaps = forces_p2p_overlap(schedule.sends_ahead || traits.interleaves_groups,
+  const bool overlaps = forces_p2p_overlap(schedule.sends_ahead || position.group > 0,
                                            scenario_.model, plan, scenario_.training, traits);
   times.awaits_sends = messages.awaited && !overlaps;
   times.host_waits = traits.p2p_host_wait && !overlaps;
@@ -288,9 +290,7 @@ Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
     times.to_previous.push_back(network_.message(stage, stage - 1, messages.gradient));
     times.to_both.push_back(network_.both_messages(stage, messages.activation, messages.gradient));
   }
-  const auto count = static_cast<std::uint32_t>(microbatches(plan, scenario_.training));
-  const std::vector<StageEnd> ends =
-      ends_of_stages(schedule, position_of(plan, scenario_.traits, schedule, 0, count), times);
+  const std::vector<StageEnd> ends = ends_of_stages(schedule, position, times);
   double step = 0;
   for (const StageEnd& end : ends) step = std::max({step, end.passes, end.cpu});
   const auto add_update = [&](const StageEnd& end, const UpdateTime& update) {
