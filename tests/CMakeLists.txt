@@ -20,7 +20,7 @@ if(STEPCAST_SANITIZE)
 endif()
 
 # Steps are measured in these tests, which nothing else may disturb.
-set(alone_cli "LiveDevice.Steps*:LiveDevice.UtilizationOfCompared*")
+set(alone_cli "LiveDevice.Steps*:LiveDevice.UtilizationOfCompared*:*/EveryLiveScenario.IsComparedAndProfiled/*")
 set(alone_mpi "LiveGpusUnderMpi.AComparison*")
 
 # Builds the *_test.cpp files of a folder into the executable `target`, linked with the remaining arguments.

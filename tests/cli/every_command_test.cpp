@@ -198,21 +198,27 @@ TEST_P(EveryLiveScenario, IsComparedAndProfiled) {
       run({"live", file, "--device", "cpu", "--compare", "--rounds", "2", "--json"});
   const JsonValue live = parse_json(out, "stdout").root();
   EXPECT_EQ(live.member("complete")->as_boolean(), true);
-  // Other programs on the cores are the only excuse; the job has been simulated in any case.
+  // Busy cores are the only reason to skip; the job has been simulated in any case.
+  std::string declined;
   const JsonValue comparison = *live.member("comparison");
-  if (const auto reason = comparison.member("reason"))
-    EXPECT_NE(reason->as_string()->find("other program"), std::string::npos) << out;
-  else
+  if (const auto reason = comparison.member("reason")) {
+    declined = *reason->as_string();
+    EXPECT_NE(declined.find("other program"), std::string::npos) << out;
+  } else {
     EXPECT_GT(comparison.member("predicted_step_time_s")->as_number(), 0) << out;
+  }
 
-  if (!runs_on_cpus(scenario_)) return;
-  const ProgramRun profiled =
-      run_program({STEPCAST_BINARY, "profile", "--for", file, "--rounds", "2"},
-                  {.environment = {"STEPCAST_CACHE_MIB=1"}});
-  // The profiler declines on busy cores too, and the other tests may be using them.
-  const bool is_busy = profiled.exit_code == 6 &&
-                       profiled.err.find("other processes are using") != std::string::npos;
-  EXPECT_TRUE(profiled.exit_code == 0 || is_busy) << profiled.err;
+  if (runs_on_cpus(scenario_)) {
+    const ProgramRun profiled =
+        run_program({STEPCAST_BINARY, "profile", "--for", file, "--rounds", "2"},
+                    {.environment = {"STEPCAST_CACHE_MIB=1"}});
+    if (profiled.exit_code == 6 &&
+        profiled.err.find("other processes are using") != std::string::npos)
+      declined = profiled.err;
+    else
+      EXPECT_EQ(profiled.exit_code, 0) << profiled.err;
+  }
+  if (!declined.empty()) GTEST_SKIP() << declined;
 }
 
 INSTANTIATE_TEST_SUITE_P(Shipped, EveryLiveScenario, testing::ValuesIn(live_names()), plain_name);
