@@ -8,7 +8,7 @@ the same device, for scenarios of one rank. The step comes from `stepcast export
 that utilisation counts. bf16 means bf16 weights, fp32 masters and fp32 sums of gradients, as in Megatron-LM; attention
 is torch's scaled_dot_product_attention, Adam the fused one where there is a GPU. Tokens are random.
 It builds dense models with ordinary attention; Adam, AdamW and SGD; and recompute none, selective, full, "first N" and
-"every N". Other features are rejected. tools/pytorch_oracle.py counts the memory of more models and plans.
+"every N". Other features are rejected. tests/oracles/pytorch_oracle.py counts the memory of more models and plans.
 
 With --json one document: what was run (scenario, device, torch, attention, optimizer), parameters, first_loss,
 last_loss, log_vocab_size (of the padded vocabulary), steps, step_time_median_s, step_time_q10_s, step_time_q90_s,

@@ -13,7 +13,7 @@ import unittest
 from typing import Any
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "oracles"))
 import probe_accuracy
 
 STEPCAST = os.environ["STEPCAST_BINARY"]

@@ -27,9 +27,9 @@ import transformers
 import transformers_hybrids
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tools"))
+sys.path[:0] = [str(ROOT / "tools"), str(ROOT / "tests" / "oracles")]
 from pytorch import pytorch_scenario
-from pytorch import pytorch_transformers
+import pytorch_transformers
 
 STEPCAST = os.environ.get("STEPCAST_BINARY", str(ROOT / "build" / "stepcast"))
 STEPS, BATCH, SEQ_LEN, SEED, LEARNING_RATE = 12, 4, 32, 1, 1e-3

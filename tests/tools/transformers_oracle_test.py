@@ -1,4 +1,4 @@
-"""Tests tools/pytorch_oracle.py, and records some cases of its table again. Skipped without STEPCAST_PYTHON.
+"""Tests tests/oracles/pytorch_oracle.py, and records some cases of its table again. Skipped without STEPCAST_PYTHON.
 
 The tests call its main() in this process, because each start would spend seconds on importing PyTorch.
 """
@@ -15,7 +15,7 @@ import transformers_python
 
 transformers_python.restart_or_skip()
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tools"))
+sys.path.insert(0, str(ROOT / "tests" / "oracles"))
 import pytorch_oracle
 
 TABLE = ROOT / "tests" / "validation" / "pytorch" / "cases.json"

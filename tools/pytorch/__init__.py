@@ -1,1 +1,1 @@
-"""The modules of tools/pytorch_step.py and tools/pytorch_oracle.py."""
+"""The modules of tools/pytorch_step.py. The oracles in tests/oracles also read scenarios with them."""

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Records the peak memory of fine-tuning runs in the real Trainer, SFTTrainer and DPOTrainer, without a GPU.
 
-  tools/trainer_oracle.py tests/validation/pytorch/trainer_cases.json [--only NAME...] [--largest]
+  tests/oracles/trainer_oracle.py tests/validation/pytorch/trainer_cases.json [--only NAME...] [--largest]
 
 Each case trains one step as rank 0 on fake tensors, with the optimizer state already allocated, and its figures are
 written to the table. Peak memory counts tensors only. The script needs Transformers 5, PEFT, Accelerate and TRL.
@@ -15,15 +15,16 @@ import sys
 import warnings
 
 sys.dont_write_bytecode = True
-from pytorch import pytorch_table  # noqa: E402
-from pytorch.pytorch_scenario import UNSUPPORTED, Refused, read_json  # noqa: E402
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools"))
+import pytorch_table
+from pytorch.pytorch_scenario import UNSUPPORTED, Refused, read_json
 
 LARGEST_SHOWN = 14
 
 
 def run(options: argparse.Namespace) -> None:
     try:
-        from pytorch import pytorch_trainer_step
+        import pytorch_trainer_step
     except ImportError as error:
         raise Refused(UNSUPPORTED, f"{sys.executable} lacks a library that the trainers need: {error}") from error
     table = read_json(options.table)

@@ -26,11 +26,11 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_map_only
 from transformers.initialization import no_init_weights
 
-from pytorch import pytorch_parallel
-from pytorch import pytorch_vision_trainer
-from pytorch.pytorch_recorder import Recorder, tensors_in
+import pytorch_parallel
+import pytorch_vision_trainer
+from pytorch_recorder import Recorder, tensors_in
 from pytorch.pytorch_scenario import Json
-from pytorch.pytorch_transformers import convert_parameters
+from pytorch_transformers import convert_parameters
 
 aten = torch.ops.aten
 PROMPT_TOKENS = 16

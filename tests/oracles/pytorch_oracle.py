@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Counts the memory, FLOPs and collectives of a scenario's training step in PyTorch and Transformers, without a GPU.
 
-  tools/pytorch_oracle.py SCENARIO [--largest] [--json]
-  tools/pytorch_oracle.py --table FILE [--only NAME...] [--check]
+  tests/oracles/pytorch_oracle.py SCENARIO [--largest] [--json]
+  tests/oracles/pytorch_oracle.py --table FILE [--only NAME...] [--check]
 
 The step runs as rank 0 on fake tensors, which have shapes but no data, and with the optimizer state already allocated.
 Peak memory counts tensors only, without allocator overhead or kernel workspaces. FLOPs are rank 0's; attention counts
@@ -29,8 +29,9 @@ import sys
 import warnings
 
 sys.dont_write_bytecode = True
-from pytorch import pytorch_table  # noqa: E402
-from pytorch.pytorch_scenario import (  # noqa: E402
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools"))
+import pytorch_table
+from pytorch.pytorch_scenario import (
     ROOT, UNSUPPORTED, Json, Refused, complete_step, read_scenario)
 
 LARGEST_SHOWN = 40
@@ -40,7 +41,7 @@ def record(stepcast: str, scenario: Json) -> Json:
     """Returns PyTorch's figures for a scenario."""
     step = complete_step(stepcast, scenario)
     try:
-        from pytorch import pytorch_fake_step
+        import pytorch_fake_step
     except ImportError as error:
         raise Refused(UNSUPPORTED, f"{sys.executable} lacks PyTorch 2.10 or Transformers 5 ({error}); run this script "
                                    "with the interpreter that tools/install-pytorch prints") from error

@@ -18,9 +18,9 @@ from torch.distributed.device_mesh import DeviceMesh
 from torch.distributed.fsdp import MixedPrecisionPolicy
 from torch.distributed.tensor.parallel import loss_parallel
 
-from pytorch import pytorch_parallel
-from pytorch import pytorch_transformers
-from pytorch.pytorch_recorder import Recorder
+import pytorch_parallel
+import pytorch_transformers
+from pytorch_recorder import Recorder
 from pytorch.pytorch_scenario import WRONG_MODEL, Json, Refused, describe_field, section, unknown_fields
 
 # The fields that a scenario may set. The schedule has no effect without a pipeline.
