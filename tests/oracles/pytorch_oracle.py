@@ -4,7 +4,7 @@
   tests/oracles/pytorch_oracle.py SCENARIO [--largest] [--json]
   tests/oracles/pytorch_oracle.py --table FILE [--only NAME...] [--check]
 
-The step runs as rank 0 on fake tensors, which have shapes but no data, and with the optimizer state already allocated.
+pytorch_training.py trains under `stepcast capture`, and the figures are those of a step after the first on rank 0.
 Peak memory counts tensors only, without allocator overhead or kernel workspaces. FLOPs are rank 0's; attention counts
 masked scores too. The bytes of a collective are those of its unsharded buffer.
 
@@ -20,19 +20,16 @@ Exit codes: 0 success, 1 the table is out of date, 2 usage, 3 bad input file, 6 
 7 the parameter counts differ.
 """
 import argparse
-import concurrent.futures
 import json
-import multiprocessing
 import os
 import pathlib
 import sys
-import warnings
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools"))
+import captured_figures
 import pytorch_table
-from pytorch.pytorch_scenario import (
-    ROOT, UNSUPPORTED, Json, Refused, complete_step, read_scenario)
+from pytorch.pytorch_scenario import ROOT, UNSUPPORTED, Json, Refused, complete_step, read_scenario
 
 LARGEST_SHOWN = 40
 
@@ -41,16 +38,23 @@ def record(stepcast: str, scenario: Json) -> Json:
     """Returns PyTorch's figures for a scenario."""
     step = complete_step(stepcast, scenario)
     try:
-        import pytorch_fake_step
+        import pytorch_parallel
+        import pytorch_training
+        import pytorch_transformers
+        import transformers
     except ImportError as error:
         raise Refused(UNSUPPORTED, f"{sys.executable} lacks PyTorch 2.10 or Transformers 5 ({error}); run this script "
                                    "with the interpreter that tools/install-pytorch prints") from error
-    errors = pytorch_fake_step.unsupported(scenario, step)
+    errors = pytorch_training.unsupported(scenario, step)
     if errors:
         raise Refused(UNSUPPORTED, "\n".join(f"{scenario['name']}: {error}" for error in errors))
-    # The process group and DTensor's caches are global, so each step gets a process. Forking saves the imports.
-    with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
-        return pool.submit(pytorch_fake_step.record, step).result()
+    pytorch_training.check_parameter_count(step)
+    plan = step["plan"]
+    captured = captured_figures.capture(stepcast, pytorch_training.__file__, step, plan["dp"] * plan["tp"])
+    return {"torch": captured.header["torch"], "transformers": transformers.__version__,
+            "model_type": pytorch_transformers.architecture(step["model"]), "parameters": step["parameters"],
+            **captured.memory(), **captured.flops(),
+            "collectives": captured.collectives(pytorch_parallel.axes_by_stride(plan))}
 
 
 def gib(size: int) -> str:
@@ -68,8 +72,7 @@ def report(name: str, figures: Json) -> str:
     if "largest" in figures:
         shown, rest = figures["largest"][:LARGEST_SHOWN], figures["largest"][LARGEST_SHOWN:]
         lines.append("tensors at the peak:")
-        lines += [f"  {row['category']:16}{gib(row['bytes'])}  {row['count']:4} x {row['dtype']}{row['shape']}  "
-                  f"{row['operator']}" for row in shown]
+        lines += [f"  {row['category']:16}{gib(row['bytes'])}  {row['count']:4} x {row['operator']}" for row in shown]
         if rest:
             lines.append(f"  {'others':16}{gib(sum(row['bytes'] for row in rest))}  (--json lists them)")
     return "\n".join(lines)
@@ -127,6 +130,4 @@ def main(arguments: list[str]) -> int:
 
 
 if __name__ == "__main__":
-    os.environ.update(HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1")
-    warnings.simplefilter("ignore")  # PyTorch warns about every use of fake tensors that it considers unusual.
     sys.exit(main(sys.argv[1:]))

@@ -1,11 +1,6 @@
-"""Applies a plan's tensor parallelism, FSDP2 or DDP to a Transformers model, as rank 0 of a fake process group."""
-# mypy sees Debian's PyTorch 1.13, which lacks much of the API that this module uses.
-# mypy: disable-error-code="arg-type, attr-defined, call-arg, operator, union-attr"
+"""Applies a plan's tensor parallelism, FSDP2 or DDP to a Transformers model."""
 import re
-from typing import Any
-from unittest import mock
 
-import torch
 import torch.distributed as dist
 from torch import nn
 from torch.distributed.device_mesh import DeviceMesh, init_device_mesh
@@ -14,27 +9,30 @@ from torch.distributed.tensor import Replicate, Shard
 from torch.distributed.tensor.parallel import (ColwiseParallel, PrepareModuleInput, RowwiseParallel, SequenceParallel,
                                                parallelize_module)
 from torch.nn.parallel import DistributedDataParallel
-from torch.testing._internal.distributed.fake_pg import FakeStore
 
-from pytorch.pytorch_scenario import UNSUPPORTED, Json, Refused
+from pytorch.pytorch_scenario import Json
 
 DDP_DEFAULT_BUCKET = 25 * 2**20
-DDP_FIRST_BUCKET = 2**20  # applies only with the default bucket size
 BYTE_UNITS = {"B": 1, "kB": 10**3, "MB": 10**6, "GB": 10**9, "KiB": 2**10, "MiB": 2**20, "GiB": 2**30}
 
 
-class Meshes:
-    """Starts the fake process group of a plan and holds its meshes. Create it outside FakeTensorMode."""
+def mesh_sizes(plan: Json) -> dict[str, int]:
+    """The axes have stepcast's names: "shards" joins the ranks that hold the same shard under HSDP."""
+    shards = plan.get("shard_group") or plan["dp"]
+    return {"shards": plan["dp"] // shards, "data": shards, "tensor": plan["tp"]}
 
-    def __init__(self, plan: Json) -> None:
-        shards = plan.get("shard_group") or plan["dp"]
-        sizes = {"shards": plan["dp"] // shards, "data": shards, "tensor": plan["tp"]}
-        dist.init_process_group("fake", store=FakeStore(), rank=0, world_size=plan["dp"] * plan["tp"])
-        world = init_device_mesh("cpu", tuple(sizes.values()), mesh_dim_names=tuple(sizes))
-        self.data: DeviceMesh = world["shards", "data"] if sizes["shards"] > 1 else world["data"]
-        self.tensor: DeviceMesh = world["tensor"]
-        # The axes have stepcast's names: "shards" joins the ranks that hold the same shard under HSDP.
-        self.axes = {world.get_group(axis).group_name: axis for axis in sorted(sizes, key=sizes.__getitem__)}
+
+def axes_by_stride(plan: Json) -> dict[int, str]:
+    """Returns the axes by the distance between their ranks. An axis of one rank yields to the next outer one."""
+    return {1: "tensor", plan["tp"]: "data", plan["tp"] * mesh_sizes(plan)["data"]: "shards"}
+
+
+def start_meshes(plan: Json) -> tuple[DeviceMesh, DeviceMesh]:
+    """Starts the process group, and returns the meshes of data and of tensor parallelism."""
+    sizes = mesh_sizes(plan)
+    dist.init_process_group("nccl")
+    world = init_device_mesh("cuda", tuple(sizes.values()), mesh_dim_names=tuple(sizes))
+    return world["shards", "data"] if sizes["shards"] > 1 else world["data"], world["tensor"]
 
 
 def apply_tensor_parallelism(model: nn.Module, mesh: DeviceMesh) -> None:
@@ -74,51 +72,18 @@ def apply_fsdp(model: nn.Module, mesh: DeviceMesh, plan: Json, policy: MixedPrec
     fully_shard(model, mesh=mesh, mp_policy=policy, reshard_after_forward=reshard and plan.get("reshard_root", True))
 
 
-def bucket_limits(plan: Json) -> list[int]:
-    """Returns the bytes at which DDP closes its buckets; the last limit repeats."""
+def bucket_bytes(plan: Json) -> int | None:
+    """Returns the bytes at which DDP closes a bucket, or None if the unit of plan.bucket_size is unknown."""
     if not plan.get("overlap_grad_reduce"):
-        return [2**62]
-    text = plan.get("bucket_size", "160 MB")
-    quantity = re.fullmatch(r"([0-9.e+]+) *([A-Za-z]*)", str(text))
+        return 2**60
+    quantity = re.fullmatch(r"([0-9.e+]+) *([A-Za-z]*)", str(plan.get("bucket_size", "160 MB")))
     if not quantity or (quantity[2] or "B") not in BYTE_UNITS:
-        raise Refused(UNSUPPORTED, f"plan.bucket_size = {text} is not supported; use one of {', '.join(BYTE_UNITS)}")
-    size = round(float(quantity[1]) * BYTE_UNITS[quantity[2] or "B"])
-    return [DDP_FIRST_BUCKET, size] if size == DDP_DEFAULT_BUCKET else [size]
+        return None
+    return round(float(quantity[1]) * BYTE_UNITS[quantity[2] or "B"])
 
 
-def gradient_order(model: nn.Module, tokens: torch.Tensor) -> list[nn.Parameter]:
-    """Returns the trained parameters in the order in which a backward pass completes their gradients."""
-    order: list[nn.Parameter] = []
-    hooks = [weight.register_post_accumulate_grad_hook(order.append)
-             for weight in model.parameters() if weight.requires_grad]
-    model(input_ids=tokens, labels=tokens).loss.backward()
-    model.zero_grad()
-    for hook in hooks:
-        hook.remove()
-    return order
-
-
-def apply_ddp(model: nn.Module, mesh: DeviceMesh, order: list[nn.Parameter], limits: list[int]) -> nn.Module:
-    """Wraps a model in DDP, with the buckets that DDP has from its second step on.
-
-    DDP starts with one bucket and rebuilds its buckets in `order` after the first step. That needs a broadcast of real
-    data, so the constructor is given the final buckets instead.
-    """
-    assign, group = dist._compute_bucket_assignment_by_size, mesh.get_group()
-
-    def final_buckets(weights: list[nn.Parameter], *_: Any) -> tuple[list[list[int]], list[int]]:
-        index = {id(weight): number for number, weight in enumerate(weights)}
-        buckets, sizes = assign(order, limits, [False] * len(weights), [index[id(weight)] for weight in order])
-        return buckets[::-1], sizes[::-1]  # The constructor reverses both.
-
-    # The reducer reads the result from the collective's future, which is empty in a fake process group.
-    def all_reduce(_: None, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
-        dist.all_reduce(bucket.buffer(), group=group)
-        future: torch.futures.Future[torch.Tensor] = torch.futures.Future()
-        future.set_result(bucket.buffer())
-        return future
-
-    with mock.patch.object(dist, "_compute_bucket_assignment_by_size", final_buckets):
-        wrapped = DistributedDataParallel(model, process_group=group, init_sync=False, broadcast_buffers=False)
-    wrapped.register_comm_hook(None, all_reduce)
-    return wrapped
+def apply_ddp(model: nn.Module, plan: Json) -> nn.Module:
+    """DDP makes its first bucket small only if the size is not stated."""
+    size = bucket_bytes(plan) or DDP_DEFAULT_BUCKET
+    return DistributedDataParallel(model, broadcast_buffers=False,
+                                   bucket_cap_mb=None if size == DDP_DEFAULT_BUCKET else size / 2**20)

@@ -1,7 +1,5 @@
 """Builds the Hugging Face Transformers model of a training step, with its checkpointed, frozen and adapted layers."""
 import functools
-from typing import Callable
-from unittest import mock
 
 import torch
 import transformers
@@ -119,13 +117,5 @@ def add_adapters(model: transformers.PreTrainedModel, step: Json) -> None:
     saved = [{"embedding": "embed_tokens", "head": "lm_head"}[name] for name in adapters.get("also_trained", [])]
     config = peft.LoraConfig(r=adapters["rank"], lora_dropout=adapters.get("dropout", 0), modules_to_save=saved or None,
                              target_modules="all-linear" if targets == "all_linear" else targets)
-    # Fake tensors cannot be swapped, which is how Module.to() would convert the adapters.
-    with mock.patch.object(torch.nn.Module, "_apply", convert_parameters):
-        peft.get_peft_model(model, config, autocast_adapter_dtype=adapters.get("dtype", "fp32") == "fp32")
+    peft.get_peft_model(model, config, autocast_adapter_dtype=adapters.get("dtype", "fp32") == "fp32")
     model.train()
-
-
-def convert_parameters(module: torch.nn.Module, convert: Callable[[torch.Tensor], torch.Tensor]) -> torch.nn.Module:
-    for weight in module.parameters():
-        weight.data = convert(weight.data)
-    return module

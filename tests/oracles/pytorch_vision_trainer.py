@@ -1,15 +1,10 @@
 """Builds the real Trainer or SFTTrainer for a vision-language model, with its real processor and blank images."""
-# mypy sees Debian's PyTorch 1.13, which lacks much of the API that this module uses.
-# mypy: disable-error-code="arg-type, assignment, attr-defined, call-arg, operator"
-from typing import Any
-
 import datasets
 import peft
 import PIL.Image
 import tokenizers
 import transformers
 import trl
-from torch.utils._python_dispatch import _disable_current_modes
 from trl.trainer.sft_trainer import DataCollatorForVisionLanguageModeling
 
 from pytorch.pytorch_scenario import Json
@@ -57,23 +52,13 @@ def make_trainer(case: Json, folder: str, model: trl.ModelConfig, settings: Json
     for name in case.get("frozen", ()):
         loaded.get_submodule(name).requires_grad_(False)
     adapters = trl.get_peft_config(model)
-    with _disable_current_modes():  # The processor needs the values of its tensors.
-        processor, placeholder = make_processor(loaded.config)
+    processor, placeholder = make_processor(loaded.config)
     settings["remove_unused_columns"] = False
     arguments = trl.SFTConfig(max_length=length, **settings) if is_sft else transformers.TrainingArguments(**settings)
-    samples = make_samples(case["images"], placeholder, length,
-                           arguments.train_batch_size * arguments.gradient_accumulation_steps * arguments.world_size)
+    batch = arguments.train_batch_size * arguments.gradient_accumulation_steps * arguments.world_size
+    samples = make_samples(case["images"], placeholder, length, batch * arguments.max_steps)
     if is_sft:
-        trainer = trl.SFTTrainer(loaded, arguments, train_dataset=samples, processing_class=processor,
-                                 peft_config=adapters)
-    else:
-        trainer = transformers.Trainer(peft.get_peft_model(loaded, adapters) if adapters else loaded, arguments,
-                                       DataCollatorForVisionLanguageModeling(processor, length), samples)
-    collate = trainer.data_collator
-
-    def collate_real_tensors(examples: list[Json]) -> Any:
-        with _disable_current_modes():
-            return collate(examples)
-
-    trainer.data_collator = collate_real_tensors
-    return trainer
+        return trl.SFTTrainer(loaded, arguments, train_dataset=samples, processing_class=processor,
+                              peft_config=adapters)
+    return transformers.Trainer(peft.get_peft_model(loaded, adapters) if adapters else loaded, arguments,
+                                DataCollatorForVisionLanguageModeling(processor, length), samples)

@@ -3,51 +3,50 @@
 
   tests/oracles/trainer_oracle.py tests/validation/pytorch/trainer_cases.json [--only NAME...] [--largest]
 
-Each case trains one step as rank 0 on fake tensors, with the optimizer state already allocated, and its figures are
-written to the table. Peak memory counts tensors only. The script needs Transformers 5, PEFT, Accelerate and TRL.
+pytorch_trainer_step.py trains each case under `stepcast capture`, and the figures of a step after the first on rank 0
+are written to the table. Peak memory counts tensors only. The script needs Transformers 5, PEFT, Accelerate and TRL.
 """
 import argparse
-import concurrent.futures
-import multiprocessing
+import importlib.metadata
 import os
 import pathlib
 import sys
-import warnings
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools"))
+import captured_figures
 import pytorch_table
-from pytorch.pytorch_scenario import UNSUPPORTED, Refused, read_json
+from pytorch.pytorch_scenario import ROOT, UNSUPPORTED, Refused, read_json
 
 LARGEST_SHOWN = 14
+LIBRARIES = ("torch", "transformers", "peft", "accelerate", "trl")
+SCRIPT = str(pathlib.Path(__file__).resolve().with_name("pytorch_trainer_step.py"))
 
 
 def run(options: argparse.Namespace) -> None:
+    table = read_json(options.table)
     try:
-        import pytorch_trainer_step
+        table["versions"] = {name: importlib.metadata.version(name) for name in LIBRARIES}
     except ImportError as error:
         raise Refused(UNSUPPORTED, f"{sys.executable} lacks a library that the trainers need: {error}") from error
-    table = read_json(options.table)
-    table["versions"] = pytorch_trainer_step.versions()
     for case in pytorch_table.select(table, options.only):
-        # Accelerate's state and the process group are global, so each case gets a process.
-        with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
-            figures = pool.submit(pytorch_trainer_step.record, case, table["models"][case["model"]]).result()
+        captured = captured_figures.capture(options.stepcast, SCRIPT, {**case, "model": table["models"][case["model"]]},
+                                            case.get("gpus", 1))
+        figures = {"trainable_parameters": captured.header["trainable_parameters"], **captured.memory()}
         print(f"{figures['peak_memory_bytes'] / 2**30:8.3f} GiB  {case['name']}, in {figures['peak_at']}", flush=True)
         for row in figures.pop("largest")[:LARGEST_SHOWN if options.largest else 0]:
-            print(f"  {row['bytes'] / 2**30:8.3f} GiB  {row['count']:4} x {row['dtype']}{row['shape']}  "
-                  f"{row['operator']} ({row['category']})")
+            print(f"  {row['bytes'] / 2**30:8.3f} GiB  {row['count']:4} x {row['operator']} ({row['category']})")
         case["recorded"] = figures
         options.table.write_text(pytorch_table.to_text(table) + "\n")
 
 
 if __name__ == "__main__":
-    os.environ.update(HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1")
-    warnings.simplefilter("ignore")  # PyTorch warns about every use of fake tensors that it considers unusual.
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("table", type=pathlib.Path, help="the table of cases")
     parser.add_argument("--only", nargs="+", metavar="NAME", help="record only these cases")
     parser.add_argument("--largest", action="store_true", help="list the tensors alive at each peak")
+    parser.add_argument("--stepcast", default=os.environ.get("STEPCAST_BINARY", str(ROOT / "build" / "stepcast")),
+                        help="the program (default: $STEPCAST_BINARY, or build/stepcast)")
     try:
         run(parser.parse_args())
     except Refused as refusal:

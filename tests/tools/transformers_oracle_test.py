@@ -5,6 +5,7 @@ The tests call its main() in this process, because each start would spend second
 import contextlib
 import io
 import json
+import os
 import pathlib
 import sys
 import tempfile
@@ -16,8 +17,10 @@ import transformers_python
 transformers_python.restart_or_skip()
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests" / "oracles"))
+import captures
 import pytorch_oracle
 
+os.environ["XDG_CACHE_HOME"] = str(captures.CACHE)
 TABLE = ROOT / "tests" / "validation" / "pytorch" / "cases.json"
 MODEL = {"name": "Micro Llama", "num_layers": 1, "hidden_size": 64, "num_heads": 4, "ffn_hidden_size": 128,
          "vocab_size": 256, "activation": "swiglu", "norm": "rms_norm", "position_embedding": "rotary",
@@ -66,7 +69,7 @@ class PyTorchOracle(unittest.TestCase):
         parameters = matrices + 256 * 64 + 3 * 64  # with the embedding and three norms
         # Three GEMMs per matrix for 32 tokens, and one outer product for the 8 rotary frequencies.
         self.assertEqual(figures["gemm_flops"], 3 * 2 * 32 * matrices + 2 * 32 * 8)
-        self.assertEqual(figures["at_peak"]["optimizer_state_bytes"], 8 * parameters // 2)
+        self.assertEqual(figures["at_peak"]["optimizer_state_bytes"], 8 * parameters // 2 + 4 * 12)  # 12 step counts
         sent = {row["kind"]: row["bytes"] for row in figures["collectives"]}
         self.assertEqual(sent["all_gather"], 2 * 2 * parameters)  # in bf16, for the forward and the backward pass
         self.assertEqual(sent["reduce_scatter"], 2 * parameters)  # Accelerate's reduce_dtype is bf16

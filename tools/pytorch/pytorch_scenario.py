@@ -28,10 +28,6 @@ class Refused(Exception):
         super().__init__(text)
         self.code = code
 
-    def __reduce__(self) -> tuple[type, tuple[int, str]]:
-        """Lets a worker process raise the error in its parent."""
-        return Refused, (self.code, str(self))
-
 
 def load_step(stepcast: str, scenario: str) -> Json:
     """Returns the exported step of a shipped scenario or a scenario file."""

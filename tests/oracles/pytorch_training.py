@@ -1,28 +1,23 @@
-"""Runs one training step of a Transformers model on fake tensors and records it.
+"""pytorch_training.py STEP: trains a Transformers model on GPUs, as the JSON file of a scenario's step describes it.
 
-The tensors are fake CPU tensors, because attention is fused on that device but not on `meta`.
+pytorch_oracle.py runs this script under `stepcast capture`.
 """
-# mypy sees Debian's PyTorch 1.13, which lacks much of the API that this module uses.
-# mypy: disable-error-code="assignment, attr-defined, call-arg, operator"
 import contextlib
 import gc
-from typing import Any, Iterator
-from unittest import mock
+import pathlib
+import sys
+from typing import Any
 
 import torch
-import transformers
-import transformers.masking_utils
 from torch import nn
-from torch._subclasses.fake_tensor import FakeTensorMode, unset_fake_temporarily
-from torch.distributed.device_mesh import DeviceMesh
 from torch.distributed.fsdp import MixedPrecisionPolicy
 from torch.distributed.tensor.parallel import loss_parallel
 
 import pytorch_parallel
 import pytorch_transformers
-from pytorch_recorder import Recorder
-from pytorch.pytorch_scenario import WRONG_MODEL, Json, Refused, describe_field, section, unknown_fields
+from pytorch.pytorch_scenario import WRONG_MODEL, Json, Refused, describe_field, read_json, section, unknown_fields
 
+STEPS = 6
 # The fields that a scenario may set. The schedule has no effect without a pipeline.
 KNOWN_FIELDS = {
     "plan": ("tp", "pp", "dp", "cp", "ep", "virtual_stages", "schedule", "micro_batch_size", "sequence_parallel",
@@ -40,7 +35,7 @@ CHOICES: dict[tuple[str, str], tuple[Any, ...]] = {
 
 
 def unsupported(scenario: Json, step: Json) -> list[str]:
-    """Returns an error message for each field of a scenario that record() cannot honor."""
+    """Returns an error message for each field of a scenario that this script cannot honor."""
     errors = pytorch_transformers.unsupported(step)
     for name, known in KNOWN_FIELDS.items():
         # Many of these fields are on by default, so `false` is no more neutral than any other value.
@@ -65,6 +60,9 @@ def unsupported_combinations(step: Json) -> list[str]:
         errors.append(f"plan.tp = {tp} is not supported for {kind}, only for llama, qwen2 and qwen3; use tp = 1")
     if "adapters" in step["training"] and (tp > 1 or step["model"].get("num_experts")):
         errors.append("training.adapters is not supported with plan.tp or experts, which PEFT does not adapt")
+    if pytorch_parallel.bucket_bytes(plan) is None:
+        errors.append(f"plan.bucket_size = {plan['bucket_size']} is not supported; use one of "
+                      + ", ".join(pytorch_parallel.BYTE_UNITS))
     if step["model"]["num_kv_heads"] % tp:
         errors.append(f"plan.tp = {tp} is not supported unless it divides model.num_kv_heads; use a smaller tp")
     if step["model"].get("num_experts") and uses_autocast(step):
@@ -82,66 +80,43 @@ def uses_autocast(step: Json) -> bool:
     return has_master_weights(step) and step["plan"]["zero_stage"] != 3
 
 
-@contextlib.contextmanager
-def fake_tensors() -> Iterator[None]:
-    """Makes new tensors fake, and keeps the code that reads tensor values on the path it takes with real ones."""
-    init_mesh = DeviceMesh.__init__
-
-    # FSDP over tensor parallelism creates meshes, and a mesh reads its tensor of ranks.
-    def init_real_mesh(*arguments: Any, **options: Any) -> None:
-        with unset_fake_temporarily():
-            init_mesh(*arguments, **options)
-
-    # Dropout saves a byte for each element on a GPU, but a tensor of the input's dtype on the CPU.
-    def gpu_dropout(tensor: torch.Tensor, p: float, training: bool, *_: Any) -> torch.Tensor:
-        return torch.native_dropout(tensor, p, True)[0] if training and p > 0 else tensor
-
-    # Transformers assumes packed sequences when it cannot read the positions, and then materializes an attention mask.
-    with (mock.patch.object(transformers.masking_utils, "find_packed_sequence_indices", lambda _: None),
-          mock.patch.object(nn.functional, "dropout", gpu_dropout),
-          mock.patch.object(DeviceMesh, "__init__", init_real_mesh), FakeTensorMode(allow_non_fake_inputs=True)):
-        yield
-
-
-def build_sharded_model(step: Json, meshes: pytorch_parallel.Meshes) -> nn.Module:
-    """Returns the model with tensor parallelism and FSDP2 applied, after checking its parameter count."""
-    sizes, plan = step["model"], step["plan"]
-    has_adapters = "adapters" in step["training"]
-    in_fp32 = has_master_weights(step) and not has_adapters
-    model = pytorch_transformers.build(step, torch.float32 if in_fp32 else torch.bfloat16)
+def check_parameter_count(step: Json) -> None:
+    sizes = step["model"]
+    with torch.device("meta"):
+        model = pytorch_transformers.build(step, torch.float32)
     padding = (step["padded_vocab_size"] - sizes["vocab_size"]) * sizes["hidden_size"]
     parameters = sum(weight.numel() for weight in model.parameters()) - padding * (1 if sizes["tied_embeddings"] else 2)
     if parameters != step["parameters"]:
         raise Refused(WRONG_MODEL, f"the Transformers model has {parameters} parameters, but stepcast counts "
                                    f"{step['parameters']}; please report this scenario")
+
+
+def build_parallel_model(step: Json) -> nn.Module:
+    """Returns the model on the GPU, with its adapters, tensor parallelism, and FSDP2 or DDP."""
+    plan, has_adapters = step["plan"], "adapters" in step["training"]
+    in_fp32 = has_master_weights(step) and not has_adapters
+    with torch.device("cuda"):
+        model = pytorch_transformers.build(step, torch.float32 if in_fp32 else torch.bfloat16)
     if has_adapters:
         pytorch_transformers.add_adapters(model, step)
+    data_mesh, tensor_mesh = pytorch_parallel.start_meshes(plan)
     if plan["tp"] > 1:
-        pytorch_parallel.apply_tensor_parallelism(model, meshes.tensor)
+        pytorch_parallel.apply_tensor_parallelism(model, tensor_mesh)
     if plan["zero_stage"] == 3:
         reduces_in_fp32 = has_master_weights(step) and step["traits"].get("fp32_grad_reduce", True)
         policy = MixedPrecisionPolicy(torch.bfloat16, torch.float32 if reduces_in_fp32 else torch.bfloat16)
-        pytorch_parallel.apply_fsdp(model, meshes.data, plan, policy)
+        pytorch_parallel.apply_fsdp(model, data_mesh, plan, policy)
+    elif plan["dp"] > 1:
+        return pytorch_parallel.apply_ddp(model, plan)
     return model
 
 
-def make_optimizer(weights: list[nn.Parameter], step: Json) -> torch.optim.Optimizer:
-    """Returns AdamW with the state that its first step allocates. Adam allocates the same tensors."""
-    foreach = step["traits"].get("foreach_optimizer", False)
-    optimizer = torch.optim.AdamW(weights, foreach=foreach, fused=not foreach)
-    for weight in weights:
-        # The foreach implementation reads the step count, and a fake tensor has a value only if it is a constant.
-        optimizer.state[weight] = {"step": torch.tensor(1.0), "exp_avg": torch.zeros_like(weight),
-                                   "exp_avg_sq": torch.zeros_like(weight)}
-    return optimizer
-
-
 def compute_loss(model: nn.Module, tokens: torch.Tensor, step: Json) -> torch.Tensor:
-    with torch.autocast("cpu", torch.bfloat16, enabled=uses_autocast(step)):
+    with torch.autocast("cuda", torch.bfloat16, enabled=uses_autocast(step)):
         if step["plan"]["tp"] == 1:
             return model(input_ids=tokens, labels=tokens).loss
         # Transformers would derive the positions from the rank's slice of the sequence.
-        positions = torch.arange(tokens.shape[1]).unsqueeze(0)
+        positions = torch.arange(tokens.shape[1], device="cuda").unsqueeze(0)
         logits = model(input_ids=tokens, position_ids=positions).logits
         return nn.functional.cross_entropy(logits.flatten(0, 1).float(), tokens.flatten())
 
@@ -156,44 +131,32 @@ def set_gradient_sync(model: nn.Module, plan: Json, is_last: bool) -> None:
         model.require_backward_grad_sync = is_last  # the flag behind DDP's no_sync()
 
 
-def train(model: nn.Module, optimizer: torch.optim.Optimizer, tokens: torch.Tensor, step: Json,
-          recorder: Recorder) -> None:
+def train(model: nn.Module, optimizer: torch.optim.Optimizer, tokens: torch.Tensor, step: Json) -> None:
     """Runs the microbatches, the gradient clipping and the update."""
     plan = step["plan"]
     microbatches = step["training"]["global_batch_size"] // (plan["dp"] * plan["micro_batch_size"])
     for number in range(1, microbatches + 1):
         set_gradient_sync(model, plan, number == microbatches)
         with loss_parallel() if plan["tp"] > 1 else contextlib.nullcontext():
-            recorder.phase = "forward"
             loss = compute_loss(model, tokens, step)
-            recorder.phase = "backward"
             loss.backward()
-        recorder.end_backward()
-    recorder.phase = "update"
     if step["traits"]["grad_norm_clip"]:
         nn.utils.clip_grad_norm_(optimizer.param_groups[0]["params"], 1.0, foreach=True)
     optimizer.step()
+    optimizer.zero_grad()
 
 
-def record(step: Json) -> Json:
-    """Returns rank 0's figures for a step that is not the first. Call it once per process."""
-    plan = step["plan"]
+def main(step: Json) -> None:
+    model, foreach = build_parallel_model(step), step["traits"].get("foreach_optimizer", False)
+    # Adam allocates the same tensors as AdamW.
+    optimizer = torch.optim.AdamW([weight for weight in model.parameters() if weight.requires_grad], foreach=foreach,
+                                  fused=not foreach)
+    tokens = torch.zeros(step["plan"]["micro_batch_size"], step["training"]["seq_len"], dtype=torch.int64).cuda()
     gc.disable()  # The figures must not depend on when the cycle collector runs.
-    meshes = pytorch_parallel.Meshes(plan)
-    recorder = Recorder(meshes.axes)
-    with fake_tensors():
-        model = build_sharded_model(step, meshes)
-        optimizer = make_optimizer([weight for weight in model.parameters() if weight.requires_grad], step)
-        tokens = torch.zeros(plan["micro_batch_size"], step["training"]["seq_len"], dtype=torch.int64)
-        recorder.add_resident([*model.parameters(), *model.buffers()], "parameters")
-        recorder.add_resident([state[key] for state in optimizer.state.values() for key in ("exp_avg", "exp_avg_sq")],
-                              "optimizer_state")
-        if plan["dp"] > 1 and plan["zero_stage"] == 0:
-            order = pytorch_parallel.gradient_order(model, tokens)
-            with recorder:
-                model = pytorch_parallel.apply_ddp(model, meshes.data, order, pytorch_parallel.bucket_limits(plan))
-        with recorder:
-            train(model, optimizer, tokens, step, recorder)
-    return {"torch": torch.__version__, "transformers": transformers.__version__,
-            "model_type": pytorch_transformers.architecture(step["model"]), "parameters": step["parameters"],
-            **recorder.summary(), "largest": recorder.largest()}
+    for _ in range(STEPS):
+        gc.collect()
+        train(model, optimizer, tokens, step)
+
+
+if __name__ == "__main__":
+    main(read_json(pathlib.Path(sys.argv[1])))
