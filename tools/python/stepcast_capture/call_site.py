@@ -19,6 +19,7 @@ MODULE_CALL = torch.nn.Module._call_impl.__code__
 FRAMEWORK_FOLDERS = tuple(os.path.dirname(file) + os.sep for file in (torch.__file__, __file__))
 # DDP, torch.compile, FSDP1 and activation checkpointing hold a module under these names.
 WRAPPED = ("module", "_orig_mod", "_fsdp_wrapped_module", "_checkpoint_wrapped_module")
+SEEN = "__seen_by_stepcast__"  # A frame keeps a key of f_locals that names no variable (PEP 667).
 PYTHON_FOLDER = sysconfig.get_path("stdlib")
 
 
@@ -77,9 +78,9 @@ class CallSites:
                 innermost, outermost = innermost or frame, frame
             frame = frame.f_back
         in_backward = torch._C._current_graph_task_id() != -1
-        # This flag marks a call as seen. A reference to its frame would keep its tensors alive.
-        if outermost and outermost.f_trace_lines and not in_backward:
-            outermost.f_trace_lines = False
+        # The mark ends with the call. A reference to its frame would keep its tensors alive.
+        if outermost and not in_backward and SEEN not in outermost.f_locals:
+            outermost.f_locals[SEEN] = True
             self._enter_model(outermost.f_locals)
         module = self._paths.get(innermost.f_locals["self"], "") if innermost else ""
         return self._site(self._phase(in_backward), module, source_line())
