@@ -6,7 +6,7 @@ import shutil
 import threading
 from typing import Any
 
-from stepcast_capture.patching import after_import, replace
+from stepcast_capture.patching import Call, after_import, replaces
 
 
 def install(folder: str) -> None:
@@ -17,12 +17,9 @@ def install(folder: str) -> None:
 
 
 def _serialize_in(folder: str, module: Any) -> None:
-    serialize = module.serialize_file
-
-    def serialize_file(tensor_dict: Any, filename: Any, *args: Any, **kwargs: Any) -> None:
+    @replaces(module, "serialize_file")
+    def serialize_file(call: Call, filename: Any) -> None:
         written = f"{folder}/{threading.get_native_id()}.safetensors"
-        serialize(tensor_dict, written, *args, **kwargs)
+        call(filename=written)
         # Loaded weights may be mapped from the old file, so it is replaced and not overwritten.
         os.replace(shutil.move(written, f"{os.fspath(filename)}.{os.getpid()}"), filename)
-
-    replace(module, serialize_file=serialize_file)

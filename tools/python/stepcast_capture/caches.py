@@ -12,7 +12,10 @@ if TYPE_CHECKING:
 
 
 def keep_bytecode(cache: str) -> None:
-    """Some installers, such as uv, leave it to the first import to compile a package."""
+    """Some installers, such as uv, leave it to the first import to compile a package.
+
+    This precedes the import of patching.py, whose bytecode it keeps too.
+    """
     loader: Any = SourceFileLoader
     get_data, set_data, path_stats = loader.get_data, loader.set_data, loader.path_stats
     folders = (os.path.dirname(__file__), os.path.dirname(os.__file__))
@@ -41,6 +44,8 @@ def keep_downloads(cache: str, module: Any) -> None:
     import hashlib
     import inspect
     import shutil
+
+    from stepcast_capture.patching import replace
     download: Any = getattr(module, "_download_to_tmp_and_move", None)
     if download is None or not {"etag", "destination_path"} <= inspect.signature(download).parameters.keys():
         print("capture: downloads of this release of huggingface_hub are not kept", file=sys.stderr)
@@ -62,4 +67,4 @@ def keep_downloads(cache: str, module: Any) -> None:
             with contextlib.suppress(FileNotFoundError):
                 os.remove(unfinished)
 
-    module._download_to_tmp_and_move = download_once
+    replace(module, _download_to_tmp_and_move=download_once)

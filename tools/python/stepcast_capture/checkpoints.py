@@ -7,7 +7,6 @@ from __future__ import annotations
 import concurrent.futures
 import contextvars
 import ctypes
-import functools
 import inspect
 import json
 import os
@@ -19,7 +18,7 @@ from torch.utils._python_dispatch import _disable_current_modes
 from torch.utils._pytree import tree_map_only
 
 from stepcast_capture import stand_in
-from stepcast_capture.patching import after_import, replace
+from stepcast_capture.patching import Call, after_import, member, replace, replaces
 from stepcast_capture.recorder import is_plain_cpu_tensor
 from stepcast_capture.settings import say
 from stepcast_capture.values import is_fake
@@ -64,32 +63,32 @@ def restored(values: Tensor | None, shape: tuple[int, ...], dtype: Any, was_on_g
 
 
 def _pickle_without_values() -> None:
-    reduce, load, gpu = torch.Tensor.__reduce_ex__, torch.load, stand_in.gpu
+    gpu = stand_in.gpu
 
-    def reduce_to_shape(tensor: Tensor, protocol: int) -> Any:
+    @replaces(torch.Tensor, "__reduce_ex__")
+    def reduce_to_shape(call: Call, self: Tensor) -> Any:
+        tensor = self
         if not (tensor.fake_mode is gpu.fake if is_fake(tensor) else
                 is_plain_cpu_tensor(tensor) and gpu.host.lacks_values(tensor)):
-            return reduce(tensor, protocol)
+            return call()
         return restored, (_values_of(tensor), tuple(tensor.shape), tensor.dtype, is_fake(tensor), tensor.requires_grad,
                           isinstance(tensor, torch.nn.Parameter))
 
-    @functools.wraps(load)
-    def load_through_the_cpu(f: Any, map_location: Any = None, *args: Any, **kwargs: Any) -> Any:
+    @replaces(torch, "load")
+    def load_through_the_cpu(call: Call, map_location: Any) -> Any:
         outer = _map_location.set(map_location)
         try:
-            value = load(f, "cpu", *args, **kwargs)
+            value = call(map_location="cpu")
         finally:
             _map_location.reset(outer)
         return tree_map_only(torch.Tensor, torch.Tensor.cuda, value) if "cuda" in str(map_location) else value
 
     torch.serialization.add_safe_globals([restored])
-    replace(torch.Tensor, __reduce_ex__=reduce_to_shape)
-    replace(torch, load=load_through_the_cpu)
 
 
 def _save_safetensors_with_holes(module: Any) -> None:
     """The format is the length of a JSON header, the header, and the bytes of the tensors."""
-    names = {dtype: name for name, dtype in module._TYPES.items()}
+    names = {dtype: name for name, dtype in member(module, "_TYPES").items()}
 
     def save_file(tensors: dict[str, Tensor], filename: Any, metadata: dict[str, str] | None = None) -> None:
         header: dict[str, Any] = {"__metadata__": metadata} if metadata else {}
@@ -115,33 +114,27 @@ def _save_safetensors_with_holes(module: Any) -> None:
 
 def _save_without_other_ranks(module: Any) -> None:
     """The other ranks do not exist, so this one saves every distributed tensor in its full shape."""
-    save_state_dict, save, async_save = module._save_state_dict, module.save, module.async_save
+    save = module.save
 
     def unsharded(tensor: Tensor) -> Tensor:
         values = _values_of(tensor)
         return _without_values(tuple(tensor.size()), tensor.dtype) if values is None else values
 
-    def save_alone(state_dict: Any, storage_writer: Any, *args: Any, **kwargs: Any) -> Any:
+    @replaces(module, "_save_state_dict")
+    def save_alone(call: Call, state_dict: Any, storage_writer: Any) -> Any:
         if not isinstance(getattr(storage_writer, "fs", None), torch.distributed.checkpoint.filesystem.FileSystem):
             return say(f"not written, since it may be remote: {getattr(storage_writer, 'path', 'a checkpoint')}")
         with _disable_current_modes():
-            return save_state_dict(tree_map_only(torch.Tensor, unsharded, state_dict), storage_writer, no_dist=True)
+            return call.original(tree_map_only(torch.Tensor, unsharded, state_dict), storage_writer, no_dist=True)
 
-    @functools.wraps(async_save)
-    def save_at_once(*args: Any, **kwargs: Any) -> Any:
-        given = inspect.signature(async_save).bind(*args, **kwargs).arguments
+    @replaces(module, "async_save")
+    def save_at_once(call: Call) -> Any:
+        given = inspect.signature(call.original).bind(*call.args, **call.kwargs).arguments
         future: concurrent.futures.Future[Any] = concurrent.futures.Future()
         future.set_result(save(**{name: given[name] for name in inspect.signature(save).parameters if name in given}))
         stages_later = getattr(getattr(given.get("async_stager"), "_config", None), "use_async_staging", False)
         return module.AsyncSaveResponse(future, future) if stages_later else future
 
-    replace(module, _save_state_dict=save_alone, async_save=save_at_once)
-
 
 def _load_without_other_ranks(module: Any) -> None:
-    load_state_dict = module._load_state_dict
-
-    def load_alone(*args: Any, **kwargs: Any) -> None:
-        load_state_dict(**{**inspect.signature(load_state_dict).bind(*args, **kwargs).arguments, "no_dist": True})
-
-    replace(module, _load_state_dict=load_alone)
+    replaces(module, "_load_state_dict")(lambda call: call(no_dist=True))

@@ -2,7 +2,6 @@
 from __future__ import annotations
 
 import dataclasses
-import inspect
 import re
 from typing import Any
 
@@ -15,7 +14,7 @@ from stepcast_capture import launchers
 from stepcast_capture.call_site import source_line
 from stepcast_capture.log import bytes_of, dtype_name
 from stepcast_capture.mailbox import Mailbox
-from stepcast_capture.patching import replace, returning
+from stepcast_capture.patching import Call, replace, replaces, returning
 from stepcast_capture.recorder import Arguments, Keywords, Recorder, named_arguments
 from stepcast_capture.settings import UNSUPPORTED, Settings, fail
 from stepcast_capture.values import tensors_in
@@ -154,37 +153,36 @@ class Collectives:
 
     def _install(self) -> None:
         c10d, ddp = dist.distributed_c10d, torch.nn.parallel.DistributedDataParallel
-        initialize, make_group = c10d.init_process_group, c10d._new_process_group_helper
-        before_forward = ddp._pre_forward
 
-        def join_fake_world(*args: Any, **kwargs: Any) -> None:
-            launchers.join(self._settings, inspect.signature(initialize).bind(*args, **kwargs).arguments, source_line())
+        @replaces(c10d, "init_process_group")
+        def join_fake_world(call: Call, rank: int | None, world_size: int | None) -> None:
+            launchers.join(self._settings, rank, world_size, source_line())
             self.has_joined = True
-            initialize("fake", store=FakeStore(), rank=self._settings.rank, world_size=self._settings.gpus)
+            call.original("fake", store=FakeStore(), rank=self._settings.rank, world_size=self._settings.gpus)
 
-        def make_fake_group(size: int, rank: int, ranks: list[int], backend: Any, *args: Any, **kwargs: Any) -> Any:
-            kwargs.update(device_id=None, backend_options=None)
-            return make_group(size, rank, ranks, "fake", *args, **kwargs)
+        @replaces(c10d, "_new_process_group_helper")
+        def make_fake_group(call: Call) -> Any:
+            return call(backend="fake", device_id=None, backend_options=None)
 
         def reduce_bucket(group: Any, bucket: Any) -> Any:
             """DDP's built-in reduction needs a future with a value, which a fake group does not return."""
             dist.all_reduce(bucket.buffer(), group=group, async_op=True)
             return _finished(bucket.buffer())
 
-        def with_reduction(model: Any, *args: Any, **kwargs: Any) -> Any:
+        @replaces(ddp, "_pre_forward")
+        def with_reduction(call: Call) -> Any:
+            model = call.args[0]
             if not model._comm_hooks:
                 model.register_comm_hook(model.process_group, reduce_bucket)
             group = self._group_of(model.process_group)
             group.role, group.is_described = "data", True
-            return before_forward(model, *args, **kwargs)
+            return call()
 
         reduce_bucket.__annotations__ = {}  # DDP compares them with its own types.
-        for module in (dist, c10d, dist.device_mesh):
-            replace(module, init_process_group=join_fake_world)
+        for module in (dist, dist.device_mesh):
+            replace(module, init_process_group=c10d.init_process_group)
         for module in (dist, c10d):
             replace(module, is_nccl_available=returning(True))
-        replace(c10d, _new_process_group_helper=make_fake_group)
-        replace(ddp, _pre_forward=with_reduction)
         replace(dist.Logger, set_runtime_stats_and_log=returning(None))  # DDP would time itself with CUDA events.
         for work in (dist.Work, FakeWork):
             replace(work, wait=lambda work, timeout=None: self._join(getattr(work, "seq_id", 0)),

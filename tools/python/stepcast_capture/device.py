@@ -10,7 +10,7 @@ from typing import Any
 import torch
 from torch._subclasses import fake_tensor
 
-from stepcast_capture.patching import replace, returning
+from stepcast_capture.patching import replace, replace_if_present, returning
 from stepcast_capture.settings import Settings
 
 Tensor = Any
@@ -32,8 +32,8 @@ def install(settings: Settings) -> None:
     torch._C._ensureCUDADeviceGuardSet()
     torch._C._set_only_lift_cpu_tensors(True)  # torch.tensor(..., device="cuda") then copies through the dispatcher.
     torch.autograd.set_multithreading_enabled(False)
-    fake_tensor.init_gpu_context = returning(None)
-    fake_tensor.FakeTensorMode.avoid_device_init = True
+    replace(fake_tensor, init_gpu_context=returning(None))
+    replace(fake_tensor.FakeTensorMode, avoid_device_init=True)
 
 
 def _keep_fused_operators() -> None:
@@ -54,12 +54,12 @@ def _describe_gpu(settings: Settings) -> None:
         max_threads_per_block=1024, L2_cache_size=40 << 20,
         shared_memory_per_block_optin=(227 if major >= 9 else 99) << 10)
     state = returning(torch.zeros(16, dtype=torch.uint8))
-    for module in (torch.cuda, torch.cuda.memory, torch.cuda.random):
-        members = {**dict.fromkeys(WITHOUT_EFFECT, returning(None)), **dict.fromkeys(ALWAYS_ZERO, returning(0)),
-                   "get_rng_state": state, "get_rng_state_all": returning([]),
-                   "mem_get_info": returning((memory, memory)),
-                   "memory_stats": lambda device=None: collections.defaultdict(int), "memory_summary": returning("")}
-        replace(module, **{key: member for key, member in members.items() if hasattr(module, key)})
+    members = {**dict.fromkeys(WITHOUT_EFFECT, returning(None)), **dict.fromkeys(ALWAYS_ZERO, returning(0)),
+               "get_rng_state": state, "get_rng_state_all": returning([]), "mem_get_info": returning((memory, memory)),
+               "memory_stats": lambda device=None: collections.defaultdict(int), "memory_summary": returning("")}
+    replace(torch.cuda, **members)
+    for module in (torch.cuda.memory, torch.cuda.random):  # Each defines some of them.
+        replace_if_present(module, **members)
     replace(torch.cuda, is_available=returning(True), is_initialized=returning(True),
             is_bf16_supported=lambda including_emulation=True: major >= 8 or including_emulation,
             get_device_name=returning(name), get_device_capability=returning((major, minor)),
@@ -72,9 +72,9 @@ def _describe_gpu(settings: Settings) -> None:
     replace(torch.cuda.nvtx, range_push=returning(0), range_pop=returning(0), mark=returning(None),
             range=lambda *args, **kwargs: contextlib.nullcontext())
     replace(torch._C, _get_accelerator=returning(torch.device("cuda")))
-    torch.cuda.nccl.version = returning((2, 27, 5))
-    torch.backends.cudnn.version = returning(91002)
-    torch.version.cuda = torch.version.cuda or "12.8"
+    replace(torch.cuda.nccl, version=returning((2, 27, 5)))
+    replace(torch.backends.cudnn, version=returning(91002))
+    replace(torch.version, cuda=torch.version.cuda or "12.8")
 
 
 def _layout_of_cudnn(x: Tensor, weight: Tensor, backend: Any) -> Any:

@@ -2,13 +2,11 @@
 from __future__ import annotations
 
 import ctypes
-import functools
 import importlib.machinery
 import types
-from collections.abc import Callable
 from typing import Any
 
-from stepcast_capture.patching import after_import, replace
+from stepcast_capture.patching import Call, after_import, replace, replaces
 from stepcast_capture.stand_in import launch, unsupported
 from stepcast_capture.values import is_fake, tensors_in
 
@@ -16,14 +14,12 @@ from stepcast_capture.values import is_fake, tensors_in
 SYMBOL_OF_C10 = "_ZN3c1019UndefinedTensorImpl10_singletonE"
 
 
-def _guarded(name: str, function: Callable[..., Any]) -> Callable[..., Any]:
-    @functools.wraps(function)
-    def call(*args: Any, **kwargs: Any) -> Any:
-        if any(map(is_fake, tensors_in((*args, *kwargs.values())))):
-            unsupported(f"the compiled extension {name}")
-        return function(*args, **kwargs)
-
-    return call
+def _guard(module: Any, name: str) -> None:
+    @replaces(module, name)
+    def reject_fake_tensors(call: Call) -> Any:
+        if any(map(is_fake, tensors_in((*call.args, *call.kwargs.values())))):
+            unsupported(f"the compiled extension {module.__name__}.{name}")
+        return call()
 
 
 def _deepspeed_operators(builder: Any) -> None:
@@ -41,17 +37,14 @@ def _deepspeed_operators(builder: Any) -> None:
 
 
 def install() -> None:
-    loader = importlib.machinery.ExtensionFileLoader
-    execute = loader.exec_module
-
-    def execute_and_guard(self: Any, module: Any) -> None:
-        execute(self, module)
+    @replaces(importlib.machinery.ExtensionFileLoader, "exec_module")
+    def execute_and_guard(call: Call, self: Any, module: Any) -> None:
+        call()
         if module.__name__.partition(".")[0] not in ("torch", "functorch") and \
                 hasattr(ctypes.CDLL(self.path), SYMBOL_OF_C10):
-            replace(module, **{name: _guarded(f"{module.__name__}.{name}", member)
-                               for name, member in vars(module).items()
-                               if isinstance(member, types.BuiltinFunctionType)})
+            for name, member in list(vars(module).items()):
+                if isinstance(member, types.BuiltinFunctionType):
+                    _guard(module, name)
 
-    replace(loader, exec_module=execute_and_guard)
     for name in ("deepspeed.ops.op_builder.builder", "op_builder.builder"):
         after_import(name, _deepspeed_operators)

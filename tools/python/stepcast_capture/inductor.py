@@ -13,7 +13,7 @@ from torch.utils._python_dispatch import _disable_current_modes
 
 from stepcast_capture.call_site import source_line
 from stepcast_capture.dispatch import FakeGpu
-from stepcast_capture.patching import after_import, replace, returning
+from stepcast_capture.patching import Call, after_import, member, replace, replaces, returning, supply
 from stepcast_capture.recorder import Recorder
 from stepcast_capture.settings import SECONDS_BETWEEN_REPORTS, say
 
@@ -52,22 +52,19 @@ def install(gpu: FakeGpu) -> None:
 def install_on_cpus(recorder: Recorder) -> None:
     """A CPU's kernels are really compiled and run."""
     def record_kernels(module: Any) -> None:
-        build = module.AsyncCompile.cpp_pybinding
-
-        def recorded_kernel(compiler: Any, types: list[str], source: str) -> Callable[..., None]:
-            kernel = build(compiler, types, source)
+        @replaces(module.AsyncCompile, "cpp_pybinding")
+        def recorded_kernel(call: Call, argtypes: list[str], source_code: str) -> Callable[..., None]:
+            kernel = call()
             kernel = kernel.result() if hasattr(kernel, "result") else kernel
 
             def run(*args: Any) -> None:
                 kernel(*args)
-                tensors = [(kind, value) for kind, value in zip(types, args) if isinstance(value, torch.Tensor)]
+                tensors = [(kind, value) for kind, value in zip(argtypes, args) if isinstance(value, torch.Tensor)]
                 recorder.record("inductor.cpp_fused", [tensor for kind, tensor in tensors if "const" in kind],
                                 [tensor for kind, tensor in tensors if "const" not in kind], {},
-                                ({"op": "cpp_fused", "cpp": source, "types": types}, args, {}))
+                                ({"op": "cpp_fused", "cpp": source_code, "types": argtypes}, args, {}))
 
             return run
-
-        replace(module.AsyncCompile, cpp_pybinding=recorded_kernel)
 
     after_import("torch._dynamo.convert_frame", lambda module: _hide_compilation(module, lambda: None))
     after_import("torch._functorch.config", lambda config: replace(config, force_non_lazy_backward_lowering=True))
@@ -75,17 +72,16 @@ def install_on_cpus(recorder: Recorder) -> None:
 
 
 def _hide_compilation(convert_frame: Any, prepare: Callable[[], None]) -> None:
-    compile_frame, reported_at = convert_frame._compile, [-math.inf]
+    reported_at = [-math.inf]
 
-    def unrecorded(*args: Any, **kwargs: Any) -> Any:
+    @replaces(convert_frame, "_compile")
+    def unrecorded(call: Call) -> Any:
         prepare()
         if time.monotonic() - reported_at[0] > SECONDS_BETWEEN_REPORTS:
             reported_at[0] = time.monotonic()
             say(f"compiling for {source_line()}, which can take minutes")
         with _disable_current_modes():
-            return compile_frame(*args, **kwargs)
-
-    convert_frame._compile = unrecorded
+            return call()
 
 
 def _once(function: Callable[[], None]) -> Callable[[], None]:
@@ -102,40 +98,38 @@ def _adapt_dynamo() -> None:
     replace(config, force_non_lazy_backward_lowering=True, graphsafe_rng_functionalization=False)
     for name in ("current_device set_device device_count stream current_stream set_stream synchronize "
                  "get_device_properties memory_allocated is_bf16_supported").split():
-        setattr(CudaInterface, name, staticmethod(getattr(torch.cuda, name)))
-    script_inputs = OutputGraph.example_inputs
+        replace(CudaInterface, **{name: staticmethod(getattr(torch.cuda, name))})
 
-    def inputs_of_the_compiler(graph: Any) -> list[Any]:
+    @replaces(OutputGraph, "example_inputs")
+    def inputs_of_the_compiler(call: Call, self: Any) -> list[Any]:
         """Dynamo passes the script's tensors to its backend, which rejects fake tensors of another mode."""
-        context = graph.tracing_context
+        context = self.tracing_context
 
         def converted(tensor: Any) -> Any:
             shapes = context.tensor_to_context.get(tensor)
             return context.fake_mode.from_tensor(tensor, symbolic_context=shapes, static_shapes=shapes is None,
                                                  source=getattr(shapes, "tensor_source", None))
 
-        return [converted(value) if isinstance(value, torch.Tensor) else value for value in script_inputs(graph)]
-
-    replace(OutputGraph, example_inputs=inputs_of_the_compiler)
+        return [converted(value) if isinstance(value, torch.Tensor) else value for value in call()]
 
 
 def _configure(config: Any) -> None:
     """Turns off whatever runs or times kernels while compiling, and keeps the user's caches free of fake kernels."""
     replace(config, force_disable_caches=True, compile_threads=1, shape_padding=False, size_asserts=False,
             alignment_asserts=False, joint_graph_constant_folding=False, use_static_cuda_launcher=False)
-    config.cpp.vec_isa_ok = False
+    replace(config, **{"cpp.vec_isa_ok": False})
 
 
 def _replace_kernels(gpu: FakeGpu) -> None:
-    from torch._inductor import async_compile, compile_fx, output_code, scheduler, select_algorithm, utils
+    from torch._inductor import async_compile, compile_fx, scheduler, select_algorithm, utils
     from torch._inductor.codegen.triton import TritonKernel
     from torch._inductor.codegen.wrapper import PythonWrapperCodegen
     from torch._inductor.runtime.coordinate_descent_tuner import CoordescTuner
     from torch.utils import _triton
-    generate, select = TritonKernel.codegen_kernel, select_algorithm.AlgorithmSelectorCache.__call__
 
-    def with_bytes(kernel: Any, *args: Any, **kwargs: Any) -> str:
-        return f"{generate(kernel, *args, **kwargs)}\n{BYTES_NOTE}{kernel.estimate_kernel_num_bytes()}\n"
+    @replaces(TritonKernel, "codegen_kernel")
+    def with_bytes(call: Call, self: Any) -> str:
+        return f"{call()}\n{BYTES_NOTE}{self.estimate_kernel_num_bytes()}\n"
 
     def without_graph(model: Any, *args: Any, **kwargs: Any) -> Any:
         gpu.findings.warn("CUDA graphs are not captured, so the step has the CPU time of every launch", "")
@@ -147,18 +141,17 @@ def _replace_kernels(gpu: FakeGpu) -> None:
     def allocated(shape: Any, strides: Any, dtype: Any) -> Any:
         return torch.empty_strided(shape, strides, dtype=dtype, device="cuda")
 
-    replace(TritonKernel, codegen_kernel=with_bytes)
-    replace(async_compile.AsyncCompile, cpp_pybinding=returning(returning(None)),
-            triton=lambda self, name, source, device_str="cuda": RecordedKernel(gpu, name, source))
-    replace(select_algorithm.AlgorithmSelectorCache,
-            __call__=lambda self, name, choices, *args, **kwargs: select(self, name, choices[:1], *args, **kwargs))
+    replace(async_compile.AsyncCompile, cpp_pybinding=returning(returning(None)))
+    replaces(async_compile.AsyncCompile, "triton")(
+        lambda call, kernel_name, source_code: RecordedKernel(gpu, kernel_name, source_code))
+    replaces(select_algorithm.AlgorithmSelectorCache, "__call__")(lambda call, choices: call(choices=choices[:1]))
     replace(torch._C._dynamo.guards, _reinterpret_tensor=reinterpreted, _empty_strided_cuda=allocated)
-    replace(torch._C, _cuda_getCurrentRawStream=returning(0))
-    replace(CoordescTuner, autotune_single_field=lambda bench, start, *limits: start)
+    supply(torch._C, _cuda_getCurrentRawStream=returning(0))  # A CPU build lacks it.
+    replaces(CoordescTuner, "autotune_single_field")(lambda call, init_val: init_val)
     replace(compile_fx, cudagraphify=without_graph)
     # The generated code must not import Triton, which a CPU build lacks.
-    replace(PythonWrapperCodegen, write_triton_header_once=PythonWrapperCodegen.write_get_raw_stream_header_once)
+    replace(PythonWrapperCodegen,
+            write_triton_header_once=member(PythonWrapperCodegen, "write_get_raw_stream_header_once"))
     replace(_triton, triton_hash_with_backend=returning("none"))
     replace(scheduler, has_triton=returning(True))
-    for module in (utils, output_code):
-        replace(module, copy_misaligned_inputs=returning(([], [])))
+    replace(utils, copy_misaligned_inputs=returning(([], [])))

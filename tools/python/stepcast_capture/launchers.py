@@ -8,7 +8,7 @@ import sys
 from typing import Any
 
 from stepcast_capture.command import Program, program_of
-from stepcast_capture.patching import after_import, replace, returning
+from stepcast_capture.patching import Call, after_import, replace, replace_if_present, replaces, returning
 from stepcast_capture.settings import USAGE, Settings, fail, say
 
 
@@ -47,36 +47,35 @@ def _run(words: list[str], is_python: bool) -> None:
 
 
 def _torchrun(settings: Settings, api: Any) -> None:
-    def launch_agent(config: Any, entrypoint: Any, words: list[Any], *others: Any, **options: Any) -> None:
+    @replaces(api, "launch_agent")
+    def launch_agent(call: Call, config: Any, entrypoint: Any, args: list[Any]) -> None:
         _take_count(settings, "the launcher", config.max_nodes, config.nproc_per_node)
         words = [word.replace("${local_rank}", str(local_rank(settings))) if isinstance(word, str) else word
-                 for word in words]
+                 for word in args]
         if callable(entrypoint):
             entrypoint(*words)
         else:
             _run(words[1:] if words[:1] == ["-u"] else [entrypoint, *words], words[:1] == ["-u"])
 
-    replace(api, launch_agent=launch_agent)
-
 
 def _accelerate(settings: Settings, launch: Any) -> None:
     """Its launchers for several GPUs end in torchrun's."""
-    def simple_launcher(options: Any) -> None:
-        words, variables = launch.prepare_simple_launcher_cmd_env(options)
+    def simple_launcher(args: Any) -> None:
+        words, variables = launch.prepare_simple_launcher_cmd_env(args)
         os.environ.update(variables)
         if settings.gpus_are_stated and settings.gpus > 1:
             _take_count(settings, "accelerate", 1, 1)
         else:
             settings.gpus = 1
-        _run(words[not options.no_python:], not options.no_python)
+        _run(words[not args.no_python:], not args.no_python)
 
     replace(launch, simple_launcher=simple_launcher)
-    replace(sys.modules["accelerate.utils.launch"], is_port_in_use=returning(False))
+    replace_if_present(sys.modules["accelerate.utils.launch"], is_port_in_use=returning(False))
 
 
 def _deepspeed(settings: Settings, runner: Any) -> None:
-    def main(words: list[str] | None = None) -> None:
-        options = runner.parse_args(words)
+    def main(args: list[str] | None = None) -> None:
+        options = runner.parse_args(args)
         visible = os.environ.get("CUDA_VISIBLE_DEVICES", "")
         hosts = runner.fetch_hostfile(options.hostfile) or {
             "localhost": settings.gpus_per_node if options.include or not visible else len(visible.split(","))}
@@ -99,13 +98,11 @@ def _own_ranks(settings: Settings, multiprocessing_of_torch: Any) -> None:
     os.register_at_fork(after_in_child=lambda: sys.modules["torch"].set_num_threads(1))  # OpenMP would hang.
 
 
-def join(settings: Settings, options: dict[str, Any], source: str) -> None:
-    """Checks the keywords of init_process_group(). Of the processes that a script has forked, one goes on."""
-    rank = options.get("rank", -1)
+def join(settings: Settings, rank: Any, size: Any, source: str) -> None:
+    """Checks the arguments of init_process_group(). Of the processes that a script has forked, one goes on."""
     rank = int(os.environ.get("RANK", 0)) if rank in (-1, None) else rank
     if multiprocessing.parent_process() and rank != settings.rank:
         os._exit(0)
-    size = options.get("world_size", -1)
     size = int(os.environ.get("WORLD_SIZE", settings.gpus)) if size in (-1, None) else size
     if size != settings.gpus and settings.gpus_are_stated:
         fail(f"{source}: the script asks for {size} ranks, but --gpus is {settings.gpus}; make them equal", USAGE)

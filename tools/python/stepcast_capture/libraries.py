@@ -8,14 +8,15 @@ import torch
 
 from stepcast_capture.call_site import source_line
 from stepcast_capture.dispatch import FakeGpu
-from stepcast_capture.patching import after_import, replace, returning
+from stepcast_capture.patching import Call, after_import, replace, replace_if_present, replaces, returning
 from stepcast_capture.settings import UNSUPPORTED, fail
 
 FILE_OPTIONS = ("subfolder", "revision", "cache_dir", "token", "local_files_only")
 
 
 def install(gpu: FakeGpu) -> None:
-    after_import("transformers.utils.import_utils", lambda module: replace(module, is_fake_tensor=returning(False)))
+    after_import("transformers.utils.import_utils",
+                 lambda module: replace_if_present(module, is_fake_tensor=returning(False)))
     _unfuse_recurrent_layers(gpu)
     after_import("triton.runtime", lambda module: _record_triton_launches(gpu, module))
 
@@ -25,14 +26,13 @@ def skip_downloads() -> None:
     after_import("transformers.modeling_utils", _transformers_without_weights)
     after_import("diffusers.models.modeling_utils", _diffusers_without_weights)
     after_import("timm.models._builder", lambda module: replace(module, load_pretrained=returning(None)))
-    load = torch.nn.Module.load_state_dict
 
-    def load_unless_skipped(model: Any, state_dict: Any, strict: bool = True, *args: Any, **kwargs: Any) -> Any:
+    @replaces(torch.nn.Module, "load_state_dict")
+    def load_unless_skipped(call: Call, state_dict: Any) -> Any:
         if isinstance(state_dict, _SkippedWeights):
             return torch.nn.modules.module._IncompatibleKeys([], [])
-        return load(model, state_dict, strict, *args, **kwargs)
+        return call()
 
-    replace(torch.nn.Module, load_state_dict=load_unless_skipped)
     replace(torch.hub, load_state_dict_from_url=returning(_SkippedWeights()))
 
 
@@ -113,23 +113,20 @@ def _diffusers_without_weights(module: Any) -> None:
 
 def _unfuse_recurrent_layers(gpu: FakeGpu) -> None:
     """cuDNN's RNNs cannot run on fake tensors."""
-    def without_cudnn(forward: Any) -> Any:
-        def run(*args: Any, **kwargs: Any) -> Any:
-            gpu.findings.warn("recurrent layers are captured with PyTorch's kernels for each time step; cuDNN's are "
-                              "faster")
-            was_enabled, torch.backends.cudnn.enabled = torch.backends.cudnn.enabled, False
-            result = forward(*args, **kwargs)
-            torch.backends.cudnn.enabled = was_enabled
-            return result
-        return run
+    def without_cudnn(call: Call) -> Any:
+        gpu.findings.warn("recurrent layers are captured with PyTorch's kernels for each time step; cuDNN's are faster")
+        was_enabled, torch.backends.cudnn.enabled = torch.backends.cudnn.enabled, False
+        result = call()
+        torch.backends.cudnn.enabled = was_enabled
+        return result
 
     replace(torch.nn.RNNBase, flatten_parameters=returning(None))
     for layer in (torch.nn.RNN, torch.nn.LSTM, torch.nn.GRU):
-        replace(layer, forward=without_cudnn(layer.forward))
+        replaces(layer, "forward")(without_cudnn)
 
 
 def _record_triton_launches(gpu: FakeGpu, runtime: Any) -> None:
-    def launch(kernel: Any, *args: Any, **kwargs: Any) -> None:
+    def launch(kernel: Any, /, *args: Any, **kwargs: Any) -> None:
         name = getattr(kernel, "base_fn", kernel.fn).__name__
         tensors = [value for value in (*args, *kwargs.values()) if isinstance(value, torch.Tensor)]
         gpu.record(f"triton.{name}", tensors, [], {})

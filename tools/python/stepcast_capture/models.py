@@ -11,7 +11,7 @@ import torch
 
 from stepcast_capture.call_site import WRAPPED, plain_path
 from stepcast_capture.log import Allocation, Log
-from stepcast_capture.patching import replace
+from stepcast_capture.patching import Call, replaces
 from stepcast_capture.settings import Settings
 from stepcast_capture.steps import Step
 
@@ -99,15 +99,11 @@ class Models:
         self._drawn = 0
 
     def _count_drawn_samples(self) -> None:
-        iterator = torch.utils.data.dataloader._BaseDataLoaderIter
-        next_index = iterator._next_index
-
-        def counted(batches: Any) -> Any:
-            indices = next_index(batches)
+        @replaces(torch.utils.data.dataloader._BaseDataLoaderIter, "_next_index")
+        def counted(call: Call) -> Any:
+            batches, indices = call.args[0], call()
             self._drawn += len(indices) if batches._auto_collation else 0
             return indices
-
-        replace(iterator, _next_index=counted)
 
     def summary(self, tp: int, ep: int) -> dict[str, Any]:
         sizes = {key: size for model in self._trained for key, size in _unsharded_sizes(model).items()}

@@ -8,7 +8,7 @@ import torch
 
 from stepcast_capture.log import Log
 from stepcast_capture.models import Models
-from stepcast_capture.patching import replace
+from stepcast_capture.patching import Call, replaces
 
 
 class OwnUpdates:
@@ -17,13 +17,11 @@ class OwnUpdates:
         self._optimizer = types.SimpleNamespace(param_groups=[], state={})
         self._weights: set[Any] = set()  # their allocations
         self._has_optimizer = self._has_updated = False
-        construct = torch.optim.Optimizer.__init__
 
-        def noticed(*args: Any, **kwargs: Any) -> None:
+        @replaces(torch.optim.Optimizer, "__init__")
+        def noticed(call: Call) -> None:
             self._has_optimizer = True
-            construct(*args, **kwargs)
-
-        replace(torch.optim.Optimizer, __init__=noticed)
+            call()
 
     def notice(self, outputs: list[Any]) -> None:
         """Takes the tensors that an operator has written after a backward pass."""

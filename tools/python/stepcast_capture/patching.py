@@ -1,21 +1,117 @@
-"""Replaces members of PyTorch and of other libraries."""
+"""The recorder's boundary with PyTorch and other libraries: every member of theirs is replaced through this module.
+
+A member that is missing ends the capture with its name and the library's release. A replacement accepts every call
+that its original accepts, which tests/capture/scripts/replacements.py checks for all of REPLACED.
+"""
 from __future__ import annotations
 
+import functools
 import importlib.abc
 import importlib.machinery
 import importlib.util
+import inspect
 import sys
 from collections.abc import Callable
 from types import FunctionType, ModuleType
-from typing import Any
+from typing import Any, NoReturn
+
+from stepcast_capture.settings import UNSUPPORTED, fail
+
+REPLACED: list[tuple[str, Any, Any]] = []  # the full name, the original and its replacement
+
+
+def _name_of(owner: Any) -> str:
+    return owner.__name__ if isinstance(owner, ModuleType) else f"{owner.__module__}.{owner.__qualname__}"
+
+
+def _fail_without(owner: Any, name: str) -> NoReturn:
+    library = _name_of(owner).partition(".")[0]
+    release = getattr(sys.modules.get(library), "__version__", "in this environment")
+    fail(f"{library} {release} has no {_name_of(owner)}.{name}, which capture needs; install another release of "
+         f"{library} (tools/manual/capture.md)", UNSUPPORTED)
+
+
+def member(owner: Any, name: str) -> Any:
+    """Returns a member of a module or a class, or ends the capture if it is missing."""
+    return getattr(owner, name) if hasattr(owner, name) else _fail_without(owner, name)
+
+
+def supply(owner: Any, **members: Any) -> None:
+    """Sets members that some supported releases or builds lack, and that the recorder needs in all of them."""
+    for name, new in members.items():
+        # Dynamo has a rule for each of PyTorch's functions, so no two names may get the same one.
+        if getattr(new, "__name__", "") == "<lambda>":
+            new = FunctionType(new.__code__, new.__globals__, name, new.__defaults__, new.__closure__)
+        original = getattr(owner, name, None)
+        setattr(owner, name, new)
+        REPLACED.append((f"{_name_of(owner)}.{name}", original, getattr(owner, name)))
 
 
 def replace(owner: Any, **members: Any) -> None:
-    for name, member in members.items():
-        # Dynamo has a rule for each of PyTorch's functions, so no two names may get the same one.
-        if getattr(member, "__name__", "") == "<lambda>":
-            member = FunctionType(member.__code__, member.__globals__, name, member.__defaults__, member.__closure__)
-        setattr(owner, name, member)
+    """Replaces members that must exist. A function must have the parameters of its original, under their names."""
+    for name in members:
+        member(owner, name)
+    supply(owner, **members)
+
+
+def replace_if_present(owner: Any, **members: Any) -> None:
+    """Replaces members that only some supported releases have."""
+    supply(owner, **{name: new for name, new in members.items() if hasattr(owner, name)})
+
+
+class Call:
+    """The call of a replaced function. Calling it runs the original, with the given arguments changed."""
+
+    def __init__(self, original: Any, positions: dict[str, int], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        self.original, self._positions, self.args, self.kwargs = original, positions, args, kwargs
+
+    def argument(self, name: str, default: Any) -> Any:
+        position = self._positions.get(name, len(self.args))
+        return self.args[position] if position < len(self.args) else self.kwargs.get(name, default)
+
+    def __call__(self, **changes: Any) -> Any:
+        args, kwargs = list(self.args), dict(self.kwargs)
+        for name, value in changes.items():
+            if self._positions.get(name, len(args)) < len(args):
+                args[self._positions[name]] = value
+            else:
+                kwargs[name] = value
+        return self.original(*args, **kwargs)
+
+
+def replaces(owner: Any, name: str) -> Callable[[Any], Any]:
+    """Replaces a function or a method, and keeps its signature.
+
+    The decorated function gets the Call, and then those arguments of the original that its other parameters name:
+
+        @replaces(torch, "load")
+        def load_on_the_cpu(call, map_location):
+            return call(map_location="cpu")
+    """
+    def install(handler: Any) -> Any:
+        original = member(owner, name)
+        try:
+            parameters = dict(inspect.signature(original).parameters)
+        except ValueError:  # Some compiled functions have no signature.
+            parameters = {}
+        positions = {key: index for index, (key, each) in enumerate(parameters.items())
+                     if each.kind <= each.POSITIONAL_OR_KEYWORD}
+        wanted = [parameters.get(key) or _fail_without(owner, f"{name}({key})")
+                  for key in list(inspect.signature(handler).parameters)[1:]]
+        defaults = [(each.name, each.default) for each in wanted]
+
+        def replacement(*args: Any, **kwargs: Any) -> Any:
+            call = Call(original, positions, args, kwargs)
+            return handler(call, *[call.argument(key, default) for key, default in defaults])
+
+        # Dynamo limits the recompilations of a code object, so replacements must not share one.
+        replacement.__code__ = replacement.__code__.replace(co_name=name)
+        functools.update_wrapper(replacement, original, updated=())
+        is_static = isinstance(inspect.getattr_static(owner, name, None), staticmethod)
+        supply(owner, **{name: staticmethod(replacement) if is_static else replacement})
+        return handler
+
+    return install
 
 
 def returning(value: Any) -> Callable[..., Any]:

@@ -1,12 +1,9 @@
 """`capture --measure`: lets the script really train on this machine, and times its steps."""
 from __future__ import annotations
 
-import functools
-import inspect
 import json
 import statistics
 import time
-from collections.abc import Callable
 from typing import Any
 
 import torch
@@ -16,7 +13,7 @@ from torch.optim.optimizer import register_optimizer_step_post_hook
 from stepcast_capture import launchers, libraries
 from stepcast_capture.call_site import source_line
 from stepcast_capture.devices import require_device
-from stepcast_capture.patching import after_import, replace
+from stepcast_capture.patching import Call, after_import, replace, replaces
 from stepcast_capture.settings import UNSUPPORTED, Settings, fail, say, wait_for_the_end, write_at_once
 
 WARM_UP_STEPS = 4
@@ -33,45 +30,39 @@ class RealRun:
             require_device(settings.gpu_name, settings.on_cpus, settings.gpus)
         except LookupError as error:
             fail(f"--measure: {error}", UNSUPPORTED)
-        backward, initialize = torch.autograd.backward, dist.init_process_group
 
-        def noticed_backward(*args: Any, **kwargs: Any) -> None:
+        @replaces(torch.autograd, "backward")
+        def noticed_backward(call: Call) -> None:
             self._backward_passes += 1
             if self._backward_passes > MOST_PASSES_IN_A_STEP:
                 fail("--measure: no torch.optim.Optimizer ends the script's steps, which it needs", UNSUPPORTED)
-            backward(*args, **kwargs)
+            call()
 
-        def with_other_ranks(*args: Any, **kwargs: Any) -> None:
-            options = inspect.signature(initialize).bind(*args, **kwargs).arguments
-            launchers.join(settings, options, source_line())
-            for rank in range(settings.gpus):
-                settings.file(f"{rank}.wanted").touch()
-            options.update(init_method=f"tcp://127.0.0.1:{settings.port}", store=None, rank=settings.rank,
-                           world_size=settings.gpus)
-            initialize(**options)
+        @replaces(dist.distributed_c10d, "init_process_group")
+        def with_other_ranks(call: Call, rank: int | None, world_size: int | None) -> None:
+            launchers.join(settings, rank, world_size, source_line())
+            for other in range(settings.gpus):
+                settings.file(f"{other}.wanted").touch()
+            call(init_method=f"tcp://127.0.0.1:{settings.port}", store=None, rank=settings.rank,
+                 world_size=settings.gpus)
 
-        replace(torch.autograd, backward=noticed_backward)
-        for module in (dist, dist.distributed_c10d, dist.device_mesh):
-            replace(module, init_process_group=with_other_ranks)
+        for module in (dist, dist.device_mesh):
+            replace(module, init_process_group=dist.distributed_c10d.init_process_group)
         libraries.skip_downloads()
-        replace(torch, save=self._untimed(torch.save))
-        after_import("safetensors.torch", lambda module: replace(module, save_file=self._untimed(module.save_file)))
+        replaces(torch, "save")(self._untimed)
+        after_import("safetensors.torch", lambda module: replaces(module, "save_file")(self._untimed))
         after_import("torch.distributed.checkpoint.state_dict_saver",
-                     lambda module: replace(module, save=self._untimed(module.save)))
+                     lambda module: replaces(module, "save")(self._untimed))
         register_optimizer_step_post_hook(torch._disable_dynamo(lambda optimizer, *args: self._on_update(optimizer)))
 
-    def _untimed(self, save: Callable[..., Any]) -> Callable[..., Any]:
+    def _untimed(self, save: Call) -> Any:
         """A predicted step has no checkpoint, so the clock stops while one is written."""
-        @functools.wraps(save)
-        def call(*args: Any, **kwargs: Any) -> Any:
-            if self._ends and not self._settings.on_cpus:
-                torch.cuda.synchronize()
-            before, start = self._seconds_saving, time.perf_counter()
-            result = save(*args, **kwargs)
-            self._seconds_saving = before + time.perf_counter() - start  # One save may call another.
-            return result
-
-        return call
+        if self._ends and not self._settings.on_cpus:
+            torch.cuda.synchronize()
+        before, start = self._seconds_saving, time.perf_counter()
+        result = save()
+        self._seconds_saving = before + time.perf_counter() - start  # One save may call another.
+        return result
 
     @property
     def has_begun(self) -> bool:

@@ -35,7 +35,7 @@ class Event:
     def query(self) -> bool:
         return True
 
-    def elapsed_time(self, end: Event) -> float:
+    def elapsed_time(self, end_event: Event) -> float:
         return 1.0
 
 
@@ -59,8 +59,8 @@ class Stream:
     def wait_event(self, event: Event) -> None:
         event.wait(self)
 
-    def wait_stream(self, other: Stream) -> None:
-        other.record_event().wait(self)
+    def wait_stream(self, stream: Stream) -> None:
+        stream.record_event().wait(self)
 
     def synchronize(self) -> None:
         self.log.add("sync", self.stream_id)
@@ -93,8 +93,8 @@ def install(log: Log) -> None:
             log.add("used", allocation.number)
 
     for module in (torch.cuda, torch.accelerator):
-        replace(module, current_stream=lambda device=None: Stream.current(), set_stream=lambda to: set_stream(to),
-                synchronize=lambda device=None: log.add("sync_device"))
+        replace(module, current_stream=lambda device=None: Stream.current(),
+                set_stream=lambda stream: set_stream(stream), synchronize=lambda device=None: log.add("sync_device"))
     replace(torch.cuda, Stream=Stream, Event=Event, default_stream=returning(default),
             stream=lambda stream: stream or contextlib.nullcontext())
     for module in (torch.cuda, torch.cuda.memory):

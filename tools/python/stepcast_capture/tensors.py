@@ -12,7 +12,7 @@ from torch.utils import _foreach_utils
 
 from stepcast_capture.dispatch import FakeGpu
 from stepcast_capture.guesses import guessed_float_type
-from stepcast_capture.patching import replace
+from stepcast_capture.patching import Call, replace, replaces
 from stepcast_capture.recorder import Recorder
 from stepcast_capture.values import is_fake
 
@@ -20,24 +20,23 @@ Tensor = Any
 
 
 def install_for_any_device(recorder: Recorder) -> None:
-    resize, iterate = torch.UntypedStorage.resize_, torch.utils.data.DataLoader.__iter__
     device_of_storages = "meta" if isinstance(recorder, FakeGpu) else "cpu"
 
-    def recorded_resize(storage: Any, size: int) -> Any:
+    @replaces(torch.UntypedStorage, "resize_")
+    def recorded_resize(call: Call) -> Any:
         """FSDP frees and allocates its gathered weights in this way."""
-        resize(storage, size)
+        call()
+        storage = call.args[0]
         if storage.device.type == device_of_storages:
             recorder.values.forget(storage._cdata)
             if allocation := recorder.log.track(storage, recorder.sites.here(), "unsharded parameters"):
                 allocation.category = "communication"
         return storage
 
-    def iterate_without_workers(loader: Any) -> Any:
-        vars(loader).update(num_workers=0, pin_memory=False, persistent_workers=False, timeout=0)
-        return iterate(loader)
-
-    replace(torch.UntypedStorage, resize_=recorded_resize)
-    replace(torch.utils.data.DataLoader, __iter__=iterate_without_workers)
+    @replaces(torch.utils.data.DataLoader, "__iter__")
+    def iterate_without_workers(call: Call, self: Any) -> Any:
+        vars(self).update(num_workers=0, pin_memory=False, persistent_workers=False, timeout=0)
+        return call()
 
 
 def install(gpu: FakeGpu) -> None:
@@ -64,7 +63,7 @@ class _TypedTensor(type):
 def _construct_through_the_mode() -> None:
     for kind in "Float Double Half BFloat16 Byte Char Short Int Long Bool".split():
         name = f"{kind}Tensor"
-        setattr(torch.cuda, name, _TypedTensor(name, (), {"dtype": getattr(torch, name).dtype}))
+        replace(torch.cuda, **{name: _TypedTensor(name, (), {"dtype": getattr(torch, name).dtype})})
     convert = torch.Tensor.type
 
     def converted(tensor: Tensor, dtype: Any = None, *args: Any, **kwargs: Any) -> Any:
@@ -102,8 +101,10 @@ def _move_in_place() -> None:
         _swap(tensor, torch.nn.Parameter(value, tensor.requires_grad) if is_parameter else value.detach())
         tensor.__dict__.update(own)
 
-    def swap_unless_unmoved(old: Tensor, new: Tensor) -> None:
+    @replaces(torch.utils, "swap_tensors")
+    def swap_unless_unmoved(call: Call, t1: Tensor, t2: Tensor) -> None:
         """A swap would detach the hooks of DDP from a parameter that is on the GPU already."""
+        old, new = t1, t2
         if is_fake(old) and is_fake(new):
             assign(old, new)
         elif type(old) is torch.nn.Parameter and type(new) in (torch.nn.Parameter, FakeTensor) and \
@@ -113,7 +114,6 @@ def _move_in_place() -> None:
             _swap(old, new)
 
     replace(torch.Tensor, data=property(torch._C.TensorBase.data.__get__, set_data))
-    replace(torch.utils, swap_tensors=swap_unless_unmoved)
     torch.__future__.set_swap_module_params_on_conversion(True)
 
 
@@ -142,12 +142,12 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
     def only_for_ours(name: str, ours: Callable[..., Any]) -> Callable[..., Any]:
         """The compiler has fake tensors too."""
         theirs = getattr(FakeTensor, name)
-        return lambda tensor, *args: (ours if tensor.fake_mode is gpu.fake else theirs)(tensor, *args)
+        return lambda self, *args, **kwargs: (ours if self.fake_mode is gpu.fake else theirs)(self, *args, **kwargs)
 
     methods: dict[str, Callable[..., Any]] = {
         "item": item, "__bool__": truth, "__deepcopy__": deep_copy, "data_ptr": address,
         "tolist": lambda tensor: tensor.detach().cpu().tolist(),
-        "__format__": lambda tensor, spec: format(tensor.detach().cpu(), spec)}
+        "__format__": lambda tensor, format_spec: format(tensor.detach().cpu(), format_spec)}
     replace(FakeTensor, **{name: only_for_ours(name, method) for name, method in methods.items()})
     replace(torch.UntypedStorage, data_ptr=address_of_storage)
     replace(FakeTensor, __float__=only_for_ours("__float__", lambda tensor: float(gpu.values.read(tensor))),

@@ -4,7 +4,7 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from stepcast_capture.patching import after_import, replace, returning
+from stepcast_capture.patching import after_import, replace, replace_if_present, returning
 
 CHANGES_TO_THE_HUB = ("upload_file", "upload_folder", "upload_large_folder", "create_commit", "create_branch",
                       "create_tag", "delete_file", "delete_folder", "delete_branch", "delete_tag", "delete_repo")
@@ -22,4 +22,5 @@ def _without_uploads(module: Any) -> None:
         return module.RepoUrl(f"https://huggingface.co/{repo_id}")
 
     for owner in (module.HfApi, module):
-        replace(owner, create_repo=repository, **dict.fromkeys(CHANGES_TO_THE_HUB, returning(None)))
+        replace(owner, create_repo=repository)
+        replace_if_present(owner, **dict.fromkeys(CHANGES_TO_THE_HUB, returning(None)))

@@ -8,6 +8,7 @@ from typing import Any
 
 import torch
 
+from stepcast_capture.patching import Call, replace_if_present, replaces
 from stepcast_capture.stand_in import launch
 
 SUBMODULES = "transformers transformers.monkey_patch transformers.fused_linear_cross_entropy"
@@ -99,7 +100,8 @@ def _apply_liger_kernel_to_instance(model: Any, rope: bool = True, rms_norm: boo
             module.forward = types.MethodType(
                 lambda mlp, x: mlp.down_proj(_Fused.apply("swiglu", mlp.gate_proj(x), mlp.up_proj(x))), module)
     if rope:
-        setattr(sys.modules[type(model).__module__], "apply_rotary_pos_emb", lambda q, k, *a, **o: _Rope.apply(q, k))
+        replace_if_present(sys.modules[type(model).__module__],
+                           apply_rotary_pos_emb=lambda q, k, *a, **o: _Rope.apply(q, k))
     if fused_linear_cross_entropy and hasattr(model, "lm_head"):
         forward = model.forward
         model.forward = functools.wraps(forward)(lambda *a, **o: _with_fused_loss(model, forward, *a, **o))
@@ -109,14 +111,12 @@ def _apply_to_later_models(model: Any = None, **options: Any) -> None:
     if model is not None:
         return _apply_liger_kernel_to_instance(model, **options)
     from transformers import PreTrainedModel
-    finish = PreTrainedModel.post_init
 
-    def post_init(built: Any) -> None:
-        finish(built)
-        if hasattr(built, "lm_head"):
-            _apply_liger_kernel_to_instance(built, **options)
-
-    PreTrainedModel.post_init = post_init
+    @replaces(PreTrainedModel, "post_init")
+    def post_init(call: Call, self: Any) -> None:
+        call()
+        if hasattr(self, "lm_head"):
+            _apply_liger_kernel_to_instance(self, **options)
 
 
 class AutoLigerKernelForCausalLM:
