@@ -55,7 +55,7 @@ class Launchers(InAFolder):
 class StandIns(InAFolder):
     def test_flash_attention_liger_and_apex(self) -> None:
         capture = self.capture("libraries.py flash_attn", 1, "--with", "flash_attn,liger_kernel,apex")
-        self.assertEqual(capture.report["warnings"], [])
+        self.assertEqual(capture.warnings, [])
         operators = capture.operators()
         # The 768 real tokens have as many scores as sequences of (512^2 + 256^2) / 768 tokens.
         attention = next(words for name, words in operators if name == "aten._flash_attention_forward")

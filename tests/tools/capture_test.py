@@ -1,6 +1,7 @@
 """`stepcast capture` on the scripts of tests/capture/scripts and on the manual's example."""
 import collections
 import json
+import re
 import subprocess
 
 from captures import GPT, HEAD_WEIGHTS, LAYER_WEIGHTS, PARAMETERS, PYTHON, InAFolder, main
@@ -12,7 +13,7 @@ class Exactness(InAFolder):
             with self.subTest(name):
                 real = json.loads(subprocess.check_output([PYTHON, "small.py", name, "cpu"], cwd=self.folder))
                 capture = self.capture(f"small.py {name} cuda", 1)
-                self.assertEqual(capture.report["warnings"], [])
+                self.assertEqual(capture.warnings, [])
                 self.assertEqual(dict(collections.Counter(op for op, _ in capture.operators())), real["operators"])
                 self.assertEqual(capture.peak_bytes(), real["peak_bytes"])
 
@@ -46,12 +47,28 @@ class Parallelism(InAFolder):
                 report = capture.report
                 self.assertEqual(report["plan"], plan)
                 self.assertAlmostEqual(report["tokens_per_s"] * report["step_time_s"], replicas * 4 * 512, 3)
-                self.assertEqual(len(report["warnings"]), name == "ep", report["warnings"])
+                self.assertEqual(len(capture.warnings), name == "ep", capture.warnings)
                 self.assertEqual(capture.sent("all_to_all") > 0, name in ("ep", "cp"))
                 if name == "fp8":
                     self.assertEqual(capture.gemm_flops("aten._scaled_mm"), 6 * LAYER_WEIGHTS * 4 * 512)
                 if name == "pp":
                     self.keep(capture, name)
+
+
+class Replacements(InAFolder):
+    def test_every_replacement_exists_and_accepts_the_parameters_of_its_original(self) -> None:
+        for device, topology, fewest in (("cuda", "dgx-h100", 150), ("cpu", "cpu-2", 40)):
+            with self.subTest(device):
+                capture = self.capture(f"replacements.py {device}", 1, "--topology", topology)
+                self.assertEqual(re.findall("rejected: .*", capture.done.stderr), [])
+                self.assertEqual(capture.report["parameters"], 8 * 8 + 8)
+                self.assertGreater(int(re.findall(r"checked (\d+)", capture.done.stderr)[0]), fewest)
+
+    def test_a_missing_member_or_parameter_is_named_with_the_release(self) -> None:
+        for case, name in (("missing", "torch.cuda.renamed"), ("parameter", "torch.load(renamed)")):
+            capture = self.capture(f"replacements.py {case}", 1)
+            self.assert_refused(capture, 6)
+            self.assertRegex(capture.done.stderr, rf"torch \d+\.\d+\S* has no {re.escape(name)}")
 
 
 class Pitfalls(InAFolder):
@@ -76,12 +93,12 @@ class Pitfalls(InAFolder):
 
     def test_several_updates_after_one_backward_pass_are_one_step(self) -> None:
         capture = self.capture("pitfalls.py groups", 1)
-        self.assertEqual(capture.report["warnings"], [])
+        self.assertEqual(capture.warnings, [])
         self.assertEqual([op for op, _ in capture.operators()].count("aten.addmm"), 2)
 
     def test_a_script_without_an_optimizer_has_steps_too(self) -> None:
         capture = self.capture("pitfalls.py by_hand", 1)
-        self.assertEqual(capture.report["warnings"], [])
+        self.assertEqual(capture.warnings, [])
         self.assertEqual([op for op, _ in capture.operators()].count("aten.add_"), 4)
 
     def test_a_closure_is_no_part_of_the_update(self) -> None:
@@ -96,16 +113,16 @@ class Pitfalls(InAFolder):
     def test_gradients_that_are_not_reduced_are_refused(self) -> None:
         self.assert_refused(self.capture("pitfalls.py alone"), 3, "starts no process group")
         self.assert_refused(self.capture("pitfalls.py unreduced"), 3, self.line_of("update"), "no gradient")
-        self.assertIn("no gradient", self.capture("pitfalls.py unreduced", 8, "--force").report["warnings"][0])
+        self.assertIn("no gradient", self.capture("pitfalls.py unreduced", 8, "--force").warnings[0])
 
     def test_steps_that_differ_and_guesses_are_warnings(self) -> None:
-        self.assertRegex(self.capture("pitfalls.py varying", 1).report["warnings"][0],
+        self.assertRegex(self.capture("pitfalls.py varying", 1).warnings[0],
                          r"pitfalls.py:\d+: the steps differ")
-        warning = self.capture("pitfalls.py branch", 1).report["warnings"][0]
+        warning = self.capture("pitfalls.py branch", 1).warnings[0]
         self.assertRegex(warning, f"{self.line_of('branch')}: .* chose a branch")
 
     def test_the_mask_of_a_router_is_even(self) -> None:
-        self.assertIn("equally many", self.capture("pitfalls.py mask", 1).report["warnings"][0])
+        self.assertIn("equally many", self.capture("pitfalls.py mask", 1).warnings[0])
 
     def test_the_failing_allocation_has_its_line(self) -> None:
         self.assert_refused(self.capture("pitfalls.py huge", 1), 4,

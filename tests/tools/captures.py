@@ -1,6 +1,7 @@
 """What the tests of `stepcast capture` share. They are skipped without STEPCAST_PYTHON.
 
-STEPCAST_BINARY is the program under test. STEPCAST_UPDATE_GOLDEN=1 rewrites the records in tests/capture/records.
+STEPCAST_BINARY is the program under test. STEPCAST_UPDATE_GOLDEN=1 rewrites the records in tests/capture/records
+instead of checking them.
 """
 import gzip
 import json
@@ -18,6 +19,7 @@ from typing import Any
 FOLDER = pathlib.Path(__file__).resolve().parents[1] / "capture"
 CACHE = pathlib.Path(os.environ["STEPCAST_BINARY"]).parent / "test-cache"
 PYTHON = os.environ.get("STEPCAST_PYTHON", "")
+RELEASE_OF_RECORDS = "2.10.0"
 GPT = "train.py --layers 2 --hidden-size 256 --vocab-size 1024 --seq-len 512 --batch-size 4"
 LAYER_WEIGHTS, HEAD_WEIGHTS = 2 * 12 * 256 * 256, 1024 * 256
 PARAMETERS = LAYER_WEIGHTS + 2 * HEAD_WEIGHTS + 2 * 4 * 256
@@ -62,6 +64,11 @@ class Capture:
         assert self.done.returncode == 0, self.done.stderr
         return json.loads(self.done.stdout)
 
+    @property
+    def warnings(self) -> list[str]:
+        """Omits the warning about an untested release of PyTorch, which is listed only after these tests pass."""
+        return [text for text in self.report["warnings"] if "capture is tested with PyTorch" not in text]
+
     def operators(self) -> list[tuple[str, list[str]]]:
         names = ["", *(line[1] for line in self.lines if line[0] == "text")]
         return [(names[int(line[1])], line[5:]) for line in self.lines if line[0] == "op"]
@@ -96,11 +103,15 @@ class InAFolder(unittest.TestCase):
         return Capture(self.folder, command, gpus, *options)
 
     def keep(self, capture: Capture, name: str) -> None:
-        """The records that other tests read are those of PyTorch 2.10, byte for byte."""
-        file = FOLDER / "records" / f"{name}.capture.gz"
-        if os.environ.get("STEPCAST_UPDATE_GOLDEN"):
-            shutil.copy(capture.record, file)
-        if capture.report["capture"]["torch"] == "2.10.0":
+        """Checks a record that other tests read, byte for byte. A run that cannot check it reports a skip."""
+        file, release = FOLDER / "records" / f"{name}.capture.gz", capture.report["capture"]["torch"]
+        with self.subTest(record=name):
+            if os.environ.get("STEPCAST_UPDATE_GOLDEN"):
+                self.assertEqual(release, RELEASE_OF_RECORDS, f"{file} must be written with this release of PyTorch")
+                shutil.copy(capture.record, file)
+                self.skipTest(f"{file} was rewritten; check it in a run without STEPCAST_UPDATE_GOLDEN")
+            if release != RELEASE_OF_RECORDS:
+                self.skipTest(f"{file} is from PyTorch {RELEASE_OF_RECORDS}, and this is {release}")
             self.assertTrue(capture.text == gzip.decompress(file.read_bytes()).decode(), f"{file} is out of date")
 
     def assert_refused(self, capture: Capture, code: int, *texts: str) -> None:
