@@ -8,6 +8,7 @@ from typing import Any
 import torch
 import torch.distributed as dist
 from torch._C._distributed_c10d import FakeWork
+from torch.distributed._functional_collectives import AsyncCollectiveTensor
 from torch.testing._internal.distributed.fake_pg import FakeStore
 
 from stepcast_capture import launchers
@@ -61,12 +62,14 @@ class Collectives:
             allocation = self._recorder.log.allocation_of(args[0])
             self._join(self._writers.pop(allocation.number, 0) if allocation else 0)
             return args[0]
+        if name == "_wrap_tensor_autograd":  # Its fake kernel returns a new tensor, without the values or the wait.
+            return AsyncCollectiveTensor(args[0])
         kind = next((kind for pattern, kind in KINDS if re.search(pattern, name)), None)
-        if kind is None and not name.startswith("_wrap"):
+        if kind is None:
             fail(f"{source_line()}: the collective {func} is not supported", UNSUPPORTED)
         if func.namespace == "c10d":
-            return self._in_place(func, str(kind), args, named)
-        if kind is None or not self._recorder.log.is_on_device(tensors_in(args[:1])[0]):
+            return self._in_place(func, kind, args, named)
+        if not self._recorder.log.is_on_device(tensors_in(args[:1])[0]):
             return func(*args, **kwargs)
         result = self._recorder.run_unrecorded(func, args, kwargs)
         group = named["group_name"]
