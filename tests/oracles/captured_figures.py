@@ -32,7 +32,7 @@ def capture(stepcast: str, script: str, argument: Json, gpus: int) -> "CapturedS
                              env={**os.environ, **variables}, capture_output=True, text=True)
         if not record.exists():  # A step that does not fit in memory fails the command, but has a record.
             raise Refused(run.returncode, run.stderr.strip())
-        return CapturedStep(gzip.decompress(record.read_bytes()).decode())
+        return CapturedStep(gzip.decompress(record.read_bytes()).decode(), run.stderr)
 
 
 def shape_of(tensor: str) -> list[int]:
@@ -42,7 +42,8 @@ def shape_of(tensor: str) -> list[int]:
 class CapturedStep:
     """The predicted step of a record with one rank (tools/manual/capture-format.md)."""
 
-    def __init__(self, record: str) -> None:
+    def __init__(self, record: str, output: str) -> None:
+        self.output = output  # It includes what the script has printed.
         self.header: Json = json.loads(record.splitlines()[1].removeprefix("rank "))
         lines = [line.split() for line in record.splitlines() if not line.startswith("call ")]
         begin = lines.index(["predicted"])

@@ -78,6 +78,7 @@ def main(case: Json) -> None:
         transformers.AutoConfig.for_model(**case["model"]).save_pretrained(folder)
         trainer = make_trainer(case, folder)
         trainer.add_callback(CollectGarbage())
+        print(f"trainable parameters: {trainer.get_num_trainable_parameters()}")
         trainer.train()
 
 

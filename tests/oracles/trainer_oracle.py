@@ -10,6 +10,7 @@ import argparse
 import importlib.metadata
 import os
 import pathlib
+import re
 import sys
 
 sys.dont_write_bytecode = True
@@ -32,7 +33,9 @@ def run(options: argparse.Namespace) -> None:
     for case in pytorch_table.select(table, options.only):
         captured = captured_figures.capture(options.stepcast, SCRIPT, {**case, "model": table["models"][case["model"]]},
                                             case.get("gpus", 1))
-        figures = {"trainable_parameters": captured.header["trainable_parameters"], **captured.memory()}
+        # The record also counts the weights of DPO's reference model, which require gradients but get none.
+        trainable = int(re.findall(r"trainable parameters: (\d+)", captured.output)[-1])
+        figures = {"trainable_parameters": trainable, **captured.memory()}
         print(f"{figures['peak_memory_bytes'] / 2**30:8.3f} GiB  {case['name']}, in {figures['peak_at']}", flush=True)
         for row in figures.pop("largest")[:LARGEST_SHOWN if options.largest else 0]:
             print(f"  {row['bytes'] / 2**30:8.3f} GiB  {row['count']:4} x {row['operator']} ({row['category']})")
