@@ -10,8 +10,9 @@ SCENARIOS = pathlib.Path(__file__).resolve().parents[2] / "scenarios"
 
 
 def live(name: str, *options: str) -> Any:
+    # The times do not matter here, and flushing the caches between kernels would take half of the test.
     done = subprocess.run([os.environ["STEPCAST_BINARY"], "live", name, "--device", "cpu", "--json", *options],
-                          capture_output=True, text=True)
+                          capture_output=True, text=True, env={**os.environ, "STEPCAST_CACHE_MIB": "1"})
     assert done.returncode == 0, f"{name}: {done.stderr}"
     return json.loads(done.stdout)
 
