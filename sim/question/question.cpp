@@ -82,11 +82,16 @@ ScenarioSource changed_source(const std::string& scenario, const Library& librar
   const bool changes_dp =
       !is_set("plan") && !is_set("plan.dp") &&
       std::ranges::any_of(std::array{"num_gpus", "plan.tp", "plan.pp", "plan.cp"}, is_set);
-  const bool changes_steps = is_set("run.samples") && !is_set("rl.steps");
-  if (!changes_dp && !changes_steps) return {scenario, std::move(changes)};
+  // In RL, the second field of each pair would override the first.
+  std::vector<std::string> replaced;
+  for (const auto& [path, key] :
+       {std::pair{"run.samples", std::string("steps")}, {"plan.micro_batch_size", "token_budget"}})
+    if (is_set(path) && !is_set(("rl." + key).c_str())) replaced.push_back(key);
+  if (!changes_dp && replaced.empty()) return {scenario, std::move(changes)};
   const JsonValue root = open_own_or_named(scenario, library, &Library::scenario_file).root();
   const auto plan = root.member("plan"), rl = root.member("rl");
-  if (changes_steps && rl && rl->member("steps")) changes.emplace_back("rl.steps=null");
+  for (const std::string& key : replaced)
+    if (rl && rl->member(key)) changes.push_back("rl." + key + "=null");
   const bool has_gpus =
       value_set(changes, "num_gpus").value_or(root.member("num_gpus") ? "" : "null") != "null";
   if (changes_dp && plan && plan->member("dp") && has_gpus) changes.emplace_back("plan.dp=null");

@@ -64,7 +64,8 @@ struct ScenarioSource {
 ScenarioSource resolve(const Question& question, const Library& library);
 
 /// Returns `scenario` with `changes`. If they change the number of GPUs, tp, pp or cp but not dp,
-/// adds a change that makes dp be derived again. Likewise, `run.samples` replaces `rl.steps`.
+/// adds a change that makes dp be derived again. Likewise, it removes the fields of RL that would
+/// override a change, such as `rl.steps`.
 ScenarioSource changed_source(const std::string& scenario, const Library& library, Changes changes);
 
 /// Returns `changes` with "gpus" as num_gpus and "3T" as its number.

@@ -6,6 +6,7 @@
 #include <map>
 #include <numeric>
 #include <set>
+#include <tuple>
 
 #include "sim/base/named_by.h"
 #include "sim/base/quantity_text.h"
@@ -164,6 +165,26 @@ std::set<std::string> rl_files_in(const std::string& path, Notes& notes) {
   return files;
 }
 
+/// Returns why the measured phases cannot be those of the step, or "". They are medians of their
+/// own, so their sum may exceed the step by a little.
+std::string wrong_phases_text(const RlSettings& rl, const ByPhase<Seconds>& simulated) {
+  constexpr double kMostOfStep = 1.5, kWrongUnitFactor = 30;
+  const MeasuredPhases& measured = rl.measured;
+  const Seconds training = measured.log_probs + measured.reference + measured.update;
+  const Seconds phases = rl.staleness > 0 ? training : training + measured.generation;
+  if (phases > measured.step_time * kMostOfStep)
+    return "its phases take " + to_text(phases) + " of a step of " + to_text(measured.step_time) +
+           "; check the units";
+  // With a pool of its own, only the wait for generation is timed.
+  for (const auto& [name, time, phase] :
+       {std::tuple{"update", measured.update, kUpdatePass},
+        {"generation", rl.staleness > 0 ? Seconds(0) : measured.generation, kGeneration}})
+    if (time > Seconds(0) && time * kWrongUnitFactor < simulated[phase])
+      return std::string(name) + " = " + to_text(time) + ", but it is simulated as " +
+             to_text(simulated[phase]) + "; check the unit";
+  return "";
+}
+
 /// Simulates the runs, and gives them the checks of any other run (run_checks.h).
 class RlRuns {
  public:
@@ -178,6 +199,8 @@ class RlRuns {
     step.regime = prediction.report.regime;
     step.time_ratio = measured / simulated;
     if (const std::string reason = wrong_unit_text(measured, simulated, step); !reason.empty())
+      return context_.notes.warn("left out: " + file + ": " + reason);
+    if (const std::string reason = wrong_phases_text(run.rl, prediction.simulated); !reason.empty())
       return context_.notes.warn("left out: " + file + ": " + reason);
     runs_.push_back({.file = file, .observation = std::move(step)});
     details_[file] = {observation_of(run, prediction.simulated),

@@ -45,7 +45,8 @@ class RlSizeSearch {
     answer.scenario = billed_scenario(scenario);
     answer.refused = topology.name + " has " + counted(topology.num_gpus(), "GPU");
     if (answer.num_gpus > topology.num_gpus()) return;
-    answer.refused = "no settings fit in memory";
+    answer.refused =
+        options_.headroom > 0 ? "no settings leave --headroom free" : "no settings fit in memory";
     if (scenario.trainer.num_gpus < 1) return;
     const std::vector<RlChoice> choices = search_rl(scenario, options_);
     if (choices.empty()) return;

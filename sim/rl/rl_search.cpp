@@ -191,8 +191,6 @@ std::vector<RlChoice> search_rl(const RlScenario& question, const RlSearchOption
     divided.trainer.num_gpus = gpus - pool;
     RlSearch(divided, options).add_choices(std::max<std::size_t>(plans / pools.size(), 1), choices);
   }
-  if (RlSearchOptions without = options; choices.empty() && std::exchange(without.headroom, 0) > 0)
-    return search_rl(question, without);
   std::ranges::stable_sort(choices, {}, &RlChoice::step_time);
   return choices;
 }

@@ -21,7 +21,7 @@ struct RlChoice {
 struct RlSearchOptions {
   std::size_t plans = 6;       ///< how many plans of the trainer are simulated
   bool is_exhaustive = false;  ///< All plans are simulated instead.
-  double headroom = 0;         ///< the share of a GPU's memory to leave free, if any choice can
+  double headroom = 0;         ///< the share of a GPU's memory to leave free
   bool keeps_engine_tp = false;
 };
 

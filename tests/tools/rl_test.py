@@ -184,6 +184,32 @@ class Rl(unittest.TestCase):
                                    phase["expected_time_s"] / answer["expected_step_time_s"], delta=0.001)
         self.assertIn("not validated", page)
 
+    def test_a_search_leaves_the_headroom_free_or_fails(self) -> None:
+        search = f"search {QUESTION} --gpus 4 --topology"
+        self.stepcast(f"{search} h100 --headroom 60 -o best.json")
+        needed, capacity = re.findall(r"needs ([\d.]+) GiB of ([\d.]+) GiB", self.stepcast("predict best.json").stdout)[0]
+        self.assertLessEqual(float(needed), 0.4 * float(capacity))
+        self.assertIn("with --headroom", self.stepcast(f"{search} l4 --headroom 90", 4).stderr)
+
+    def test_flags_replace_the_fields_that_would_override_them(self) -> None:
+        self.stepcast(f"search {QUESTION} --gpus 4 --topology h100 --rl-steps 100 -o best.json")
+        self.assertEqual(self.answer("predict best.json --samples 640"), self.answer("predict best.json --rl-steps 5"))
+        self.assertNotIn("token_budget", self.stepcast("predict best.json --mbs 2").stdout)
+
+    def test_measured_runs_with_wrong_units_or_twice_are_left_out(self) -> None:
+        self.stepcast(f"search {QUESTION} --gpus 4 --topology h100 -o best.json")
+        scenario = json.loads((self.folder / "best.json").read_text())
+        (self.folder / "runs").mkdir()
+        good = {"step_time": "40 s", "generation": "25 s"}
+        runs = {"good": good, "same": good, "step": {"step_time": "40 ms"}, "short": {**good, "generation": "25 ms"},
+                "long": {**good, "generation": "25 min"}}
+        for name, measured in runs.items():
+            (self.folder / f"runs/{name}.json").write_text(
+                json.dumps({**scenario, "rl": {**scenario["rl"], "measured": measured}}))
+        errors = self.stepcast("predict best.json --measured runs").stderr
+        self.assertEqual(sorted(re.findall(r"left out: runs/(\w+)", errors)), ["long", "same", "short", "step"])
+        self.stepcast("predict best.json --measured runs/short.json", 3)
+
     def test_other_commands_refuse_rl(self) -> None:
         self.imported(SCRIPT)
         for command in "live run.json", "explain run.json", "export megatron-lm run.json -o -":

@@ -11,22 +11,28 @@ void check_flags(const Mode& mode, const Options& options) {
   const auto has = [](const FlagLists& lists, std::string_view name) {
     return std::ranges::any_of(lists, [&](std::string_view list) { return is_listed(name, list); });
   };
+  // Without a scenario file, these choose the defaults of fine-tuning.
+  const bool has_file = std::ranges::any_of(
+      options.all(), [](const Option& option) { return option.given && option.has_place(); });
+  const std::string_view always_read = has_file ? "" : "--samples --epochs";
   std::string ignored, rejected;
   for (const Option& option : options.all()) {
     if (!option.given || option.has_place()) continue;
     const std::vector<std::string> words = option.words();
     const std::string& name = words[words.front().starts_with("--") ? 0 : 1];
-    if (has(mode.ignores, name))
+    if (has(mode.ignores, name) && !is_listed(name, always_read))
       ignored += "warning: " + name + " has no effect on " + std::string(mode.name) + "\n";
     else if (!has(mode.reads, option.sets_scenario ? kScenarioFlags : name))
       rejected += (rejected.empty() ? "" : ", ") + name;
   }
   if (!rejected.empty())
-    throw Error(
-        mode.rejection,
-        rejected + (mode.rejection == ErrorKind::kUsage ? " cannot be used" : " is not supported") +
-            " for " + std::string(mode.name) + "; " +
-            (mode.advice.empty() ? "remove it" : std::string(mode.advice)));
+    throw Error(mode.rejection,
+                rejected +
+                    (mode.rejection == ErrorKind::kUsage       ? " cannot be used"
+                     : rejected.find(',') == std::string::npos ? " is not supported"
+                                                               : " are not supported") +
+                    " for " + std::string(mode.name) + "; " +
+                    (mode.advice.empty() ? "remove it" : std::string(mode.advice)));
   std::fputs(ignored.c_str(), stderr);
 }
 

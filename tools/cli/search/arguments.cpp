@@ -73,12 +73,12 @@ void SearchArguments::declare(Options& options) {
            "within it")
       .number_in(0, 1000)
       .with_default_shown();
-  headroom_option =
-      &options
-           .add("--headroom", headroom,
-                "percentage of GPU memory that a plan must leave free; ignored if no plan can")
-           .number_in(0, 90)
-           .with_default_shown();
+  headroom_option = &options
+                         .add("--headroom", headroom,
+                              "percentage of GPU memory that a plan must leave free; a described "
+                              "job ignores it if no plan can")
+                         .number_in(0, 90)
+                         .with_default_shown();
   options
       .add("--effort", effort,
            "scales the search's work budget; once it is spent, quick estimates select which plans "

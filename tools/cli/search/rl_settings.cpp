@@ -19,6 +19,7 @@ std::vector<RlChoice> search_rl_aloud(const RlScenario& question, const RlSearch
   throw Error(ErrorKind::kInfeasible,
               {{.file = question.trainer.file,
                 .message = "no settings fit in memory on " + counted(question.num_gpus(), "GPU") +
+                           (options.headroom > 0 ? " with --headroom" : "") +
                            "; use more GPUs, --lora or a lower --max-response-length, or let "
                            "--deadline choose the GPUs"}});
 }

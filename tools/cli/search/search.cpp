@@ -33,7 +33,7 @@ constexpr SearchMode kRlSettings = {
      .reads = {kScenarioFlags, kResult, "--gpus --tokens --headroom --exhaustive --top"},
      .ignores = {"--goal --value-per-day --today --free --within --effort --time-limit --variants "
                  "--verbose"},
-     .advice = "--topologies compares several clusters"},
+     .advice = "remove it, or compare several clusters with --topologies"},
     search_rl_settings};
 constexpr SearchMode kClusters = {
     {.name = "a comparison of clusters",
