@@ -88,8 +88,16 @@ void add_hot_links(Document& document, const std::vector<HotLink>& links) {
   if (links.empty()) return;
   document.paragraph("busiest links (bandwidth utilization over the whole step)");
   document.figure("links");
+  if (document.shows(Detail::kPage)) {
+    Table table{{text_column("level"), "busy", "equivalent links", text_column("link"),
+                 text_column("loaded by")}};
+    for (const HotLink& link : links)
+      table.add({link.place, printed("%.1f %%", 100 * link.busy), std::to_string(link.alike),
+                 link.name, loads_text(link)});
+    return document.table(std::move(table));
+  }
   for (const HotLink& link : links)
-    document.line(printed("  %-6s%5.1f %%", link.place.c_str(), 100 * link.busy),
+    document.line(printed("  %-5s%5.1f %%", link.place.c_str(), 100 * link.busy),
                   link.name + (link.alike > 1 ? ", one of " + std::to_string(link.alike) : "") +
                       ": " + loads_text(link),
                   ", ");
@@ -278,7 +286,7 @@ void add_breakdown(Document& document, const Report& report) {
                      to_text(report.step_time));
   document.figure("step");
   add_shares(document, "kernels", shown_shares(report, false), report.step_time);
-  document.paragraph("idle");
+  if (!document.shows(Detail::kPage)) document.paragraph("idle");
   add_shares(document, "waiting for", shown_shares(report, true), report.step_time);
   if (report.devices.size() == 1) return;
   std::vector<std::pair<Share, std::size_t>> devices;

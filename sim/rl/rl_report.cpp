@@ -146,8 +146,7 @@ std::string rl_memory_text(const RlMemory& memory) {
 Document rl_document(const RlScenario& scenario, const RlPrediction& prediction, Detail detail) {
   Document document(detail);
   document.title(scenario.trainer.name);
-  for (std::string& line : rl_heading(scenario, prediction))
-    document.paragraph(std::move(line), ", ");
+  document.list(rl_heading(scenario, prediction));
   document.input_warnings(scenario.trainer.input_warnings);
   document.gap();
   document.figure("answer");

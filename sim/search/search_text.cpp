@@ -117,7 +117,16 @@ void add_plans(Document& document, const SearchResult& result) {
     document.paragraph("The best plans of all:");
   }
   document.figure("plans");
-  document.table(plan_table(result, shown_plans(result, document.shows(Detail::kPage))));
+  const std::vector<PlanRow> shown = shown_plans(result, document.shows(Detail::kPage));
+  Table table = plan_table(result, shown);
+  if (document.shows(Detail::kPage)) {
+    table.columns.emplace_back("step vs. best");
+    for (std::size_t i = 0; i < shown.size(); ++i)
+      table.rows[i].cells.push_back(printed(
+          "%+.1f %%",
+          100 * (shown[i].plan->expected_step_time / shown.front().plan->expected_step_time - 1)));
+  }
+  document.table(std::move(table));
   const std::int64_t more =
       std::ranges::count_if(result.plans, [](const FoundPlan& plan) { return !plan.report; });
   if (more > 0 && !document.shows(Detail::kPage))

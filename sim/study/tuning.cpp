@@ -156,7 +156,8 @@ Document tuning_document(const Tuning& tuning, Detail detail) {
   document.title(tuning.scenario + ", predicted");
   document.gap();
   Table table{{text_column("values"), "step", "days/1e12",
-               "by " + std::string(name_of(tuning.options.goal)), "rent/1e12", text_column("")}};
+               "by " + std::string(name_of(tuning.options.goal)), "rent/1e12",
+               text_column(tuning.options.shows_memory ? "memory" : "")}};
   for (const TunedPrediction& tuned : tuning.predictions) {
     Table::Row& row = table.add({tuned_text(tuning.fields, tuned.values), tuned.refused});
     if (!tuned.report) continue;

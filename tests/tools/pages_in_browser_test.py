@@ -92,7 +92,8 @@ class BrowserTest(unittest.TestCase):
                  "--deadline", "2d", "--gpus", "1", "--offers", str(file))
             self.assertIn(f"Rent 1 x MI355X ({STRANGE_NAMES[0]})", page.value("document.title"))
             self.assertEqual(page.value("document.querySelectorAll('script, img, iframe').length"), 0)
-            self.assertEqual(page.value("document.querySelectorAll('.details tbody tr').length"), len(offers))
+            # One table has the figures of all choices, and another their plans.
+            self.assertEqual(page.value("document.querySelectorAll('.details tbody tr').length"), 2 * len(offers))
             self.assertEqual(page.printed_sheets(), 1)
             self.assertEqual(page.errors, [])
 

@@ -38,27 +38,48 @@ class BlockWriter {
     figures_.at(figure.name)(page_);
   }
 
-  void add(const Table& table) {
-    const bool has_notes =
-        std::ranges::any_of(table.rows, [](const Table::Row& row) { return !row.notes.empty(); });
+  /// A page aligns only the first and the last columns as text, so marks join the names after them.
+  static Table with_marks_joined(Table table) {
+    if (table.columns.size() < 2 || !table.columns[0].title.empty() || !table.columns[1].is_text)
+      return table;
+    table.columns.erase(table.columns.begin());
+    for (Table::Row& row : table.rows) {
+      row.cells.at(1).insert(0, row.cells[0] + " ");
+      row.cells.erase(row.cells.begin());
+    }
+    return table;
+  }
+
+  void add(const Table& given) {
+    const Table table = with_marks_joined(given);
     TableRow header;
     std::size_t text_from = 0;  // The columns after the last one of numbers are text.
     for (const Table::Column& column : table.columns) {
       header.push_back(column.title);
       if (!column.is_text) text_from = header.size();
     }
-    if (has_notes) header.push_back(table.notes_title);
-    std::vector<TableRow> rows;
+    std::vector<TableRow> rows, notes;
     std::vector<std::size_t> colours;
+    std::size_t longest_note = 0;
     for (const Table::Row& row : table.rows) {
       TableRow& cells = rows.emplace_back(row.cells);
       cells.insert(cells.end() - 1, table.columns.size() - cells.size(), "-");
-      if (has_notes) cells.emplace_back();
-      for (const std::string& note : row.notes)
-        cells.back() += (cells.back().empty() ? "" : "; ") + note;
       if (row.colour) colours.push_back(*row.colour);
+      std::string text;
+      for (const std::string& note : row.notes) text += (text.empty() ? "" : "; ") + note;
+      longest_note = std::max(longest_note, text.size());
+      notes.push_back({cells.front(), cells.at(1), std::move(text)});
+    }
+    // Long notes would be squeezed beside the numbers, so they get a table of their own, whose
+    // first two columns name the rows.
+    constexpr std::size_t kLongestBeside = 70;
+    if (longest_note > 0 && longest_note <= kLongestBeside) {
+      header.push_back(table.notes_title);
+      for (std::size_t i = 0; i < rows.size(); ++i) rows[i].push_back(notes[i].back());
     }
     page_.table(header, rows, text_from, colours);
+    if (longest_note > kLongestBeside)
+      page_.table({header[0], header[1], table.notes_title}, notes, 2, colours);
   }
 
   Page& page_;

@@ -147,8 +147,8 @@ function addChoices(host, answer) {
     table?.closest(".wide")?.remove();
     return;
   }
-  // A search for plans has a second table, with space for the links.
-  const lines = (answer.plans ? report.querySelectorAll("table")[1] : table)?.tBodies[0].rows ?? [];
+  const ranksPlans = (candidate) => candidate.tHead?.textContent.includes("vs. best");
+  const lines = (answer.plans ? [...report.querySelectorAll("table")].find(ranksPlans) : table)?.tBodies[0].rows ?? [];
   for (const { cells: [cell] } of lines) {
     const index = rowsOf(answer).findIndex((row) => rowMark(answer, row) === cell.textContent.split(". ")[0]);
     if (index >= 0 && !rowsOf(answer)[index].refused) cell.append(slotFor(rowLinks(answer, rowsOf(answer)[index]), `row-${index}`));
