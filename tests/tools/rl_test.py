@@ -187,7 +187,8 @@ class Rl(unittest.TestCase):
     def test_a_search_leaves_the_headroom_free_or_fails(self) -> None:
         search = f"search {QUESTION} --gpus 4 --topology"
         self.stepcast(f"{search} h100 --headroom 60 -o best.json")
-        needed, capacity = re.findall(r"needs ([\d.]+) GiB of ([\d.]+) GiB", self.stepcast("predict best.json").stdout)[0]
+        report = self.stepcast("predict best.json").stdout
+        needed, capacity = re.findall(r"needs ([\d.]+) GiB of ([\d.]+) GiB", report)[0]
         self.assertLessEqual(float(needed), 0.4 * float(capacity))
         self.assertIn("with --headroom", self.stepcast(f"{search} l4 --headroom 90", 4).stderr)
 
