@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "sim/cost/timed_operators.h"
 #include "sim/capture/record.h"
+#include "sim/cost/timed_operators.h"
 #include "sim/workload/recorded_step.h"
 
 namespace stepcast {

@@ -5,8 +5,8 @@
 #include <optional>
 #include <string_view>
 
-#include "sim/compute/operator_kernel.h"
 #include "sim/capture/record.h"
+#include "sim/compute/operator_kernel.h"
 
 namespace stepcast {
 

@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/cost/timed_operators.h"
 #include "sim/capture/operator_traffic.h"
 #include "sim/capture/record.h"
+#include "sim/cost/timed_operators.h"
 
 namespace stepcast {
 

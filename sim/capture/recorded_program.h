@@ -4,9 +4,9 @@
 
 #include <cstddef>
 
-#include "sim/cost/timed_operators.h"
 #include "sim/capture/record.h"
 #include "sim/capture/recorded_channels.h"
+#include "sim/cost/timed_operators.h"
 
 namespace stepcast {
 
