@@ -15,6 +15,7 @@
 #include "sim/question/rl_question.h"
 #include "sim/question/user_files.h"
 #include "sim/question/workload.h"
+#include "sim/rl/rl_scenario.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/written_out.h"
@@ -110,6 +111,16 @@ OpenScenario ScenarioSource::load_open(const Library& library, std::int64_t num_
   return open;
 }
 
+RlScenario ScenarioSource::load_rl(const Library& library) const {
+  RlScenario loaded = load_rl_scenario(scenario, library, changes);
+  loaded.trainer.input_warnings = notes.warnings();
+  return loaded;
+}
+
+bool ScenarioSource::is_rl(const Library& library) const {
+  return kind_of(scenario, changes, library) == WorkloadKind::kRl;
+}
+
 std::string ScenarioSource::as_argument(const Library& library) const {
   return changes.empty() ? scenario : changed_scenario_text(scenario, library, changes);
 }
@@ -121,7 +132,7 @@ ScenarioSource resolve(const Question& question, const Library& library) {
     const std::string topology =
         question.has_several_clusters ? "" : topology_argument(source, library);
     const MeasurementContext context{topology, library, notes, question.on_work};
-    const Changes changes = kind_of(source.scenario, source.changes, library) == WorkloadKind::kRl
+    const Changes changes = source.is_rl(library)
                                 ? Changes{rl_observations(question.measured, context)}
                                 : read_user_measurements(question.measured, context).changes();
     source.changes.insert(source.changes.end(), changes.begin(), changes.end());

@@ -21,6 +21,8 @@
 namespace stepcast {
 
 class DataSetCache;
+struct RlScenario;
+
 /// Returns an empty cache, with which several variants of one question read a data set only once.
 /// It does not notice that a file has changed, so drop it with the question.
 std::shared_ptr<DataSetCache> new_data_set_cache();
@@ -51,9 +53,12 @@ struct ScenarioSource {
   std::string checkpoint = {}, data_set = {};
   Notes notes{};
 
-  /// These load the scenario with its warnings. They throw as load_scenario() does, also for RL.
+  /// These load the scenario with its warnings. They throw as load_scenario() does.
   Scenario load(const Library& library) const;
   OpenScenario load_open(const Library& library, std::int64_t num_gpus = 0) const;
+  RlScenario load_rl(const Library& library) const;
+  /// Returns whether the scenario has `rl`, so that only load_rl() accepts it (rl/rl_prediction.h).
+  bool is_rl(const Library& library) const;
   /// Returns the scenario as a single command-line argument: its JSON text with the changes applied
   /// or, if there are none, the argument as it was given.
   std::string as_argument(const Library& library) const;

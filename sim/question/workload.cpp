@@ -33,11 +33,7 @@ Workload Workload::loadable_on(std::int64_t gpus) const {
   return with({"num_gpus=" + std::to_string(std::max(gpus, 1 + pool))});
 }
 
-RlScenario Workload::rl() const {
-  RlScenario loaded = load_rl_scenario(source_.scenario, *library_, source_.changes);
-  loaded.trainer.input_warnings = source_.notes.warnings();
-  return loaded;
-}
+RlScenario Workload::rl() const { return source_.load_rl(*library_); }
 
 Scenario Workload::trainer(std::int64_t gpus) const {
   switch (kind_) {
