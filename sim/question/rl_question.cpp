@@ -168,14 +168,14 @@ std::set<std::string> rl_files_in(const std::string& path, Notes& notes) {
 /// Returns why the measured phases cannot be those of the step, or "". They are medians of their
 /// own, so their sum may exceed the step by a little.
 std::string wrong_phases_text(const RlSettings& rl, const ByPhase<Seconds>& simulated) {
-  constexpr double kMostOfStep = 1.5, kWrongUnitFactor = 30;
+  constexpr double kMostOfStep = 1.5;
   const MeasuredPhases& measured = rl.measured;
   const Seconds training = measured.log_probs + measured.reference + measured.update;
   const Seconds phases = rl.staleness > 0 ? training : training + measured.generation;
   if (phases > measured.step_time * kMostOfStep)
     return "its phases take " + to_text(phases) + " of a step of " + to_text(measured.step_time) +
            "; check the units";
-  // With a pool of its own, only the wait for generation is timed.
+  // In asynchronous RL, the log times only the wait for generation.
   for (const auto& [name, time, phase] :
        {std::tuple{"update", measured.update, kUpdatePass},
         {"generation", rl.staleness > 0 ? Seconds(0) : measured.generation, kGeneration}})

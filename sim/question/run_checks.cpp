@@ -11,9 +11,6 @@
 namespace stepcast {
 namespace {
 
-/// Beyond this factor from the simulation, a figure is taken to have a wrong unit. A network that
-/// falls back to sockets stays below it, and minutes for seconds do not.
-constexpr double kWrongUnitFactor = 30;
 /// A simulation of the right scenario is rarely off by more than this factor.
 constexpr double kPlausibleFactor = 2;
 /// Only a slow network, or a framework's overhead on CPUs, explains a time beyond this factor.

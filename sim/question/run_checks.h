@@ -11,6 +11,10 @@
 
 namespace stepcast {
 
+/// Beyond this factor from the simulation, a figure is taken to have a wrong unit. A network that
+/// falls back to sockets stays below it, and minutes for seconds do not.
+inline constexpr double kWrongUnitFactor = 30;
+
 struct CheckedRun {
   std::string file;
   Observation observation;
