@@ -112,6 +112,7 @@ std::vector<std::vector<AccountOp>> account_ops(const Program& program, const Pr
   std::vector<std::vector<AccountOp>> blocks(program.blocks.size());
   for (BlockId block = 0; block < blocks.size(); ++block) {
     const std::vector<Op>& ops = program.blocks[block].ops;
+    blocks[block].reserve(ops.size());
     for (std::uint32_t position = 0; position < ops.size(); ++position) {
       const Op& op = ops[position];
       const OpCost& cost = costs.at(block, position);

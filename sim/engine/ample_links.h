@@ -32,6 +32,10 @@ class AmpleLinks {
   void check(std::span<const LinkWeight> loads);
   /// Returns, indexed by link, whether the link can never be the bottleneck.
   std::vector<bool> result() const;
+  /// Forgets all transfers, for the next job on the fabric.
+  void reset() {
+    for (Side& side : sides_) side.holds = true;
+  }
 
  private:
   /// A network link together with all its upstream links, or all its downstream links (`others`).

@@ -4,7 +4,6 @@
 #include <bit>
 
 #include "sim/base/error.h"
-#include "sim/engine/ample_links.h"
 #include "sim/engine/contention.h"
 #include "sim/engine/hashing/populations.h"
 #include "sim/engine/link_folder.h"
@@ -56,14 +55,16 @@ std::uint64_t colour_of(Channel channel, const GroupGeometry& geometry) {
 class ChannelFinder {
  public:
   ChannelFinder(const Job& job, const std::vector<ProgramIndex>& programs, const Fabric& fabric,
-                ChannelSet all_to_all, ChannelSet shifts, const std::vector<ScheduledWay>& ways)
+                ChannelSet all_to_all, ChannelSet shifts, const std::vector<ScheduledWay>& ways,
+                AmpleLinks& ample)
       : job_(job),
         programs_(programs),
         fabric_(fabric),
         all_to_all_(all_to_all),
         shifts_(shifts),
         ways_(ways),
-        ample_(fabric) {
+        ample_(ample) {
+    ample_.reset();
     result_.geometry.reserve(job.groups.size());
     result_.of_rank.resize(job.ranks.size());
     for (ChannelsOfRank& channels : result_.of_rank) channels.fill(kNone);
@@ -180,7 +181,7 @@ class ChannelFinder {
   ChannelSet all_to_all_;
   ChannelSet shifts_;  // whose members send to the next one
   const std::vector<ScheduledWay>& ways_;
-  AmpleLinks ample_;
+  AmpleLinks& ample_;
   JobChannels result_;
   std::vector<LinkId> path_;
   // By link: one more than the index of its latest use by a group.
@@ -223,10 +224,13 @@ ChannelSet channels_with(CollectiveKind kind, const Job& job, const JobOps& ops)
 }
 
 JobChannels find_channels(const Job& job, const std::vector<ProgramIndex>& programs,
-                          const JobOps& ops, const Fabric& fabric, const SimulateOptions& options) {
+                          const JobOps& ops, const Fabric& fabric, const SimulateOptions& options,
+                          AmpleLinks* ample) {
+  std::optional<AmpleLinks> own;
   JobChannels result =
       ChannelFinder(job, programs, fabric, channels_with(CollectiveKind::kAllToAll, job, ops),
-                    channels_with(CollectiveKind::kSendRecv, job, ops), options.ways)
+                    channels_with(CollectiveKind::kSendRecv, job, ops), options.ways,
+                    ample ? *ample : own.emplace(fabric))
           .run();
   result.collisions = find_collisions(job, result, fabric);
   for (std::size_t id = 0; id < result.collisions.size(); ++id)

@@ -7,6 +7,7 @@
 #include <optional>
 #include <vector>
 
+#include "sim/engine/ample_links.h"
 #include "sim/engine/fold.h"
 #include "sim/engine/op_costs.h"
 #include "sim/engine/overlap.h"
@@ -41,9 +42,11 @@ ChannelSet channels_with(CollectiveKind kind, const Job& job, const JobOps& ops)
 
 /// `programs` by index of Job::programs. Ranks start in one class when they run the same program at
 /// the same speed and `options.folding` allows it. Nothing here depends on costs: links start in
-/// one class when their nominal capacities are equal, inside nodes and between them apart.
+/// one class when their nominal capacities are equal, inside nodes and between them apart. A caller
+/// with many jobs passes the fabric's `ample`, which is slow to build.
 JobChannels find_channels(const Job& job, const std::vector<ProgramIndex>& programs,
-                          const JobOps& ops, const Fabric& fabric, const SimulateOptions& options);
+                          const JobOps& ops, const Fabric& fabric, const SimulateOptions& options,
+                          AmpleLinks* ample = nullptr);
 
 /// One of each class of channels.
 struct ChannelClass {

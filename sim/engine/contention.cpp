@@ -4,6 +4,7 @@
 #include <bit>
 #include <memory>
 #include <numeric>
+#include <optional>
 
 #include "sim/program/issue_order.h"
 #include "sim/program/short_step.h"
@@ -118,8 +119,11 @@ class ExclusivePairs {
       compare_ = alike->compare_;
     else
       with_clock_width(program, [&](auto width) {
-        using Order = ChannelOrder<width()>;
-        compare_ = std::bind_front(&Order::result, std::make_shared<Order>(program, is_called_));
+        // Many programs never need their order, so the first comparison finds it.
+        compare_ = [order = std::make_shared<std::optional<ChannelOrder<width()>>>(), &program,
+                    is_called = is_called_](std::span<const Call> calls) {
+          return (*order ? **order : order->emplace(program, is_called)).result(calls);
+        };
       });
   }
 
@@ -196,8 +200,10 @@ class ContentionFinder {
         of_rank_(of_rank),
         exclusive_(exclusive),
         users_(graph),
-        checked_for_(graph.channel_colour.size(), kNone) {
-    for (const auto& member : graph.members) channels_ = std::max(channels_, member.port + 1);
+        checked_for_(graph.channel_colour.size(), kNone),
+        ports_(graph.channel_colour.size()) {
+    for (std::uint32_t channel = 0; channel < ports_.size(); ++channel)
+      for (const auto& member : graph.members_of(channel)) ports_[channel] |= 1u << member.port;
   }
 
   bool is_contended(std::uint32_t channel) {
@@ -217,11 +223,12 @@ class ContentionFinder {
   /// Is there a rank in both that keeps them apart?
   bool are_ordered(std::uint32_t a, std::uint32_t b) const {
     if (graph_.members_of(b).size() < graph_.members_of(a).size()) std::swap(a, b);
-    for (const auto& member : graph_.members_of(a)) {
-      const std::uint32_t program = job_.ranks[member.rank].program;
-      for (std::uint32_t port = 0; port < channels_; ++port)
-        if (of_rank_[member.rank][port] == b && exclusive_(program, member.port, port)) return true;
-    }
+    for (const auto& member : graph_.members_of(a))
+      for (ChannelSet ports = ports_[b]; ports != kNoChannels; ports &= ports - 1)
+        if (const auto port = static_cast<std::uint32_t>(std::countr_zero(ports));
+            of_rank_[member.rank][port] == b &&
+            exclusive_(job_.ranks[member.rank].program, member.port, port))
+          return true;
     return false;
   }
 
@@ -231,7 +238,7 @@ class ContentionFinder {
   const AreExclusive& exclusive_;
   LinkUsers users_;
   std::vector<std::uint32_t> checked_for_;  // by channel: the channel it was last compared with
-  std::uint32_t channels_ = 0;              // that programs have
+  std::vector<ChannelSet> ports_;           // by channel: what its members call it
 };
 
 }  // namespace

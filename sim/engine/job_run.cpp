@@ -119,9 +119,17 @@ class JobRun {
                     "ranks that share a CPU core or a GPU are supported only if communication does "
                     "not slow kernels down; the stack's collective_sms and p2p_sms must be 0");
       overlaps_.push_back(shares ? mark_all_kernels(program(id))
-                                 : find_overlap(program(id), slowing));
+                                 : find_overlap(program(id), slowing & used_channels(id)));
       if (slowing != kNoChannels) meetings_.require_order();
     }
+  }
+
+  ChannelSet used_channels(std::uint32_t id) const {
+    ChannelSet used = kNoChannels;
+    for (std::size_t i = 0; i < program(id).channels.size(); ++i)
+      if (const auto channel = static_cast<Channel>(i); prepared_.programs[id].uses(channel) > 0)
+        used |= set_of(channel);
+    return used;
   }
 
   bool shares_processor(std::uint32_t id) const {

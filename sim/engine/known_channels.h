@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -34,6 +35,7 @@ class KnownChannels {
                     const SimulateOptions& options);
 
   Fabric fabric_;
+  std::optional<AmpleLinks> ample_;
   Bytes limit_, size_{};
   std::map<Key, std::shared_ptr<const JobChannels>> known_;
 };

@@ -1,6 +1,7 @@
 #include "sim/engine/overlap.h"
 
 #include <algorithm>
+#include <span>
 
 #include "sim/program/instances.h"
 #include "sim/program/short_step.h"
@@ -30,9 +31,12 @@ class OverlapFinder {
       const std::vector<Op>& ops = program_.blocks[id].ops;
       std::vector<bool>& kernels = overlap.kernels.emplace_back(ops.size());
       for (const OrderingOp& entry : ops_[id]) {
-        if (!std::holds_alternative<Compute>(entry.op->what)) continue;
-        kernels[static_cast<std::size_t>(entry.op - ops.data())] = entry.beside != kNoChannels;
-        overlap.channels |= entry.beside;
+        if (entry.beside == kNoChannels) continue;
+        for (std::uint32_t op = entry.begin; op < entry.end; ++op) {
+          if (!std::holds_alternative<Compute>(ops[op].what)) continue;
+          kernels[op] = true;
+          overlap.channels |= entry.beside;
+        }
       }
     }
     if (overlap.channels == kNoChannels) overlap.kernels.clear();
@@ -40,9 +44,14 @@ class OverlapFinder {
   }
 
  private:
-  /// An op that orders streams, or a host wait.
+  /// An op that orders streams, or a host wait. Consecutive kernels with no event between them run
+  /// beside the same transfers, and count as one op.
   struct OrderingOp {
-    const Op* op = nullptr;
+    std::uint32_t begin = 0, end = 0;  // positions in the block
+    std::span<const EventId> waits_for;
+    EventId signals = kNone;
+    Stream stream{};
+    bool is_host_wait = false;
     std::optional<Channel> channel;   // set for a transfer that slows kernels down
     ChannelSet beside = kNoChannels;  // channels that may overlap an op of the compute stream
   };
@@ -56,18 +65,31 @@ class OverlapFinder {
 
   static std::vector<OrderingOp> ordering_ops(const Block& block, ChannelSet channels) {
     std::vector<OrderingOp> ops;
-    ops.reserve(block.ops.size());
-    for (const Op& op : block.ops) {
-      if (!orders_streams(op) && !std::holds_alternative<HostWait>(op.what)) continue;
-      const auto channel = channel_of(op.what);
-      ops.push_back({&op, channel && contains(channels, *channel) ? channel : std::nullopt});
+    bool follows_kernel = false;
+    for (std::uint32_t position = 0; position < block.ops.size(); ++position) {
+      const Op& op = block.ops[position];
+      const bool is_host_wait = std::holds_alternative<HostWait>(op.what);
+      if (!orders_streams(op) && !is_host_wait) continue;
+      const bool is_kernel =
+          op.stream == Stream::kCompute && std::holds_alternative<Compute>(op.what);
+      if (!follows_kernel || !is_kernel || !op.waits_for.empty()) {
+        const auto channel = channel_of(op.what);
+        ops.push_back(
+            {.begin = position,
+             .waits_for = op.waits_for,
+             .stream = op.stream,
+             .is_host_wait = is_host_wait,
+             .channel = channel && contains(channels, *channel) ? channel : std::nullopt});
+      }
+      ops.back().end = position + 1;
+      ops.back().signals = op.signals;
+      follows_kernel = is_kernel && op.signals == kNone;
     }
     return ops;
   }
 
-  void issue(OrderingOp& entry, std::uint32_t microbatch) {
-    const Op& op = *entry.op;
-    if (std::holds_alternative<HostWait>(op.what)) {
+  void issue(OrderingOp& op, std::uint32_t microbatch) {
+    if (op.is_host_wait) {
       order_.host_wait(op.stream);
       return find_running();
     }
@@ -76,10 +98,10 @@ class OverlapFinder {
     const std::uint32_t position = order_.issue(op.stream);
     if (op.stream == Stream::kCompute) {
       if (!op.waits_for.empty()) find_running();
-      entry.beside |= running_;
-      compute_.push_back(&entry);
-    } else if (entry.channel) {
-      on_other_stream(*entry.channel, op.stream, position);
+      op.beside |= running_;
+      compute_.push_back(&op);
+    } else if (op.channel) {
+      on_other_stream(*op.channel, op.stream, position);
     }
     if (op.signals != kNone)
       reached_[instances_(op.signals, microbatch)] = order_.drained(op.stream);

@@ -208,12 +208,18 @@ const double* RankWalk::apply_jointly(Lane& lane, const ScriptStep& step, double
   double end = lane.free[step.stream];
   beside_.forget_before(end);
   TransfersBeside::Pace pace(beside_, clock_.rates);
-  for (const KernelStep* kernel = &script_.kernels[step.argument + lane.kernel];; ++kernel) {
-    end = pace.end_of(std::max(cpu + kernel->issue, end), kernel->work, kernel->memory_bound);
-    if (end <= now) end_kernel(lane, step, *kernel, end);
-    if (kernel->is_last) break;
+  const auto end_of = [&](const KernelStep& kernel) {
+    return pace.end_of(std::max(cpu + kernel.issue, end), kernel.work, kernel.memory_bound);
+  };
+  const KernelStep* const first = &script_.kernels[step.argument];
+  const KernelStep* kernel = first + lane.kernel;
+  for (end = end_of(*kernel); end <= now; end = end_of(*++kernel)) {
+    if (kernel->is_last) return end_kernel(lane, step, *kernel, end), nullptr;
+    kernel_ends_.push_back(+end);  // A reference would keep `end` out of its register.
   }
-  if (end <= now) return nullptr;
+  if (kernel != first + lane.kernel) lane.free[step.stream] = kernel_ends_.back();
+  lane.kernel = static_cast<std::uint32_t>(kernel - first);
+  while (!kernel->is_last) end = end_of(*++kernel);
   if (end != lane.called_at) clock_.network.set_timer(clock_.timer, end);
   lane.called_at = end;
   pace_changed_ = kUnknown;

@@ -95,22 +95,26 @@ bool is_between_switches(LinkKind kind) {
 
 /// Links of one kind and capacity all weigh as much as the busiest.
 void level(const Fabric& fabric, LinkWeights& weights) {
-  LinkWeights busiest;  // There are few kinds, and a link stands for each.
-  const auto most = [&](const LinkWeight& use) -> std::uint32_t& {
-    const Link& link = fabric.links()[use.link];
-    for (LinkWeight& known : busiest) {
-      const Link& other = fabric.links()[known.link];
-      if (other.kind == link.kind && other.capacity == link.capacity) return known.weight;
-    }
-    return busiest.emplace_back(use).weight;
+  struct Busiest {
+    LinkKind kind{};
+    BytesPerSec capacity;
+    std::uint32_t weight = 0;
   };
-  for (const LinkWeight& use : weights) {
-    std::uint32_t& weight = most(use);
-    weight = std::max(weight, use.weight);
+  std::vector<Busiest> busiest;  // There are few kinds.
+  std::vector<std::uint32_t> kind_of_use(weights.size());
+  for (std::size_t use = 0; use < weights.size(); ++use) {
+    const Link& link = fabric.links()[weights[use].link];
+    auto known = busiest.begin();
+    while (known != busiest.end() && (known->kind != link.kind || known->capacity != link.capacity))
+      ++known;
+    if (known == busiest.end()) known = busiest.insert(known, {link.kind, link.capacity});
+    known->weight = std::max(known->weight, weights[use].weight);
+    kind_of_use[use] = static_cast<std::uint32_t>(known - busiest.begin());
   }
   const bool hashes = fabric.hashes();
-  for (LinkWeight& use : weights)
-    if (!hashes || !is_between_switches(fabric.links()[use.link].kind)) use.weight = most(use);
+  for (std::size_t use = 0; use < weights.size(); ++use)
+    if (const Busiest& most = busiest[kind_of_use[use]]; !hashes || !is_between_switches(most.kind))
+      weights[use].weight = most.weight;
 }
 
 TreeLoads bandwidths_of(const Fabric& fabric, const ChannelLayout& layout, LinkWeights halves) {

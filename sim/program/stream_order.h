@@ -49,28 +49,42 @@ class StreamOrder {
 
   /// The next op of `stream`; returns its 1-based position there. Waits are joined before it is
   /// used.
-  std::uint32_t issue(Stream stream) { return ++issued_[stream]; }
+  std::uint32_t issue(Stream stream) {
+    catch_up(stream);
+    return ++issued_[stream];
+  }
   void wait(Stream stream, const Clock& event) { at(stream).join(event); }
   /// What is known to have ended once everything issued so far on `stream` has.
   Clock drained(Stream stream) const {
     Clock clock = clocks_[static_cast<int>(stream)];
+    if (is_behind_host(stream)) clock.join(host_);
     clock[stream] = issued_[stream];
     return clock;
   }
   /// The CPU waits for `stream`: whatever is issued later on any stream starts after it.
   void host_wait(Stream stream) {
-    const Clock clock = drained(stream);
-    for (Clock& other : clocks_) other.join(clock);
+    host_ = drained(stream);
+    behind_host_ = ~0u;
   }
   /// Has the op at `position` of stream `earlier` ended before the op last issued on `later`
   /// starts?
   bool ordered(Stream earlier, std::uint32_t position, Stream later) const {
-    return earlier == later || clocks_[static_cast<int>(later)][earlier] >= position;
+    return earlier == later || clocks_[static_cast<int>(later)][earlier] >= position ||
+           host_[earlier] >= position;
   }
 
  private:
   Clock& at(Stream stream) { return clocks_[static_cast<int>(stream)]; }
+  bool is_behind_host(Stream stream) const { return behind_host_ >> static_cast<int>(stream) & 1; }
+  void catch_up(Stream stream) {
+    if (!is_behind_host(stream)) return;
+    at(stream).join(host_);
+    behind_host_ ^= 1u << static_cast<int>(stream);
+  }
+
   std::array<Clock, kStreams> clocks_{};
+  Clock host_;                     // the ops that the CPU has waited for
+  std::uint32_t behind_host_ = 0;  // the streams, as bits, whose clocks do not include `host_` yet
   Clock issued_;
 };
 

@@ -418,17 +418,19 @@ class CallsCheck {
   [[gnu::flatten]] bool follow_calls(const ShortStep& step) {
     const std::uint32_t microbatches = step.num_microbatches;
     const InstanceIndex instances(classes_, microbatches);
-    std::vector<Lives::State> states(instances.size());
+    std::vector<Lives::State> states(instances.size(), Lives::kDead);
     std::vector<Users> users(instances.size());
     // Only the entries of Users::readers are read, so most of this table is never touched.
     const auto last_reads =
         std::make_unique_for_overwrite<std::uint32_t[]>(kStreams * users.size());
-    const auto for_each_instance = [&](auto act) {
+    const auto for_each_resident = [&](auto act) {
       for (std::uint32_t id = 0; id < classes_.size(); ++id)
-        for (std::uint32_t m = 0; m < (classes_[id].scope == Scope::kStep ? 1 : microbatches); ++m)
-          act(classes_[id], states[instances(id, m)]);
+        if (classes_[id].at_start != Lives::kDead)
+          for (std::uint32_t m = 0; m < (classes_[id].scope == Scope::kStep ? 1 : microbatches);
+               ++m)
+            act(classes_[id], states[instances(id, m)]);
     };
-    for_each_instance([](const BufferClass& of, Lives::State& state) { state = of.at_start; });
+    for_each_resident([](const BufferClass& of, Lives::State& state) { state = of.at_start; });
     IssueOrder<kStreams> order(order_, microbatches);
     for (const Call& call : step.calls) {
       order.enter(call);
@@ -446,11 +448,9 @@ class CallsCheck {
       }
       order.leave();
     }
-    bool all_freed = true;
-    for_each_instance([&](const BufferClass& of, Lives::State state) {
-      all_freed &= of.at_start != Lives::kDead || state == Lives::kDead;
-    });
-    return all_freed;
+    // All other buffers must have been freed.
+    for_each_resident([](const BufferClass&, Lives::State& state) { state = Lives::kDead; });
+    return std::ranges::count(states, Lives::kDead) == std::ssize(states);
   }
 
   static bool follow(const Order& use, const IssueOrder<kStreams>& order, Users& users,

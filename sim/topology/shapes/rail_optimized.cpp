@@ -2,6 +2,9 @@
 // switch i of that pod, and a spine joins all leaves. NICs of one rail and pod talk through their
 // leaf alone; everything else goes up to the spine and down again. A leaf's uplinks count as one
 // link (leaf_spine.h).
+#include <algorithm>
+#include <cstdint>
+
 #include "sim/topology/shapes/leaf_spine.h"
 
 namespace stepcast {
@@ -14,6 +17,8 @@ class RailOptimizedWiring final : public SwitchWiring {
       : fabric_(fabric),
         nodes_(ports.nodes),
         rails_(ports.nics),
+        nodes_per_pod_(
+            static_cast<std::uint32_t>(std::min<std::int64_t>(fabric.nodes_per_leaf, UINT32_MAX))),
         uplinks_(ports.nic_bandwidth *
                  (static_cast<double>(fabric.nodes_per_leaf) / fabric.oversubscription)) {}
 
@@ -45,12 +50,16 @@ class RailOptimizedWiring final : public SwitchWiring {
   }
 
  private:
-  std::int64_t pod_of(std::int64_t node) const { return node / fabric_.nodes_per_leaf; }
+  std::int64_t pod_of(std::int64_t node) const {
+    // Every route divides, which is several times as fast with 32 bits.
+    return static_cast<std::uint32_t>(node) / nodes_per_pod_;
+  }
   std::int64_t leaf_of(NicPort port) const { return pod_of(port.node) * rails_ + port.nic; }
 
   FabricSpec fabric_;
   std::int64_t nodes_;
   std::int64_t rails_;
+  std::uint32_t nodes_per_pod_;
   BytesPerSec uplinks_;
 };
 

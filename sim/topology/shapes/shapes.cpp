@@ -60,14 +60,24 @@ std::span<const FabricShape> fabric_shapes() { return kFabricShapes; }
 const NodeShape& node_shape(IntraNode kind) { return row_of(node_shapes(), kind); }
 const FabricShape& fabric_shape(FabricKind kind) { return row_of(fabric_shapes(), kind); }
 
+namespace {
+
+/// Most nodes have a NIC for each GPU, which spares every route four divisions.
+bool uses_nic(const Node& node, std::int64_t gpu, std::int64_t nic) {
+  const bool has_own = gpu < node.nics && node.installed_nics() == node.installed_gpus();
+  return (has_own ? gpu : nic_of(node, gpu)) == nic;
+}
+
+}  // namespace
+
 void NodeWiring::route_to_nic(std::int64_t gpu, std::int64_t nic, LinkId base,
                               std::vector<LinkId>& path) const {
-  if (nic_of(node_, gpu) != nic) route(gpu, owner_of_nic(node_, nic), base, path);
+  if (!uses_nic(node_, gpu, nic)) route(gpu, owner_of_nic(node_, nic), base, path);
 }
 
 void NodeWiring::route_from_nic(std::int64_t nic, std::int64_t gpu, LinkId base,
                                 std::vector<LinkId>& path) const {
-  if (nic_of(node_, gpu) != nic) route(owner_of_nic(node_, nic), gpu, base, path);
+  if (!uses_nic(node_, gpu, nic)) route(owner_of_nic(node_, nic), gpu, base, path);
 }
 
 void NodeWiring::add_own_nics(std::vector<Cable>& cables) const {
