@@ -98,9 +98,11 @@ void GraphWriter::write(const GraphStep& step) {
     case GraphStep::Kind::kWait:
       return writer_.join(groups_.find(step.exchange.over).done(step.exchange.kind));
     case GraphStep::Kind::kTake:
-      return writer_.alloc(buffer(step.slot));
+      if (!step_.without_allocations) writer_.alloc(buffer(step.slot));
+      return;
     case GraphStep::Kind::kGiveBack:
-      return writer_.free(buffer(step.slot));
+      if (!step_.without_allocations) writer_.free(buffer(step.slot));
+      return;
   }
 }
 

@@ -87,6 +87,7 @@ Job lower(const Model& model, const Plan& plan, const Training& training,
     Step step(model, plan, training, traits, schedule, by_task ? 0 : rows.context.value_or(i));
     if (by_task) step.own_task = i;
     step.without_operands = rows.without_operands;
+    step.without_allocations = rows.without_allocations;
     const ModelGraphs graphs(step, model_parts, rows.edits, parts);
     std::optional<PipelineStage> pipeline;  // of the stages that are alike
     for (std::uint32_t stage = 0; stage < plan.pp; ++stage) {

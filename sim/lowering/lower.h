@@ -29,6 +29,9 @@ struct LoweringRows {
   /// Omits the operands of kernels and of the layers' collectives, so the programs cannot be
   /// verified or executed. Their times and memory do not change.
   bool without_operands = false;
+  /// Omits the allocations of the layers' tensors, which are half of the ops. The programs' times
+  /// do not change, but their memory is wrong.
+  bool without_allocations = false;
 };
 
 /// The plan must have passed check_plan (plan/rules/feasibility.h). Throws Error(kUnsupported) for

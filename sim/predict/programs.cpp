@@ -23,14 +23,15 @@ Job lower_scenario(const Scenario& scenario, ProgramUse use) {
       rows.context = memory_cp_rank(scenario.plan);
     else if (use != ProgramUse::kExecution)
       rows.context = slowest_cp_rank(scenario);
-    rows.without_operands = use == ProgramUse::kUnverifiedTiming;
+    rows.without_allocations = use == ProgramUse::kTimeOnly;
+    rows.without_operands = use == ProgramUse::kUnverifiedTiming || rows.without_allocations;
     const Plan plan = with_least_recompute(scenario, scenario.plan);
     Traits traits = scenario.traits;
     // The executable kernels of padded experts need the experts' output.
     if (use == ProgramUse::kExecution && plan.experts.has_static_shapes())
       traits.routing_weights_in_activation = false;
     Job job = lower(scenario.model, plan, scenario.training, traits, rows);
-    if (use != ProgramUse::kUnverifiedTiming) {
+    if (!rows.without_operands) {
       const std::vector<std::string> findings = verify(job);
       STEPCAST_CHECK(findings.empty(), "lowering wrote an unsound program: " + findings.front());
     }

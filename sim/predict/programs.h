@@ -11,7 +11,8 @@ namespace stepcast {
 
 /// The purpose for which programs are built. sim/stepcast.h describes the first three, under
 /// build_programs(), build_timed_programs() and write_programs(). kMemory needs no kernel times.
-enum class ProgramUse : std::uint8_t { kExecution, kTiming, kUnverifiedTiming, kMemory };
+/// kTimeOnly is like kUnverifiedTiming, but its programs do not tell the memory.
+enum class ProgramUse : std::uint8_t { kExecution, kTiming, kUnverifiedTiming, kMemory, kTimeOnly };
 
 /// Checks the scenario's plan and builds its programs, or returns the recorded ones. Throws the
 /// errors of build_programs().

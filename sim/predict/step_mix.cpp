@@ -13,6 +13,7 @@
 #include "sim/predict/programs.h"
 #include "sim/predict/recompute_to_fit.h"
 #include "sim/program/step_kinds.h"
+#include "sim/workload/recorded_step.h"
 
 namespace stepcast {
 namespace {
@@ -105,6 +106,9 @@ Seconds StepMix::step_time() const {
 
 StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOptions& options,
                      SimulateJob simulate_job) {
+  // The trace of a prediction shows the memory of the usual shape.
+  const ProgramUse use_of_usual =
+      simulate_job ? ProgramUse::kTimeOnly : ProgramUse::kUnverifiedTiming;
   if (!simulate_job) simulate_job = std::bind_front(simulate_kinds, std::cref(scenario));
   if (!microbatches_differ(scenario.training)) return mix_of(simulate_job(job, options));
   const MicrobatchMix microbatches =
@@ -123,12 +127,16 @@ StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOpt
       own.progress = [&](double share) {
         options.progress((static_cast<double>(shape) + share) / static_cast<double>(shares.size()));
       };
-    const Job of_shape = lower_scenario(shaped, ProgramUse::kUnverifiedTiming);
+    Job of_shape = lower_scenario(shaped, shape == usual ? use_of_usual : ProgramUse::kTimeOnly);
     StepMix kinds = mix_of(simulate_job(of_shape, own));
     step_times.push_back(kinds.step_time());
-    if (shape == usual) mix.shown = mix.steps.size() + kinds.shown;
+    for (SimulatedStep& step : kinds.steps) step.executed = executed_flops(step.job_or(of_shape));
+    if (shape == usual) {
+      mix.shown = mix.steps.size() + kinds.shown;
+      if (std::optional<Job>& shown = kinds.steps[kinds.shown].job; !shown)
+        shown = std::move(of_shape);
+    }
     for (SimulatedStep& step : kinds.steps) {
-      if (!step.job) step.job = of_shape;
       step.times *= std::llround(shares[shape] * kStepsOfMix);
       mix.steps.push_back(std::move(step));
     }

@@ -21,10 +21,13 @@ struct ServersReport {
 
 /// A kind of step, as it was simulated.
 struct SimulatedStep {
-  std::optional<Job> job;  ///< as this step runs it; nothing where that is the job of all steps
+  /// The job as this step runs it, if that is not the job of all steps. Jobs that differ only in
+  /// their microbatch shape are not kept, except that of the shown step.
+  std::optional<Job> job;
   Simulation simulation;
   std::int64_t times = 1;  ///< in a period
   std::optional<ServersReport> servers = {};
+  Flops executed = {};  ///< It is set only if microbatches differ in length.
 
   /// Returns the job that this step runs; `all` is that of all steps.
   const Job& job_or(const Job& all) const { return job ? *job : all; }
@@ -44,7 +47,8 @@ using SimulateJob = std::function<std::vector<SimulatedStep>(const Job&, const S
 
 /// Simulates `job`, which was built from `scenario`. If its microbatches differ in length, `job`
 /// has the largest one only, so a job is built and simulated for each of a few shapes. A caller
-/// that keeps a network between plans passes its own `simulate_job`.
+/// that keeps a network between plans passes its own `simulate_job`; the shown step's job then
+/// lacks its allocations.
 StepMix simulate_mix(const Scenario& scenario, const Job& job, const SimulateOptions& options,
                      SimulateJob simulate_job = {});
 

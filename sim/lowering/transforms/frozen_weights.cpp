@@ -101,6 +101,7 @@ class Pruner {
 
   /// From the last kernel to the first, since each may make what those behind it read.
   void prune(std::vector<KernelCall>& calls) {
+    auto first_kept = calls.end();
     for (std::size_t i = calls.size(); i-- > 0;) {
       KernelCall& call = calls[i];
       const Signature& signature = signature_of(call.kernel.kind);
@@ -108,7 +109,6 @@ class Pruner {
       for (std::size_t o = 0; o < call.operands.size(); ++o)
         any |= signature.slot(o).access != Access::kRead && is_wanted(call.operands[o]);
       if (!any) {
-        calls.erase(calls.begin() + static_cast<std::ptrdiff_t>(i));
         if (&calls == &op_.backward) move_exchanges_after(i);
         continue;
       }
@@ -120,7 +120,9 @@ class Pruner {
         if (place.access != Access::kWrite && is_slot(ref))
           alive_[slot({ref.id, ref.source == Source::kGradient})] = true;
       }
+      if (&*--first_kept != &call) *first_kept = std::move(call);
     }
+    calls.erase(calls.begin(), first_kept);
   }
 
   const OperatorGraph& graph_;

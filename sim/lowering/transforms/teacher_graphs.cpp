@@ -32,6 +32,7 @@ Step forward_step(const Model& model, const Step& student, const Plan& plan) {
   step.shape.document = student.shape.document;
   step.casts_weights = step.shape.fp32_residual = false;
   step.without_operands = student.without_operands;
+  step.without_allocations = student.without_allocations;
   return step;
 }
 

@@ -83,12 +83,11 @@ std::vector<Share> idle_shares(const StepFacts& facts, const Job& job,
   return shares;
 }
 
-/// Every step of `mix` must have a job.
 Flops mean_executed_flops(const StepMix& mix) {
   Flops sum;
   double count = 0;
   for (const SimulatedStep& step : mix.steps) {
-    sum += executed_flops(*step.job) * static_cast<double>(step.times);
+    sum += step.executed * static_cast<double>(step.times);
     count += static_cast<double>(step.times);
   }
   return sum / count;
