@@ -319,6 +319,9 @@ set(cli_libraries stepcast_topologies stepcast_question stepcast_rl_tables stepc
                   stepcast_stragglers stepcast_study stepcast_chakra stepcast_serve stepcast_isolation)
 add_library(stepcast_commands OBJECT ${cli_sources})
 target_link_libraries(stepcast_commands PRIVATE ${cli_libraries})
+# This file replaces `new` and `delete`, unless a sanitizer does.
+set_source_files_properties(tools/cli/common/block_cache.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON COMPILE_OPTIONS -O2
+                            COMPILE_DEFINITIONS $<$<BOOL:${STEPCAST_SANITIZE}>:STEPCAST_SANITIZED>)
 
 if(NOT TARGET stepcast_live)
   set(kernel_commands tools/cli/without_kernels.cpp)

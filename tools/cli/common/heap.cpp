@@ -6,11 +6,14 @@
 #include <cstdlib>
 #include <utility>
 
+#include "tools/cli/common/block_cache.h"
+
 namespace stepcast::cli {
 
 void prepare_heap() {
   static bool is_prepared = false;
   if (std::exchange(is_prepared, true)) return;
+  cache_small_blocks();
   mallopt(M_MMAP_THRESHOLD, 32 << 20);  // the most that glibc takes
   mallopt(M_TRIM_THRESHOLD, 1 << 30);
   // One untouched block grows the heap. The advice outlasts the block.

@@ -3,6 +3,7 @@
 
 #include "sim/study/study.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/heap.h"
 #include "tools/cli/common/modes.h"
 #include "tools/cli/search/arguments.h"
 
@@ -109,6 +110,7 @@ const SearchMode& mode_of(const SearchArguments& arguments, const Library& libra
 }
 
 int search_command(SearchArguments& arguments, const Options& options) {
+  prepare_heap();
   arguments.require_launch_for_script();
   const Library library = find_library();
   if (const std::int64_t gpus = arguments.scenario.gpus_of_nodes(library)) {
