@@ -37,6 +37,9 @@ constexpr double kFamilySlack = 1.1;
 constexpr double kErrorOfEstimates = 0.25, kMostEstimateSlack = 0.02;
 /// From half of that budget on, a variant of simulated plans must promise this gain.
 constexpr double kLeastGainOfVariant = 0.005;
+/// A rough search simulates at most so many candidates, each of which must promise this gain.
+constexpr std::size_t kMostRoughSimulations = 12;
+constexpr double kLeastRoughGain = 0.02;
 /// Memory bounds are about this much of the capacity too low.
 constexpr double kMemoryBoundGap = 0.02;
 /// After the time limit or the last budget, so many plans are tried to find one that fits.
@@ -93,7 +96,7 @@ QuestionSearch::QuestionSearch(const Scenario& question, std::size_t index, Sear
       deadline_(deadline),
       memory_limit_(kDoesNotFitFrom - options_.headroom),
       space_(question, options_.pattern, options_.techniques),
-      queue_(memory_limit_),
+      queue_(memory_limit_, options_.is_rough),
       least_memory_(kInfinity),
       least_correction_(kInfinity) {
   result_.uses_one_route_draw = placed(question.plan).timer.uses_one_route_draw();
@@ -107,7 +110,7 @@ QuestionSearch::Placed& QuestionSearch::placed(const Plan& plan) {
     scenario.plan = plan;
     place_ranks(scenario);
     scenario.plan = question_.plan;
-    known = std::make_unique<Placed>(std::move(scenario));
+    known = std::make_unique<Placed>(std::move(scenario), options_.shared_passes);
   }
   return *known;
 }
@@ -125,7 +128,8 @@ bool QuestionSearch::has_spent(std::int64_t budget, std::int64_t since) const {
 
 /// Bounds are of simulated steps, so the limit allows for the most favorable correction seen.
 double QuestionSearch::limit() const {
-  if (options_.exhaustive || !best_) return kInfinity;
+  if (options_.exhaustive) return kInfinity;
+  if (!best_) return options_.to_beat.value_or(kInfinity);
   return result_.plans[*best_].figure / least_correction_ * (1 + options_.within) * kRounding;
 }
 
@@ -182,7 +186,25 @@ void QuestionSearch::bound_shortlist() {
   result_.is_exact = false;
 }
 
+/// On one GPU, offload only repeats every setting, so a search for the best plan alone leaves its
+/// families to try_offload().
+bool QuestionSearch::is_deferred(const PlanFamily& family) const {
+  return question_.num_gpus == 1 && options_.within == 0 && options_.pattern.fields.empty() &&
+         !options_.exhaustive && (family[kOffloadAxis] > 0 || family[kActivationOffloadAxis] > 0);
+}
+
+/// Searches the deferred families, unless the best plan has no need to save memory.
+void QuestionSearch::try_offload() {
+  if (question_.num_gpus > 1 || (best_ && result_.plans[*best_].plan.recompute == Recompute::kNone))
+    return;
+  const std::int64_t plans = result_.counts.plans;
+  for (PlanFamily family{}; space_.next(family);)
+    if (is_deferred(family)) bound_family(family);
+  if (result_.counts.plans > plans) simulate_candidates();
+}
+
 void QuestionSearch::bound_families() {
+  if (!has_precision(question_.topology, question_.num_gpus, question_.training)) return;
   FamilyWalk walk(space_);
   for (double families = 0; !has_spent(queue_.size() == 0 ? kMostWithoutFit : kMostBounding);) {
     // Half of the time limit is left for simulations. Without any plan there would be no answer.
@@ -197,7 +219,7 @@ void QuestionSearch::bound_families() {
       family = walk.next_promising(kInfinity);
     if (!family && (is_thorough || options_.techniques.every_switch)) family = walk.next_of_rest();
     if (!family) break;
-    const std::optional<double> score = bound_family(*family);
+    const std::optional<double> score = is_deferred(*family) ? std::nullopt : bound_family(*family);
     families += score ? 1 : 0;
     walk.record(*family, score);
     if (options_.progress) options_.progress(static_cast<std::size_t>(result_.counts.plans), 0);
@@ -288,6 +310,8 @@ bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
     has_room |= found.memory_share <= kTightFrom ||
                 found.bound.likely_memory_share() <= candidate.bound.likely_memory_share();
   }
+  if (options_.is_rough && !estimates.empty())
+    return std::ranges::min(estimates) > result_.plans[*best_].figure * (1 - kLeastRoughGain);
   if (!best_ || estimates.size() < 2 || !has_room) return false;
   const auto [least, most] = std::ranges::minmax(estimates);
   return least - (most - least) > result_.plans[*best_].figure * (1 - kLeastGainOfVariant);
@@ -301,6 +325,17 @@ double QuestionSearch::highest_promising_estimate() {
   return best.figure / least_correction_ * (1 + slack);
 }
 
+/// Returns whether the simulations can end, if the next plan has the given estimate, `trials` plans
+/// have been tried, and the first of them began at the work `begin`.
+bool QuestionSearch::has_enough(double estimate, std::size_t trials, std::int64_t begin) {
+  if (!best_) return false;
+  if (options_.is_rough)
+    return result_.plans.size() >= kMostRoughSimulations ||
+           estimate > simulated_figure(result_.plans[*best_]) * (1 - kLeastRoughGain);
+  return trials >= kThoroughTrials && has_spent(kThoroughSimulation, begin) &&
+         estimate > highest_promising_estimate();
+}
+
 void QuestionSearch::simulate_candidates() {
   std::vector<Candidate> skipped;
   const std::int64_t begin = work();
@@ -309,11 +344,8 @@ void QuestionSearch::simulate_candidates() {
        const std::optional<double> estimate = queue_.best_estimate(limit());) {
     const bool is_late = deadline_.has_passed();
     const bool is_over = is_late || has_spent(kMostSimulation, begin);
-    const bool is_unlikely = best_ && done >= kThoroughTrials &&
-                             has_spent(kThoroughSimulation, begin) &&
-                             *estimate > highest_promising_estimate();
     result_.complete &= !is_late;
-    if (is_unlikely || (is_over && (best_ || last_tries == kLastTries))) break;
+    if (is_over ? best_ || last_tries == kLastTries : has_enough(*estimate, done, begin)) break;
     Candidate candidate = queue_.pop();
     if (!candidate.is_sharp) {
       const PlanBound bound =
@@ -330,7 +362,8 @@ void QuestionSearch::simulate_candidates() {
         continue;
       }
     }
-    if (has_spent(kThoroughSimulation / 2, begin) && is_needless_variant(candidate)) {
+    if ((options_.is_rough || has_spent(kThoroughSimulation / 2, begin)) &&
+        is_needless_variant(candidate)) {
       skipped.push_back(std::move(candidate));
       continue;
     }
@@ -359,6 +392,10 @@ void QuestionSearch::try_switches() {
     from = best_;
     for (const Plan& plan : space_.with_one_switch_changed(result_.plans[*from].plan)) {
       if (tried_.contains(to_text(plan))) continue;
+      // Only keeping FSDP's weights gathered can gain much: a fifth on a slow network.
+      if (options_.is_rough && plan.replicas.reshard_after_forward ==
+                                   result_.plans[*from].plan.replicas.reshard_after_forward)
+        continue;
       result_.complete &= !deadline_.has_passed();
       if (!result_.complete || has_spent(kMostForSwitches, begin)) return;
       try_variant(plan);
@@ -388,6 +425,7 @@ SearchResult QuestionSearch::run() {
   const bool is_open = options_.shortlist.empty();
   is_open ? bound_families() : bound_shortlist();
   simulate_candidates();
+  if (is_open) try_offload();
   if (is_open) try_switches();
   if (is_open && options_.finds_supported) try_even_stages();
   result_.work += work();

@@ -53,8 +53,8 @@ class QuestionSearch {
   /// A copy of the searched scenario for one number of GPUs used per node, with its simulator and
   /// lower bounds.
   struct Placed {
-    explicit Placed(Scenario placed)
-        : scenario(std::move(placed)), timer(scenario), bounds(scenario) {}
+    Placed(Scenario placed, SharedPasses* shared)
+        : scenario(std::move(placed)), timer(scenario), bounds(scenario, shared) {}
     Scenario scenario;
     PlanTimer timer;
     PlanBounds bounds;
@@ -75,9 +75,12 @@ class QuestionSearch {
   double bound_plan(const Plan& plan);
   void bound_shortlist();
   std::optional<double> bound_family(const PlanFamily& family);
+  bool is_deferred(const PlanFamily& family) const;
+  void try_offload();
   void bound_families();
   bool is_needless_variant(const Candidate& candidate);
   double highest_promising_estimate();
+  bool has_enough(double estimate, std::size_t trials, std::int64_t begin);
   void simulate_candidates();
   void try_variant(const Plan& plan);
   void try_switches();

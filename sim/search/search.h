@@ -62,6 +62,11 @@ struct SearchOptions {
   /// A progress callback. It is called while plans are enumerated, with `total` = 0, and then while
   /// they are simulated.
   std::function<void(std::size_t done, std::size_t total)> progress = {};
+  /// Simulates only a few plans, whose estimates promise a clear gain.
+  bool is_rough = false;
+  /// Plans whose bound on the goal exceeds this are not simulated, so the result may have no plan.
+  std::optional<double> to_beat = {};
+  SharedPasses* shared_passes = nullptr;  ///< speeds up the searches of one model on many clusters
 };
 
 /// A plan that was simulated.

@@ -25,6 +25,14 @@ namespace {
 
 std::string text(std::int64_t number) { return std::to_string(number); }
 
+bool supports(const NodeGroup& group, Dtype dtype, ScaleRecipe recipe) {
+  if (group.device.peak(dtype) == FlopsPerSec{0}) return false;
+  const Capabilities& gpu = group.device.capabilities();
+  if (size_of(dtype) > 1) return true;
+  if (recipe == ScaleRecipe::kMxfp8) return gpu.block_scaling && gpu.mxfp8_training;
+  return recipe != ScaleRecipe::kNvfp4 || gpu.block_scaling;
+}
+
 /// One method for each subject; all of them run, so that the user sees every reason at once.
 class PlanCheck {
  public:
@@ -317,13 +325,6 @@ class PlanCheck {
             "= \"" + std::string(precision_name(training_.precision, training_.formats.recipe)) +
                 "\" is not supported by " + group.device.name + "; use " + supported_precisions());
   }
-  static bool supports(const NodeGroup& group, Dtype dtype, ScaleRecipe recipe) {
-    if (group.device.peak(dtype) == FlopsPerSec{0}) return false;
-    const Capabilities& gpu = group.device.capabilities();
-    if (size_of(dtype) > 1) return true;
-    if (recipe == ScaleRecipe::kMxfp8) return gpu.block_scaling && gpu.mxfp8_training;
-    return recipe != ScaleRecipe::kNvfp4 || gpu.block_scaling;
-  }
   std::string supported_precisions() const {
     const std::vector<NodeGroup> groups = topology_.groups_for(num_gpus_);
     std::string names;
@@ -405,6 +406,12 @@ std::vector<Problem> check_plan(const Model& model, const Plan& plan, const Trai
                                 const Topology& topology, std::int64_t num_gpus,
                                 const Traits& traits) {
   return PlanCheck(model, plan, training, topology, num_gpus, traits).run();
+}
+
+bool has_precision(const Topology& topology, std::int64_t num_gpus, const Training& training) {
+  return std::ranges::all_of(topology.groups_for(num_gpus), [&](const NodeGroup& group) {
+    return supports(group, training.precision, training.formats.recipe);
+  });
 }
 
 }  // namespace stepcast

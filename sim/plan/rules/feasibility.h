@@ -25,6 +25,10 @@ std::vector<Problem> check_plan(const Model& model, const Plan& plan, const Trai
                                 const Topology& topology, std::int64_t num_gpus,
                                 const Traits& traits);
 
+/// Returns whether the first `num_gpus` GPUs compute in the training's precision. Otherwise,
+/// check_plan() rejects every plan.
+bool has_precision(const Topology& topology, std::int64_t num_gpus, const Training& training);
+
 /// Whether a plan that can run fits in memory, which takes a lowering to know.
 using FitsInMemory = std::function<bool(const Plan&)>;
 

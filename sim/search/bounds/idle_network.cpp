@@ -2,8 +2,8 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
-#include "sim/model/parts.h"
 #include "sim/network/collective_flows.h"
 
 namespace stepcast {
@@ -16,37 +16,32 @@ IdleNetwork::IdleNetwork(const Scenario& scenario, const std::vector<CostModel>&
 }
 
 bool IdleNetwork::set_grid(const Plan& plan) {
-  PlanKey key = plan_key(plan, kRankGroups, {plan.experts.node_gpus});
-  if (key == grid_) return false;
-  grid_ = std::move(key);
+  const auto [at, is_new] =
+      grids_.try_emplace(plan_key(plan, kRankGroups, {plan.experts.node_gpus}));
+  if (std::exchange(grid_, &at->second) == &at->second) return false;
   plan_ = plan;
-  rows_ = groups_of(scenario_.model, plan, {});
-  of_channel_.clear();
+  // The channels are those of the small programs, which lack DualPipe's group of copies.
+  plan_.schedule = "one_f_one_b";
+  if (is_new) grid_->rows = groups_of(scenario_.model, plan_, {});
   return true;
 }
 
 bool IdleNetwork::joins_replicas(Channel channel) const {
-  for (std::size_t row = 0; row < rows_.size(); ++row)
+  const std::vector<GroupRow>& rows = grid_->rows;
+  for (std::size_t row = 0; row < rows.size(); ++row)
     if (channel_of_group(row) == channel)  // rows of tokens are waited for wherever they come from
-      return (!leads_to_experts(rows_[row].name) || plan_.experts.overlap) &&
-             rows_[row].name != "experts.tensor" &&
-             std::ranges::find(rows_[row].differs_in, Axis::kData) != rows_[row].differs_in.end();
+      return (!leads_to_experts(rows[row].name) || plan_.experts.overlap) &&
+             rows[row].name != "experts.tensor" &&
+             std::ranges::find(rows[row].differs_in, Axis::kData) != rows[row].differs_in.end();
   return false;
 }
 
 /// Nodes that are alike have the same links inside: their groups are told apart by places alone.
-IdleNetwork::Group& IdleNetwork::group_of(std::vector<std::uint32_t> ranks) {
+IdleNetwork::Group& IdleNetwork::group_of(std::vector<std::uint32_t> ranks, bool exchanges) {
   const auto gpus = static_cast<std::uint32_t>(scenario_.topology.node.gpus);
   const auto [first, last] = std::ranges::minmax(ranks);
   if (scenario_.topology.node_groups.empty() && first / gpus == last / gpus)
     for (std::uint32_t& rank : ranks) rank %= gpus;
-  // Keys of attention may go round a ring, and heads from rank to rank: a group that does so is
-  // another one. So is one whose GEMM inputs go round a ring. Sharded Muon collects whole matrices
-  // by all-to-all, and recurrent mixers swap tokens for heads.
-  const bool exchanges = plan_.experts.ranks > 1 || scenario_.training.optimizer == "muon" ||
-                         plan_.tp_overlap == TensorOverlap::kRing ||
-                         (plan_.cp > 1 && (plan_.cp_exchange != ContextExchange::kAllGather ||
-                                           has_recurrent_mixer(scenario_.model)));
   std::vector<std::uint32_t> key = ranks;
   if (exchanges) key.push_back(kNone);
   std::unique_ptr<Group>& group = groups_[key];
@@ -57,19 +52,20 @@ IdleNetwork::Group& IdleNetwork::group_of(std::vector<std::uint32_t> ranks) {
   return *group;
 }
 
-std::vector<IdleNetwork::Group*>& IdleNetwork::groups_on(Channel channel) {
-  for (auto& [known, groups] : of_channel_)
-    if (known == channel) return groups;
-  std::vector<Group*>& groups = of_channel_.emplace_back(channel, std::vector<Group*>{}).second;
-  for (std::size_t row = 0; row < rows_.size(); ++row) {
+const std::vector<IdleNetwork::Group*>& IdleNetwork::groups_on(Channel channel, bool exchanges) {
+  const auto [known, is_new] = grid_->groups.try_emplace({channel, exchanges});
+  std::vector<Group*>& groups = known->second;
+  if (!is_new) return groups;
+  const std::vector<GroupRow>& rows = grid_->rows;
+  for (std::size_t row = 0; row < rows.size(); ++row) {
     if (channel_of_group(row) != channel) continue;
     const std::int64_t stages = channel == Channel::kData ? 1 : plan_.pp;
     for (std::int64_t stage = 0; stage < stages; ++stage) {
       RankCoordinates at;
       at[Axis::kPipeline] = stage;
-      std::vector<Rank> ranks = members_of(rows_[row], plan_, at);
+      std::vector<Rank> ranks = members_of(rows[row], plan_, at);
       if (ranks.size() < 2) continue;
-      Group* const group = &group_of(std::move(ranks));
+      Group* const group = &group_of(std::move(ranks), exchanges);
       if (std::ranges::find(groups, group) == groups.end()) groups.push_back(group);
     }
   }
@@ -93,7 +89,9 @@ double IdleNetwork::seconds_over(Group& group, const TransferKey& what) const {
 }
 
 double IdleNetwork::seconds(const ChannelTransfer& transfer) {
-  std::vector<Group*>& groups = groups_on(transfer.channel);
+  const CollectiveKind kind = transfer.what.kind;
+  const std::vector<Group*>& groups = groups_on(
+      transfer.channel, kind == CollectiveKind::kAllToAll || kind == CollectiveKind::kSendRecv);
   if (groups.empty()) return 0;
   double least = std::numeric_limits<double>::infinity();
   for (Group* const group : groups) least = std::min(least, seconds_over(*group, transfer.what));

@@ -44,8 +44,16 @@ class IdleNetwork {
     std::vector<std::pair<TransferKey, double>> known;
   };
 
-  Group& group_of(std::vector<std::uint32_t> ranks);
-  std::vector<Group*>& groups_on(Channel channel);
+  /// The process groups of one combination of parallel degrees.
+  struct Grid {
+    std::vector<GroupRow> rows;
+    std::map<std::pair<Channel, bool>, std::vector<Group*>> groups;  ///< the results of groups_on()
+  };
+
+  /// With `exchanges`, the group can also time all-to-alls and shifts, whose loads are slow to
+  /// find.
+  Group& group_of(std::vector<std::uint32_t> ranks, bool exchanges);
+  const std::vector<Group*>& groups_on(Channel channel, bool exchanges);
   PairGeometry way(std::int64_t from_stage, std::int64_t to_stage) const;
   double seconds_over(Group& group, const TransferKey& what) const;
 
@@ -54,10 +62,9 @@ class IdleNetwork {
   const Fabric fabric_;
   std::vector<ScheduledWay> ways_;
   std::map<std::vector<std::uint32_t>, std::unique_ptr<Group>> groups_;
-  PlanKey grid_;
+  std::map<PlanKey, Grid> grids_;
+  Grid* grid_ = nullptr;
   Plan plan_;
-  std::vector<GroupRow> rows_;
-  std::vector<std::pair<Channel, std::vector<Group*>>> of_channel_;
 };
 
 }  // namespace stepcast

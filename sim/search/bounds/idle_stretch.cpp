@@ -21,29 +21,37 @@ std::uint32_t index_in(std::vector<T>& elements, const T& element) {
 }  // namespace
 
 IdleStretch::IdleStretch(const Block& block, std::size_t begin, std::size_t end, bool is_last,
-                         std::span<const double> kernel_seconds,
+                         std::span<const std::uint32_t> numbers,
                          std::vector<ChannelTransfer>& transfers) {
-  for (std::size_t i = begin; i < end; ++i)
-    if (orders_streams(block.ops[i])) add(block.ops[i], kernel_seconds[i], transfers);
+  for (std::size_t i = begin; i < end; ++i) {
+    if (!orders_streams(block.ops[i])) continue;
+    numbers_.push_back(numbers[i]);
+    add(block.ops[i], transfers);
+    ops_.back().end_number = static_cast<std::uint32_t>(numbers_.size());
+  }
   if (is_last || end == block.ops.size()) return;
   Op start = block.ops[end];
   start.what = HostWait{};
   start.signals = kNone;
-  add(start, 0, transfers);
+  add(start, transfers);
 }
 
-void IdleStretch::add(const Op& op, double kernel, std::vector<ChannelTransfer>& transfers) {
+void IdleStretch::set_kernel_times(std::span<const double> seconds) {
+  for (std::uint32_t next = 0; IdleOp & op : ops_)
+    for (; next < op.end_number; ++next) op.kernel += seconds[numbers_[next]];
+}
+
+void IdleStretch::add(const Op& op, std::vector<ChannelTransfer>& transfers) {
   const auto compute = static_cast<std::uint8_t>(Stream::kCompute);
   const bool is_kernel =
       op.stream == Stream::kCompute && !std::holds_alternative<Collective>(op.what);
   if (is_kernel && op.waits_for.empty() && !ops_.empty() && ops_.back().stream == compute &&
       ops_.back().transfer == kNone && ops_.back().signal == kNone) {
-    ops_.back().kernel += kernel;  // one after the other, and nobody looks between them
+    // No op waits for anything between the two kernels, so they become one.
     if (op.signals != kNone) ops_.back().signal = place_of(op.signals);
     return;
   }
   IdleOp idle{.stream = static_cast<std::uint8_t>(op.stream),
-              .kernel = kernel,
               .first_wait = static_cast<std::uint32_t>(waits_.size())};
   for (const EventId event : op.waits_for) waits_.push_back(place_of(event));
   idle.end_wait = static_cast<std::uint32_t>(waits_.size());

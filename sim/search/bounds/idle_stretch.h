@@ -27,10 +27,14 @@ class IdleStretch {
   IdleStretch() = default;
   /// Builds the dependency graph of the ops [`begin`, `end`) of `block`, the first of which is a
   /// kernel. The timed interval ends at the start of op `end` if it exists, else at the end of the
-  /// last kernel. `kernel_seconds` is indexed by op. New collectives are appended to `transfers`,
-  /// whose indices identify them. With `is_last`, the block is taken to end at `end`.
+  /// last kernel. `numbers` gives each op its index for set_kernel_times(). New collectives are
+  /// appended to `transfers`, whose indices identify them. With `is_last`, the block is taken to
+  /// end at `end`.
   IdleStretch(const Block& block, std::size_t begin, std::size_t end, bool is_last,
-              std::span<const double> kernel_seconds, std::vector<ChannelTransfer>& transfers);
+              std::span<const std::uint32_t> numbers, std::vector<ChannelTransfer>& transfers);
+
+  /// Times the kernels, which take no time until then. Call it only once.
+  void set_kernel_times(std::span<const double> seconds);
 
   /// Returns the seconds until the compute stream finishes these ops without contention, given the
   /// time of each transfer by index.
@@ -47,17 +51,18 @@ class IdleStretch {
     std::uint32_t transfer = kNone;
     std::uint32_t signal = kNone;  ///< index in events_ of the event that the op records
     std::uint32_t first_wait = 0, end_wait = 0;
+    std::uint32_t end_number = 0;  ///< where its kernels end in numbers_
   };
   struct Ends {
     double compute = 0, all = 0;
   };
 
-  void add(const Op& op, double kernel, std::vector<ChannelTransfer>& transfers);
+  void add(const Op& op, std::vector<ChannelTransfer>& transfers);
   std::uint32_t place_of(EventId event);
   Ends walk(std::span<const double> transfer_seconds) const;
 
   std::vector<IdleOp> ops_;
-  std::vector<std::uint32_t> waits_;
+  std::vector<std::uint32_t> waits_, numbers_;
   std::vector<EventId> events_;
 };
 

@@ -11,6 +11,7 @@
 #include "sim/plan/expert_grid.h"
 #include "sim/plan/rules/schedule_rules.h"
 #include "sim/search/bounds/idle_costs.h"
+#include "sim/search/training_changes.h"
 
 namespace stepcast {
 namespace {
@@ -48,13 +49,22 @@ std::size_t start_of_last_offload(const Block& block) {
 /// Reads a program of the small model.
 class Reader {
  public:
-  Reader(const Program& program, const IdleCosts& costs, bool shares_weights, bool has_adapters,
-         std::vector<ChannelTransfer>& transfers)
+  /// Adds the distinct ops of `program`, and the transfers that read() finds, to `small`.
+  Reader(const Program& program, bool shares_weights, bool has_adapters, SmallPasses& small)
       : program_(program),
-        costs_(costs),
         shares_weights_(shares_weights),
         has_adapters_(has_adapters),
-        transfers_(transfers) {}
+        transfers_(small.passes.transfers) {
+    const JobOps ops({&program, 1}, {});
+    std::vector<Op>& distinct = small.distinct.blocks.front().ops;
+    numbers_ = ops.of_program(0);
+    for (std::vector<std::uint32_t>& of_block : numbers_)
+      for (std::uint32_t& number : of_block) number += static_cast<std::uint32_t>(distinct.size());
+    distinct.reserve(distinct.size() + ops.distinct().size());
+    for (const JobOps::DistinctOp& op : ops.distinct())
+      distinct.push_back(
+          {.waits_for = {}, .what = *op.what, .origin = {}, .captured = op.captured});
+  }
 
   void read(Pass pass, BlockId id, PartPasses& embedding, PartPasses& layer, PartPasses& head) {
     const Block& block = program_.blocks[id];
@@ -78,7 +88,8 @@ class Reader {
       stretches.followed = is_second && shares_weights_ && parts[i] == &layer
                                ? stretches.last
                                : stretch(id, starts[i], starts[i + 1], false);
-      add_issue(id, starts[i], starts[i + 1], static_cast<std::size_t>(pass), *parts[i]);
+      parts[i]->ops[static_cast<std::size_t>(pass)].assign(numbers_[id].data() + starts[i],
+                                                           numbers_[id].data() + starts[i + 1]);
       if (is_forward) parts[i]->kept = kept_by(block, starts[i], starts[i + 1]);
       if (pass == Pass::kBackward && !shares_weights_)
         parts[i]->extra = memory_of(block, starts[i], starts[i + 1]).height;
@@ -94,19 +105,7 @@ class Reader {
   };
 
   IdleStretch stretch(BlockId id, std::size_t begin, std::size_t end, bool is_last) {
-    return {program_.blocks[id], begin, end, is_last, costs_.kernels[id], transfers_};
-  }
-
-  void add_issue(BlockId id, std::size_t begin, std::size_t end, std::size_t pass,
-                 PartPasses& part) const {
-    double behind = 0;
-    for (std::size_t op = begin; op < end; ++op) {
-      behind += costs_.issue[id][op];
-      if (!std::holds_alternative<Compute>(program_.blocks[id].ops[op].what)) continue;
-      part.issue[pass] += behind;
-      behind = 0;
-    }
-    part.issue_behind[pass] += behind;
+    return {program_.blocks[id], begin, end, is_last, numbers_[id], transfers_};
   }
 
   /// Returns the bytes that the forward pass of a part leaves allocated.
@@ -141,7 +140,7 @@ class Reader {
   }
 
   const Program& program_;
-  const IdleCosts& costs_;
+  std::vector<std::vector<std::uint32_t>> numbers_;  // of the ops of each block
   bool shares_weights_, has_adapters_;
   std::vector<ChannelTransfer>& transfers_;
 };
@@ -277,7 +276,7 @@ std::int64_t count_block_ops(const Program& program) {
   return ops;
 }
 
-Program PassTable::small_program(const Model& model, const Plan& small, const Plan& plan) {
+Program PassTable::small_program(const Model& model, const Plan& small, const Plan& plan) const {
   Training training = scenario_.training;
   training.global_batch_size =
       small.dp * small.micro_batch_size * std::min<std::int64_t>(microbatches(plan, training), 2);
@@ -287,9 +286,7 @@ Program PassTable::small_program(const Model& model, const Plan& small, const Pl
   // CutTable leaves out the layers that stay in 16 bits.
   if (is_layer_stack(model)) training.formats.full_precision_layers = 0;
   traits.set_grads_to_none = false;  // UpdateTable counts the gradients that are resident.
-  Program program = lower_stage(model, small, training, traits, 0);
-  lowered_ops_ += count_block_ops(program);
-  return program;
+  return lower_stage(model, small, training, traits, 0);
 }
 
 const WholeModel& PassTable::whole_model(const Plan& plan) {
@@ -300,6 +297,7 @@ const WholeModel& PassTable::whole_model(const Plan& plan) {
   if (!tasks_of(scenario_.model).empty()) return whole;  // Its microbatches differ.
   const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);
   const Program program = small_program(scenario_.model, small, plan);
+  lowered_ops_ += count_block_ops(program);
   const IdleCosts costs = idle_costs(program, models_);
   const auto blocks = blocks_of(program, small);
   for (std::size_t pass = 0; pass < kNumPasses; ++pass)
@@ -310,18 +308,16 @@ const WholeModel& PassTable::whole_model(const Plan& plan) {
   return whole;
 }
 
-const ModelPasses& PassTable::of(const Plan& plan) {
-  const auto [at, is_new] = entries_.try_emplace(key_of(plan));
-  ModelPasses& entry = at->second;
-  if (!is_new) return entry;
-  const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);
+SmallPasses PassTable::small_passes(const Plan& small, const Plan& plan) const {
+  SmallPasses result;
+  result.distinct.blocks.resize(1);
+  ModelPasses& entry = result.passes;
   PartPasses embedding, head;
   for (const LayerKind& kind : layer_kinds(scenario_.model)) {
     const Model model = small_model(scenario_.model, kind);
     const Program program = small_program(model, small, plan);
-    const IdleCosts costs = idle_costs(program, models_);
-    Reader reader(program, costs, plan.zero_stage > 1, scenario_.training.adapters != nullptr,
-                  entry.transfers);
+    result.lowered_ops += count_block_ops(program);
+    Reader reader(program, plan.zero_stage > 1, scenario_.training.adapters != nullptr, result);
     PartPasses layer;
     embedding = head = {};
     const auto blocks = blocks_of(program, small);
@@ -336,13 +332,45 @@ const ModelPasses& PassTable::of(const Plan& plan) {
     for (const Pass pass : {Pass::kBackward, Pass::kWeights}) {
       const auto of_pass = static_cast<std::size_t>(pass);
       embedding.passes[of_pass] = {};
-      embedding.issue[of_pass] = embedding.issue_behind[of_pass] = 0;
+      embedding.ops[of_pass].clear();
     }
     allow_for_padding(entry.transfers, small.dp * small.cp);
   }
   entry.kinds.front() = std::move(embedding);
   entry.kinds.push_back(std::move(head));
-  return entry;
+  return result;
+}
+
+ModelPasses PassTable::timed(const SmallPasses& small) {
+  lowered_ops_ += small.lowered_ops;
+  const IdleCosts costs = idle_costs(small.distinct, models_);
+  ModelPasses passes = small.passes;
+  for (PartPasses& part : passes.kinds)
+    for (std::size_t pass = 0; pass < kNumPasses; ++pass) {
+      part.passes[pass].followed.set_kernel_times(costs.kernels.front());
+      part.passes[pass].last.set_kernel_times(costs.kernels.front());
+      for (const std::uint32_t op : part.ops[pass]) {
+        part.issue_behind[pass] += costs.issue.front()[op];
+        if (std::holds_alternative<Compute>(small.distinct.blocks.front().ops[op].what))
+          part.issue[pass] += std::exchange(part.issue_behind[pass], 0);
+      }
+    }
+  return passes;
+}
+
+const ModelPasses& PassTable::of(const Plan& plan) {
+  constexpr std::size_t kMostShared = 2000;  // Each has about 40 kB.
+  const auto [at, is_new] = entries_.try_emplace(key_of(plan));
+  if (!is_new) return at->second;
+  const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);
+  if (!shared_) return at->second = timed(small_passes(small, plan));
+  std::pair key(std::get<PlanKey>(at->first), plan_setting(small));
+  auto known = shared_->find(key);
+  if (known == shared_->end()) {
+    if (shared_->size() == kMostShared) shared_->clear();
+    known = shared_->emplace(std::move(key), small_passes(small, plan)).first;
+  }
+  return at->second = timed(known->second);
 }
 
 }  // namespace stepcast

@@ -7,7 +7,9 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <string>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "sim/cost/cost_model.h"
@@ -32,6 +34,8 @@ struct PartPasses {
   /// The CPU seconds of a forward or backward pass, indexed by Pass. `issue` is the time until the
   /// pass's last kernel is launched, and `issue_behind` the CPU time after that.
   std::array<double, kNumPasses> issue{}, issue_behind{};
+  /// The ops of each pass, as positions in SmallPasses::distinct.
+  std::array<std::vector<std::uint32_t>, kNumPasses> ops;
   std::int64_t kept = 0;  ///< bytes saved for the backward pass
   /// Peak bytes, in addition to the saved activations, of a backward pass that begins with this
   /// module.
@@ -44,6 +48,15 @@ struct ModelPasses {
   std::vector<PartPasses> kinds;
   std::vector<ChannelTransfer> transfers;
 };
+
+/// What the small programs of a plan tell on any GPU.
+struct SmallPasses {
+  ModelPasses passes;  ///< without times
+  Program distinct;    ///< Its only block has one of each op.
+  std::int64_t lowered_ops = 0;
+};
+/// The key spells out the input of lowering.
+using UntimedPasses = std::map<std::pair<PlanKey, std::string>, SmallPasses>;
 
 /// Kernel times and memory of one microbatch with the entire model on one stage. Used for models
 /// composed of several components, whose costs cannot be extrapolated from a two-layer copy.
@@ -65,9 +78,11 @@ std::int64_t count_block_ops(const Program& program);
 
 class PassTable {
  public:
-  /// Creates an empty cache of per-module pass costs. Keeps references to both arguments.
-  PassTable(const Scenario& scenario, const std::vector<CostModel>& models)
-      : scenario_(scenario), models_(models) {}
+  /// Creates an empty cache of per-module pass costs. Keeps references to its arguments.
+  /// `shared` may be null. It changes no result, not even lowered_ops().
+  PassTable(const Scenario& scenario, const std::vector<CostModel>& models,
+            UntimedPasses* shared = nullptr)
+      : scenario_(scenario), models_(models), shared_(shared) {}
 
   /// Returns the time and memory of each module's forward and backward passes under `plan`. The
   /// reference stays valid. Throws the errors of lowering and of the cost model.
@@ -85,10 +100,13 @@ class PassTable {
   Key key_of(const Plan& plan) const;
   /// Builds the single-stage program of `model` under `small`, a reduced copy of `plan` with the
   /// fewest replicas and microbatches that give the same per-pass costs.
-  Program small_program(const Model& model, const Plan& small, const Plan& plan);
+  Program small_program(const Model& model, const Plan& small, const Plan& plan) const;
+  SmallPasses small_passes(const Plan& small, const Plan& plan) const;
+  ModelPasses timed(const SmallPasses& small);
 
   const Scenario& scenario_;
   const std::vector<CostModel>& models_;
+  UntimedPasses* const shared_;
   std::map<Key, ModelPasses> entries_;
   std::map<Key, WholeModel> whole_models_;
   std::int64_t lowered_ops_ = 0;

@@ -34,13 +34,16 @@ std::optional<Scenario> with_shorter_microbatches(const Scenario& scenario) {
 
 }  // namespace
 
-PlanBounds::PlanBounds(const Scenario& scenario)
+PlanBounds::PlanBounds(const Scenario& scenario, SharedPasses* shared)
     : scenario_(without_teacher(scenario)),
       models_(cost_models(scenario_)),
       cuts_(scenario_),
       shorter_(with_shorter_microbatches(scenario_)),
-      passes_(scenario_, models_),
-      shorter_passes_(shorter_ ? std::make_optional<PassTable>(*shorter_, models_) : std::nullopt),
+      passes_(scenario_, models_, shared ? &shared->of(scenario, false) : nullptr),
+      shorter_passes_(shorter_
+                          ? std::make_optional<PassTable>(
+                                *shorter_, models_, shared ? &shared->of(scenario, true) : nullptr)
+                          : std::nullopt),
       updates_(scenario_, models_),
       times_(shorter_ ? *shorter_ : scenario_, models_, shorter_ ? *shorter_passes_ : passes_,
              updates_),

@@ -10,6 +10,7 @@
 #include "sim/predict/stage_memory.h"
 #include "sim/scenario/scenario.h"
 #include "sim/search/bounds/memory_bounds.h"
+#include "sim/search/bounds/shared_passes.h"
 #include "sim/search/bounds/time_bounds.h"
 
 namespace stepcast {
@@ -25,8 +26,9 @@ struct PlanBound : TimeBound {
 
 class PlanBounds {
  public:
-  /// Prepares lower bounds for the plans of `scenario`, whose own plan is ignored.
-  explicit PlanBounds(const Scenario& scenario);
+  /// Prepares lower bounds for the plans of `scenario`, whose own plan is ignored. `shared` may be
+  /// null.
+  explicit PlanBounds(const Scenario& scenario, SharedPasses* shared = nullptr);
   PlanBounds(const PlanBounds&) = delete;
 
   /// Returns lower bounds on the step time and memory of `plan`, which must be canonical() and pass

@@ -1,6 +1,7 @@
 #include "sim/search/bounds/update_table.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "sim/lowering/lower.h"
@@ -121,8 +122,10 @@ const std::vector<StageUpdate>& UpdateTable::of(const Plan& plan, bool last_stag
     const IdleCosts costs = idle_costs(program, models_);
     StageUpdate& update = at->second.emplace_back();
     const Block& block = program.blocks.front();
-    update.update =
-        IdleStretch(block, 0, block.ops.size(), true, costs.kernels.front(), update.transfers);
+    std::vector<std::uint32_t> positions(block.ops.size());
+    std::iota(positions.begin(), positions.end(), 0);
+    update.update = IdleStretch(block, 0, block.ops.size(), true, positions, update.transfers);
+    update.update.set_kernel_times(costs.kernels.front());
     for (const double seconds : costs.issue.front()) update.issue += seconds;
     update.resident = grown(stage.resident_one, stage.resident_two, layers);
   }
