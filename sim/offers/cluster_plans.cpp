@@ -41,29 +41,29 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist) {
       question_.options_for ? question_.options_for(*answer.scenario) : SearchOptions{};
   options.goal = Goal::kTime;
   const double asked_effort = options.effort;
-  if (depth_ == Depth::kQuick) options.effort *= least_effort(*answer.scenario);
+  if (depth_ != Depth::kFull) options.effort *= least_effort(*answer.scenario);
+  options.is_rough = depth_ == Depth::kRough;
   options.verifies = depth_ == Depth::kFull;
+  options.shared_passes = shared_;
   options.top = 1;
   options.within = 0;
   options.shortlist = std::move(shortlist);
   const bool is_screening = !options.shortlist.empty();
   // Only a full search can tell that economies or the headroom are needed to fit.
   if (is_screening) options.economies.clear();
+  options.relaxes &= !is_screening;
+  if (is_screening && answer.best) options.to_beat = answer.best->step_time.value();
   try {
     SearchResult result =
         stepcast::search({{.scenario = *answer.scenario, .has_plan = false}}, options);
     work_ += static_cast<double>(result.work) / asked_effort;
-    if (result.plans.empty() || (is_screening && result.headroom < options.headroom)) {
+    if (result.plans.empty()) {
       if (!is_screening)
         answer.refused = result.counts.failed > 0 ? result.failure : "no plan fits in memory";
       return result.counts.failed == 0;
     }
     FoundPlan& found = result.plans.front();
-    // Offload answers one GPU's lack of memory, and does not carry over.
-    if (!is_screening && found.plan.replicas.offload == Offload::kNone &&
-        std::ranges::none_of(
-            winners_, [&](const Plan& known) { return to_text(known) == to_text(found.plan); }))
-      winners_.push_back(found.plan);
+    if (!is_screening) add_winner(found.plan);
     if (!answer.best || found.figure < answer.best->figure) {
       answer.best = std::move(found);
       answer.economies = std::move(result.economies.front());
@@ -78,6 +78,14 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist) {
   }
 }
 
+void ClusterPlans::add_winner(const Plan& plan) {
+  // Offload answers one GPU's lack of memory, and does not carry over.
+  if (plan.replicas.offload == Offload::kNone &&
+      std::ranges::none_of(winners_,
+                           [&](const Plan& known) { return to_text(known) == to_text(plan); }))
+    winners_.push_back(plan);
+}
+
 std::size_t ClusterPlans::search(const std::string& topology, std::int64_t gpus) {
   Visit& done = visit(topology, gpus);
   ClusterAnswer& answer = answers_[done.answer];
@@ -88,9 +96,15 @@ std::size_t ClusterPlans::search(const std::string& topology, std::int64_t gpus)
 
 std::size_t ClusterPlans::screen(const std::string& topology, std::int64_t gpus) {
   Visit& done = visit(topology, gpus);
+  ClusterAnswer& answer = answers_[done.answer];
   const auto tried = static_cast<std::ptrdiff_t>(std::exchange(done.num_screened, winners_.size()));
-  if (tried < std::ssize(winners_))
-    improve(answers_[done.answer], {winners_.begin() + tried, winners_.end()});
+  std::vector<Plan> untried(winners_.begin() + tried, winners_.end());
+  if (answer.best)
+    std::erase_if(untried, [&](Plan plan) {
+      plan.dp = answer.best->plan.dp;
+      return to_text(plan) == to_text(answer.best->plan);
+    });
+  if (!untried.empty()) improve(answer, std::move(untried));
   return done.answer;
 }
 

@@ -22,13 +22,15 @@ class ClusterPlans {
   using Visits = std::map<std::int64_t, Visit>;  ///< by GPU count
 
   /// Quick searches have the least_effort(), and leave it to the caller to verify a plan's
-  /// programs.
-  enum class Depth : std::uint8_t { kFull, kQuick };
+  /// programs. Rough searches are quick ones with SearchOptions::is_rough.
+  enum class Depth : std::uint8_t { kFull, kQuick, kRough };
 
-  /// Keeps references to its arguments, and appends its results to `answers`.
+  /// Keeps references to its arguments, and appends its results to `answers`. `shared` may be null,
+  /// and must be for changed().
   ClusterPlans(const OfferQuestion& question, const Library& library,
-               std::vector<ClusterAnswer>& answers, Depth depth = Depth::kFull)
-      : question_(question), library_(library), answers_(answers), depth_(depth) {}
+               std::vector<ClusterAnswer>& answers, Depth depth = Depth::kFull,
+               SharedPasses* shared = nullptr)
+      : question_(question), library_(library), answers_(answers), depth_(depth), shared_(shared) {}
 
   /// Returns the index of the answer, which has its scenario but may not have been searched.
   std::size_t load(const std::string& topology, std::int64_t gpus) {
@@ -45,6 +47,7 @@ class ClusterPlans {
   ClusterAnswer changed(const ClusterAnswer& known, std::int64_t gpus,
                         std::vector<std::string> changes);
 
+  Depth depth() const { return depth_; }
   const Visits& visits(const std::string& topology) { return visits_[topology]; }
   /// Returns the work of all searches so far, divided by the effort that the question asks for.
   double work() const { return work_; }
@@ -55,11 +58,13 @@ class ClusterPlans {
                        std::int64_t gpus) const;
   /// Returns whether any plan can run, ignoring memory.
   bool improve(ClusterAnswer& answer, std::vector<Plan> shortlist);
+  void add_winner(const Plan& plan);
 
   const OfferQuestion& question_;
   const Library& library_;
   std::vector<ClusterAnswer>& answers_;
   Depth depth_;
+  SharedPasses* shared_;
   std::map<std::string, Visits> visits_;
   std::vector<Plan> winners_;
   double work_ = 0;

@@ -88,6 +88,8 @@ struct PricedPlan {
     double pays_above = 0;
   };
   std::vector<AgainstRent> against_rent{};
+  /// Its offer was too far behind for a full search, which might find a better plan or count.
+  bool is_rough = false;
 
   bool meets_limits() const { return refused.empty() && lateness <= 1 && overspending <= 1; }
 };
@@ -156,6 +158,8 @@ struct OfferQuestion {
   std::function<void(const std::string& cluster)> now = {};
   /// Called with a cluster's best choice in words, as soon as a search of GPU counts has found it.
   std::function<void(const std::string& choice)> found = {};
+  /// A search of GPU counts searches every offer in full, and not only those that can win.
+  bool searches_all_offers = false;
 };
 
 /// For a described model, finds the best parallelism plan on the cluster of each offer, and ranks

@@ -52,6 +52,8 @@ std::string miss_text(const OfferComparison& comparison, const PricedPlan& plan)
       text += ", limited by the batch size";
     else if (plan.most_gpus > 0 && 2 * comparison.answers[plan.answer].num_gpus > plan.most_gpus)
       text += ", limited by the GPUs on offer";
+    else if (plan.is_rough)
+      text += ", and more GPUs would cost more than row 1";
   }
   if (plan.overspending > 1)
     text += std::string(text.empty() ? "" : "; ") +
@@ -176,8 +178,12 @@ Lines basis_lines(const OfferComparison& comparison, const PricedPlan& first, Da
     lines.push_back("Ranking: each day of training counts as a cost of " +
                     to_text(comparison.value_per_day) + ".");
   if (comparison.sizes_are_searched)
-    lines.push_back("Search: a plan or GPU count that was not tried may be about " +
-                    percent_of(kSearchMargin) + " better.");
+    lines.push_back(
+        "Search: a plan or GPU count that was not tried may be about " + percent_of(kSearchMargin) +
+        " better." +
+        (std::ranges::any_of(comparison.plans, &PricedPlan::is_rough)
+             ? " Offers that were behind got a shorter search; --effort 2 searches all in full."
+             : ""));
   return lines;
 }
 

@@ -31,7 +31,10 @@ class OffersAnswer {
     document.gap();
     document.table(choice_table());
     document.gap();
-    document.paragraph(ranking_text());
+    document.paragraph(ranking_text() +
+                       (std::ranges::any_of(comparison_.plans, &PricedPlan::is_rough)
+                            ? " --effort 2 may improve the lower rows."
+                            : ""));
     document.paragraph(assumptions_text());
     document.optional(Need::kLow).paragraph("Plan: " + report_of(first_).facts->plan_summary + ".");
     if (const auto& economies = answer_of(first_).economies; !economies.empty())

@@ -107,6 +107,7 @@ void write_bill(JsonWriter& json, const OfferComparison& comparison, const Price
   json.member("on_front", plan.on_front);
   json.member("tied", plan.tied);
   json.member("may_be_cheaper", plan.may_be_cheaper);
+  json.member("searched_in_full", !plan.is_rough);
   if (plan.even_at) json.member("even_at_usd_per_gpu_hour", plan.even_at->value());
 }
 

@@ -154,6 +154,7 @@ double cautious_objective(const OfferComparison& comparison, const PricedPlan& p
 }
 
 RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan) {
+  if (!plan.refused.empty()) return {};
   return {.lateness = std::max(plan.lateness, 1.0),
           .overspending = std::max(plan.overspending, 1.0),
           .lacks_utilization = plan.bill.owned && !comparison.offers[plan.offer].share_in_use,

@@ -93,7 +93,8 @@ void add_savings(const OfferQuestion& question, const Library& library,
   if (!first) return;
   SavingSearch search(question, library, comparison);
   for (PricedPlan& plan : comparison.plans)
-    if (plan.refused.empty() && plan.most_gpus > 0 && (&plan == first || plan.lateness > 1))
+    if (plan.refused.empty() && plan.most_gpus > 0 && !plan.is_rough &&
+        (&plan == first || plan.lateness > 1))
       plan.larger_batch = search.larger_batch(plan, &plan == first ? 16 : 2);
   search.add_savings_of(*first);
   std::erase_if(comparison.savings, [&](const Saving& saving) {

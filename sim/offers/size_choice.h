@@ -1,5 +1,5 @@
-// Finds the best GPU count of every offer. Each cluster is searched by a worker process that knows
-// nothing of the others, so a result depends neither on other offers nor on the number of cores.
+// Finds the best GPU count of every offer: roughly for all, and in full for those that can win. A
+// cluster's search knows nothing of the others, and no result depends on the number of cores.
 #pragma once
 
 #include "sim/offers/compare_offers.h"

@@ -16,7 +16,9 @@ namespace {
 /// (ClusterPlans::work()), and only screened after that.
 constexpr double kThoroughWork = 1.5e5;
 /// The first count of a cluster meets the deadline at this MFU. Later counts follow simulations.
-constexpr double kStartingMfu = 0.2;
+constexpr double kStartingMfu = 0.25, kStartingMfuOfMoe = 0.15;
+/// A rough search does not grow beyond this many GPUs, because such simulations are slow.
+constexpr std::int64_t kMostRoughGpus = 4096;
 /// A full search might shorten the step of a similar plan by these factors: in general, and further
 /// if it can drop full recomputation or offload.
 constexpr double kHopeOfSearch = 0.85, kHopeWithoutRecompute = 0.8, kHopeWithoutOffload = 0.4;
@@ -74,6 +76,7 @@ class SizeSearch {
     const Choice best = best_choice();
     if (best.gpus == 0) return {.answers = {failed_answer()}};
     SizeFindings found{.answers = {visit_of(best.gpus)->answer}, .most_gpus = counts_.back()};
+    if (is_rough()) return found;
     for (const std::int64_t gpus : neighbors(best))
       found.answers.push_back(clusters_.load(terms_.topology, gpus));
     return found;
@@ -97,6 +100,30 @@ class SizeSearch {
     return at == visits.end() ? nullptr : &at->second;
   }
 
+  /// The largest count is tried with the regular ones, since it may be the only one that will do.
+  bool is_usual(std::int64_t gpus) const {
+    return is_regular(gpus, batch_) || gpus == counts_.back();
+  }
+
+  bool is_rough() const { return clusters_.depth() == ClusterPlans::Depth::kRough; }
+
+  /// Returns whether a rough search leaves out the count `gpus`, if `best` is its best count.
+  bool is_beyond_rough(std::int64_t gpus, std::int64_t best, Reach reach) const {
+    return is_rough() && (!is_usual(gpus) || gpus > std::max(best, kMostRoughGpus) ||
+                          (reach == Reach::kHopeful && gpus > best));
+  }
+
+  /// Returns whether the screened plan of `gpus` GPUs will do for a rough search: it has won on up
+  /// to twice as many, or on half as many without saving memory.
+  bool has_searched_neighbor(std::int64_t gpus) const {
+    return std::ranges::any_of(clusters_.visits(terms_.topology), [&](const auto& entry) {
+      const ClusterAnswer* const known =
+          entry.second.is_searched ? answer_of(entry.first) : nullptr;
+      return known && entry.first <= 2 * gpus && gpus <= 2 * entry.first &&
+             (gpus <= entry.first || known->best->plan.recompute == Recompute::kNone);
+    });
+  }
+
   /// Returns null unless a plan is known.
   const ClusterAnswer* answer_of(std::int64_t gpus) const {
     const ClusterPlans::Visit* const visit = visit_of(gpus);
@@ -114,7 +141,7 @@ class SizeSearch {
   void deepen(std::int64_t gpus) {
     if (visit_of(gpus)) {
       clusters_.search(terms_.topology, gpus);
-      screen_again();
+      if (!is_rough()) screen_again();
     } else {
       clusters_.screen(terms_.topology, gpus);
     }
@@ -132,7 +159,8 @@ class SizeSearch {
       return std::max(to_fit, static_cast<double>(batch_) / 8);
     if (!comparison_.limits.deadline || peak == FlopsPerSec{}) return to_fit;
     RunStep step;
-    step.time = facts.model_flops / (peak * kStartingMfu);
+    step.time = facts.model_flops /
+                (peak * (scenario.model.experts.are_used() ? kStartingMfuOfMoe : kStartingMfu));
     step.tokens = facts.tokens;
     step.samples = facts.samples;
     const double in_time = whole_run(comparison_.run, step).time / *comparison_.limits.deadline;
@@ -153,9 +181,7 @@ class SizeSearch {
     if (terms_.ownership && most >= node)
       std::erase_if(counts_, [&](std::int64_t gpus) { return gpus < node; });
     std::vector<std::int64_t> order = counts_;
-    std::erase_if(order, [&](std::int64_t gpus) {
-      return !is_regular(gpus, batch_) && gpus != counts_.back();
-    });
+    std::erase_if(order, [&](std::int64_t gpus) { return !is_usual(gpus); });
     // The larger counts come first, and then the smaller ones in descending order.
     const auto start =
         std::ranges::lower_bound(order, static_cast<std::int64_t>(starting_count(*scenario)));
@@ -234,18 +260,21 @@ class SizeSearch {
   /// Deepens the most promising count until none can clearly beat the best choice.
   void refine(Reach reach) {
     while (true) {
-      const bool only_screens = reach == Reach::kHopeful && clusters_.work() > kThoroughWork;
+      const bool only_screens =
+          reach == Reach::kHopeful && (is_rough() || clusters_.work() > kThoroughWork);
       const Choice best = best_choice();
       Choice next;
       for (const std::int64_t gpus : counts_) {
         const ClusterPlans::Visit* const visit = visit_of(gpus);
         if ((visit && (visit->is_searched || only_screens)) || is_ruled_out(gpus) ||
-            (reach == Reach::kRegular && !is_regular(gpus, batch_)))
+            (reach == Reach::kRegular && !is_regular(gpus, batch_)) ||
+            is_beyond_rough(gpus, best.gpus, reach))
           continue;
         if (const RankingKey key = estimate(gpus, reach); key < next.key) next = {gpus, key};
       }
       if (!wins_clearly(next.key, best.key)) {
         if (reach != Reach::kExpected || best.gpus == 0 || visit_of(best.gpus)->is_searched) return;
+        if (is_rough() && has_searched_neighbor(best.gpus)) return;
         next = best;
       }
       deepen(next.gpus);

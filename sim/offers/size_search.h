@@ -20,7 +20,8 @@ struct SizeFindings {
   std::int64_t most_gpus = 0;  ///< the largest count that the offer allows
 };
 
-/// Searches the offer number `offer`. `clusters` must store its answers in `comparison`.
+/// Searches the offer number `offer`. `clusters` must store its answers in `comparison`. If its
+/// plan searches are rough, fewer counts are tried, and the best one may only have been screened.
 SizeFindings search_sizes(const OfferComparison& comparison, std::size_t offer,
                           ClusterPlans& clusters);
 

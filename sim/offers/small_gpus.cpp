@@ -8,9 +8,8 @@
 namespace stepcast {
 
 const PricedPlan& best_choice_of(const OfferComparison& comparison) {
-  return *std::ranges::min_element(comparison.plans, {}, [&](const PricedPlan& plan) {
-    return plan.refused.empty() ? ranking_key(comparison, plan) : RankingKey{};
-  });
+  return *std::ranges::min_element(
+      comparison.plans, {}, [&](const PricedPlan& plan) { return ranking_key(comparison, plan); });
 }
 
 void add_small_gpus(OfferQuestion question, OfferComparison& comparison, const ChoiceFinder& find) {

@@ -123,6 +123,18 @@ class Buying(unittest.TestCase):
         h100 = next(plan for plan in among if plan["topology"] == "dgx-h100")
         self.assertEqual((h100["num_gpus"], h100["cost_usd"]), (alone[0]["num_gpus"], alone[0]["cost_usd"]))
 
+    def test_only_offers_that_can_win_are_searched_in_full(self) -> None:
+        # The A100 has the most FLOPs for a dollar, but too few are on offer for the deadline.
+        line = SMALL + " --deadline 6h" + self.offers(["a100,dgx-a100-80g,on_demand,0.5,,2", THREE[1],
+                                                       "h200,dgx-h200,on_demand,9,,64"])
+        quick, full = ({plan["offer"]: plan for plan in reversed(self.search(line + effort)["plans"])}
+                       for effort in ("", " --effort 2"))
+        self.assertEqual(quick["h100"]["row"], 1)
+        self.assertEqual([quick[offer]["searched_in_full"] for offer in ("h100", "h200")], [True, False])
+        for offer, plan in full.items():
+            self.assertTrue(plan["searched_in_full"])
+            self.assertLessEqual(quick[offer]["cost_usd"], 1.03 * plan["cost_usd"])
+
     def test_a_purchase_needs_its_whole_price_and_a_utilization(self) -> None:
         def answer(own: dict[str, float], limit: str) -> Any:
             common = {"topology": "dgx-h100", "valid_on": "2026-06-01", "source": "example", "max_gpus": 8}

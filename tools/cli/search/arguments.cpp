@@ -79,7 +79,7 @@ void SearchArguments::declare(Options& options) {
   options
       .add("--effort", effort,
            "scales the search's work budget; once it is spent, quick estimates select which plans "
-           "to simulate")
+           "to simulate. Above 1, a comparison searches every cluster in full")
       .number_in(0.01, 1e6)
       .with_default_shown();
   options.add("--variants", variants, "also show the slower variants of each plan");
@@ -211,6 +211,7 @@ OfferQuestion SearchArguments::offer_question() const {
   question.gpus = gpu_counts();
   question.tokens = scenario.tokens();
   question.value_per_day = Dollars(value_per_day.value_or(0));
+  question.searches_all_offers = exhaustive || effort > 1;
   question.options_for = [this](const Scenario& asked) { return search_options(asked); };
   if (declared->is_given("--within")) question.fabric_margin = within / 100;
   return question;
