@@ -93,6 +93,7 @@ struct RankHeader {
   std::int64_t steps = 0;   ///< optimizer steps that the capture saw; 0 if the record does not say
   std::int64_t period = 1;  ///< The predicted step consists of this many of them.
   bool parameters_are_per_rank = false;
+  bool has_double_backward = false;  ///< A backward pass has create_graph=True.
 };
 
 struct RecordedOptimizer {

@@ -237,7 +237,8 @@ class RecordReader {
                    .batch_doubt = text("batch_doubt"),
                    .steps = fields.integer("steps", {.max = 1LL << 44}, 0),
                    .period = fields.integer("period", {.min = 1, .max = 1'000'000}, 1),
-                   .parameters_are_per_rank = fields.boolean("parameters_are_per_rank", false)};
+                   .parameters_are_per_rank = fields.boolean("parameters_are_per_rank", false),
+                   .has_double_backward = fields.boolean("double_backward", false)};
     into.memory.has_expandable_segments = fields.boolean("expandable_segments");
     if (const auto warnings = fields.child("warnings"); warnings && warnings->is_array())
       for (const JsonValue& warning : warnings->elements())

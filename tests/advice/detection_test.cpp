@@ -58,9 +58,11 @@ TEST(Detection, SdpaTakesOnlyWhatItCanExpress) {
 }
 
 TEST(Detection, AGradientPenaltyRulesOutCompilationAndSdpa) {
-  const Plant penalty =
+  const Plant stated = [](RankRecord& rank) { rank.header.has_double_backward = true; };
+  const Plant of_older_record =
       in_each("aten.gelu_backward", [](RecordedOperator& op) { op.phase = Phase::kRecompute; });
-  for (const char* rule : {"compile", "sdpa"}) EXPECT_FALSE(found(rule, "decoder-none", penalty));
+  for (const Plant& penalty : {stated, of_older_record})
+    for (const char* rule : {"compile", "sdpa"}) EXPECT_FALSE(found(rule, "decoder-none", penalty));
 }
 
 TEST(Detection, TheLargerPeakOfAnotherStepIsKept) {

@@ -62,6 +62,7 @@ class Counting(InAFolder):
         self.assertEqual((capture.report["counted"]["period"], capture.warnings), (4, []))
         # The scale belongs to no module that is called, and a gradient penalty is no activation checkpointing.
         self.assertEqual((capture.report["parameters"], capture.report["plan"]), (64 * 64 + 64 + 64, "dp 1"))
+        self.assertIn('"double_backward": true', capture.text)
 
     def test_common_idioms_work_and_report_only_what_is_ignored(self) -> None:
         capture = self.capture("PYTORCH_ALLOC_CONF=max_split_size_mb:128 python idioms.py", 1)

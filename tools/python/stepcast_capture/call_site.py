@@ -54,6 +54,7 @@ class CallSites:
         """`on_model_call` gets each call of an outermost module, with its arguments and its line."""
         self.has_begun = False  # Training has begun with the first such call.
         self.updates_under_way = 0
+        self.has_double_backward = False
         self.model_has_weights = False  # The latest such module has weights, unlike a loss.
         self.in_model_with_gradients = False  # It describes the latest call site.
         self._on_model_call = on_model_call
@@ -88,7 +89,11 @@ class CallSites:
             return "update"
         if in_backward:
             self.has_begun = True
-            return "recompute" if torch.is_grad_enabled() and not _creates_graph() else "backward"
+            if torch.is_grad_enabled():
+                if not _creates_graph():
+                    return "recompute"
+                self.has_double_backward = True
+            return "backward"
         return "forward" if self.has_begun else "setup"
 
     def _enter_model(self, variables: dict[str, Any], line: str) -> None:
