@@ -1,7 +1,7 @@
 #include "sim/advice/operators.h"
 
 #include "sim/base/plain_text.h"
-#include "sim/topology/generation.h"
+#include "sim/topology/device_labels.h"
 
 namespace stepcast::advice {
 
@@ -45,7 +45,7 @@ RecordedTensor with_dtype(RecordedTensor tensor, Dtype dtype) {
 }
 
 int capability_of(const RankHeader& header) {
-  return static_cast<int>(find_generation(header.generation).lowest_capability);
+  return compute_capability(header.generation, header.gpu);
 }
 
 /// tools/python/stepcast_capture/attention.py has all of PyTorch's conditions.

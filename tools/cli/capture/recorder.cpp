@@ -12,6 +12,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/program_part.h"
 #include "sim/predict/load/load_capture.h"
+#include "sim/topology/device_labels.h"
 #include "tools/cli/capture/user_command.h"
 #include "tools/preload/protocol.h"
 
@@ -49,10 +50,8 @@ std::string settings_of(const Run& run, const IsolatedRun& isolated) {
   json.member("gpus_per_node", run.topology.node.gpus);
   json.member("gpu_name", device.name);
   json.member("generation", device.generation);
-  // Blackwell's GPUs for desktops are sm_12x, for which SDPA has other rules than for sm_100.
-  const std::int64_t capability = find_generation(device.generation).lowest_capability;
-  const bool is_desktop = device.name.starts_with("RTX") || device.name == "GB10";
-  json.member("compute_capability", capability == 100 && is_desktop ? 120 : capability);
+  json.member("compute_capability",
+              std::int64_t{compute_capability(device.generation, device.name)});
   json.member("memory_bytes", device.memory_capacity.value());
   json.member("num_sms", device.num_sms);
   json.member("null_driver", program_part("libstepcast_null_driver.so").string());
