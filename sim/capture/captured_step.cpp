@@ -158,16 +158,6 @@ RankFlops flops_of_rank(const RankRecord& rank) {
   return sums;
 }
 
-/// Returns the floating-point dtype in which the step writes the most bytes.
-Dtype most_written_dtype(const RankRecord& rank, Dtype otherwise) {
-  std::map<Dtype, double> bytes{{otherwise, 0}};
-  for (const StepEntry& entry : rank.step)
-    if (const auto* const op = std::get_if<RecordedOperator>(&entry))
-      for (const RecordedTensor& tensor : op->outputs)
-        if (tensor.is_floating) bytes[tensor.dtype] += tensor.bytes;
-  return std::ranges::max_element(bytes, {}, [](const auto& sum) { return sum.second; })->first;
-}
-
 /// Returns the dtype of the largest floating-point result of the forward pass.
 Dtype activation_dtype(const RankRecord& rank) {
   std::pair largest(0.0, Dtype::kFp32);
@@ -189,7 +179,6 @@ void add_arithmetic(const Record& record, StepFacts& facts) {
     for (const auto& [dtype, count] : flops.by_dtype)
       if (count > most) std::tie(facts.precision, most) = std::pair(dtype, count);
   }
-  if (most == 0) facts.precision = most_written_dtype(record.ranks.front(), facts.precision);
   if (most == 0) facts.precision = activation_dtype(record.ranks.front());
   facts.precision_name = name_of(facts.precision);
   facts.regime.low_precision = size_of(facts.precision) == 1 ? 1 : 0;

@@ -11,7 +11,20 @@
 namespace stepcast {
 namespace {
 
-/// Returns a rank's share of its host. With several node types for `device`, the slowest counts.
+/// Limits what a framework's collectives take from concurrent kernels. NCCL opens few channels over
+/// PCIe. Ranks that share a GPU take turns, so nothing runs concurrently.
+void limit_overlap_costs(StackProfile& stack, const Topology& topology, const Device& device) {
+  if (stack.collective_sms == 0 || !stack.kernel_library.empty()) return;
+  constexpr double kPcieChannels = 4;
+  double sms = std::min(stack.collective_sms, 0.5 * static_cast<double>(device.num_sms));
+  if (topology.node.intra == IntraNode::kPcie) sms = std::min(sms, kPcieChannels);
+  if (topology.ranks_per_gpu > 1) sms = 0;
+  stack.collective_memory_share *= sms / stack.collective_sms;
+  stack.collective_sms = sms;
+}
+
+}  // namespace
+
 HostSpeed host_speed(const Topology& topology, const Device& device) {
   std::optional<HostSpeed> slowest;
   for (const NodeGroup& group : topology.all_groups()) {
@@ -27,20 +40,6 @@ HostSpeed host_speed(const Topology& topology, const Device& device) {
   }
   return slowest.value_or(HostSpeed{});
 }
-
-/// Limits what a framework's collectives take from concurrent kernels. NCCL opens few channels over
-/// PCIe. Ranks that share a GPU take turns, so nothing runs concurrently.
-void limit_overlap_costs(StackProfile& stack, const Topology& topology, const Device& device) {
-  if (stack.collective_sms == 0 || !stack.kernel_library.empty()) return;
-  constexpr double kPcieChannels = 4;
-  double sms = std::min(stack.collective_sms, 0.5 * static_cast<double>(device.num_sms));
-  if (topology.node.intra == IntraNode::kPcie) sms = std::min(sms, kPcieChannels);
-  if (topology.ranks_per_gpu > 1) sms = 0;
-  stack.collective_memory_share *= sms / stack.collective_sms;
-  stack.collective_sms = sms;
-}
-
-}  // namespace
 
 std::vector<CostModel> cost_models(const Scenario& scenario) {
   std::vector<CostModel> models;

@@ -8,6 +8,8 @@
 
 namespace stepcast {
 
+/// Returns a rank's share of its host. With several node types for `device`, the slowest counts.
+HostSpeed host_speed(const Topology& topology, const Device& device);
 /// Returns one cost model for each device type of `scenario`, indexed by Program::device.
 std::vector<CostModel> cost_models(const Scenario& scenario);
 /// Returns the ranks of the scenario's job, without any parameter servers.

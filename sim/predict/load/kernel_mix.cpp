@@ -5,6 +5,7 @@
 #include "sim/compute/cuda_kernel.h"
 #include "sim/compute/operator_kernel.h"
 #include "sim/cost/captured_profile.h"
+#include "sim/predict/hardware.h"
 
 namespace stepcast {
 namespace {
@@ -31,7 +32,8 @@ KernelMix kernel_mix_of(const Scenario& scenario, const Job& job) {
   StackProfile stack = scenario.stack;
   stack.collective_sms = stack.p2p_sms = 0;
   const CostModel costs(device, captured_profile(scenario.device_profile, device, 1),
-                        scenario.network_profile, stack);
+                        scenario.network_profile, stack, Condition::kTraining,
+                        host_speed(scenario.topology, device));
   KernelMix mix;
   const auto add = [&](const Kernel& kernel) {
     const Seconds time = costs.kernel(kernel).time;
@@ -49,7 +51,8 @@ KernelMix kernel_mix_of(const Scenario& scenario, const Job& job) {
         if (const auto* compute = std::get_if<Compute>(&op.what)) add(compute->kernel);
         if (const auto* work = std::get_if<HostWork>(&op.what);
             work && work->what == HostTask::kLaunch)
-          mix.cpu += stack.issue_forward * static_cast<double>(work->times);
+          mix.cpu +=
+              costs.issue_compute({.kind = KernelKind::kCopy}) * static_cast<double>(work->times);
       }
   return mix;
 }
