@@ -10,7 +10,7 @@
 //     const Library library = find_library();
 //     const Scenario scenario = load_scenario("gpt3-175b-1024xa100", library);
 //     const Prediction prediction = predict(scenario);
-//     std::puts(to_text(prediction.report.step_time).c_str());
+//     std::puts(to_text(prediction.report.expected_step_time).c_str());
 //   }
 //
 // Threads: the simulator has one engine per process, so all calls that simulate (predict(),

@@ -49,7 +49,7 @@ std::string change_with_lines(const Edit& edit) {
   return edit.change + (edit.sources.empty() ? "" : " (" + lines_text(edit) + ")");
 }
 
-/// Returns the first line of an edit, with as much of its file's name as the table has room for.
+/// Returns the first line of an edit, with as much of its file's name as fits in the table.
 std::string line_cell(const Edit& edit, const Advice& advice) {
   constexpr std::size_t kOtherColumns = 41, kShortestCell = 12;
   std::size_t used = kOtherColumns + kChangeTitle.size();
@@ -58,8 +58,8 @@ std::string line_cell(const Edit& edit, const Advice& advice) {
   if (edit.sources.empty()) return "";
   const auto [file, line] = user_line(edit.sources.front());
   const std::string cell = file.substr(file.rfind('/') + 1) + ":" + line;
-  const std::size_t room = std::max(kTextWidth, used + kShortestCell) - used;
-  return cell.size() <= room ? cell : "*" + cell.substr(cell.size() + 1 - room);
+  const std::size_t width = std::max(kTextWidth, used + kShortestCell) - used;
+  return cell.size() <= width ? cell : "*" + cell.substr(cell.size() + 1 - width);
 }
 
 /// Returns "1.07 to 1.21 times as fast", or "about 8.2 times as fast" if the ends look the same.

@@ -55,7 +55,7 @@ struct StageMemory {
 
 /// Fractions of device memory (reserved / capacity) from which a rank counts as tight, and as out
 /// of memory. From 2,752 training runs of a published sweep of which half ran out of memory: below
-/// 0.85 hardly any did, above 1.1 nearly all (tools/manual/accuracy.md).
+/// 0.85 hardly any did, above 1.1 nearly all (tools/manual/refitting.md).
 inline constexpr double kTightFrom = 0.85;
 inline constexpr double kDoesNotFitFrom = 1.0;
 /// The prediction is not exact enough to rule out a rank that exceeds its capacity by this share.

@@ -1,6 +1,6 @@
 // The facts about a training step that its programs do not show. Whoever writes a Job states them:
-// lowering for a described model, or the reader of a recorded step. Reports, the evidence and
-// offers read nothing else of the workload.
+// lowering for a described model, or the reader of a recorded step. Reports, the evidence and the
+// pricing of a run read them, so that they serve both. Searches also need the model and the plan.
 #pragma once
 
 #include <cstdint>
