@@ -116,9 +116,9 @@ class Browser:
         self._ask("Emulation.setFocusEmulationEnabled", enabled=True)
         self._ask("Browser.setDownloadBehavior", session=None, behavior="allow", downloadPath=str(folder))
 
-    def screenshot(self):
-        """Returns the whole page as PNG."""
-        return base64.b64decode(self._ask("Page.captureScreenshot", captureBeyondViewport=True)["data"])
+    def screenshot(self, is_whole=True):
+        """Returns the whole page, or only the window, as PNG."""
+        return base64.b64decode(self._ask("Page.captureScreenshot", captureBeyondViewport=is_whole)["data"])
 
     def printed_sheets(self):
         """Returns the number of Letter sheets on which the page prints."""
