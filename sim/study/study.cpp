@@ -21,7 +21,7 @@ namespace {
 struct Question {
   std::size_t number = 0;
   std::string scenario;  ///< written out
-  std::string key;
+  std::string changes;
 };
 
 OpenScenario open(const Question& question, const Library& library) {
@@ -97,23 +97,34 @@ std::vector<Question> questions_of(const Study& study, const Library& library,
   for (std::size_t i = options.shard.index; i < study.num_questions(); i += options.shard.count) {
     Question question{.number = i,
                       .scenario = write_out(study.scenario, library, study.changes(i)).text,
-                      .key = ""};
-    for (const std::string& change : study.changes(i)) question.key += change + "; ";
-    const std::uint64_t print = fingerprint(
-        options.options_text + "\n" + std::string(stepcast_version()) + "\n" + question.scenario);
-    question.key += printed("%016llx", static_cast<unsigned long long>(print));
+                      .changes = ""};
+    for (const std::string& change : study.changes(i)) question.changes += change + "; ";
     questions.push_back(std::move(question));
   }
   return questions;
 }
 
+/// Returns the key under which a version of stepcast stores its answer.
+std::string key_of(const Question& question, const StudyOptions& options,
+                   std::string_view version = stepcast_version()) {
+  const std::uint64_t print =
+      fingerprint(options.options_text + "\n" + std::string(version) + "\n" + question.scenario);
+  return question.changes + printed("%016llx", static_cast<unsigned long long>(print));
+}
+
 std::vector<StudyAnswer> matched(const std::vector<Question>& questions,
+                                 const StudyOptions& options,
                                  const std::map<std::string, std::string>& known) {
   std::vector<StudyAnswer> answers;
   for (const Question& question : questions) {
     StudyAnswer& answer = answers.emplace_back(StudyAnswer{.number = question.number});
-    if (const auto found = known.find(question.key); found != known.end())
-      answer.answer = found->second;
+    auto found = known.find(key_of(question, options));
+    for (const std::string_view version : kEarlierVersions) {
+      if (found != known.end()) break;
+      found = known.find(key_of(question, options, version));
+      if (found != known.end()) answer.earlier_version = version;
+    }
+    if (found != known.end()) answer.answer = found->second;
   }
   return answers;
 }
@@ -122,7 +133,7 @@ std::vector<StudyAnswer> matched(const std::vector<Question>& questions,
 
 std::vector<StudyAnswer> known_answers(const Study& study, const Library& library,
                                        const StudyOptions& options, AnswerStore& store) {
-  return matched(questions_of(study, library, options), store.all());
+  return matched(questions_of(study, library, options), options, store.all());
 }
 
 std::vector<StudyAnswer> run_study(const Study& study, const Library& library,
@@ -131,7 +142,7 @@ std::vector<StudyAnswer> run_study(const Study& study, const Library& library,
   // A field that does not exist is said once, and before anything runs.
   if (!questions.empty()) open(questions.front(), library);
   std::vector<StudyAnswer> answers =
-      matched(questions, store ? store->all() : std::map<std::string, std::string>{});
+      matched(questions, options, store ? store->all() : std::map<std::string, std::string>{});
   // A worker may be killed for what is no fault of its question: then that is asked again.
   for (int attempt = 0; attempt < 2; ++attempt) {
     std::vector<std::size_t> open_ones;
@@ -143,7 +154,7 @@ std::vector<StudyAnswer> run_study(const Study& study, const Library& library,
       const std::size_t i = open_ones[piece];
       answers[i].failure = result.failure;
       if (!result.ok()) return;
-      if (store) store->keep(questions[i].key, result.bytes);
+      if (store) store->keep(key_of(questions[i], options), result.bytes);
       answers[i].answer = result.bytes;
     };
     map_in_workers(

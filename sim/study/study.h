@@ -70,7 +70,8 @@ struct StudyAnswer {
   /// The result of one configuration of the sweep, as a line of JSON. It has the key `plan` with
   /// the predicted numbers, or the key `refused` with the error. It is nullopt if not computed yet.
   std::optional<std::string> answer{};
-  std::string failure{};  ///< set if a worker crashed twice; not stored
+  std::string failure{};               ///< set if a worker crashed twice; not stored
+  std::string_view earlier_version{};  ///< set if an earlier release has computed `answer`
 };
 
 /// Runs a parameter sweep: computes the results that `store` (may be null) lacks, and returns the

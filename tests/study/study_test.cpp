@@ -3,7 +3,10 @@
 #include <gtest/gtest.h>
 #include <stdlib.h>
 
+#include "sim/base/fingerprint.h"
+#include "sim/base/plain_text.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/scenario/written_out.h"
 #include "tests/study/small_study.h"
 
 namespace stepcast {
@@ -84,6 +87,17 @@ TEST(Study, AnswersToOtherInputsDoNotCount) {
   };
   EXPECT_EQ(unanswered({}), 0);
   EXPECT_EQ(unanswered({.options_text = "goal energy"}), 6);
+}
+
+TEST(Study, KeepsTheAnswersOfAnEarlierVersion) {
+  const SmallStudy small(R"("num_gpus": [4])");
+  const std::string inputs = write_out(small.study.scenario, kShipped, {"num_gpus=4"}).text;
+  Memory store;
+  const unsigned long long hash = fingerprint("\n0.1.0\n" + inputs);
+  store.answers[printed("num_gpus=4; %016llx", hash)] = "stored";
+  const StudyAnswer answer = run_study(small.study, kShipped, {}, &store).front();
+  EXPECT_EQ(answer.answer, "stored");
+  EXPECT_EQ(answer.earlier_version, "0.1.0");
 }
 
 TEST(Study, MistakesAreSaidBeforeAnythingRuns) {

@@ -225,6 +225,9 @@ class Manual(unittest.TestCase):
             pages = [page for page, topics in rows if term.lower() in topics.lower()]
             self.assertTrue(any(term.lower() in (MANUAL / page).read_text().lower() for page in pages), term)
 
+    def test_the_page_on_releases_has_this_version(self) -> None:
+        self.assertIn(f"describes version {stepcast('--version').split()[1]}.", (MANUAL / "stability.md").read_text())
+
     def test_readme_is_short(self):
         # Generated output does not count, since the program decides its length.
         self.assertLessEqual(count_words(hand_written(ROOT / "README.md")), 700)

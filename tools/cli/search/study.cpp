@@ -1,5 +1,6 @@
 // stepcast search for a study: many plan searches, spread over worker processes and machines.
 #include <algorithm>
+#include <cstdio>
 #include <memory>
 
 #include "sim/base/plain_text.h"
@@ -26,6 +27,13 @@ void merge_stores(const std::string& path, AnswerStore& store) {
 
 void report(const Study& study, const std::vector<StudyAnswer>& answers, bool json,
             const std::string& csv) {
+  const auto is_old = [](const StudyAnswer& answer) { return !answer.earlier_version.empty(); };
+  if (const auto old = std::ranges::find_if(answers, is_old); old != answers.end())
+    std::fprintf(
+        stderr,
+        "warning: reusing %s of stepcast %s; for current predictions, give --store a new file\n",
+        counted(std::ranges::count_if(answers, is_old), "result").c_str(),
+        std::string(old->earlier_version).c_str());
   print(json ? study_json(study, answers) : study_table(study, answers));
   if (!csv.empty()) write_output(csv, study_csv(study, answers));
   const auto failed = std::ranges::count_if(
