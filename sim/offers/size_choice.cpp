@@ -26,6 +26,13 @@ constexpr double kHopeOfFullSearch = 0.98;
 /// With at most so many clusters, rough searches would save little.
 constexpr std::size_t kFewClusters = 2;
 
+/// Returns whether a bill grows with the GPU count as such. The counts that a rough search omits
+/// can then be much cheaper.
+bool pays_for_count(const Bill& bill) {
+  return bill.owned || bill.upfront > Dollars(0) ||
+         Seconds(3600 * bill.paid_hours) * kHopeOfFullSearch > bill.run.time;
+}
+
 void write_found(JsonWriter& json, const ClusterAnswer& answer) {
   json.begin_object();
   json.member("gpus", answer.num_gpus);
@@ -77,7 +84,9 @@ class SizeChoice {
     // An invalid scenario is reported before any search starts.
     for (const std::string& topology : all) clusters_.load(topology, 1);
     comparison_.plans.resize(comparison_.offers.size());
-    if (question_.searches_all_offers || (all.size() <= kFewClusters && !rival))
+    // If a budget buys speed, a slightly better plan can pay for twice the GPUs.
+    if (question_.searches_all_offers || comparison_.limits.ranks_by_time() ||
+        (all.size() <= kFewClusters && !rival))
       return search(all, Depth::kQuick);
     if (!rival) {
       // This process searches the favorite, so that all workers inherit its small programs.
@@ -131,16 +140,13 @@ class SizeChoice {
 
   /// Returns the cluster of the offer that rents out the most peak FLOPs for a dollar.
   std::string favorite() {
-    return std::ranges::max_element(
-               comparison_.offers, {},
-               [&](const Offer& offer) {
-                 const auto& scenario =
-                     comparison_.answers[clusters_.load(offer.topology, 1)].scenario;
-                 if (!scenario || offer.price == DollarsPerHour{}) return 0.0;
-                 return scenario->topology.device.peak(scenario->training.precision).value() /
-                        offer.price.value();
-               })
-        ->topology;
+    const auto flops_for_dollar = [&](const Offer& offer) {
+      const auto& scenario = comparison_.answers[clusters_.load(offer.topology, 1)].scenario;
+      if (!scenario || offer.price == DollarsPerHour{}) return 0.0;
+      const FlopsPerSec peak = scenario->topology.device.peak(scenario->training.precision);
+      return peak.value() / offer.price.value();
+    };
+    return std::ranges::max_element(comparison_.offers, {}, flops_for_dollar)->topology;
   }
 
   /// Returns the clusters that might win with a full search, and have not had one.
@@ -156,7 +162,7 @@ class SizeChoice {
                                    answer.best->expected_step_time * kHopeOfFullSearch));
       // More GPUs might meet the deadline, but will not cost less.
       if (answer.num_gpus < plan.most_gpus) hoped.lateness = 1;
-      if (std::min(hoped, ranking_key(comparison_, plan)) <= best)
+      if (pays_for_count(plan.bill) || std::min(hoped, ranking_key(comparison_, plan)) <= best)
         add_once(topologies, answer.topology);
     }
     return topologies;

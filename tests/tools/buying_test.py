@@ -135,6 +135,11 @@ class Buying(unittest.TestCase):
             self.assertTrue(plan["searched_in_full"])
             self.assertLessEqual(quick[offer]["cost_usd"], 1.03 * plan["cost_usd"])
 
+    def test_a_commitment_is_searched_in_full_although_it_is_behind(self) -> None:
+        offers = self.offers([*THREE[:2], "h200,dgx-h200,reserved,9,72,64"])
+        plans = self.search(SMALL + " --deadline 6h" + offers)["plans"]
+        self.assertEqual([plan["searched_in_full"] for plan in plans if plan["offer"] == "h200"], [True])
+
     def test_a_purchase_needs_its_whole_price_and_a_utilization(self) -> None:
         def answer(own: dict[str, float], limit: str) -> Any:
             common = {"topology": "dgx-h100", "valid_on": "2026-06-01", "source": "example", "max_gpus": 8}
