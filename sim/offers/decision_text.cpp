@@ -75,8 +75,8 @@ std::string bought_text(const OfferComparison& comparison) {
     return " The budget suffices for " + choice_name(comparison, *least) + ", in " +
            duration_text(least->bill.run.time) + ".";
   const double share = 1 / least->overspending;
-  return " With that probability, the budget buys about " + number_text(100 * share, 2) +
-         " % of the run" +
+  return " With a probability of " + number_text(100 * comparison.limits.confidence, 4) +
+         " %, the budget buys about " + number_text(100 * share, 2) + " % of the run" +
          (comparison.run.tokens > 0
               ? ", or " + count_text(share * comparison.run.tokens) + " tokens."
               : ".");
@@ -104,11 +104,12 @@ std::string batch_caution(const OfferComparison& comparison, const PricedPlan& f
   return std::string("The batch size, not the hardware, limits the ") +
          (larger.num_gpus > answer.num_gpus ? "GPU count" : "speed") +
          ". If the model converges as well with --global-batch-size " +
-         std::to_string(larger.global_batch_size) + ", the run takes " + bill_text(larger.bill) +
+         std::to_string(larger.global_batch_size) + ", the run can take " + bill_text(larger.bill) +
          " on " + counted(larger.num_gpus, "GPU") +
-         (first.meets_limits()  ? "."
-          : larger.meets_limits ? ", which is enough."
-                                : ", which is still not enough.");
+         (first.meets_limits() ? "."
+          : larger.meets_limits
+              ? ", which is enough."
+              : ", which is still not enough; a search with it may find a better plan.");
 }
 
 std::string break_even_text(double pays_above, double years) {

@@ -1,6 +1,7 @@
 #include "sim/offers/offers_answer.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "sim/base/plain_text.h"
@@ -142,6 +143,8 @@ class OffersAnswer {
       add(true, limits.deadline && plan.bill.run.time > *limits.deadline ? "late" : "may be late");
     } else if (!plan.meets_limits()) {
       add(true, plan.bill.spent > *limits.budget ? "over budget" : "may overspend");
+      add(offer.ownership.has_value(),
+          "pays " + count_text(capital_of(comparison_, plan).value()) + " to buy");
     } else {
       add(runs_rocm(plan), "ROCm");
       add(has_few_runs(plan), "few runs");
@@ -162,6 +165,9 @@ class OffersAnswer {
   }
 
   std::string ranking_text() const {
+    if (!first_.meets_limits())
+      return "The rows are ranked by how close they come to the limits, with a probability of " +
+             number_text(100 * comparison_.limits.confidence, 4) + " %.";
     const bool has_few = std::ranges::any_of(comparison_.plans, [&](const PricedPlan& plan) {
       return plan.meets_limits() && has_few_runs(plan);
     });
@@ -221,19 +227,24 @@ class OffersAnswer {
     return text + ".";
   }
 
-  /// Names the offers without any choice, or says that only one cluster was considered.
+  /// Names the offers without any choice and the impossible counts that were asked for, or says
+  /// that only one cluster was considered.
   std::string rejected_text() const {
     constexpr std::size_t kMostNames = 2;
-    if (comparison_.offers.size() == 1)
-      return "Only " + comparison_.offers.front().name +
-             " was considered; --topologies compares others.";
-    std::set<std::size_t> offers;
+    std::map<std::size_t, bool> has_choice;  // by offer; the rejected plans are the last
     std::string text;
     std::size_t count = 0;
-    for (const PricedPlan& plan : comparison_.plans)
-      if (offers.insert(plan.offer).second && !plan.refused.empty() && ++count <= kMostNames)
-        text += (count == 1 ? "Not possible: " : "; ") + comparison_.offers[plan.offer].name +
-                " (" + plan.refused.substr(0, plan.refused.find(';')) + ")";
+    for (const PricedPlan& plan : comparison_.plans) {
+      const auto [known, is_new] = has_choice.try_emplace(plan.offer, plan.refused.empty());
+      const bool is_asked_count = known->second && !comparison_.sizes_are_searched;
+      if (plan.refused.empty() || !(is_new || is_asked_count) || ++count > kMostNames) continue;
+      text += (count == 1 ? "Not possible: " : "; ") + comparison_.offers[plan.offer].name +
+              (is_new ? "" : " with " + counted(answer_of(plan).num_gpus, "GPU")) + " (" +
+              plan.refused.substr(0, plan.refused.find(';')) + ")";
+    }
+    if (count == 0 && comparison_.offers.size() == 1)
+      return "Only " + comparison_.offers.front().name +
+             " was considered; --topologies compares others.";
     if (count > kMostNames) text += " and " + std::to_string(count - kMostNames) + " more";
     return text.empty() ? text : text + ".";
   }

@@ -84,7 +84,7 @@ std::string marks_text(const OfferComparison& comparison) {
   std::string text =
       "Ranges hold 90 % of such runs, with failures. * No other choice is both faster and cheaper.";
   if (!comparison.limits.ranks_by_time())
-    text += " A price below \"even at\" wins against the other prices.";
+    text += " A price below \"even at\" beats the other offers.";
   return text;
 }
 

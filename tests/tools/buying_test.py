@@ -140,6 +140,16 @@ class Buying(unittest.TestCase):
         plans = self.search(SMALL + " --deadline 6h" + offers)["plans"]
         self.assertEqual([plan["searched_in_full"] for plan in plans if plan["offer"] == "h200"], [True])
 
+    def test_saving_a_choice_warns_of_the_terms_that_it_loses(self) -> None:
+        for row, warns in (THREE[1], False), ("h100,dgx-h100,reserved,2,720,64", True):
+            run = self.stepcast(f"search {SMALL} --gpus 8 -o {warns}.json" + self.offers([row]))
+            self.assertEqual("omits this offer's commitment" in run.stderr, warns)
+
+    def test_an_answer_without_a_choice_says_how_it_ranks_and_what_it_left_out(self) -> None:
+        text = self.stepcast(f"search {SMALL} --gpus 8,128 --deadline 1h" + self.offers([THREE[1]]), 4).stdout
+        self.assertIn("ranked by how close they come to the limits", text)
+        self.assertIn("Not possible: h100 with 128 GPUs", text)
+
     def test_a_purchase_needs_its_whole_price_and_a_utilization(self) -> None:
         def answer(own: dict[str, float], limit: str) -> Any:
             common = {"topology": "dgx-h100", "valid_on": "2026-06-01", "source": "example", "max_gpus": 8}

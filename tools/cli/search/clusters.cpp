@@ -215,6 +215,22 @@ Workload job_of_choice(const Workload& workload, const OfferQuestion& question,
   return workload.with(changes);
 }
 
+/// A saved scenario has the hourly price of its offer, but not the other terms.
+void warn_of_unsaved_terms(const OfferComparison& comparison, const PricedPlan& choice) {
+  const Offer& offer = comparison.offers[choice.offer];
+  const Bill& bill = choice.bill;
+  const double paid_share = 3600 * bill.paid_hours / bill.run.time.value();
+  const char* const term = offer.interruptions_per_node_day > 0                     ? "preemptions"
+                           : paid_share > 1.01 || offer.has_fixed_size              ? "commitment"
+                           : bill.upfront + bill.storage + bill.egress > Dollars(0) ? "fees"
+                                                                                    : nullptr;
+  if (term)
+    std::fprintf(
+        stderr,
+        "warning: the saved scenario omits this offer's %s, so `predict` can show a lower cost\n",
+        term);
+}
+
 int choose_cluster(const SearchArguments& arguments, bool names_cluster,
                    const WorkloadOptions& options, const Library& library) {
   if (arguments.goal != "time")
@@ -238,6 +254,8 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   if (first)
     arguments.write_selected(job_of_choice(workload, question, comparison, comparison.plans[row]),
                              launch);
+  if (first && !(arguments.output.empty() && arguments.quote.empty()))
+    warn_of_unsaved_terms(comparison, comparison.plans[row]);
   const bool is_met = first && (first->meets_limits() || question.limits.is_assumed);
   return is_met ? 0 : static_cast<int>(ErrorKind::kInfeasible);
 }
