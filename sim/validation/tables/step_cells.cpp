@@ -69,7 +69,7 @@ class Objections {
       require(row_.moe_ffn_hidden_size, "moe_ffn_hidden_size");
     }
     if (!row_.num_kv_heads.empty() && !number_of<std::int64_t>(row_.num_kv_heads))
-      add("attention of kind " + row_.num_kv_heads + " is not modeled");
+      add("num_kv_heads = " + row_.num_kv_heads + " is not a number");
   }
 
   void training() {
