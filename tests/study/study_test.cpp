@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "sim/base/fingerprint.h"
-#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"
 #include "tests/study/small_study.h"
@@ -91,7 +91,7 @@ TEST(Study, AnswersToOtherInputsDoNotCount) {
 
 TEST(Study, KeepsTheAnswersOfAnEarlierVersion) {
   const SmallStudy small(R"("num_gpus": [4])");
-  const std::string inputs = write_out(small.study.scenario, kShipped, {"num_gpus=4"}).text;
+  const std::string inputs = write_out(small.study.scenario, kShipped, small.study.changes(0)).text;
   Memory store;
   const unsigned long long hash = fingerprint("\n0.1.0\n" + inputs);
   store.answers[printed("num_gpus=4; %016llx", hash)] = "stored";
