@@ -27,6 +27,18 @@ PYTHON = "/usr/bin/python3"
 EXCUSES = ("the isolation is not available", "needs namespaces")
 
 
+def succeeds(*words: str, **options: Any) -> bool:
+    try:
+        return subprocess.run(words, capture_output=True, **options).returncode == 0
+    except OSError:
+        return False
+
+
+# In a chroot or a container, even root may be unable to do these.
+CAN_BE_NOBODY = succeeds("/bin/true", user=NOBODY)
+CAN_MOUNT = succeeds("unshare", "--mount", "true")
+
+
 def setUpModule() -> None:
     """Another user may not be able to read the build, so the tests use a copy."""
     global PREFIX
@@ -92,6 +104,8 @@ class Isolated(unittest.TestCase):
             subprocess.run(["chown", "-hR", f"{self.user}:{self.user}", self.home], check=True)
 
     def start(self, *words: Any, captured: bool = True, flags: tuple[str, ...] = ()) -> subprocess.Popen[str]:
+        if self.user == NOBODY and not CAN_BE_NOBODY:
+            self.skipTest("the user nobody cannot run programs here")
         capture = [PREFIX / "stepcast", "capture", "--topology", "h100", "-o", self.home / "results/run.json", *flags]
         variables = {"PATH": "/usr/bin:/bin", "HOME": self.home, "TMPDIR": self.temporary, "STEPCAST_HOME": PREFIX,
                      "STEPCAST_ISOLATION": self.mechanism}
@@ -246,7 +260,7 @@ print(ctypes.CDLL('./liba.so').answer() + shared['a'])"; /bin/pwd"""
         output = self.output("sh", "-c", "echo 2 >> last.pt; cat last.pt")
         self.assertRegex(output, r"(?s)do not support the change to \S*/last.pt, .* starts again.*weights2")
 
-    @unittest.skipIf(os.geteuid() != 0, "only root can mount")
+    @unittest.skipUnless(CAN_MOUNT, "it needs root and a mount namespace")
     def test_a_mount_below_the_project_is_read_and_protected(self) -> None:
         self.make_project()
         script = f"""mount -t tmpfs data a; echo old > a/data
@@ -255,7 +269,7 @@ print(ctypes.CDLL('./liba.so').answer() + shared['a'])"; /bin/pwd"""
         output = self.output("unshare", "--mount", "sh", "-c", script, captured=False, code=0)
         self.assertRegex(output, r"(?s)old\nnew\n.*after old\n")
 
-    @unittest.skipIf(os.geteuid() != 0, "only root can mount")
+    @unittest.skipUnless(CAN_MOUNT, "it needs root and a mount namespace")
     def test_a_full_scratch_folder_is_named(self) -> None:
         script = f"""mount -t tmpfs -o size=1M small $TMPDIR
             {PREFIX}/stepcast capture --topology h100 -o ~/results/run.json -- sh -c 'head -c 2M /dev/zero > last.pt'
