@@ -12,6 +12,7 @@
 #include "sim/offers/run_pricing.h"
 #include "sim/offers/size_search.h"
 #include "sim/offers/small_gpus.h"
+#include "sim/predict/facts.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/search/training_changes.h"
 #include "sim/stepcast.h"
@@ -143,7 +144,7 @@ class SizeChoice {
     const auto flops_for_dollar = [&](const Offer& offer) {
       const auto& scenario = comparison_.answers[clusters_.load(offer.topology, 1)].scenario;
       if (!scenario || offer.price == DollarsPerHour{}) return 0.0;
-      const FlopsPerSec peak = scenario->topology.device.peak(scenario->training.precision);
+      const FlopsPerSec peak = scenario->topology.device.peak(workload_facts(*scenario).precision);
       return peak.value() / offer.price.value();
     };
     return std::ranges::max_element(comparison_.offers, {}, flops_for_dollar)->topology;
