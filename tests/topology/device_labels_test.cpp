@@ -5,7 +5,6 @@
 namespace stepcast {
 namespace {
 
-// The values are those of NVIDIA's list of CUDA GPUs.
 TEST(ComputeCapability, TellsTheChipsOfAGenerationApart) {
   EXPECT_EQ(compute_capability("ampere", "A100-SXM-80GB"), 80);
   for (const char* const name : {"A10", "A10G", "A40", "RTX-3090", "RTX-A6000"})
