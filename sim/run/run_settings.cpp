@@ -71,6 +71,11 @@ RunSettings read_run_settings(JsonValue value, Problems& problems) {
       fields.quantity<Seconds>("checkpoint_interval", run.checkpoint_interval, true);
   run.evaluation = fields.number("evaluation", {.min = 0, .max = 10}, run.evaluation);
   run.spare_nodes = fields.integer("spare_nodes", {.min = 0, .max = 100'000}, run.spare_nodes);
+  for (const auto& [key, time] :
+       {std::pair("setup", &run.setup), {"min_rental", &run.min_rental}}) {
+    const auto stated = fields.quantity<Seconds>(key, Seconds(0), true);
+    if (fields.has(key)) *time = stated;
+  }
   run.kept = read_kept_data(fields);
   fields.finish();
   return run;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -33,7 +34,11 @@ struct RunSettings {
   Seconds checkpoint_interval{0};  ///< zero: the optimal interval
   double evaluation = 0;           ///< evaluation time, as a fraction of training time
   std::int64_t spare_nodes = 0;    ///< rented, and idle until one fails
-  KeptData kept = {};              ///< storage and egress; billed if an offer prices them
+  /// The time to start the machines, load the model and save the result, and the least time that is
+  /// billed. Where they are unset, a prediction counts neither, and a comparison of clusters
+  /// assumes those of sim/offers/rental.h.
+  std::optional<Seconds> setup = {}, min_rental = {};
+  KeptData kept = {};  ///< storage and egress; billed if an offer prices them
 
   /// Returns whether the length of the run is known. If both are set, `tokens` counts.
   bool has_length() const { return tokens > 0 || samples > 0; }

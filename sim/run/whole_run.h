@@ -24,9 +24,9 @@ struct RunStep {
 struct WholeRun {
   double steps = 0;
   double tokens = 0;  ///< without padding
-  Seconds time;       ///< total: training, saving, repeated work, restarts and planned stops
+  Seconds time;       ///< total: setup, training, saving, repeated work, restarts and planned stops
   Seconds training;   ///< time in training steps and evaluation
-  Seconds saving, repeated, restarts, planned_stops;
+  Seconds setup, saving, repeated, restarts, planned_stops;
   Seconds between_failures;
   Seconds checkpoint_interval;
   Dollars rent;  ///< GPU rental cost, including spare nodes
@@ -34,7 +34,8 @@ struct WholeRun {
   Joules energy;     ///< assumes full power even while training is stalled
   bool ends = true;  ///< false if failures outpace restarts; times are then infinite
 
-  double goodput() const { return training / time; }
+  /// Returns the share of the time after the setup that makes progress.
+  double goodput() const { return training / (time - setup); }
 };
 
 WholeRun whole_run(const RunSettings& settings, const RunStep& step);

@@ -18,6 +18,8 @@
 
 namespace stepcast {
 
+struct Offer;
+
 /// How a published memory figure was measured.
 enum class MemoryKind : std::uint8_t {
   kUnstated,
@@ -91,6 +93,8 @@ struct Scenario {
   Watts network_power_per_gpu;
   Published published;
   bool own_prices = false;  ///< it has "prices"
+  /// The terms of the rental besides its hourly price ("prices.terms"); null: plain hourly rent.
+  std::shared_ptr<const Offer> rental_terms;
   RunSettings run = default_run_settings();
   /// The relative standard deviation of the speeds of the job's GPUs; unset: the stack's.
   std::optional<double> gpu_speed_variation;

@@ -43,6 +43,9 @@ void read_price_facts(Fields& fields, Topology& topology) {
   facts.source = read_price_source(fields, "price_source");
   facts.node_purchase = fields.quantity<Dollars>("node_purchase_price", Dollars{});
   facts.purchase_source = read_price_source(fields, "node_purchase_source");
+  const std::int64_t most = fields.integer("rented_up_to", {.min = 0, .max = 10'000'000}, 0);
+  if (fields.has("rented_up_to")) facts.rented_up_to = most;
+  facts.rented_in = fields.integer("rented_in", {.min = 1, .max = 1024}, 1);
 }
 
 std::vector<std::string> outdated_price_keys(const std::vector<std::string>& replaced) {
@@ -56,7 +59,7 @@ std::vector<std::string> outdated_price_keys(const std::vector<std::string>& rep
     for (const std::string_view key : keys)
       if (!is_replaced(key)) outdated.emplace_back(key);
   };
-  depend_on({"price_low", "price_high", "price_valid_on", "price_source"},
+  depend_on({"price_low", "price_high", "price_valid_on", "price_source", "rented_up_to"},
             {"price_per_gpu_hour", "device", "node_groups"});
   depend_on({"node_purchase_price", "server_purchase_price", "node_purchase_source"},
             {"node_purchase_price", "device", "node", "node_groups"});

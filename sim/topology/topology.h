@@ -212,6 +212,10 @@ struct PriceFacts {
   Dollars node_purchase;      ///< the price of one node with its share of the network; 0 if unknown
   Dollars server_purchase{};  ///< the price of one node without any network; 0 if unknown
   std::string purchase_source;
+  /// The most GPUs that providers rent out together at this price; 0 if they do not rent out this
+  /// cluster, and unset if the topology does not say.
+  std::optional<std::int64_t> rented_up_to{};
+  std::int64_t rented_in = 1;  ///< GPUs are billed in multiples of this, such as a tray of four.
   bool operator==(const PriceFacts&) const = default;
 };
 
