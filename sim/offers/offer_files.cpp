@@ -20,10 +20,12 @@
 namespace stepcast {
 namespace {
 
-constexpr std::array<std::string_view, 13> kNumbers = {
-    "min_hours",    "months",   "gpus",   "max_hours", "max_gpus",     "interruptions_per_node_day",
-    "years",        "interest", "resale", "operation", "share_in_use", "power_usage_effectiveness",
-    "upfront_share"};
+constexpr std::array<std::string_view, 11> kNumbers = {"min_hours",    "max_hours",
+                                                       "max_gpus",     "interruptions_per_node_day",
+                                                       "years",        "interest",
+                                                       "resale",       "operation",
+                                                       "share_in_use", "power_usage_effectiveness",
+                                                       "upfront_share"};
 
 bool is_table(const std::string& path) {
   return has_extension(path, ".csv") || has_extension(path, ".tsv") || has_extension(path, ".txt");
@@ -32,8 +34,7 @@ bool is_table(const std::string& path) {
 /// A price in a column of prices may do without its unit.
 std::string with_unit(std::string_view column, const CsvCells& cells) {
   const std::string text = cells.text(column);
-  const std::string_view unit = column == "price_per_gpu_hour"  ? " USD/h"
-                                : column == "capital"           ? " USD"
+  const std::string_view unit = column == "capital"             ? " USD"
                                 : column == "upfront_per_gpu"   ? " USD"
                                 : column == "storage_price"     ? " USD/GB/month"
                                 : column == "egress_price"      ? " USD/GB"
@@ -43,18 +44,26 @@ std::string with_unit(std::string_view column, const CsvCells& cells) {
   return unit.empty() || !is_number ? text : number_text(*cells.number(column)) + std::string(unit);
 }
 
-/// The record as the object that a JSON file would have, on one line.
-std::string object_of(const CsvTable& table, const CsvRecord& record) {
-  const CsvCells cells(table, record);
+bool has_dates(const QuoteSheet& sheet) {
+  return std::ranges::count(sheet.columns, "valid_on", &QuoteColumn::field) > 0;
+}
+
+/// Returns the offer as the object that a JSON file would have, on one line.
+std::string object_of(const QuoteSheet& sheet, const QuotedOffer& offer) {
+  const CsvCells cells(sheet.table, *offer.record);
   JsonWriter json(JsonWriter::Layout::kOneLine);
   json.begin_object();
-  for (const std::string& column : table.header) {
-    if (column.empty() || cells.text(column).empty()) continue;
-    if (std::ranges::find(kNumbers, column) != kNumbers.end())
-      json.member(column, *cells.number(column));
+  for (const auto& [key, text] : offer.texts)
+    if (!text.empty()) json.member(key, text);
+  for (const auto& [key, number] : offer.numbers) json.member(key, number);
+  for (const auto& [name, words, role, field] : sheet.columns) {
+    if (field.empty() || cells.text(name).empty() || offer.texts.contains(field)) continue;
+    if (std::ranges::find(kNumbers, field) != kNumbers.end())
+      json.member(field, *cells.number(name));
     else
-      json.member(column, with_unit(column, cells));
+      json.member(field, with_unit(name, cells));
   }
+  if (!has_dates(sheet)) json.member("valid_on", "2000-01-01");  // It is removed after reading.
   json.end_object();
   return json.text();
 }
@@ -70,37 +79,20 @@ std::vector<std::string> offer_keys() {
   return keys;
 }
 
-/// Reads a table, and removes the names of the columns that are not keys of an offer.
-CsvTable read_known_columns(const std::string& path,
-                            const std::function<void(const std::string&)>& on_ignored) {
-  CsvTable table = read_csv_file(path);
-  rename_price_list_columns(table);
-  const std::vector<std::string> keys = offer_keys();
-  for (std::string& column : table.header) {
-    if (column.empty() || std::ranges::find(keys, column) != keys.end()) continue;
-    const std::optional<std::string> meant = nearest_name(column, keys);
-    if (on_ignored)
-      on_ignored(path + ": column \"" + column + "\" is ignored" +
-                 (meant ? ", did you mean \"" + *meant + "\"?" : ""));
-    column.clear();
-  }
-  return table;
-}
-
-/// The table as a JSON document whose objects stand on the lines of their records, so that
-/// messages name these.
-JsonDocument document_of(const CsvTable& table) {
+/// Returns a JSON document whose objects are on the lines of their rows, so that messages name
+/// these.
+JsonDocument document_of(const QuoteSheet& sheet, const std::vector<QuotedOffer>& offers) {
   std::string text = "{\"offers\": [";
   int line = 1;
-  for (const CsvRecord& record : table.records) {
+  for (const QuotedOffer& offer : offers) {
     if (line > 1) text += ",";
-    text.append(static_cast<std::size_t>(record.line - line), '\n');
-    line = record.line;
-    std::string object = object_of(table, record);
+    text.append(static_cast<std::size_t>(offer.record->line - line), '\n');
+    line = offer.record->line;
+    std::string object = object_of(sheet, offer);
     object.pop_back();  // its line break
     text += object;
   }
-  return parse_json(text + "]}", table.file);
+  return parse_json(text + "]}", sheet.table.file);
 }
 
 /// Throws what is wrong with a table, by line and column of the table.
@@ -114,34 +106,19 @@ void raise_for_table(const Problems& problems) {
   of_table.raise_if_any();
 }
 
-std::vector<Offer> offers_of_table(const std::string& path,
-                                   const std::function<void(const std::string&)>& on_ignored) {
-  CsvTable table = read_known_columns(path, on_ignored);
-  const bool has_dates = table.column("valid_on").has_value();
-  if (!table.column("term") && !table.column("months") && on_ignored)
-    on_ignored(path + ": has no column \"term\", so each price is taken as that of one GPU for " +
-               "one hour, on demand");
-  complete_price_list(table, on_ignored);
+std::vector<Offer> offers_of_table(const std::string& path, const Library& library,
+                                   const std::function<void(const std::string&)>& on_note) {
+  const auto note = [&](const std::string& line) {
+    if (on_note) on_note(line);
+  };
+  const QuoteSheet sheet = read_quote_sheet(path, offer_keys(), note);
   Problems problems;
-  std::vector<Offer> offers = read_offers(document_of(table).root(), problems);
+  std::vector<Offer> offers =
+      read_offers(document_of(sheet, quoted_offers(sheet, library, note)).root(), problems);
   raise_for_table(problems);
-  if (!has_dates)
+  if (!has_dates(sheet))
     for (Offer& offer : offers) offer.valid_on = {};
   return offers;
-}
-
-/// Returns whether `name` counts GPUs, as "8x H100" and "H100 x8" do.
-bool counts_gpus(const std::string& name) {
-  std::string text = lower_case(name);
-  std::erase(text, ' ');
-  const std::size_t first = text.find_first_not_of("0123456789");
-  if (first == std::string::npos) return false;
-  const std::string_view rest = std::string_view(text).substr(first);
-  const std::string_view start(text.data(), text.find_last_not_of("0123456789") + 1);
-  return std::ranges::any_of(split_at("x * \xC3\x97", " "), [&](const std::string& times) {
-    return (first > 0 && first < 3 && rest.starts_with(times)) ||
-           (start.size() < text.size() && text.size() - start.size() < 3 && start.ends_with(times));
-  });
 }
 
 }  // namespace
@@ -153,20 +130,14 @@ void require_topology_of(const Offer& offer, const Library& library) {
     if (!error.problems().front().file.empty()) throw;
     throw Error(
         error.kind(),
-        {{.file = offer.file,
-          .line = offer.line,
-          .message = counts_gpus(offer.topology)
-                         ? "\"" + offer.topology +
-                               "\" counts GPUs, but prices are per GPU; name the GPU alone, and "
-                               "divide the price of the node by its number of GPUs"
-                         : error.problems().front().message}});
+        {{.file = offer.file, .line = offer.line, .message = error.problems().front().message}});
   }
 }
 
-std::vector<Offer> load_offers(const std::string& path,
-                               const std::function<void(const std::string&)>& on_ignored) {
+std::vector<Offer> load_offers(const std::string& path, const Library& library,
+                               const std::function<void(const std::string&)>& on_note) {
   Problems problems;
-  std::vector<Offer> offers = is_table(path) ? offers_of_table(path, on_ignored)
+  std::vector<Offer> offers = is_table(path) ? offers_of_table(path, library, on_note)
                                              : read_offers(read_json_file(path).root(), problems);
   problems.raise_if_any();
   const std::filesystem::path folder = std::filesystem::path(path).parent_path();

@@ -16,9 +16,10 @@ void require_topology_of(const Offer& offer, const Library& library);
 
 /// Returns all GPU price offers in a file; .csv and .tsv files are tables. Topology paths are
 /// relative to the file's directory. Throws Error: kInput with every error, kIo if the file can't
-/// be read. A table's unknown columns are skipped, and `on_ignored` gets a message for each.
-std::vector<Offer> load_offers(const std::string& path,
-                               const std::function<void(const std::string&)>& on_ignored = {});
+/// be read. A table may be a vendor's quote (sim/offers/price_lists.h); `on_note` gets a message
+/// for each column or row that is left out, and for each reading that the table leaves open.
+std::vector<Offer> load_offers(const std::string& path, const Library& library,
+                               const std::function<void(const std::string&)>& on_note = {});
 
 /// Returns the on-demand offer at the price of a topology, which is 0 if it has none.
 Offer offer_of_topology(const Topology& topology);

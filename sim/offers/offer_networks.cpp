@@ -9,8 +9,7 @@
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text_encoding.h"
-#include "sim/base/words.h"
+#include "sim/offers/quote_cells.h"
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/written_out.h"
 #include "sim/topology/network_kinds.h"
@@ -21,43 +20,104 @@ namespace {
 struct StatedNetwork {
   const NetworkKind* kind = nullptr;
   double nics = 0, gigabits = 0;  ///< 0: not stated
+  double port_gigabits = 0;       ///< of the InfiniBand generation, if that is stated
   std::optional<bool> is_per_node = {};
   bool has_unknown_word = false;
 };
 
-/// Splits "8x400Gb/s RoCE" into "8", "x", "400", "gb/s" and "roce".
-std::vector<std::string> words_and_numbers(const std::string& text) {
-  std::vector<std::string> pieces;
-  for (const std::string& word : split_at(lower_case(text), " ,;()"))
-    for (std::string_view rest = word; !rest.empty();) {
-      std::size_t end = std::min(rest.find_first_not_of("0123456789."), rest.size());
-      if (end == 0) end = rest.starts_with('x') && !rest.starts_with("xdr") ? 1 : rest.size();
-      pieces.emplace_back(rest.substr(0, end));
-      rest.remove_prefix(end);
+/// Products and spellings that stand for a word which read_stated_network() knows, or for none.
+constexpr std::pair<std::string_view, std::string_view> kNetworkPhrases[] = {
+    {"quantum 2", "ndr"},
+    {"quantum x 800", "xdr"},
+    {"quantum 3", "xdr"},
+    {"quantum", "ib"},
+    {"ndr 400", "ndr"},
+    {"hdr 200", "hdr"},
+    {"roce v 2", "roce"},
+    {"rocev 2", "roce"},
+    {"efav 2", "efa"},
+    {"efav 3", "efa"},
+    {"efav 4", "efa"},
+    {"spectrum x", "spectrumx"},
+    {"connectx 6", ""},
+    {"connectx 7", ""},
+    {"connectx 8", ""},
+    {"cx 7", ""},
+    {"bluefield 3", ""},
+    {"non blocking", ""},
+    {"rail optimized", ""},
+    {"fat tree", ""},
+    {"elastic fabric adapter", "efa"},
+    {"adaptive ethernet", "spectrumx"},
+    {"tcp per ip", "tcp"}};
+constexpr std::string_view kNetworkFillers =
+    "per s sec nvidia mellanox rdma gpudirect ena and with up to network networking fabric "
+    "interconnect bandwidth nic nics port ports nonblocking fully cluster plus";
+
+/// Returns the words about the network between nodes, without the clauses about NVLink.
+QuoteWords network_words(std::string text) {
+  if (const std::size_t at = text.find("1:1"); at != std::string::npos) text.erase(at, 3);
+  for (std::size_t at = 0; (at = text.find(", ", at)) != std::string::npos;) text[at] = ';';
+  std::string joined = " ";
+  for (const std::string& clause : split_at(text, ";+&")) {
+    QuoteWords words = quote_words(clause);
+    const bool is_inside = has_word(words, "nvlink nvswitch infinity xgmi pcie");
+    if (is_inside && std::ranges::none_of(words, find_network_kind)) continue;
+    // A speed in bytes must not pass for one in bits.
+    if (clause.find("B/s") != std::string::npos || clause.find("Bps") != std::string::npos)
+      words.emplace_back("bytes");
+    for (const std::string& word : words)
+      if (!is_listed(word, "nvlink nvswitch")) joined += word + " ";
+  }
+  for (const auto& [phrase, word] : kNetworkPhrases)
+    if (const std::size_t at = joined.find(" " + std::string(phrase) + " ");
+        at != std::string::npos) {
+      const std::string_view rest = std::string_view(joined).substr(at + phrase.size() + 2);
+      // In "NDR 400 Gb/s", the number is a speed.
+      if (!phrase.ends_with("00") || !is_listed(rest.substr(0, rest.find(' ')), "g gb*"))
+        joined.replace(at + 1, phrase.size(), word);
     }
-  return pieces;
+  return split_at(joined, " ");
 }
 
 StatedNetwork read_stated_network(const std::string& text) {
+  constexpr std::pair<std::string_view, double> kPortGigabits[] = {
+      {"edr", 100}, {"hdr", 200}, {"ndr", 400}, {"xdr", 800}};
   StatedNetwork stated;
-  double number = 0;
-  for (const std::string& word : words_and_numbers(text)) {
+  double number = 0, nics = 0;
+  const QuoteWords words = network_words(text);
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::string& word = words[i];
     const NetworkKind* const kind = find_network_kind(word);
-    const bool is_unit = is_listed(word, "g gbe gbps gb/s gbit gbit/s t tbps tb/s tbit/s");
-    if (const auto value = number_of<double>(word))
-      number = *value;
-    else if (word == "x")
-      stated.nics = std::exchange(number, 0);
-    else if (is_unit)
-      stated.gigabits = std::exchange(number, 0) * (word.starts_with('t') ? 1000 : 1);
-    else if (is_listed(word, "node server /node gpu /gpu"))
-      stated.is_per_node = !word.ends_with("gpu");
-    else if (!kind && word != "per")
+    if (const ParsedNumber value = parse_table_number(word, DecimalMark::kPoint);
+        value.bad == BadNumber::kNone) {
+      stated.has_unknown_word |= number != 0;
+      const bool counts_nics = i > 0 && words[i - 1] == "x" && nics == 0;  // as in "400G x8"
+      (counts_nics ? stated.nics : number) = value.value;
+    } else if (word == "x") {
+      nics = std::exchange(number, 0);
+    } else if (is_listed(word, "g gb gbe gbps gbit gigabit t tb tbps tbit")) {
+      // In "8x400G (3.2 Tbps)", the second speed repeats the first.
+      if (stated.gigabits == 0) {
+        stated.gigabits = number * (word.starts_with('t') ? 1000 : 1);
+        stated.nics = nics;
+      }
+      number = nics = 0;
+    } else if (is_listed(word, "node server instance vm host total aggregate gpu")) {
+      if (!stated.is_per_node) stated.is_per_node = word != "gpu";
+    } else if (!kind && !is_listed(word, kNetworkFillers)) {
       stated.has_unknown_word = true;
+    }
+    for (const auto& [generation, gigabits] : kPortGigabits)
+      if (word == generation) stated.port_gigabits = gigabits;
     // "Spectrum-X Ethernet" and "Ethernet, TCP" name a special kind besides the usual one.
     if (kind && (!stated.kind || kind > stated.kind)) stated.kind = kind;
   }
-  stated.has_unknown_word |= number != 0 || text.find("B/s") != std::string::npos;
+  if (stated.gigabits == 0 && nics > 0) {  // as in "4x HDR"
+    stated.nics = nics;
+    stated.gigabits = stated.port_gigabits;
+  }
+  stated.has_unknown_word |= number != 0;
   return stated;
 }
 
@@ -65,9 +125,9 @@ StatedNetwork read_stated_network(const std::string& text) {
 
 void apply_stated_network(Offer& offer, const Library& library,
                           const std::function<void(const std::string&)>& warn) {
-  // No NIC is this fast, so such a speed is that of a node.
-  constexpr double kLeastNodeGigabits = 1000;
-  if (offer.network.empty()) return;
+  // No GPU has a NIC that is faster or slower than these, so such a speed is that of a node.
+  constexpr double kLeastNodeGigabits = 1000, kLeastNicGigabits = 100;
+  if (network_words(offer.network).empty()) return;
   const Topology topology = load_topology(offer.topology, library);
   const StatedNetwork stated = read_stated_network(offer.network);
   const std::string place = offer.file + ": network = \"" + offer.network + "\" of " + offer.name;
@@ -80,9 +140,14 @@ void apply_stated_network(Offer& offer, const Library& library,
   if (stated.kind)
     std::ranges::move(network_changes(*stated.kind, topology), std::back_inserter(changes));
   if (stated.gigabits > 0) {
-    const bool is_per_node = stated.is_per_node.value_or(stated.gigabits >= kLeastNodeGigabits);
-    if (stated.nics == 0 && !stated.is_per_node && !is_per_node)
-      warn(place + " is taken per GPU; otherwise add \"per node\"");
+    // AWS states the speed of EFA for the whole instance.
+    const bool is_of_node =
+        stated.gigabits >= kLeastNodeGigabits || stated.kind == find_network_kind("efa");
+    const bool is_per_node =
+        stated.is_per_node.value_or(is_of_node || stated.gigabits < kLeastNicGigabits);
+    if (stated.nics == 0 && !stated.is_per_node && !is_of_node)
+      warn(place + (is_per_node ? " is taken per node; otherwise add \"per GPU\""
+                                : " is taken per GPU; otherwise add \"per node\""));
     const double count = stated.nics > 0 ? stated.nics
                          : is_per_node   ? 1
                                          : static_cast<double>(topology.node.installed_gpus());
@@ -90,6 +155,9 @@ void apply_stated_network(Offer& offer, const Library& library,
         "topology.node.nic_bandwidth=" +
         number_text(stated.gigabits * count / static_cast<double>(topology.node.installed_nics())) +
         " Gb/s");
+  } else if (stated.port_gigabits > 0 &&
+             stated.port_gigabits * 1e9 / 8 < topology.node.nic_bandwidth.value()) {
+    changes.push_back("topology.node.nic_bandwidth=" + number_text(stated.port_gigabits) + " Gb/s");
   }
   JsonWriter json(JsonWriter::Layout::kOneLine);
   const JsonValue changed = *parse_json(changed_scenario_text("{}", library, changes), offer.file)

@@ -1,135 +1,413 @@
 #include "sim/offers/price_lists.h"
 
 #include <algorithm>
-#include <functional>
 #include <optional>
+#include <set>
+#include <utility>
 
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
-#include "sim/base/text/number_suffix.h"
 #include "sim/base/text_encoding.h"
-#include "sim/base/words.h"
+#include "sim/offers/quote_rows.h"
+#include "sim/scenario/gpu_names.h"
 
 namespace stepcast {
 namespace {
 
-struct ColumnAliases {
-  std::string_view field, aliases;
-};
-constexpr ColumnAliases kPriceListColumns[] = {
-    {"topology", "gpu gpu_type gpu_model gpu_name accelerator cluster"},
-    {"price_per_gpu_hour",
-     "price price_usd price_per_hour price_per_hour_usd price_hr price_h hourly_price "
-     "usd_per_hour usd_per_gpu_hour usd_h"},
-    {"provider", "cloud vendor"},
-    {"months", "commitment commitment_months contract contract_months term_months"},
-    {"network", "interconnect fabric"},
-    {"valid_on", "date"}};
+/// Providers ask between a quarter of the shipped price and three times that price. A price for 8
+/// GPUs can therefore nearly always be told from the price for one.
+constexpr double kLowestPriceRatio = 0.25, kHighestPriceRatio = 3;
+/// No price page states how often it preempts, so this rate is assumed aloud.
+constexpr double kAssumedPreemptionsPerNodeDay = 1;
+/// An instance has at most this many GPUs, even where NVLink joins a whole rack.
+constexpr std::int64_t kMostInstanceGpus = 16;
 
-using CellText = std::function<std::string(const CsvCells&)>;
+/// Under these headings, a price is that of one GPU, and "gpus" beside it is a fixed size.
+constexpr std::string_view kPlainPriceHeadings =
+    "price_per_gpu_hour price price_usd price_per_hour price_per_hour_usd price_hr price_h "
+    "hourly_price usd_per_hour usd_per_gpu_hour usd_h";
 
-/// Sets each cell of the column `name`, which is added if the table lacks it.
-void fill_column(CsvTable& table, const std::string& name, const CellText& text_of) {
-  if (!table.column(name)) table.header.push_back(name);
-  const std::size_t index = table.column(name).value_or(0);
-  for (CsvRecord& record : table.records) {
-    record.fields.resize(table.header.size());
-    record.fields[index] = text_of(CsvCells(table, record));
+/// One price of the sheet, with everything that its row and its heading say.
+struct SheetPrice {
+  QuoteRow row;
+  QuotedGpu gpu;
+  QuotedSize size;
+  RowTerm row_term;
+  QuoteCell cell = {};  ///< without a column for owned GPUs, which have no price
+  double amount = 0;
+  PriceUnit unit = {};
+
+  double hourly() const { return amount / (unit.hours > 0 ? unit.hours : 1); }
+  bool has_plain_heading() const {
+    return cell.column == nullptr || is_listed(cell.column->name, kPlainPriceHeadings);
   }
-}
 
-std::string gpu_without_vendor(const CsvCells& cells) {
-  const std::string gpu = cells.text("topology");
-  const bool has_vendor = is_listed(lower_case(gpu.substr(0, gpu.find(' '))), "nvidia amd");
-  return has_vendor ? gpu.substr(gpu.find(' ') + 1) : gpu;
-}
+  bool fits_one_node(std::int64_t gpus) const {
+    return gpus <= std::clamp<std::int64_t>(gpu.node_gpus, 8, kMostInstanceGpus);
+  }
 
-std::string price_without_currency(const CsvCells& cells) {
-  const std::string price = cells.text("price_per_gpu_hour");
-  if (price.find('/') == std::string::npos) return std::string(without_currency(price));
-  const auto number = hourly_price(price);
-  return number ? number_text(*number) + " USD/h" : price;
-}
-
-/// Reads "12", "12 months", "1 year" and "none".
-std::optional<double> months_in(const std::string& cell) {
-  constexpr std::pair<std::string_view, double> kMonthsPerUnit[] = {{"m mo mos month months", 1},
-                                                                    {"y yr yrs year years", 12},
-                                                                    {"w wk week weeks", 84.0 / 365},
-                                                                    {"d day days", 12.0 / 365}};
-  const std::string text = lower_case(cell);
-  if (text.empty() || is_listed(text, "- no none hourly on_demand on-demand") ||
-      text == "on demand")
+  /// Returns the GPUs that the price may be for if it is not for one, or 0 if the row has no count.
+  std::int64_t stated_gpus() const {
+    if (unit.gpus > 0) return unit.gpus;
+    if (size.instance_gpus > 0) return size.instance_gpus;
+    if (size.count.counts_gpus && size.count.bound == CountBound::kExact) return size.count.number;
+    for (const QuoteCell& product : row.cells(ColumnRole::kProduct))
+      if (const GpuName name = read_gpu_name(product.text); !name.model.empty() && name.count > 0)
+        return name.count;
     return 0;
-  const std::size_t end = std::min(text.find_first_not_of("0123456789."), text.size());
-  const std::optional<double> number = number_of<double>(text.substr(0, end));
-  const std::vector<std::string> unit = split_at(text.substr(end), " -");
-  if (!number || unit.empty()) return number;
-  for (const auto& [names, months] : kMonthsPerUnit)
-    if (unit.size() == 1 && is_listed(unit.front(), names)) return *number * months;
-  return std::nullopt;
-}
+  }
 
-/// Makes the cells of the column `name` numbers, and empties those that `number_in` reads as 0.
-void read_number_column(CsvTable& table, const std::string& name, const char* example,
-                        std::optional<double> (*number_in)(const std::string&),
-                        const std::function<void(const std::string&)>& on_ignored) {
-  if (!table.column(name)) return;
-  fill_column(table, name, [&](const CsvCells& cells) {
-    const std::optional<double> number = number_in(cells.text(name));
-    if (!number && on_ignored)
-      on_ignored(table.file + ": " + name + " = \"" + cells.text(name) +
-                 "\" is ignored; write it as in " + example);
-    return number.value_or(0) > 0 ? number_text(*number) : "";
-  });
-}
+  /// Returns the GPUs of one instance, or 0 if the row does not state them.
+  std::int64_t instance_gpus() const {
+    const std::int64_t gpus = stated_gpus();
+    return size.instance_gpus > 0 || unit.gpus > 0 || fits_one_node(gpus) ? gpus : 0;
+  }
 
-std::optional<double> gpus_in(const std::string& cell) {
-  if (cell.empty()) return 0;
-  const auto number = number_of<double>(cell);
-  return number ? number : suffixed_number("gpus", cell);
-}
+  /// Returns the basis that the shipped price allows, or kUnstated if it allows both.
+  PriceBasis plausible_basis() const {
+    const std::int64_t gpus = stated_gpus() > 0 ? stated_gpus()
+                              : gpu.is_machine  ? gpu.node_gpus
+                                                : 1;
+    if (gpus == 1) return PriceBasis::kGpu;
+    if (gpu.list_price == 0) return PriceBasis::kUnstated;
+    const double ratio = hourly() / gpu.list_price;
+    const bool may_be_one = ratio <= kHighestPriceRatio;
+    if (may_be_one == (ratio / static_cast<double>(gpus) >= kLowestPriceRatio))
+      return PriceBasis::kUnstated;
+    if (may_be_one) return PriceBasis::kGpu;
+    return stated_gpus() > 0 && instance_gpus() == 0 ? PriceBasis::kAllGpus : PriceBasis::kInstance;
+  }
+};
 
-/// An offer with a commitment is reserved, unless it says otherwise.
-std::string term_of(const CsvCells& cells) {
-  const std::string term = lower_case(cells.text("term"));
-  if (term.empty()) return cells.text("months").empty() ? "on_demand" : "reserved";
-  return term == "on-demand" || term == "on demand" ? "on_demand" : term;
-}
+class SheetReader {
+ public:
+  SheetReader(const QuoteSheet& sheet, const Library& library) : sheet_(sheet), library_(library) {}
+
+  std::vector<QuotedOffer> read(const std::function<void(const std::string&)>& note) {
+    for (const CsvRecord& record : sheet_.table.records)
+      collect_errors([&] { read_row(QuoteRow(sheet_, record)); });
+    std::vector<QuotedOffer> offers;
+    for (const SheetPrice& price : prices_)
+      collect_errors([&] { offers.push_back(offer_of(price)); });
+    if (offers.empty() && errors_.empty()) errors_ = left_out_;
+    std::ranges::stable_sort(errors_, {}, &Problem::line);
+    if (!errors_.empty()) throw Error(ErrorKind::kInput, errors_);
+    for (const Problem& problem : left_out_)
+      note(problem.file + ":" + std::to_string(problem.line) + ": left out: " + problem.message);
+    for (const auto& [text, lines] : readings_) note(place_of(lines) + ": " + text);
+    return offers;
+  }
+
+ private:
+  template <typename Work>
+  void collect_errors(const Work& work) {
+    try {
+      work();
+    } catch (const Error& error) {
+      errors_.insert(errors_.end(), error.problems().begin(), error.problems().end());
+    }
+  }
+
+  /// Records how the row was read. Rows with the same reading share a message.
+  void state(const QuoteRow& row, const std::string& text) {
+    auto known = std::ranges::find(readings_, text, &Reading::first);
+    if (known == readings_.end()) known = readings_.insert(known, {text, {}});
+    known->second.insert(row.record().line);
+  }
+
+  std::string place_of(const std::set<int>& lines) const {
+    constexpr std::size_t kMostLines = 8;
+    std::string place = sheet_.table.file;
+    if (lines.size() == sheet_.table.records.size()) return place;
+    std::size_t shown = 0;
+    for (const int line : lines) {
+      if (shown == kMostLines) return place + ",...";
+      place += (shown++ == 0 ? ":" : ",") + std::to_string(line);
+    }
+    return place;
+  }
+
+  void leave_out(const QuoteRow& row, const std::string& why) {
+    left_out_.push_back({.file = sheet_.table.file, .line = row.record().line, .message = why});
+  }
+
+  bool has_column(ColumnRole role) const {
+    return std::ranges::count(sheet_.columns, role, &QuoteColumn::role) > 0;
+  }
+
+  void read_row(const QuoteRow& row) {
+    std::vector<QuoteCell> cells = row.cells(ColumnRole::kPrice);
+    const std::string withheld = cells.empty() ? "" : " (\"" + cells.front().text + "\")";
+    std::erase_if(cells, [&](const QuoteCell& cell) {
+      return read_price(cell.text, sheet_.table.decimal_mark).is_withheld;
+    });
+    const QuotedGpu gpu = gpu_of_row(row, library_);
+    if (cells.empty() && row.field("capital").empty() && has_column(ColumnRole::kPrice))
+      return leave_out(row, "\"" + gpu.cell.text + "\" has no price" + withheld);
+    if (!gpu.missing.empty()) return leave_out(row, gpu.missing);
+    if (!gpu.reading.empty()) state(row, "\"" + gpu.cell.text + "\" is taken as " + gpu.reading);
+    const SheetPrice common{row, gpu, size_of_row(row, gpu), term_of_row(row)};
+    if (cells.empty()) prices_.push_back(common);
+    const std::size_t first = prices_.size();
+    for (const QuoteCell& cell : cells) add_price(with_price(common, cell), first);
+  }
+
+  /// A row may have the same offer in several units. The price per GPU hour is the most exact.
+  void add_price(SheetPrice price, std::size_t first_of_row) {
+    const auto offer_key = [](const SheetPrice& each) {
+      return std::pair(each.unit.rest,
+                       each.row_term.quoted.hours > 0 ? 1 : std::max(each.unit.hours, 1.0));
+    };
+    const auto exactness = [](const SheetPrice& each) {
+      return std::pair(each.unit.hours <= 1, each.unit.basis == PriceBasis::kGpu);
+    };
+    for (std::size_t i = first_of_row; i < prices_.size(); ++i)
+      if (offer_key(prices_[i]) == offer_key(price)) {
+        if (exactness(price) > exactness(prices_[i])) prices_[i] = std::move(price);
+        return;
+      }
+    prices_.push_back(std::move(price));
+  }
+
+  /// Returns `price` with the amount in `cell`, and the unit that the cell, its row or its heading
+  /// states, in that order.
+  SheetPrice with_price(SheetPrice price, const QuoteCell& cell) {
+    const QuoteRow& row = price.row;
+    std::vector<QuoteWords> sources = {quote_words(cell.text)};
+    std::string currency;
+    for (const QuoteCell& unit : row.cells(ColumnRole::kPriceUnit)) {
+      sources.push_back(quote_words(unit.text));
+      if (has_word(unit.column->words, "currency") && !has_word(sources.back(), "usd $ us"))
+        currency = lower_case(unit.text);
+    }
+    sources.push_back(cell.column->words);
+    for (const QuoteWords& words : sources)
+      if (currency.empty()) currency = foreign_currency(words);
+    if (!currency.empty())
+      throw row.error(cell,
+                      "is in the currency \"" + currency +
+                          "\", and stepcast has no exchange rates; convert the prices to USD");
+    const QuotedPrice quoted = read_price(cell.text, sheet_.table.decimal_mark);
+    if (!quoted.amount)
+      throw row.error(cell,
+                      "is not one price; write it as in \"2.10\", \"$2.10/GPU/hr\" or "
+                      "\"$12,000/node/month\"");
+    if (quoted.is_lowest) state(row, "a price \"from\" is taken as it is; a quote may be higher");
+    price.cell = cell;
+    price.amount = *quoted.amount;
+    price.unit = quoted.unit;
+    for (std::size_t i = 1; i < sources.size(); ++i) {
+      const PriceUnit unit = read_price_unit(sources[i]);
+      if (price.unit.basis == PriceBasis::kUnstated) price.unit.basis = unit.basis;
+      if (price.unit.hours == 0) price.unit.hours = unit.hours;
+      if (price.unit.gpus == 0) price.unit.gpus = unit.gpus;
+      price.unit.rest.insert(price.unit.rest.end(), unit.rest.begin(), unit.rest.end());
+    }
+    return price;
+  }
+
+  /// Returns the basis that all the provider's other prices in the column have, or kUnstated.
+  PriceBasis basis_of_column(const SheetPrice& price) const {
+    std::set<PriceBasis> bases;
+    for (const SheetPrice& other : prices_)
+      if (other.cell.column == price.cell.column && other.stated_gpus() > 1 &&
+          other.unit.basis == PriceBasis::kUnstated &&
+          other.row.field("provider") == price.row.field("provider"))
+        bases.insert(other.plausible_basis());
+    bases.erase(PriceBasis::kUnstated);
+    return bases.size() == 1 ? *bases.begin() : PriceBasis::kUnstated;
+  }
+
+  PriceBasis basis_of(const SheetPrice& price) {
+    if (price.unit.basis != PriceBasis::kUnstated) return price.unit.basis;
+    PriceBasis basis = price.plausible_basis();
+    const bool is_plain = price.has_plain_heading() && price.size.instance_gpus == 0;
+    if (basis == PriceBasis::kUnstated)
+      basis = is_plain ? PriceBasis::kGpu : basis_of_column(price);
+    if (basis == PriceBasis::kUnstated)
+      throw price.row.error(price.cell,
+                            "may be the price of one GPU or of several; add \"per GPU\" or \"per "
+                            "instance\" to the heading or the cell");
+    const std::string prices = "prices under \"" + price.cell.column->name + "\" are taken ";
+    if (basis != PriceBasis::kGpu)
+      state(price.row, prices + (basis == PriceBasis::kInstance ? "per instance" : "for all GPUs") +
+                           ", because they are too high for one GPU; otherwise add \"per GPU\"");
+    else if (price.stated_gpus() > 1 && (!is_plain || price.plausible_basis() != basis))
+      state(price.row, prices + "per GPU; otherwise add \"per instance\"");
+    return basis;
+  }
+
+  std::int64_t node_size(const SheetPrice& price) {
+    if (const std::int64_t gpus = price.instance_gpus(); gpus > 0) return gpus;
+    if (price.gpu.node_gpus > kMostInstanceGpus)
+      throw price.row.error(
+          price.gpu.cell, "is sold in instances of several sizes; add a column \"GPUs per node\"");
+    state(price.row, "a node is taken to have " + counted(price.gpu.node_gpus, "GPU") +
+                         "; otherwise add a column \"GPUs per node\"");
+    return price.gpu.node_gpus;
+  }
+
+  /// Sets the term and the commitment. Those of the price's own heading or cell come first.
+  void set_term(const SheetPrice& price, QuotedOffer& offer) {
+    const QuotedTerm own = read_term(price.unit.rest);
+    const QuotedTerm& of_row = price.row_term.quoted;
+    const bool is_own = own.term || own.hours > 0;
+    const QuoteCell& cell =
+        is_own || !price.row_term.cell.column ? price.cell : price.row_term.cell;
+    std::optional<Term> term = is_own ? own.term : of_row.term;
+    const bool is_hourly = term == Term::kOnDemand || term == Term::kSpot;
+    double hours = own.hours > 0 || (is_own && is_hourly) ? own.hours : of_row.hours;
+    if (!own.is_readable)
+      throw price.row.error(cell, "has no single term; write its heading as in \"1-year price\"");
+    if (is_hourly && hours > 0)
+      throw price.row.error(cell, "is a commitment, but the term is " +
+                                      std::string(name_of(*term)) + "; remove one of them");
+    const bool has_hours = !price.row.field("min_hours").empty();
+    const double period = std::max({price.unit.hours, own.billing_hours, of_row.billing_hours});
+    if (hours == 0 && period > 1 && !is_hourly && !has_hours) {
+      hours = period;
+      state(price.row, "a price or a bill for " + number_text(hours / 24, 3) +
+                           " days is taken as a commitment of that length; otherwise add a column "
+                           "\"term\"");
+    }
+    if (hours > 0 && cell.column->role != ColumnRole::kTerm && cell.column != price.cell.column)
+      state(price.row, "\"" + cell.text + "\" is taken as a commitment of " +
+                           number_text(hours / 24, 4) + " days");
+    if (term == Term::kReserved && hours == 0 && !has_hours)
+      throw price.row.error(cell,
+                            "is reserved for an unknown time; add the length, as in \"1 year "
+                            "reserved\", or a column \"months\"");
+    if (!term) term = hours > 0 || has_hours ? Term::kReserved : Term::kOnDemand;
+    offer.texts["term"] = name_of(*term);
+    if (hours > 0) offer.numbers["months"] = hours / kHoursPerQuotedMonth;
+    if (term == Term::kSpot && price.row.field("interruptions_per_node_day").empty()) {
+      offer.numbers["interruptions_per_node_day"] = kAssumedPreemptionsPerNodeDay;
+      state(price.row,
+            "a spot node is taken to be preempted once a day; a column "
+            "\"interruptions_per_node_day\" changes that");
+    }
+    if (!is_own && hours == 0 && !has_hours && !has_column(ColumnRole::kTerm))
+      state(price.row, price.unit.basis == PriceBasis::kUnstated && price.unit.hours <= 1 &&
+                               price.stated_gpus() == 0 && !price.gpu.is_machine &&
+                               price.hourly() == price.amount
+                           ? "has no column \"term\", so each price is taken as that of one GPU "
+                             "for one hour, on demand"
+                           : "has no column \"term\", so prices are taken as on demand");
+  }
+
+  /// Sets the fixed size or the limit of the offer, and returns the GPUs that the row counts.
+  std::int64_t set_size(const SheetPrice& price, PriceBasis basis, QuotedOffer& offer) {
+    const QuotedCount& count = price.size.count;
+    const QuoteColumn* const column = price.size.cell.column;
+    const bool is_per_instance = basis == PriceBasis::kInstance;
+    // A plain quantity counts what the row sells.
+    const bool counts_nodes =
+        count.counts_nodes || (!count.counts_gpus && count.number > 0 &&
+                               (is_per_instance || price.size.instance_gpus > 1));
+    const std::int64_t gpus = count.number * (counts_nodes ? node_size(price) : 1);
+    const bool is_plain =
+        column && column->name == "gpus" && price.has_plain_heading() && !is_per_instance;
+    const bool is_one_node = !counts_nodes && price.fits_one_node(gpus);
+    const bool is_committed = offer.numbers.contains("months");
+    std::int64_t instance = price.size.instance_gpus;
+    if (gpus > 0 && count.bound == CountBound::kAtMost) {
+      offer.numbers["max_gpus"] = static_cast<double>(gpus);
+    } else if (gpus > 0 && count.bound == CountBound::kAtLeast && is_one_node) {
+      if (gpus > 1) state(price.row, "a minimum of one node or less is ignored");
+    } else if (gpus > 0 && !is_plain && is_one_node && (is_per_instance || !is_committed)) {
+      instance = gpus;
+      state(price.row,
+            "\"" + column->name +
+                "\" is taken as the size of an instance; for a fixed size, write \"1 node\"");
+    } else if (gpus > 0) {
+      offer.numbers["gpus"] = static_cast<double>(gpus);
+      if (!is_plain)
+        state(price.row, "\"" + column->name + "\" is taken as a fixed number of " +
+                             (counts_nodes ? "nodes" : "GPUs") +
+                             ", all of which are paid; for a limit, use a column \"max_gpus\"");
+    }
+    // Instances that are a part of a node have no fast network between them.
+    const bool is_part =
+        instance > 0 && instance < price.gpu.node_gpus && price.gpu.node_gpus <= kMostInstanceGpus;
+    if (is_part && !offer.numbers.contains("gpus") && !offer.numbers.contains("max_gpus") &&
+        price.row.field("max_gpus").empty()) {
+      offer.numbers["max_gpus"] = static_cast<double>(instance);
+      state(price.row,
+            "an instance that is smaller than a node is taken to run a job alone; a column "
+            "\"max_gpus\" changes that");
+    }
+    return gpus > 0 ? gpus : instance;
+  }
+
+  void set_price(const SheetPrice& price, std::int64_t gpus, QuotedOffer& offer) {
+    if (gpus == 0)
+      throw price.row.error(price.cell,
+                            "is a total, but the row has no size; add a column \"gpus\"");
+    const double per_gpu = price.hourly() / static_cast<double>(gpus);
+    offer.texts["price_per_gpu_hour"] = number_text(per_gpu) + " USD/h";
+    const double ratio = price.gpu.list_price > 0 ? per_gpu / price.gpu.list_price : 1;
+    const bool has_whole_unit = price.unit.basis != PriceBasis::kUnstated && price.unit.hours > 0;
+    if (has_whole_unit || (ratio <= kHighestPriceRatio && ratio >= kLowestPriceRatio / 4)) return;
+    const std::string doubt = number_text(per_gpu, 4) + " USD per GPU hour, which is " +
+                              number_text(ratio, 3) +
+                              " times the shipped price; state its unit, as in \"per GPU hour\" "
+                              "or \"per node per month\"";
+    if (!price.has_plain_heading() && ratio > 2 * kHighestPriceRatio)
+      throw price.row.error(price.cell, "would be " + doubt);
+    state(price.row, "\"" + price.cell.text + "\" is taken as " + doubt);
+  }
+
+  std::string name_of_offer(const SheetPrice& price, const QuotedOffer& offer) const {
+    std::vector<std::string> parts = {price.row.field("name")};
+    if (parts.front().empty()) {
+      parts = {price.row.field("provider"), price.row.field("region"), price.gpu.label};
+      for (const QuoteCell& cell : price.row.cells(ColumnRole::kTerm))
+        if (cell.column->name == "term") parts.push_back(cell.text);
+    }
+    // The words of the heading, or else the period, tell the offers of one row apart.
+    if (price.row.cells(ColumnRole::kPrice).size() > 1) {
+      for (const std::string& word : price.unit.rest)
+        if (!is_listed(word, "reserved commit commitment") || price.unit.rest.size() == 1)
+          parts.push_back(word == "ondemand" ? "on demand" : word);
+      if (price.unit.rest.empty() && price.unit.hours > 1) parts.push_back(offer.texts.at("term"));
+    }
+    std::string name;
+    for (const std::string& part : parts)
+      if (!part.empty()) name += (name.empty() ? "" : " ") + part;
+    return name;
+  }
+
+  QuotedOffer offer_of(const SheetPrice& price) {
+    QuotedOffer offer{.record = &price.row.record()};
+    set_term(price, offer);
+    const PriceBasis basis = price.cell.column ? basis_of(price) : PriceBasis::kGpu;
+    const std::int64_t all_gpus = set_size(price, basis, offer);
+    if (price.cell.column)
+      set_price(price,
+                basis == PriceBasis::kGpu        ? 1
+                : basis == PriceBasis::kInstance ? node_size(price)
+                                                 : all_gpus,
+                offer);
+    offer.texts["name"] = name_of_offer(price, offer);
+    offer.texts["topology"] = price.gpu.topology;
+    offer.texts["network"] = network_of_row(price.row);
+    if (!sheet_.table.column("source")) offer.texts["source"] = sheet_.table.file;
+    return offer;
+  }
+
+  using Reading = std::pair<std::string, std::set<int>>;
+  const QuoteSheet& sheet_;
+  const Library& library_;
+  std::vector<SheetPrice> prices_;
+  std::vector<Problem> errors_, left_out_;
+  std::vector<Reading> readings_;
+};
 
 }  // namespace
 
-void rename_price_list_columns(CsvTable& table) {
-  for (const auto& [field, aliases] : kPriceListColumns)
-    for (std::string& column : table.header)
-      if (is_listed(column, aliases) && !table.column(field)) column = field;
-  if (!table.column("topology"))
-    throw Error(ErrorKind::kInput,
-                {{.file = table.file,
-                  .line = table.header_line,
-                  .message = "has no column \"gpu\" or \"topology\"; begin the table with a header "
-                             "such as provider,gpu,price"}});
-}
-
-void complete_price_list(CsvTable& table,
-                         const std::function<void(const std::string&)>& on_ignored) {
-  const auto add_missing = [&](const std::string& name, const CellText& text_of) {
-    if (!table.column(name)) fill_column(table, name, text_of);
-  };
-  fill_column(table, "topology", gpu_without_vendor);
-  fill_column(table, "price_per_gpu_hour", price_without_currency);
-  add_missing("name", [](const CsvCells& cells) {
-    std::string name;
-    for (const char* column : {"provider", "region", "topology", "term"})
-      if (const std::string text = cells.text(column); !text.empty())
-        name += (name.empty() ? "" : " ") + text;
-    return name;
-  });
-  read_number_column(table, "months", "\"12\", \"6 months\" or \"1 year\"", months_in, on_ignored);
-  read_number_column(table, "gpus", "\"64\"", gpus_in, on_ignored);
-  fill_column(table, "term", term_of);
-  add_missing("source", [&](const CsvCells&) { return table.file; });
-  add_missing("valid_on", [](const CsvCells&) { return "2000-01-01"; });
+std::vector<QuotedOffer> quoted_offers(const QuoteSheet& sheet, const Library& library,
+                                       const std::function<void(const std::string&)>& note) {
+  return SheetReader(sheet, library).read(note);
 }
 
 }  // namespace stepcast

@@ -1,22 +1,28 @@
-// Turns a plain price list, such as a table of provider, gpu and price, into a table of offers.
+// Turns the rows of a vendor's quote into the fields of offers. tools/manual/quotes.md has the
+// rules.
 #pragma once
 
 #include <functional>
+#include <map>
 #include <string>
+#include <vector>
 
-#include "sim/base/csv/csv.h"
+#include "sim/offers/quote_columns.h"
+#include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
-/// Gives columns such as "gpu" and "price" the names of an offer's fields, unless the table has
-/// those. Throws Error(kInput) if no column then names the GPU.
-void rename_price_list_columns(CsvTable& table);
+/// The fields of one offer that need interpretation. Those of QuoteColumn::field complete them.
+struct QuotedOffer {
+  const CsvRecord* record = nullptr;  ///< in the sheet
+  std::map<std::string, std::string> texts = {};
+  std::map<std::string, double> numbers = {};
+};
 
-/// Adds the columns that an offer needs and the table lacks: name, term, source, and valid_on with
-/// an arbitrary date. Removes currency signs from prices, and vendors from the names of GPUs.
-/// Reads commitments such as "1 year" as months. `on_ignored`, if set, gets a message for each size
-/// or commitment that it cannot read and therefore removes.
-void complete_price_list(CsvTable& table,
-                         const std::function<void(const std::string&)>& on_ignored);
+/// Returns an offer for each price in `sheet`. `note` gets a message for each reading that the
+/// sheet leaves open, and for each row that is left out because it has no price or a GPU that is
+/// not shipped. Throws Error(kInput) with every price, term and size that cannot be read.
+std::vector<QuotedOffer> quoted_offers(const QuoteSheet& sheet, const Library& library,
+                                       const std::function<void(const std::string&)>& note);
 
 }  // namespace stepcast

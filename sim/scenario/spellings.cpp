@@ -6,7 +6,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/scenario/checkpoint_names.h"
-#include "sim/scenario/geforce_cards.h"
+#include "sim/scenario/gpu_names.h"
 
 namespace stepcast {
 namespace {
@@ -36,59 +36,11 @@ constexpr Alias kTopologyAliases[] = {{"p4d.24xlarge", "aws-p4d"},
                                       {"standard_nd96amsr_a100_v4", "azure-ndm-a100-v4"},
                                       {"standard_nd96isr_h100_v5", "azure-nd-h100-v5"}};
 
-/// The usual cluster of each GPU but the GeForce cards. The names are lists for is_listed(),
-/// without punctuation.
-constexpr Alias kClustersOfGpus[] = {{"v100", "dgx1-v100-32g"},
-                                     {"a100 a10080g a10080gb a100sxm80gb dgxa100", "dgx-a100-80g"},
-                                     {"a10040g a10040gb a100sxm40gb", "a100-40g-8x200"},
-                                     {"a100pcie a100pcie80gb", "a100-pcie-8"},
-                                     {"a800", "a800-80g"},
-                                     {"h100 h100sxm h10080gb h100sxm80gb", "dgx-h100"},
-                                     {"h100pcie h100pcie80gb", "h100-pcie-8"},
-                                     {"h100nvl", "h100-nvl-8"},
-                                     {"h200 h200sxm h200sxm141gb", "dgx-h200"},
-                                     {"h200nvl", "h200-nvl-8"},
-                                     {"h800", "h800-80g"},
-                                     {"h20", "h20-96g"},
-                                     {"gh200", "gh200-96g-4x200"},
-                                     {"b200 b200sxm180gb", "dgx-b200"},
-                                     {"b300 b300sxm288gb", "dgx-b300"},
-                                     {"gb200", "gb200-nvl72"},
-                                     {"gb300", "gb300-nvl72"},
-                                     {"mi300x", "mi300x-8x400"},
-                                     {"mi325x", "mi325x-8x400"},
-                                     {"mi355x", "mi355x-8x400"},
-                                     {"t4", "t4-4"},
-                                     {"l4", "l4-8"},
-                                     {"l40s", "l40s-8"},
-                                     {"a10", "a10-8"},
-                                     {"a10g", "a10g-4"},
-                                     {"gb10 spark dgxspark", "dgx-spark"},
-                                     {"a40", "a40-8"},
-                                     {"a6000 rtxa6000", "a6000-8"},
-                                     {"rtxpro6000", "rtx-pro-6000-8"}};
-
-/// Returns the topology that a GPU or an instance type stands for, or "". An instance type may
-/// also be named with its provider ("aws-p5.48xlarge"), or by its short name alone ("p5").
-std::string_view topology_meant_by(std::string lower) {
-  for (const Alias& alias : kTopologyAliases) {
-    const std::string provider(alias.shipped.substr(0, alias.shipped.find('-') + 1));
-    if (lower == alias.name || lower == provider + std::string(alias.name) ||
-        provider + lower == alias.shipped)
-      return alias.shipped;
-  }
-  std::erase_if(lower, [](char c) { return c == '-' || c == '_' || c == ' '; });
-  for (const Alias& alias : kClustersOfGpus)
-    if (is_listed(lower, alias.name)) return alias.shipped;
-  return {};
-}
-
-/// Returns the usual cluster of the GPU `name`, or "".
+/// Returns the usual cluster of the GPU or the instance type `name`, or "".
 std::string cluster_of_gpu(const std::string& name) {
-  const auto [single, server] = geforce_card(name);
-  return !server.empty()   ? server
-         : !single.empty() ? single
-                           : std::string(topology_meant_by(lower_case(name)));
+  if (std::string instance = topology_of_instance(name); !instance.empty()) return instance;
+  const GpuName gpu = read_gpu_name(name);
+  return gpu.has_unknown_words || gpu.count > 0 ? "" : cluster_of(gpu);
 }
 
 /// Returns the model that `name` is on the Hub, or "". A derived or quantized checkpoint needs an
@@ -118,6 +70,17 @@ std::string meant_by(const std::string& name, const Library& library, ShippedFil
 }
 
 }  // namespace
+
+std::string topology_of_instance(const std::string& name) {
+  const std::string lower = lower_case(name);
+  for (const Alias& alias : kTopologyAliases) {
+    const std::string provider(alias.shipped.substr(0, alias.shipped.find('-') + 1));
+    if (lower == alias.name || lower == provider + std::string(alias.name) ||
+        provider + lower == alias.shipped)
+      return std::string(alias.shipped);
+  }
+  return "";
+}
 
 std::string library_name(const std::string& name, const Library& library, ShippedFile kind,
                          const std::string& folder) {

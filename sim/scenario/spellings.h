@@ -13,6 +13,10 @@ namespace stepcast {
 std::string library_name(const std::string& name, const Library& library, ShippedFile kind,
                          const std::string& folder = "");
 
+/// Returns the shipped topology of a cloud's instance type, or "". The type may also be named with
+/// its provider ("aws-p5.48xlarge"), or by its short name alone ("p5").
+std::string topology_of_instance(const std::string& name);
+
 /// Returns the name of a shipped topology whose GPU is called `device`, or "".
 std::string usual_topology_of(const std::string& device, const Library& library);
 

@@ -273,7 +273,7 @@ std::string shared_cluster_schema(const Library& library) {
 }
 
 std::string offers_schema(const Library& library) {
-  return Observer([](const std::string& file) { load_offers(file); })
+  return Observer([&](const std::string& file) { load_offers(file, library); })
       .read(library.root + "/scenarios/offers/example.json")
       .schema();
 }

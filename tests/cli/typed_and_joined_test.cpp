@@ -34,8 +34,7 @@ TEST_F(TypedAndJoined, ValuesToVaryMayHaveSpacesAroundThem) {
 TEST_F(TypedAndJoined, MistakesInAPriceListHaveTheirLine) {
   const std::pair<const char*, const char*> rows[] = {
       {"A,h100,2,10", "has 4 fields, the header names 3 columns; if 2,10 is one number"},
-      {"A,8x H100,16.80", "\"8x H100\" counts GPUs, but prices are per GPU"},
-      {"A,H100 x8,16.80", "\"H100 x8\" counts GPUs"},
+      {"A,2x H100,5.98", "price = \"5.98\" may be the price of one GPU or of several"},
       {"A,zz9,2", "\"zz9\": not shipped"}};
   for (const auto& [row, message] : rows) {
     folder_.write("p.csv", std::string("provider,gpu,price\n") + row + "\n" + row + "\n");

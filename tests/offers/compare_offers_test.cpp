@@ -124,7 +124,7 @@ constexpr const char* kTable =
 
 TEST(OfferFiles, ATableSaysWhatJsonSays) {
   ScratchFolder folder;
-  const std::vector<Offer> offers = load_offers(folder.write("offers.csv", kTable));
+  const std::vector<Offer> offers = load_offers(folder.write("offers.csv", kTable), find_library());
   ASSERT_EQ(offers.size(), 2u);
   EXPECT_EQ(offers[0].price, DollarsPerHour(1.8));
   EXPECT_EQ(offers[1].price, DollarsPerHour(0.9));
@@ -138,7 +138,8 @@ TEST(OfferFiles, APriceMayHaveASpreadsheetsExponent) {
   ScratchFolder folder;
   std::string table = kTable;
   table.replace(table.find("1.80"), 4, "2.49E+00");
-  EXPECT_EQ(load_offers(folder.write("offers.csv", table)).at(0).price, DollarsPerHour(2.49));
+  EXPECT_EQ(load_offers(folder.write("offers.csv", table), find_library()).at(0).price,
+            DollarsPerHour(2.49));
 }
 
 TEST(OfferFiles, UnknownColumnsAreReportedAndIgnored) {
@@ -149,7 +150,7 @@ TEST(OfferFiles, UnknownColumnsAreReportedAndIgnored) {
                    "a,dgx-h100,on_demand,2.5,call back,8,2026-06-01,a quote\n");
   std::vector<std::string> lines;
   const std::vector<Offer> offers =
-      load_offers(file, [&](const std::string& line) { lines.push_back(line); });
+      load_offers(file, find_library(), [&](const std::string& line) { lines.push_back(line); });
   EXPECT_EQ(offers.at(0).price, DollarsPerHour(2.5));
   EXPECT_EQ(lines,
             (std::vector{file + R"(: column "remarks" is ignored)",
@@ -162,7 +163,7 @@ TEST(OfferFiles, MistakesOfATableNameItsLine) {
   table.replace(table.find("0.9 USD/h"), 9, "cheap");
   const std::string file = folder.write("offers.csv", table);
   try {
-    load_offers(file);
+    load_offers(file, find_library());
     FAIL() << "read";
   } catch (const Error& error) {
     EXPECT_EQ(std::string(error.what()).find(file + ":3: price_per_gpu_hour"), 0u) << error.what();

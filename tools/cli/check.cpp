@@ -125,7 +125,7 @@ Sound check_shared_cluster(const std::string& file, const Library& library) {
 /// With the clusters that they are for.
 Sound check_offers(const std::string& file, const Library& library) {
   Sound sound;
-  for (const Offer& offer : load_offers(file)) {
+  for (const Offer& offer : load_offers(file, library)) {
     require_topology_of(offer, library);
     for (Problem& doubt : doubts(load_cluster(offer.topology, library).topology))
       sound.doubts.push_back(std::move(doubt));

@@ -73,7 +73,7 @@ std::vector<Offer> named_offers(const SearchArguments& arguments, const std::str
     warnings.push_back(line);
   };
   for (const std::string& file : arguments.offers)
-    for (Offer& offer : load_offers(file, warn)) {
+    for (Offer& offer : load_offers(file, library, warn)) {
       require_topology_of(offer, library);
       apply_stated_network(offer, library, warn);
       offers.push_back(std::move(offer));

@@ -1,0 +1,33 @@
+// Reads the names of GPUs as vendors and users write them: "NVIDIA H100 80GB SXM5", "4x3090".
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace stepcast {
+
+struct GpuName {
+  std::string model;                ///< such as "h100" or "4060ti"; empty: no known model is named
+  std::string form;                 ///< "sxm", "pcie" or "nvl"; empty: not stated
+  std::vector<double> memory = {};  ///< each stated size in GB, of one GPU or of all
+  std::int64_t count = 0;           ///< the 8 of "8x H100"; 0: not stated
+  bool is_machine = false;          ///< The name is that of a server, such as "HGX H100".
+  bool is_other_product = false;    ///< It names a slice of a GPU, a derived model or two models.
+  bool has_unknown_words = false;
+};
+
+GpuName read_gpu_name(const std::string& text);
+
+/// Returns the usual shipped cluster of the GPU, or "" if no shipped GPU has the model, the form
+/// factor and the memory. The most common variant fills in what `name` leaves open.
+std::string cluster_of(const GpuName& name);
+
+/// Returns whether the model is sold only as a PCIe card, so that its name means one GPU. The name
+/// of any other model means a node.
+bool is_card(const GpuName& name);
+
+/// Returns the shipped variants of a data-center model, as in "SXM 80 GB, PCIe 80 GB", or "".
+std::string variants_of(const GpuName& name);
+
+}  // namespace stepcast
