@@ -19,8 +19,6 @@ namespace {
 constexpr double kLowestPriceRatio = 0.25, kHighestPriceRatio = 3;
 /// No price page states how often it preempts, so this rate is assumed aloud.
 constexpr double kAssumedPreemptionsPerNodeDay = 1;
-/// An instance has at most this many GPUs, even where NVLink joins a whole rack.
-constexpr std::int64_t kMostInstanceGpus = 16;
 
 /// Under these headings, a price is that of one GPU, and "gpus" beside it is a fixed size.
 constexpr std::string_view kPlainPriceHeadings =
@@ -52,7 +50,8 @@ struct SheetPrice {
     if (size.instance_gpus > 0) return size.instance_gpus;
     if (size.count.counts_gpus && size.count.bound == CountBound::kExact) return size.count.number;
     for (const QuoteCell& product : row.cells(ColumnRole::kProduct))
-      if (const GpuName name = read_gpu_name(product.text); !name.model.empty() && name.count > 0)
+      if (const DescribedGpu name = read_gpu_name(product.text);
+          !name.model.empty() && name.count > 0)
         return name.count;
     return 0;
   }

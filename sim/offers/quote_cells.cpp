@@ -140,10 +140,12 @@ double hours_in_unit(std::string_view word) {
 
 std::string foreign_currency(const QuoteWords& words) {
   for (std::size_t i = 0; i < words.size(); ++i) {
-    if (is_listed(words[i],
-                  "€ £ ¥ ￥ ₹ ₩ ₽ 元 eur euro euros gbp jpy yen cny rmb inr rs krw chf cad aud "
-                  "nzd "
-                  "sgd hkd twd sek nok dkk kr pln czk brl mxn aed rub"))
+    if (is_listed(
+            words[i],
+            "€ £ ¥ ￥ ₹ ₩ ₽ 元 eur euro euros gbp jpy yen cny rmb inr rs krw chf cad "
+            "aud "
+            "nzd "
+            "sgd hkd twd sek nok dkk kr pln czk brl mxn aed rub"))
       return words[i];
     if (i > 0 && words[i] == "$" && is_listed(words[i - 1], "a au c ca s sg hk nz nt r mx"))
       return words[i - 1] + "$";
@@ -234,7 +236,11 @@ QuotedPrice read_price(const std::string& text, DecimalMark mark) {
                        text.find('$', aside) != std::string::npos;
   QuoteWords words = quote_words(repeats ? text.substr(0, aside) : text);
   QuotedPrice price;
-  const auto number = std::ranges::find_if(words, begins_with_digit);
+  auto number = std::ranges::find_if(words, begins_with_digit);
+  // A number before "months" or "years" is a length, unless it follows a dollar sign.
+  while (words.end() - number > 1 && hours_in_unit(number[1]) >= 24 &&
+         (number == words.begin() || number[-1] != "$"))
+    number = std::find_if(number + 1, words.end(), begins_with_digit);
   if (number == words.end()) {
     price.is_withheld =
         is_blank_cell(text) ||

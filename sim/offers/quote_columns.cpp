@@ -18,9 +18,8 @@ namespace {
 constexpr std::string_view kGpuHeadings =
     "topology gpu gpu_type gpu_model gpu_name accelerator cluster";
 constexpr std::string_view kGpuWords = "gpu gpus accelerator accelerators card cards graphics chip";
-constexpr std::string_view kProductWords =
-    "model hardware instance product description configuration config server machine shape sku "
-    "item name type plan flavor node vm size offering service resource system spec specs";
+constexpr std::string_view kRemarkWords =
+    "note notes remark remarks comment comments conditions details";
 constexpr std::string_view kPriceWords = "price prices pricing cost rate rates $ usd";
 /// These words mark amounts that are not the rent of GPUs.
 constexpr std::string_view kOtherAmountWords =
@@ -42,6 +41,34 @@ std::string replaced_everywhere(std::string text, std::string_view from, std::st
   return result.append(text, begin);
 }
 
+/// Splits a word such as "acceleratorcount", which was written in camel case, into known words.
+/// Returns nothing if it has other parts.
+QuoteWords parts_of_word(std::string_view word) {
+  constexpr std::string_view kParts =
+      "gpu gpus accelerator instance node nodes name type model count num price cost spot on "
+      "demand reserved per hour hr hourly month months monthly usd memory vram gib gb min max term "
+      "commitment";
+  for (std::size_t size = std::min<std::size_t>(word.size(), 11); size > 1; --size) {
+    if (!is_listed(word.substr(0, size), kParts)) continue;
+    QuoteWords parts = parts_of_word(word.substr(size));
+    if (parts.empty() && size < word.size()) continue;
+    parts.emplace(parts.begin(), word.substr(0, size));
+    return parts;
+  }
+  return {};
+}
+
+QuoteWords heading_words(const std::string& heading) {
+  constexpr std::size_t kLongestWord = 40;
+  QuoteWords words;
+  for (const std::string& word : quote_words(heading)) {
+    QuoteWords parts = word.size() <= kLongestWord ? parts_of_word(word) : QuoteWords{};
+    if (parts.empty()) parts = {word};
+    words.insert(words.end(), parts.begin(), parts.end());
+  }
+  return words;
+}
+
 /// Reads the table with the words of its headings. A column's name loses all ASCII punctuation, so
 /// a full-width dollar sign takes the place of the plain one while the text is parsed.
 QuoteSheet sheet_with_headings(const std::string& path) {
@@ -61,7 +88,7 @@ QuoteSheet sheet_with_headings(const std::string& path) {
     for (const std::string& word : split_at(heading, "_$"))
       plain += (plain.empty() ? "" : "_") + word;
     name = heading.starts_with('$') || table.column(plain) ? heading : plain;
-    sheet.columns.push_back({.name = name, .words = quote_words(heading)});
+    sheet.columns.push_back({.name = name, .words = heading_words(heading)});
   }
   for (CsvRecord& record : table.records)
     for (std::string& cell : record.fields) cell = replaced_everywhere(cell, kWideDollar, "$");
@@ -79,7 +106,7 @@ class ColumnReader {
 
   /// Returns the number of cells that name a GPU or a cloud's instance type.
   std::ptrdiff_t gpu_cells() const {
-    if (!has(kGpuWords) && !has(kProductWords) && !is_listed(column_.name, kGpuHeadings)) return 0;
+    if (has(kRemarkWords)) return 0;
     return std::ranges::count_if(table_.records, [&](const CsvRecord& record) {
       const std::string& cell = record.fields[index_];
       // A count or a size such as "4090" is a GPU only under a heading that says so.
@@ -111,7 +138,7 @@ class ColumnReader {
       return ColumnRole::kPriceUnit;
     if (is_term()) return ColumnRole::kTerm;
     if (gpu_cells() > 0) return ColumnRole::kProduct;
-    if (has("note notes remark remarks comments conditions details")) return ColumnRole::kRemark;
+    if (has(kRemarkWords)) return ColumnRole::kRemark;
     if (has("form formfactor socket interface variant")) return ColumnRole::kFormFactor;
     if (has("vram hbm memory mem ram") && !has("bandwidth bw type speed system host cpu")) {
       if (has("vram hbm video") || has(kGpuWords)) return ColumnRole::kGpuMemory;
@@ -193,6 +220,10 @@ class ColumnReader {
         (has("number num no amount") && (has(kGpuWords) || has_node)) ||
         (has("size scale order") && has("cluster gpu min minimum reservation")))
       return ColumnRole::kCount;
+    if (has("config configuration size") && any_cell([](const std::string& cell) {
+          return lower_case(cell).ends_with('x') && read_count(cell);
+        }))
+      return ColumnRole::kInstanceSize;
     const bool has_counts = any_cell([](const std::string& cell) {
       return read_count(cell).value_or(QuotedCount{}).number > 0;
     });

@@ -40,7 +40,7 @@ double gigabytes_in(const std::string& text) {
 }
 
 /// Adds what the other columns say of the GPU to `name`, and returns their text for messages.
-std::string complete_gpu_name(GpuName& name, const QuoteRow& row) {
+std::string complete_gpu_name(DescribedGpu& name, const QuoteRow& row) {
   std::string stated;
   for (const QuoteCell& cell : row.cells(ColumnRole::kFormFactor))
     if (const std::string form = read_gpu_name(cell.text).form;
@@ -49,7 +49,7 @@ std::string complete_gpu_name(GpuName& name, const QuoteRow& row) {
       stated += ", " + cell.text;
     }
   for (const QuoteCell& cell : row.cells(ColumnRole::kProduct))
-    if (const GpuName other = read_gpu_name(cell.text); other.model == name.model) {
+    if (const DescribedGpu other = read_gpu_name(cell.text); other.model == name.model) {
       if (name.form.empty()) name.form = other.form;
       if (name.memory.empty() && !other.has_unknown_words) name.memory = other.memory;
     }
@@ -76,7 +76,7 @@ std::int64_t gpus_beside(const QuoteRow& row) {
 }
 
 /// Sets `gpu.topology` to the cluster of a described GPU, or `gpu.missing`.
-void find_cluster(GpuName name, const QuoteRow& row, const Library& library, QuotedGpu& gpu) {
+void find_cluster(DescribedGpu name, const QuoteRow& row, const Library& library, QuotedGpu& gpu) {
   gpu.count = name.count;
   gpu.is_machine = name.is_machine;
   const std::string stated = complete_gpu_name(name, row);
@@ -152,7 +152,7 @@ QuotedGpu gpu_of_row(const QuoteRow& row, const Library& library) {
   gpu.topology = gpu.label = has_vendor ? text.substr(text.find(' ') + 1) : text;
   if (has_extension(text, ".json") || (is_path(text) && text.find(' ') == std::string::npos))
     return gpu;
-  const GpuName name = read_gpu_name(text);
+  const DescribedGpu name = read_gpu_name(text);
   std::error_code failed;
   const bool is_cluster = std::filesystem::exists(library.topology_file(text), failed) ||
                           (name.has_unknown_words && topology_if_known(gpu.label, library));
@@ -172,10 +172,12 @@ QuotedGpu gpu_of_row(const QuoteRow& row, const Library& library) {
 }
 
 QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu) {
-  QuotedSize size{.instance_gpus = gpu.count};
+  const bool names_cluster =
+      gpu.count > kMostInstanceGpus || (gpu.count > 8 && gpu.count > gpu.node_gpus);
+  QuotedSize size{.instance_gpus = names_cluster ? 0 : gpu.count};
   for (const QuoteCell& cell : row.cells(ColumnRole::kInstanceSize)) {
     const std::int64_t gpus = count_in(row, cell).number;
-    if (gpu.count > 0 && gpus > 0 && gpus != gpu.count)
+    if (size.instance_gpus > 0 && gpus > 0 && gpus != size.instance_gpus)
       throw row.error(cell, "contradicts \"" + gpu.cell.text + "\"; correct one of them");
     if (gpus > 0) size.instance_gpus = gpus;
   }
@@ -185,7 +187,8 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu) {
     const QuoteWords& heading = cell.column->words;
     count.counts_nodes |= !count.counts_gpus && !has_word(heading, "gpu gpus") &&
                           has_word(heading, "node* server* instance* machine*");
-    count.counts_gpus = !count.counts_nodes && (count.counts_gpus || has_word(heading, "gpu gpus"));
+    count.counts_gpus =
+        !count.counts_nodes && (count.counts_gpus || has_word(heading, "gpu* accelerator* card*"));
     if (has_word(heading, "min minimum")) count.bound = CountBound::kAtLeast;
     if (has_word(heading, "max maximum available")) count.bound = CountBound::kAtMost;
     if (count.gpus_per_node > 0) size.instance_gpus = count.gpus_per_node;
@@ -209,6 +212,10 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu) {
       throw row.error(cell, "does not give each node the same number of GPUs; correct the sizes");
     if (size.instance_gpus == 0)
       size.instance_gpus = gpus > gpu.node_gpus ? gpus / size.count.number : gpus;
+  }
+  if (names_cluster && size.count.number == 0) {
+    size.count = {.number = gpu.count, .counts_gpus = true};
+    size.cell = gpu.cell;
   }
   return size;
 }

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "sim/base/copy_json.h"
-#include "sim/scenario/geforce_cards.h"
+#include "sim/base/plain_text.h"
 #include "sim/scenario/spellings.h"
 
 namespace stepcast {
@@ -29,14 +29,25 @@ std::int64_t cards_needed(const Changes& changes) {
 
 void resolve_card(Changes& changes, const Question& question, const Library& library) {
   const std::string name = value_set(changes, "topology").value_or("");
-  const GeforceCard card = geforce_card(name);
-  if (card.single.empty() || question.has_several_clusters) return;
-  // A file of the user's library may have the name of a card.
-  if (library_name(name, library, &Library::topology_file) == name) return;
+  if (question.has_several_clusters) return;
+  const auto [cluster, count] = counted_cluster(name, library);
+  if (count > 0 && library_name(name, library, &Library::topology_file) == cluster) {
+    std::ranges::replace(changes, "topology=" + name, "topology=" + cluster);
+    if (question.num_gpus == 0 && !question.open_size && !value_set(changes, "num_gpus"))
+      changes.push_back("num_gpus=" + std::to_string(count));
+    return;
+  }
   const std::int64_t gpus = question.num_gpus > 0 ? question.num_gpus : cards_needed(changes);
   // A scenario has its own number of GPUs, and a search for that number needs the whole server.
   if (gpus == 1 && (question.open_size || !question.scenario.empty())) return;
-  std::ranges::replace(changes, "topology=" + name, "topology=" + machine_of_cards(card, gpus));
+  // Changes of the nodes or the network are meant for the server.
+  if (gpus == 1 && std::ranges::any_of(changes, [](const std::string& change) {
+        return is_listed(
+            change,
+            "topology.node.gpus=* topology.node.nic* topology.num_nodes=* topology.fabric*");
+      }))
+    return;
+  std::ranges::replace(changes, "topology=" + name, "topology=" + machine_for(name, gpus, library));
 }
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// Chooses the machine for a GeForce card that a question names, as in --topology 4090.
+// Chooses the machine for a PCIe card that a question names, as in --topology 4090 or t4.
 #pragma once
 
 #include "sim/question/question.h"

@@ -16,7 +16,7 @@ struct UserFiles {
 };
 
 /// Replaces a model that is a folder or a name on the Hugging Face Hub by its config.json or a
-/// shipped model, a GeForce card by its machine, and a data set by its lengths and its number of
+/// shipped model, a PCIe card by its machine, and a data set by its lengths and its number of
 /// samples. `given` are the changes of `question`. Throws as read_data_set() does, and
 /// Error(kUsage) for a quantized checkpoint without --qlora.
 UserFiles resolve_user_files(Changes given, const Question& question, const Library& library,

@@ -6,7 +6,9 @@
 #include <numeric>
 
 #include "sim/base/copy_json.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/scenario/gpu_names.h"
 #include "sim/scenario/references.h"
 
 namespace stepcast {
@@ -54,30 +56,30 @@ std::string bridges_json(const Node& node, std::int64_t gpus) {
   return list.empty() ? list : list + "]";
 }
 
-std::string smaller_node_json(const JsonValue& value, const Node& node, std::int64_t gpus) {
+/// Returns the members of `node` for another number of GPUs and without NICs, as for
+/// with_members().
+std::map<std::string, std::string> members_of_box(const Node& node, std::int64_t gpus) {
   const double share = static_cast<double>(gpus) / static_cast<double>(node.gpus);
   const std::int64_t per_switch = std::gcd(gpus, node.gpus_per_pcie_switch);
   const auto part = [&](double whole, const char* unit) {
     return number_text(whole * share, 6) + unit;
   };
   // GPUs that shared the uplink of a switch with absent GPUs now get more of it.
-  const std::int64_t gain = node.gpus_per_pcie_switch / per_switch;
+  const std::int64_t gain = std::max<std::int64_t>(1, node.gpus_per_pcie_switch / per_switch);
   const double host_link = node.host_link.value() / 1e9 * static_cast<double>(gain);
   const std::string bridges = bridges_json(node, gpus);
-  return with_members(
-      value,
-      {{"gpus", std::to_string(gpus)},
-       {"gpus_per_pcie_switch", std::to_string(per_switch)},
-       {"mesh", bridges},
-       {"nvlink_bandwidth",
-        bridges.empty() ? "" : number_text(node.nvlink_bandwidth.value() / 1e9, 6) + " GB/s"},
-       {"sockets", ""},
-       {"socket_bandwidth", ""},
-       {"nics", "0"},
-       {"nic_bandwidth", ""},
-       {"host_link", number_text(host_link, 6) + " GB/s"},
-       {"host_power", part(node.host_power.value(), " W")},
-       {"host_memory", part(static_cast<double>(node.host_memory.value()) / 1e9, " GB")}});
+  return {{"gpus", std::to_string(gpus)},
+          {"gpus_per_pcie_switch", std::to_string(per_switch)},
+          {"mesh", bridges},
+          {"nvlink_bandwidth",
+           bridges.empty() ? "" : number_text(node.nvlink_bandwidth.value() / 1e9, 6) + " GB/s"},
+          {"sockets", ""},
+          {"socket_bandwidth", ""},
+          {"nics", "0"},
+          {"nic_bandwidth", ""},
+          {"host_link", number_text(host_link, 6) + " GB/s"},
+          {"host_power", part(node.host_power.value(), " W")},
+          {"host_memory", part(static_cast<double>(node.host_memory.value()) / 1e9, " GB")}};
 }
 
 JsonDocument smaller_box(const JsonValue& root, const std::string& name, std::int64_t gpus,
@@ -86,16 +88,17 @@ JsonDocument smaller_box(const JsonValue& root, const std::string& name, std::in
   const Topology topology = References(library, problems).topology(root);
   problems.raise_if_any();
   return parse_json(
-      with_members(root, {{"name", name},
-                          {"num_nodes", "1"},
-                          {"node", smaller_node_json(*root.member("node"), topology.node, gpus)},
-                          {"description", "One PCIe server with " + std::to_string(gpus) + " x " +
-                                              topology.device.name},
-                          {"current", ""},
-                          {"node_purchase_price", ""},
-                          {"node_purchase_source", ""},
-                          {"fabric", ""},
-                          {"smaller_boxes", ""}}),
+      with_members(
+          root, {{"name", name},
+                 {"num_nodes", "1"},
+                 {"node", with_members(*root.member("node"), members_of_box(topology.node, gpus))},
+                 {"description",
+                  "One PCIe server with " + std::to_string(gpus) + " x " + topology.device.name},
+                 {"current", ""},
+                 {"node_purchase_price", ""},
+                 {"node_purchase_source", ""},
+                 {"fabric", ""},
+                 {"smaller_boxes", ""}}),
       file_of(root));
 }
 
@@ -115,11 +118,53 @@ std::optional<JsonDocument> find_smaller_box(const std::string& name, const Libr
   for (const auto& [larger, file] : shipped_files(library, &Library::topology_file)) {
     if (box_family(name).empty() || box_family(larger) != box_family(name)) continue;
     const JsonValue root = read_json_file(file).root();
-    if (const auto boxes = declared_boxes(root); boxes.contains(name))
+    auto boxes = declared_boxes(root);
+    if (const DescribedGpu card = read_gpu_name(box_family(name)); cluster_of(card) == larger)
+      for (const std::int64_t gpus : {1, 8}) boxes.emplace(machine_of(card, gpus), gpus);
+    if (boxes.contains(name))
       return smaller_box(open_part(file, library, &Library::topology_file), name, boxes.at(name),
                          library);
   }
   return std::nullopt;
+}
+
+ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Library& library) {
+  const Topology topology = load_topology(name, library);
+  const Node& node = topology.node;
+  if (!topology.node_groups.empty() || !topology.data_centers.empty())
+    throw Error(ErrorKind::kUnsupported,
+                "--gpus-per-node is not supported for " + topology.name +
+                    ", which has groups of nodes; set their \"gpus\" in the topology");
+  if (gpus > std::max<std::int64_t>(node.gpus, 8))
+    throw Error(ErrorKind::kUsage, "--gpus-per-node " + std::to_string(gpus) + ": a node of " +
+                                       topology.name + " has " + counted(node.gpus, "GPU") +
+                                       "; use fewer, or describe the node in a topology file");
+  ResizedNodes resized;
+  if (gpus != node.gpus) {
+    const JsonValue root = open_part(name, library, &Library::topology_file),
+                    stated = *root.member("node");
+    resized.changes.push_back("topology.name=" + topology.name + " with " + counted(gpus, "GPU") +
+                              " per node");
+    for (const std::string key : {"smaller_boxes", "description"})
+      if (root.member(key)) resized.changes.push_back("topology." + key + "=null");
+    for (const auto& [key, value] : members_of_box(node, gpus))
+      if (stated.member(key) && !key.starts_with("nic"))
+        resized.changes.push_back("topology.node." + key + "=" + (value.empty() ? "null" : value));
+    // The GPUs keep their share of the NICs, which must divide them.
+    if (node.nics > 0)
+      resized.changes.push_back(
+          "topology.node.nics=" +
+          std::to_string(std::gcd(gpus, std::max<std::int64_t>(1, node.nics * gpus / node.gpus))));
+  }
+  if (node.nics > 0) return resized;
+  resized.changes.insert(resized.changes.end(), {"topology.num_nodes=64", "topology.node.nics=1",
+                                                 "topology.node.nic_bandwidth=10 Gb/s",
+                                                 "topology.fabric={\"kind\": \"single_switch\"}"});
+  if (topology.network_profile.starts_with("nccl"))
+    resized.changes.emplace_back("topology.network_profile=nccl-tcp");
+  resized.assumption = "assumed: 10 Gb/s Ethernet between nodes, because " + topology.name +
+                       " has no network; topology.node.nic_bandwidth changes that";
+  return resized;
 }
 
 }  // namespace stepcast

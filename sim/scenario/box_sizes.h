@@ -16,6 +16,16 @@ std::vector<std::string> smaller_box_names(const std::string& file);
 
 /// Returns the topology of the smaller box `name`, or nothing if no file of the library declares
 /// it. The box is one node of that file without NICs, with a share of its host's memory and power.
+/// The server of a PCIe card also provides the boxes with 1 and 8 GPUs.
 std::optional<JsonDocument> find_smaller_box(const std::string& name, const Library& library);
+
+struct ResizedNodes {
+  std::vector<std::string> changes;  ///< overrides of a scenario with that topology
+  std::string assumption;            ///< may be empty
+};
+
+/// Gives each node of the topology `name` `gpus` GPUs, with their share of the host and the NICs. A
+/// single server becomes a cluster on Ethernet. Throws Error if the nodes differ or are too small.
+ResizedNodes resized_nodes(const std::string& name, std::int64_t gpus, const Library& library);
 
 }  // namespace stepcast

@@ -53,7 +53,7 @@ constexpr GpuVariant kGpuVariants[] = {{"v100", "sxm", 32, "dgx1-v100-32g"},
                                        {"pro6000", "pcie", 96, "rtx-pro-6000-8"}};
 
 constexpr std::string_view kBrandWords =
-    "nvidia amd tesla geforce rtx instinct radeon gpu gpus tensor matrix core hopper ampere "
+    "nvidia amd tesla geforce rtx gtx instinct radeon gpu gpus tensor matrix core hopper ampere "
     "blackwell grace superchip edition hbm hbm2 hbm2e hbm3 hbm3e gddr6 gddr6x gddr7 vram";
 constexpr std::string_view kMachineWords = "hgx dgx node server";
 constexpr std::string_view kOtherProductWords =
@@ -90,7 +90,9 @@ std::vector<std::string> gpu_name_words(const std::string& text) {
     const std::string last = words.empty() ? "" : words.back();
     const bool follows_number = is_digits(last) && !is_gpu_model(last);
     if ((follows_number && is_listed(word, "g gb gib x gpu gpus")) ||
-        (last == "x" && is_digits(word)) || (!last.empty() && is_listed(word, "ti super")) ||
+        (last == "x" && is_digits(word)) ||
+        (is_listed(last, "a b h l t v gb gh mi") && is_gpu_model(last + word)) ||
+        (!last.empty() && is_listed(word, "ti super")) ||
         is_listed(last + "+" + word, "*pro+6000 pci+e max+q ada+lovelace"))
       words.back() += word;
     else
@@ -100,7 +102,7 @@ std::vector<std::string> gpu_name_words(const std::string& text) {
 }
 
 /// Adds the meaning of `piece` to `name`, or returns false if it has none.
-bool read_piece(std::string_view piece, GpuName& name) {
+bool read_piece(std::string_view piece, DescribedGpu& name) {
   const std::size_t digits = std::min(piece.find_first_not_of("0123456789"), piece.size());
   const std::int64_t number = whole_number(piece.substr(0, digits));
   const std::string_view unit = piece.substr(digits);
@@ -126,21 +128,26 @@ bool read_piece(std::string_view piece, GpuName& name) {
 }
 
 /// Reads a word that may consist of several pieces, such as "8xa100sxm80gb", longest piece first.
-bool read_word(std::string_view word, GpuName& name) {
+bool read_word(std::string_view word, DescribedGpu& name) {
   constexpr std::size_t kLongestWord = 40;
   if (word.empty()) return true;
-  for (std::size_t size = word.size(); size > 0 && word.size() <= kLongestWord; --size)
-    if (GpuName longer = name;
-        read_piece(word.substr(0, size), longer) && read_word(word.substr(size), longer)) {
+  for (std::size_t size = word.size(); size > 0 && word.size() <= kLongestWord; --size) {
+    const std::string_view piece = word.substr(0, size), rest = word.substr(size);
+    // Only a model may end within a run of digits: "sxm141gb" is not "sxm1" and "41gb".
+    if (is_digits(piece.substr(size - 1)) && is_digits(rest.substr(0, 1)) && !is_gpu_model(piece))
+      continue;
+    if (DescribedGpu longer = name; read_piece(piece, longer) && read_word(rest, longer)) {
       name = std::move(longer);
       return true;
     }
+  }
   return false;
 }
 
 /// Returns whether `words[i]` describes another part of the server, as in "2x Xeon", "512GB RAM",
 /// "8x400G" and "PCIe x16".
-bool describes_host(const std::vector<std::string>& words, std::size_t i, const GpuName& name) {
+bool describes_host(const std::vector<std::string>& words, std::size_t i,
+                    const DescribedGpu& name) {
   const std::string& word = words[i];
   const std::string next = i + 1 < words.size() ? words[i + 1] : "";
   if (!is_digits(word.substr(0, 1))) return word == "x16" && name.form == "pcie";
@@ -151,14 +158,14 @@ bool describes_host(const std::vector<std::string>& words, std::size_t i, const 
 
 /// Returns whether the stated sizes are those of one GPU, or also of `count` GPUs. Vendors state
 /// the installed or the usable memory, which differ by up to a tenth.
-bool has_memory(const GpuName& name, int gigabytes, std::int64_t count) {
+bool has_memory(const DescribedGpu& name, int gigabytes, std::int64_t count) {
   return std::ranges::all_of(name.memory, [&](double stated) {
     return std::abs(stated / gigabytes - 1) < 0.1 ||
            std::abs(stated / gigabytes / static_cast<double>(count) - 1) < 0.1;
   });
 }
 
-std::string cluster_of_geforce(const GpuName& name) {
+std::string cluster_of_geforce(const DescribedGpu& name) {
   for (const double stated : name.memory) {
     const auto is_size = [&](double size) {
       return !geforce_card(name.model + std::to_string(std::lround(size)) + "gb").single.empty();
@@ -172,10 +179,16 @@ std::string cluster_of_geforce(const GpuName& name) {
 
 }  // namespace
 
-GpuName read_gpu_name(const std::string& text) {
-  GpuName name;
+DescribedGpu read_gpu_name(const std::string& text) {
+  DescribedGpu name;
   const std::vector<std::string> words = gpu_name_words(text);
   for (std::size_t i = 0; i < words.size(); ++i) {
+    // Instance types such as "L40S-2-48G" have the count between the model and the memory.
+    if (!name.model.empty() && name.count == 0 && is_listed(words[i], "1 2 4 8") &&
+        i + 1 < words.size() && is_listed(words[i + 1], "*0g *4g *8g")) {
+      name.count = whole_number(words[i]);
+      continue;
+    }
     if (!describes_host(words, i, name) && read_word(words[i], name)) continue;
     name.has_unknown_words = true;
     name.is_other_product |=
@@ -186,7 +199,7 @@ GpuName read_gpu_name(const std::string& text) {
   return name;
 }
 
-std::string cluster_of(const GpuName& name) {
+std::string cluster_of(const DescribedGpu& name) {
   if (name.model.empty() || name.is_other_product) return "";
   if (is_digits(name.model.substr(0, 1))) return cluster_of_geforce(name);
   const std::int64_t in_all = name.count > 0 ? name.count : name.is_machine ? 8 : 1;
@@ -198,13 +211,23 @@ std::string cluster_of(const GpuName& name) {
   return "";
 }
 
-bool is_card(const GpuName& name) {
+bool is_card(const DescribedGpu& name) {
   return !name.model.empty() && std::ranges::none_of(kGpuVariants, [&](const GpuVariant& row) {
     return is_listed(name.model, row.models) && row.forms != "pcie";
   });
 }
 
-std::string variants_of(const GpuName& name) {
+std::string machine_of(const DescribedGpu& name, std::int64_t gpus) {
+  std::string cluster = cluster_of(name);
+  if (cluster.empty() || !is_card(name)) return cluster;
+  if (is_digits(name.model.substr(0, 1))) return machine_of_cards(geforce_card(name.model), gpus);
+  // The name of a card's server ends in its number of GPUs.
+  const std::size_t size = cluster.rfind('-') + 1;
+  if (gpus > 1 && gpus <= whole_number(cluster.substr(size))) return cluster;
+  return cluster.substr(0, size) + (gpus > 1 ? "8" : "1");
+}
+
+std::string variants_of(const DescribedGpu& name) {
   std::string list;
   for (const GpuVariant& row : kGpuVariants)
     if (is_listed(name.model, row.models))

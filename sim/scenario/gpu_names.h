@@ -7,7 +7,7 @@
 
 namespace stepcast {
 
-struct GpuName {
+struct DescribedGpu {
   std::string model;                ///< such as "h100" or "4060ti"; empty: no known model is named
   std::string form;                 ///< "sxm", "pcie" or "nvl"; empty: not stated
   std::vector<double> memory = {};  ///< each stated size in GB, of one GPU or of all
@@ -17,17 +17,21 @@ struct GpuName {
   bool has_unknown_words = false;
 };
 
-GpuName read_gpu_name(const std::string& text);
+DescribedGpu read_gpu_name(const std::string& text);
 
 /// Returns the usual shipped cluster of the GPU, or "" if no shipped GPU has the model, the form
 /// factor and the memory. The most common variant fills in what `name` leaves open.
-std::string cluster_of(const GpuName& name);
+std::string cluster_of(const DescribedGpu& name);
 
 /// Returns whether the model is sold only as a PCIe card, so that its name means one GPU. The name
 /// of any other model means a node.
-bool is_card(const GpuName& name);
+bool is_card(const DescribedGpu& name);
+
+/// Returns the name of the topology for `gpus` such GPUs. For a card, that is a machine with one,
+/// its usual server, or one with up to 8 if the usual server has too few.
+std::string machine_of(const DescribedGpu& name, std::int64_t gpus);
 
 /// Returns the shipped variants of a data-center model, as in "SXM 80 GB, PCIe 80 GB", or "".
-std::string variants_of(const GpuName& name);
+std::string variants_of(const DescribedGpu& name);
 
 }  // namespace stepcast

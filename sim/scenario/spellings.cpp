@@ -5,6 +5,7 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
+#include "sim/base/words.h"
 #include "sim/scenario/checkpoint_names.h"
 #include "sim/scenario/gpu_names.h"
 
@@ -39,8 +40,18 @@ constexpr Alias kTopologyAliases[] = {{"p4d.24xlarge", "aws-p4d"},
 /// Returns the usual cluster of the GPU or the instance type `name`, or "".
 std::string cluster_of_gpu(const std::string& name) {
   if (std::string instance = topology_of_instance(name); !instance.empty()) return instance;
-  const GpuName gpu = read_gpu_name(name);
+  const DescribedGpu gpu = read_gpu_name(name);
   return gpu.has_unknown_words || gpu.count > 0 ? "" : cluster_of(gpu);
+}
+
+/// Returns the GPU that `name` is, which has no model if `name` is a file or has other words.
+DescribedGpu gpu_named(const std::string& name, const Library& library) {
+  std::error_code failed;
+  if (is_path(name) || name.starts_with('{') || has_control_characters(name)) return {};
+  DescribedGpu gpu = read_gpu_name(name);
+  const bool is_gpu = !gpu.has_unknown_words && !cluster_of(gpu).empty() &&
+                      !std::filesystem::exists(library.topology_file(name), failed);
+  return is_gpu ? gpu : DescribedGpu{};
 }
 
 /// Returns the model that `name` is on the Hub, or "". A derived or quantized checkpoint needs an
@@ -58,7 +69,7 @@ std::string meant_by(const std::string& name, const Library& library, ShippedFil
   for (const auto& [known, file] : shipped_files(library, kind))
     if (lower_case(known) == lower) return known;
   if (kind == &Library::model_file) return model_meant_by(name, library);
-  // A scenario states its number of GPUs, so a server suits any. See also machine_of_cards().
+  // A scenario states its number of GPUs, so a server suits any. See also machine_for().
   if (kind == &Library::topology_file) return cluster_of_gpu(name);
   if (kind == &Library::device_file)
     if (const std::string cluster = cluster_of_gpu(name); !cluster.empty())
@@ -93,7 +104,33 @@ std::string library_name(const std::string& name, const Library& library, Shippe
   const std::string own = (std::filesystem::path(folder) / name).string();
   if (is_path(name) && (exists(own) || exists(own + ".json"))) return name;
   const std::string meant = meant_by(name, library, kind);
+  if (const DescribedGpu gpu = gpu_named(name, library);
+      meant.empty() && gpu.count > 0 && kind == &Library::topology_file)
+    return machine_of(gpu, gpu.count);
   return !meant.empty() && exists((library.*kind)(meant)) ? meant : name;
+}
+
+CountedCluster counted_cluster(const std::string& name, const Library& library) {
+  if (const DescribedGpu gpu = gpu_named(name, library); gpu.count > 0)
+    return {machine_of(gpu, gpu.count), gpu.count};
+  // In "4090x2" the count comes last, and "7900xtx" has none.
+  const std::size_t x = name.find_first_not_of("0123456789");
+  std::error_code failed;
+  if (x == 0 || x > 3 || (name[x] != 'x' && name[x] != 'X') || is_path(name) ||
+      std::filesystem::exists(library.topology_file(name), failed))
+    return {name};
+  return {name.substr(x + 1), number_of<std::int64_t>(name.substr(0, x)).value_or(0)};
+}
+
+std::string machine_for(const std::string& name, std::int64_t gpus, const Library& library) {
+  const DescribedGpu gpu = gpu_named(name, library);
+  return is_card(gpu) ? machine_of(gpu, gpus) : name;
+}
+
+std::string cluster_with_room(const std::string& name, std::int64_t gpus, const Library& library) {
+  const DescribedGpu gpu = gpu_named(name, library);
+  const bool is_larger = gpus > 1 && gpu.count == 0 && machine_of(gpu, gpus) != cluster_of(gpu);
+  return is_larger ? machine_of(gpu, gpus) : name;
 }
 
 std::string usual_topology_of(const std::string& device, const Library& library) {

@@ -1,6 +1,7 @@
 // The other names by which users know the files of the library.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 #include "sim/scenario/resolve.h"
@@ -12,6 +13,21 @@ namespace stepcast {
 /// `name` itself if it is none of these, or if it is a path that exists in `folder`.
 std::string library_name(const std::string& name, const Library& library, ShippedFile kind,
                          const std::string& folder = "");
+
+struct CountedCluster {
+  std::string cluster;
+  std::int64_t gpus = 0;  ///< 0: the name has no count, and `cluster` is that name
+};
+
+/// Returns the machine and the count of a name such as "4x3090", "H100 x8" or "16xaws-p5".
+CountedCluster counted_cluster(const std::string& name, const Library& library);
+
+/// Returns the shipped machine with `gpus` cards, if `name` is that of a PCIe card such as "t4" or
+/// "4090". Returns any other name unchanged.
+std::string machine_for(const std::string& name, std::int64_t gpus, const Library& library);
+
+/// Returns `name`, unless `gpus` cards of that name need a larger machine than the usual one.
+std::string cluster_with_room(const std::string& name, std::int64_t gpus, const Library& library);
 
 /// Returns the shipped topology of a cloud's instance type, or "". The type may also be named with
 /// its provider ("aws-p5.48xlarge"), or by its short name alone ("p5").

@@ -13,6 +13,7 @@
 #include "sim/interop/verl/verl_import.h"
 #include "sim/model/huggingface/quantization.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/cluster_names.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/import_cluster.h"
 
@@ -26,7 +27,7 @@ struct ImportArguments {
   FabricOptions fabric;
   std::vector<std::string> variables;  ///< "NAME=VALUE"
   std::string log_file;
-  std::int64_t run = 0;
+  std::int64_t run = 0, gpus_per_node = 0;
 };
 
 template <NodeSketch (*read)(const std::string& text, const std::string& file)>
@@ -191,8 +192,8 @@ void refuse_useless_options(const Format& format, const Options& options) {
       require(is_fine_tuning, "fine-tuning runs");
     else if (option.names == "--run")
       require(format.name == kVerlFormat, "scripts of verl");
-    else if (is_one_of(option.names, {"--topology", "--gpus", "--set", "--model", "--seq-len",
-                                      "--accept", "--log"}))
+    else if (is_one_of(option.names, {"--topology", "--gpus", "--gpus-per-node", "--set", "--model",
+                                      "--seq-len", "--accept", "--log"}))
       require(is_fine_tuning || format.about == Subject::kRun, "runs");
     else
       require(format.about == Subject::kNode, "nodes");
@@ -229,7 +230,10 @@ int import_files(ImportArguments arguments, const Options& options) {
   if (arguments.options.name.empty() && arguments.output != "-" &&
       (format.about == Subject::kNode || format.about == Subject::kFabric))
     arguments.options.name = std::filesystem::path(arguments.output).stem();
-  write_output(arguments.output, format.text(arguments, find_library()));
+  const Library library = find_library();
+  if (std::string& topology = arguments.input.options.topology; !topology.empty())
+    topology = with_gpus_per_node(topology, arguments.gpus_per_node, library);
+  write_output(arguments.output, format.text(arguments, library));
   return 0;
 }
 
@@ -297,6 +301,7 @@ void add_import(Options& options, std::function<int()>& run) {
       .add("--gpus", input.options.num_gpus,
            "for a run: number of GPUs, if the file does not give it")
       .between(1, 1 << 24);
+  declare_gpus_per_node(options, arguments->gpus_per_node);
   options
       .add("--set", arguments->variables,
            "for a run: set a variable or argument of its script (NNODES=16, 1=7B), a flag "

@@ -19,6 +19,7 @@
 #include "tools/cli/capture/user_command.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/answer.h"
+#include "tools/cli/common/cluster_names.h"
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/output_arguments.h"
 #include "tools/cli/common/progress.h"
@@ -30,7 +31,8 @@ struct CaptureArguments : FormatArguments {
   std::string script, topology, output;
   std::vector<std::string> command;
   CaptureRecipe recipe;
-  std::int64_t gpus = 0, tokens_per_step = 0, samples_per_step = 0, measured_steps = 0;
+  std::int64_t gpus = 0, gpus_per_node = 0, tokens_per_step = 0, samples_per_step = 0,
+               measured_steps = 0;
   bool closes_network = false;
 };
 
@@ -126,6 +128,7 @@ int capture_command(CaptureArguments arguments) {
   if (arguments.output == "-")
     throw Error(ErrorKind::kUsage, "--output needs a file, since the record is written beside it");
   const Library library = find_library();
+  arguments.topology = with_gpus_per_node(arguments.topology, arguments.gpus_per_node, library);
   const Topology topology =
       named_by("--topology", [&] { return load_topology(arguments.topology, library); });
   const std::filesystem::path record =
@@ -187,6 +190,7 @@ void add_capture(Options& options, std::function<int()>& run) {
       .add("--gpus", arguments->gpus,
            "number of GPUs, each with one rank (default: what the command starts, or 1)")
       .between(1, 1'000'000);
+  declare_gpus_per_node(options, arguments->gpus_per_node);
   options
       .add("-o,--output", arguments->output,
            "the scenario to write; NAME.json gets the record NAME.capture.gz beside it")

@@ -6,6 +6,7 @@
 
 #include "sim/base/nearest_name.h"
 #include "sim/base/plain_text.h"
+#include "tools/cli/common/cluster_names.h"
 
 namespace stepcast::cli {
 namespace {
@@ -56,25 +57,6 @@ std::string option_advice(const Command& command, const std::string& name) {
   return meant ? "did you mean " + *meant + "?" : "";
 }
 
-/// Replaces the topology "8xh100" by "h100" and --gpus 8, unless the GPUs are given otherwise.
-void split_counted_topology(std::vector<std::string>& words) {
-  const auto end = std::ranges::find(words, "--");
-  const auto find = [&](std::string_view names) {
-    return std::find_if(words.begin(), end,
-                        [&](const std::string& word) { return is_listed(word, names); });
-  };
-  const auto flag = find("--topology --cluster");
-  if (end - flag < 2 || find("--gpus* --nodes* --nnodes* --num-nodes*") != end) return;
-  const std::string name = flag[1];
-  const std::size_t x = name.find_first_not_of("0123456789");
-  // In "4090x2" the count comes last, and "7900xtx" has none.
-  if (x == 0 || x > 3 || (name[x] != 'x' && name[x] != 'X') || name.ends_with(".json") ||
-      name.find('/') != std::string::npos)
-    return;
-  flag[1] = name.substr(x + 1);
-  words.insert(flag + 2, {"--gpus", name.substr(0, x)});
-}
-
 }  // namespace
 
 std::vector<std::string> respelled(std::vector<std::string> words,
@@ -100,8 +82,7 @@ std::vector<std::string> respelled(std::vector<std::string> words,
     if (option) *word = name + value;
     waiting = option && !option->is_flag() && (value.empty() || option->repeats) ? option : nullptr;
   }
-  if (option_named(*command, "--nodes") && option_named(*command, "--cluster"))
-    split_counted_topology(words);
+  spell_out_cluster(words, *command);
   return words;
 }
 

@@ -15,7 +15,9 @@
 #include "sim/base/text_encoding.h"
 #include "sim/question/measurements.h"
 #include "sim/scenario/references.h"
+#include "sim/scenario/spellings.h"
 #include "sim/topology/network_kinds.h"
+#include "tools/cli/common/cluster_names.h"
 #include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
@@ -67,8 +69,8 @@ std::string sequence_count(const std::string& count) {
 constexpr FieldFlag kQuestionFlags[] = {
     {"--model", "model", "a shipped or Hugging Face name, a dense size such as 20b, or a file",
      "models"},
-    {"--topology,--cluster", "topology", "a GPU such as h100 or 4090, a shipped cluster or a file",
-     "topologies"},
+    {"--topology,--cluster", "topology",
+     "a GPU such as h100 or 2x4090, a shipped cluster or a file", "topologies"},
     {"--stack", "stack", "the software (default: megatron-core; to fine-tune, transformers)",
      "stacks"},
     {"--global-batch-size", "training.global_batch_size",
@@ -258,6 +260,7 @@ void ScenarioArguments::declare(Options& options, const std::string& help) {
       .between(1, 1'000'000)
       .in_group(kJobGroup)
       .changes_scenario();
+  declare_gpus_per_node(options, gpus_per_node_).in_group(kJobGroup).changes_scenario();
   options
       .add("--network", network_, "replace the topology's network by one such as ethernet or efa")
       .in_group(kJobGroup)
@@ -347,7 +350,7 @@ bool ScenarioArguments::changes_cluster() const {
     return is_listed(change.substr(0, change.find_first_of(".=[")),
                      "topology prices placement device_profile network_profile");
   };
-  return !question_.measured.empty() || !network_.empty() ||
+  return !question_.measured.empty() || !network_.empty() || gpus_per_node_ > 0 ||
          std::ranges::any_of(changes_of_flags(), is_of_cluster) ||
          std::ranges::any_of(question_.sets, is_of_cluster);
 }
@@ -389,25 +392,37 @@ Changes ScenarioArguments::changes_of_flags() const {
   return all;
 }
 
-Topology ScenarioArguments::topology_for(const std::string& flag, const Library& library) const {
+std::string ScenarioArguments::topology_for(const std::string& flag, const Library& library) const {
   if (leaves_open("topology"))
     throw Error(ErrorKind::kUsage, flag + " needs one cluster; add --topology");
   Changes changes = changes_of_flags();
   changes.insert(changes.end(), question_.sets.begin(), question_.sets.end());
   std::erase_if(changes, [](const std::string& change) { return !change.starts_with("topology"); });
-  return load_topology(topology_argument({name().empty() ? "{}" : name(), changes}, library),
-                       library);
+  return topology_argument({name().empty() ? "{}" : name(), changes}, library);
 }
 
 std::int64_t ScenarioArguments::gpus_of_nodes(const Library& library) const {
-  return nodes_ == 0 ? 0 : nodes_ * topology_for("--nodes", library).node.gpus;
+  if (nodes_ == 0 || gpus_per_node_ > 0) return nodes_ * gpus_per_node_;
+  return nodes_ * load_topology(topology_for("--nodes", library), library).node.gpus;
+}
+
+ResizedNodes ScenarioArguments::resized(const Library& library) const {
+  if (gpus_per_node_ == 0) return {};
+  const std::string topology = topology_for("--gpus-per-node", library);
+  ResizedNodes nodes = resized_nodes(topology, gpus_per_node_, library);
+  // The changes suit this machine, so no other may be chosen for a card.
+  if (const std::string machine = library_name(topology, library, &Library::topology_file);
+      machine != topology)
+    nodes.changes.insert(nodes.changes.begin(), "topology=" + machine);
+  return nodes;
 }
 
 Changes ScenarioArguments::changes_of_cluster_flags(const Library& library) const {
-  Changes changes;
+  Changes changes = resized(library).changes;
   if (!network_.empty())
-    changes = network_changes(network_kind_named(network_, "--network"),
-                              topology_for("--network", library));
+    std::ranges::move(network_changes(network_kind_named(network_, "--network"),
+                                      load_topology(topology_for("--network", library), library)),
+                      std::back_inserter(changes));
   if (nodes_ == 0) return changes;
   if (sets("num_gpus")) throw Error(ErrorKind::kUsage, "give --nodes or --gpus, not both");
   changes.push_back("num_gpus=" + std::to_string(gpus_of_nodes(library)));
@@ -416,6 +431,8 @@ Changes ScenarioArguments::changes_of_cluster_flags(const Library& library) cons
 
 ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t num_gpus) const {
   ScenarioSource source = resolved(library, num_gpus);
+  if (std::string network = resized(library).assumption; !network.empty() && !is_quiet_)
+    assume_aloud(source, std::move(network));
   if (!batch_size_.empty() && !is_quiet_)
     assume_aloud(source, std::string("taking --batch-size as ") +
                              (is_fine_tuning(changes_of_flags()) ? "--mbs, the batch of one GPU"

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "sim/question/workload.h"
+#include "sim/scenario/box_sizes.h"
 #include "sim/scenario/scenario.h"
 #include "sim/search/plan_pattern.h"
 #include "tools/cli/common/options.h"
@@ -104,7 +105,8 @@ class ScenarioArguments {
   Changes changes_of_flags() const;
   /// Returns the changes of --nodes and --network, which depend on the topology.
   Changes changes_of_cluster_flags(const Library& library) const;
-  Topology topology_for(const std::string& flag, const Library& library) const;
+  ResizedNodes resized(const Library& library) const;
+  std::string topology_for(const std::string& flag, const Library& library) const;
   ScenarioSource resolved(const Library& library, std::int64_t num_gpus) const;
 
   /// Copies share the data sets, which live as long as the command's arguments.
@@ -112,7 +114,7 @@ class ScenarioArguments {
   std::deque<FlagValue> flags_;  ///< The options point into it.
   std::optional<double> tokens_;
   std::string batch_size_, network_;
-  std::int64_t nodes_ = 0;
+  std::int64_t nodes_ = 0, gpus_per_node_ = 0;
   bool is_quiet_ = false, fixes_plan_ = false;
 };
 

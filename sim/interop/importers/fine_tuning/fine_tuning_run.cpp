@@ -13,7 +13,7 @@
 #include "sim/interop/importers/fine_tuning/image_settings.h"
 #include "sim/interop/importers/fine_tuning/logged_lengths.h"
 #include "sim/interop/settings/settings.h"
-#include "sim/scenario/geforce_cards.h"
+#include "sim/scenario/spellings.h"
 
 namespace stepcast {
 namespace {
@@ -43,7 +43,7 @@ void finish_gpus(FineTune& tune) {
   FrameworkRun& run = tune.run;
   if (run.num_gpus == 0 && tune.options.num_gpus == 0) run.num_gpus = logged_gpus(tune);
   const bool is_open = run.num_gpus == 0 && tune.options.num_gpus == 0;
-  if (is_open && !geforce_card(tune.options.topology).single.empty()) {
+  if (is_open && machine_for(tune.options.topology, 1, tune.library) != tune.options.topology) {
     tune.assume("the run has one GPU; --gpus changes that");
     run.num_gpus = 1;
   } else if (is_open) {

@@ -1,0 +1,143 @@
+#include "tools/cli/common/cluster_names.h"
+
+#include <algorithm>
+#include <cstdio>
+#include <optional>
+
+#include "sim/base/named_by.h"
+#include "sim/base/plain_text.h"
+#include "sim/base/text/text_wrap.h"
+#include "sim/base/words.h"
+#include "sim/question/measurements.h"
+#include "sim/scenario/box_sizes.h"
+#include "sim/scenario/spellings.h"
+
+namespace stepcast::cli {
+namespace {
+
+/// The words of a command line before "--".
+class TypedWords {
+ public:
+  TypedWords(std::vector<std::string>& words, const Command& command)
+      : words_(words), command_(command) {}
+
+  bool takes(std::string_view flag) const {
+    return std::ranges::any_of(command_.options.all(), [&](const Option& option) {
+      return std::ranges::count(option.words(), flag) > 0;
+    });
+  }
+
+  /// Returns the value of one of `flags`, a list for is_listed().
+  std::optional<std::string> text_of(std::string_view flags) const {
+    for (auto word = words_.begin() + 2; word != end(); ++word) {
+      const std::size_t equals = word->find('=');
+      if (!is_listed(word->substr(0, equals), flags)) continue;
+      return equals != std::string::npos ? word->substr(equals + 1)
+             : word + 1 != end()         ? word[1]
+                                         : "";
+    }
+    return std::nullopt;
+  }
+
+  /// Returns the same value as a word that can be replaced, or null. Splits "--flag=value".
+  std::string* value_of(std::string_view flags) {
+    for (auto word = words_.begin() + 2; word != end(); ++word) {
+      const std::size_t equals = word->find('=');
+      if (!is_listed(word->substr(0, equals), flags)) continue;
+      if (equals == std::string::npos) return word + 1 != end() ? &word[1] : nullptr;
+      std::string value = word->substr(equals + 1);
+      word->erase(equals);
+      return &*words_.insert(word + 1, std::move(value));
+    }
+    return nullptr;
+  }
+
+  /// Returns the word that names the cluster, or null. `topology` and `collective` take it by
+  /// position.
+  std::string* cluster() {
+    if (takes("--topology")) return value_of("--topology --cluster");
+    if (!is_listed(command_.name, "topology collective")) return nullptr;
+    for (auto word = words_.begin() + 2; word != end(); ++word) {
+      if (!word->starts_with('-')) return &*word;
+      for (const Option& option : command_.options.all())
+        if (std::ranges::count(option.words(), *word) > 0 && !option.is_flag() &&
+            word + 1 != end()) {
+          ++word;
+          break;
+        }
+    }
+    return nullptr;
+  }
+
+  void add(const std::string& flag, std::int64_t value) {
+    if (takes(flag) && !text_of(flag)) words_.insert(end(), {flag, std::to_string(value)});
+  }
+
+ private:
+  std::vector<std::string>::iterator end() const { return std::ranges::find(words_, "--"); }
+
+  std::vector<std::string>& words_;
+  const Command& command_;
+};
+
+/// Returns the largest number in a value of --gpus such as "4,8", or 0.
+std::int64_t largest_count(const std::string& text) {
+  std::int64_t largest = 0;
+  for (const std::string& count : split_at(text, ","))
+    largest = std::max(largest, number_of<std::int64_t>(count).value_or(0));
+  return largest;
+}
+
+}  // namespace
+
+void spell_out_cluster(std::vector<std::string>& words, const Command& command) {
+  constexpr std::int64_t kUsualNodeGpus = 8;
+  TypedWords typed(words, command);
+  if (!typed.takes("--gpus")) return;
+  const bool has_gpus = typed.text_of("--gpus").has_value();
+  const bool has_nodes = typed.text_of("--nodes --nnodes --num-nodes").has_value();
+  const bool has_changes = typed.text_of("--set --gpus-per-node").has_value();
+  const std::int64_t gpus = largest_count(typed.text_of("--gpus").value_or(""));
+  if (std::string* const list = typed.value_of("--topologies");
+      list != nullptr && gpus > 1 && !list->starts_with('{')) {
+    std::string names;
+    for (const std::string& name : split_at(*list, ","))
+      names += (names.empty() ? "" : ",") + cluster_with_room(name, gpus, find_library());
+    *list = names;
+  }
+  std::string* const name = typed.cluster();
+  if (name == nullptr) return;
+  const Library library = find_library();
+  const auto [cluster, count] = counted_cluster(*name, library);
+  if (count == 0) {
+    // Commands with a scenario choose the machine later, when they know the plan.
+    const bool shows_one = command.name == "topology" && gpus <= 1 && !has_changes;
+    *name = shows_one ? machine_for(*name, 1, library) : cluster_with_room(*name, gpus, library);
+  } else if (!has_gpus && !has_nodes) {
+    *name = cluster;
+    typed.add("--gpus", count);
+  } else {
+    // Beside a number of nodes or of more GPUs, the count is that of a node.
+    const std::string server = machine_for(*name, std::max<std::int64_t>(count, 2), library);
+    *name = server == *name ? cluster : server;
+    if (count <= kUsualNodeGpus && (has_nodes || gpus > count)) typed.add("--gpus-per-node", count);
+  }
+}
+
+std::string with_gpus_per_node(const std::string& topology, std::int64_t gpus_per_node,
+                               const Library& library) {
+  if (gpus_per_node == 0) return topology;
+  auto [changes, assumption] =
+      named_by("--topology", [&] { return resized_nodes(topology, gpus_per_node, library); });
+  if (!assumption.empty()) std::fputs(wrap_text(assumption, 0).c_str(), stderr);
+  changes.insert(changes.begin(), "topology=" + topology);
+  return topology_argument({"{}", changes}, library);
+}
+
+Option& declare_gpus_per_node(Options& options, std::int64_t& gpus_per_node) {
+  return options
+      .add("--gpus-per-node", gpus_per_node, "GPUs in each node (default: as in the topology)")
+      .between(1, 1024);
+}
+
+}  // namespace stepcast::cli
