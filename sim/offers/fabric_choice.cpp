@@ -4,24 +4,10 @@
 #include <tuple>
 #include <utility>
 
-#include "sim/offers/run_pricing.h"
+#include "sim/report/owned_cost.h"
 
 namespace stepcast {
 namespace {
-
-/// Returns what owning hardware costs per hour, without electricity.
-DollarsPerHour cost_of_owning(Dollars price) {
-  Ownership terms = kUsualOwnership;
-  terms.capital = price;
-  terms.gpus_per_node = 1;
-  return owned_hour(terms).all();
-}
-
-/// Where a topology states only hourly prices, the purchase price is the one that costs as much.
-Dollars network_price(const Switchgear& gear) {
-  if (!gear.is_purchase_assumed || gear.price == DollarsPerHour{}) return gear.purchase;
-  return Dollars(gear.price / cost_of_owning(Dollars(1)));
-}
 
 Dollars known_server_price(const FabricCandidate& candidate,
                            const std::vector<FabricCandidate>& all) {
@@ -42,14 +28,14 @@ PricedFabric priced_fabric(FabricCandidate candidate) {
   const FabricCandidate& of = fabric.candidate;
   if (!of.report) return fabric;
   fabric.gear = count_switchgear(of.topology, of.num_gpus);
-  fabric.network_price = of.quoted_price.value_or(network_price(fabric.gear));
+  fabric.network_price = of.quoted_price.value_or(network_purchase(fabric.gear));
   fabric.server_price =
       of.server_price_per_gpu *
       static_cast<double>(of.report->num_nodes * of.topology.node.installed_gpus());
   if (fabric.server_price > Dollars(0))
-    fabric.owned_cost = cost_of_owning(fabric.server_price + fabric.network_price) *
-                            time_per_trillion_tokens(*of.report) +
-                        of.report->electricity_per_step * of.report->steps_per_trillion_tokens;
+    fabric.owned_cost = cost_of_owning(
+        fabric.server_price + fabric.network_price, time_per_trillion_tokens(*of.report),
+        of.report->electricity_per_step * of.report->steps_per_trillion_tokens);
   return fabric;
 }
 

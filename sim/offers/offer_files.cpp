@@ -14,7 +14,9 @@
 #include "sim/base/text/file_extension.h"
 #include "sim/base/text_encoding.h"
 #include "sim/offers/price_lists.h"
+#include "sim/report/owned_cost.h"
 #include "sim/scenario/resolve.h"
+#include "sim/scenario/spellings.h"
 #include "sim/topology/switchgear.h"
 
 namespace stepcast {
@@ -121,6 +123,15 @@ std::vector<Offer> offers_of_table(const std::string& path, const Library& libra
   return offers;
 }
 
+/// Makes `offer` that of owned GPUs, if `topology` has a purchase price and no rent.
+void price_as_owned(const Topology& topology, Offer& offer) {
+  const Dollars per_gpu = purchase_per_owned_gpu(topology, topology.num_gpus());
+  if (per_gpu == Dollars(0)) return;
+  offer.term = Term::kOwned;
+  offer.ownership = kUsualOwnership;
+  offer.ownership->capital = per_gpu * static_cast<double>(topology.node.installed_gpus());
+}
+
 }  // namespace
 
 void require_topology_of(const Offer& offer, const Library& library) {
@@ -161,6 +172,7 @@ Offer offer_of_topology(const Topology& topology) {
     for (DollarsPerHour* price : {&offer.price, &offer.market_low, &offer.market_high})
       if (*price > DollarsPerHour{}) *price += network;
   }
+  price_as_owned(topology, offer);
   offer.valid_on = parse_date(facts.valid_on).value_or(offer.valid_on);
   offer.source = facts.source.empty() ? "no source is stated" : facts.source;
   return offer;
@@ -171,6 +183,11 @@ Offer offer_of_topology(const std::string& name_or_path, const Library& library)
   if (is_path(name_or_path) ||
       shipped_files(library, &Library::topology_file).contains(name_or_path))
     offer.topology = name_or_path;
+  if (const std::int64_t gpus = counted_cluster(name_or_path, library).gpus; gpus > 0) {
+    offer.name = name_or_path;
+    offer.max_gpus = gpus;
+    offer.has_fixed_size = true;
+  }
   return offer;
 }
 

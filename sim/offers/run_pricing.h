@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "sim/offers/compare_offers.h"
+#include "sim/report/owned_cost.h"
 
 namespace stepcast {
 
@@ -44,15 +45,6 @@ PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std
 /// time `step`. Does not set the chance, nor the index of the answer.
 PricedPlan priced_like(const OfferComparison& comparison, std::size_t offer,
                        const ClusterAnswer& answer, std::int64_t gpus, Seconds step);
-
-/// The assumed terms of a purchase for which the user has no offer.
-inline constexpr Ownership kUsualOwnership = {.capital = {},
-                                              .interest = 0.08,
-                                              .years = 4,
-                                              .resale = 0.1,
-                                              .operation = 0.06,
-                                              .power_per_gpu = {},
-                                              .electricity_price = {}};
 
 /// The purchase of the nodes that a choice would rent, on the terms kUsualOwnership.
 struct Purchase {

@@ -10,6 +10,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
 #include "sim/base/text/shown_unit.h"
+#include "sim/report/owned_cost.h"
 #include "sim/report/training_cost.h"
 #include "sim/topology/prices.h"
 
@@ -71,6 +72,9 @@ void add_run_line(Document& document, const Scenario& scenario, const Report& re
                     mean_rent(scenario.topology, scenario.num_gpus).value());
   if (cost.rent > Dollars(0) && report.idle_gpus > 0)
     text += ", with " + counted(report.idle_gpus, "idle GPU");
+  if (const auto owned = owned_cost(scenario, report))
+    text += " and " + money_text(money_of_training(scenario, report)) +
+            printed(" as owned, at %.2f USD per GPU hour", owned->per_gpu_hour.value());
   document.line(cost.amount, text);
 }
 

@@ -12,6 +12,7 @@
 #include "sim/report/evidence_report.h"
 #include "sim/report/facts_report.h"
 #include "sim/report/measured_report.h"
+#include "sim/report/owned_cost.h"
 #include "sim/report/report_text.h"
 #include "sim/report/step_answer.h"
 #include "sim/scenario/rank_placement.h"
@@ -171,7 +172,10 @@ void add_speed(Document& document, const Scenario& scenario, const Report& repor
 }
 
 /// "15.3 USD rent, 6.27 kWh, 0.627 USD electricity"; what has no price is left out.
-std::string bill(Dollars rent, Dollars network, Joules energy, Dollars electricity) {
+std::string bill(Dollars rent, Dollars network, Joules energy, Dollars electricity, Dollars owned) {
+  if (owned > Dollars(0))
+    return to_text(owned) + " as owned, " + to_text(energy) +
+           (electricity > Dollars(0) ? ", including " + to_text(electricity) + " electricity" : "");
   std::string text = rent > Dollars(0) ? to_text(rent) + " rent, " : "";
   if (network > Dollars(0)) text += to_text(network) + " network, ";
   text += to_text(energy);
@@ -180,6 +184,10 @@ std::string bill(Dollars rent, Dollars network, Joules energy, Dollars electrici
 
 std::string source_of_prices(const Scenario& scenario) {
   const Topology& topology = scenario.topology;
+  if (purchase_per_owned_gpu(topology, scenario.num_gpus) > Dollars(0))
+    return printed(
+        "owned: servers and network over %g years, with interest, operation and electricity",
+        kUsualOwnership.years);
   if (topology.price_per_gpu_hour == DollarsPerHour{} &&
       topology.electricity_price == DollarsPerJoule{})
     return "no prices given: set \"prices\" in the scenario";
@@ -188,10 +196,11 @@ std::string source_of_prices(const Scenario& scenario) {
   return scenario.own_prices ? "prices from the scenario" : "prices assumed: see the topology";
 }
 
-void add_money(Document& document, const Report& report) {
+void add_money(Document& document, const Scenario& scenario, const Report& report) {
+  const Dollars owned = owned_cost(scenario, report).value_or(OwnedCost{}).per_step;
   const auto bill_of = [&](double steps) {
     return bill(report.rent_per_step * steps, report.network_per_step * steps,
-                report.energy_per_step * steps, report.electricity_per_step * steps);
+                report.energy_per_step * steps, report.electricity_per_step * steps, owned * steps);
   };
   document.line("per step", bill_of(1), ", ");
   if (report.run || report.facts->tokens == 0) return;
@@ -228,7 +237,9 @@ void add_run(Document& document, const Scenario& scenario, const Report& report)
             count_text(run.tokens) + " " + report.facts->unit;
   document.line(label, parts, ", ");
   document.line(
-      "", bill(run.rent, run.network, run.energy, scenario.topology.electricity_price * run.energy),
+      "",
+      bill(run.rent, run.network, run.energy, scenario.topology.electricity_price * run.energy,
+           owned_cost(scenario, report).value_or(OwnedCost{}).run),
       ", ");
   if (run.between_failures < run.time)
     document.line("", "fails every " + duration_text(run.between_failures) + " (" +
@@ -274,7 +285,7 @@ void add_step_details(Document& document, const Scenario& scenario, const Report
                                 to_text(report.memory_capacity) + " per GPU");
   add_assumptions(document, report);
   add_speed(document, scenario, report);
-  add_money(document, report);
+  add_money(document, scenario, report);
   if (report.run) add_run(document, scenario, report);
   document.line("", "(" + source_of_prices(scenario) + ")");
   add_breakdown(document, report);

@@ -7,6 +7,7 @@
 #include "sim/report/evidence_report.h"
 #include "sim/report/facts_report.h"
 #include "sim/report/measured_report.h"
+#include "sim/report/owned_cost.h"
 #include "sim/scenario/rank_placement.h"
 
 namespace stepcast {
@@ -218,7 +219,9 @@ void write_memory(JsonWriter& json, const Report& report) {
   json.end_array();
 }
 
-void write_money(JsonWriter& json, const Report& report) {
+void write_money(JsonWriter& json, const Scenario& scenario, const Report& report) {
+  const auto owned = owned_cost(scenario, report);
+  if (owned) json.member("owned_cost_per_step_usd", owned->per_step.value());
   json.member("rent_per_step_usd", report.rent_per_step.value());
   json.member("network_per_step_usd", report.network_per_step.value());
   json.member("electricity_per_step_usd", report.electricity_per_step.value());
@@ -230,6 +233,7 @@ void write_money(JsonWriter& json, const Report& report) {
   json.begin_object();
   json.member("time_s", (report.expected_step_time * steps).value());
   json.member("rent_usd", (report.rent_per_step * steps).value());
+  if (owned) json.member("owned_cost_usd", (owned->per_step * steps).value());
   json.member("network_usd", (report.network_per_step * steps).value());
   json.member("electricity_usd", (report.electricity_per_step * steps).value());
   json.member("energy_j", (report.energy_per_step * steps).value());
@@ -295,6 +299,8 @@ void write_run(JsonWriter& json, const Scenario& scenario, const Report& report)
     json.member("goodput", run.goodput());
     json.member("checkpoint_interval_s", run.checkpoint_interval.value());
     json.member("rent_usd", run.rent.value());
+    if (const auto owned = owned_cost(scenario, report))
+      json.member("owned_cost_usd", owned->run.value());
     json.member("network_usd", run.network.value());
     json.member("energy_j", run.energy.value());
   }
@@ -338,7 +344,7 @@ std::string report_json(const Scenario& scenario, const Job& job, const Simulati
   write_shares(json, "compute", report.compute);
   write_shares(json, "idle", report.idle);
   write_hot_links(json, report.hot_links);
-  write_money(json, report);
+  write_money(json, scenario, report);
   if (report.run) write_run(json, scenario, report);
   write_devices(json, report);
   write_ranks(json, job, simulation);

@@ -1,6 +1,7 @@
 #include "sim/report/training_cost.h"
 
 #include "sim/base/text/human_text.h"
+#include "sim/report/owned_cost.h"
 
 namespace stepcast {
 
@@ -19,6 +20,13 @@ TrainingCost training_cost(const Scenario& scenario, const Report& report) {
           .time = report.expected_step_time * steps,
           .rent = report.rent_per_step * steps,
           .energy = report.energy_per_step * steps};
+}
+
+Dollars money_of_training(const Scenario& scenario, const Report& report) {
+  const TrainingCost cost = training_cost(scenario, report);
+  const auto owned = owned_cost(scenario, report);
+  if (!owned) return cost.rent;
+  return report.run ? owned->run : owned->per_step * (cost.time / report.expected_step_time);
 }
 
 }  // namespace stepcast

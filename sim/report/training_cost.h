@@ -20,4 +20,7 @@ struct TrainingCost {
 /// images or samples, without failures or checkpoints.
 TrainingCost training_cost(const Scenario& scenario, const Report& report);
 
+/// Returns the rent of training_cost(), or the cost of the same training on an owned cluster.
+Dollars money_of_training(const Scenario& scenario, const Report& report);
+
 }  // namespace stepcast

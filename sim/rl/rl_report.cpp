@@ -10,6 +10,7 @@
 #include "sim/report/answer_parts.h"
 #include "sim/report/evidence_report.h"
 #include "sim/report/facts_report.h"
+#include "sim/report/owned_cost.h"
 #include "sim/report/report_document.h"
 #include "sim/report/report_json.h"
 #include "sim/topology/device_labels.h"
@@ -30,7 +31,12 @@ Seconds interval_end(const RlEstimate& expected, RlPhase phase, double sign) {
   return expected.phases[phase] * exponential(sign * kSigmasOf90Percent * expected.sigmas[phase]);
 }
 
-std::pair<std::string, std::string> run_line(const Report& report) {
+std::string money_before_comma(Dollars rent, Dollars owned) {
+  if (owned > Dollars(0)) return to_text(owned) + " as owned, ";
+  return rent > Dollars(0) ? to_text(rent) + " rent, " : "";
+}
+
+std::pair<std::string, std::string> run_line(const Report& report, const OwnedCost& owned) {
   if (!report.run) return {"whole run", "add --rl-steps for its days and cost"};
   const WholeRun& run = *report.run;
   if (!run.ends)
@@ -41,7 +47,7 @@ std::pair<std::string, std::string> run_line(const Report& report) {
   };
   return {with_thousands(run.steps) + (run.steps == 1 ? " step" : " steps"),
           duration_text(run.time) + " (90 %: " + at(report.step_time_low) + " to " +
-              at(report.step_time_high) + "), " + to_text(run.rent) + " rent, " +
+              at(report.step_time_high) + "), " + money_before_comma(run.rent, owned.run) +
               count_text(run.tokens) + " tokens"};
 }
 
@@ -83,6 +89,7 @@ constexpr double kWrongUnitFactor = 30;
 LabeledLines rl_figures(const RlScenario& scenario, const RlPrediction& prediction) {
   const Report& report = prediction.report;
   const std::int64_t own_runs = prediction.expected.own_runs;
+  const OwnedCost owned = owned_cost(billed_scenario(scenario), report).value_or(OwnedCost{});
   LabeledLines lines = {{"step time", step_time_text(report)}};
   if (const Seconds measured = scenario.rl.measured.step_time; measured > Seconds(0))
     lines.emplace_back(
@@ -107,9 +114,9 @@ LabeledLines rl_figures(const RlScenario& scenario, const RlPrediction& predicti
   lines.emplace_back("tokens/s", with_thousands(report.expected_tokens_per_s()) +
                                      "; the update has an MFU of " +
                                      whole_percent(prediction.update_mfu));
-  lines.emplace_back("per step",
-                     to_text(report.rent_per_step) + " rent, " + to_text(report.energy_per_step));
-  lines.push_back(run_line(report));
+  lines.emplace_back("per step", money_before_comma(report.rent_per_step, owned.per_step) +
+                                     to_text(report.energy_per_step));
+  lines.push_back(run_line(report, owned));
   lines.emplace_back(
       "tail", "engines that have finished are idle for " + whole_percent(prediction.idle_share) +
                   " of generation; the slowest decodes a tenth of its batch or less for " +
@@ -187,7 +194,10 @@ void add_rl_answer(Document& document, const RlScenario& scenario, const RlPredi
   document.line("training", trainer_summary(scenario), ", ");
   document.line("memory", rl_memory_text(prediction.memory) + "; not validated for RL");
   if (report.run)
-    add_run_line(document, trainer, report);
+    add_run_line(document, billed_scenario(scenario), report);
+  else if (const auto owned = owned_cost(billed_scenario(scenario), report))
+    document.line("per step",
+                  money_text(owned->per_step) + " as owned; add --rl-steps for the whole run");
   else if (report.rent_per_step > Dollars(0))
     document.line("per step",
                   money_text(report.rent_per_step) + "; add --rl-steps for the whole run");
@@ -273,8 +283,10 @@ std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,
   json.member("host_memory_bytes", prediction.memory.on_host.value());
   json.member("host_capacity_bytes", prediction.memory.host_capacity.value());
   json.member("rent_per_step_usd", report.rent_per_step.value());
+  if (const auto owned = owned_cost(billed_scenario(scenario), report))
+    json.member("owned_cost_per_step_usd", owned->per_step.value());
   json.member("energy_per_step_j", report.energy_per_step.value());
-  if (report.run) write_run(json, scenario.trainer, report);
+  if (report.run) write_run(json, billed_scenario(scenario), report);
   if (!settings.empty()) write_list(json, "settings", settings);
   write_warnings(json, report.warnings);
   json.end_object();

@@ -12,6 +12,7 @@
 #include "sim/model/composition.h"
 #include "sim/plan/plan_summary.h"
 #include "sim/plan/rules/composition_rules.h"
+#include "sim/report/owned_cost.h"
 #include "sim/search/ranking.h"
 #include "sim/search/simple_plans.h"
 
@@ -29,11 +30,13 @@ std::string duration_cell(const Report& report) {
     return duration_text(report.expected_step_time * report.steps_per_trillion_tokens);
   return report.run->ends ? duration_text(report.run->time) : "never ends";
 }
-std::string cost_cell(const Report& report) {
+std::string cost_cell(const Scenario& scenario, const Report& report) {
   if (report.run && !report.run->ends) return "";
   const double steps = report.steps_per_trillion_tokens;
   const Dollars rent = report.run ? report.run->rent : report.rent_per_step * steps;
   if (rent > Dollars(0)) return money_text(rent);
+  if (const auto owned = owned_cost(scenario, report))
+    return money_text(report.run ? owned->run : owned->per_step * steps);
   return to_text(report.run ? report.run->energy : report.energy_per_step * steps);
 }
 
@@ -86,7 +89,12 @@ std::vector<PlanColumn> plan_columns(const SearchResult& result, const std::vect
                                                : count_text(1e12) + " " + unit,
                      [](const FoundPlan& f) { return duration_cell(*f.report); }});
   if (result.goal == Goal::kTime)
-    columns.push_back({"cost", [](const FoundPlan& f) { return cost_cell(*f.report); }});
+    columns.push_back({purchase_per_owned_gpu(scenario.topology, scenario.num_gpus) > Dollars(0)
+                           ? "owned cost"
+                           : "cost",
+                       [&result](const FoundPlan& f) {
+                         return cost_cell(result.questions[f.question], *f.report);
+                       }});
   return columns;
 }
 

@@ -5,6 +5,7 @@
 #include "sim/predict/facts.h"
 #include "sim/report/evidence_report.h"
 #include "sim/report/facts_report.h"
+#include "sim/report/owned_cost.h"
 #include "sim/search/plan_table.h"
 #include "sim/search/search_text.h"
 #include "sim/search/support.h"
@@ -42,10 +43,13 @@ void write_found(JsonWriter& json, const SearchResult& result, const std::vector
     json.member("expected_tokens_per_s", report.expected_tokens_per_s());
     json.member("fit", name_of(report.fit));
     json.member("rent_per_step_usd", report.rent_per_step.value());
+    const auto owned = owned_cost(result.questions[found.question], report);
+    if (owned) json.member("owned_cost_per_step_usd", owned->per_step.value());
     json.member("energy_per_step_j", report.energy_per_step.value());
     if (report.run && report.run->ends) {
       json.member("run_time_s", report.run->time.value());
       json.member("run_rent_usd", report.run->rent.value());
+      if (owned) json.member("run_owned_cost_usd", owned->run.value());
     }
   }
   json.end_object();

@@ -10,6 +10,7 @@
 #include "sim/base/version.h"
 #include "sim/base/worker_pool.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/report/owned_cost.h"
 #include "sim/scenario/scenario_reader.h"
 #include "sim/scenario/written_out.h"
 #include "sim/search/plan_pattern.h"
@@ -51,11 +52,16 @@ std::string answer_of(const SearchResult& result) {
                 (report.expected_step_time * report.steps_per_trillion_tokens).value());
     json.member("rent_per_trillion_tokens_usd",
                 (report.rent_per_step * report.steps_per_trillion_tokens).value());
+    const auto owned = owned_cost(result.questions.front(), report);
+    if (owned)
+      json.member("owned_cost_per_trillion_tokens_usd",
+                  (owned->per_step * report.steps_per_trillion_tokens).value());
     json.member("energy_per_trillion_tokens_j",
                 (report.energy_per_step * report.steps_per_trillion_tokens).value());
     if (report.run && report.run->ends) {
       json.member("run_time_s", report.run->time.value());
       json.member("run_rent_usd", report.run->rent.value());
+      if (owned) json.member("run_owned_cost_usd", owned->run.value());
     }
   }
   json.end_object();

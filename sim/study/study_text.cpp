@@ -30,7 +30,25 @@ bool has_runs(const std::vector<StudyAnswer>& answers) {
   return found;
 }
 
-/// Returns the step, the duration, the rent and the plan, or only why there are none.
+bool has_owned_clusters(const std::vector<StudyAnswer>& answers) {
+  return std::ranges::any_of(answers, [](const StudyAnswer& answer) {
+    return parse_json(answer.answer.value_or("{}"), "answer")
+        .root()
+        .member("owned_cost_per_trillion_tokens_usd")
+        .has_value();
+  });
+}
+
+std::string cost_of_answer(const JsonValue& root, bool of_run) {
+  if (const auto owned =
+          root.member(of_run ? "run_owned_cost_usd" : "owned_cost_per_trillion_tokens_usd"))
+    return to_text(Dollars(*owned->as_number())) + " owned";
+  const double rent =
+      *root.member(of_run ? "run_rent_usd" : "rent_per_trillion_tokens_usd")->as_number();
+  return rent > 0 ? to_text(Dollars(rent)) : "no price";
+}
+
+/// Returns the step, the duration, the cost and the plan, or only why there are none.
 std::vector<std::string> outcome(const StudyAnswer& answer, bool of_run) {
   if (!answer.answer) return {answer.failure.empty() ? "not answered yet" : answer.failure};
   const JsonValue root = parse_json(*answer.answer, "answer").root();
@@ -42,8 +60,7 @@ std::vector<std::string> outcome(const StudyAnswer& answer, bool of_run) {
   return {to_text(Seconds(number(time))),
           of_run ? duration_text(Seconds(number("run_time_s")))
                  : printed("%.3g", number("time_per_trillion_tokens_s") / 86400),
-          to_text(Dollars(number(of_run ? "run_rent_usd" : "rent_per_trillion_tokens_usd"))),
-          *root.member("plan_text")->as_string()};
+          cost_of_answer(root, of_run), *root.member("plan_text")->as_string()};
 }
 
 }  // namespace
@@ -51,7 +68,8 @@ std::vector<std::string> outcome(const StudyAnswer& answer, bool of_run) {
 std::string study_table(const Study& study, const std::vector<StudyAnswer>& answers) {
   const bool of_run = has_runs(answers);
   Table table{{text_column("question"), text_column("step"), of_run ? "run" : "days/1e12",
-               of_run ? "rent" : "rent/1e12", text_column("plan")}};
+               std::string(has_owned_clusters(answers) ? "cost" : "rent") + (of_run ? "" : "/1e12"),
+               text_column("plan")}};
   for (const StudyAnswer& answer : answers) {
     std::vector<std::string>& cells = table.add(outcome(answer, of_run)).cells;
     cells.insert(cells.begin(), joined(study.changes(answer.number)));
@@ -70,6 +88,10 @@ std::string study_csv(const Study& study, const std::vector<StudyAnswer>& answer
                                    "plan_text",
                                    "refused"};
   if (has_runs(answers)) keys.insert(keys.end() - 2, {"run_time_s", "run_rent_usd"});
+  if (has_owned_clusters(answers)) {
+    keys.insert(keys.end() - 2, "owned_cost_per_trillion_tokens_usd");
+    if (has_runs(answers)) keys.insert(keys.end() - 2, "run_owned_cost_usd");
+  }
   std::vector<std::string> cells;
   for (const std::string& change : study.changes(0))
     cells.push_back(change.substr(0, change.find('=')));

@@ -12,6 +12,7 @@
 #include "sim/base/text/shown_unit.h"
 #include "sim/offers/fabric_text.h"
 #include "sim/report/answer_parts.h"
+#include "sim/report/owned_cost.h"
 #include "sim/scenario/written_out.h"
 #include "sim/stepcast.h"
 #include "sim/study/varied_networks.h"
@@ -66,6 +67,8 @@ void predict_one(TunedPrediction& tuned, const Tuning& tuning, const Library& li
                   scenario.file +
                       ": --goal rent needs prices.price_per_gpu_hour, which neither "
                       "the scenario nor its topology has");
+    if (const auto owned = owned_cost(scenario, report))
+      tuned.owned_cost = owned->per_step * report.steps_per_trillion_tokens;
     network.topology = scenario.topology;
     network.num_gpus = scenario.num_gpus;
     network.plan = scenario.plan;
@@ -106,6 +109,8 @@ Table tuning_table(const Tuning& tuning) {
   const bool counts_tokens = chosen.facts->counts_tokens();
   const double share = counts_tokens ? 1 : 1e-3;  // of 10^12
   const Goal goal = tuning.options.goal;
+  const bool is_owned =
+      goal == Goal::kTime && tuning.predictions[*tuning.chosen].owned_cost > Dollars(0);
   const ShownUnit step = unit_of_step(chosen.expected_step_time);
   const ShownUnit run = unit_of_run(Seconds(tuned_figure(chosen, Goal::kTime) * share));
   const ShownUnit money{1, "USD"}, energy{3.6e6, "kWh"};
@@ -113,11 +118,13 @@ Table tuning_table(const Tuning& tuning) {
   const auto shown = [&](double figure) {
     return as_shown(figure * share / ranked.size, kTunedDigits);
   };
-  Table table{
-      .columns = {"row", text_column("values"), "step",
-                  count_text(1e12 * share) + " " + chosen.facts->unit,
-                  goal == Goal::kEnergy ? "energy" : "rent", "by " + std::string(name_of(goal))},
-      .wraps = true};
+  Table table{.columns = {"row", text_column("values"), "step",
+                          count_text(1e12 * share) + " " + chosen.facts->unit,
+                          goal == Goal::kEnergy ? "energy"
+                          : is_owned            ? "owned cost"
+                                                : "rent",
+                          "by " + std::string(name_of(goal))},
+              .wraps = true};
   table.columns.push_back(
       text_column(tuning.options.shows_memory ? "memory without cache" : "remarks"));
   for (const TunedPrediction& tuned : tuning.predictions) {
@@ -130,11 +137,13 @@ Table tuning_table(const Tuning& tuning) {
       continue;
     }
     const Report& report = *tuned.report;
+    const Dollars cost = tuned.owned_cost > Dollars(0) ? tuned.owned_cost
+                                                       : Dollars(tuned_figure(report, Goal::kRent));
     row.cells.insert(
         row.cells.end(),
         {step.text(report.expected_step_time.value()),
          run.text(tuned_figure(report, Goal::kTime) * share, kTunedDigits),
-         goal == Goal::kTime ? money_text(Dollars(tuned_figure(report, Goal::kRent) * share))
+         goal == Goal::kTime ? (cost > Dollars(0) ? money_text(cost * share) : "no price")
                              : ranked.text(tuned.figure * share, kTunedDigits),
          printed("%+.1f %%", 100 * (shown(tuned.figure) / shown(tuning.best) - 1)),
          remark(report, tuning.options.shows_memory)});
@@ -173,6 +182,8 @@ void write_prediction(JsonWriter& json, const Tuning& tuning, const TunedPredict
     json.member("relative_to_best", tuned.figure / tuning.best);
     json.member("time_per_trillion_tokens_s", report.expected_step_time.value() * steps);
     json.member("rent_per_trillion_tokens_usd", report.rent_per_step.value() * steps);
+    if (tuned.owned_cost > Dollars(0))
+      json.member("owned_cost_per_trillion_tokens_usd", tuned.owned_cost.value());
     if (report.network_per_step > Dollars(0))
       json.member("network_per_trillion_tokens_usd", report.network_per_step.value() * steps);
     json.member("energy_per_trillion_tokens_j", report.energy_per_step.value() * steps);

@@ -51,7 +51,8 @@ struct TunedPrediction {
   TunedValues values;
   std::string refused = {};  ///< why there is no report
   std::optional<Report> report = {};
-  double figure = 0;  ///< seconds, dollars or joules per 10^12 tokens, by goal
+  double figure = 0;        ///< seconds, dollars or joules per 10^12 tokens, by goal
+  Dollars owned_cost = {};  ///< per 10^12 tokens; 0 unless the cluster is owned
 };
 
 struct Tuning {

@@ -17,6 +17,7 @@
 #include "sim/html/drawing/topology_svg.h"
 #include "sim/html/pages/topology_page.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/report/owned_cost.h"
 #include "sim/scenario/scenario.h"
 #include "sim/scenario/written_out.h"
 #include "sim/topology/inspect.h"
@@ -198,7 +199,9 @@ std::string gear_text(const View& view) {
   if (!view.topology.hardware.has_costs())
     return text + "               " + to_text(gear.purchase) + " to buy" +
            (gear.is_purchase_assumed ? " at assumed prices" : "") +
-           "; the rent includes the network\n";
+           (view.topology.price_per_gpu_hour > DollarsPerHour{}
+                ? "; the rent includes the network\n"
+                : "\n");
   return text + printed("               %.2f USD/h, %s\n", gear.price.value(),
                         to_text(gear.power).c_str());
 }
@@ -220,8 +223,16 @@ std::string price_facts_text(const Topology& topology) {
 
 std::string upkeep_text(const View& view) {
   const Upkeep& upkeep = view.upkeep;
-  return printed("  price        %.2f USD/h, and electricity of %.2f USD/h at peak\n",
-                 upkeep.rent.value(), upkeep.peak_electricity.value()) +
+  const Dollars owned = owned_hour_of(view.topology, view.fabric.gpus);
+  const std::string price = owned > Dollars(0) ? printed("%.2f USD/h as owned", owned.value())
+                            : upkeep.rent > DollarsPerHour{}
+                                ? printed("%.2f USD/h", upkeep.rent.value())
+                                : "no rent is stated";
+  return "  price        " + price +
+         (upkeep.peak_electricity.value() > 0 || upkeep.rent > DollarsPerHour{}
+              ? printed(", and electricity of %.2f USD/h at peak\n",
+                        upkeep.peak_electricity.value())
+              : "\n") +
          printed("  power        %s with idle GPUs, %s at peak, including a PUE of %s\n",
                  to_text(upkeep.idle).c_str(), to_text(upkeep.peak).c_str(),
                  number_text(view.topology.power_usage_effectiveness, 3).c_str());
@@ -365,6 +376,8 @@ std::string to_json(const View& view) {
   write_gear(json, view.gear);
   write_price_facts(json, view.topology);
   json.member("price_usd_per_h", view.upkeep.rent.value());
+  if (const Dollars owned = owned_hour_of(view.topology, view.fabric.gpus); owned > Dollars(0))
+    json.member("owned_cost_usd_per_h", owned.value());
   json.member("peak_electricity_usd_per_h", view.upkeep.peak_electricity.value());
   json.member("idle_power_w", view.upkeep.idle.value());
   json.member("peak_power_w", view.upkeep.peak.value());

@@ -12,7 +12,9 @@
 #include "sim/html/pages/network_section.h"
 #include "sim/html/pages/plot.h"
 #include "sim/html/pages/timeline.h"
+#include "sim/report/owned_cost.h"
 #include "sim/report/report_document.h"
+#include "sim/report/training_cost.h"
 
 namespace stepcast {
 namespace {
@@ -164,20 +166,24 @@ void add_goodput(Page& page, const RunSettings& settings, const WholeRun& run) {
       duration_text(run.checkpoint_interval) + ".");
 }
 
-void add_whole_run(Page& page, const RunSettings& settings, const WholeRun& run) {
+void add_whole_run(Page& page, const Scenario& scenario, const Report& report) {
+  const WholeRun& run = *report.run;
   page.heading("Full training run");
   if (!run.ends)
     return page.paragraph(
         "The run never ends: failures are too frequent for it to reach the next checkpoint.");
-  if (std::isfinite(run.between_failures.value())) add_goodput(page, settings, run);
+  if (std::isfinite(run.between_failures.value())) add_goodput(page, scenario.run, run);
+  const Dollars money = money_of_training(scenario, report);
   const Share parts[] = {{"training", run.training},           {"checkpoints", run.saving},
                          {"lost work", run.repeated},          {"restarts", run.restarts},
                          {"planned stops", run.planned_stops}, {"total", run.time}};
   std::vector<TableRow> rows;
   for (const auto& [name, time] : parts)
     rows.push_back({name, percent(time / run.time), duration_text(time),
-                    money_text(run.rent * (time / run.time))});
-  page.table({"the whole run", "share", "time", "rent"}, rows);
+                    money > Dollars(0) ? money_text(money * (time / run.time)) : "no price"});
+  page.table(
+      {"the whole run", "share", "time", owned_cost(scenario, report) ? "owned cost" : "rent"},
+      rows);
 }
 
 void add_links(Page& page, const Report& report) {
@@ -209,7 +215,7 @@ std::string report_page(const Scenario& scenario, const Prediction& prediction,
           add_memory(page, report);
           add_memory_over_time(page, prediction);
         }},
-       {"run", [&](Page& page) { add_whole_run(page, scenario.run, *report.run); }}});
+       {"run", [&](Page& page) { add_whole_run(page, scenario, report); }}});
 }
 
 }  // namespace stepcast

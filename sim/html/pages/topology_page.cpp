@@ -8,6 +8,7 @@
 #include "sim/base/version.h"
 #include "sim/html/drawing/topology_svg.h"
 #include "sim/html/pages/page.h"
+#include "sim/report/owned_cost.h"
 #include "sim/topology/prices.h"
 
 namespace stepcast {
@@ -56,7 +57,9 @@ void add_prices(Page& page, const Topology& topology, const Switchgear& gear) {
                      ? printed("Network: %.2f USD/h, in addition to the rent.", gear.price.value())
                      : "Network: " + to_text(gear.purchase) + " to buy" +
                            (gear.is_purchase_assumed ? " at assumed prices" : "") +
-                           ". The rent includes the network.");
+                           (topology.price_per_gpu_hour > DollarsPerHour{}
+                                ? ". The rent includes the network."
+                                : "."));
 }
 
 void add_gear(Page& page, const Switchgear& gear) {
@@ -77,10 +80,13 @@ std::string topology_page(const Topology& topology, const FabricReport& fabric,
                  counted(fabric.nics, "NIC") +
                  (fabric.connected ? "" : ". NOT CONNECTED: some GPUs can't reach others"));
   const auto half = static_cast<double>(fabric.smaller_half_gpus);
+  const Dollars owned = owned_hour_of(topology, fabric.gpus);
+  const double hourly = owned > Dollars(0) ? owned.value() : upkeep.rent.value();
   page.cards({{"bisection", to_text(fabric.bisection),
                half > 0 ? to_text(fabric.bisection / half) + " per GPU of the smaller half" : ""},
               {"diameter", counted(fabric.diameter_hops, "hop"), ""},
-              {"price", printed("%.2f USD/h", upkeep.rent.value()),
+              {owned > Dollars(0) ? "owned cost" : "price",
+               hourly > 0 ? printed("%.2f USD/h", hourly) : "not stated",
                printed("plus electricity of %.2f USD/h at peak", upkeep.peak_electricity.value())},
               {"power at peak", to_text(upkeep.peak), to_text(upkeep.idle) + " with idle GPUs"}});
   page.picture(topology_svg(topology, fabric.gpus),

@@ -93,6 +93,8 @@ std::vector<Offer> named_offers(const SearchArguments& arguments, const std::str
         "--topologies", [&] { return offer_of_topology(arguments.topologies[i], library); }));
     if (quotes.empty()) continue;
     offer.price = DollarsPerHour(quotes[i]);
+    offer.term = Term::kOnDemand;
+    offer.ownership = {};
     offer.market_low = offer.market_high = {};
     offer.valid_on = {};
     offer.file = offer.source = "--price";

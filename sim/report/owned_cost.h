@@ -1,0 +1,47 @@
+// The cost of training on a cluster that was bought: depreciation, interest, operation and
+// electricity, for the time that the job takes.
+#pragma once
+
+#include <optional>
+
+#include "sim/predict/result/step_report.h"
+#include "sim/topology/switchgear.h"
+
+namespace stepcast {
+
+/// The assumed terms of a purchase for which the user has no offer.
+inline constexpr Ownership kUsualOwnership = {.capital = {},
+                                              .interest = 0.08,
+                                              .years = 4,
+                                              .resale = 0.1,
+                                              .operation = 0.06,
+                                              .power_per_gpu = {},
+                                              .electricity_price = {}};
+
+/// Returns the cost of using hardware that was bought for `purchase` for `time`, on the usual terms
+/// and with `electricity`.
+Dollars cost_of_owning(Dollars purchase, Seconds time, Dollars electricity);
+
+/// Returns the purchase price of a network. If only its hourly price is stated, that is the price
+/// which costs as much.
+Dollars network_purchase(const Switchgear& gear);
+
+/// Returns the purchase price for one of the first `num_gpus` GPUs, with its share of their
+/// network. Returns 0 unless the cluster is owned, which means that it has a purchase price and no
+/// rent.
+Dollars purchase_per_owned_gpu(const Topology& topology, std::int64_t num_gpus);
+
+/// Returns the cost of the first `num_gpus` GPUs for one hour without electricity, or 0 unless the
+/// cluster is owned.
+Dollars owned_hour_of(const Topology& topology, std::int64_t num_gpus);
+
+struct OwnedCost {
+  Dollars per_step = {};
+  Dollars run = {};  ///< of the whole run with its spare nodes; 0 if it has no length or no end
+  DollarsPerHour per_gpu_hour = {};
+};
+
+/// Returns the cost of the job's whole nodes, or nothing unless the scenario's cluster is owned.
+std::optional<OwnedCost> owned_cost(const Scenario& scenario, const Report& report);
+
+}  // namespace stepcast

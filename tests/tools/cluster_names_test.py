@@ -1,0 +1,100 @@
+"""A cluster's name means the same in every command, and an owned cluster has a cost in each."""
+import json
+import os
+import pathlib
+import shlex
+import shutil
+import subprocess
+import tempfile
+import unittest
+from typing import Any
+
+PROGRAM = os.environ["STEPCAST_BINARY"]
+MODEL = "--model smollm2-135m --seq-len 256"
+CONFIG = """model_name_or_path: HuggingFaceTB/SmolLM2-135M
+stage: sft
+finetuning_type: lora
+cutoff_len: 256
+per_device_train_batch_size: 1
+fp16: true
+"""
+OWNED = {"name": "hall", "device": "H200-SXM-141GB", "num_nodes": 2, "network_profile": "nccl-ib",
+         "node": {"gpus": 8, "intra": "nvswitch", "intra_bandwidth": "450 GB/s", "nics": 8,
+                  "nic_bandwidth": "400 Gb/s", "host_power": "3000 W"},
+         "fabric": {"kind": "fat_tree", "nodes_per_leaf": 1},
+         "server_purchase_price": "290000 USD", "electricity_price": "0.12 USD/kWh"}
+
+
+class Commands(unittest.TestCase):
+    def setUp(self) -> None:
+        self.folder = pathlib.Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.folder)
+        (self.folder / "sft.yaml").write_text(CONFIG)
+
+    def text(self, command: str) -> str:
+        done = subprocess.run([PROGRAM, *shlex.split(command)], cwd=self.folder, capture_output=True, text=True,
+                              env={**os.environ, "XDG_CACHE_HOME": str(self.folder)})
+        self.assertEqual(done.returncode, 0, f"{command}\n{done.stderr}")
+        return " ".join(done.stdout.split())
+
+    def json(self, command: str) -> Any:
+        return json.loads(self.text(command + " --json"))
+
+
+class ClusterNames(Commands):
+    def test_every_command_takes_the_same_gpus(self) -> None:
+        for name, gpus, label in (("4x3090", 4, "RTX 3090"), ("4090x2", 2, "RTX 4090"), ("t4", 1, "T4"),
+                                  ("a40", 1, "A40"), ("t4 --gpus 8", 8, "T4"), ("h100", 8, "H100")):
+            self.text(f"import auto sft.yaml --topology {name} -o run.json")
+            for command in (f"predict {MODEL} --topology {name} --mbs 1", f"memory {MODEL} --topology={name} --mbs 1",
+                            f"search {MODEL} --topology {name} --tp 1 --pp 1 --mbs 1 --cp 1",
+                            "memory run.json"):
+                with self.subTest(command):
+                    self.assertIn(f" {gpus} x {label}", self.text(command))
+
+    def test_commands_about_a_cluster_take_them_too(self) -> None:
+        self.assertEqual(self.text("topology t4"), self.text("topology t4-1"))
+        self.assertEqual(self.text("topology 16xh100"), self.text("topology dgx-h100 --gpus 16"))
+        self.assertEqual(self.text("collective 4x3090 --max 1KiB"),
+                         self.text("collective rtx3090-8 --gpus 4 --max 1KiB"))
+        answer = self.text(f"search {MODEL} --topologies 4x3090,2x4090 --tokens 10B --deadline 30d")
+        self.assertIn("4 x RTX 3090", answer)
+        self.assertIn("2 x RTX 4090", answer)
+
+    def test_nodes_may_have_fewer_gpus(self) -> None:
+        for gpu in ("a10", "4090", "h100"):
+            flags = f"--topology {gpu} --gpus-per-node 1"
+            self.text(f"import auto sft.yaml {flags} --gpus 2 -o run.json")
+            for command in (f"predict {MODEL} {flags} --nodes 2", f"predict {MODEL} --topology 1x{gpu} --nodes 2",
+                            "predict run.json"):
+                with self.subTest(command):
+                    self.assertIn("placement", self.text(command + " --verbose"), "only several nodes have one")
+
+
+class OwnedClusters(Commands):
+    def test_every_command_has_the_cost_by_which_networks_are_ranked(self) -> None:
+        job = {"model": "smollm2-135m", "topology": OWNED, "num_gpus": 16, "stack": "megatron-core", "plan": {},
+               "training": {"global_batch_size": 16, "seq_len": 256}}
+        (self.folder / "job.json").write_text(json.dumps(job))
+        (self.folder / "study.json").write_text('{"scenario": "job.json", "vary": {"num_gpus": [16]}}')
+        step = self.json("predict job.json")
+        cost = step["per_trillion_tokens"]["owned_cost_usd"]
+        ranked = self.json("tune job.json --vary oversubscription=1,2")
+        self.assertIn(f'"owned_cost_per_trillion_tokens_usd": {str(cost)[:6]}', json.dumps(ranked))
+        # The servers alone cost 580,000 USD, which over 4 years is 16.6 USD an hour before interest.
+        hourly = 3600 * step["owned_cost_per_step_usd"] / step["expected_step_time_s"]
+        self.assertTrue(16.6 < hourly < 2 * 16.6, hourly)
+        for command in ("predict job.json", "predict job.json --tokens 1B --verbose --report job.html",
+                        "search job.json --tp 1 --pp 1 --cp 1", "search study.json --workers 1",
+                        "tune job.json --vary plan.zero_stage=0,1"):
+            with self.subTest(command):
+                answer = self.text(command)
+                self.assertIn("owned", answer)
+                self.assertNotIn(" 0.00 USD", answer)
+        self.assertIn("owned cost", (self.folder / "job.html").read_text())
+        choice = self.json("search job.json --tokens 10B --deadline 9d --gpus 16")
+        self.assertEqual(choice["offers"][0]["term"], "owned")
+
+
+if __name__ == "__main__":
+    unittest.main()
