@@ -17,14 +17,14 @@ struct QuotedTime {
   double hours;
 };
 constexpr QuotedTime kQuotedTimes[] = {
-    {"s sec secs second seconds", "", 1.0 / 3600},
-    {"min mins minute minutes", "", 1.0 / 60},
-    {"h hr hrs hour hours", "hourly", 1},
-    {"d day days", "daily", 24},
-    {"w wk wks week weeks", "weekly", 168},
-    {"m mo mos mth mths month months", "monthly", kHoursPerQuotedMonth},
+    {"second seconds s sec secs", "", 1.0 / 3600},
+    {"minute minutes min mins", "", 1.0 / 60},
+    {"hour hours h hr hrs", "hourly", 1},
+    {"day days d", "daily", 24},
+    {"week weeks w wk wks", "weekly", 168},
+    {"month months m mo mos mth mths", "monthly", kHoursPerQuotedMonth},
     {"quarter quarters", "quarterly", 3 * kHoursPerQuotedMonth},
-    {"y yr yrs year years annum", "yearly annual annually", 12 * kHoursPerQuotedMonth}};
+    {"year years y yr yrs annum", "yearly annual annually", 12 * kHoursPerQuotedMonth}};
 
 constexpr std::string_view kNodeWords = "node nodes instance instances server servers machine vm";
 constexpr std::string_view kTermFillers =
@@ -39,6 +39,11 @@ double hours_in_period(std::string_view word) {
   for (const QuotedTime& time : kQuotedTimes)
     if (is_listed(word, time.adverbs)) return time.hours;
   return hours_in_unit(word);
+}
+
+/// Returns the name of the unit that has `hours`, which must be a result of hours_in_period().
+std::string unit_of_hours(double hours) {
+  return split_at(std::ranges::find(kQuotedTimes, hours, &QuotedTime::hours)->units, " ").front();
 }
 
 std::optional<double> number_in_term(const std::string& word) {
@@ -207,14 +212,11 @@ PriceUnit read_price_unit(const QuoteWords& given) {
       names_node = true;
     } else if (hours_in_period(word) > 0 && unit.hours == 0 &&
                (word != "min" || follows_per || (next.empty() && unit.rest.empty()))) {
-      unit.hours = hours_in_period(word);
       // In "annual commitment, per hour", the first period is the term.
-      if (unit.hours > 1 && !follows_per && has_word(words, "h hr hour hourly"))
-        unit.rest.insert(unit.rest.end(), {"1", std::exchange(unit.hours, 0) == 168 ? "week"
-                                                : word.starts_with('m')             ? "month"
-                                                : word.starts_with('q')             ? "quarter"
-                                                : word.starts_with('d')             ? "day"
-                                                                                    : "year"});
+      if (hours_in_period(word) > 1 && !follows_per && has_word(words, "h hr hour hourly"))
+        unit.rest.insert(unit.rest.end(), {"1", unit_of_hours(hours_in_period(word))});
+      else
+        unit.hours = hours_in_period(word);
     } else if (!is_listed(word,
                           "$ us usd dollar dollars per price prices pricing cost rate unit "
                           "in an each effective total cluster")) {

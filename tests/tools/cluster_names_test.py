@@ -91,7 +91,9 @@ class OwnedClusters(Commands):
                 answer = self.text(command)
                 self.assertIn("owned", answer)
                 self.assertNotIn(" 0.00 USD", answer)
-        self.assertIn("owned cost", (self.folder / "job.html").read_text())
+        page = (self.folder / "job.html").read_text()
+        self.assertIn("owned cost", page)
+        self.assertNotIn(">0.00 USD", page)
         choice = self.json("search job.json --tokens 10B --deadline 9d --gpus 16")
         self.assertEqual(choice["offers"][0]["term"], "owned")
 

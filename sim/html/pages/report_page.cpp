@@ -179,8 +179,9 @@ void add_whole_run(Page& page, const Scenario& scenario, const Report& report) {
                          {"planned stops", run.planned_stops}, {"total", run.time}};
   std::vector<TableRow> rows;
   for (const auto& [name, time] : parts)
-    rows.push_back({name, percent(time / run.time), duration_text(time),
-                    money > Dollars(0) ? money_text(money * (time / run.time)) : "no price"});
+    rows.push_back(
+        {name, percent(time / run.time), duration_text(time),
+         money > Dollars(0) && time > Seconds(0) ? money_text(money * (time / run.time)) : "-"});
   page.table(
       {"the whole run", "share", "time", owned_cost(scenario, report) ? "owned cost" : "rent"},
       rows);
