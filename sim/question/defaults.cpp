@@ -34,8 +34,9 @@ constexpr std::int64_t kPretrainingSeqLen = 4096, kPretrainingSequencesPerGpu = 
 /// The examples of axolotl, LLaMA-Factory and Unsloth have about these sizes.
 constexpr std::int64_t kFineTuningSeqLen = 2048, kFineTuningSamplesPerGpu = 8;
 constexpr std::int64_t kFineTuningMicrobatch = 2;
-/// Without a GPU count, fine-tuning has the batch of a node with eight GPUs.
-constexpr std::int64_t kBatchForAnySize = 8 * kFineTuningSamplesPerGpu;
+constexpr std::int64_t kImagesPerGpu = 64, kClipsPerGpu = 16;
+/// Without a GPU count, the usual batch is that of a node with this many GPUs.
+constexpr std::int64_t kGpusForAnySize = 8;
 /// Without a mean length, the limit covers a sample's images and a text of this mean length.
 constexpr std::int64_t kShortText = 128;
 
@@ -54,6 +55,37 @@ double real_set(const Changes& changes, const std::string& path) {
 
 bool changes_adapters(const Changes& changes) {
   return changes_any(changes, {"training.adapters", "training.base_weights"});
+}
+
+std::int64_t power_of_two_below(double number) {
+  return static_cast<std::int64_t>(
+      std::bit_floor(static_cast<std::uint64_t>(std::clamp(number, 1.0, 1e9))));
+}
+
+/// Returns the batch of each of `gpus` GPUs for a data set of `sequences` sequences. An epoch has
+/// at least 50 steps, as far as batches of 4 and the GPUs allow. From 500 k sequences on, the batch
+/// is at least 128, and doubles with every fourfold of the data, up to 512.
+std::int64_t suited_batch(std::int64_t usual_per_gpu, std::int64_t gpus, double sequences) {
+  constexpr double kLeastSteps = 50, kSmallestBatch = 4;
+  constexpr double kLargeDataSet = 500'000, kLargeBatch = 128, kLargestBatch = 512;
+  const auto per_gpu = [&](double batch) {
+    return power_of_two_below(batch / static_cast<double>(gpus));
+  };
+  if (sequences == 0) return usual_per_gpu;
+  const std::int64_t least =
+      sequences < kLargeDataSet
+          ? 1
+          : per_gpu(std::min(kLargeBatch * std::sqrt(sequences / kLargeDataSet), kLargestBatch));
+  return std::min(std::max(usual_per_gpu, least),
+                  per_gpu(std::max(sequences / kLeastSteps, kSmallestBatch)));
+}
+
+/// Returns the software with which the users of `model` usually train it.
+const char* usual_stack(const Model& model, bool is_fine_tuning) {
+  if (is_fine_tuning) return "transformers";
+  if (!counts_samples(model)) return "megatron-core";
+  const bool has_attention_heads = composition_of(model).tensor_ranks > 0;
+  return has_attention_heads ? "pytorch" : "pytorch-images";
 }
 
 bool is_causal_lm(const Model& model) { return head_of(model) && model.causal && !model.mlm_head; }
@@ -104,23 +136,50 @@ class DefaultsChooser : AssumedValues {
         named_by("--model", [&] { return load_model(*value_set(given_, "model"), library_); });
     const Topology topology = named_by(
         "--topology", [&] { return load_topology(*value_set(given_, "topology"), library_); });
-    assume("--stack", "stack", is_fine_tuning_ ? "transformers" : "megatron-core");
+    // For a model of images or audio, --samples only gives the length of the run.
+    if (counts_samples(model)) is_fine_tuning_ = changes_adapters(given_);
+    assume("--stack", "stack", usual_stack(model, is_fine_tuning_));
     stack_ = changed_stack();
     const std::int64_t gpus = question_.num_gpus > 0
                                   ? question_.num_gpus
                                   : assume("--gpus", "num_gpus", topology.node.gpus);
     if (topology.device.peak_bf16.value() == 0 && topology.device.peak_fp16.value() > 0)
       assume("--precision", "training.precision", "fp16");
-    if (question_.needs_plan) choose_plan(gpus);
+    const std::int64_t per_gpu = suited_batch(usual_batch_per_gpu(model), gpus, data_set_size());
+    if (question_.needs_plan) choose_plan(model, gpus, per_gpu);
     const double tokens = pretraining_tokens(model);
-    if (!question_.open_size && tokens == 0) choose_batch(gpus);
+    if (!question_.open_size && tokens == 0) choose_batch(gpus, per_gpu);
     if (!counts_samples(model)) choose_seq_len(model, choose_images(model));
     if (tokens > 0)
       choose_batch_for_tokens(tokens, gpus);
     else if (question_.open_size)
-      assume("--global-batch-size", "training.global_batch_size", kBatchForAnySize);
+      assume("--global-batch-size", "training.global_batch_size",
+             suited_batch(
+                 kGpusForAnySize * std::max(usual_batch_per_gpu(model), kFineTuningSamplesPerGpu),
+                 1, data_set_size()));
     if (value_set(given_, "run.samples")) assume("--epochs", "run.epochs", 1);
     if (follows_trl() && is_causal_lm(model)) choose_trl_settings(model);
+  }
+
+  std::int64_t usual_batch_per_gpu(const Model& model) const {
+    if (is_fine_tuning_) return kFineTuningSamplesPerGpu;
+    if (!counts_samples(model) || value_set(given_, "plan.micro_batch_size"))
+      return kPretrainingSequencesPerGpu;
+    return counted_in(model) == "images" ? kImagesPerGpu : kClipsPerGpu;
+  }
+
+  /// Returns the number of sequences in an epoch, or 0 if the question does not give it.
+  double data_set_size() const {
+    const double samples = real_set(given_, "run.samples");
+    if (!std::isfinite(samples) || samples < 1) return 0;
+    const double mean = real_set(given_, "training.lengths.mean");
+    const auto seq_len =
+        static_cast<double>(number_set(given_, "training.seq_len", kFineTuningSeqLen));
+    return packs_samples() && mean > 0 ? samples * std::min(mean / seq_len, 1.0) : samples;
+  }
+
+  bool packs_samples() const {
+    return changes_any(given_, {"training.batching=packed", "training.batching=concatenated"});
   }
 
   /// Returns the stack with the changes of its switches, or nothing if it has errors that the
@@ -195,7 +254,7 @@ class DefaultsChooser : AssumedValues {
   }
 
   /// Chooses the settings with which the users of the stack's framework start.
-  void choose_plan(std::int64_t gpus) {
+  void choose_plan(const Model& model, std::int64_t gpus, std::int64_t per_gpu) {
     // A complete plan, as a search prints it, omits the switches that are off.
     if (parse_json_or_text(value_set(given_, "plan").value_or("{}")).member("dp")) return;
     changes_.emplace_back("plan={}");
@@ -204,7 +263,9 @@ class DefaultsChooser : AssumedValues {
     const Software& software = stack_->software;
     const Framework framework = software.framework;
     if (is_fine_tuning_ && framework != Framework::kMegatron)
-      choose_fine_tuning_plan(software, gpus);
+      choose_fine_tuning_plan(software, gpus, per_gpu);
+    else if (counts_samples(model))
+      choose_plan_for_samples(gpus, per_gpu);
     if (value_set(given_, "plan.zero_stage")) return;
     if (framework == Framework::kTorchtitan)
       changes_.emplace_back("plan.zero_stage=3");
@@ -215,12 +276,26 @@ class DefaultsChooser : AssumedValues {
                                        "plan.overlap_param_gather=true"});
   }
 
-  void choose_fine_tuning_plan(const Software& software, std::int64_t gpus) {
+  /// The scripts of image and audio models run a GPU's batch at once, under DDP.
+  void choose_plan_for_samples(std::int64_t gpus, std::int64_t per_gpu) {
+    constexpr std::int64_t kLargestMicrobatch = 256;
+    const std::int64_t batch = std::max<std::int64_t>(
+        number_set(given_, "training.global_batch_size", per_gpu * gpus) / gpus, 1);
+    std::int64_t microbatch = std::min(batch, kLargestMicrobatch);
+    while (batch % microbatch != 0) --microbatch;
+    // A pipeline needs several microbatches.
+    if (number_set(given_, "plan.pp", 1) == 1) assume("", "plan.micro_batch_size", microbatch);
+    if (gpus > 1 && !uses_fsdp() && number_set(given_, "plan.zero_stage", 0) < 2)
+      assume("", "plan.overlap_grad_reduce", "true");
+  }
+
+  void choose_fine_tuning_plan(const Software& software, std::int64_t gpus, std::int64_t per_gpu) {
     // A pair of DPO is two sequences already, and a packed sequence is several samples.
-    const bool is_single =
-        changes_any(given_, {"training.objective=dpo", "training.batching=packed",
-                             "training.batching=concatenated"}) ||
-        number_set(given_, "training.global_batch_size", 0) % (kFineTuningMicrobatch * gpus) != 0;
+    const bool is_single = changes_any(given_, {"training.objective=dpo"}) || packs_samples() ||
+                           (question_.accumulation_steps == 0 &&
+                            number_set(given_, "training.global_batch_size", per_gpu * gpus) %
+                                    (kFineTuningMicrobatch * gpus) !=
+                                0);
     assume("--mbs", "plan.micro_batch_size", is_single ? 1 : kFineTuningMicrobatch);
     assume("--recompute", "plan.recompute", "full");
     if (gpus == 1 || software.framework == Framework::kTorchtitan) return;
@@ -237,12 +312,10 @@ class DefaultsChooser : AssumedValues {
       assume("", "plan.defer_grad_sync", "true");
   }
 
-  void choose_batch(std::int64_t gpus) {
+  void choose_batch(std::int64_t gpus, std::int64_t per_gpu) {
     const std::string mbs = "plan.micro_batch_size";
     const std::int64_t microbatch = number_set(given_, mbs, number_set(changes_, mbs, 1));
-    const std::int64_t usual =
-        is_fine_tuning_ ? kFineTuningSamplesPerGpu : kPretrainingSequencesPerGpu;
-    std::int64_t batch = (usual + microbatch - 1) / microbatch * microbatch * gpus;
+    std::int64_t batch = (per_gpu + microbatch - 1) / microbatch * microbatch * gpus;
     if (question_.accumulation_steps > 0) {
       std::int64_t replicas = gpus;
       for (const char* degree : {"plan.tp", "plan.pp", "plan.cp"})
@@ -336,7 +409,7 @@ class DefaultsChooser : AssumedValues {
 
   const OpenQuestion& question_;
   const Library& library_;
-  const bool is_fine_tuning_;
+  bool is_fine_tuning_;
   std::optional<JsonValue> training_of_file_;
   std::optional<Stack> stack_;  ///< of a question without a file
 };
