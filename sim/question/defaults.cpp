@@ -84,8 +84,8 @@ std::int64_t suited_batch(std::int64_t usual_per_gpu, std::int64_t gpus, double 
 const char* usual_stack(const Model& model, bool is_fine_tuning) {
   if (is_fine_tuning) return "transformers";
   if (!counts_samples(model)) return "megatron-core";
-  const bool has_attention_heads = composition_of(model).tensor_ranks > 0;
-  return has_attention_heads ? "pytorch" : "pytorch-images";
+  const bool has_transformer_layers = !composition_of(model).layers.empty();
+  return has_transformer_layers ? "pytorch" : "pytorch-images";
 }
 
 bool is_causal_lm(const Model& model) { return head_of(model) && model.causal && !model.mlm_head; }

@@ -139,6 +139,27 @@ Changes UserMeasurements::changes() const {
   return all;
 }
 
+void UserMeasurements::add_run_stated_by(const ScenarioSource& source,
+                                         const MeasurementContext& context) {
+  const std::string file = source.scenario.starts_with('{') ? "scenario" : source.scenario;
+  std::vector<CheckedRun> stated;
+  try {
+    Scenario scenario = source.load(context.library);
+    if (scenario.published.step_time == Seconds(0)) return;
+    add_plausible_run({.file = file, .scenario = std::move(scenario)}, context, stated);
+  } catch (const Error&) {
+    return;  // A search also takes a scenario whose plan is missing or invalid, and reports that.
+  }
+  if (stated.empty()) return;
+  Observation& run = stated.front().observation;
+  if (std::ranges::any_of(runs,
+                          [&](const auto& known) { return is_same_measured_run(known, run); }))
+    return;
+  run.name = run_name(stated.front(), stated);
+  runs.push_back(std::move(run));
+  context.notes.name_source(file + ": its measured step time corrects the predictions");
+}
+
 void UserMeasurements::drop_runs_held_by(const ScenarioSource& source, const Library& library) {
   const std::string stack = part_argument(source, library, "stack");
   if (stack.empty()) return;

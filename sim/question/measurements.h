@@ -29,6 +29,9 @@ struct UserMeasurements {
 
   /// Returns the changes that give both to a scenario.
   Changes changes() const;
+  /// Adds the step time that `source` states for its own plan, unless `runs` has it. A time that
+  /// cannot be right becomes a warning.
+  void add_run_stated_by(const ScenarioSource& source, const MeasurementContext& context);
   /// Removes the runs that the stack of `source` holds already, so that each counts once.
   void drop_runs_held_by(const ScenarioSource& source, const Library& library);
 };

@@ -70,6 +70,14 @@ bool leaves_plan_open(const Question& question) {
          std::ranges::none_of(question.sets, sets_plan);
 }
 
+/// The runs of shipped scenarios are part of the published evidence already.
+bool states_own_run(const Question& question, const Library& library) {
+  const std::string& name = question.scenario;
+  if (name.empty() || shipped_files(library, &Library::scenario_file).contains(name)) return false;
+  const JsonValue root = open_own_or_named(name, library, &Library::scenario_file).root();
+  return root.member("measured") || root.member("published");
+}
+
 std::int64_t typed_response_length(const Question& question) {
   const std::string path = "rl.response_lengths.mean";
   return number_set(spelled_out(question.sets), path,
@@ -145,7 +153,8 @@ std::string ScenarioSource::as_argument(const Library& library) const {
 ScenarioSource resolve(const Question& question, const Library& library) {
   Notes notes(question.on_note);
   ScenarioSource source = source_without_runs(question, library, notes);
-  if (!question.measured.empty()) {
+  const bool learns = question.learns_from_scenario && states_own_run(question, library);
+  if (learns || !question.measured.empty()) {
     const std::string topology =
         question.has_several_clusters ? "" : topology_argument(source, library);
     const MeasurementContext context{
@@ -156,6 +165,7 @@ ScenarioSource resolve(const Question& question, const Library& library) {
           rl_observations(question.measured, context, typed_response_length(question)));
     } else {
       UserMeasurements measurements = read_user_measurements(question.measured, context);
+      if (learns) measurements.add_run_stated_by(source, context);
       measurements.drop_runs_held_by(source, library);
       const Changes changes = measurements.changes();
       source.changes.insert(source.changes.end(), changes.begin(), changes.end());

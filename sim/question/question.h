@@ -47,6 +47,8 @@ struct Question {
   /// Without a scenario or a change of the plan, the simplest plan that fits replaces a default
   /// that does not.
   bool fits_plan = false;
+  /// A step time in the user's own scenario counts as if --measured named that file.
+  bool learns_from_scenario = false;
 };
 
 /// A scenario's name, path or JSON text, and the changes to apply to it (scenario/written_out.h).

@@ -8,6 +8,7 @@
 #include "sim/report/facts_report.h"
 #include "sim/report/measured_report.h"
 #include "sim/report/owned_cost.h"
+#include "sim/report/weak_grounds.h"
 #include "sim/scenario/rank_placement.h"
 
 namespace stepcast {
@@ -115,7 +116,8 @@ void write_speed(JsonWriter& json, const Scenario& scenario, const Report& repor
   write_evidence(json, report);
   if (!report.warning.empty()) json.member("warning", report.warning);
   write_doubts(json, report.facts->doubts);
-  write_warnings(json, report.warnings);
+  write_warnings(json, with_texts(report.warnings, further_weak_grounds(scenario, report)));
+  write_weak_grounds(json, weak_grounds(scenario, report));
   write_published(json, scenario.published, report);
   write_measured(json, scenario, report);
   write_throughput(json, report);

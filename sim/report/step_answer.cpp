@@ -1,6 +1,7 @@
 #include "sim/report/step_answer.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/shown_unit.h"
@@ -9,6 +10,7 @@
 #include "sim/report/evidence_report.h"
 #include "sim/report/facts_report.h"
 #include "sim/report/measured_report.h"
+#include "sim/report/weak_grounds.h"
 #include "sim/topology/device_labels.h"
 
 namespace stepcast {
@@ -90,7 +92,7 @@ void add_step_answer(Document& document, const Scenario& scenario, const Report&
   std::vector<std::string> warnings;
   for (const Problem& doubt : facts.doubts) warnings.push_back(doubt.text());
   warnings.insert(warnings.end(), report.limits.begin(), report.limits.end());
-  add_warnings(document, warnings);
+  add_warnings(document, with_texts(std::move(warnings), further_weak_grounds(scenario, report)));
   document.gap();
   if (document.shows(Detail::kPage)) return document.figure("answer");
   std::vector<Share> shares = report.compute;

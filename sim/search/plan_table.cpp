@@ -15,6 +15,7 @@
 #include "sim/report/owned_cost.h"
 #include "sim/search/ranking.h"
 #include "sim/search/simple_plans.h"
+#include "sim/search/support.h"
 
 namespace stepcast {
 namespace {
@@ -121,12 +122,12 @@ void mark_distinct(std::vector<PlanRow>& rows) {
   }
 }
 
-std::string settings_cell(const PlanRow& row, bool is_full) {
+std::string settings_cell(const PlanRow& row, Seconds measured, bool is_full) {
   std::string text = plan_settings_text(row.plan->plan);
-  const auto add = [&](bool applies, const char* remark) {
-    if (applies) text += (text.empty() ? "(" : " (") + std::string(remark) + ")";
+  const auto add = [&](bool applies, const std::string& remark) {
+    if (applies) text += (text.empty() ? "(" : " (") + remark + ")";
   };
-  add(row.is_own, "yours");
+  add(row.is_own, measured > Seconds(0) ? "yours, measured " + to_text(measured) : "yours");
   add(row.is_safer, "safer");
   add(is_full && row.plan->tied && !row.is_recommended, "tied");
   return text;
@@ -175,7 +176,7 @@ Table plan_table(const SearchResult& result, const std::vector<PlanRow>& rows, b
   for (const PlanRow& plan : rows) {
     Table::Row& row = table.add({row_mark(plan.number, plan.is_recommended)});
     for (const PlanColumn& column : columns) row.cells.push_back(column.cell(*plan.plan));
-    row.cells.push_back(settings_cell(plan, is_full));
+    row.cells.push_back(settings_cell(plan, measured_own_step(result), is_full));
     row.colour = plan.colour;
     row.need = plan.need;
   }

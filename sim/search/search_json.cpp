@@ -115,7 +115,9 @@ std::string search_json(const SearchResult& result) {
       json,
       workload_facts(result.questions[result.plans.empty() ? 0 : result.plans.front().question]));
   write_own_runs(json, scenario);
-  write_warnings(json, scenario.input_warnings);
+  const std::vector<WeakGround> grounds = weak_grounds_of_winner(result);
+  write_warnings(json, with_texts(scenario.input_warnings, grounds));
+  write_weak_grounds(json, grounds);
   json.member("goal", name_of(result.goal));
   if (result.value_per_day > Dollars(0))
     json.member("value_per_day_usd", result.value_per_day.value());
@@ -154,6 +156,8 @@ std::string search_json(const SearchResult& result) {
     write_found(json, result, rows, *result.supported);
   }
   if (result.own) write_own(json, result, rows);
+  if (const Seconds measured = measured_own_step(result); measured > Seconds(0))
+    json.member("own_measured_step_time_s", measured.value());
   json.end_object();
   return json.text();
 }

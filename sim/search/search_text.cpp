@@ -273,6 +273,7 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
   add_assumed_memory(document, *report.facts);
   for (const auto& [label, text] : decisive_evidence_lines(report))
     if (label != "evidence") document.optional(Need::kHigh).line(label, text);
+  add_warnings(document, with_texts({}, weak_grounds_of_winner(result)));
   add_plans(document, result, rows);
   document.paragraph(why);
   if (!document.shows(Detail::kVerbose)) {

@@ -5,13 +5,46 @@
 #include <utility>
 
 #include "sim/base/printed.h"
+#include "sim/search/ranking.h"
 
 namespace stepcast {
+namespace {
+
+/// Returns whether `winner` is faster than `own` only because the GPUs of `own` wait for the CPU.
+bool only_escapes_cpu_limit(const Report& winner, const Report& own) {
+  if (own.cpu_load < kCloseCpuLoad ||
+      own.expected_step_time <= winner.expected_step_time * (1 + kEqualWithin))
+    return false;
+  double busy_share = own.communication_share;
+  for (const Share& kernels : own.compute) busy_share += kernels.time / own.step_time;
+  return own.step_time * busy_share <= winner.step_time * (1 + kEqualWithin);
+}
+
+}  // namespace
 
 bool is_supported(const Report& report) {
   return report.regime.is_calibrated ||
          (report.evidence.has_near_run() &&
           (report.evidence.nearest_is_own || !close_limit(report.regime)));
+}
+
+std::vector<WeakGround> weak_grounds_of_winner(const SearchResult& result) {
+  if (result.plans.empty()) return {};
+  const FoundPlan& winner = result.plans.front();
+  std::vector<WeakGround> grounds = weak_grounds(result.questions[winner.question], *winner.report);
+  if (!result.own) return grounds;
+  const std::optional<FoundPlan>& own = result.own->found;
+  if (own && own->report && own->question == winner.question &&
+      only_escapes_cpu_limit(*winner.report, *own->report))
+    grounds.push_back({WeakGround::Code::kEscapesCpuLimit,
+                       "the gain over your plan only escapes a predicted CPU limit, which a faster "
+                       "CPU or CUDA graphs also remove; time both plans before you switch"});
+  return grounds;
+}
+
+Seconds measured_own_step(const SearchResult& result) {
+  if (!result.own || !result.own->found) return Seconds(0);
+  return result.questions[result.own->found->question].published.step_time;
 }
 
 std::vector<PlanPattern> measured_layouts(const Regime& regime, std::span<const Observation> own,

@@ -3,6 +3,7 @@
 
 #include <vector>
 
+#include "sim/report/weak_grounds.h"
 #include "sim/search/search.h"
 
 namespace stepcast {
@@ -10,6 +11,12 @@ namespace stepcast {
 /// Returns whether a measured run is near the predicted one, and no limit is close unless that run
 /// is the user's.
 bool is_supported(const Report& report);
+
+/// Returns the weak grounds of the recommended plan, and of its gain over the user's own plan.
+std::vector<WeakGround> weak_grounds_of_winner(const SearchResult& result);
+
+/// Returns the step time that the scenario's file states for its own plan, or 0.
+Seconds measured_own_step(const SearchResult& result);
 
 /// Returns `fixed` with the parallel degrees and the sharding of each of a few measured runs whose
 /// workload is near that of `regime`, the nearest first. Fields that `fixed` sets stay.

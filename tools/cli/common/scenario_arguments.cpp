@@ -314,6 +314,12 @@ ScenarioArguments ScenarioArguments::with_default_plan() const {
   return changed;
 }
 
+ScenarioArguments ScenarioArguments::with_stated_run() const {
+  ScenarioArguments changed = *this;
+  changed.question_.learns_from_scenario = true;
+  return changed;
+}
+
 ScenarioArguments ScenarioArguments::with_flag(const std::string& name, std::string text) const {
   ScenarioArguments changed = *this;
   std::ranges::find(changed.flags_, name, [](const FlagValue& value) {

@@ -73,6 +73,8 @@ class ScenarioArguments {
   ScenarioArguments with_flag(const std::string& name, std::string text) const;
   /// Returns a copy that keeps the default plan even if it does not fit.
   ScenarioArguments with_default_plan() const;
+  /// Returns a copy that learns from the step time in the user's scenario, as from --measured.
+  ScenarioArguments with_stated_run() const;
   /// Returns the fields of the plan that the flags of declare_fixed_plan() fix.
   PlanPattern fixed_plan() const;
   /// Returns the number of GPUs that --nodes stands for, or 0 without that flag.

@@ -16,6 +16,16 @@
 namespace stepcast::cli {
 namespace {
 
+/// Returns the step time that `source` states for its own plan on `gpus` GPUs, or 0.
+Seconds stated_step_time(const ScenarioSource& source, const Library& library, std::int64_t gpus) {
+  try {
+    const Scenario stated = source.load(library);
+    return stated.num_gpus == gpus ? stated.published.step_time : Seconds(0);
+  } catch (const Error&) {
+    return Seconds(0);  // The search reports a plan that cannot run.
+  }
+}
+
 std::vector<OpenScenario> questions_of(const SearchArguments& arguments,
                                        const ScenarioSource& source, const Library& library) {
   std::vector<OpenScenario> questions;
@@ -24,6 +34,8 @@ std::vector<OpenScenario> questions_of(const SearchArguments& arguments,
   if (questions.empty()) add(0);
   for (OpenScenario& open : questions) {
     open.scenario.run.tokens = arguments.scenario.tokens().value_or(open.scenario.run.tokens);
+    if (open.has_plan)
+      open.scenario.published.step_time = stated_step_time(source, library, open.scenario.num_gpus);
     const Topology& topology = open.scenario.topology;
     if (open.scenario.num_gpus > topology.num_gpus())
       throw Error(ErrorKind::kInfeasible,
@@ -114,7 +126,8 @@ std::string answer_why(const std::string& pattern, const std::vector<OpenScenari
 }  // namespace
 
 int search_plans(const SearchArguments& arguments, const Library& library) {
-  ScenarioSource source = arguments.scenario.source(library, arguments.most_gpus());
+  ScenarioSource source =
+      arguments.scenario.with_stated_run().source(library, arguments.most_gpus());
   if (arguments.scenario.tokens() && arguments.gpus.empty() &&
       arguments.scenario.leaves_open("num_gpus"))
     assume_aloud(source, "to find the number of GPUs instead, add --deadline or --budget");

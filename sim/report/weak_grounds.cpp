@@ -1,0 +1,118 @@
+#include "sim/report/weak_grounds.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "sim/base/plain_text.h"
+#include "sim/base/printed.h"
+#include "sim/lowering/groups.h"
+#include "sim/program/channels.h"
+#include "sim/topology/device_labels.h"
+
+namespace stepcast {
+namespace {
+
+/// Published runs above this share are 27 % off, and others 13 %.
+constexpr double kMuchExposedShare = 0.3;
+constexpr double kFewOptimizerSteps = 20;
+
+std::string unfitted_gpu_text(const Scenario& scenario, const Report& report) {
+  // A capture has the user's own kernels, and a run of the user's replaces the fit.
+  if (report.facts->is_captured ||
+      (report.evidence.nearest_is_own && report.evidence.has_near_run()))
+    return "";
+  for (std::uint32_t number = 0; number < report.devices.size(); ++number) {
+    const Device& device = device_of(scenario, number);
+    const std::vector<std::string>& fitted = stack_on(scenario, number).fitted_generations;
+    if (report.devices[number].gpus > 0 && !fitted.empty() &&
+        std::ranges::count(fitted, device.generation) == 0)
+      return "stack \"" + scenario.stack.name + "\" was not fitted on " + gpu_label(device.name) +
+             " or its generation, where its kernels may differ; time a few steps there first";
+  }
+  return "";
+}
+
+/// Returns the labels under which a report lists the waits for gradients and sharded weights.
+std::set<std::string> data_parallel_labels(const Model& model) {
+  std::set<std::string> labels;
+  for (const ChannelRow& channel : first_channels())
+    if (channel.report_key == "data") labels.insert(channel.report_line);
+  // Only a plan with shard groups has the all-reduce between them.
+  Plan hybrid;
+  hybrid.dp = 4;
+  hybrid.zero_stage = 3;
+  hybrid.replicas.shard_group = 2;
+  for (const GroupRow& group : groups_of(model, hybrid, {}))
+    if (group.report_key == "shards") labels.insert(group.report_line);
+  return labels;
+}
+
+std::string exposed_gradients_text(const Scenario& scenario, const Report& report) {
+  if (report.communication_share < kMuchExposedShare) return "";
+  const std::set<std::string> labels = data_parallel_labels(scenario.model);
+  double share = 0;
+  for (const Share& wait : report.idle)
+    if (labels.contains(wait.name)) share += wait.time / report.step_time;
+  if (share < kMuchExposedShare) return "";
+  return printed("%.0f %% of the step waits for gradients", 100 * share) +
+         (report.regime.zero_stage == 3 ? " and sharded weights" : "") +
+         "; such predictions have twice the usual error, and a larger batch waits less";
+}
+
+std::string few_steps_text(const Report& report) {
+  if (!report.run || !report.run->ends || report.run->steps >= kFewOptimizerSteps) return "";
+  return "the run has only " +
+         counted(static_cast<std::int64_t>(report.run->steps), "optimizer step") +
+         ", too few to learn much; use a smaller batch or train longer";
+}
+
+/// The figures are from amd-cloud/results/PRIMUS_REPORT.md of github.com/mit-orcd/amd-benchmarks.
+std::string partial_amd_node_text(const Scenario& scenario, const Report& report) {
+  const std::int64_t gpus = report.devices.front().gpus;
+  if (vendor_of(device_of(scenario, 0)) != "amd" || report.num_nodes > 1 || gpus < 5 || gpus > 7)
+    return "";
+  return "one team measured RCCL's all-reduce at 45 GB/s on 5 to 7 MI355X, against 356 GB/s on 8; "
+         "this is not modeled, so prefer 4 or 8 GPUs";
+}
+
+}  // namespace
+
+std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& report) {
+  using enum WeakGround::Code;
+  std::vector<WeakGround> grounds = {{kUnfittedGpu, unfitted_gpu_text(scenario, report)},
+                                     {kExposedGradients, exposed_gradients_text(scenario, report)},
+                                     {kFewSteps, few_steps_text(report)},
+                                     {kPartialAmdNode, partial_amd_node_text(scenario, report)}};
+  std::erase_if(grounds, [](const WeakGround& ground) { return ground.text.empty(); });
+  return grounds;
+}
+
+std::vector<std::string> with_texts(std::vector<std::string> warnings,
+                                    std::span<const WeakGround> grounds) {
+  for (const WeakGround& ground : grounds) warnings.push_back(ground.text);
+  return warnings;
+}
+
+std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Report& report) {
+  std::vector<WeakGround> grounds = weak_grounds(scenario, report);
+  // A report has stack_warning(), which also covers precisions and sequence lengths.
+  std::erase_if(grounds, [](const WeakGround& ground) {
+    return ground.code == WeakGround::Code::kUnfittedGpu;
+  });
+  return grounds;
+}
+
+void write_weak_grounds(JsonWriter& json, std::span<const WeakGround> grounds) {
+  json.key("weak_grounds");
+  json.begin_array();
+  for (const WeakGround& ground : grounds) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("code", name_of(ground.code));
+    json.member("text", ground.text);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+}  // namespace stepcast
