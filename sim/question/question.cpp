@@ -11,7 +11,7 @@
 #include "sim/base/text/number_suffix.h"
 #include "sim/interop/importers/fine_tuning/rl_methods.h"
 #include "sim/predict/load/load_scenario.h"
-#include "sim/question/fitting_plan.h"
+#include "sim/question/default_plan.h"
 #include "sim/question/measurements.h"
 #include "sim/question/rl_question.h"
 #include "sim/question/user_files.h"
@@ -171,8 +171,9 @@ ScenarioSource resolve(const Question& question, const Library& library) {
       source.changes.insert(source.changes.end(), changes.begin(), changes.end());
     }
   }
-  if (question.fits_plan && leaves_plan_open(question) && !source.is_rl(library))
-    choose_fitting_plan(source, library, notes, question.on_work);
+  source.has_usual_plan = leaves_plan_open(question) && !source.is_rl(library);
+  if (source.has_usual_plan && question.fits_plan)
+    choose_default_plan(source, question, library, notes);
   source.notes = std::move(notes).without_listener();
   return source;
 }

@@ -44,8 +44,7 @@ struct Question {
   std::function<void(const std::string& work)> on_work = {};  ///< called before long work
   std::shared_ptr<DataSetCache> data_sets = {};
   double tokens = 0;  ///< the value of --tokens, which the default batch follows; 0: not given
-  /// Without a scenario or a change of the plan, the simplest plan that fits replaces a default
-  /// that does not.
+  /// Without a scenario or a change of the plan, choose_default_plan() may replace the usual one.
   bool fits_plan = false;
   /// A step time in the user's own scenario counts as if --measured named that file.
   bool learns_from_scenario = false;
@@ -58,6 +57,8 @@ struct ScenarioSource {
   /// The name on the Hub and the data set that the flags gave, and that the changes no longer have.
   std::string checkpoint = {}, data_set = {};
   Notes notes{};
+  /// The question left the plan open, and it was not chosen for its speed (plan_gap.h).
+  bool has_usual_plan = false;
 
   /// These load the scenario with its warnings. They throw as load_scenario() does.
   Scenario load(const Library& library) const;

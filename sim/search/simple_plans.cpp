@@ -4,14 +4,20 @@
 #include <map>
 #include <numeric>
 #include <set>
+#include <utility>
 
+#include "sim/plan/microbatches.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/predict/facts.h"
+#include "sim/search/least_effort.h"
+#include "sim/search/ranking.h"
 #include "sim/search/search.h"
 
 namespace stepcast {
 namespace {
+
+constexpr double kFairEffort = 0.4;
 
 /// Returns `plan` with its experts on one node, on all GPUs of a stage, and on neither.
 std::vector<Plan> with_expert_sizes(Plan plan, const Scenario& question) {
@@ -59,15 +65,51 @@ bool needs_offload(const Scenario& question) {
          static_cast<double>(memory_of_rank(question, 0).value());
 }
 
-/// Returns nothing if no plan of these options fits, or if none can run.
-std::optional<Plan> first_plan(const Scenario& question, const SearchOptions& options) {
+/// Returns nothing if no plan of these options fits, or if none can run or be searched.
+std::optional<Recommendation> first_plan(const Scenario& question, const SearchOptions& options) {
   try {
     const SearchResult result = search({{.scenario = question, .has_plan = false}}, options);
-    return result.plans.empty() ? std::nullopt : std::optional(result.plans.front().plan);
+    if (result.plans.empty()) return std::nullopt;
+    const FoundPlan& best = result.plans.front();
+    return Recommendation{best.plan, best.report->facts->plan_summary, result.economies.front(),
+                          best.expected_step_time};
   } catch (const Error& error) {
-    if (error.kind() != ErrorKind::kInfeasible) throw;
+    if (error.kind() != ErrorKind::kInfeasible && error.kind() != ErrorKind::kUnsupported) throw;
     return std::nullopt;
   }
+}
+
+/// Returns the effort with which a search takes under a second, or a few for an MoE model. The
+/// effort does not bound the work of one simulation, which is high for the pipelines of a deep
+/// model, and for microbatches that differ.
+double quick_effort(const Scenario& question) {
+  constexpr std::int64_t kDeepModel = 64;
+  if (microbatches_differ(question.training)) return least_effort(question) / 4;
+  return std::max(least_effort(question), question.model.num_layers > kDeepModel ? 0 : kFairEffort);
+}
+
+/// Returns the options of a search for any plan that fits.
+SearchOptions hasty_options(const Scenario& question) {
+  SearchOptions options;
+  options.within = 0;
+  options.top = 1;
+  options.effort = 0.02;
+  options.techniques = OptionalSearchAxes::of(question);
+  options.verifies = false;
+  return options;
+}
+
+/// Searches with ten times the effort until a plan fits or the effort is the full one.
+std::optional<Recommendation> first_plan_with_growing_effort(const Scenario& question,
+                                                             SearchOptions options) {
+  if (needs_offload(question) && !options.techniques.varies_offload) {
+    // This skips the searches that could only fail.
+    if (!can_offload_optimizer(question, options.techniques)) return std::nullopt;
+    options.techniques.offload = true;
+    options.headroom = 0;
+  }
+  for (;; options.effort = std::min(10 * options.effort, 1.0))
+    if (auto plan = first_plan(question, options); plan || options.effort == 1) return plan;
 }
 
 }  // namespace
@@ -93,33 +135,30 @@ int complexity_of(const Plan& plan) {
   return complexity;
 }
 
-std::optional<Plan> simplest_fitting_plan(const Scenario& question, const Plan& usual) {
-  constexpr double kQuickEffort = 0.02;
-  SearchOptions options;
-  options.within = 0;
-  options.top = 1;
-  options.techniques = OptionalSearchAxes::of(question);
-  options.verifies = false;
-  SearchOptions simple = options;
-  simple.headroom = 1 - kTightFrom;
-  simple.effort = kQuickEffort;
-  simple.relaxes = false;
+std::optional<Recommendation> quick_recommendation(const Scenario& question,
+                                                   std::vector<Economy> economies) {
+  SearchOptions options = hasty_options(question);
+  options.economies = std::move(economies);
   if (!needs_offload(question)) {
+    options.within = kEqualWithin;
+    options.effort = quick_effort(question);
+    // The layouts of measured runs can beat all plans that the estimates have chosen.
+    options.finds_supported = options.effort >= kFairEffort;
+  }
+  return first_plan_with_growing_effort(question, std::move(options));
+}
+
+std::optional<Plan> simplest_fitting_plan(const Scenario& question, const Plan& usual) {
+  SearchOptions simple = hasty_options(question);
+  simple.headroom = 1 - kTightFrom;
+  simple.relaxes = false;
+  if (!needs_offload(question))
     for (auto& [complexity, plans] : simple_variants(question, usual)) {
       simple.shortlist = std::move(plans);
-      if (auto plan = first_plan(question, simple)) return plan;
+      if (const auto found = first_plan(question, simple)) return found->plan;
     }
-  } else if (!options.techniques.varies_offload) {
-    // This skips the searches that could only fail.
-    if (!can_offload_optimizer(question, options.techniques)) return std::nullopt;
-    options.techniques.offload = true;
-    options.headroom = 0;
-  }
-  for (const double effort : {kQuickEffort, 10 * kQuickEffort, 1.0}) {
-    options.effort = effort;
-    if (auto plan = first_plan(question, options)) return plan;
-  }
-  return std::nullopt;
+  const auto found = first_plan_with_growing_effort(question, hasty_options(question));
+  return found ? std::optional(found->plan) : std::nullopt;
 }
 
 }  // namespace stepcast

@@ -44,7 +44,8 @@ TEST(QuestionFlags, GiveThePredictionOfTheFileThatSaysTheSame) {
 }
 
 TEST(QuestionFlags, SayWhatIsAssumedAndWhatIsMissing) {
-  const ProgramRun run = run_command({"memory", "--model", "llama3-8b", "--topology", "dgx-h200"});
+  const ProgramRun run =
+      run_command({"memory", "--model", "llama3-8b", "--topology", "dgx-h200", "--mbs", "1"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.err,
             "assuming --stack megatron-core --gpus 8 --global-batch-size 32 --seq-len 4096\n");

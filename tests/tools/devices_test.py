@@ -57,8 +57,8 @@ class Fp32(Predicting):
 class SmallMachines(Predicting):
     def test_two_nodes_of_a10_or_dgx_spark_are_slower_than_one_for_the_same_work_per_gpu(self) -> None:
         for name, gpus in (("a10", 8), ("dgx-spark", 1)):
-            one, two = (self.predicted(f"--model gpt2-small --topology {name} --gpus {nodes * gpus} --stack pytorch")
-                        for nodes in (1, 2))
+            one, two = (self.predicted(f"--model gpt2-small --topology {name} --gpus {nodes * gpus} --stack pytorch "
+                                       "--mbs 1") for nodes in (1, 2))
             self.assertGreater(two["step_time_s"], one["step_time_s"])
 
     def test_an_a10g_has_slower_tensor_cores_than_an_a10(self) -> None:
@@ -70,7 +70,7 @@ class Sharding(Predicting):
     def test_a_stack_whose_framework_uses_fsdp_shards_by_default(self) -> None:
         for stack in ("torchtitan-2024", "fms-fsdp", "nemo-automodel", "llm-foundry", "maxtext", "torchtune", "fsdp"):
             with self.subTest(stack):
-                line = f"--model llama3.2-1b --topology h100 --stack {stack}"
+                line = f"--model llama3.2-1b --topology h100 --stack {stack} --mbs 1"
                 default, sharded, plain = (self.predicted(f"{line} {flag}")["peak_memory_bytes"]
                                            for flag in ("", "--fsdp", "--zero-stage 0"))
                 self.assertEqual(default, sharded)

@@ -86,7 +86,7 @@ class Defaults(FineTuningTest):
 
 class Mechanisms(FineTuningTest):
     def test_fsdp_accumulates_unsharded_gradients_in_its_reduce_dtype(self) -> None:
-        flags = "--topology dgx-h100 --samples 1000 --set training.master_weights=true --set training.loss=plain"
+        flags = "--topology dgx-h100 --samples 10k --set training.master_weights=true --set training.loss=plain"
         for switch, size in {"true": 2, "false": 4}.items():
             result = self.memory(f"{flags} --set stack.fsdp_reduces_in_16_bits={switch}")
             self.assertAlmostEqual(self.bytes_per_parameter(result, "gradients"), size, 2)

@@ -624,10 +624,10 @@ class PageTest(ServerCase):
         self.assertEqual(self.on("[aria-invalid]", "node.name"), "tokens")
         self.fill({"tokens": "1e9"})
         self.click("#predict")
-        self.assertEqual(self.text("#opened"), "Simplest plan that fits")
+        self.assertEqual(self.text("#opened"), "Default plan")
         # An edit keeps the rest of that plan.
         self.fill({"training.seq_len": "2k"})
-        self.assertEqual(self.on('[name="plan.zero_stage"]', "node.value"), "3")
+        self.assertEqual(self.on('[name="plan.tp"]', "node.value"), "2")
 
     def test_one_gpu_has_few_controls_and_its_memory_bar_follows_each_edit(self) -> None:
         self.begin()

@@ -5,6 +5,7 @@
 #include "sim/base/csv/csv_line.h"
 #include "sim/html/pages/report_page.h"
 #include "sim/html/pages/rl_page.h"
+#include "sim/question/plan_gap.h"
 #include "sim/report/quote.h"
 #include "sim/report/report_document.h"
 #include "sim/report/report_json.h"
@@ -54,6 +55,15 @@ UnevenSteps uneven_steps_aloud(const Scenario& even, const SlowCluster& slow, Re
     activity.now("jitter: sample " + std::to_string(draw + 1) + " of " + std::to_string(draws));
     activity.advance((draw + share) / draws);
   });
+}
+
+std::optional<PlanGap> plan_gap_aloud(const PredictArguments& arguments, const Workload& workload,
+                                      const Report& report) {
+  // A search knows no stragglers, so its times do not compare.
+  if (!arguments.slow.empty()) return std::nullopt;
+  const Activity activity("looking for a faster plan");
+  return find_plan_gap(workload.source(), workload.library(), report,
+                       arguments.scenario.open_economies());
 }
 
 /// The columns have the names of those of a search.
@@ -155,6 +165,8 @@ void predict_step(const PredictArguments& arguments, const Workload& workload,
   const Report& report = prediction.report;
   const Workload job = with_tokens(workload, arguments.scenario.tokens());
   LabeledLines more = uneven_steps_lines(asked, uneven);
+  const std::optional<PlanGap> gap = plan_gap_aloud(arguments, workload, report);
+  if (gap) more.emplace_back("faster plan", plan_gap_text(*gap));
   arguments.write_step(job, prediction);
   if (!arguments.page.empty())
     write_output(arguments.page, report_page(scenario, prediction, slow.options, more));
@@ -163,9 +175,11 @@ void predict_step(const PredictArguments& arguments, const Workload& workload,
       quote_remark(source.scenario, library, source.changes, report.step_time);
   if (arguments.json) {
     if (!remark.empty()) std::fprintf(stderr, "%s\n", remark.c_str());
-    arguments.print_result(
-        report_json(scenario, prediction.job, prediction.simulation, as_simulated,
-                    [&](JsonWriter& json) { write_uneven_steps(json, asked, uneven); }));
+    arguments.print_result(report_json(scenario, prediction.job, prediction.simulation,
+                                       as_simulated, [&](JsonWriter& json) {
+                                         write_uneven_steps(json, asked, uneven);
+                                         if (gap) write_plan_gap(json, *gap);
+                                       }));
   } else {
     if (!remark.empty()) more.emplace_back("snapshot", remark);
     Document document = report_document(scenario, report, arguments.detail(), more);
@@ -242,8 +256,7 @@ void add_predict(Options& options, std::function<int()>& run) {
       .needs(jitter);
   arguments->simulation.declare(options);
   options.introduce(
-      "How long does a step take, and does it fit? Without plan flags, the simplest plan that "
-      "fits:\n"
+      "How long does a step take, and does it fit? Without plan flags, a short search chooses:\n"
       "  stepcast predict --model llama3-70b --topology h100 --gpus 256 --seq-len 8k --tokens 1T\n"
       "What is my own plan worth, and how do I start it?\n"
       "  stepcast predict --model llama3-70b --topology h100 --gpus 64 --tp 8 --pp 4 --launch\n"

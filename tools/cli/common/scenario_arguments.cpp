@@ -365,6 +365,13 @@ bool ScenarioArguments::leaves_open(const std::string& path) const {
   return question_.scenario.empty() && !sets(path);
 }
 
+std::vector<Economy> ScenarioArguments::open_economies() const {
+  std::vector<Economy> open;
+  for (const Economy& economy : economies())
+    if (leaves_open(std::string(economy.field))) open.push_back(economy);
+  return open;
+}
+
 std::string ScenarioArguments::take_flag(const std::string& name) {
   for (FlagValue& value : flags_)
     if (first_name(*value.flag) == name) return std::exchange(value.text, "");

@@ -9,6 +9,7 @@
 #include "sim/question/workload.h"
 #include "sim/scenario/box_sizes.h"
 #include "sim/scenario/scenario.h"
+#include "sim/search/economies.h"
 #include "sim/search/plan_pattern.h"
 #include "tools/cli/common/options.h"
 
@@ -71,7 +72,7 @@ class ScenarioArguments {
   ScenarioArguments with_default_topology(const std::string& name) const;
   /// Returns a copy with `text` for the flag `name`, such as "--stack".
   ScenarioArguments with_flag(const std::string& name, std::string text) const;
-  /// Returns a copy that keeps the default plan even if it does not fit.
+  /// Returns a copy that keeps the usual plan, even if it is slow or does not fit.
   ScenarioArguments with_default_plan() const;
   /// Returns a copy that learns from the step time in the user's scenario, as from --measured.
   ScenarioArguments with_stated_run() const;
@@ -91,6 +92,8 @@ class ScenarioArguments {
   bool sets(const std::string& path) const;
   /// Returns whether no scenario, flag or --set gives the field `path`.
   bool leaves_open(const std::string& path) const;
+  /// Returns the economies that a search may adopt, since their fields are left open.
+  std::vector<Economy> open_economies() const;
   const std::string& name() const { return question_.scenario; }
   /// Returns whether a flag, --set or --measured says something about the cluster or its price.
   bool changes_cluster() const;

@@ -189,10 +189,9 @@ SearchOptions SearchArguments::search_options(const Scenario& question) const {
   for (const FieldRow<Plan>* const field : flags.fields) options.pattern.pin(field->spec.key);
   options.techniques = techniques_of(*this, question);
   options.techniques.add(flags.values);
-  for (const Economy& economy : economies())
-    if (scenario.leaves_open(std::string(economy.field)) ||
-        std::ranges::count(freed, "training") > 0)
-      options.economies.push_back(economy);
+  options.economies = scenario.open_economies();
+  if (std::ranges::count(freed, "training") > 0)
+    options.economies.assign(economies().begin(), economies().end());
   return options;
 }
 

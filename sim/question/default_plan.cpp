@@ -1,0 +1,74 @@
+#include "sim/question/default_plan.h"
+
+#include <utility>
+
+#include "sim/base/quantity_text.h"
+#include "sim/frameworks/framework_rules.h"
+#include "sim/plan/plan_summary.h"
+#include "sim/search/simple_plans.h"
+#include "sim/search/training_changes.h"
+#include "sim/stepcast.h"
+
+namespace stepcast {
+namespace {
+
+/// Returns "needs 608 GiB of 79.6 GiB" or "cannot run", or "" if the scenario's plan will do.
+std::string fault_of_plan(const Scenario& scenario) {
+  if (!plan_problems(scenario, scenario.plan).empty()) return "cannot run";
+  if (fits_in_memory(scenario, scenario.plan)) return "";
+  const Report report = predict_memory(scenario);
+  if (report.fit != Fit::kDoesNotFit) return "";
+  return "needs " + to_text(report.memory[report.fullest_stage].reserved) + " of " +
+         to_text(report.memory_capacity);
+}
+
+bool keeps_usual_settings(const Scenario& scenario) {
+  const Framework framework = scenario.software.framework;
+  const bool is_fine_tuning = scenario.training.adapters || scenario.run.counts_epochs();
+  // Without the rules of a framework, a search cannot tell what software built on FSDP can run.
+  if (framework == Framework::kAny && scenario.plan.zero_stage == 3) return true;
+  return is_data_parallel_only(framework) || (is_fine_tuning && framework != Framework::kMegatron);
+}
+
+void replace_plan(ScenarioSource& source, const Plan& plan) {
+  source = without_plan(std::move(source));
+  source.changes.push_back(plan_setting(plan));
+}
+
+}  // namespace
+
+ScenarioSource without_plan(ScenarioSource source) {
+  std::erase_if(source.changes,
+                [](const std::string& change) { return change.starts_with("plan"); });
+  return source;
+}
+
+void choose_default_plan(ScenarioSource& source, const Question& question, const Library& library,
+                         Notes& notes) {
+  const auto open_scenario = [&] {
+    if (question.on_work) question.on_work("looking for a plan");
+    return without_plan(source).load_open(library).scenario;
+  };
+  try {
+    const Scenario usual = source.load_open(library).scenario;
+    if (question.measured.empty() && !keeps_usual_settings(usual)) {
+      const std::optional<Recommendation> best = quick_recommendation(open_scenario(), {});
+      source.has_usual_plan = false;
+      if (!best) return;
+      replace_plan(source, best->plan);
+      return notes.assume(
+          "assuming the plan that a short search finds; flags such as --tp and --mbs set yours");
+    }
+    const std::string fault = fault_of_plan(usual);
+    if (fault.empty()) return;
+    const std::optional<Plan> plan = simplest_fitting_plan(open_scenario(), usual.plan);
+    if (!plan) return;
+    replace_plan(source, *plan);
+    notes.assume("assuming the simplest plan that fits, since the default (" +
+                 plan_summary(usual.plan) + ") " + fault);
+  } catch (const Error& error) {
+    if (error.kind() != ErrorKind::kInfeasible && error.kind() != ErrorKind::kUnsupported) throw;
+  }
+}
+
+}  // namespace stepcast

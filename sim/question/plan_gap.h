@@ -1,0 +1,30 @@
+// States how much faster than a framework's usual settings the plan of a search is.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/base/json_writer.h"
+#include "sim/question/question.h"
+#include "sim/search/simple_plans.h"
+
+namespace stepcast {
+
+struct PlanGap {
+  Recommendation faster;
+  double speedup = 1;  ///< the expected step of the usual plan over that of `faster`
+};
+
+/// Returns the gap between `usual`, the report of `source`, and the plan of a short search with the
+/// given economies. Returns nothing unless the source has its usual plan, and the gap is clear.
+std::optional<PlanGap> find_plan_gap(const ScenarioSource& source, const Library& library,
+                                     const Report& usual, std::vector<Economy> economies);
+
+/// Returns "1.43 times as fast (992 ms per step) with microbatch 4".
+std::string plan_gap_text(const PlanGap& gap);
+
+/// Writes the member "faster_plan".
+void write_plan_gap(JsonWriter& json, const PlanGap& gap);
+
+}  // namespace stepcast
