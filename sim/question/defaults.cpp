@@ -170,7 +170,8 @@ class DefaultsChooser : AssumedValues {
 
   /// Returns the number of sequences in an epoch, or 0 if the question does not give it.
   double data_set_size() const {
-    const double samples = real_set(given_, "run.samples");
+    double samples = real_set(given_, "run.samples");
+    if (samples == 0 && is_fine_tuning_) samples = static_cast<double>(question_.listed_samples);
     if (!std::isfinite(samples) || samples < 1) return 0;
     const double mean = real_set(given_, "training.lengths.mean");
     const auto seq_len =

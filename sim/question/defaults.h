@@ -33,6 +33,8 @@ struct OpenQuestion {
   std::int64_t accumulation_steps = 0;  ///< 0: not given
   std::optional<OpenSize> open_size = {};
   double tokens = 0;  ///< 0: not given
+  /// The number of samples in a list of lengths, which alone does not select fine-tuning.
+  std::int64_t listed_samples = 0;
 };
 
 struct QuestionDefaults {

@@ -50,7 +50,8 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
   if (files.changes.empty() && question.accumulation_steps == 0) return {question.scenario, {}};
   auto [all, note] =
       defaults_for({question.scenario, flags, files.changes, question.needs_plan, question.num_gpus,
-                    question.accumulation_steps, question.open_size, question.tokens},
+                    question.accumulation_steps, question.open_size, question.tokens,
+                    number_set(files.defaults, "run.samples", 0)},
                    library);
   if (!note.empty()) notes.assume(std::move(note));
   all.insert(all.end(), files.defaults.begin(), files.defaults.end());

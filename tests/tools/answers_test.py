@@ -35,7 +35,7 @@ QUESTIONS = [
     "predict --model qwen2.5-vl-3b --topology h100 --gpus 1 --lora --samples 20k --images 1 --mbs 2",
     "predict --model resnet-50 --topology a100 --global-batch-size 256 --mbs 32",
     f"predict {SMALL} --topology mi300x --gpus 16 --slow 'gpu 3 = 1.5' --jitter kernels=2% --draws 5",
-    f"predict {SMALL} --topology meta-roce-h100 --gpus 32 --mbs 1 --memory",
+    f"predict {SMALL} --topology meta-roce-h100 --gpus 32 --zero-stage 1 --memory",
     f"predict {SMALL} --topology h100 --mbs 3 --gradient-accumulation-steps 2",
     "predict --model llama3-8b --topology h100 --gpus 2 --ignore-memory",
     "predict gpt-22b-8xa100-full",

@@ -122,7 +122,8 @@ class OwnPlan(unittest.TestCase):
         return path
 
     def test_a_gain_that_only_escapes_the_cpu_is_named(self) -> None:
-        self.assertEqual(codes(answer("search", self.scenario(128, plan={"micro_batch_size": 4}))), ["escapes_cpu_limit"])
+        launch_bound = self.scenario(128, plan={"micro_batch_size": 4})
+        self.assertEqual(codes(answer("search", launch_bound)), ["escapes_cpu_limit"])
         # Long sequences keep the GPU busy, so this gain is that of dropping the recomputation.
         self.assertEqual(codes(answer("search", self.scenario(4096))), [])
 
