@@ -31,8 +31,9 @@ RunSettings with_interruptions(const Offer& offer, RunSettings settings, const R
 }
 
 /// Hours that are paid for so many of training.
-double paid_hours(const Offer& offer, double hours) {
-  const double paid = std::max(hours, offer.min_hours);
+double paid_hours(const Offer& offer, const RunSettings& settings, double hours) {
+  const Seconds least = offer.ownership ? Seconds(0) : settings.min_rental.value_or(Seconds(0));
+  const double paid = std::max({hours, offer.min_hours, least.value() / kHour});
   return offer.term == Term::kBlock ? std::ceil(paid / 24) * 24 : paid;
 }
 
@@ -61,11 +62,19 @@ void add_other_prices(const Offer& offer, const RunData& data, Bill& bill) {
 
 }  // namespace
 
+RunData run_data(const KeptData& kept, double checkpoint_bytes) {
+  return {.stored = checkpoint_bytes * static_cast<double>(kept.checkpoints) +
+                    static_cast<double>(kept.data.value()),
+          .egress = kept.egress ? static_cast<double>(kept.egress->value()) : checkpoint_bytes};
+}
+
 Bill bill_of(const Offer& offer, const RunSettings& settings, const RunStep& step,
              DollarsPerJoule electricity, double usage_effectiveness, const RunData& data) {
   Bill bill;
   bill.run = whole_run(with_interruptions(offer, settings, step), step);
   bill.gpus = (step.nodes + static_cast<double>(settings.spare_nodes)) * step.gpus_per_node;
+  if (const auto unit = static_cast<double>(offer.rented_in); unit > 1)
+    bill.gpus = std::ceil(std::round(bill.gpus) / unit) * unit;
   if (offer.has_fixed_size) bill.gpus = std::max(bill.gpus, static_cast<double>(offer.max_gpus));
   bill.price = offer.price;
   const double in_use = offer.share_in_use.value_or(1);
@@ -73,7 +82,7 @@ Bill bill_of(const Offer& offer, const RunSettings& settings, const RunStep& ste
     bill.owned = hour_of_own(offer, step, electricity, usage_effectiveness);
     bill.price = (bill.owned->capital + bill.owned->operation) / in_use + bill.owned->energy;
   }
-  bill.paid_hours = paid_hours(offer, bill.run.time.value() / kHour);
+  bill.paid_hours = paid_hours(offer, settings, bill.run.time.value() / kHour);
   bill.money = Dollars(bill.price.value() * bill.gpus * bill.paid_hours);
   add_other_prices(offer, data, bill);
   bill.spent = bill.money;

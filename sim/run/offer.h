@@ -40,6 +40,9 @@ struct RunData {
   double egress = 0;
 };
 
+/// Returns the data of a run that keeps `kept`, and whose checkpoints have `checkpoint_bytes`.
+RunData run_data(const KeptData& kept, double checkpoint_bytes);
+
 struct Offer {
   std::string
       file;      ///< the user's file or flag that defines the offer; empty for a topology's price
@@ -61,6 +64,7 @@ struct Offer {
   double max_hours = 0;         ///< 0: unlimited
   std::int64_t max_gpus = 0;    ///< 0: unlimited
   bool has_fixed_size = false;  ///< All of `max_gpus` are paid, whether used or not.
+  std::int64_t rented_in = 1;   ///< GPUs are billed in multiples of this.
   std::string network;  ///< as the provider states it, such as "8x400G InfiniBand"; may be empty
   double interruptions_per_node_day = 0;  ///< per node of 8 GPUs
   Seconds notice;                         ///< warning time before a preemption
@@ -78,6 +82,12 @@ struct Offer {
 std::vector<Offer> read_offers(const JsonValue& root, Problems& problems);
 Offer read_offer(const JsonValue& value, Problems& problems);
 
+/// Reads the terms of a rental, a scenario's "prices.terms": the fields of an offer without its
+/// names, cluster, hourly price, date and source.
+Offer read_rental_terms(const JsonValue& value, Problems& problems);
+/// Returns the terms of a rented `offer` as one line of JSON that read_rental_terms() reads.
+std::string rental_terms_json(const Offer& offer);
+
 std::string to_text(std::chrono::year_month_day date);
 
 struct Bill {
@@ -92,6 +102,9 @@ struct Bill {
   /// The cost breakdown of owned GPUs; `capital` and `operation` assume full utilization.
   std::optional<OwnedHour> owned{};
   double gpus = 0;  ///< billed GPUs, including spares
+
+  /// Returns whether the paid hours are clearly more than the run takes.
+  bool pays_idle_hours() const { return run.time.value() < 0.99 * 3600 * paid_hours; }
 };
 
 /// Returns the cost of a training run under the GPU price offer `offer`. `step` must have no prices

@@ -1,7 +1,9 @@
 #include <algorithm>
 #include <array>
+#include <span>
 #include <utility>
 
+#include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -108,12 +110,12 @@ void read_size(Fields& fields, Offer& offer) {
   offer.max_gpus = fields.integer("max_gpus", {.min = 1, .max = 10'000'000}, 0);
   offer.max_gpus = fields.integer("gpus", {.min = 1, .max = 10'000'000}, offer.max_gpus);
   offer.has_fixed_size = fields.has("gpus");
+  offer.rented_in = fields.integer("rented_in", {.min = 1, .max = 10'000'000}, 1);
   if (offer.has_fixed_size && fields.has("max_gpus"))
     fields.reject("gpus", ": is a fixed size, and max_gpus a limit; remove one of them");
 }
 
 void read_rent(Fields& fields, Offer& offer) {
-  offer.price = fields.quantity<DollarsPerHour>("price_per_gpu_hour");
   if (offer.term == Term::kReserved || offer.term == Term::kBlock) {
     offer.min_hours = read_min_hours(fields, offer.term == Term::kReserved);
     offer.upfront_per_gpu = fields.quantity<Dollars>("upfront_per_gpu", Dollars(0), true);
@@ -125,6 +127,22 @@ void read_rent(Fields& fields, Offer& offer) {
       fields.number("interruptions_per_node_day", {.min = 0, .max = 1000});
   offer.notice = fields.quantity<Seconds>("notice", Seconds(0), true);
   offer.wait = fields.quantity<Seconds>("wait", Seconds(0), true);
+}
+
+void read_term(Fields& fields, Offer& offer, std::span<const Term> allowed) {
+  std::vector<std::string_view> names;
+  for (const Term term : allowed) names.push_back(name_of(term));
+  offer.term = allowed[fields.choice("term", names)];
+  reject_fields_of_other_terms(fields, offer.term);
+}
+
+/// Reads what an offer bills besides the hours of a run, and its limits.
+void read_conditions(Fields& fields, Offer& offer) {
+  read_rent(fields, offer);
+  offer.data_prices = {.stored_gb_month = price_of_data(fields, "storage_price", "/GB/month"),
+                       .egress_gb = price_of_data(fields, "egress_price", "/GB")};
+  offer.max_hours = fields.number("max_hours", {.min = 0, .max = kMostHours}, 0);
+  read_size(fields, offer);
 }
 
 std::chrono::year_month_day read_date(Fields& fields) {
@@ -151,20 +169,55 @@ Offer read_offer(const JsonValue& value, Problems& problems) {
   offer.provider = fields.text("provider", "");
   offer.region = fields.text("region", "");
   offer.instance = fields.text("instance", "");
-  std::vector<std::string_view> terms;
-  for (const Term term : kTerms) terms.push_back(name_of(term));
-  offer.term = kTerms[fields.choice("term", terms)];
-  reject_fields_of_other_terms(fields, offer.term);
-  offer.term == Term::kOwned ? read_ownership(fields, offer) : read_rent(fields, offer);
-  offer.data_prices = {.stored_gb_month = price_of_data(fields, "storage_price", "/GB/month"),
-                       .egress_gb = price_of_data(fields, "egress_price", "/GB")};
-  offer.max_hours = fields.number("max_hours", {.min = 0, .max = kMostHours}, 0);
-  read_size(fields, offer);
+  read_term(fields, offer, kTerms);
+  if (offer.term == Term::kOwned)
+    read_ownership(fields, offer);
+  else
+    offer.price = fields.quantity<DollarsPerHour>("price_per_gpu_hour");
+  read_conditions(fields, offer);
   offer.network = fields.text("network", "");
   offer.valid_on = read_date(fields);
   offer.source = required_text(fields, "source");
   fields.finish();
   return offer;
+}
+
+Offer read_rental_terms(const JsonValue& value, Problems& problems) {
+  Fields fields(value, problems);
+  Offer offer;
+  read_term(fields, offer, std::span(kTerms).first(kTerms.size() - 1));
+  read_conditions(fields, offer);
+  fields.finish();
+  return offer;
+}
+
+std::string rental_terms_json(const Offer& offer) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  const auto add_number = [&](const char* key, double number) {
+    if (number > 0) json.member(key, number);
+  };
+  const auto add_quantity = [&](const char* key, double number, const char* unit) {
+    if (number > 0) json.member(key, number_text(number, 12) + unit);
+  };
+  json.begin_object();
+  json.member("term", name_of(offer.term));
+  if (offer.term == Term::kReserved || offer.term == Term::kBlock)
+    json.member("min_hours", offer.min_hours);
+  add_quantity("upfront_per_gpu", offer.upfront_per_gpu.value(), " USD");
+  add_number("upfront_share", offer.upfront_share);
+  if (offer.term == Term::kSpot)
+    json.member("interruptions_per_node_day", offer.interruptions_per_node_day);
+  add_quantity("notice", offer.notice.value(), " s");
+  add_quantity("wait", offer.wait.value(), " s");
+  add_quantity("storage_price", offer.data_prices.stored_gb_month.value(), " USD/GB/month");
+  add_quantity("egress_price", offer.data_prices.egress_gb.value(), " USD/GB");
+  add_number("max_hours", offer.max_hours);
+  if (offer.max_gpus > 0) json.member(offer.has_fixed_size ? "gpus" : "max_gpus", offer.max_gpus);
+  if (offer.rented_in > 1) json.member("rented_in", offer.rented_in);
+  json.end_object();
+  std::string text = json.text();
+  text.pop_back();  // The writer ends it with a line break.
+  return text;
 }
 
 std::vector<Offer> read_offers(const JsonValue& root, Problems& problems) {

@@ -17,6 +17,7 @@
 #include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/plan/teacher.h"
+#include "sim/run/offer.h"
 #include "sim/scenario/cluster.h"
 #include "sim/scenario/images.h"
 #include "sim/scenario/lengths_file.h"
@@ -137,6 +138,9 @@ class ScenarioReader {
     if (const auto prices = fields_.child("prices")) {
       Fields fields(*prices, problems_);
       read_prices(fields, cluster_->cluster.topology);
+      if (const auto terms = fields.child("terms"))
+        scenario_.rental_terms =
+            std::make_shared<const Offer>(read_rental_terms(*terms, problems_));
       fields.finish();
       scenario_.own_prices = true;
     }

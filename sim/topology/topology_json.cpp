@@ -266,7 +266,7 @@ constexpr FieldRow<Topology> kTopologyFields[] = {
                                   "One line for listings; `like` does not inherit it"),
     field<&Topology::is_current>(
         "current",
-        "Whether a search that names no cluster compares this one; `like` does not inherit it"),
+        "Whether providers rent out this cluster in any size today; `like` does not inherit it"),
     field<&Topology::source>("source", "Citation"),
     layout("like", "A [topology to start from](scenario.md#like)"),
     layout("device", "The [GPU](devices.md)").required(),
@@ -295,6 +295,12 @@ constexpr FieldRow<Topology> kTopologyFields[] = {
     layout("price_high", "Upper end of that range"),
     layout("price_valid_on", "Date of the rent, such as `2026-11-28`"),
     layout("price_source", "Source of the rent; it starts with `assumed` if there is none"),
+    layout("rented_up_to",
+           "The most GPUs that are [rented together](#prices) at this rent; 0 if no provider rents "
+           "out "
+           "this cluster"),
+    layout("rented_in", "GPUs are billed in multiples of this, such as a tray of 4")
+        .by_default("1"),
     layout("node_purchase_price", "Price of one node with its share of the network, in USD"),
     layout("server_purchase_price",
            "Price of one node without the network, in USD, to [compare "

@@ -1,9 +1,11 @@
 #include "sim/predict/result/money.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "sim/cost/cost_model.h"
 #include "sim/predict/result/run_step.h"
+#include "sim/run/offer.h"
 #include "sim/scenario/rank_placement.h"
 
 namespace stepcast {
@@ -49,6 +51,20 @@ Watts average_power(const Scenario& scenario, Seconds step_time,
   return (all_gpus + hosts + network) * scenario.topology.power_usage_effectiveness;
 }
 
+/// Returns the run under the scenario's rental terms, with the whole bill as its rent. Adds a
+/// warning to `report` if the terms do not allow this run.
+WholeRun rented_run(const Scenario& scenario, Report& report, RunStep step) {
+  Offer offer = *scenario.rental_terms;
+  offer.price = std::exchange(step.rent_per_gpu_hour, {});
+  Bill bill = bill_of(offer, scenario.run, step, scenario.topology.electricity_price,
+                      scenario.topology.power_usage_effectiveness,
+                      run_data(scenario.run.kept, report.facts->checkpoint_bytes));
+  if (const std::string why = refusal(offer, bill); bill.run.ends && !why.empty())
+    report.warnings.push_back("the rental of prices.terms " + why);
+  bill.run.rent = bill.money;
+  return bill.run;
+}
+
 }  // namespace
 
 Joules energy_of_step(const Scenario& scenario, Seconds step_time,
@@ -66,7 +82,10 @@ void add_money(const Scenario& scenario, Report& report) {
   report.electricity_per_step = topology.electricity_price * report.energy_per_step;
   report.rent_per_step = topology.price_per_gpu_hour * report.expected_step_time * gpus;
   report.network_per_step = scenario.network_price_per_gpu * places * report.expected_step_time;
-  if (scenario.run.has_length()) report.run = whole_run(scenario.run, run_step(scenario, report));
+  if (!scenario.run.has_length()) return;
+  const RunStep step = run_step(scenario, report);
+  report.run =
+      scenario.rental_terms ? rented_run(scenario, report, step) : whole_run(scenario.run, step);
 }
 
 }  // namespace stepcast
