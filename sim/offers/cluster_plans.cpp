@@ -1,6 +1,9 @@
 #include "sim/offers/cluster_plans.h"
 
+#include <functional>
+
 #include "sim/base/plain_text.h"
+#include "sim/offers/kernel_floor.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"
 #include "sim/search/least_effort.h"
@@ -34,23 +37,37 @@ ClusterPlans::Visit& ClusterPlans::visit(const std::string& topology, std::int64
   return at->second;
 }
 
+SearchOptions ClusterPlans::options_for(const Scenario& scenario) const {
+  SearchOptions options = question_.options_for ? question_.options_for(scenario) : SearchOptions{};
+  options.shared_passes = shared_;
+  return options;
+}
+
+Seconds ClusterPlans::floor(const std::string& topology) const {
+  const std::optional<Scenario> scenario = loaded(question_.scenario, topology, 1).scenario;
+  try {
+    return scenario ? kernel_floor(*scenario, options_for(*scenario)) : Seconds(0);
+  } catch (const Error& error) {
+    // The cluster's search reports what this GPU does not support.
+    if (error.kind() != ErrorKind::kUnsupported) throw;
+    return Seconds(0);
+  }
+}
+
 bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist) {
   if (!answer.scenario) return false;
   if (question_.now) question_.now(answer.topology + ", " + counted(answer.num_gpus, "GPU"));
-  SearchOptions options =
-      question_.options_for ? question_.options_for(*answer.scenario) : SearchOptions{};
+  SearchOptions options = options_for(*answer.scenario);
   options.goal = Goal::kTime;
   const double asked_effort = options.effort;
   if (depth_ != Depth::kFull) options.effort *= least_effort(*answer.scenario);
-  options.is_rough = depth_ == Depth::kRough;
   options.verifies = depth_ == Depth::kFull;
-  options.shared_passes = shared_;
   options.top = 1;
   options.within = 0;
   options.shortlist = std::move(shortlist);
   const bool is_screening = !options.shortlist.empty();
-  // Only a full search can tell that economies or the headroom are needed to fit.
-  if (is_screening) options.economies.clear();
+  // Only a full search can tell that further economies or the headroom are needed to fit.
+  if (is_screening) std::erase_if(options.economies, std::not_fn(&Economy::is_harmless));
   options.relaxes &= !is_screening;
   if (is_screening && answer.best) options.to_beat = answer.best->step_time.value();
   try {
@@ -111,6 +128,7 @@ std::size_t ClusterPlans::screen(const std::string& topology, std::int64_t gpus)
 ClusterAnswer ClusterPlans::changed(const ClusterAnswer& known, std::int64_t gpus,
                                     std::vector<std::string> changes) {
   changes.insert(changes.begin(), known.economies.begin(), known.economies.end());
+  changes.insert(changes.begin(), known.settings.begin(), known.settings.end());
   ClusterAnswer answer =
       loaded(changed_scenario_text(question_.scenario, library_, changes), known.topology, gpus);
   improve(answer, {known.best->plan});

@@ -22,8 +22,8 @@ class ClusterPlans {
   using Visits = std::map<std::int64_t, Visit>;  ///< by GPU count
 
   /// Quick searches have the least_effort(), and leave it to the caller to verify a plan's
-  /// programs. Rough searches are quick ones with SearchOptions::is_rough.
-  enum class Depth : std::uint8_t { kFull, kQuick, kRough };
+  /// programs.
+  enum class Depth : std::uint8_t { kFull, kQuick };
 
   /// Keeps references to its arguments, and appends its results to `answers`. `shared` may be null,
   /// and must be for changed().
@@ -47,7 +47,10 @@ class ClusterPlans {
   ClusterAnswer changed(const ClusterAnswer& known, std::int64_t gpus,
                         std::vector<std::string> changes);
 
-  Depth depth() const { return depth_; }
+  /// Returns the kernel_floor() of the job on a GPU of `topology`, or 0 if it cannot be loaded
+  /// there.
+  Seconds floor(const std::string& topology) const;
+
   const Visits& visits(const std::string& topology) { return visits_[topology]; }
   /// Returns the work of all searches so far, divided by the effort that the question asks for.
   double work() const { return work_; }
@@ -58,6 +61,7 @@ class ClusterPlans {
                        std::int64_t gpus) const;
   /// Returns whether any plan can run, ignoring memory.
   bool improve(ClusterAnswer& answer, std::vector<Plan> shortlist);
+  SearchOptions options_for(const Scenario& scenario) const;
   void add_winner(const Plan& plan);
 
   const OfferQuestion& question_;

@@ -3,15 +3,14 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
-#include <map>
 #include <utility>
 
 #include "sim/base/numerics/portable_math.h"
 #include "sim/offers/cluster_plans.h"
+#include "sim/offers/contenders.h"
 #include "sim/offers/run_pricing.h"
 #include "sim/offers/savings.h"
 #include "sim/offers/size_choice.h"
-#include "sim/offers/small_gpus.h"
 #include "sim/scenario/references.h"
 #include "sim/topology/network_kinds.h"
 
@@ -33,38 +32,19 @@ bool is_beaten(const PricedPlan& plan, std::span<const PricedPlan> all) {
   });
 }
 
-Dollars value_of_days(const OfferComparison& comparison, const Bill& bill) {
-  return comparison.value_per_day * (bill.run.time.value() / 86400);
-}
-
-/// Returns the least cost of other offers with the doubt of their speed, or infinity.
+/// Returns the least score of the other offers than `offer`, or infinity.
 Dollars least_of_others(const OfferComparison& comparison, std::span<const PricedPlan> plans,
                         std::size_t offer) {
   Dollars least(std::numeric_limits<double>::infinity());
   for (const PricedPlan& plan : plans)
-    if (plan.offer != offer && plan.meets_limits() &&
-        !ranking_key(comparison, plan).lacks_utilization)
-      least = std::min(least, cost_of(comparison, plan.bill) * exponential(plan.speed_doubt));
+    if (plan.offer != offer && plan.meets_limits() && !plan.lacks_utilization)
+      least = std::min(least, with_days(comparison, budget_for(plan), plan.bill));
   return least;
 }
 
-/// Gives all choices of an offer the doubt of its best one, so that they rank by expected cost. Who
-/// rents the GPUs can still change the plan.
-void share_doubts(const OfferComparison& comparison, std::span<PricedPlan> plans) {
-  std::map<std::size_t, std::pair<RankingKey, double>> best;
-  for (PricedPlan& plan : plans) {
-    const double doubt = std::exchange(plan.speed_doubt, 0);
-    const std::pair own(ranking_key(comparison, plan), doubt);
-    auto& known = best.try_emplace(plan.offer, own).first->second;
-    known = std::min(known, own);
-  }
-  for (PricedPlan& plan : plans) plan.speed_doubt = best[plan.offer].second;
-}
-
 /// The price of a GPU hour at which the plan costs so much; below zero where all else costs more.
-DollarsPerHour price_for(const OfferComparison& comparison, const Bill& bill, Dollars cost) {
-  const Dollars beside_hours =
-      bill.upfront + bill.storage + bill.egress + value_of_days(comparison, bill);
+DollarsPerHour price_for(const Bill& bill, Dollars cost) {
+  const Dollars beside_hours = bill.upfront + bill.storage + bill.egress;
   return DollarsPerHour((cost - beside_hours).value() / (bill.gpus * bill.paid_hours));
 }
 
@@ -77,7 +57,8 @@ std::vector<PricedPlan::AgainstRent> against_rent(const OfferComparison& compari
     const bool known =
         std::ranges::find(rows, rented.offer, &PricedPlan::AgainstRent::offer) != rows.end();
     if (rented.bill.owned || known || !rented.meets_limits()) continue;
-    const DollarsPerHour rent = price_for(comparison, own.bill, cost_of(comparison, rented.bill));
+    const Dollars score = with_days(comparison, rented.bill.money, rented.bill);
+    const DollarsPerHour rent = price_for(own.bill, without_days(comparison, score, own.bill));
     rows.push_back({.offer = rented.offer,
                     .pays_above = rent > own.bill.owned->energy
                                       ? own.bill.owned->pays_above(rent)
@@ -151,16 +132,11 @@ Dollars capital_of(const OfferComparison& comparison, const PricedPlan& plan) {
          static_cast<double>(best->report->num_nodes + comparison.run.spare_nodes);
 }
 
-Dollars cost_of(const OfferComparison& comparison, const Bill& bill) {
-  return bill.money + value_of_days(comparison, bill);
-}
-
 void rank_by_money(OfferComparison& comparison) {
   std::vector<PricedPlan>& plans = comparison.plans;
   const auto refused = std::stable_partition(plans.begin(), plans.end(),
                                              [](const PricedPlan& p) { return p.refused.empty(); });
   const std::span<PricedPlan> priced(plans.begin(), refused);
-  share_doubts(comparison, priced);
   const auto cost = [&](const PricedPlan& p) { return expected_objective(comparison, p); };
   std::ranges::stable_sort(priced, {},
                            [&](const PricedPlan& p) { return ranking_key(comparison, p); });
@@ -168,7 +144,7 @@ void rank_by_money(OfferComparison& comparison) {
     const PricedPlan& best = priced.front();
     plan.on_front = !is_beaten(plan, priced);
     if (!plan.meets_limits()) continue;
-    const bool is_ranked = !ranking_key(comparison, plan).lacks_utilization;
+    const bool is_ranked = !plan.lacks_utilization;
     plan.may_be_cheaper = is_ranked && plan.offer != best.offer && cost(plan) < cost(best) &&
                           plan.bill.money < best.bill.money;
     // Two offers for the same plan differ by what they say, which is no matter of chance.
@@ -178,8 +154,8 @@ void rank_by_money(OfferComparison& comparison) {
           chance_of_cheaper(comparison.answers[best.answer], comparison.answers[plan.answer],
                             cost(plan) / cost(best)) >= kTiedFrom;
     const Dollars other = least_of_others(comparison, priced, plan.offer);
-    const DollarsPerHour even =
-        price_for(comparison, plan.bill, other / exponential(plan.speed_doubt));
+    const DollarsPerHour even = price_for(
+        plan.bill, without_days(comparison, other, plan.bill) / exponential(plan.speed_doubt));
     if (!comparison.limits.ranks_by_time() && !std::isinf(other.value()) &&
         even > DollarsPerHour(0))
       plan.even_at = even;
@@ -217,13 +193,18 @@ OfferComparison empty_comparison(const OfferQuestion& question, const RunSetting
 
 OfferComparison compare_offers(const OfferQuestion& question, const Library& library) {
   OfferComparison comparison = empty_comparison(question, run_of(question, library));
-  if (question.searches_sizes) {
-    choose_sizes(question, library, comparison);
-  } else {
-    add_choices(question, comparison, [&](const OfferQuestion& asked, OfferComparison& part) {
-      add_given_sizes(asked, library, part);
-    });
-  }
+  SharedPasses shared;
+  SizeChoice sizes(library, shared);
+  const auto find = [&](const OfferQuestion& asked, OfferComparison& part) {
+    asked.searches_sizes ? sizes.add_best(asked, part) : add_given_sizes(asked, library, part);
+  };
+  const auto floor = [&](const OfferQuestion& asked, const std::string& topology) {
+    std::vector<ClusterAnswer> answers;
+    return ClusterPlans(asked, library, answers, ClusterPlans::Depth::kQuick, &shared)
+        .floor(topology);
+  };
+  add_choices(question, library, comparison, find, floor);
+  if (question.searches_sizes) sizes.add_neighbors(question, comparison);
   rank_by_money(comparison);
   add_savings(question, library, comparison);
   // Providers' offers include a network that the renter does not buy.

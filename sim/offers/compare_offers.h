@@ -6,10 +6,13 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
+#include "sim/offers/catalog.h"
 #include "sim/offers/fabric_choice.h"
 #include "sim/run/offer.h"
 #include "sim/scenario/scenario_reader.h"
@@ -88,10 +91,22 @@ struct PricedPlan {
     double pays_above = 0;
   };
   std::vector<AgainstRent> against_rent{};
-  /// Its offer was too far behind for a full search, which might find a better plan or count.
-  bool is_rough = false;
+  /// It is a purchase, and the user has not said how busy the machines will be.
+  bool lacks_utilization = false;
 
   bool meets_limits() const { return refused.empty() && lateness <= 1 && overspending <= 1; }
+};
+
+/// A cluster of the catalog that a comparison does not show, or not in every size.
+struct LeftOut {
+  enum class Reason : std::uint8_t {
+    kTooFewRented,  ///< More GPUs than providers rent out together might have won.
+    kCannotWin,     ///< A bound, a better offer of its GPU, or its search has ruled it out.
+    kNotRented,     ///< Providers do not rent it out; it only has the price of its GPU.
+  };
+  std::string topology, gpu;
+  Reason reason{};
+  std::int64_t rented_up_to = 0;
 };
 
 /// What a comparison says about its workload. The defaults suit a described model.
@@ -105,7 +120,7 @@ struct WorkloadNotes {
 
 struct OfferComparison {
   RunSettings run;
-  Dollars value_per_day;  ///< value of finishing one day earlier
+  std::optional<Dollars> value_per_day;  ///< the user's value of finishing one day earlier
   std::vector<Offer> offers;
   std::vector<ClusterAnswer> answers;
   /// The best choice is first. Those that miss the limits and the rejected ones are last.
@@ -116,7 +131,9 @@ struct OfferComparison {
   std::optional<FabricComparison> fabrics =
       {};  ///< the networks among which the best GPUs can choose
 
-  std::vector<Saving> savings = {};  ///< The largest is first.
+  std::vector<Saving> savings = {};  ///< the harmless ones first, and then by size
+
+  std::vector<LeftOut> left_out = {};  ///< in the order of their reasons
 
   WorkloadNotes workload = {};
 
@@ -126,27 +143,24 @@ struct OfferComparison {
   }
 };
 
-/// Returns the cost by which GPU price offers are ranked: the total of `bill`, plus
-/// `comparison.value_per_day` (the value of finishing one day earlier) for each day of training.
-Dollars cost_of(const OfferComparison& comparison, const Bill& bill);
-
 /// Returns the purchase price of the nodes that `plan` needs, including spares, if its GPUs are
 /// owned; 0 if they are rented.
 Dollars capital_of(const OfferComparison& comparison, const PricedPlan& plan);
 
 struct OfferQuestion {
-  std::string scenario;  ///< name of a shipped scenario, or a path
-  std::vector<Offer> offers;
-  /// Offers of small GPUs, which are tried for a job that needs few GPUs. They can win if
-  /// `admits_small` is set, and are otherwise reported as a saving.
-  std::vector<Offer> small_offers = {};
-  bool admits_small = false;
+  std::string scenario;       ///< name of a shipped scenario, or a path
+  std::vector<Offer> offers;  ///< those that the user has named
+  /// Without `offers`, the choice is among these clusters. Otherwise they may provide a saving. The
+  /// listings must outlive the comparison.
+  std::span<const Listing> catalog = {};
+  /// The overrides that the scenario needs on some topologies, such as fp16 on a GPU without bf16.
+  std::map<std::string, std::vector<std::string>> settings = {};
   std::vector<std::int64_t> gpus = {};  ///< GPU counts to try; empty: the scenario's
   bool searches_sizes = false;          ///< The GPU counts are searched, and `gpus` is ignored.
   bool keeps_topology = false;          ///< The only offer is for the scenario's own cluster.
   RunLimits limits = {};
-  std::optional<double> tokens = {};  ///< tokens to train on; default: the scenario's
-  Dollars value_per_day = {};         ///< value of finishing one day earlier
+  std::optional<double> tokens = {};          ///< tokens to train on; default: the scenario's
+  std::optional<Dollars> value_per_day = {};  ///< value of finishing one day earlier
   /// A callback that returns the options for the parallelism plan search of a scenario. The options
   /// `goal`, `top` and `within` are ignored: on a given set of GPUs, the fastest plan is the
   /// cheapest.
@@ -158,8 +172,6 @@ struct OfferQuestion {
   std::function<void(const std::string& cluster)> now = {};
   /// Called with a cluster's best choice in words, as soon as a search of GPU counts has found it.
   std::function<void(const std::string& choice)> found = {};
-  /// A search of GPU counts searches every offer in full, and not only those that can win.
-  bool searches_all_offers = false;
 };
 
 /// For a described model, finds the best parallelism plan on the cluster of each offer, and ranks

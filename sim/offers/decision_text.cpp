@@ -52,8 +52,6 @@ std::string miss_text(const OfferComparison& comparison, const PricedPlan& plan)
       text += ", limited by the batch size";
     else if (plan.most_gpus > 0 && 2 * comparison.answers[plan.answer].num_gpus > plan.most_gpus)
       text += ", limited by the GPUs on offer";
-    else if (plan.is_rough)
-      text += ", and more GPUs would cost more than row 1";
   }
   if (plan.overspending > 1)
     text += std::string(text.empty() ? "" : "; ") +
@@ -74,7 +72,10 @@ std::string bought_text(const OfferComparison& comparison) {
   if (least->overspending <= 1)
     return " The budget suffices for " + choice_name(comparison, *least) + ", in " +
            duration_text(least->bill.run.time) + ".";
-  const double share = 1 / least->overspending;
+  const Bill& high = least->high;
+  const Dollars setup = high.price * high.run.setup * high.gpus;
+  const double share = (*comparison.limits.budget - setup) / (high.spent - setup);
+  if (share <= 0 || high.pays_idle_hours()) return "";
   return " With a probability of " + number_text(100 * comparison.limits.confidence, 4) +
          " %, the budget buys about " + number_text(100 * share, 2) + " % of the run" +
          (comparison.run.tokens > 0
@@ -110,6 +111,18 @@ std::string batch_caution(const OfferComparison& comparison, const PricedPlan& f
           : larger.meets_limits
               ? ", which is enough."
               : ", which is still not enough; a search with it may find a better plan.");
+}
+
+/// Says if a choice has a list price that providers do not offer for its cluster or its size.
+std::string unrented_size_text(const OfferComparison& comparison, const PricedPlan& plan) {
+  const ClusterAnswer& answer = comparison.answers[plan.answer];
+  const Offer& offer = comparison.offers[plan.offer];
+  const std::optional<std::int64_t>& most = answer.scenario->topology.price_facts.rented_up_to;
+  if (!most || answer.num_gpus <= *most || !offer.file.empty() || answer.scenario->own_prices)
+    return "";
+  const std::string reason = *most == 0 ? "Providers do not rent out " + offer.name
+                                        : "The list price holds for up to " + counted(*most, "GPU");
+  return reason + ", so a search of all clusters leaves this choice out; get a quote for it.";
 }
 
 std::string break_even_text(double pays_above, double years) {
@@ -175,16 +188,9 @@ Lines basis_lines(const OfferComparison& comparison, const PricedPlan& first, Da
                   100 * (1 - run.goodput()))};
   if (std::string runs = own_runs_paragraph(*answer.scenario); !runs.empty())
     lines.push_back(std::move(runs));
-  if (comparison.value_per_day > Dollars(0) && !comparison.limits.ranks_by_time())
-    lines.push_back("Ranking: each day of training counts as a cost of " +
-                    to_text(comparison.value_per_day) + ".");
   if (comparison.sizes_are_searched)
-    lines.push_back(
-        "Search: a plan or GPU count that was not tried may be about " + percent_of(kSearchMargin) +
-        " better." +
-        (std::ranges::any_of(comparison.plans, &PricedPlan::is_rough)
-             ? " Offers that were behind got a shorter search; --effort 2 searches all in full."
-             : ""));
+    lines.push_back("Search: a plan or GPU count that was not tried may be about " +
+                    percent_of(kSearchMargin) + " better.");
   return lines;
 }
 
@@ -205,11 +211,12 @@ Lines signing_lines(const OfferComparison& comparison, const PricedPlan& first) 
     lines.push_back("Time 20 steps of this choice" + comparison.workload.how_to_time);
   if (!report.evidence.unknowns.empty())
     lines.push_back("Least certain: " + evidence_lines(report).back().second + ".");
+  const Seconds setup = first.bill.run.setup;
   if (first.meets_limits() && comparison.limits.deadline && !comparison.limits.is_assumed)
-    lines.push_back(
-        "The deadline holds if a step takes at most " +
-        to_text(report.expected_step_time * (*comparison.limits.deadline / first.bill.run.time)) +
-        ".");
+    lines.push_back("The deadline holds if a step takes at most " +
+                    to_text(report.expected_step_time * ((*comparison.limits.deadline - setup) /
+                                                         (first.bill.run.time - setup))) +
+                    ".");
   if (first.even_at && !first.bill.owned)
     lines.push_back("At the other prices, another offer wins above " + price_text(*first.even_at) +
                     " USD per GPU hour." +
@@ -233,9 +240,9 @@ std::string summary_text(const OfferComparison& comparison) {
   if (!first) return "No offer can serve this run.";
   const RunLimits& limits = comparison.limits;
   std::string choice = choice_name(comparison, *first) + ": about " + bill_text(first->bill);
-  if (const Seconds paid(3600 * first->bill.paid_hours);
-      comparison.offers[first->offer].min_hours > 0 && first->bill.run.time < paid * 0.99)
-    choice += ", which pays for a commitment of " + duration_text(paid);
+  if (comparison.offers[first->offer].min_hours > 0 && first->bill.pays_idle_hours())
+    choice +=
+        ", which pays for a commitment of " + duration_text(Seconds(3600 * first->bill.paid_hours));
   if (first->bill.owned)
     choice += " as this run's share of " + money_text(capital_of(comparison, *first));
   if (!first->meets_limits()) {
@@ -248,20 +255,34 @@ std::string summary_text(const OfferComparison& comparison) {
     return nothing + "The closest is " + choice + ", with a chance of " +
            chance_text(limits, first->chance) + "." + bought;
   }
-  if (ranking_key(comparison, *first).lacks_utilization)
+  if (first->lacks_utilization)
     return "The run needs " + choice +
            ". Its cost assumes constant use; to judge the purchase, state the offer's "
            "share_in_use.";
-  const Dollars budget(cautious_objective(comparison, *first));
-  const bool states_budget = !limits.budget && comparison.value_per_day == Dollars(0) &&
-                             money_text(budget) != money_text(first->bill.money);
+  const Dollars budget = budget_for(*first);
+  const bool states_budget = !limits.budget && money_text(budget) != money_text(first->bill.money);
   return (first->bill.owned ? "Buy " : "Rent ") + choice + "." +
          (states_budget ? " Budget for " + money_text(budget) + "." : "");
 }
 
+std::vector<WeakGround> weak_grounds_of_first(const OfferComparison& comparison) {
+  const PricedPlan* const first = comparison.first();
+  if (!first) return {};
+  Report report = report_of(comparison, *first);
+  report.run = first->bill.run;
+  return weak_grounds(*comparison.answers[first->answer].scenario, report);
+}
+
+std::vector<std::string> weak_ground_lines(const OfferComparison& comparison) {
+  Lines lines;
+  for (const WeakGround& ground : weak_grounds_of_first(comparison))
+    lines.push_back("Warning: " + ground.text + ".");
+  return lines;
+}
+
 std::vector<std::string> cautions_on_first(const OfferComparison& comparison, Date today) {
   const PricedPlan* const first = comparison.first();
-  Lines lines;
+  Lines lines = weak_ground_lines(comparison);
   if (!first) return lines;
   if (const Report& report = report_of(comparison, *first); report.fit != Fit::kFits)
     lines.emplace_back(
@@ -270,8 +291,9 @@ std::vector<std::string> cautions_on_first(const OfferComparison& comparison, Da
   if (const double used = first->bill.run.time.value() / (3600 * first->bill.paid_hours);
       comparison.offers[first->offer].min_hours > 0 && used < 0.5)
     lines.push_back("The run uses " + percent_of(used) +
-                    " of the commitment, and a saved scenario prices only that part; ask for an "
-                    "hourly quote, too.");
+                    " of the commitment; ask for an hourly quote, too.");
+  if (const std::string size = unrented_size_text(comparison, *first); !size.empty())
+    lines.push_back(size);
   if (first->larger_batch) lines.push_back(batch_caution(comparison, *first));
   if (const StepFacts& facts = *report_of(comparison, *first).facts;
       !comparison.workload.has_fixed_batch) {
@@ -305,8 +327,7 @@ std::string reason_text(const OfferComparison& comparison, const PricedPlan& pla
   if (!plan.meets_limits()) return miss_text(comparison, plan);
   const PricedPlan& first = *comparison.first();
   const bool by_time = limits.ranks_by_time();
-  const char* const days =
-      comparison.value_per_day > Dollars(0) && !by_time ? ", counting the days" : "";
+  const char* const days = by_time ? "" : ", counting the time";
   if (&plan == &first && by_time)
     return "the fastest " + limits_text(limits) + " for which money still buys time";
   if (&plan == &first)
@@ -316,12 +337,12 @@ std::string reason_text(const OfferComparison& comparison, const PricedPlan& pla
                           : as_shown(cautious_objective(comparison, plan)) /
                                 as_shown(cautious_objective(comparison, first));
   const double time = plan.bill.run.time / first.bill.run.time;
-  if (ranking_key(comparison, plan).lacks_utilization && cost < 1)
+  if (plan.lacks_utilization && cost < 1)
     return "cheaper in constant use, but the offer states no share_in_use";
   if (plan.may_be_cheaper) return "may be cheaper, but is less certain";
   if (by_time && time >= 1) return "takes " + ratio_text(time, "longer", "long");
   if (cost < 1) return "about as cheap, but less certain";
-  return "costs " + ratio_text(cost, "more", "much") + (by_time ? "" : " to budget for") + days +
+  return "costs " + ratio_text(cost, "more", "much") + days +
          (by_time     ? " to save " + percent_of(1 - time) + " of the time"
           : plan.tied ? ", within the uncertainty"
                       : "");

@@ -7,14 +7,20 @@
 
 #include "sim/base/text/human_text.h"
 #include "sim/offers/compare_offers.h"
+#include "sim/report/weak_grounds.h"
 
 namespace stepcast {
 
 /// Returns the recommendation in one sentence, or says what the limits would allow.
 std::string summary_text(const OfferComparison& comparison);
 
-/// Returns the sentences that must be read with the summary: missing evidence, a limiting batch
-/// size and an old price.
+/// Returns the reasons for which the prediction of the first choice is a weak basis for it.
+std::vector<WeakGround> weak_grounds_of_first(const OfferComparison& comparison);
+/// Returns them as sentences.
+std::vector<std::string> weak_ground_lines(const OfferComparison& comparison);
+
+/// Returns the sentences that must be read with the summary: weak grounds, missing evidence, a
+/// limiting batch size and an old price.
 std::vector<std::string> cautions_on_first(const OfferComparison& comparison,
                                            std::chrono::year_month_day today);
 /// Returns the same, and a sentence about the old prices of other offers.

@@ -22,11 +22,17 @@
 namespace stepcast {
 namespace {
 
-constexpr std::array<std::string_view, 11> kNumbers = {"min_hours",    "max_hours",
-                                                       "max_gpus",     "interruptions_per_node_day",
-                                                       "years",        "interest",
-                                                       "resale",       "operation",
-                                                       "share_in_use", "power_usage_effectiveness",
+constexpr std::array<std::string_view, 12> kNumbers = {"rented_in",
+                                                       "min_hours",
+                                                       "max_hours",
+                                                       "max_gpus",
+                                                       "interruptions_per_node_day",
+                                                       "years",
+                                                       "interest",
+                                                       "resale",
+                                                       "operation",
+                                                       "share_in_use",
+                                                       "power_usage_effectiveness",
                                                        "upfront_share"};
 
 bool is_table(const std::string& path) {
@@ -189,21 +195,6 @@ Offer offer_of_topology(const std::string& name_or_path, const Library& library)
     offer.has_fixed_size = true;
   }
   return offer;
-}
-
-std::vector<Offer> small_gpu_offers(const Library& library) {
-  const auto shipped = shipped_files(library, &Library::topology_file);
-  std::vector<Offer> offers;
-  for (const char* const name : {"rtx4090-1", "rtx5090-1", "l40s-8"})
-    if (shipped.contains(name)) offers.push_back(offer_of_topology(name, library));
-  return offers;
-}
-
-std::vector<Offer> current_offers(const Library& library) {
-  std::vector<Offer> offers;
-  for (const auto& [name, file] : shipped_files(library, &Library::topology_file))
-    if (load_topology(name, library).is_current) offers.push_back(offer_of_topology(name, library));
-  return offers;
 }
 
 }  // namespace stepcast

@@ -25,9 +25,4 @@ std::vector<Offer> load_offers(const std::string& path, const Library& library,
 Offer offer_of_topology(const Topology& topology);
 Offer offer_of_topology(const std::string& name_or_path, const Library& library);
 
-/// Returns the offers of the GPUs with 24, 32 and 48 GB that most providers rent out singly.
-std::vector<Offer> small_gpu_offers(const Library& library);
-/// Returns the offers of the library's current clusters (Topology::is_current).
-std::vector<Offer> current_offers(const Library& library);
-
 }  // namespace stepcast

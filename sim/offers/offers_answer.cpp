@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <span>
 
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
@@ -10,7 +11,6 @@
 #include "sim/offers/decision_text.h"
 #include "sim/offers/run_pricing.h"
 #include "sim/report/answer_parts.h"
-#include "sim/topology/device_labels.h"
 
 namespace stepcast {
 namespace {
@@ -24,30 +24,40 @@ class OffersAnswer {
         time_(unit_of_run(first_.bill.run.time)) {}
 
   void add_to(Document& document) {
-    document.subtitle(other_software());
-    document.subtitle(cheaper_but_uncertain());
-    document.subtitle(faster_for_little_more());
-    const std::string quote = worth_a_quote();
+    for (RowNote& note : alternative_lines(comparison_)) {
+      cited_.insert(note.row);
+      document.subtitle(std::move(note.text));
+    }
+    const std::vector<std::string> weak_grounds = weak_ground_lines(comparison_);
+    for (const std::string& line : weak_grounds) document.subtitle(line);
+    const RowNote quote = worth_a_quote(comparison_);
+    cited_.insert(quote.row);
+    // A saving without a condition is worth more than any choice among the rows.
+    std::vector<std::string> savings = saving_lines(comparison_);
+    if (!savings.empty() && comparison_.savings.front().condition.empty()) {
+      document.subtitle(savings.front());
+      savings.erase(savings.begin());
+    }
     document.input_warnings(comparison_.warnings);
     document.gap();
     document.table(choice_table());
     document.gap();
-    document.paragraph(ranking_text() +
-                       (std::ranges::any_of(comparison_.plans, &PricedPlan::is_rough)
-                            ? " --effort 2 may improve the lower rows."
-                            : ""));
+    document.paragraph(ranking_text(comparison_));
     document.paragraph(assumptions_text());
+    document.paragraph(rental_line());
     document.optional(Need::kLow).paragraph("Plan: " + report_of(first_).facts->plan_summary + ".");
     if (const auto& economies = answer_of(first_).economies; !economies.empty())
-      document.paragraph("To fit, the plan needs" + set_options(economies) + ".");
-    document.optional(Need::kHigh).paragraph(quote);
+      document.paragraph("The plan uses" + set_options(economies) + ".");
+    document.paragraph(left_out_text(comparison_));
+    document.optional(Need::kHigh).paragraph(quote.text);
     document.begin_group("cautions");
-    for (std::string& caution : cautions_on_first(comparison_, today_))
-      document.optional(Need::kHigh).paragraph(std::move(caution));
+    // The cautions begin with the weak grounds, which stand beside the summary.
+    const std::vector<std::string> cautions = cautions_on_first(comparison_, today_);
+    for (const std::string& caution : std::span(cautions).subspan(weak_grounds.size()))
+      document.optional(Need::kHigh).paragraph(caution);
     document.end_group();
     document.optional(Need::kHigh).paragraph(rejected_text());
-    if (const std::vector<std::string> savings = saving_lines(comparison_); !savings.empty())
-      document.optional(Need::kHigh).paragraph(savings.front());
+    if (!savings.empty()) document.optional(Need::kHigh).paragraph(savings.front());
   }
 
  private:
@@ -55,139 +65,21 @@ class OffersAnswer {
     return comparison_.answers[plan.answer];
   }
   const Report& report_of(const PricedPlan& plan) const { return *answer_of(plan).best->report; }
-  bool runs_rocm(const PricedPlan& plan) const {
-    return vendor_of(answer_of(plan).scenario->topology.device) == "amd";
-  }
-  bool has_few_runs(const PricedPlan& plan) const {
-    return few_runs_on_gpu(report_of(plan)).has_value() && comparison_.workload.evidence.empty();
-  }
-  bool is_ranked(const PricedPlan& plan) const {
-    return plan.meets_limits() && !ranking_key(comparison_, plan).lacks_utilization;
-  }
 
-  /// Returns the first choice within the limits for which `holds` is true, or null.
-  template <typename Holds>
-  const PricedPlan* first_that(const Holds& holds) const {
-    for (const PricedPlan& plan : comparison_.plans)
-      if (is_ranked(plan) && holds(plan)) return &plan;
-    return nullptr;
-  }
-
-  /// Returns "64 x B300 in row 2", and keeps that row on the screen.
-  std::string cite(const PricedPlan& plan) {
-    cited_.insert(&plan);
-    return choice_name(comparison_, plan) + " in row " + std::to_string(row_of(comparison_, plan));
-  }
-
-  std::string other_software() {
-    if (!runs_rocm(first_)) return "";
-    const PricedPlan* const other =
-        first_that([&](const PricedPlan& plan) { return !runs_rocm(plan); });
-    return "That means ROCm instead of CUDA." +
-           (other ? " The best NVIDIA choice is " + cite(*other) + "." : "");
-  }
-
-  std::string cheaper_but_uncertain() {
-    const PricedPlan* const other = first_that([&](const PricedPlan& plan) {
-      return plan.may_be_cheaper && plan.bill.money * (1 + kEnoughToMention) < first_.bill.money;
-    });
-    if (!other) return "";
-    const double saved = as_shown(first_.bill.run.time.value() / time_.size) -
-                         as_shown(other->bill.run.time.value() / time_.size);
-    const bool is_faster = other->bill.run.time * kClearSpeedup < first_.bill.run.time;
-    return cite(*other) + " is expected to cost " +
-           difference_text(other->bill.money.value(), first_.bill.money.value()) + " less" +
-           (is_faster ? " and to save " + number_text(saved, 3) + " " + time_.name : "") +
-           ", but its speed is less certain: time 20 steps on it, and add them with --measured.";
-  }
-
-  std::string faster_for_little_more() {
-    constexpr double kLittleMore = 1.1, kMuchFaster = 1.5;
-    const PricedPlan* const other = first_that([&](const PricedPlan& plan) {
-      return plan.offer == first_.offer && plan.bill.money < first_.bill.money * kLittleMore &&
-             plan.bill.money >= first_.bill.money &&
-             plan.bill.run.time * kMuchFaster < first_.bill.run.time;
-    });
-    if (!other) return "";
-    return cite(*other) + " takes " + time_.text(other->bill.run.time.value()) + ", for " +
-           difference_text(other->bill.money.value(), first_.bill.money.value()) +
-           " more expected cost.";
-  }
-
-  /// Names the offer whose list prices are far apart, and which wins most clearly at the lowest.
-  std::string worth_a_quote() {
-    constexpr double kFarApart = 2;
-    const PricedPlan* best = nullptr;
-    double best_margin = 1;
-    for (const PricedPlan& plan : comparison_.plans) {
-      const Offer& offer = comparison_.offers[plan.offer];
-      if (plan.offer == first_.offer || !plan.even_at || offer.market_low == DollarsPerHour{} ||
-          offer.market_high < offer.market_low * kFarApart)
-        continue;
-      if (const double margin = *plan.even_at / offer.market_low; margin > best_margin)
-        best = &plan, best_margin = margin;
-    }
-    if (!best) return "";
-    return cite(*best) + " wins below " + price_text(*best->even_at) +
-           " USD/h, and one provider lists " +
-           price_text(comparison_.offers[best->offer].market_low) + ": ask for a quote.";
-  }
-
-  std::string remarks_on(const PricedPlan& plan) const {
-    const Offer& offer = comparison_.offers[plan.offer];
-    std::string text;
-    const auto add = [&](bool applies, const std::string& remark) {
-      if (applies) text += (text.empty() ? "" : "; ") + remark;
-    };
-    if (const RunLimits& limits = comparison_.limits; plan.lateness > 1) {
-      add(true, limits.deadline && plan.bill.run.time > *limits.deadline ? "late" : "may be late");
-    } else if (!plan.meets_limits()) {
-      add(true, plan.bill.spent > *limits.budget ? "over budget" : "may overspend");
-      add(offer.ownership.has_value(),
-          "pays " + count_text(capital_of(comparison_, plan).value()) + " to buy");
-    } else {
-      add(runs_rocm(plan), "ROCm");
-      add(has_few_runs(plan), "few runs");
-      add(!age_text(offer, today_).empty(), "old price");
-      add(offer.term == Term::kSpot, "spot");
-      add(offer.ownership.has_value(), is_ranked(plan) ? "owned" : "owned; needs share_in_use");
-    }
-    add(plan.bill.run.time.value() < 0.99 * 3600 * plan.bill.paid_hours,
-        "pays " + duration_text(Seconds(3600 * plan.bill.paid_hours)));
-    add(plan.bill.gpus > static_cast<double>(answer_of(plan).num_gpus),
-        "pays " + with_thousands(plan.bill.gpus) + " GPUs");
-    return text;
-  }
-
-  std::string ranking_title() const {
-    if (comparison_.limits.ranks_by_time()) return "USD x " + time_.name;
-    return comparison_.value_per_day > Dollars(0) ? "with days" : "budget for";
-  }
-
-  std::string ranking_text() const {
-    if (!first_.meets_limits())
-      return "The rows are ranked by how close they come to the limits, with a probability of " +
-             number_text(100 * comparison_.limits.confidence, 4) + " %.";
-    const bool has_few = std::ranges::any_of(comparison_.plans, [&](const PricedPlan& plan) {
-      return plan.meets_limits() && has_few_runs(plan);
-    });
-    const std::string odds = has_few ? " (9 in 10 with \"few runs\" measured on the GPU)." : ".";
-    const std::string title = "\"" + ranking_title() + "\" ranks the rows: ";
-    if (comparison_.limits.ranks_by_time())
-      return title + "the time, multiplied by the cost that 3 in 4 such runs stay below" + odds +
-             " A row must be within the budget with a chance of " +
-             number_text(100 * comparison_.limits.confidence, 4) + " %.";
-    if (comparison_.value_per_day > Dollars(0))
-      return title + "the cost, plus " + money_text(comparison_.value_per_day) +
-             " for each day, that 3 in 4 such runs stay below" + odds;
-    return title + "3 in 4 runs cost less" + odds;
+  /// Names the flags that replace what rental_text() has assumed.
+  std::string rental_line() const {
+    std::string text = rental_text(comparison_);
+    if (text.empty() || comparison_.run.setup) return text;
+    text.pop_back();
+    return text + " (assumed; --setup-time, --min-rental).";
   }
 
   Table choice_table() const {
     constexpr std::size_t kEssentialRows = 3;
     const RunLimits& limits = comparison_.limits;
     Table table{.columns = {"row", text_column("choice"), "USD/GPU h",
-                            time_.name == "h" ? "hours" : time_.name, "expected", ranking_title()},
+                            time_.name == "h" ? "hours" : time_.name, "expected", "budget for",
+                            ranking_title(comparison_)},
                 .wraps = true};
     if (limits.any()) table.columns.emplace_back(limits.budget ? "in limits" : "on time");
     table.columns.push_back(text_column("remarks"));
@@ -201,9 +93,10 @@ class OffersAnswer {
           table.add({row_mark(number, &plan == &first_ && plan.meets_limits()),
                      choice_name(comparison_, plan), price_text(plan.bill.price),
                      time_.number(plan.bill.run.time.value()), count_text(plan.bill.money.value()),
-                     ranking_key(comparison_, plan).lacks_utilization ? "-" : count_text(ranked)});
+                     count_text(budget_for(plan).value()),
+                     plan.lacks_utilization ? "-" : count_text(ranked)});
       if (limits.any()) row.cells.push_back(chance_text(limits, plan.chance));
-      row.cells.push_back(remarks_on(plan));
+      row.cells.push_back(remarks_on(comparison_, plan, today_));
       row.colour = choice_colour(comparison_, plan);
       const bool is_new_offer = offers.insert(plan.offer).second;
       row.need = number <= kEssentialRows || cited_.contains(&plan) ? Need::kEssential
@@ -242,14 +135,12 @@ class OffersAnswer {
               (is_new ? "" : " with " + counted(answer_of(plan).num_gpus, "GPU")) + " (" +
               plan.refused.substr(0, plan.refused.find(';')) + ")";
     }
-    if (count == 0 && comparison_.offers.size() == 1)
+    if (count == 0 && comparison_.offers.size() == 1 && comparison_.left_out.empty())
       return "Only " + comparison_.offers.front().name +
              " was considered; --topologies compares others.";
     if (count > kMostNames) text += " and " + std::to_string(count - kMostNames) + " more";
     return text.empty() ? text : text + ".";
   }
-
-  static constexpr double kEnoughToMention = 0.03;
 
   const OfferComparison& comparison_;
   const PricedPlan& first_;
@@ -263,10 +154,6 @@ class OffersAnswer {
 std::size_t choice_colour(const OfferComparison& comparison, const PricedPlan& plan) {
   if (!plan.meets_limits()) return kMissingColour;
   return &plan == comparison.first() ? kRecommendedColour : kAlternativeColour;
-}
-
-std::size_t row_of(const OfferComparison& comparison, const PricedPlan& plan) {
-  return static_cast<std::size_t>(&plan - comparison.plans.data()) + 1;
 }
 
 void add_offers_answer(Document& document, const OfferComparison& comparison,

@@ -4,16 +4,13 @@
 #include <chrono>
 
 #include "sim/base/document/document.h"
-#include "sim/offers/compare_offers.h"
+#include "sim/offers/choice_notes.h"
 
 namespace stepcast {
 
 /// The colors of the recommended choice, of the others within the limits, and of the rest.
 inline constexpr std::size_t kRecommendedColour = 2, kAlternativeColour = 0, kMissingColour = 7;
 std::size_t choice_colour(const OfferComparison& comparison, const PricedPlan& plan);
-
-/// Returns the number of the row of `plan`, an element of `comparison.plans`, as --row takes it.
-std::size_t row_of(const OfferComparison& comparison, const PricedPlan& plan);
 
 /// Adds the recommendation, the table that it follows from, and what could change it.
 void add_offers_answer(Document& document, const OfferComparison& comparison,

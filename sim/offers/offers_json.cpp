@@ -1,6 +1,7 @@
 // Writes a comparison of offers for programs, as JSON and CSV.
 #include <algorithm>
 #include <array>
+#include <iterator>
 
 #include "sim/base/csv/csv_line.h"
 #include "sim/base/json_list.h"
@@ -50,6 +51,40 @@ std::array<std::pair<const char*, double>, 7> range_figures(const PricedPlan& pl
            {"probability", plan.chance}}};
 }
 
+/// Returns "budget_for_usd", which has always included the days if the user gives them a value.
+double stated_budget(const OfferComparison& comparison, const PricedPlan& plan) {
+  const bool has_days = comparison.value_per_day && !comparison.limits.ranks_by_time();
+  return has_days ? cautious_objective(comparison, plan) : budget_for(plan).value();
+}
+
+/// Return the key and the value of the figure that ranks the rows.
+const char* score_key(const OfferComparison& comparison) {
+  return comparison.limits.ranks_by_time() ? "budget_for_usd_days" : "score_usd";
+}
+double score_of_row(const OfferComparison& comparison, const PricedPlan& plan) {
+  return cautious_objective(comparison, plan) / (comparison.limits.ranks_by_time() ? 86400 : 1);
+}
+
+/// Returns "money_and_days_usd", in which only a value that the user has given to days counts.
+double money_and_days(const OfferComparison& comparison, const Bill& bill) {
+  return (comparison.value_per_day ? with_days(comparison, bill.money, bill) : bill.money).value();
+}
+
+void write_left_out(JsonWriter& json, const std::vector<LeftOut>& clusters) {
+  constexpr std::string_view kReasons[] = {"too_few_rented", "cannot_win", "not_rented"};
+  json.key("left_out");
+  json.begin_array();
+  for (const LeftOut& cluster : clusters) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("topology", cluster.topology);
+    json.member("label", cluster.gpu);
+    json.member("reason", kReasons[static_cast<std::size_t>(cluster.reason)]);
+    json.member("rented_up_to", cluster.rented_up_to);
+    json.end_object();
+  }
+  json.end_array();
+}
+
 void write_larger_batch(JsonWriter& json, const LargerBatch& larger) {
   json.key("larger_batch");
   json.begin_object(JsonWriter::Layout::kOneLine);
@@ -66,10 +101,8 @@ void write_bill(JsonWriter& json, const OfferComparison& comparison, const Price
   const WholeRun& run = plan.bill.run;
   for (const auto& [key, figure] : range_figures(plan)) json.member(key, figure);
   json.member("row", row_of(comparison, plan));
-  if (comparison.limits.ranks_by_time())
-    json.member("budget_for_usd_days", cautious_objective(comparison, plan) / 86400);
-  else
-    json.member("budget_for_usd", cautious_objective(comparison, plan));
+  json.member("budget_for_usd", stated_budget(comparison, plan));
+  json.member(score_key(comparison), score_of_row(comparison, plan));
   json.member("meets_limits", plan.meets_limits());
   json.member("reason", reason_text(comparison, plan));
   if (plan.larger_batch) write_larger_batch(json, *plan.larger_batch);
@@ -82,14 +115,20 @@ void write_bill(JsonWriter& json, const OfferComparison& comparison, const Price
   } else {
     write_plan(json, best.plan);
   }
-  write_economies(json, comparison.answers[plan.answer].economies);
-  if (const auto& settings = comparison.answers[plan.answer].settings; !settings.empty())
-    write_list(json, "settings", settings);
+  std::vector<std::string> settings = comparison.answers[plan.answer].economies;
+  std::ranges::copy(comparison.answers[plan.answer].settings, std::back_inserter(settings));
+  write_economies(json, settings);
+  if (const Report& report = *best.report; !report.memory.empty()) {
+    json.member("reserved_memory_bytes", report.memory[report.fullest_stage].reserved.value());
+    json.member("memory_capacity_bytes", report.memory_capacity.value());
+    json.member("fit", name_of(report.fit));
+  }
   json.member("step_time_s", best.step_time.value());
   write_expected_time(json, *best.report);
   json.member("expected_mfu", best.report->expected_mfu());
   write_evidence(json, *best.report);
   json.member("run_time_s", run.time.value());
+  json.member("setup_s", run.setup.value());
   json.member("goodput", run.goodput());
   json.member("money_usd", plan.bill.money.value());
   for (const auto& [key, part] :
@@ -99,7 +138,7 @@ void write_bill(JsonWriter& json, const OfferComparison& comparison, const Price
         std::pair("capital_usd", capital_of(comparison, plan))})
     if (part > Dollars(0)) json.member(key, part.value());
   if (comparison.value_per_day > Dollars(0))
-    json.member("money_and_days_usd", cost_of(comparison, plan.bill).value());
+    json.member("money_and_days_usd", money_and_days(comparison, plan.bill));
   json.member("energy_j", run.energy.value());
   json.member("price_per_gpu_hour_usd", plan.bill.price.value());
   json.member("paid_gpus", plan.bill.gpus);
@@ -107,7 +146,7 @@ void write_bill(JsonWriter& json, const OfferComparison& comparison, const Price
   json.member("on_front", plan.on_front);
   json.member("tied", plan.tied);
   json.member("may_be_cheaper", plan.may_be_cheaper);
-  json.member("searched_in_full", !plan.is_rough);
+  json.member("searched_in_full", true);
   if (plan.even_at) json.member("even_at_usd_per_gpu_hour", plan.even_at->value());
 }
 
@@ -190,7 +229,9 @@ std::string offers_csv(const OfferComparison& comparison) {
                                      "on_front",
                                      "plan"};
   for (const auto& [column, figure] : range_figures({})) header.emplace_back(column);
-  header.emplace_back(comparison.limits.ranks_by_time() ? "budget_for_usd_days" : "budget_for_usd");
+  const bool by_time = comparison.limits.ranks_by_time();
+  if (!by_time) header.emplace_back("budget_for_usd");
+  header.emplace_back(score_key(comparison));
   std::string text = csv_line(header);
   for (const PricedPlan& plan : comparison.plans) {
     const Offer& offer = comparison.offers[plan.offer];
@@ -199,15 +240,15 @@ std::string offers_csv(const OfferComparison& comparison) {
                                     std::to_string(answer.num_gpus), plan.refused};
     if (plan.refused.empty()) {
       for (const double figure : {answer.best->step_time.value(), plan.bill.run.time.value(),
-                                  plan.bill.money.value(), cost_of(comparison, plan.bill).value(),
+                                  plan.bill.money.value(), money_and_days(comparison, plan.bill),
                                   capital_of(comparison, plan).value(), plan.bill.price.value()})
         row.push_back(number_text(figure));
       row.insert(row.end(),
                  {plan.even_at ? number_text(plan.even_at->value()) : "", plan.tied ? "1" : "0",
                   plan.on_front ? "1" : "0", answer.best->report->facts->plan});
       for (const auto& [column, figure] : range_figures(plan)) row.push_back(number_text(figure));
-      row.push_back(number_text(cautious_objective(comparison, plan) /
-                                (comparison.limits.ranks_by_time() ? 86400 : 1)));
+      if (!by_time) row.push_back(number_text(stated_budget(comparison, plan)));
+      row.push_back(number_text(score_of_row(comparison, plan)));
     }
     row.resize(header.size());
     text += csv_line(row);
@@ -222,8 +263,12 @@ std::string offers_json(const OfferComparison& comparison, std::chrono::year_mon
   double tokens = comparison.run.tokens;
   for (const PricedPlan& plan : comparison.plans) tokens = std::max(tokens, plan.bill.run.tokens);
   json.member("tokens", tokens);
-  if (comparison.value_per_day > Dollars(0))
-    json.member("value_per_day_usd", comparison.value_per_day.value());
+  if (comparison.value_per_day) {
+    json.member("value_per_day_usd", comparison.value_per_day->value());
+  } else {
+    json.member("least_value_per_day_usd", kLeastValuePerDay.value());
+    json.member("value_per_day_share", kValuePerDayShare);
+  }
   if (const auto answered = std::ranges::find_if(
           comparison.answers,
           [](const ClusterAnswer& answer) { return answer.scenario.has_value(); });
@@ -231,13 +276,16 @@ std::string offers_json(const OfferComparison& comparison, std::chrono::year_mon
     write_memory_assumptions(json, workload_facts(*answered->scenario));
     write_own_runs(json, *answered->scenario);
   }
-  write_warnings(json, comparison.warnings);
+  const std::vector<WeakGround> grounds = weak_grounds_of_first(comparison);
+  write_warnings(json, with_texts(comparison.warnings, grounds));
+  write_weak_grounds(json, grounds);
   write_decision(json, comparison, today);
   if (comparison.fabrics) write_fabrics(json, *comparison.fabrics);
   json.key("offers");
   json.begin_array();
   for (const Offer& offer : comparison.offers) write_offer(json, offer);
   json.end_array();
+  write_left_out(json, comparison.left_out);
   json.key("plans");
   json.begin_array();
   for (const PricedPlan& plan : comparison.plans) write_choice(json, comparison, plan);

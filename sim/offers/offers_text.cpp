@@ -1,6 +1,7 @@
 #include "sim/offers/offers_text.h"
 
 #include <algorithm>
+#include <cmath>
 
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -132,17 +133,19 @@ void add_payment_notes(const OfferComparison& comparison, std::vector<std::strin
           remark(comparison, plan,
                  money_text(capital) + " of capital buy the nodes; the run pays only its share"));
     const double used = plan.bill.run.time.value() / 3600;
-    if (used < 0.99 * plan.bill.paid_hours)
+    if (plan.bill.pays_idle_hours())
       notes.push_back(remark(comparison, plan,
-                             with_thousands(plan.bill.paid_hours) + " hours are paid, " +
-                                 with_thousands(used) + " used"));
+                             counted(std::llround(plan.bill.paid_hours), "hour") + " paid, " +
+                                 number_text(used, 3) + " used"));
   }
 }
 
 void add_training_notes(const OfferComparison& comparison, std::vector<std::string>& notes) {
+  const PricedPlan* const first = comparison.first();
   for (const PricedPlan& plan : comparison.plans)
     if (const auto& settings = comparison.answers[plan.answer].economies;
-        plan.refused.empty() && !settings.empty())
+        first && plan.refused.empty() && !settings.empty() &&
+        settings != comparison.answers[first->answer].economies)
       notes.push_back(remark(comparison, plan, "its plans" + economies_text(settings)));
   for (const ClusterAnswer& answer : comparison.answers) {
     const std::string text = answer.scenario && comparison.workload.evidence.empty()

@@ -325,6 +325,8 @@ class SheetReader {
                              (counts_nodes ? "nodes" : "GPUs") +
                              ", all of which are paid; for a limit, use a column \"max_gpus\"");
     }
+    if (instance > 1 && price.row.field("rented_in").empty())
+      offer.numbers["rented_in"] = static_cast<double>(instance);
     // Instances that are a part of a node have no fast network between them.
     const bool is_part =
         instance > 0 && instance < price.gpu.node_gpus && price.gpu.node_gpus <= kMostInstanceGpus;

@@ -5,6 +5,7 @@
 
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/plain_text.h"
+#include "sim/offers/rental.h"
 #include "sim/predict/result/run_step.h"
 #include "sim/report/evidence_report.h"
 #include "sim/search/support.h"
@@ -29,11 +30,11 @@ double score_of(double probability) {
   return last_score([&](double score) { return normal_below(score) <= probability; });
 }
 
-RunData data_of(const WorkloadFacts& facts, const KeptData& kept) {
-  const double checkpoint = facts.checkpoint_bytes;
-  return {.stored = checkpoint * static_cast<double>(kept.checkpoints) +
-                    static_cast<double>(kept.data.value()),
-          .egress = kept.egress ? static_cast<double>(kept.egress->value()) : checkpoint};
+double days_of(const Bill& bill) { return bill.run.time / Seconds(86400); }
+
+double objective_of(const OfferComparison& comparison, Dollars money, const Bill& bill) {
+  return comparison.limits.ranks_by_time() ? money.value() * bill.run.time.value()
+                                           : with_days(comparison, money, bill).value();
 }
 
 /// The distribution of a run's bill. The step time has the percentiles of its prediction, and the
@@ -47,7 +48,8 @@ class BillOdds {
         topology_(answer.scenario->topology),
         report_(*answer.best->report),
         step_(run_step(*answer.scenario, report_)),
-        data_(data_of(*report_.facts, comparison.run.kept)) {
+        run_(as_rented(comparison.run, *report_.facts, gpus)),
+        data_(run_data(run_.kept, report_.facts->checkpoint_bytes)) {
     const double growth = static_cast<double>(gpus) / static_cast<double>(answer.num_gpus);
     step_.time = step;
     step_.nodes *= growth;
@@ -60,13 +62,14 @@ class BillOdds {
     PricedPlan plan{.bill = expected_,
                     .low = at(score_of(comparison_.limits.low_probability())),
                     .high = at(score_of(comparison_.limits.high_probability()))};
+    plan.lacks_utilization = offer_.ownership && !offer_.share_in_use;
     plan.lateness = lateness_of(plan.high);
     plan.overspending = overspending_of(plan.high);
     if (offer_.max_hours > 0)
       plan.lateness =
           std::max(plan.lateness, expected_.run.time / Seconds(3600 * offer_.max_hours));
     const Bill doubted = at(few_runs_on_gpu(report_) ? kUpperDecile : kUpperQuartile);
-    const double ratio = cost_of(comparison_, doubted) / cost_of(comparison_, expected_);
+    const double ratio = doubted.money / expected_.money;
     if (ratio > 1 && std::isfinite(ratio)) plan.speed_doubt = natural_log(ratio);
     return plan;
   }
@@ -83,7 +86,7 @@ class BillOdds {
   Bill slowed_by(double factor) const {
     RunStep step = step_;
     step.time = step.time * factor;
-    return bill_of(offer_, comparison_.run, step, topology_.electricity_price,
+    return bill_of(offer_, run_, step, topology_.electricity_price,
                    topology_.power_usage_effectiveness, data_);
   }
 
@@ -116,6 +119,7 @@ class BillOdds {
   const Topology& topology_;
   const Report& report_;
   RunStep step_;
+  RunSettings run_;
   RunData data_;
   Bill expected_;
 };
@@ -143,30 +147,53 @@ std::string evidence_gap(const Report& report) {
   return runs ? "stepcast knows only " + counted(*runs, "measured run") + " on this GPU" : "";
 }
 
+Dollars with_days(const OfferComparison& comparison, Dollars money, const Bill& bill) {
+  const Dollars usual = std::max(kLeastValuePerDay, money * kValuePerDayShare);
+  return money + comparison.value_per_day.value_or(usual) * days_of(bill);
+}
+
+Dollars without_days(const OfferComparison& comparison, Dollars score, const Bill& bill) {
+  const double days = days_of(bill);
+  if (comparison.value_per_day) return score - *comparison.value_per_day * days;
+  return std::min(score - kLeastValuePerDay * days, score / (1 + kValuePerDayShare * days));
+}
+
+Dollars budget_for(const PricedPlan& plan) {
+  return plan.bill.money * (plan.speed_doubt > 0 ? exponential(plan.speed_doubt) : 1);
+}
+
 double expected_objective(const OfferComparison& comparison, const PricedPlan& plan) {
-  return comparison.limits.ranks_by_time() ? plan.bill.money.value() * plan.bill.run.time.value()
-                                           : cost_of(comparison, plan.bill).value();
+  return objective_of(comparison, plan.bill.money, plan.bill);
 }
 
 double cautious_objective(const OfferComparison& comparison, const PricedPlan& plan) {
-  return expected_objective(comparison, plan) *
-         (plan.speed_doubt > 0 ? exponential(plan.speed_doubt) : 1);
+  return objective_of(comparison, budget_for(plan), plan.bill);
 }
 
 RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan) {
   if (!plan.refused.empty()) return {};
-  return {.lateness = std::max(plan.lateness, 1.0),
-          .overspending = std::max(plan.overspending, 1.0),
-          .lacks_utilization = plan.bill.owned && !comparison.offers[plan.offer].share_in_use,
-          .objective = cautious_objective(comparison, plan),
-          .seconds = plan.bill.run.time.value()};
+  RankingKey key{.lateness = std::max(plan.lateness, 1.0),
+                 .lacks_utilization = plan.lacks_utilization,
+                 .objective = cautious_objective(comparison, plan),
+                 .seconds = plan.bill.run.time.value()};
+  // Without the days, the closest choice to a budget would be the fewest GPUs, for years.
+  if (plan.overspending > 1)
+    key.overspending =
+        with_days(comparison, plan.high.spent, plan.bill) / *comparison.limits.budget;
+  return key;
 }
 
-PricedPlan priced_like(const OfferComparison& comparison, std::size_t offer,
+PricedPlan priced_like(const OfferComparison& comparison, const Offer& offer,
                        const ClusterAnswer& answer, std::int64_t gpus, Seconds step) {
-  PricedPlan plan = BillOdds(comparison, comparison.offers[offer], answer, gpus, step).priced();
-  plan.offer = offer;
-  return plan;
+  return BillOdds(comparison, offer, answer, gpus, step).priced();
+}
+
+Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
+                      const ClusterAnswer& answer) {
+  Offer terms = comparison.offers[offer];
+  if (answer.scenario && !terms.ownership)
+    terms.rented_in = billing_unit(terms, answer.scenario->topology, answer.num_gpus);
+  return terms;
 }
 
 OfferComparison without_limits(OfferComparison comparison) {
@@ -175,8 +202,8 @@ OfferComparison without_limits(OfferComparison comparison) {
 }
 
 PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std::size_t answer) {
-  const Offer& terms = comparison.offers[offer];
   const ClusterAnswer& cluster = comparison.answers[answer];
+  const Offer terms = offer_as_billed(comparison, offer, cluster);
   PricedPlan plan;
   if (!terms.has_price()) {
     plan.refused =

@@ -14,7 +14,7 @@ namespace stepcast {
 /// objective. The default value is that of a choice without a plan.
 struct RankingKey {
   double lateness = std::numeric_limits<double>::infinity();  ///< 1 if the deadline is met
-  double overspending = 1;                                    ///< 1 if the budget is met
+  double overspending = 1;         ///< 1 if the budget is met; otherwise it counts the days, too
   bool lacks_utilization = false;  ///< It is a purchase, and the user has not said how busy.
   double objective = 0;            ///< cautious_objective()
   double seconds = 0;  ///< decides among choices that a commitment makes equally expensive
@@ -22,10 +22,25 @@ struct RankingKey {
 };
 RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan);
 
-/// Returns the cost in USD, multiplied by the duration if RunLimits::ranks_by_time().
+/// Unless the user says otherwise, a day of waiting counts as this much, which is 1 USD an hour, or
+/// as this share of the cost if that is more. Both are small on purpose: they decide between
+/// choices that cost almost the same, and leave the rest to the deadline.
+inline constexpr Dollars kLeastValuePerDay(24);
+inline constexpr double kValuePerDayShare = 0.001;
+
+/// Returns `money` plus the value of the days that the run of `bill` takes.
+Dollars with_days(const OfferComparison& comparison, Dollars money, const Bill& bill);
+/// Returns the money for which with_days() gives `score`.
+Dollars without_days(const OfferComparison& comparison, Dollars score, const Bill& bill);
+
+/// Returns the expected cost raised by PricedPlan::speed_doubt.
+Dollars budget_for(const PricedPlan& plan);
+
+/// Returns the expected cost in USD with_days(), or multiplied by the duration in seconds if
+/// RunLimits::ranks_by_time().
 double expected_objective(const OfferComparison& comparison, const PricedPlan& plan);
 
-/// Returns expected_objective() raised by PricedPlan::speed_doubt. It ranks the choices.
+/// Returns the same for budget_for(). It ranks the choices.
 double cautious_objective(const OfferComparison& comparison, const PricedPlan& plan);
 
 /// Returns the number of measured runs on the GPU of `report`, if they are too few to vouch for it.
@@ -38,12 +53,16 @@ std::string evidence_gap(const Report& report);
 /// confidence.
 OfferComparison without_limits(OfferComparison comparison);
 
+/// Returns the offer number `offer`, with the multiple in which it bills the GPUs of `answer`.
+Offer offer_as_billed(const OfferComparison& comparison, std::size_t offer,
+                      const ClusterAnswer& answer);
+
 /// Prices the answer number `answer` of `comparison` under its offer number `offer`.
 PricedPlan priced_plan(const OfferComparison& comparison, std::size_t offer, std::size_t answer);
 
 /// Prices a run like that of `answer`, which must have a plan, but on `gpus` GPUs and with the step
-/// time `step`. Does not set the chance, nor the index of the answer.
-PricedPlan priced_like(const OfferComparison& comparison, std::size_t offer,
+/// time `step`. Does not set the chance, nor the indices of the offer and the answer.
+PricedPlan priced_like(const OfferComparison& comparison, const Offer& offer,
                        const ClusterAnswer& answer, std::int64_t gpus, Seconds step);
 
 /// The purchase of the nodes that a choice would rent, on the terms kUsualOwnership.

@@ -38,6 +38,9 @@ class SavingSearch {
   void add_savings_of(const PricedPlan& first) {
     const ClusterAnswer& answer = comparison_.answers[first.answer];
     std::vector<TrainingChange> changes = cheaper_trainings(*answer.scenario);
+    std::erase_if(changes, [&](const TrainingChange& change) {
+      return std::ranges::count(answer.economies, change.setting) > 0;
+    });
     if (first.larger_batch) changes.pop_back();
     for (const TrainingChange& change : changes)
       if (const auto changed = priced(first, answer.num_gpus, change.setting))
@@ -52,7 +55,8 @@ class SavingSearch {
       const ClusterAnswer answer =
           clusters_.changed(comparison_.answers[plan.answer], gpus, {change});
       if (!answer.best) return std::nullopt;
-      return priced_like(comparison_, plan.offer, answer, gpus, answer.best->expected_step_time);
+      return priced_like(comparison_, offer_as_billed(comparison_, plan.offer, answer), answer,
+                         gpus, answer.best->expected_step_time);
     } catch (const Error& error) {
       if (error.kind() != ErrorKind::kInput && error.kind() != ErrorKind::kInfeasible) throw;
       return std::nullopt;
@@ -83,7 +87,8 @@ void add_saving_of_edits(OfferComparison& comparison) {
        changes_numerics ? "it converges in the lower precision"
        : is_firm        ? ""
                         : "the uncertain gains hold",
-       priced_like(comparison, first->offer, answer, answer.num_gpus, advice->edited().step_time)
+       priced_like(comparison, offer_as_billed(comparison, first->offer, answer), answer,
+                   answer.num_gpus, advice->edited().step_time)
            .bill});
 }
 
@@ -93,15 +98,15 @@ void add_savings(const OfferQuestion& question, const Library& library,
   if (!first) return;
   SavingSearch search(question, library, comparison);
   for (PricedPlan& plan : comparison.plans)
-    if (plan.refused.empty() && plan.most_gpus > 0 && !plan.is_rough &&
-        (&plan == first || plan.lateness > 1))
+    if (plan.refused.empty() && plan.most_gpus > 0 && (&plan == first || plan.lateness > 1))
       plan.larger_batch = search.larger_batch(plan, &plan == first ? 16 : 2);
   search.add_savings_of(*first);
   std::erase_if(comparison.savings, [&](const Saving& saving) {
     return saving.bill.money * (1 + kSearchMargin) > first->bill.money;
   });
-  std::ranges::stable_sort(comparison.savings, {},
-                           [](const Saving& saving) { return saving.bill.money; });
+  std::ranges::stable_sort(comparison.savings, {}, [](const Saving& saving) {
+    return std::pair(!saving.condition.empty(), saving.bill.money);
+  });
 }
 
 }  // namespace stepcast

@@ -1,5 +1,5 @@
-// Prices the changes to a question that the search may not make, because they affect the training:
-// FP8, packing and a larger batch.
+// Prices the changes to a question that the search may not make, because they affect the training
+// or the user's file: padding-free batches, FP8, packing and a larger batch.
 #pragma once
 
 #include "sim/offers/compare_offers.h"

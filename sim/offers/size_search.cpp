@@ -5,6 +5,7 @@
 #include <numeric>
 #include <set>
 
+#include "sim/offers/rental.h"
 #include "sim/offers/run_pricing.h"
 #include "sim/plan/rules/divisors.h"
 #include "sim/predict/facts.h"
@@ -17,8 +18,6 @@ namespace {
 constexpr double kThoroughWork = 1.5e5;
 /// The first count of a cluster meets the deadline at this MFU. Later counts follow simulations.
 constexpr double kStartingMfu = 0.25, kStartingMfuOfMoe = 0.15;
-/// A rough search does not grow beyond this many GPUs, because such simulations are slow.
-constexpr std::int64_t kMostRoughGpus = 4096;
 /// A full search might shorten the step of a similar plan by these factors: in general, and further
 /// if it can drop full recomputation or offload.
 constexpr double kHopeOfSearch = 0.85, kHopeWithoutRecompute = 0.8, kHopeWithoutOffload = 0.4;
@@ -27,6 +26,33 @@ constexpr double kHopeOfSearch = 0.85, kHopeWithoutRecompute = 0.8, kHopeWithout
 /// The efficiency of such counts changes smoothly, whereas that of the others is erratic.
 bool is_regular(std::int64_t gpus, std::int64_t batch) {
   return std::has_single_bit(static_cast<std::uint64_t>(gpus / std::gcd(gpus, batch)));
+}
+
+/// Returns the counts that `offer` allows, of which there is at least one.
+std::vector<std::int64_t> counts_of(const OfferComparison& comparison, const Offer& offer,
+                                    const Topology& topology, std::int64_t batch) {
+  const std::int64_t node = topology.node.installed_gpus();
+  std::int64_t most = topology.num_gpus();
+  if (offer.max_gpus > 0) most = std::min(most, offer.max_gpus - node * comparison.run.spare_nodes);
+  std::vector<std::int64_t> counts = gpu_counts(node, std::max<std::int64_t>(most, 1), batch);
+  // A buyer pays for whole nodes, and a renter for whole units.
+  const std::int64_t least = offer.ownership ? node : billing_unit(offer, topology, 1);
+  if (counts.back() >= least)
+    std::erase_if(counts, [&](std::int64_t gpus) { return gpus < least; });
+  return counts;
+}
+
+/// Returns the next smaller and the next larger regular one of `counts` than `middle`.
+std::vector<std::int64_t> neighbors_among(const std::vector<std::int64_t>& counts,
+                                          std::int64_t middle, std::int64_t batch) {
+  std::vector<std::int64_t> found;
+  for (const std::int64_t gpus : counts) {
+    if (!is_regular(gpus, batch) || gpus == middle) continue;
+    if (gpus < middle) found.clear();
+    found.push_back(gpus);
+    if (gpus > middle) break;
+  }
+  return found;
 }
 
 bool wins_clearly(RankingKey key, const RankingKey& other) {
@@ -57,10 +83,7 @@ double hope_for(std::int64_t gpus, const ClusterAnswer& known) {
 class SizeSearch {
  public:
   SizeSearch(const OfferComparison& comparison, std::size_t offer, ClusterPlans& clusters)
-      : comparison_(comparison),
-        offer_(offer),
-        terms_(comparison.offers[offer]),
-        clusters_(clusters) {}
+      : comparison_(comparison), terms_(comparison.offers[offer]), clusters_(clusters) {}
 
   SizeFindings run() {
     find_first_plan();
@@ -70,16 +93,12 @@ class SizeSearch {
     // Speed beyond the best count needs more model parallelism, which no screening finds.
     for (std::int64_t last = 0; comparison_.limits.ranks_by_time() && last != best_choice().gpus;) {
       last = best_choice().gpus;
-      for (const std::int64_t gpus : neighbors(best_choice()))
+      for (const std::int64_t gpus : neighbors_among(counts_, last, batch_))
         if (gpus > last && !is_ruled_out(gpus)) clusters_.search(terms_.topology, gpus);
     }
     const Choice best = best_choice();
-    if (best.gpus == 0) return {.answers = {failed_answer()}};
-    SizeFindings found{.answers = {visit_of(best.gpus)->answer}, .most_gpus = counts_.back()};
-    if (is_rough()) return found;
-    for (const std::int64_t gpus : neighbors(best))
-      found.answers.push_back(clusters_.load(terms_.topology, gpus));
-    return found;
+    if (best.gpus == 0) return {.answer = failed_answer()};
+    return {.answer = visit_of(best.gpus)->answer, .most_gpus = counts_.back()};
   }
 
  private:
@@ -105,25 +124,6 @@ class SizeSearch {
     return is_regular(gpus, batch_) || gpus == counts_.back();
   }
 
-  bool is_rough() const { return clusters_.depth() == ClusterPlans::Depth::kRough; }
-
-  /// Returns whether a rough search leaves out the count `gpus`, if `best` is its best count.
-  bool is_beyond_rough(std::int64_t gpus, std::int64_t best, Reach reach) const {
-    return is_rough() && (!is_usual(gpus) || gpus > std::max(best, kMostRoughGpus) ||
-                          (reach == Reach::kHopeful && gpus > best));
-  }
-
-  /// Returns whether the screened plan of `gpus` GPUs will do for a rough search: it has won on up
-  /// to twice as many, or on half as many without saving memory.
-  bool has_searched_neighbor(std::int64_t gpus) const {
-    return std::ranges::any_of(clusters_.visits(terms_.topology), [&](const auto& entry) {
-      const ClusterAnswer* const known =
-          entry.second.is_searched ? answer_of(entry.first) : nullptr;
-      return known && entry.first <= 2 * gpus && gpus <= 2 * entry.first &&
-             (gpus <= entry.first || known->best->plan.recompute == Recompute::kNone);
-    });
-  }
-
   /// Returns null unless a plan is known.
   const ClusterAnswer* answer_of(std::int64_t gpus) const {
     const ClusterPlans::Visit* const visit = visit_of(gpus);
@@ -141,7 +141,7 @@ class SizeSearch {
   void deepen(std::int64_t gpus) {
     if (visit_of(gpus)) {
       clusters_.search(terms_.topology, gpus);
-      if (!is_rough()) screen_again();
+      screen_again();
     } else {
       clusters_.screen(terms_.topology, gpus);
     }
@@ -172,14 +172,7 @@ class SizeSearch {
     const auto& scenario = comparison_.answers[clusters_.load(terms_.topology, 1)].scenario;
     if (!scenario || !terms_.has_price()) return;
     batch_ = workload_facts(*scenario).global_batch_size;
-    const std::int64_t node = scenario->topology.node.installed_gpus();
-    std::int64_t most = scenario->topology.num_gpus();
-    if (terms_.max_gpus > 0)
-      most = std::min(most, terms_.max_gpus - node * comparison_.run.spare_nodes);
-    counts_ = gpu_counts(node, std::max<std::int64_t>(most, 1), batch_);
-    // A buyer pays for whole nodes.
-    if (terms_.ownership && most >= node)
-      std::erase_if(counts_, [&](std::int64_t gpus) { return gpus < node; });
+    counts_ = counts_of(comparison_, terms_, scenario->topology, batch_);
     std::vector<std::int64_t> order = counts_;
     std::erase_if(order, [&](std::int64_t gpus) { return !is_usual(gpus); });
     // The larger counts come first, and then the smaller ones in descending order.
@@ -207,8 +200,7 @@ class SizeSearch {
   }
 
   RankingKey key_like(const ClusterAnswer& known, std::int64_t gpus, Seconds step) const {
-    PricedPlan plan = priced_like(comparison_, offer_, known, gpus, step);
-    plan.speed_doubt = 0;  // Doubts decide only between offers.
+    const PricedPlan plan = priced_like(comparison_, terms_, known, gpus, step);
     const std::int64_t most = terms_.max_gpus;
     // Idle GPUs of a rack are billed, and may exceed the offer.
     const bool is_too_large =
@@ -260,38 +252,22 @@ class SizeSearch {
   /// Deepens the most promising count until none can clearly beat the best choice.
   void refine(Reach reach) {
     while (true) {
-      const bool only_screens =
-          reach == Reach::kHopeful && (is_rough() || clusters_.work() > kThoroughWork);
+      const bool only_screens = reach == Reach::kHopeful && clusters_.work() > kThoroughWork;
       const Choice best = best_choice();
       Choice next;
       for (const std::int64_t gpus : counts_) {
         const ClusterPlans::Visit* const visit = visit_of(gpus);
         if ((visit && (visit->is_searched || only_screens)) || is_ruled_out(gpus) ||
-            (reach == Reach::kRegular && !is_regular(gpus, batch_)) ||
-            is_beyond_rough(gpus, best.gpus, reach))
+            (reach == Reach::kRegular && !is_regular(gpus, batch_)))
           continue;
         if (const RankingKey key = estimate(gpus, reach); key < next.key) next = {gpus, key};
       }
       if (!wins_clearly(next.key, best.key)) {
         if (reach != Reach::kExpected || best.gpus == 0 || visit_of(best.gpus)->is_searched) return;
-        if (is_rough() && has_searched_neighbor(best.gpus)) return;
         next = best;
       }
       deepen(next.gpus);
     }
-  }
-
-  /// Returns the next smaller and the next larger regular count of a choice.
-  std::vector<std::int64_t> neighbors(const Choice& choice) const {
-    std::vector<std::int64_t> found;
-    if (choice.gpus == 0) return found;
-    for (const std::int64_t gpus : counts_) {
-      if (!is_regular(gpus, batch_) || gpus == choice.gpus) continue;
-      if (gpus < choice.gpus) found.clear();
-      found.push_back(gpus);
-      if (gpus > choice.gpus) break;
-    }
-    return found;
   }
 
   /// Returns the answer that best explains why an offer has no choice.
@@ -305,7 +281,6 @@ class SizeSearch {
   }
 
   const OfferComparison& comparison_;
-  const std::size_t offer_;
   const Offer& terms_;
   ClusterPlans& clusters_;
   std::vector<std::int64_t> counts_;
@@ -326,6 +301,13 @@ std::vector<std::int64_t> gpu_counts(std::int64_t node_gpus, std::int64_t most,
   for (const std::int64_t divisor : divisors(batch))
     if (divisor % unit == 0) counts.insert(divisor);
   return {counts.begin(), counts.upper_bound(most)};
+}
+
+std::vector<std::int64_t> neighboring_counts(const OfferComparison& comparison, const Offer& offer,
+                                             const ClusterAnswer& answer) {
+  const std::int64_t batch = answer.best->report->facts->global_batch_size;
+  return neighbors_among(counts_of(comparison, offer, answer.scenario->topology, batch),
+                         answer.num_gpus, batch);
 }
 
 SizeFindings search_sizes(const OfferComparison& comparison, std::size_t offer,

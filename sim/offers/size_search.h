@@ -13,15 +13,18 @@ namespace stepcast {
 /// most a quarter, and those that divide the batch. A rack counts as nodes of eight GPUs.
 std::vector<std::int64_t> gpu_counts(std::int64_t node_gpus, std::int64_t most, std::int64_t batch);
 
+/// Returns the next smaller and the next larger count than that of `answer` under `offer`, among
+/// those that divide the batch well.
+std::vector<std::int64_t> neighboring_counts(const OfferComparison& comparison, const Offer& offer,
+                                             const ClusterAnswer& answer);
+
 struct SizeFindings {
-  /// Indices of answers: the best count, and then the next smaller and the next larger one, which
-  /// may not have been tried. If no count has a plan, the only answer says why.
-  std::vector<std::size_t> answers;
+  /// The index of the answer with the best count. If no count has a plan, that answer says why.
+  std::size_t answer = 0;
   std::int64_t most_gpus = 0;  ///< the largest count that the offer allows
 };
 
-/// Searches the offer number `offer`. `clusters` must store its answers in `comparison`. If its
-/// plan searches are rough, fewer counts are tried, and the best one may only have been screened.
+/// Searches the offer number `offer`. `clusters` must store its answers in `comparison`.
 SizeFindings search_sizes(const OfferComparison& comparison, std::size_t offer,
                           ClusterPlans& clusters);
 

@@ -7,10 +7,10 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/offers/contenders.h"
 #include "sim/offers/run_pricing.h"
 #include "sim/offers/savings.h"
 #include "sim/offers/size_search.h"
-#include "sim/offers/small_gpus.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/stepcast.h"
 #include "sim/workload/recorded_step.h"
@@ -150,8 +150,8 @@ class ReplicaSearch {
     if (!answer.best) return gpus > known;
     const Seconds step =
         answer.best->expected_step_time * (static_cast<double>(known) / static_cast<double>(gpus));
-    RankingKey hoped =
-        ranking_key(comparison_, priced_like(comparison_, offer, answer, gpus, step));
+    RankingKey hoped = ranking_key(
+        comparison_, priced_like(comparison_, question_.offers[offer], answer, gpus, step));
     if (gpus < known) hoped.objective *= 1 - kSearchMargin;  // Fewer GPUs communicate less.
     return hoped < key(offer, known);
   }
@@ -226,9 +226,10 @@ OfferComparison compare_replica_offers(const OfferQuestion& question, const Repl
   comparison.workload = {.trial_nodes = 1,
                          .how_to_time = " with stepcast capture --measure.",
                          .has_fixed_batch = false};
-  add_choices(question, comparison, [&](const OfferQuestion& asked, OfferComparison& part) {
-    part.plans = ReplicaSearch(asked, options, library, part).run();
-  });
+  add_choices(question, library, comparison,
+              [&](const OfferQuestion& asked, OfferComparison& part) {
+                part.plans = ReplicaSearch(asked, options, library, part).run();
+              });
   rank_by_money(comparison);
   add_saving_of_edits(comparison);
   return comparison;

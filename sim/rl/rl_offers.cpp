@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "sim/base/plain_text.h"
+#include "sim/offers/contenders.h"
 #include "sim/offers/run_pricing.h"
-#include "sim/offers/small_gpus.h"
 #include "sim/rl/rl_prediction.h"
 #include "sim/rl/rl_search.h"
 
@@ -114,10 +114,12 @@ OfferComparison compare_rl_offers(const OfferQuestion& question, const RlSearchO
       "Run three steps of this choice, whose script --launch prints, and add its log with "
       "--measured. "
       "The log also shows the real length of the responses, on which the time depends most.";
-  add_choices(question, comparison, [&](const OfferQuestion& offers, OfferComparison& part) {
-    RlSizeSearch search(offers, options, library, part);
-    for (std::size_t offer = 0; offer < offers.offers.size(); ++offer) search.add_choices(offer);
-  });
+  add_choices(question, library, comparison,
+              [&](const OfferQuestion& offers, OfferComparison& part) {
+                RlSizeSearch search(offers, options, library, part);
+                for (std::size_t offer = 0; offer < offers.offers.size(); ++offer)
+                  search.add_choices(offer);
+              });
   rank_by_money(comparison);
   return comparison;
 }

@@ -13,8 +13,6 @@ namespace {
 /// that change the communication count most.
 constexpr double kResemblance[] = {0.3, 0.2, 0.3, 0.3, 0.3, 0.15, 0.15,
                                    0.1, 0.3, 0.4, 0.5, 0.7, 0.4,  0.7};
-/// An optimistic estimate gets this share of its correction.
-constexpr double kOptimisticShare = 0.5;
 
 }  // namespace
 
@@ -45,18 +43,14 @@ void CandidateQueue::apply(const Lesson& lesson, Entry& entry) {
     correction.weight += weight;
   };
   add(entry.memory, lesson.memory);
-  if (!lesson.time) return;
-  add(entry.time, *lesson.time);
-  entry.has_timed_twin |= lesson.features == entry.features;
+  if (lesson.time) add(entry.time, *lesson.time);
 }
 
 double CandidateQueue::estimate(const Entry& entry) const {
   const double excess =
       entry.candidate.bound.likely_memory_share() + entry.memory.mean() - memory_limit_;
-  double correction = entry.time.mean();
-  if (is_optimistic_ && !entry.has_timed_twin) correction *= kOptimisticShare;
   // One percent of excess memory ranks like ten percent more time.
-  return entry.candidate.likely * (1 + correction) * (1 + 10 * std::max(excess, 0.0));
+  return entry.candidate.likely * (1 + entry.time.mean()) * (1 + 10 * std::max(excess, 0.0));
 }
 
 void CandidateQueue::push(Candidate candidate) {

@@ -25,11 +25,8 @@ struct Candidate {
 class CandidateQueue {
  public:
   /// Creates an empty queue of candidate plans. Plans that are expected to need more than
-  /// `memory_limit`, a fraction of GPU memory, are queued last. A search that ends as soon as no
-  /// estimate promises a gain needs optimistic ones: they correct a bound only in part, unless a
-  /// plan with the same features has been timed.
-  explicit CandidateQueue(double memory_limit, bool is_optimistic = false)
-      : memory_limit_(memory_limit), is_optimistic_(is_optimistic) {}
+  /// `memory_limit`, a fraction of GPU memory, are queued last.
+  explicit CandidateQueue(double memory_limit) : memory_limit_(memory_limit) {}
 
   void push(Candidate candidate);
   /// Discards the candidate plans whose lower bound exceeds `limit`, and returns the lowest
@@ -68,7 +65,6 @@ class CandidateQueue {
     Candidate candidate;
     Features features{};
     Correction time{.weight = 0.02}, memory{.weight = 0.3};
-    bool has_timed_twin = false;  ///< A plan with the same features has been timed.
   };
   struct Lesson {
     Features features{};
@@ -82,7 +78,6 @@ class CandidateQueue {
   double estimate(const Entry& entry) const;
 
   double memory_limit_;
-  bool is_optimistic_;
   std::vector<Entry> entries_;
   std::vector<Key> heap_;
   std::vector<Lesson> lessons_;

@@ -20,11 +20,12 @@ bool chunk_the_loss(Scenario& scenario) {
 
 /// Packs the samples of each microbatch. Unlike packing to seq_len, this keeps the samples of a
 /// step. TRL always pads for DPO and for images, and a recurrent mixer would carry its state from
-/// sample to sample.
+/// sample to sample. The joined samples need FlashAttention 2, which runs on the GPUs with bf16.
 bool remove_padding(Scenario& scenario) {
   Training& training = scenario.training;
   if (!has_lengths(training) || !training.lengths->pads() || is_dpo(training) ||
-      embeds_images(scenario.model) || has_recurrent_mixer(scenario.model))
+      embeds_images(scenario.model) || has_recurrent_mixer(scenario.model) ||
+      size_of(training.precision) > 2 || scenario.topology.device.peak_bf16 == FlopsPerSec{})
     return false;
   SequenceLengths lengths = *training.lengths;
   lengths.batching = Batching::kPaddingFree;
@@ -68,7 +69,7 @@ bool use_8_bit_adam(Scenario& scenario) {
 
 constexpr Economy kEconomies[] = {
     {"training.loss", chunk_the_loss},
-    {"training.batching", remove_padding},
+    {"training.batching", remove_padding, true},
     {"training.precision", compute_in_bf16},
     {"training.adapters.upcast_frozen", load_frozen_weights_in_bf16},
     {"training.master_weights", train_in_bf16},

@@ -17,6 +17,8 @@ struct Economy {
   /// Changes the scenario, and returns false if it does not apply or is in use already. The result
   /// may fail check_plan().
   bool (*apply)(Scenario& scenario);
+  /// It saves time as well, and a step still computes the same loss on the same samples.
+  bool is_harmless = false;
 };
 
 /// Returns the economies, beginning with those that leave the training's numerics alone.

@@ -37,9 +37,6 @@ constexpr double kFamilySlack = 1.1;
 constexpr double kErrorOfEstimates = 0.25, kMostEstimateSlack = 0.02;
 /// From half of that budget on, a variant of simulated plans must promise this gain.
 constexpr double kLeastGainOfVariant = 0.005;
-/// A rough search simulates at most so many candidates, each of which must promise this gain.
-constexpr std::size_t kMostRoughSimulations = 12;
-constexpr double kLeastRoughGain = 0.02;
 /// Memory bounds are about this much of the capacity too low.
 constexpr double kMemoryBoundGap = 0.02;
 /// After the time limit or the last budget, so many plans are tried to find one that fits.
@@ -96,7 +93,7 @@ QuestionSearch::QuestionSearch(const Scenario& question, std::size_t index, Sear
       deadline_(deadline),
       memory_limit_(kDoesNotFitFrom - options_.headroom),
       space_(question, options_.pattern, options_.techniques),
-      queue_(memory_limit_, options_.is_rough),
+      queue_(memory_limit_),
       least_memory_(kInfinity),
       least_correction_(kInfinity) {
   result_.uses_one_route_draw = placed(question.plan).timer.uses_one_route_draw();
@@ -310,8 +307,6 @@ bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
     has_room |= found.memory_share <= kTightFrom ||
                 found.bound.likely_memory_share() <= candidate.bound.likely_memory_share();
   }
-  if (options_.is_rough && !estimates.empty())
-    return std::ranges::min(estimates) > result_.plans[*best_].figure * (1 - kLeastRoughGain);
   if (!best_ || estimates.size() < 2 || !has_room) return false;
   const auto [least, most] = std::ranges::minmax(estimates);
   return least - (most - least) > result_.plans[*best_].figure * (1 - kLeastGainOfVariant);
@@ -328,11 +323,7 @@ double QuestionSearch::highest_promising_estimate() {
 /// Returns whether the simulations can end, if the next plan has the given estimate, `trials` plans
 /// have been tried, and the first of them began at the work `begin`.
 bool QuestionSearch::has_enough(double estimate, std::size_t trials, std::int64_t begin) {
-  if (!best_) return false;
-  if (options_.is_rough)
-    return result_.plans.size() >= kMostRoughSimulations ||
-           estimate > simulated_figure(result_.plans[*best_]) * (1 - kLeastRoughGain);
-  return trials >= kThoroughTrials && has_spent(kThoroughSimulation, begin) &&
+  return best_ && trials >= kThoroughTrials && has_spent(kThoroughSimulation, begin) &&
          estimate > highest_promising_estimate();
 }
 
@@ -362,8 +353,7 @@ void QuestionSearch::simulate_candidates() {
         continue;
       }
     }
-    if ((options_.is_rough || has_spent(kThoroughSimulation / 2, begin)) &&
-        is_needless_variant(candidate)) {
+    if (has_spent(kThoroughSimulation / 2, begin) && is_needless_variant(candidate)) {
       skipped.push_back(std::move(candidate));
       continue;
     }
@@ -392,10 +382,6 @@ void QuestionSearch::try_switches() {
     from = best_;
     for (const Plan& plan : space_.with_one_switch_changed(result_.plans[*from].plan)) {
       if (tried_.contains(to_text(plan))) continue;
-      // Only keeping FSDP's weights gathered can gain much: a fifth on a slow network.
-      if (options_.is_rough && plan.replicas.reshard_after_forward ==
-                                   result_.plans[*from].plan.replicas.reshard_after_forward)
-        continue;
       result_.complete &= !deadline_.has_passed();
       if (!result_.complete || has_spent(kMostForSwitches, begin)) return;
       try_variant(plan);

@@ -171,6 +171,22 @@ Burden burden_of(const Answer& answer) {
   return plan.zero_stage > 0 && plan.sharers() > 1 ? Burden::kSharding : Burden::kNone;
 }
 
+/// Returns whether `changed` has more feasibility or export errors than `question`.
+bool adds_problems(const Scenario& question, const Scenario& changed,
+                   const SearchOptions& options) {
+  Plan plan;
+  plan.dp = question.num_gpus;
+  const auto count = [&](const Scenario& scenario) {
+    const std::size_t invalid = check_plan(scenario.model, plan, scenario.training,
+                                           scenario.topology, scenario.num_gpus, scenario.traits)
+                                    .size();
+    return std::pair(
+        invalid,
+        invalid > 0 ? 0 : check_framework(options.techniques.framework, scenario, plan).size());
+  };
+  return count(changed) > count(question);
+}
+
 /// Searches again with one economy more at a time while the answer needs sharding or offload.
 class EconomySearch {
  public:
@@ -189,7 +205,8 @@ class EconomySearch {
     for (const Economy& economy : options_.economies) {
       const Burden burden = burden_of(best_);
       if (burden == Burden::kNone) break;
-      if (Scenario changed = with(tried); !economy.apply(changed) || adds_problems(changed))
+      if (Scenario changed = with(tried);
+          !economy.apply(changed) || adds_problems(question_, changed, options_))
         continue;
       tried.push_back(&economy);
       if (adopts(tried, std::less<>())) adopted = tried;
@@ -207,21 +224,6 @@ class EconomySearch {
     Scenario changed = question_;
     for (const Economy* economy : chosen) economy->apply(changed);
     return changed;
-  }
-
-  /// Returns whether `changed` has more feasibility or export errors than the question.
-  bool adds_problems(const Scenario& changed) const {
-    Plan plan;
-    plan.dp = question_.num_gpus;
-    const auto count = [&](const Scenario& scenario) {
-      const std::size_t invalid = check_plan(scenario.model, plan, scenario.training,
-                                             scenario.topology, scenario.num_gpus, scenario.traits)
-                                      .size();
-      return std::pair(
-          invalid,
-          invalid > 0 ? 0 : check_framework(options_.techniques.framework, scenario, plan).size());
-    };
-    return count(changed) > count(question_);
   }
 
   /// Returns whether the fastest plan of `answer` fits only with the last of `chosen`. An economy
@@ -322,6 +324,17 @@ const char* unsearchable_field(const Scenario& scenario) {
                                                : nullptr;
 }
 
+Scenario with_harmless_economies(Scenario question, const SearchOptions& options) {
+  if (!is_data_parallel_only(question.software.framework)) return question;
+  for (const Economy& economy : options.economies) {
+    if (!economy.is_harmless) continue;
+    Scenario changed = question;
+    if (economy.apply(changed) && !adds_problems(question, changed, options))
+      question = std::move(changed);
+  }
+  return question;
+}
+
 SearchResult search(const std::vector<OpenScenario>& questions, const SearchOptions& options) {
   STEPCAST_CHECK(!questions.empty(), "a search needs a question");
   const Deadline deadline(options.time_limit);
@@ -338,13 +351,16 @@ SearchResult search(const std::vector<OpenScenario>& questions, const SearchOpti
   }
   std::vector<Answer> answers;
   for (std::size_t i = 0; i < questions.size(); ++i) {
-    Answer answer = answer_question(result.questions[i], i, options, deadline);
-    if (questions[i].has_plan && !result.own) result.own = answer.search->try_own_plan();
     Scenario& question = result.questions[i];
+    const Scenario asked = question;
+    if (questions[i].has_plan && !result.own)
+      result.own = QuestionSearch(asked, i, options, deadline).try_own_plan();
+    question = with_harmless_economies(asked, options);
+    Answer answer = answer_question(question, i, options, deadline);
     if (is_data_parallel_only(question.software.framework))
       answer = EconomySearch(question, i, options, deadline, std::move(answer)).run();
     result.economies.push_back(
-        settings_between(question, answer.changed ? *answer.changed : question));
+        settings_between(asked, answer.changed ? *answer.changed : question));
     if (answer.changed) question = *answer.changed;
     add_part(result, std::move(answer.result));
     answers.push_back(std::move(answer));

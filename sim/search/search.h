@@ -44,7 +44,8 @@ struct SearchOptions {
   OptionalSearchAxes techniques = {};
   /// If not empty, only these plans are tried, each resized to the question's GPUs and batch.
   std::vector<Plan> shortlist = {};
-  /// The economies that a fine-tuning search may adopt to avoid sharding or offload.
+  /// The economies that a fine-tuning search may adopt: the harmless ones always, and the others to
+  /// avoid sharding or offload.
   std::vector<Economy> economies = {};
   /// The fraction of GPU memory that a plan must leave free as a safety margin. The search gives up
   /// the margin if no plan fits with it.
@@ -62,8 +63,6 @@ struct SearchOptions {
   /// A progress callback. It is called while plans are enumerated, with `total` = 0, and then while
   /// they are simulated.
   std::function<void(std::size_t done, std::size_t total)> progress = {};
-  /// Simulates only a few plans, whose estimates promise a clear gain.
-  bool is_rough = false;
   /// Plans whose bound on the goal exceeds this are not simulated, so the result may have no plan.
   std::optional<double> to_beat = {};
   SharedPasses* shared_passes = nullptr;  ///< speeds up the searches of one model on many clusters
@@ -140,6 +139,9 @@ SearchResult search(const std::vector<OpenScenario>& questions, const SearchOpti
 
 /// Returns the field of `scenario` that keeps it from being searched, or null.
 const char* unsearchable_field(const Scenario& scenario);
+
+/// Returns `question` with those economies of `options` that are harmless and that it can use.
+Scenario with_harmless_economies(Scenario question, const SearchOptions& options);
 
 /// A number of GPUs on which a workload fits in memory, and a plan with which it does.
 struct SmallestFit {

@@ -227,8 +227,7 @@ std::string snippet(const Plan& plan) {
 }  // namespace
 
 std::string economies_text(const std::vector<std::string>& settings) {
-  return " save memory with" + set_options(settings) +
-         "; without that, a plan needs slower sharding or offload, or none fits";
+  return " use" + set_options(settings) + "; without that, a plan is slower or does not fit";
 }
 
 std::vector<std::string> certificate_paragraphs(const SearchResult& result) {

@@ -2,6 +2,7 @@
 
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/microbatches.h"
+#include "sim/search/search.h"
 
 namespace stepcast {
 
@@ -9,6 +10,12 @@ std::vector<TrainingChange> cheaper_trainings(const Scenario& scenario) {
   const Training& training = scenario.training;
   const std::string converges = "the model converges as well";
   std::vector<TrainingChange> changes;
+  SearchOptions harmless;
+  harmless.techniques = OptionalSearchAxes::of(scenario);
+  harmless.economies.assign(economies().begin(), economies().end());
+  for (const std::string& setting :
+       settings_between(scenario, with_harmless_economies(scenario, harmless)))
+    changes.push_back({"Padding-free batching", setting, "--set " + setting, ""});
   if (training.precision == Dtype::kBf16 &&
       scenario.topology.device.peak(Dtype::kFp8) > FlopsPerSec{})
     changes.push_back({"FP8", "training.precision=fp8", "--precision fp8", converges});

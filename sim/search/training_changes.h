@@ -13,10 +13,11 @@ struct TrainingChange {
   std::string what;       ///< such as "FP8"
   std::string setting;    ///< as --set takes it
   std::string flags;      ///< the flags that ask the changed question
-  std::string condition;  ///< what the user has to check
+  std::string condition;  ///< what the user has to check; empty if the change is harmless
 };
 
-/// Returns the changes that may make `scenario` cheaper: FP8, packing and, last, a larger batch.
+/// Returns the changes that may make `scenario` cheaper: padding-free batches, FP8, packing and,
+/// last, a larger batch.
 std::vector<TrainingChange> cheaper_trainings(const Scenario& scenario);
 
 /// Returns the override that replaces a scenario's plan.

@@ -70,6 +70,12 @@ class ScenarioArguments {
   ScenarioArguments with_switch(const std::string& name) const;
   /// Returns a copy that has the topology `name` if neither a scenario nor a flag gives one.
   ScenarioArguments with_default_topology(const std::string& name) const;
+  /// Returns a copy that does not report its defaults.
+  ScenarioArguments quietly() const {
+    ScenarioArguments changed = *this;
+    changed.is_quiet_ = true;
+    return changed;
+  }
   /// Returns a copy with `text` for the flag `name`, such as "--stack".
   ScenarioArguments with_flag(const std::string& name, std::string text) const;
   /// Returns a copy that keeps the usual plan, even if it is slow or does not fit.

@@ -79,7 +79,7 @@ void SearchArguments::declare(Options& options) {
   options
       .add("--effort", effort,
            "scales the search's work budget; once it is spent, quick estimates select which plans "
-           "to simulate. Above 1, a comparison searches every cluster in full")
+           "to simulate")
       .number_in(0.01, 1e6)
       .with_default_shown();
   options.add("--variants", variants, "also show the slower variants of each plan");
@@ -94,8 +94,8 @@ void SearchArguments::declare(Options& options) {
       .number_in(0, 1e9);
   options
       .add("--value-per-day", value_per_day,
-           "value in USD of finishing one day earlier, weighed against cost (with --goal rent, "
-           "--offers or --topologies)")
+           "value in USD of finishing one day earlier (default among clusters: 24, or 0.1 % of the "
+           "cost if that is more; with --goal rent: 0)")
       .number_in(0, 1e12);
   options.add("--exhaustive", exhaustive, "simulate every plan that fits in memory");
   declare_outputs(options);
@@ -121,6 +121,11 @@ void SearchArguments::declare(Options& options) {
       &options.add("--topologies", topologies, "compare these GPUs or clusters, such as h100,b200")
            .separated_by(',')};
   options.add("--vendor", vendor, "compare only this vendor's GPUs").one_of({"nvidia", "amd"});
+  options.add("--setup-time", setup_time,
+              "paid time to start the machines, load the model and save it, such as 20min or 0 "
+              "(default: by the sizes of the cluster and the model)");
+  options.add("--min-rental", min_rental,
+              "the least time that is billed (default: 0 for up to 8 GPUs, 1h up to 64, then 1d)");
   options.add("--today", today,
               "date from which deadlines and the age of prices are counted (default: today)");
   for (Option* const compared : comparing)
@@ -136,7 +141,7 @@ void SearchArguments::declare(Options& options) {
   options.group(
       kJobGroup,
       "--gpus --networks --vendor --deadline --budget --confidence --topologies --offers --today "
-      "--value-per-day");
+      "--value-per-day --setup-time --min-rental");
   options.group(
       "Search",
       "--goal --fix --free --vary --within --headroom --effort --time-limit --exhaustive");
@@ -209,8 +214,7 @@ OfferQuestion SearchArguments::offer_question() const {
   OfferQuestion question;
   question.gpus = gpu_counts();
   question.tokens = scenario.tokens();
-  question.value_per_day = Dollars(value_per_day.value_or(0));
-  question.searches_all_offers = exhaustive || effort > 1;
+  if (value_per_day) question.value_per_day = Dollars(*value_per_day);
   question.options_for = [this](const Scenario& asked) { return search_options(asked); };
   if (declared->is_given("--within")) question.fabric_margin = within / 100;
   return question;

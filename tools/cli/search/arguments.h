@@ -23,7 +23,7 @@ struct SearchArguments : OutputArguments {
   bool exhaustive = false, variants = false;
   /// These choose among clusters: the files of --offers, and clusters at their own prices.
   std::vector<std::string> offers, topologies;
-  std::string deadline, today, vendor;
+  std::string deadline, today, vendor, setup_time, min_rental;
   std::optional<double> budget, confidence;
   /// These belong to a study.
   std::string store, shard;

@@ -14,7 +14,10 @@
 #include "sim/offers/offer_files.h"
 #include "sim/offers/offer_networks.h"
 #include "sim/offers/offers_text.h"
+#include "sim/offers/rental.h"
+#include "sim/offers/run_pricing.h"
 #include "sim/predict/load/load_scenario.h"
+#include "sim/scenario/resolve.h"
 #include "sim/topology/device_labels.h"
 #include "tools/cli/capture/recapture.h"
 #include "tools/cli/commands.h"
@@ -35,33 +38,61 @@ std::chrono::year_month_day date_of(const SearchArguments& arguments) {
   throw Error(ErrorKind::kUsage, "--today " + today + ": expected a date such as 2026-06-01");
 }
 
-/// Reads a duration such as "60d" or "2 weeks", or a date after `today`.
-Seconds deadline_of(const std::string& text, std::chrono::year_month_day today) {
-  constexpr double kSecondsPerDay = 86400;
+/// Reads a duration of at most 100 years, such as "60d" or "2 weeks".
+std::optional<Seconds> duration_of(const std::string& text) {
+  constexpr double kSecondsPerDay = 86400, kMostDays = 36500;
   constexpr std::pair<std::string_view, double> kDaysPerUnit[] = {
+      {"s sec second seconds", 1 / kSecondsPerDay},
       {"min minute minutes", 1.0 / 1440},
       {"h hr hrs hour hours", 1.0 / 24},
       {"d day days", 1},
       {"w week weeks", 7},
       {"mo month months", 30},
       {"y year years", 365}};
-  double days = 0;
-  if (const auto date = parse_date(text)) {
-    days =
-        static_cast<double>((std::chrono::sys_days(*date) - std::chrono::sys_days(today)).count());
-  } else {
-    double number = 0;
-    std::string_view unit = std::from_chars(text.data(), text.data() + text.size(), number).ptr;
-    if (unit.starts_with(' ')) unit.remove_prefix(1);
-    for (const auto& [names, size] : kDaysPerUnit)
-      if (is_listed(unit, names)) days = number * size;
-  }
-  if (days * kSecondsPerDay >= 1 && days <= 36500) return Seconds(days * kSecondsPerDay);
+  double number = -1;
+  std::string_view unit = std::from_chars(text.data(), text.data() + text.size(), number).ptr;
+  if (unit.starts_with(' ')) unit.remove_prefix(1);
+  if (number == 0 && unit.empty()) return Seconds(0);
+  for (const auto& [names, days] : kDaysPerUnit)
+    if (is_listed(unit, names) && number >= 0 && number * days <= kMostDays)
+      return Seconds(number * days * kSecondsPerDay);
+  return std::nullopt;
+}
+
+/// Reads a duration, or a date after `today`.
+Seconds deadline_of(const std::string& text, std::chrono::year_month_day today) {
+  std::optional<Seconds> time = duration_of(text);
+  if (const auto date = parse_date(text))
+    time = duration_of(
+        std::to_string((std::chrono::sys_days(*date) - std::chrono::sys_days(today)).count()) +
+        "d");
+  if (time >= Seconds(1)) return *time;
   throw Error(ErrorKind::kUsage,
               "--deadline " + text +
                   ": expected a duration with a unit, such as 90min, 12h, 60d, 8w or 3mo, "
                   "of at most 100 years, or a date after " +
                   stepcast::to_text(today));
+}
+
+std::string time_setting(const std::string& path, Seconds time) {
+  return path + "=" + number_text(time.value(), 12) + " s";
+}
+
+/// Returns the overrides of --setup-time and --min-rental.
+Changes rental_settings(const SearchArguments& arguments) {
+  Changes changes;
+  const auto add = [&](const std::string& flag, const char* path, const std::string& text) {
+    if (text.empty()) return;
+    const std::optional<Seconds> time = duration_of(text);
+    if (!time)
+      throw Error(
+          ErrorKind::kUsage,
+          flag + " " + text + ": expected 0 or a duration with a unit, such as 20min, 1h or 7d");
+    changes.push_back(time_setting(path, *time));
+  };
+  add("--setup-time", "run.setup", arguments.setup_time);
+  add("--min-rental", "run.min_rental", arguments.min_rental);
+  return changes;
 }
 
 /// `prices` is the text of --price, which has a price for each of --topologies or is empty.
@@ -102,10 +133,65 @@ std::vector<Offer> named_offers(const SearchArguments& arguments, const std::str
   return offers;
 }
 
-void keep_vendor(std::vector<Offer>& offers, const std::string& vendor, const Library& library) {
-  std::erase_if(offers, [&](const Offer& offer) {
-    return !vendor.empty() && vendor_of(load_topology(offer.topology, library).device) != vendor;
+bool is_of_vendor(const Topology& topology, const std::string& vendor) {
+  return vendor.empty() || vendor_of(topology.device) == vendor;
+}
+
+/// Returns the overrides that turn the changes `usual` into `other`, apart from the topology.
+Changes differences(const Changes& usual, const Changes& other) {
+  Changes changes;
+  for (const std::string& change : usual)
+    if (const std::string path = change.substr(0, change.find('=')); !value_set(other, path))
+      changes.push_back(path + "=null");
+  for (const std::string& change : other)
+    if (std::ranges::count(usual, change) == 0 && !change.starts_with("topology="))
+      changes.push_back(change);
+  return changes;
+}
+
+/// The compared topologies by whether their GPUs have bf16, on which some defaults depend.
+struct ComparedTopologies {
+  std::vector<std::string> with_bf16, without_bf16;
+
+  void add(const std::string& name, const Topology& topology) {
+    (topology.device.peak_bf16 > FlopsPerSec{} ? with_bf16 : without_bf16).push_back(name);
+  }
+  /// Returns the topology whose defaults the question states.
+  const std::string& usual() const {
+    return (with_bf16.empty() ? without_bf16 : with_bf16).front();
+  }
+};
+
+/// Gives `question` the user's offers, or else the catalog, of which `listings` keeps the vendor's
+/// part.
+ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments& arguments,
+                                 std::vector<Listing>& listings, const Library& library) {
+  const bool is_open = question.offers.empty();
+  std::erase_if(question.offers, [&](const Offer& offer) {
+    return !is_of_vendor(load_topology(offer.topology, library), arguments.vendor);
   });
+  // A user with quotes has no use for list prices.
+  if (arguments.offers.empty()) listings = catalog_of(library);
+  const auto has_current = [&] {
+    return !listings.empty() && listings.front().topology.is_current;
+  };
+  if (is_open && !has_current())
+    throw Error(ErrorKind::kInput,
+                "no topology is marked \"current\"; name some with --topologies");
+  std::erase_if(listings,
+                [&](const Listing& one) { return !is_of_vendor(one.topology, arguments.vendor); });
+  if (is_open ? !has_current() : question.offers.empty())
+    throw Error(ErrorKind::kUsage,
+                "--vendor " + arguments.vendor +
+                    ": none of the compared clusters has its GPUs; remove the flag");
+  ComparedTopologies topologies;
+  for (const Offer& offer : question.offers)
+    topologies.add(offer.topology, load_topology(offer.topology, library));
+  // The defaults of a GPU without bf16 must not turn a saving into another job.
+  if (!is_open && topologies.with_bf16.empty()) listings.clear();
+  for (const Listing& listing : listings) topologies.add(listing.offer.topology, listing.topology);
+  question.catalog = listings;
+  return topologies;
 }
 
 /// Sets the limits of `question`, and whether its GPU counts are searched.
@@ -120,58 +206,71 @@ void choose_limits(OfferQuestion& question, const SearchArguments& arguments, bo
     limits.confidence = *arguments.confidence / 100;
   }
   question.searches_sizes = question.gpus.empty() && (limits.any() || lacks_size);
-  limits.is_assumed =
-      question.searches_sizes && !limits.any() && question.value_per_day == Dollars(0);
+  limits.is_assumed = question.searches_sizes && !limits.any() &&
+                      question.value_per_day.value_or(Dollars(0)) == Dollars(0);
   if (limits.is_assumed) limits.deadline = deadline_of(kAssumedDeadline, date_of(arguments));
 }
 
+/// Returns the offer of a scenario's own cluster, with the terms that a saved choice has kept.
+Offer own_offer(const Scenario& scenario) {
+  const Offer hourly = offer_of_topology(scenario.topology);
+  if (!scenario.rental_terms) return hourly;
+  Offer offer = *scenario.rental_terms;
+  offer.name = offer.topology = hourly.name;
+  offer.price = hourly.price;
+  offer.source = hourly.source;
+  return offer;
+}
+
+void require_run_length(const OfferQuestion& question, const ScenarioArguments& scenario) {
+  if (!question.tokens && scenario.leaves_open("run.tokens") && scenario.leaves_open("rl.steps") &&
+      scenario.leaves_open("run.samples") && scenario.leaves_open("training.lengths"))
+    throw Error(ErrorKind::kUsage,
+                "to compare clusters, give the length of the run with --tokens 3T, --samples 50k "
+                "or --rl-steps 500; to find a plan for one cluster, give --topology and --gpus");
+}
+
 /// Gives `question` its scenario, offers and limits, and returns its workload. Unless
-/// `names_cluster` is set, a scenario's own cluster does not keep the current GPUs from being
-/// compared.
+/// `names_cluster` is set, a scenario's own cluster does not keep others from being compared. The
+/// question's catalog refers to `listings`.
 Workload complete_question(OfferQuestion& question, const SearchArguments& arguments,
-                           bool names_cluster, const Library& library) {
+                           bool names_cluster, std::vector<Listing>& listings,
+                           const Library& library) {
   ScenarioArguments scenario = arguments.scenario;
   choose_limits(question, arguments, scenario.leaves_open("num_gpus"));
+  const Changes rental = rental_settings(arguments);
   question.keeps_topology =
       arguments.offers.empty() && arguments.topologies.empty() && names_cluster;
-  std::vector<std::string> warnings;
-  if (!question.keeps_topology)
-    question.offers = named_offers(arguments, scenario.take_flag("--price"), library, warnings);
-  if (!question.keeps_topology && question.offers.empty()) {
-    if (!question.tokens && scenario.leaves_open("run.tokens") &&
-        scenario.leaves_open("rl.steps") && scenario.leaves_open("run.samples") &&
-        scenario.leaves_open("training.lengths"))
-      throw Error(ErrorKind::kUsage,
-                  "to compare clusters, give the length of the run with --tokens 3T, --samples 50k "
-                  "or --rl-steps 500; "
-                  "to find a plan for one cluster, give --topology and --gpus");
-    question.offers = current_offers(library);
-    question.admits_small = true;
-    if (question.offers.empty())
-      throw Error(ErrorKind::kInput,
-                  "no topology is marked \"current\"; name some with --topologies");
-  }
-  if (!question.keeps_topology) {
-    keep_vendor(question.offers, arguments.vendor, library);
-    if (question.offers.empty())
-      throw Error(ErrorKind::kUsage,
-                  "--vendor " + arguments.vendor +
-                      ": none of the compared clusters has its GPUs; remove the flag");
-    scenario = scenario.with_default_topology(question.offers.front().topology);
-    if (arguments.offers.empty()) question.small_offers = small_gpu_offers(library);
-    keep_vendor(question.small_offers, arguments.vendor, library);
-  } else if (!arguments.vendor.empty()) {
+  if (question.keeps_topology && !arguments.vendor.empty())
     throw Error(ErrorKind::kUsage,
                 "--vendor limits a comparison of several GPUs, but the question names "
                 "its cluster; remove one of them, or add --topologies");
+  std::vector<std::string> warnings;
+  ComparedTopologies topologies;
+  if (!question.keeps_topology) {
+    question.offers = named_offers(arguments, scenario.take_flag("--price"), library, warnings);
+    if (question.offers.empty()) require_run_length(question, scenario);
+    topologies = choose_offers(question, arguments, listings, library);
+    if (question.offers.empty() ||
+        std::ranges::adjacent_find(question.offers, std::not_equal_to(), &Offer::topology) !=
+            question.offers.end())
+      scenario.compare_several_clusters();
   }
-  if (std::ranges::adjacent_find(question.offers, std::not_equal_to(), &Offer::topology) !=
-      question.offers.end())
-    scenario.compare_several_clusters();
   if (question.searches_sizes || question.limits.any())
     scenario.leave_size_open({question.tokens.value_or(0)});
   const std::int64_t gpus = question.searches_sizes ? 1 : arguments.most_gpus();
-  ScenarioSource source = scenario.source(library, gpus);
+  ScenarioSource source =
+      (question.keeps_topology ? scenario : scenario.with_default_topology(topologies.usual()))
+          .source(library, gpus);
+  if (!topologies.with_bf16.empty() && !topologies.without_bf16.empty() &&
+      scenario.leaves_open("training.precision")) {
+    const ScenarioArguments older =
+        scenario.quietly().with_default_topology(topologies.without_bf16.front());
+    const Changes settings = differences(source.changes, older.source(library, gpus).changes);
+    for (const std::string& topology : topologies.without_bf16)
+      question.settings[topology] = settings;
+  }
+  source.changes.insert(source.changes.end(), rental.begin(), rental.end());
   for (std::string& warning : warnings) source.notes.warn(std::move(warning));
   for (const std::string& change : source.changes)
     if (!question.keeps_topology && change.starts_with("topology."))
@@ -184,8 +283,8 @@ Workload complete_question(OfferQuestion& question, const SearchArguments& argum
   Workload workload(std::move(source), library);
   if (gpus > 0 && scenario.name().empty()) workload = workload.loadable_on(gpus);
   question.scenario = workload.source().as_argument(library);
-  if (question.keeps_topology) question.offers = {offer_of_topology(workload.trainer(1).topology)};
-  if (std::ranges::none_of(question.offers, &Offer::has_price))
+  if (question.keeps_topology) question.offers = {own_offer(workload.trainer(1))};
+  if (!question.offers.empty() && std::ranges::none_of(question.offers, &Offer::has_price))
     throw Error(ErrorKind::kInput,
                 "topology \"" + question.offers.front().topology +
                     "\" has no price_per_gpu_hour; give one with --price or --offers");
@@ -205,32 +304,31 @@ OfferComparison compare_aloud(const Workload& workload, OfferQuestion question,
   return workload.compare_offers(question, options);
 }
 
-/// Returns the workload with the cluster, the price and the plan of `choice`.
+/// Returns whether `bill` is more than the hours of the job's `gpus` GPUs at the offer's price.
+bool has_further_terms(const Offer& offer, const Bill& bill, std::int64_t gpus) {
+  return !offer.ownership &&
+         (offer.term != Term::kOnDemand || offer.has_fixed_size ||
+          bill.storage + bill.egress > Dollars(0) || gpus % offer.rented_in != 0);
+}
+
+/// Returns the workload with the cluster, the plan, the price and the terms of `choice`, so that
+/// `predict` gives it the same bill.
 Workload job_of_choice(const Workload& workload, const OfferQuestion& question,
                        const OfferComparison& comparison, const PricedPlan& choice) {
-  const Offer& offer = comparison.offers[choice.offer];
-  Changes changes = workload.changes_to(comparison.answers[choice.answer]);
+  const ClusterAnswer& answer = comparison.answers[choice.answer];
+  const Offer offer = offer_as_billed(comparison, choice.offer, answer);
+  Changes changes = workload.changes_to(answer);
   if (!question.keeps_topology) changes.push_back("topology=" + offer.topology);
   if (!offer.file.empty())
     changes.push_back("prices.price_per_gpu_hour=" + number_text(choice.bill.price.value()) +
                       " USD/h");
+  if (has_further_terms(offer, choice.bill, answer.num_gpus))
+    changes.push_back("prices.terms=" + rental_terms_json(offer));
+  const RunSettings run = as_rented(comparison.run, *answer.best->report->facts, answer.num_gpus);
+  changes.push_back(time_setting("run.setup", run.setup.value_or(Seconds(0))));
+  if (run.min_rental > Seconds(0) && !offer.ownership)
+    changes.push_back(time_setting("run.min_rental", *run.min_rental));
   return workload.with(changes);
-}
-
-/// A saved scenario has the hourly price of its offer, but not the other terms.
-void warn_of_unsaved_terms(const OfferComparison& comparison, const PricedPlan& choice) {
-  const Offer& offer = comparison.offers[choice.offer];
-  const Bill& bill = choice.bill;
-  const double paid_share = 3600 * bill.paid_hours / bill.run.time.value();
-  const char* const term = offer.interruptions_per_node_day > 0                     ? "preemptions"
-                           : paid_share > 1.01 || offer.has_fixed_size              ? "commitment"
-                           : bill.upfront + bill.storage + bill.egress > Dollars(0) ? "fees"
-                                                                                    : nullptr;
-  if (term)
-    std::fprintf(
-        stderr,
-        "warning: the saved scenario omits this offer's %s, so `predict` can show a lower cost\n",
-        term);
 }
 
 int choose_cluster(const SearchArguments& arguments, bool names_cluster,
@@ -239,7 +337,9 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
     throw Error(ErrorKind::kUsage, "--goal compares plans on one cluster; add --topology");
   const auto today = date_of(arguments);
   OfferQuestion question = arguments.offer_question();
-  const Workload workload = complete_question(question, arguments, names_cluster, library);
+  std::vector<Listing> listings;
+  const Workload workload =
+      complete_question(question, arguments, names_cluster, listings, library);
   const LaunchOptions launch = arguments.launch_options(workload, 1);
   OfferComparison comparison = compare_aloud(workload, question, options);
   comparison.warnings = workload.source().notes.warnings();
@@ -256,8 +356,6 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   if (first)
     arguments.write_selected(job_of_choice(workload, question, comparison, comparison.plans[row]),
                              launch);
-  if (first && !(arguments.output.empty() && arguments.quote.empty()))
-    warn_of_unsaved_terms(comparison, comparison.plans[row]);
   const bool is_met = first && (first->meets_limits() || question.limits.is_assumed);
   return is_met ? 0 : static_cast<int>(ErrorKind::kInfeasible);
 }
@@ -265,12 +363,9 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
 /// A capture needs some cluster, so a current GPU at its list price is not yet the user's choice.
 bool is_open_to_other_gpus(const Scenario& captured, const ScenarioArguments& arguments,
                            const Library& library) {
-  const auto is_its_own = [&](const Offer& offer) {
-    return offer.topology == captured.topology.name;
-  };
-  return !arguments.changes_cluster() && !captured.own_prices &&
+  return captured.topology.is_current && !arguments.changes_cluster() && !captured.own_prices &&
          captured.device_profile.operators.empty() &&
-         std::ranges::any_of(current_offers(library), is_its_own);
+         shipped_files(library, &Library::topology_file).contains(captured.topology.name);
 }
 
 }  // namespace

@@ -38,17 +38,9 @@ TEST(SharedPasses, ServeAnotherGpu) {
   EXPECT_EQ(shared.of(gpt_22b_on("dgx-h200", 8).scenario, false).size(), 1u);
 }
 
-TEST(RoughSearch, ComesCloseWithFewerSimulations) {
-  const OpenScenario open = gpt_22b_on("dgx-h100", 32);
-  const SearchResult full = search({open}, {.within = 0});
-  const SearchResult rough = search({open}, {.within = 0, .is_rough = true});
-  EXPECT_LT(rough.counts.simulated, full.counts.simulated);
-  EXPECT_LE(rough.plans.front().figure, 1.03 * full.plans.front().figure);
-}
-
-TEST(RoughSearch, SimulatesNoPlanThatCannotBeatTheKnownOne) {
+TEST(Screening, SimulatesNoPlanThatCannotBeatTheKnownOne) {
   const OpenScenario open = gpt_22b_on("dgx-h100", 16);
-  const FoundPlan best = search({open}, {.is_rough = true}).plans.front();
+  const FoundPlan best = search({open}, {.effort = 0.1}).plans.front();
   const auto simulated = [&](double factor) {
     const double to_beat = factor * best.step_time.value();
     return search({open}, {.shortlist = {best.plan}, .relaxes = false, .to_beat = to_beat})

@@ -1,0 +1,29 @@
+// The clusters of a library that have a list price, among which a question without a cluster
+// chooses.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "sim/run/offer.h"
+#include "sim/scenario/scenario.h"
+
+namespace stepcast {
+
+struct Listing {
+  Topology topology;
+  Offer offer;  ///< on demand at the list price, and limited to the size that is rented out
+
+  /// Returns the most GPUs that can be rented, which is 0 if providers do not have this cluster.
+  std::int64_t most_gpus() const;
+};
+
+/// Returns the topologies that have a rent, and are `current` or state `rented_up_to`. The current
+/// ones come first.
+std::vector<Listing> catalog_of(const Library& library);
+
+/// Returns whether `other` has the same GPU as `listing`, is rented in the same sizes, and is at
+/// least as well connected for at most the same price. No job then needs `listing`.
+bool outclasses(const Listing& other, const Listing& listing);
+
+}  // namespace stepcast

@@ -1,0 +1,311 @@
+#include "sim/offers/contenders.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "sim/offers/run_pricing.h"
+#include "sim/offers/size_search.h"
+#include "sim/scenario/written_out.h"
+#include "sim/topology/device_labels.h"
+
+namespace stepcast {
+namespace {
+
+/// Measured runs can correct a simulated step downwards, and a floor has to allow for that.
+constexpr double kMostFavorableCorrection = 0.9;
+/// So many current clusters are searched even if they cannot win, as alternatives to compare with.
+constexpr std::int64_t kLeastCurrentClusters = 3;
+/// The size up to which a cluster that is not rented out is worth a mention.
+constexpr std::int64_t kLargestImaginedCluster = 4096;
+/// A job on more GPUs than one machine has is not tried on smaller ones for a saving.
+constexpr std::int64_t kGpusOfMachine = 8;
+
+std::vector<std::string> settings_of(const OfferQuestion& question, const Offer& offer) {
+  const auto found = question.settings.find(offer.topology);
+  return found == question.settings.end() ? std::vector<std::string>() : found->second;
+}
+
+/// Searches `offers`, and appends them and their choices to `comparison`.
+void search_offers(const std::vector<Offer>& offers, const OfferQuestion& question,
+                   const Library& library, const ChoiceFinder& find, OfferComparison& comparison) {
+  std::map<std::vector<std::string>, std::vector<Offer>> by_settings;
+  for (const Offer& offer : offers) by_settings[settings_of(question, offer)].push_back(offer);
+  for (const auto& [settings, alike] : by_settings) {
+    const OfferQuestion asked = question_about(alike, question, library);
+    OfferComparison part = empty_comparison(asked, comparison.run);
+    find(asked, part);
+    for (PricedPlan& plan : part.plans) {
+      plan.offer += comparison.offers.size();
+      plan.answer += comparison.answers.size();
+      comparison.plans.push_back(std::move(plan));
+    }
+    comparison.offers.insert(comparison.offers.end(), alike.begin(), alike.end());
+    for (ClusterAnswer& answer : part.answers) {
+      answer.settings.insert(answer.settings.begin(), settings.begin(), settings.end());
+      comparison.answers.push_back(std::move(answer));
+    }
+  }
+}
+
+class CatalogSearch {
+ public:
+  CatalogSearch(const OfferQuestion& question, const Library& library, const ChoiceFinder& find,
+                const GpuTimeFloor& floor, OfferComparison& comparison)
+      : question_(question),
+        library_(library),
+        find_(find),
+        floor_(floor),
+        comparison_(comparison) {
+    for (const Listing& listing : question.catalog) {
+      Entry& entry = entries_.emplace_back(Entry{.listing = &listing});
+      entry.is_open =
+          listing.most_gpus() > 0 && !is_outclassed(listing) &&
+          std::ranges::count(comparison.offers, listing.offer.topology, &Offer::topology) == 0;
+    }
+  }
+
+  /// Searches the most promising clusters, in rounds of growing size, until no other can win.
+  void search_all() {
+    std::size_t round = 1;
+    while (search_round(round)) round *= 2;
+    keep_useful_rows();
+    for (const Entry& entry : entries_) add_left_out(entry);
+    std::ranges::stable_sort(comparison_.left_out, {}, [](const LeftOut& cluster) {
+      return std::pair(cluster.reason, -cluster.rented_up_to);
+    });
+  }
+
+  /// Searches the two most promising single machines, if they might beat the best choice.
+  void search_machines() {
+    for (Entry& entry : entries_) entry.is_open &= entry.listing->most_gpus() <= kGpusOfMachine;
+    search_round(2);
+  }
+
+ private:
+  struct Entry {
+    const Listing* listing = nullptr;
+    bool is_open = false;                   ///< It may still be searched.
+    std::optional<std::size_t> offer = {};  ///< its index in the comparison, once it is searched
+    std::optional<Seconds> gpu_time = {};   ///< the result of the GpuTimeFloor, once it is needed
+
+    bool is_current() const { return listing->topology.is_current; }
+  };
+
+  /// Of two equal listings, the earlier one stays.
+  bool is_outclassed(const Listing& listing) const {
+    return !listing.topology.is_current &&
+           std::ranges::any_of(question_.catalog, [&](const Listing& other) {
+             return &other != &listing && outclasses(other, listing) &&
+                    (&other < &listing || !outclasses(listing, other));
+           });
+  }
+
+  /// Returns the answer whose prediction is the most certain, or null if none has a plan. Hopes
+  /// borrow its interval, so that they stay optimistic.
+  const ClusterAnswer* surest_answer() const {
+    const ClusterAnswer* surest = nullptr;
+    const auto doubt = [](const ClusterAnswer& answer) {
+      return std::pair(answer.best->report->idle_gpus, answer.best->report->relative_sigma);
+    };
+    for (const ClusterAnswer& answer : comparison_.answers)
+      if (answer.best && (!surest || doubt(answer) < doubt(*surest))) surest = &answer;
+    return surest;
+  }
+
+  /// Returns the GPU time of a step of `known` at the peak rate of the GPU of `entry`.
+  static Seconds time_at_peak(const Entry& entry, const ClusterAnswer& known) {
+    const StepFacts& facts = *known.best->report->facts;
+    const Device& device = entry.listing->topology.device;
+    const FlopsPerSec peak = std::max(device.peak(facts.precision), device.peak_fp16);
+    return peak > FlopsPerSec{} ? facts.causal_flops / peak : Seconds(0);
+  }
+
+  /// Returns the best key that `offer` could have on more than `least` and at most `most` GPUs, if
+  /// they shared the entry's GPU time without any loss.
+  RankingKey hope(const Entry& entry, const Offer& offer, const ClusterAnswer& known,
+                  std::int64_t least, std::int64_t most) const {
+    const Seconds gpu_time = std::max(
+        time_at_peak(entry, known), entry.gpu_time.value_or(Seconds(0)) * kMostFavorableCorrection);
+    std::vector<std::int64_t> counts = question_.gpus;
+    if (question_.searches_sizes)
+      counts = gpu_counts(entry.listing->topology.node.installed_gpus(), most, 1);
+    else if (counts.empty())
+      counts = {known.num_gpus};
+    RankingKey best;
+    for (const std::int64_t gpus : counts) {
+      if (gpus <= least || gpus > most) continue;
+      const Seconds step = gpu_time / static_cast<double>(gpus);
+      best = std::min(best,
+                      ranking_key(comparison_, priced_like(comparison_, offer, known, gpus, step)));
+    }
+    return best;
+  }
+
+  /// Returns the hope of a cluster, with the floor that suffices to compare it with `rival`. A
+  /// current one has its lowest market price, so that the answer can say which quote would win.
+  RankingKey hope_against(const RankingKey& rival, Entry& entry, const ClusterAnswer& known) const {
+    Offer offer = entry.listing->offer;
+    if (entry.is_current() && offer.market_low > DollarsPerHour{}) offer.price = offer.market_low;
+    const std::int64_t most = entry.listing->most_gpus();
+    const RankingKey key = hope(entry, offer, known, 0, most);
+    if (!(key < rival) || entry.gpu_time || !floor_) return key;
+    entry.gpu_time = floor_(question_about({offer}, question_, library_), offer.topology);
+    return hope(entry, offer, known, 0, most);
+  }
+
+  /// Returns the open current clusters, those with the most peak FLOPs for a dollar first.
+  std::vector<Entry*> current_clusters() {
+    std::vector<Entry*> clusters;
+    for (Entry& entry : entries_)
+      if (entry.is_open && entry.is_current()) clusters.push_back(&entry);
+    std::ranges::stable_sort(clusters, {}, [](const Entry* entry) {
+      const Listing& listing = *entry->listing;
+      return listing.offer.price.value() / std::max(listing.topology.device.peak_fp16.value(), 1.0);
+    });
+    return clusters;
+  }
+
+  /// Returns the clusters that remain to be searched, the most promising first.
+  std::vector<Entry*> contenders() {
+    const ClusterAnswer* const known = surest_answer();
+    if (!known) return current_clusters();
+    const RankingKey rival = ranking_key(comparison_, best_choice_of(comparison_));
+    std::multimap<RankingKey, Entry*> by_hope;
+    for (Entry& entry : entries_)
+      if (const RankingKey key = entry.is_open ? hope_against(rival, entry, *known) : RankingKey{};
+          key < rival)
+        by_hope.emplace(key, &entry);
+    std::vector<Entry*> clusters;
+    for (const auto& [key, entry] : by_hope) clusters.push_back(entry);
+    if (!clusters.empty()) return clusters;
+    clusters = current_clusters();
+    const auto searched = std::ranges::count_if(
+        entries_, [](const Entry& entry) { return entry.offer && entry.is_current(); });
+    clusters.resize(static_cast<std::size_t>(
+        std::clamp<std::int64_t>(kLeastCurrentClusters - searched, 0, std::ssize(clusters))));
+    return clusters;
+  }
+
+  /// Searches up to `most` contenders, and returns whether there was any.
+  bool search_round(std::size_t most) {
+    std::vector<Entry*> round = contenders();
+    round.resize(std::min(round.size(), most));
+    std::vector<Offer> offers;
+    offers.reserve(round.size());
+    for (const Entry* const entry : round) offers.push_back(entry->listing->offer);
+    search_offers(offers, question_, library_, find_, comparison_);
+    for (Entry* const entry : round) {
+      const auto offer =
+          std::ranges::find(comparison_.offers, entry->listing->offer.topology, &Offer::topology);
+      entry->offer = static_cast<std::size_t>(offer - comparison_.offers.begin());
+      entry->is_open = false;
+    }
+    return !round.empty();
+  }
+
+  /// Removes the choices on other than current clusters that have no plan, that miss the limits
+  /// while the winner meets them, or whose GPU has a better offer.
+  void keep_useful_rows() {
+    if (comparison_.plans.empty()) return;
+    const std::vector<PricedPlan> all = comparison_.plans;
+    const bool can_meet_limits = best_choice_of(comparison_).meets_limits();
+    const auto topology_of = [&](const PricedPlan& plan) -> const Topology& {
+      return std::ranges::find(entries_, std::optional(plan.offer), &Entry::offer)
+          ->listing->topology;
+    };
+    const auto best_on_gpu_of = [&](const PricedPlan& plan) {
+      return *std::ranges::min_element(all, {}, [&](const PricedPlan& other) {
+        return std::pair(topology_of(other).device.name != topology_of(plan).device.name,
+                         ranking_key(comparison_, other));
+      });
+    };
+    std::erase_if(comparison_.plans, [&](const PricedPlan& plan) {
+      if (topology_of(plan).is_current) return false;
+      const PricedPlan best = best_on_gpu_of(plan);
+      return !plan.refused.empty() || best.offer != plan.offer ||
+             (can_meet_limits && !best.meets_limits());
+    });
+  }
+
+  /// Returns whether more GPUs of a cluster than are rented out might beat the best choice.
+  bool might_win_if_larger(const Entry& entry) const {
+    const ClusterAnswer* const known = surest_answer();
+    const Listing& listing = *entry.listing;
+    if (!known || entry.is_current() || listing.most_gpus() > kGpusOfMachine) return false;
+    return hope(entry, listing.offer, *known, listing.most_gpus(), kLargestImaginedCluster) <
+           ranking_key(comparison_, best_choice_of(comparison_));
+  }
+
+  void add_left_out(const Entry& entry) {
+    const Listing& listing = *entry.listing;
+    LeftOut cluster{.topology = listing.offer.topology,
+                    .gpu = gpu_label(listing.topology.device.name),
+                    .reason = LeftOut::Reason::kCannotWin,
+                    .rented_up_to = listing.most_gpus()};
+    if (listing.most_gpus() == 0)
+      cluster.reason = LeftOut::Reason::kNotRented;
+    else if (!is_outclassed(listing) && might_win_if_larger(entry))
+      cluster.reason = LeftOut::Reason::kTooFewRented;
+    else if (entry.offer &&
+             std::ranges::count(comparison_.plans, *entry.offer, &PricedPlan::offer) > 0)
+      return;
+    comparison_.left_out.push_back(std::move(cluster));
+  }
+
+  const OfferQuestion& question_;
+  const Library& library_;
+  const ChoiceFinder& find_;
+  const GpuTimeFloor& floor_;
+  OfferComparison& comparison_;
+  std::vector<Entry> entries_;
+};
+
+/// Adds what a single machine of the catalog would save against the offers that the user has named.
+void add_saving_of_machine(const OfferQuestion& question, const Library& library,
+                           const ChoiceFinder& find, const GpuTimeFloor& floor,
+                           OfferComparison& comparison) {
+  const PricedPlan& named = best_choice_of(comparison);
+  if (!named.refused.empty() || comparison.answers[named.answer].num_gpus > kGpusOfMachine) return;
+  OfferComparison wider = comparison;
+  CatalogSearch(question, library, find, floor, wider).search_machines();
+  const PricedPlan& best = best_choice_of(wider);
+  if (!best.meets_limits() || best.bill.money * (1 + kSearchMargin) > named.bill.money) return;
+  const ClusterAnswer& answer = wider.answers[best.answer];
+  const bool needs_fp16 = question.settings.contains(answer.topology);
+  comparison.savings.push_back(
+      {.what = "A smaller GPU",
+       .flags = "--topologies " + answer.topology + " --gpus " + std::to_string(answer.num_gpus),
+       .condition = needs_fp16 ? "the model trains in fp16" : "",
+       .bill = best.bill});
+}
+
+}  // namespace
+
+const PricedPlan& best_choice_of(const OfferComparison& comparison) {
+  return *std::ranges::min_element(
+      comparison.plans, {}, [&](const PricedPlan& plan) { return ranking_key(comparison, plan); });
+}
+
+OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& question,
+                             const Library& library) {
+  OfferQuestion asked = question;
+  asked.catalog = {};
+  asked.offers = std::move(offers);
+  if (const auto settings = settings_of(question, asked.offers.front()); !settings.empty())
+    asked.scenario = changed_scenario_text(question.scenario, library, settings);
+  return asked;
+}
+
+void add_choices(const OfferQuestion& question, const Library& library, OfferComparison& comparison,
+                 const ChoiceFinder& find, const GpuTimeFloor& floor) {
+  comparison.offers.clear();
+  search_offers(question.offers, question, library, find, comparison);
+  if (question.offers.empty())
+    CatalogSearch(question, library, find, floor, comparison).search_all();
+  else if (!question.catalog.empty())
+    add_saving_of_machine(question, library, find, floor, comparison);
+}
+
+}  // namespace stepcast

@@ -1,0 +1,35 @@
+// Decides which offers of a comparison are searched, whatever the kind of its workload: all that
+// the user has named, or those of the catalog that can win. README.md describes the method.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "sim/offers/compare_offers.h"
+
+namespace stepcast {
+
+/// Adds the choices for the offers of `question` to a comparison that has these offers.
+using ChoiceFinder =
+    std::function<void(const OfferQuestion& question, OfferComparison& comparison)>;
+
+/// Returns a time that the GPUs of `topology` need at least for one step, summed over them, or 0 if
+/// it knows none. `question` has the scenario for that topology.
+using GpuTimeFloor =
+    std::function<Seconds(const OfferQuestion& question, const std::string& topology)>;
+
+/// Fills `comparison`, which has no choices yet, with the choices that `find` returns for the
+/// offers of `question` and for the contenders of its catalog. Leaves them unsorted. Without
+/// `floor`, the model's FLOPs alone rule clusters out, so that more are searched.
+void add_choices(const OfferQuestion& question, const Library& library, OfferComparison& comparison,
+                 const ChoiceFinder& find, const GpuTimeFloor& floor = {});
+
+/// Returns `question` without a catalog, for `offers` alone and with their settings in its
+/// scenario. They must have the same OfferQuestion::settings.
+OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& question,
+                             const Library& library);
+
+/// Returns the first of the unsorted choices of `comparison`, which must have one.
+const PricedPlan& best_choice_of(const OfferComparison& comparison);
+
+}  // namespace stepcast
