@@ -51,7 +51,9 @@ RowNote demand_of_first(const OfferComparison& comparison,
   const PricedPlan* const other =
       first_that(comparison, [&](const PricedPlan& plan) { return !applies(comparison, plan); });
   if (!other) return {demand};
-  return {demand + " The best " + other_kind + " is " + cited(comparison, *other) + ".", other};
+  return {demand + (demand.empty() ? "" : " ") + "The best " + other_kind + " is " +
+              cited(comparison, *other) + ".",
+          other};
 }
 
 /// Returns whether a choice has the list price of single machines, which marketplaces rent out.
@@ -103,7 +105,7 @@ std::string value_of_time_text(const OfferComparison& comparison) {
   });
   const std::string hourly = number_text(kLeastValuePerDay.value() / 24) + " USD per hour";
   if (!has_large_bill) return hourly;
-  return number_text(100 * kValuePerDayShare) + " % per day, at least " + hourly;
+  return number_text(100 * kValuePerDayShare) + " % per day or at least " + hourly;
 }
 
 }  // namespace
@@ -118,9 +120,7 @@ std::vector<RowNote> alternative_lines(const OfferComparison& comparison) {
       demand_of_first(comparison, lacks_bf16,
                       "This GPU has no bf16, and not every model trains in fp16.",
                       "choice with bf16"),
-      demand_of_first(comparison, is_single_machine,
-                      "That is one machine, which not every provider has.",
-                      "current data center GPU"),
+      demand_of_first(comparison, is_single_machine, "", "choice among current data center GPUs"),
       cheaper_but_uncertain(comparison), faster_for_little_more(comparison)};
   std::erase_if(notes, [](const RowNote& note) { return note.text.empty(); });
   return notes;
@@ -165,10 +165,9 @@ std::string ranking_text(const OfferComparison& comparison) {
   });
   const std::string rule = comparison.limits.ranks_by_time()
                                ? "multiplied by the time"
-                               : "plus " + value_of_time_text(comparison) + " of waiting";
+                               : "plus " + value_of_time_text(comparison);
   return std::string("3 in 4 runs cost less than \"budget for\"") +
-         (has_few ? " (9 in 10 with \"few runs\" measured on the GPU)" : "") + ". That, " + rule +
-         ", ranks the rows.";
+         (has_few ? " (9 in 10 with \"few runs\")" : "") + ". That, " + rule + ", ranks the rows.";
 }
 
 std::string rental_text(const OfferComparison& comparison) {
@@ -184,7 +183,7 @@ std::string rental_text(const OfferComparison& comparison) {
 }
 
 std::string left_out_text(const OfferComparison& comparison) {
-  constexpr std::size_t kMostNames = 3;
+  constexpr std::size_t kMostNames = 2;
   std::vector<std::string> gpus;
   for (const LeftOut& cluster : comparison.left_out)
     if (cluster.reason == LeftOut::Reason::kTooFewRented &&
@@ -195,7 +194,7 @@ std::string left_out_text(const OfferComparison& comparison) {
   for (std::size_t i = 1; i < std::min(gpus.size(), kMostNames); ++i) names += ", " + gpus[i];
   if (gpus.size() > kMostNames)
     names += " and " + std::to_string(gpus.size() - kMostNames) + " more";
-  return "Left out, as only single machines are rented: clusters of " + names + ".";
+  return "Left out: clusters of " + names + ", rented only as single machines.";
 }
 
 std::string remarks_on(const OfferComparison& comparison, const PricedPlan& plan,

@@ -3,7 +3,7 @@
 #include <functional>
 
 #include "sim/base/plain_text.h"
-#include "sim/offers/kernel_floor.h"
+#include "sim/offers/step_floors.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"
 #include "sim/search/least_effort.h"
@@ -43,10 +43,13 @@ SearchOptions ClusterPlans::options_for(const Scenario& scenario) const {
   return options;
 }
 
-Seconds ClusterPlans::floor(const std::string& topology) const {
-  const std::optional<Scenario> scenario = loaded(question_.scenario, topology, 1).scenario;
+Seconds ClusterPlans::floor(const std::string& topology, std::optional<std::int64_t> gpus) const {
+  const std::optional<Scenario> scenario =
+      loaded(question_.scenario, topology, gpus.value_or(1)).scenario;
+  if (!scenario) return Seconds(0);
+  const SearchOptions options = options_for(*scenario);
   try {
-    return scenario ? kernel_floor(*scenario, options_for(*scenario)) : Seconds(0);
+    return gpus ? plan_floor(*scenario, options) : kernel_floor(*scenario, options);
   } catch (const Error& error) {
     // The cluster's search reports what this GPU does not support.
     if (error.kind() != ErrorKind::kUnsupported) throw;

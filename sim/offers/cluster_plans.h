@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -47,9 +48,9 @@ class ClusterPlans {
   ClusterAnswer changed(const ClusterAnswer& known, std::int64_t gpus,
                         std::vector<std::string> changes);
 
-  /// Returns the kernel_floor() of the job on a GPU of `topology`, or 0 if it cannot be loaded
-  /// there.
-  Seconds floor(const std::string& topology) const;
+  /// Returns the plan_floor() of the job on `gpus` GPUs of `topology`, or its kernel_floor()
+  /// without `gpus`. Returns 0 if the job cannot be loaded there.
+  Seconds floor(const std::string& topology, std::optional<std::int64_t> gpus) const;
 
   const Visits& visits(const std::string& topology) { return visits_[topology]; }
   /// Returns the work of all searches so far, divided by the effort that the question asks for.

@@ -198,10 +198,11 @@ OfferComparison compare_offers(const OfferQuestion& question, const Library& lib
   const auto find = [&](const OfferQuestion& asked, OfferComparison& part) {
     asked.searches_sizes ? sizes.add_best(asked, part) : add_given_sizes(asked, library, part);
   };
-  const auto floor = [&](const OfferQuestion& asked, const std::string& topology) {
+  const auto floor = [&](const OfferQuestion& asked, const std::string& topology,
+                         std::optional<std::int64_t> gpus) {
     std::vector<ClusterAnswer> answers;
     return ClusterPlans(asked, library, answers, ClusterPlans::Depth::kQuick, &shared)
-        .floor(topology);
+        .floor(topology, gpus);
   };
   add_choices(question, library, comparison, find, floor);
   if (question.searches_sizes) sizes.add_neighbors(question, comparison);

@@ -29,7 +29,7 @@ struct RunLimits {
 
   bool any() const { return deadline || budget; }
   /// Returns whether the budget buys speed: the least product of duration and cost wins.
-  bool ranks_by_time() const { return budget && !deadline; }
+  bool ranks_by_time() const { return budget && (!deadline || is_assumed); }
   /// Return the probabilities at which the ranges of time and cost end. A choice meets the limits
   /// if its ranges do. Without limits, the ranges are the 90 % intervals of predictions.
   double high_probability() const { return any() ? confidence : 0.95; }

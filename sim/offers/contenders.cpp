@@ -1,6 +1,8 @@
 #include "sim/offers/contenders.h"
 
 #include <algorithm>
+#include <cmath>
+#include <functional>
 #include <map>
 #include <optional>
 #include <utility>
@@ -15,8 +17,10 @@ namespace {
 
 /// Measured runs can correct a simulated step downwards, and a floor has to allow for that.
 constexpr double kMostFavorableCorrection = 0.9;
-/// So many current clusters are searched even if they cannot win, as alternatives to compare with.
-constexpr std::int64_t kLeastCurrentClusters = 3;
+/// The floors of one job miss much the same on every cluster, such as the waits for long samples or
+/// the reference model of DPO. So they are raised by the least factor that a search has shown, but
+/// at most by this one.
+constexpr double kMostExcess = 1.6;
 /// The size up to which a cluster that is not rented out is worth a mention.
 constexpr std::int64_t kLargestImaginedCluster = 4096;
 /// A job on more GPUs than one machine has is not tried on smaller ones for a saving.
@@ -52,7 +56,7 @@ void search_offers(const std::vector<Offer>& offers, const OfferQuestion& questi
 class CatalogSearch {
  public:
   CatalogSearch(const OfferQuestion& question, const Library& library, const ChoiceFinder& find,
-                const GpuTimeFloor& floor, OfferComparison& comparison)
+                const StepFloor& floor, OfferComparison& comparison)
       : question_(question),
         library_(library),
         find_(find),
@@ -68,19 +72,22 @@ class CatalogSearch {
 
   /// Searches the most promising clusters, in rounds of growing size, until no other can win.
   void search_all() {
-    std::size_t round = 1;
-    while (search_round(round)) round *= 2;
+    // The first two rounds each find a rival that spares many floors.
+    search_round(1);
+    for (std::size_t round = 1; search_round(round);) round *= 2;
     keep_useful_rows();
-    for (const Entry& entry : entries_) add_left_out(entry);
-    std::ranges::stable_sort(comparison_.left_out, {}, [](const LeftOut& cluster) {
-      return std::pair(cluster.reason, -cluster.rented_up_to);
+    // The sentence about them names the first: whole servers, and those cheapest for their FLOPs.
+    std::ranges::stable_sort(entries_, {}, [](const Entry& entry) {
+      return std::pair(entry.listing->most_gpus() < kGpusOfMachine, entry.rent_of_flops());
     });
+    for (Entry& entry : entries_) add_left_out(entry);
+    std::ranges::stable_sort(comparison_.left_out, {}, &LeftOut::reason);
   }
 
-  /// Searches the two most promising single machines, if they might beat the best choice.
-  void search_machines() {
+  /// Searches the most promising single machine, if it might beat the best choice.
+  void search_machine() {
     for (Entry& entry : entries_) entry.is_open &= entry.listing->most_gpus() <= kGpusOfMachine;
-    search_round(2);
+    search_round(1);
   }
 
  private:
@@ -88,9 +95,15 @@ class CatalogSearch {
     const Listing* listing = nullptr;
     bool is_open = false;                   ///< It may still be searched.
     std::optional<std::size_t> offer = {};  ///< its index in the comparison, once it is searched
-    std::optional<Seconds> gpu_time = {};   ///< the result of the GpuTimeFloor, once it is needed
+    /// The results of the StepFloor, as far as they were needed: for any count, and by count.
+    std::optional<Seconds> gpu_time = {};
+    std::map<std::int64_t, Seconds> step_times = {};
 
     bool is_current() const { return listing->topology.is_current; }
+    double rent_of_flops() const {
+      return listing->offer.price.value() /
+             std::max(listing->topology.device.peak_fp16.value(), 1.0);
+    }
   };
 
   /// Of two equal listings, the earlier one stays.
@@ -122,10 +135,15 @@ class CatalogSearch {
     return peak > FlopsPerSec{} ? facts.causal_flops / peak : Seconds(0);
   }
 
-  /// Returns the best key that `offer` could have on more than `least` and at most `most` GPUs, if
-  /// they shared the entry's GPU time without any loss.
-  RankingKey hope(const Entry& entry, const Offer& offer, const ClusterAnswer& known,
-                  std::int64_t least, std::int64_t most) const {
+  /// The best that a cluster could do, as far as its floors are known.
+  struct Hope {
+    RankingKey key;
+    std::int64_t gpus = 0;
+  };
+
+  /// Returns the hope of `offer` on more than `least` and at most `most` GPUs of the entry.
+  Hope hope(const Entry& entry, const Offer& offer, const ClusterAnswer& known, std::int64_t least,
+            std::int64_t most) const {
     const Seconds gpu_time = std::max(
         time_at_peak(entry, known), entry.gpu_time.value_or(Seconds(0)) * kMostFavorableCorrection);
     std::vector<std::int64_t> counts = question_.gpus;
@@ -133,26 +151,77 @@ class CatalogSearch {
       counts = gpu_counts(entry.listing->topology.node.installed_gpus(), most, 1);
     else if (counts.empty())
       counts = {known.num_gpus};
-    RankingKey best;
+    Hope best;
     for (const std::int64_t gpus : counts) {
       if (gpus <= least || gpus > most) continue;
-      const Seconds step = gpu_time / static_cast<double>(gpus);
-      best = std::min(best,
-                      ranking_key(comparison_, priced_like(comparison_, offer, known, gpus, step)));
+      Seconds step = gpu_time / static_cast<double>(gpus);
+      if (const auto floor = entry.step_times.find(gpus); floor != entry.step_times.end())
+        step = std::max(step, floor->second * kMostFavorableCorrection * least_excess_.value_or(1));
+      if (std::isinf(step.value())) continue;
+      const RankingKey key =
+          ranking_key(comparison_, priced_like(comparison_, offer, known, gpus, step));
+      if (key < best.key) best = {key, gpus};
     }
     return best;
   }
 
-  /// Returns the hope of a cluster, with the floor that suffices to compare it with `rival`. A
-  /// current one has its lowest market price, so that the answer can say which quote would win.
-  RankingKey hope_against(const RankingKey& rival, Entry& entry, const ClusterAnswer& known) const {
+  /// Returns the hope of the sizes that are rented out. A current cluster has its lowest market
+  /// price if `at_lowest_price` is set, so that the answer can say which quote would win.
+  Hope hope(const Entry& entry, const ClusterAnswer& known, bool at_lowest_price) const {
     Offer offer = entry.listing->offer;
-    if (entry.is_current() && offer.market_low > DollarsPerHour{}) offer.price = offer.market_low;
-    const std::int64_t most = entry.listing->most_gpus();
-    const RankingKey key = hope(entry, offer, known, 0, most);
-    if (!(key < rival) || entry.gpu_time || !floor_) return key;
-    entry.gpu_time = floor_(question_about({offer}, question_, library_), offer.topology);
-    return hope(entry, offer, known, 0, most);
+    if (at_lowest_price && entry.is_current() && offer.market_low > DollarsPerHour{})
+      offer.price = offer.market_low;
+    return hope(entry, offer, known, 0, entry.listing->most_gpus());
+  }
+
+  /// Finds the next floor of a cluster whose hope rests on `gpus` GPUs, and returns false if it has
+  /// them all. Only single machines have few enough counts for a floor each.
+  bool tighten(Entry& entry, std::int64_t gpus) const {
+    if (!floor_ ||
+        (entry.gpu_time && (gpus == 0 || gpus > kGpusOfMachine || entry.step_times.contains(gpus))))
+      return false;
+    const Offer& offer = entry.listing->offer;
+    const OfferQuestion asked = question_about({offer}, question_, library_);
+    if (entry.gpu_time)
+      entry.step_times[gpus] = floor_(asked, offer.topology, gpus);
+    else
+      entry.gpu_time = floor_(asked, offer.topology, std::nullopt);
+    return true;
+  }
+
+  /// Notes how far the best step of a searched cluster has stayed above the floor of its count.
+  void learn_from(const Entry& entry) {
+    for (const PricedPlan& plan : comparison_.plans) {
+      const ClusterAnswer& answer = comparison_.answers[plan.answer];
+      const auto floor = entry.step_times.find(answer.num_gpus);
+      if (plan.offer != entry.offer || !answer.best || floor == entry.step_times.end() ||
+          floor->second == Seconds(0))
+        continue;
+      least_excess_ = std::min(least_excess_.value_or(kMostExcess),
+                               answer.best->expected_step_time / floor->second);
+    }
+  }
+
+  /// Returns up to `most` of `clusters` whose hope beats `rival`, the best first. Floors are found
+  /// only for the cluster that is ahead, so most never need one.
+  std::vector<Entry*> most_promising(const std::vector<Entry*>& clusters, std::size_t most,
+                                     const RankingKey& rival, bool at_lowest_price) const {
+    const ClusterAnswer& known = *surest_answer();
+    std::multimap<RankingKey, std::pair<Entry*, std::int64_t>> by_hope;
+    const auto add = [&](Entry* entry) {
+      if (const Hope next = hope(*entry, known, at_lowest_price); next.key < rival)
+        by_hope.emplace(next.key, std::pair(entry, next.gpus));
+    };
+    std::ranges::for_each(clusters, add);
+    std::vector<Entry*> chosen;
+    while (!by_hope.empty() && chosen.size() < most) {
+      const auto [entry, gpus] = by_hope.extract(by_hope.begin()).mapped();
+      if (tighten(*entry, gpus))
+        add(entry);
+      else
+        chosen.push_back(entry);
+    }
+    return chosen;
   }
 
   /// Returns the open current clusters, those with the most peak FLOPs for a dollar first.
@@ -160,38 +229,37 @@ class CatalogSearch {
     std::vector<Entry*> clusters;
     for (Entry& entry : entries_)
       if (entry.is_open && entry.is_current()) clusters.push_back(&entry);
-    std::ranges::stable_sort(clusters, {}, [](const Entry* entry) {
-      const Listing& listing = *entry->listing;
-      return listing.offer.price.value() / std::max(listing.topology.device.peak_fp16.value(), 1.0);
-    });
+    std::ranges::stable_sort(clusters, {}, &Entry::rent_of_flops);
     return clusters;
   }
 
-  /// Returns the clusters that remain to be searched, the most promising first.
-  std::vector<Entry*> contenders() {
-    const ClusterAnswer* const known = surest_answer();
-    if (!known) return current_clusters();
-    const RankingKey rival = ranking_key(comparison_, best_choice_of(comparison_));
-    std::multimap<RankingKey, Entry*> by_hope;
+  /// Returns up to `most` clusters that remain to be searched, the most promising first.
+  std::vector<Entry*> contenders(std::size_t most) {
+    std::vector<Entry*> current = current_clusters();
+    if (!surest_answer()) {
+      current.resize(std::min(current.size(), most));
+      return current;
+    }
+    std::vector<Entry*> open;
     for (Entry& entry : entries_)
-      if (const RankingKey key = entry.is_open ? hope_against(rival, entry, *known) : RankingKey{};
-          key < rival)
-        by_hope.emplace(key, &entry);
-    std::vector<Entry*> clusters;
-    for (const auto& [key, entry] : by_hope) clusters.push_back(entry);
-    if (!clusters.empty()) return clusters;
-    clusters = current_clusters();
-    const auto searched = std::ranges::count_if(
-        entries_, [](const Entry& entry) { return entry.offer && entry.is_current(); });
-    clusters.resize(static_cast<std::size_t>(
-        std::clamp<std::int64_t>(kLeastCurrentClusters - searched, 0, std::ssize(clusters))));
-    return clusters;
+      if (entry.is_open) open.push_back(&entry);
+    std::vector<Entry*> chosen =
+        most_promising(open, most, ranking_key(comparison_, best_choice_of(comparison_)), true);
+    if (!chosen.empty()) return chosen;
+    // A buyer who wants no marketplace and no ROCm needs an alternative, too.
+    const auto runs_cuda = [](const Entry* entry) {
+      return vendor_of(entry->listing->topology.device) == "nvidia";
+    };
+    const auto searched = std::ranges::count_if(entries_, [&](const Entry& entry) {
+      return entry.offer && entry.is_current() && runs_cuda(&entry);
+    });
+    std::erase_if(current, std::not_fn(runs_cuda));
+    return searched > 0 ? chosen : most_promising(current, 1, RankingKey{}, false);
   }
 
   /// Searches up to `most` contenders, and returns whether there was any.
   bool search_round(std::size_t most) {
-    std::vector<Entry*> round = contenders();
-    round.resize(std::min(round.size(), most));
+    const std::vector<Entry*> round = contenders(most);
     std::vector<Offer> offers;
     offers.reserve(round.size());
     for (const Entry* const entry : round) offers.push_back(entry->listing->offer);
@@ -201,6 +269,7 @@ class CatalogSearch {
           std::ranges::find(comparison_.offers, entry->listing->offer.topology, &Offer::topology);
       entry->offer = static_cast<std::size_t>(offer - comparison_.offers.begin());
       entry->is_open = false;
+      learn_from(*entry);
     }
     return !round.empty();
   }
@@ -229,16 +298,16 @@ class CatalogSearch {
     });
   }
 
-  /// Returns whether more GPUs of a cluster than are rented out might beat the best choice.
-  bool might_win_if_larger(const Entry& entry) const {
+  /// Returns the hope of more GPUs of a single machine's kind than are rented out.
+  RankingKey hope_if_larger(Entry& entry) const {
     const ClusterAnswer* const known = surest_answer();
     const Listing& listing = *entry.listing;
-    if (!known || entry.is_current() || listing.most_gpus() > kGpusOfMachine) return false;
-    return hope(entry, listing.offer, *known, listing.most_gpus(), kLargestImaginedCluster) <
-           ranking_key(comparison_, best_choice_of(comparison_));
+    if (!known || entry.is_current() || listing.most_gpus() > kGpusOfMachine) return {};
+    tighten(entry, 0);
+    return hope(entry, listing.offer, *known, listing.most_gpus(), kLargestImaginedCluster).key;
   }
 
-  void add_left_out(const Entry& entry) {
+  void add_left_out(Entry& entry) {
     const Listing& listing = *entry.listing;
     LeftOut cluster{.topology = listing.offer.topology,
                     .gpu = gpu_label(listing.topology.device.name),
@@ -246,7 +315,8 @@ class CatalogSearch {
                     .rented_up_to = listing.most_gpus()};
     if (listing.most_gpus() == 0)
       cluster.reason = LeftOut::Reason::kNotRented;
-    else if (!is_outclassed(listing) && might_win_if_larger(entry))
+    else if (!is_outclassed(listing) &&
+             hope_if_larger(entry) < ranking_key(comparison_, best_choice_of(comparison_)))
       cluster.reason = LeftOut::Reason::kTooFewRented;
     else if (entry.offer &&
              std::ranges::count(comparison_.plans, *entry.offer, &PricedPlan::offer) > 0)
@@ -257,19 +327,20 @@ class CatalogSearch {
   const OfferQuestion& question_;
   const Library& library_;
   const ChoiceFinder& find_;
-  const GpuTimeFloor& floor_;
+  const StepFloor& floor_;
   OfferComparison& comparison_;
   std::vector<Entry> entries_;
+  std::optional<double> least_excess_;  ///< of an expected step over the floor of its count
 };
 
 /// Adds what a single machine of the catalog would save against the offers that the user has named.
 void add_saving_of_machine(const OfferQuestion& question, const Library& library,
-                           const ChoiceFinder& find, const GpuTimeFloor& floor,
+                           const ChoiceFinder& find, const StepFloor& floor,
                            OfferComparison& comparison) {
   const PricedPlan& named = best_choice_of(comparison);
   if (!named.refused.empty() || comparison.answers[named.answer].num_gpus > kGpusOfMachine) return;
   OfferComparison wider = comparison;
-  CatalogSearch(question, library, find, floor, wider).search_machines();
+  CatalogSearch(question, library, find, floor, wider).search_machine();
   const PricedPlan& best = best_choice_of(wider);
   if (!best.meets_limits() || best.bill.money * (1 + kSearchMargin) > named.bill.money) return;
   const ClusterAnswer& answer = wider.answers[best.answer];
@@ -299,7 +370,7 @@ OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& que
 }
 
 void add_choices(const OfferQuestion& question, const Library& library, OfferComparison& comparison,
-                 const ChoiceFinder& find, const GpuTimeFloor& floor) {
+                 const ChoiceFinder& find, const StepFloor& floor) {
   comparison.offers.clear();
   search_offers(question.offers, question, library, find, comparison);
   if (question.offers.empty())

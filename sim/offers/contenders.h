@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "sim/offers/compare_offers.h"
@@ -13,16 +14,17 @@ namespace stepcast {
 using ChoiceFinder =
     std::function<void(const OfferQuestion& question, OfferComparison& comparison)>;
 
-/// Returns a time that the GPUs of `topology` need at least for one step, summed over them, or 0 if
-/// it knows none. `question` has the scenario for that topology.
-using GpuTimeFloor =
-    std::function<Seconds(const OfferQuestion& question, const std::string& topology)>;
+/// Returns a time that a step on `gpus` GPUs of `topology` needs at least, or 0 if it knows none.
+/// Without `gpus`, that is the time summed over any number of GPUs, which is quicker to find.
+/// `question` has the scenario for that topology.
+using StepFloor = std::function<Seconds(const OfferQuestion& question, const std::string& topology,
+                                        std::optional<std::int64_t> gpus)>;
 
 /// Fills `comparison`, which has no choices yet, with the choices that `find` returns for the
 /// offers of `question` and for the contenders of its catalog. Leaves them unsorted. Without
 /// `floor`, the model's FLOPs alone rule clusters out, so that more are searched.
 void add_choices(const OfferQuestion& question, const Library& library, OfferComparison& comparison,
-                 const ChoiceFinder& find, const GpuTimeFloor& floor = {});
+                 const ChoiceFinder& find, const StepFloor& floor = {});
 
 /// Returns `question` without a catalog, for `offers` alone and with their settings in its
 /// scenario. They must have the same OfferQuestion::settings.

@@ -250,7 +250,7 @@ std::string summary_text(const OfferComparison& comparison) {
                                 " with a probability of " +
                                 number_text(100 * limits.confidence, 4) + " %. ";
     const std::string bought = first->overspending > 1 ? bought_text(comparison) : "";
-    if (limits.deadline && first->lateness <= 1)
+    if (limits.deadline && !limits.is_assumed && first->lateness <= 1)
       return nothing + "The deadline needs " + choice + "." + bought;
     return nothing + "The closest is " + choice + ", with a chance of " +
            chance_text(limits, first->chance) + "." + bought;

@@ -29,6 +29,12 @@ namespace {
 
 /// Without any limit, the cheapest choice would be the fewest GPUs that fit, for years.
 constexpr const char* kAssumedDeadline = "90d";
+/// A tight budget alone would buy the same. Its owner is ready to wait, but not without end.
+constexpr const char* kAssumedDeadlineOfBudget = "180d";
+
+const char* assumed_deadline(const RunLimits& limits) {
+  return limits.budget ? kAssumedDeadlineOfBudget : kAssumedDeadline;
+}
 
 /// Returns --today, or the system's date.
 std::chrono::year_month_day date_of(const SearchArguments& arguments) {
@@ -206,9 +212,9 @@ void choose_limits(OfferQuestion& question, const SearchArguments& arguments, bo
     limits.confidence = *arguments.confidence / 100;
   }
   question.searches_sizes = question.gpus.empty() && (limits.any() || lacks_size);
-  limits.is_assumed = question.searches_sizes && !limits.any() &&
-                      question.value_per_day.value_or(Dollars(0)) == Dollars(0);
-  if (limits.is_assumed) limits.deadline = deadline_of(kAssumedDeadline, date_of(arguments));
+  const bool values_time = question.value_per_day > Dollars(0) && !limits.budget;
+  limits.is_assumed = question.searches_sizes && !limits.deadline && !values_time;
+  if (limits.is_assumed) limits.deadline = duration_of(assumed_deadline(limits));
 }
 
 /// Returns the offer of a scenario's own cluster, with the terms that a saved choice has kept.
@@ -279,7 +285,7 @@ Workload complete_question(OfferQuestion& question, const SearchArguments& argum
           "--set " + change +
               ": the compared clusters would ignore it; use --topology, or compare topology files");
   if (question.limits.is_assumed)
-    assume_aloud(source, std::string("assuming --deadline ") + kAssumedDeadline);
+    assume_aloud(source, std::string("assuming --deadline ") + assumed_deadline(question.limits));
   Workload workload(std::move(source), library);
   if (gpus > 0 && scenario.name().empty()) workload = workload.loadable_on(gpus);
   question.scenario = workload.source().as_argument(library);
@@ -356,7 +362,11 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   if (first)
     arguments.write_selected(job_of_choice(workload, question, comparison, comparison.plans[row]),
                              launch);
-  const bool is_met = first && (first->meets_limits() || question.limits.is_assumed);
+  // A deadline that was only assumed is no reason to fail.
+  const bool is_met = std::ranges::any_of(comparison.plans, [&](const PricedPlan& plan) {
+    return plan.meets_limits() ||
+           (question.limits.is_assumed && plan.refused.empty() && plan.overspending <= 1);
+  });
   return is_met ? 0 : static_cast<int>(ErrorKind::kInfeasible);
 }
 
