@@ -300,7 +300,7 @@ endif()
 # A static libevent adds nothing to the start of other commands. Its symbols stay private, since MPI loads its own copy.
 find_library(LIBEVENT NAMES libevent.a event REQUIRED)
 find_path(LIBEVENT_HEADERS event2/http.h REQUIRED)
-stepcast_module(tools/cli/serve question LIBRARIES ${LIBEVENT})
+stepcast_module(tools/cli/serve question pages LIBRARIES ${LIBEVENT})
 target_include_directories(stepcast_serve SYSTEM PRIVATE ${LIBEVENT_HEADERS})
 target_link_options(stepcast_serve INTERFACE LINKER:--exclude-libs,libevent.a)
 stepcast_embed(stepcast_serve serve_page tools/cli/serve/page/*)

@@ -62,6 +62,7 @@ struct Saving {
   std::string flags;      ///< the flags that ask the changed question
   std::string condition;  ///< what the user has to check; may be empty
   Bill bill;
+  std::string choice = {};  ///< such as "4 x RTX 4090", if the change is another cluster
 };
 
 struct PricedPlan {

@@ -349,7 +349,8 @@ void add_saving_of_machine(const OfferQuestion& question, const Library& library
       {.what = "A smaller GPU",
        .flags = "--topologies " + answer.topology + " --gpus " + std::to_string(answer.num_gpus),
        .condition = needs_fp16 ? "the model trains in fp16" : "",
-       .bill = best.bill});
+       .bill = best.bill,
+       .choice = gpus_label(answer.scenario->topology, answer.num_gpus)});
 }
 
 }  // namespace

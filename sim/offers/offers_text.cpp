@@ -54,17 +54,8 @@ std::vector<std::string> choice_cells(const OfferComparison& comparison, const P
 std::vector<std::string> choice_notes(const OfferComparison& comparison, const PricedPlan& plan) {
   const Report& report = *comparison.answers[plan.answer].best->report;
   std::vector<std::string> notes = {reason_text(comparison, plan), report.facts->plan};
-  const Evidence& evidence = report.evidence;
-  // The throughput of another GPU says nothing about this one.
-  if (!comparison.workload.evidence.empty() || !evidence.has_near_run() ||
-      evidence.nearest->regime.gpu != report.regime.gpu)
-    return notes;
-  const Regime& run = evidence.nearest->regime;
-  notes.push_back(std::string("nearest run: ") + (evidence.nearest_is_own ? "your " : "") +
-                  run.model + " on " + with_thousands(run.gpus) + " x " + gpu_label(run.gpu) +
-                  ", " + count_text(evidence.nearest->tokens_per_gpu_s) + " " + report.facts->unit +
-                  "/s per GPU (here " +
-                  count_text(report.expected_tokens_per_s() / report.regime.gpus) + ")");
+  if (std::string nearest = nearest_run_note(comparison, plan); !nearest.empty())
+    notes.push_back(std::move(nearest));
   return notes;
 }
 
@@ -179,14 +170,33 @@ void add_all_choices(Document& document, const OfferComparison& comparison) {
     document.gap();
     document.paragraph(marks_text(comparison));
   }
+  document.list(offer_notes(comparison));
+}
+
+}  // namespace
+
+std::string nearest_run_note(const OfferComparison& comparison, const PricedPlan& plan) {
+  const Report& report = *comparison.answers[plan.answer].best->report;
+  const Evidence& evidence = report.evidence;
+  // The throughput of another GPU says nothing about this one.
+  if (!comparison.workload.evidence.empty() || !evidence.has_near_run() ||
+      evidence.nearest->regime.gpu != report.regime.gpu)
+    return "";
+  const Regime& run = evidence.nearest->regime;
+  return std::string("nearest run: ") + (evidence.nearest_is_own ? "your " : "") + run.model +
+         " on " + with_thousands(run.gpus) + " x " + gpu_label(run.gpu) + ", " +
+         count_text(evidence.nearest->tokens_per_gpu_s) + " " + report.facts->unit +
+         "/s per GPU (here " + count_text(report.expected_tokens_per_s() / report.regime.gpus) +
+         ")";
+}
+
+std::vector<std::string> offer_notes(const OfferComparison& comparison) {
   std::vector<std::string> notes;
   add_owned_notes(comparison, notes);
   add_payment_notes(comparison, notes);
   add_training_notes(comparison, notes);
-  document.list(std::move(notes));
+  return notes;
 }
-
-}  // namespace
 
 Document offers_document(const OfferComparison& comparison, std::chrono::year_month_day today,
                          Detail detail) {

@@ -15,6 +15,12 @@ namespace stepcast {
 Document offers_document(const OfferComparison& comparison, std::chrono::year_month_day today,
                          Detail detail);
 
+/// Compares `plan` with the nearest measured run on its GPU, or returns "" if there is none.
+std::string nearest_run_note(const OfferComparison& comparison, const PricedPlan& plan);
+
+/// Returns the notes on all choices: ownership, payments, rejections and memory savings.
+std::vector<std::string> offer_notes(const OfferComparison& comparison);
+
 /// Formats a comparison of GPU price offers as CSV, with a row for each offer and number of GPUs,
 /// best first.
 std::string offers_csv(const OfferComparison& comparison);

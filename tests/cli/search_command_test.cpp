@@ -82,7 +82,7 @@ TEST(SearchCommand, ComparesTheShippedOffers) {
   ASSERT_EQ(run.exit_code, 0) << run.err;
   EXPECT_NE(run.out.find(" USD of capital buy the nodes"), std::string::npos) << run.out;
   EXPECT_NE(read_text_file(csv, 1 << 20).find("\nh100-owned,owned,"), std::string::npos);
-  EXPECT_NE(read_text_file(page, 1 << 20).find("h100-owned</td>"), std::string::npos);
+  EXPECT_NE(read_text_file(page, 1 << 20).find("(h100-owned)</td>"), std::string::npos);
   EXPECT_NE(run.out.find("h200-on-demand: 2026-03-17, 106 days old,"), std::string::npos)
       << run.out;
   EXPECT_NE(run.out.find("h100-owned, 8 GPUs: cheaper than "), std::string::npos) << run.out;

@@ -97,7 +97,7 @@ TEST(Pages, APredictionPricesItsTokensAndItsMemoryAddsUp) {
   const std::string run =
       plain_spaces(page.select_node("//dt[.='2 B tokens']/following-sibling::dd").node());
   EXPECT_TRUE(run.starts_with(duration_text(prediction.report.run->time) + " and ")) << run;
-  const auto cells = page.select_nodes("//td[.='stage 0 of 1']/following-sibling::td[not(@class)]");
+  const auto cells = page.select_nodes("//td[.='each GPU']/following-sibling::td[not(@class)]");
   ASSERT_EQ(cells.size(), kNumBufferCategories + 2);
   double sum = 0;
   for (std::size_t i = 0; i + 1 < cells.size(); ++i) sum += cells[i].node().text().as_double();

@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -14,6 +15,23 @@ CUT_OFF = """[document, document.getElementById("report")?.shadowRoot]
     .filter(node => !node.closest("input, select, svg, thead, #status")
                     && getComputedStyle(node).overflowX !== "visible" && node.scrollWidth > node.clientWidth + 1)
     .map(node => node.outerHTML.slice(0, 200))"""
+
+# This expression lists the texts of a page and its report, folded or not, except for commands and scripts.
+PROSE = """[document.body, document.getElementById("report")?.shadowRoot].filter(Boolean).flatMap(root => {
+    const texts = document.createTreeWalker(root, NodeFilter.SHOW_TEXT), found = [];
+    while (texts.nextNode())
+        if (!texts.currentNode.parentElement?.closest("script, style, pre, [hidden], #candidates, .picked"))
+            found.push(texts.currentNode.data);
+    return found;
+})"""
+TERMINAL_TEXT = re.compile("|".join([
+    r"(?<![\w-])--[a-z]", r"`stepcast |stepcast (probe|fit|capture|explain|search|predict)\b",  # flags and commands
+    r"\w\.\w+=", r"[a-z]_[a-z]",  # fields of a scenario
+    r"^> \d",  # the mark of a row
+    r"\d x [a-z]+\d\w*-\w",  # the name of a cluster in place of a GPU
+    r"\d\.\d+\s(h|hours)\b", r"stage 0 of 1\b", r"%\sstep time"]))
+# Addresses, the names of published runs, and an option that users type into vLLM under this name.
+OTHERS_NAMES = re.compile(r"\S+\.(com|org|co|ai)/\S+|[Nn]earest (measured )?run: .*? on \d|gpu_memory_utilization")
 
 
 def found_chromium():
@@ -104,6 +122,16 @@ class Browser:
         """Returns the markup of the elements that are wider than the window or than their own box."""
         is_too_wide = self.value("document.documentElement.scrollWidth > innerWidth")
         return ["<html>"] * is_too_wide + self.value(CUT_OFF)
+
+    def terminal_text(self):
+        """Returns the texts of the page that are worded for a terminal."""
+        return [text for text in self.value(PROSE) if TERMINAL_TEXT.search(OTHERS_NAMES.sub("", text))]
+
+    def is_in_view(self, selector):
+        """Returns whether the top and the bottom of an element are in the window, and nothing covers them."""
+        return self.value(f"""{{ const node = document.querySelector({json.dumps(selector)});
+            const {{ x, width, top, bottom }} = node.getBoundingClientRect();
+            [top + 2, bottom - 2].every(y => node.contains(document.elementFromPoint(x + width / 2, y))) }}""")
 
     def upload(self, selector, *paths):
         """Chooses files in a file input."""

@@ -3,6 +3,7 @@ import csv
 import json
 import os
 import pathlib
+import re
 import subprocess
 import tempfile
 import unittest
@@ -16,6 +17,7 @@ AXE = os.environ.get("STEPCAST_AXE")  # axe.min.js of the npm package axe-core
 SEARCH = ("search", "gpt-22b-8xa100-selective", "--gpus", "8,16", "--within", "30", "--top", "5", "--variants")
 SMALL = ("--model", "gpt2-small", "--topology", "h100")
 UNFOLD = "document.querySelectorAll('details').forEach(one => one.open = true)"
+CHARTS = "[...document.querySelectorAll('svg')].filter(one => one.checkVisibility()).length"
 STRANGE_NAMES = [begin + markup for begin in ("", '">', "'>", "</title></svg>", "]]>--></script>")
                  for markup in ("<script>document.title='ran'</script>", "<img src=x onerror=alert(1)>", "<!--",
                                 "<svg/onload=alert(1)>", "&lt;b&gt;${1}%s", "<iframe src=x>")]
@@ -102,6 +104,28 @@ class BrowserTest(unittest.TestCase):
             self.assertEqual(page.printed_sheets(), 1)
             self.assertEqual(page.errors, [])
 
+    def test_a_purchase_has_one_chart_and_no_terminal_text(self):
+        questions = ("--model qwen3-0.6b --lora --samples 200k --mean-length 300 --deadline 4h --topologies h100",
+                     "--model gpt2-small --tokens 3B --budget 500 --topologies h100",
+                     f"--model gpt2-small --tokens 10B --gpus 8 --offers {ROOT}/scenarios/offers/example.json")
+        with tempfile.TemporaryDirectory() as folder, browser.Browser() as page:
+            for question in questions:
+                answer = json.loads(show(page, pathlib.Path(folder) / "answer.html", "search", *question.split(),
+                                         "--json"))
+                self.assertEqual(page.terminal_text(), [], question)
+                cards = page.value("[...document.querySelectorAll('h1, .cards b')].map(one => one.textContent)")
+                summary = "{}: about {} and {}".format(*cards)
+                self.assertIn(summary.replace("\N{NO-BREAK SPACE}", " "), answer["summary"])
+                # The row number and the price have their unit in the header, and all other figures in the cell.
+                cells = page.value("[...document.querySelectorAll('.ranking td')].filter(cell => cell.cellIndex > 2)"
+                                   ".map(cell => [cell.closest('table').rows[0].cells[cell.cellIndex].textContent,"
+                                   " cell.textContent])")
+                self.assertEqual([cell for cell in cells if re.fullmatch(r"[\d.]+( [kM])?", cell[1])
+                                  and "USD" not in cell[0]], [])
+                for width in (390, 1280):
+                    page.resize(width)
+                    self.assertEqual(page.value(CHARTS), 1)
+
     def two_traces(self, folder):
         traces = [f"{folder}/predicted.json", f"{folder}/measured.json"]
         for trace, words in zip(traces, (["predict"], ["live", "--steps", "2"])):
@@ -132,7 +156,7 @@ class BrowserTest(unittest.TestCase):
                 headline = page.value("document.querySelector('h1').textContent")
                 self.assertIn(headline.replace("\N{NO-BREAK SPACE}", " "), " ".join(printed.split()))
                 self.assertNotRegex(headline, r"\d (%|m?s|k|USD)(\W|$)")
-                self.assertTrue(page.value("document.querySelector('svg').checkVisibility()"), words)
+                self.assertTrue(page.value(CHARTS), words)
                 self.check_page(page, words)
 
     @unittest.skipUnless(AXE, "this test needs axe-core; set STEPCAST_AXE=$(tools/install-browser)")

@@ -29,8 +29,6 @@ SMALL = {"model": "gpt2-small", "topology": "dgx-h100", "gpus": "2", "tokens": "
 LARGE = {"model": "deepseek-v3", "topology": "dgx-h100", "gpus": "3072", "tokens": "1e12"}
 CONFIG = {"model_type": "llama", "hidden_size": 512, "intermediate_size": 2048, "num_hidden_layers": 4,
           "num_attention_heads": 8, "vocab_size": 32000, "max_position_embeddings": 2048, "torch_dtype": "bfloat16"}
-# The page has a control for each of these flags, so only its command lines and scripts may name them.
-OWN_FLAGS = r"with --offers|--(price|launch|measured|set|topologies|deadline|budget|global-batch-size|precision|vary)\b"
 UNFOLD = "document.getElementById('report')?.shadowRoot.querySelectorAll('details').forEach(one => one.open = {})"
 
 
@@ -304,9 +302,9 @@ class PageTest(ServerCase):
         return [plain(text) for text in found]
 
     def first_screen(self) -> Any:
-        """Returns the headline and the sentences below it, and the rows of the table without inputs and links."""
+        """Returns the headline with its figures and sentences, and the table's rows without inputs and links."""
         cells = "[...node.cells].map(cell => cell.textContent).filter(Boolean).join(' | ')"
-        return self.in_report("h1, .lead p"), self.in_report("tbody tr", cells)
+        return self.in_report("h1, .cards b, .lead p"), self.in_report("tbody tr", cells)
 
     def controls(self) -> Any:
         return self.on("#changes .fields", "[...node.querySelectorAll('[name]')].filter(one => one.checkVisibility())"
@@ -317,9 +315,14 @@ class PageTest(ServerCase):
         widths = self.on(".meter", "[...node.children].map(one => [one.className, one.getBoundingClientRect().width])")
         return {name: width / widths[-1][1] for name, width in widths}
 
+    def commands(self) -> str:
+        """Unfolds the commands of the answer, and returns them."""
+        self.on("#terminal", "node.open = true")
+        return self.text("#command pre")
+
     def terminal_answer(self) -> Any:
         """Runs the commands that the page shows, and returns the JSON output of the last one."""
-        return json.loads(self.shell(self.text("#command pre") + " --json"))
+        return json.loads(self.shell(self.commands() + " --json"))
 
     def text(self, selector: str) -> str:
         return plain(self.on(selector, "(node.shadowRoot ?? node).textContent"))
@@ -337,10 +340,8 @@ class PageTest(ServerCase):
         """Checks the page with axe, and that nothing is cut off: narrow and dark, then wide and light."""
         if not self.page.value("'axe' in window"):
             self.page.value(pathlib.Path(str(AXE)).read_text())
-        prose = self.page.value("[...document.querySelectorAll('#question, #problem, #warnings, #report')]"
-                                ".map(node => node.innerText + (node.shadowRoot?.textContent ?? '')).join()")
-        lines = [line.split("stepcast probe")[0] for line in prose.splitlines()]
-        self.assertEqual([line for line in lines if re.search(OWN_FLAGS, line)], [], name)
+        # A script is captured in a terminal, so the advice to capture it again stays a command.
+        self.assertEqual([text for text in self.page.terminal_text() if "capture it again" not in text], [], name)
         for width, scheme in ((500, "dark"), (1280, "light")):
             self.page.resize(width)
             self.page.prefer(scheme)
@@ -400,7 +401,7 @@ class PageTest(ServerCase):
         self.click("#search")
         self.audit("search")
         best, second = self.terminal_answer()["plans"][:2]
-        self.assertEqual(self.in_report("h1"), self.shell(self.text("#command pre")).splitlines()[:1])
+        self.assertEqual(self.in_report("h1"), self.shell(self.commands()).splitlines()[:1])
         self.click(f"[slot=row-{second['row']}] [value=plan]")
         self.assertIn(step_text(second), self.text("#headline"))
         self.assertEqual(self.text("#opened"), f"Row {second['row']} of the search")
@@ -410,16 +411,17 @@ class PageTest(ServerCase):
         self.assertEqual({"tp", "pp", "schedule", "nic_bandwidth"} & set(self.controls()), {"tp", "pp"})
         self.fill({"plan.zero_stage": "1", "plan.overlap_param_gather": "true"})
         self.fill({"plan.zero_stage": "0"})
-        self.assertIn("overlap_param_gather off", self.text("#followed"))
+        self.assertIn("overlap param. gather off", self.text("#followed"))
         self.assertIn("and it fits", self.text("#headline"))
         self.click("#reset-plan")
         self.fill({"plan.pp": "2", "plan.schedule": "interleaved"})
-        self.assertIn("virtual_stages 2", self.text("#followed"))
+        self.assertIn("virtual stages 2", self.text("#followed"))
         self.click("#keep-plan")
         for part in ("Pipeline timeline", "Memory of each stage", "stage 1 of 2"):
             self.assertIn(part, self.text("#report"))
         self.audit("plans")
 
+        self.commands()
         expected = json.loads(self.shell(self.copy("#command") + " --json --report expected.html"))
         best, changed = self.rows()
         self.assertIn(step_text(expected), self.text("#headline"))
@@ -475,7 +477,7 @@ class PageTest(ServerCase):
         self.fill({"model": "llama3.2-1b", "tokens": "100B", "deadline": "10d"})
         self.click("#search")
         expected = self.terminal_answer()
-        self.assertEqual(self.first_screen()[0][0], expected["summary"])
+        self.assertIn("{}: about {} and {}.".format(*self.first_screen()[0]), expected["summary"])
         self.assertEqual(expected["recommendation"]["price_per_gpu_hour_usd"], 2.5)
         # The other cluster keeps the range of its list price.
         self.assertEqual(["market_low_usd_per_gpu_hour" in offer for offer in expected["offers"]], [False, True])
@@ -497,34 +499,72 @@ class PageTest(ServerCase):
             self.assertIn(f"at {1.2 if row['vendor'] == 'amd' else 2.5:.2f} USD per GPU hour", self.text("#report"))
             self.click("#views [value=search]")
         self.click("#search-again")
-        # A search may also try other numbers of GPUs for the new winner.
-        self.assertEqual([part[0] for part in self.first_screen()], [headline[0], rows[0]])
+        # A search may also find a better number of GPUs for the new winner, which changes the numbers of the rows.
+        self.assertIn("MI300X", self.first_screen()[0][0])
+        self.assertIn(rows[0].split(" | ")[1:], [row.split(" | ")[1:] for row in self.first_screen()[1]])
         self.click("[slot=row-2] [value=launch]")
         self.assertIn("--micro-batch-size", self.text("#script"))
+
+    def test_the_button_and_then_the_choice_its_saving_and_one_chart_are_in_view(self) -> None:
+        self.begin()
+        self.choose_candidates("dgx-h100")
+        self.click("#rental summary")
+        self.fill({"model": "llama3.2-1b", "tokens": "20B", "deadline": "3d", "setup-time": "30min",
+                   "min-rental": "2h", "value-per-day": "1k"})
+        for size in ((390, 664), (1280, 900)):
+            self.page.resize(*size)
+            self.page.value("scrollTo(0, 0)")
+            self.assertTrue(self.page.is_in_view("#search"), size)
+        self.click("#search")
+        answer = self.terminal_answer()
+        first = answer["recommendation"]
+        self.assertEqual((first["setup_s"], answer["value_per_day_usd"]), (1800, 1000))
+        self.assertIn("--min-rental 2h", self.commands())
+        self.assertEqual(self.page.terminal_text(), [])
+        ends = self.in_report("h1, .cards, .saving, svg, thead", "String(node.getBoundingClientRect().bottom)")
+        self.assertEqual((len(ends), sorted(ends, key=float)), (5, ends))
+        self.assertLess(float(ends[3]), 900)
+        # The saving leads to the answer that it promises, or to a better one.
+        promised = re.search(r"and ([\d.]+) USD", self.in_report(".saving p")[0])
+        assert promised
+        self.click("[slot=saving]")
+        rows = [row for row in self.terminal_answer()["plans"] if row["label"] == first["label"]]
+        self.assertLess(rows[0]["cost_usd"], 1.01 * float(promised[1]))
+
+    def test_a_quote_keeps_the_rest_of_the_catalog_and_its_sizes(self) -> None:
+        self.begin()
+        self.fill({"model": "qwen3-0.6b", "job": "lora", "samples": "2M", "deadline": "1d", "vendor": "nvidia"})
+        self.click("summary:has(+ #quotes)")
+        self.type_into("#quotes [data-cluster=dgx-h100]", "20")
+        self.click("#search")
+        best = json.loads(self.shell("stepcast search --model qwen3-0.6b --lora --samples 2M --mean-length 500"
+                                     " --deadline 1d --vendor nvidia --json"))["recommendation"]
+        self.assertIn("RTX", best["label"])
+        self.assertIn(best["label"], self.in_report("h1")[0])
 
     def test_a_vendor_limits_the_clusters_and_a_price_can_meet_the_budget(self) -> None:
         self.begin()
         self.choose_candidates("dgx-h100", "mi300x-8x400")
         self.fill({"model": SMALL["model"], "tokens": "1B", "deadline": "2d", "budget": "1", "vendor": "amd"})
         self.click("#search")
-        self.assertRegex(self.first_screen()[0][0], "^Nothing finishes")
+        self.assertRegex(" ".join(self.first_screen()[0]), "^No choice meets the limits Nothing finishes")
         self.assertEqual([row for row in self.first_screen()[1] if "MI300X" not in row], [])
         self.click("#views [value=plan]")
         self.assertEqual(self.text("#opened"), "Closest: 1 x MI300X")
         self.click("#views [value=search]")
         self.type_into("#report [data-cluster]", "0.5")
-        self.assertRegex(self.first_screen()[0][0], r"^Rent 1 x MI300X: about .* and 0\.\d+ USD\.$")
+        self.assertRegex(" ".join(self.first_screen()[0]), r"^Rent \d x MI300X .* 0\.\d+ USD >90 %")
         self.fill({"job": "lora"})
         self.assertIn("previous", self.text("#stale"))
 
     def test_a_row_does_not_inherit_the_memory_savings_of_the_winner(self) -> None:
         self.begin()
-        self.visit(self.origin + "/#model=qwen3-4b&job=full&samples=50k&mean-length=1500&cluster=find&deadline=6h"
-                   "&topologies=l40s-4&topologies=dgx-h200&quote=dgx-h200%3D9&searched=dgx-h200%3D9&ask=search")
+        self.visit(self.origin + "/#model=qwen3-4b&job=full&samples=2k&mean-length=1500&cluster=find&deadline=2d"
+                   "&value-per-day=0&topologies=rtx5090-1&topologies=dgx-h200&ask=search")
         first, *others = self.terminal_answer()["plans"]
         second = next(row for row in others if row["offer"] == "dgx-h200")
         self.click(f"[slot=row-{second['row']}] [value=plan]")
-        self.assertEqual((first["settings"], "settings" in second), (["training.loss=chunked"], False))
+        self.assertEqual(set(first["settings"]) - set(second["settings"]), {"training.optimizer=adam_8bit"})
         self.assertIn(step_text(second), self.text("#headline"))
 
     def test_networks_are_compared_at_their_prices_and_each_row_opens(self) -> None:
@@ -576,12 +616,14 @@ class PageTest(ServerCase):
         runs.mkdir()
         (runs / "mine.json").write_text(json.dumps({
             "model": SMALL["model"], "topology": "dgx-h100", "num_gpus": 2, "stack": "megatron-core",
-            "plan": {"zero_stage": 1}, "training": {"global_batch_size": batch, "seq_len": 1024}}))
+            "plan": {"zero_stage": 1, "micro_batch_size": before["micro_batch_size"]},
+            "training": {"global_batch_size": batch, "seq_len": 1024}}))
         # The log needs several requests.
         (runs / "mine.log").write_text("".join(
             f" iteration {step}/ 999 | consumed samples: {batch * step} | elapsed time per iteration (ms): "
             f"{1400 * before['step_time_s']:.1f} | global batch size: {batch} | lm loss: 9.8E+00 |\n"
             for step in range(1, 999)))
+        self.click("#measured summary")
         self.upload("#upload-runs", "#about-runs", runs / "mine.log", runs / "mine.json")
         self.click("#predict")
         after = self.terminal_answer()
@@ -694,7 +736,7 @@ class PageTest(ServerCase):
         self.assertIn("access key", self.text("#problem"))
         self.assertIn("403", self.page.errors.pop())
         self.visit(self.address)
-        self.assertIn("--model gpt2-small", self.text("#command"))
+        self.assertIn("--model gpt2-small", self.commands())
 
 
 if __name__ == "__main__":

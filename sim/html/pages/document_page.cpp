@@ -94,18 +94,28 @@ class BlockWriter {
   std::vector<std::pair<std::string, std::string>> lines_;
 };
 
+void add_blocks(Page& page, std::span<const Document::Block> blocks, const Figures& figures) {
+  BlockWriter writer(page, figures);
+  for (const Document::Block& block : blocks) writer.write(block);
+  writer.end_lines();
+}
+
 }  // namespace
 
-std::string document_page(const Document& document, const Figures& figures,
-                          std::string_view style) {
-  Page page(std::get<Document::Title>(document.blocks().front()).text);
-  page.add_style(style);
-  BlockWriter writer(page, figures);
-  for (const Document::Block& block : std::span(document.blocks()).subspan(1)) writer.write(block);
-  writer.end_lines();
+void add_document(Page& page, const Document& document, const Figures& figures) {
+  add_blocks(page, document.blocks(), figures);
+}
+
+std::string finished_page(Page& page) {
   page.end_section();
   page.paragraph("Predicted by stepcast " + std::string(stepcast_version()) + ".");
   return page.text();
+}
+
+std::string document_page(const Document& document, const Figures& figures) {
+  Page page(std::get<Document::Title>(document.blocks().front()).text);
+  add_blocks(page, std::span(document.blocks()).subspan(1), figures);
+  return finished_page(page);
 }
 
 }  // namespace stepcast

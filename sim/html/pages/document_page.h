@@ -4,7 +4,6 @@
 #include <functional>
 #include <map>
 #include <string>
-#include <string_view>
 
 #include "sim/base/document/document.h"
 #include "sim/html/pages/page.h"
@@ -14,8 +13,13 @@ namespace stepcast {
 /// By the name of a Document::Figure: the function that draws it.
 using Figures = std::map<std::string, std::function<void(Page&)>>;
 
-/// `document` must begin with its title. `style` has the CSS rules for its groups.
-std::string document_page(const Document& document, const Figures& figures,
-                          std::string_view style = "");
+/// Adds the blocks of `document` to a page that has its own title.
+void add_document(Page& page, const Document& document, const Figures& figures);
+
+/// Ends the last section, names the version of stepcast, and returns the page.
+std::string finished_page(Page& page);
+
+/// `document` must begin with its title.
+std::string document_page(const Document& document, const Figures& figures);
 
 }  // namespace stepcast

@@ -4,110 +4,327 @@
 #include <cmath>
 #include <set>
 
-#include "sim/base/numerics/portable_math.h"
 #include "sim/base/quantity_text.h"
 #include "sim/html/pages/document_page.h"
 #include "sim/html/pages/fabrics_page.h"
-#include "sim/html/pages/range_chart.h"
-#include "sim/html/pages/time_axis.h"
+#include "sim/html/pages/plain_words.h"
+#include "sim/html/pages/tradeoff_chart.h"
+#include "sim/offers/choice_notes.h"
 #include "sim/offers/decision_text.h"
+#include "sim/offers/fabric_text.h"
 #include "sim/offers/offers_answer.h"
 #include "sim/offers/offers_text.h"
 #include "sim/offers/run_pricing.h"
+#include "sim/predict/facts.h"
+#include "sim/report/answer_parts.h"
 
 namespace stepcast {
 namespace {
 
 /// The decision prints on one sheet of A4 or Letter, and the details are for the screen.
+/// tools/cli/serve/page/repricing.js finds the parts of the page by these classes.
 constexpr std::string_view kDecisionStyle = R"css(
-h2 { margin: 1.3rem 0 .3rem; }
-ul { margin: 0; padding-left: 1.2rem; }
-.cautions p { color: var(--text); border-left: .25rem solid var(--c1); padding-left: .7rem; }
-.charts { display: flex; flex-wrap: wrap; column-gap: 1rem; } .charts svg { flex: 1 1 22rem; width: 22rem; min-width: 0; } .charts svg text { font-size: 10.5px; }
+h1 { font-size: 2rem; letter-spacing: -.02em; margin-bottom: 0; }
+ul { margin: .4rem 0; padding-left: 1.2rem; } details li, details p { font-size: .92rem; }
+.job p, .chart p, .notes p { font-size: .85rem; } .job p { margin-top: .1rem; }
+.cards { margin: .9rem 0; } .cards b { font-size: 1.55rem; line-height: 1.35; }
+.lead p { font-size: 1rem; margin: .25rem 0; }
+.cautions p, .saving p { margin: .5rem 0; padding: .45rem .8rem; border-left: .25rem solid var(--tone); border-radius: .3rem;
+  background: color-mix(in srgb, var(--tone) 11%, var(--ground)); color: var(--text); font-size: .92rem; }
+.cautions { --tone: var(--c1); } .saving { --tone: var(--c2); } .saving p { font-size: 1rem; }
+.chart { margin-top: 1.1rem; } .chart p { margin: 0; } .ranking th { vertical-align: bottom; }
+@media (max-width: 560px) { h1 { font-size: 1.55rem; } .cards { gap: .5rem; } .cards div { flex-basis: 9rem; padding: .5rem .7rem; }
+  .cards b { font-size: 1.25rem; } .cards span { font-size: .78rem; } }
 @page { margin: 12mm; }
-@media print { html { font-size: 10px; print-color-adjust: exact; } body { font-size: 1rem; line-height: 1.3; } h2 { margin-top: .7rem; }
-  th, td { padding: .15rem .3rem; } details:not([open]), main > .wide tr:nth-child(n + 16) { display: none; }
-  main > .wide:has(tr:nth-child(16))::after { content: "The sheet has only the first 15 rows."; } }
+@media print { html { font-size: 10px; print-color-adjust: exact; } body { font-size: 1rem; line-height: 1.3; }
+  th, td { padding: .15rem .3rem; } details:not([open]), .ranking tr:nth-child(n + 13) { display: none; }
+  .ranking:has(tr:nth-child(13))::after { content: "The sheet has only the first 12 rows."; } }
 )css";
 
-constexpr std::size_t kChoicesOnSheet = 10;
-
-using ShownChoices = std::vector<const PricedPlan*>;
-
-/// Returns the choices for the sheet, best first: each offer's best, and others as space allows.
-ShownChoices leading_choices(ShownChoices choices) {
-  std::set<std::size_t> offers;
-  ShownChoices leading, others;
-  for (const PricedPlan* plan : choices)
-    (offers.insert(plan->offer).second ? leading : others).push_back(plan);
-  leading.insert(leading.end(), others.begin(), others.end());
-  leading.resize(std::min(leading.size(), kChoicesOnSheet));
-  std::erase_if(choices,
-                [&](const PricedPlan* plan) { return std::ranges::count(leading, plan) == 0; });
-  return choices;
+std::string page_headline(const OfferComparison& comparison) {
+  const PricedPlan* const first = comparison.first();
+  if (!first) return summary_text(comparison);
+  if (!first->meets_limits()) return "No choice meets the limits";
+  const char* const verb = first->lacks_utilization ? "The run needs "
+                           : first->bill.owned      ? "Buy "
+                                                    : "Rent ";
+  return verb + choice_name(comparison, *first);
 }
 
-/// Returns the ratio of an end of the cost's range to `expected`, with the independent deviation of
-/// the price `market`, which is 0 for a firm price.
-double with_price(const Bill& end, const Bill& expected, DollarsPerHour market) {
-  const double ratio = end.money / expected.money;
-  if (market == DollarsPerHour{}) return ratio;
-  const double speed = natural_log(ratio), price = natural_log(market / expected.price);
-  return exponential(std::copysign(std::sqrt(speed * speed + price * price), speed + price));
+std::vector<std::string> all_in_plain_words(std::vector<std::string> sentences) {
+  for (std::string& sentence : sentences) sentence = in_plain_words(sentence);
+  return sentences;
 }
 
-void add_choice_charts(Page& page, const OfferComparison& comparison, const ShownChoices& choices) {
-  const RunLimits& limits = comparison.limits;
-  const TimeUnit unit = time_unit_for(choices.front()->high.run.time.value());
-  const auto in_unit = [&](Seconds time) { return time.value() / unit.seconds; };
-  RangeChart time{.title = std::string("time (") + unit.name + ")", .limit_name = "deadline"};
-  RangeChart cost{.title = "cost (USD)", .limit_name = "budget"};
-  if (limits.deadline) time.limit = in_unit(*limits.deadline);
-  if (limits.budget) cost.limit = limits.budget->value();
-  std::vector<std::pair<std::string, std::size_t>> legend;
-  const OfferComparison unlimited = without_limits(comparison);
-  for (const PricedPlan* plan : choices) {
-    const PricedPlan wide = priced_plan(unlimited, plan->offer, plan->answer);
-    const std::string name = choice_name(comparison, *plan);
-    const std::size_t colour = choice_colour(comparison, *plan);
-    time.ranges.push_back({name, in_unit(wide.low.run.time), in_unit(plan->bill.run.time),
-                           in_unit(wide.high.run.time), colour});
-    const Offer& offer = comparison.offers[plan->offer];
-    const double money = plan->bill.money.value();
-    cost.ranges.push_back({name, money * with_price(wide.low, plan->bill, offer.market_low), money,
-                           money * with_price(wide.high, plan->bill, offer.market_high), colour});
-    if (legend.empty() || legend.back().second != colour)
-      legend.emplace_back(colour == kRecommendedColour   ? "recommended"
-                          : colour == kAlternativeColour ? "alternative"
-                                                         : "not safely within the limits",
-                          colour);
-  }
-  page.begin_group("charts");
-  add_range_chart(page, time);
-  add_range_chart(page, cost);
+/// Adds the nonempty `sentences` as paragraphs in a group with the CSS class `name`.
+void add_sentences(Page& page, const std::string& name, const std::vector<std::string>& sentences) {
+  page.begin_group(name);
+  for (const std::string& sentence : sentences)
+    if (!sentence.empty()) page.paragraph(in_plain_words(sentence));
   page.end_group();
-  page.legend(legend);
-  page.paragraph(
-      "Dots are the expected values. Bars are 90 % intervals, with failures and with the range of "
-      "list prices.");
 }
 
-void add_leading_choices(Page& page, const OfferComparison& comparison) {
-  ShownChoices choices;
-  for (const PricedPlan& plan : comparison.plans)
-    if (plan.refused.empty()) choices.push_back(&plan);
-  choices = leading_choices(std::move(choices));
-  add_choice_charts(page, comparison, choices);
+/// Returns a copy whose savings name another cluster by its GPUs, and not by flags.
+OfferComparison with_named_savings(OfferComparison comparison) {
+  for (Saving& saving : comparison.savings)
+    if (!saving.choice.empty()) saving.flags = saving.choice;
+  return comparison;
 }
+
+/// Writes the page of a comparison that has at least one choice.
+class DecisionWriter {
+ public:
+  DecisionWriter(Page& page, const OfferComparison& comparison, std::chrono::year_month_day today)
+      : page_(page),
+        comparison_(comparison),
+        unlimited_(without_limits(comparison)),
+        first_(*comparison.first()),
+        limits_(comparison.limits),
+        today_(today) {
+    for (const PricedPlan& plan : comparison.plans)
+      if (plan.refused.empty()) choices_.push_back(&plan);
+  }
+
+  void write() {
+    add_sentences(page_, "job", {job_line()});
+    if (needs_summary()) add_sentences(page_, "lead", {summary_text(comparison_)});
+    add_cards();
+    std::vector<std::string> alternatives;
+    for (RowNote& note : alternative_lines(comparison_))
+      alternatives.push_back(std::move(note.text));
+    add_sentences(page_, "lead", alternatives);
+    add_cautions();
+    if (const std::vector<std::string> savings = saving_lines(comparison_); !savings.empty())
+      add_sentences(page_, "saving", {savings.front()});
+    add_chart();
+    add_ranking();
+    add_sentences(page_, "notes", {rental_text(comparison_), left_out_text(comparison_)});
+    add_sentences(page_, "notes", refusals());
+    page_.fold_sections();
+    add_details();
+  }
+
+ private:
+  const ClusterAnswer& answer_of(const PricedPlan& plan) const {
+    return comparison_.answers[plan.answer];
+  }
+  const Report& report_of(const PricedPlan& plan) const { return *answer_of(plan).best->report; }
+
+  /// Returns `plan` with ranges that hold 90 % of runs, whatever the confidence of the limits.
+  PricedPlan with_usual_ranges(const PricedPlan& plan) const {
+    return priced_plan(unlimited_, plan.offer, plan.answer);
+  }
+
+  /// The cards say all that the summary says of an hourly rental within the limits.
+  bool needs_summary() const {
+    return !first_.meets_limits() || first_.bill.owned ||
+           comparison_.offers[first_.offer].min_hours > 0;
+  }
+
+  std::string job_line() const {
+    const StepFacts& facts = *report_of(first_).facts;
+    return "For " + facts.model + ", " + run_length_text(comparison_.run, facts.unit) + ", " +
+           job_summary(*answer_of(first_).scenario, facts);
+  }
+
+  std::string chance_title() const {
+    return limits_.budget ? (limits_.deadline ? "Chance within limits" : "Chance within budget")
+                          : "Chance on time";
+  }
+
+  std::string limits_note() const {
+    std::string text;
+    if (limits_.deadline)
+      text = (limits_.is_assumed ? "Assumed deadline: " : "Deadline: ") +
+             duration_text(*limits_.deadline) + ".";
+    if (limits_.budget)
+      text += (text.empty() ? "Budget: " : "\nBudget: ") + money_text(*limits_.budget) + ".";
+    return text;
+  }
+
+  std::string cost_note() const {
+    const std::string budget = money_text(budget_for(first_));
+    return "At " + price_text(first_.bill.price) + " USD per GPU hour." +
+           (budget == money_text(first_.bill.money) ? "" : "\nBudget for " + budget + ".");
+  }
+
+  void add_cards() {
+    const PricedPlan wide = with_usual_ranges(first_);
+    std::vector<Card> cards = {{"Expected time", duration_text(first_.bill.run.time),
+                                "9 in 10 runs take\n" + duration_text(wide.low.run.time) + " to " +
+                                    duration_text(wide.high.run.time) + "."},
+                               {"Expected cost", money_text(first_.bill.money), cost_note()}};
+    if (limits_.any())
+      cards.push_back({chance_title(), chance_text(limits_, first_.chance), limits_note()});
+    page_.cards(cards);
+  }
+
+  void add_cautions() {
+    std::vector<std::string> sentences = cautions_on_first(comparison_, today_);
+    for (const std::string& warning : comparison_.warnings)
+      sentences.push_back("Warning: " + warning);
+    add_sentences(page_, "cautions", sentences);
+  }
+
+  /// Returns the leading choices, without those so far behind that they would squeeze the others.
+  std::vector<const PricedPlan*> charted_choices() const {
+    constexpr std::size_t kMostCharted = 10, kAlwaysCharted = 3;
+    constexpr double kFarBehind = 6;
+    std::vector<const PricedPlan*> charted;
+    for (const PricedPlan* plan : choices_)
+      if (charted.size() < kAlwaysCharted ||
+          (charted.size() < kMostCharted && plan->bill.money < first_.bill.money * kFarBehind))
+        charted.push_back(plan);
+    return charted;
+  }
+
+  void add_chart() {
+    const auto point = [](const Bill& bill) {
+      return TimeAndCost{bill.run.time.value(), bill.money.value()};
+    };
+    const auto is_drawable = [](const TimeAndCost& at) {
+      return at.seconds > 0 && at.usd > 0 && std::isfinite(at.seconds * at.usd);
+    };
+    const PricedPlan wide = with_usual_ranges(first_);
+    TradeoffChart chart{.low = point(wide.low), .high = point(wide.high)};
+    if (!is_drawable(chart.low) || !is_drawable(chart.high)) return;
+    if (limits_.deadline && !limits_.is_assumed) chart.deadline_seconds = limits_.deadline->value();
+    if (limits_.budget) chart.budget_usd = limits_.budget->value();
+    std::vector<std::pair<std::string, std::size_t>> legend;
+    for (const PricedPlan* plan : charted_choices()) {
+      if (!is_drawable(point(plan->bill))) continue;
+      const std::size_t colour = choice_colour(comparison_, *plan);
+      chart.choices.push_back(
+          {row_of(comparison_, *plan), choice_name(comparison_, *plan), point(plan->bill), colour});
+      if (legend.empty() || legend.back().second != colour)
+        legend.emplace_back(colour == kRecommendedColour   ? "Recommended"
+                            : colour == kAlternativeColour ? "Alternative"
+                                                           : "Not safely within the limits",
+                            colour);
+    }
+    legend.front().first +=
+        first_.meets_limits() ? " (lines: 9 in 10 runs)" : " (lines: 9 in 10 runs of row 1)";
+    page_.begin_group("chart");
+    add_tradeoff_chart(page_, chart);
+    page_.legend(legend);
+    page_.end_group();
+  }
+
+  std::string score_cell(const PricedPlan& plan) const {
+    if (plan.lacks_utilization) return "-";
+    const double score = cautious_objective(comparison_, plan);
+    return limits_.ranks_by_time() ? count_text(score / 86400) : money_text(Dollars(score));
+  }
+
+  void add_ranking() {
+    TableRow header = {"Row", "Choice", "USD per GPU hour", "Time", "Expected cost", "Budget for"};
+    header.emplace_back(limits_.ranks_by_time() ? "Score, USD x days" : "Score");
+    if (limits_.any()) header.push_back(chance_title());
+    header.emplace_back("Remarks");
+    std::vector<TableRow> rows;
+    std::vector<std::size_t> colours;
+    for (const PricedPlan* plan : choices_) {
+      TableRow& cells = rows.emplace_back(
+          TableRow{row_mark(row_of(comparison_, *plan), plan == &first_ && plan->meets_limits()),
+                   choice_name(comparison_, *plan), price_text(plan->bill.price),
+                   duration_text(plan->bill.run.time), money_text(plan->bill.money),
+                   money_text(budget_for(*plan)), score_cell(*plan)});
+      if (limits_.any()) cells.push_back(chance_text(limits_, plan->chance));
+      cells.push_back(in_plain_words(remarks_on(comparison_, *plan, today_)));
+      colours.push_back(choice_colour(comparison_, *plan));
+    }
+    std::vector<bool> is_text(header.size(), false);
+    is_text[1] = is_text.back() = true;
+    page_.begin_group("ranking");
+    page_.table(header, rows, is_text, colours);
+    page_.end_group();
+  }
+
+  /// Names the first offers without any choice. The details have all.
+  std::vector<std::string> refusals() const {
+    constexpr std::size_t kMostNamed = 2;
+    std::set<std::size_t> offers;
+    std::vector<std::string> sentences;
+    for (const PricedPlan& plan : comparison_.plans)  // The rejected plans are the last.
+      if (offers.insert(plan.offer).second && !plan.refused.empty() &&
+          sentences.size() < kMostNamed)
+        sentences.push_back("Not possible: " + comparison_.offers[plan.offer].name + " (" +
+                            plan.refused.substr(0, plan.refused.find(';')) + ").");
+    return sentences;
+  }
+
+  std::string plan_text(const PricedPlan& plan) const {
+    std::string text = report_of(plan).facts->plan_summary;
+    for (const std::string& setting : answer_of(plan).economies)
+      text += ", " + setting_words(setting);
+    return text;
+  }
+
+  void add_all_choices() {
+    std::vector<TableRow> ranges, plans;
+    for (const PricedPlan* plan : choices_) {
+      const PricedPlan wide = with_usual_ranges(*plan);
+      const std::string row = std::to_string(row_of(comparison_, *plan));
+      const std::string name = choice_name(comparison_, *plan);
+      ranges.push_back(
+          {row, name, duration_text(wide.low.run.time) + " to " + duration_text(wide.high.run.time),
+           count_text(wide.low.money.value()) + " to " + money_text(wide.high.money),
+           plan->even_at ? price_text(*plan->even_at) : "-"});
+      const std::string nearest = nearest_run_note(comparison_, *plan);
+      plans.push_back({row, name, in_plain_words(reason_text(comparison_, *plan)),
+                       plan_text(*plan) + (nearest.empty() ? "" : "; " + nearest)});
+    }
+    page_.heading("Ranges and plans of all choices");
+    page_.table({"Row", "Choice", "Time of 9 in 10 runs", "Cost of 9 in 10 runs",
+                 "Wins below, USD per GPU hour"},
+                ranges, {false, true, false, false, false}, {});
+    page_.table({"Row", "Choice", "Verdict", "Plan"}, plans, 1);
+    page_.list(all_in_plain_words(offer_notes(comparison_)));
+  }
+
+  void add_details() {
+    page_.heading("How the score ranks the choices");
+    add_sentences(page_, "rule", {ranking_text(comparison_), worth_a_quote(comparison_).text});
+    add_all_choices();
+    for (const DecisionSection& section : decision_sections(comparison_, today_)) {
+      page_.heading(section.title);
+      page_.list(all_in_plain_words(section.lines));
+    }
+    page_.heading("Prices");
+    page_.list(price_sources(comparison_, today_));
+    if (!comparison_.fabrics) return;
+    const FabricComparison& fabrics = *comparison_.fabrics;
+    Document document(Detail::kPage);
+    document.heading(fabrics_title(fabrics));
+    add_fabrics_answer(document, fabrics);
+    add_fabric_details(document, fabrics);
+    add_document(page_, document,
+                 {{"networks", [&](Page& page) { add_price_plot(page, fabrics); }}});
+  }
+
+  Page& page_;
+  const OfferComparison& comparison_;
+  const OfferComparison unlimited_;
+  const PricedPlan& first_;
+  const RunLimits& limits_;
+  const std::chrono::year_month_day today_;
+  std::vector<const PricedPlan*> choices_;  ///< those that are not rejected
+};
 
 }  // namespace
 
 std::string offers_page(const OfferComparison& comparison, std::chrono::year_month_day today) {
-  return document_page(
-      offers_document(comparison, today, Detail::kPage),
-      {{"choices", [&](Page& page) { add_leading_choices(page, comparison); }},
-       {"networks", [&](Page& page) { add_price_plot(page, *comparison.fabrics); }}},
-      kDecisionStyle);
+  Page page(page_headline(comparison));
+  page.add_style(kDecisionStyle);
+  if (comparison.first()) {
+    DecisionWriter(page, with_named_savings(comparison), today).write();
+  } else {
+    std::vector<std::string> reasons = comparison.warnings;
+    for (const PricedPlan& plan : comparison.plans)
+      reasons.push_back(choice_name(comparison, plan) + ": " + plan.refused + ".");
+    page.list(all_in_plain_words(reasons));
+  }
+  return finished_page(page);
 }
 
 }  // namespace stepcast

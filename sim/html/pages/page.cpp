@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "sim/base/fingerprint.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/xml_text.h"
 #include "sim/html/drawing/chart.h"
@@ -27,9 +28,9 @@ details { border-top: 1px solid var(--line); margin-top: .6rem; } summary { curs
 p { margin: .4rem 0; color: var(--quiet); } p, li { overflow-wrap: anywhere; } .lead p { color: var(--text); font-size: 1.05rem; }
 .cards { display: flex; flex-wrap: wrap; gap: .8rem; margin: 1.2rem 0; }
 .cards div { background: var(--card); border-radius: .5rem; padding: .7rem 1rem; flex: 1 1 11rem; }
-.cards span { color: var(--quiet); font-size: .85rem; display: block; } .cards b { font-size: 1.4rem; }
+.cards span { color: var(--quiet); font-size: .85rem; display: block; white-space: pre-line; } .cards b { font-size: 1.4rem; }
 .wide { overflow-x: auto; margin: .6rem 0 1rem; container-type: inline-size; font-size: .88rem; }
-table { border-collapse: collapse; font-variant-numeric: tabular-nums; width: 100%; font-size: 1em; } .chosen { background: var(--card); }
+table { border-collapse: collapse; font-variant-numeric: tabular-nums; width: 100%; font-size: 1em; } .chosen { background: var(--card); } .chosen > :is(:first-child, :first-child + .t) { font-weight: 700; }
 th, td { text-align: right; padding: .3em .45em; border-bottom: 1px solid var(--line); vertical-align: top; } th { color: var(--quiet); font-weight: 600; }
 td { white-space: nowrap; } th:first-child, td:first-child, .t, .long { text-align: left; } .t, .long { padding-left: .9em; } tr > :first-child { padding-left: .45em; }
 .long { white-space: normal; overflow-wrap: anywhere; min-width: 12em; }
@@ -59,9 +60,11 @@ std::string prose(const std::string& text) { return xml_escaped(with_units_attac
 
 /// `before` is the markup that the first cell begins with. `labels` name the cells on a narrow
 /// screen, and may be empty.
-std::string row_text(const TableRow& cells, const char* tag, const std::vector<bool>& is_text,
+std::string row_text(TableRow cells, const char* tag, const std::vector<bool>& is_text,
                      const std::string& before = "", const TableRow& labels = {}) {
-  std::string text = cells.front().starts_with("> ") ? "<tr class=\"chosen\">" : "<tr>";
+  const bool is_chosen = cells.front().starts_with("> ");  // See row_mark().
+  if (is_chosen) cells.front().erase(0, 2);
+  std::string text = is_chosen ? "<tr class=\"chosen\" aria-current=\"true\">" : "<tr>";
   for (std::size_t column = 0; column < cells.size(); ++column) {
     // Only long cells wrap, so that no column stacks single words.
     const bool is_long = is_long_cell(cells, column);
@@ -135,9 +138,13 @@ void Page::labeled_lines(const std::vector<std::pair<std::string, std::string>>&
 
 void Page::cards(const std::vector<Card>& cards) {
   body_ += "<div class=\"cards\">\n";
-  for (const Card& card : cards)
+  for (const Card& card : cards) {
+    std::string note;
+    for (const std::string& line : split_at(card.note, "\n"))
+      note += (note.empty() ? "" : "\n") + prose(line);
     body_ += "<div><span>" + xml_escaped(card.label) + "</span><b>" + prose(card.value) +
-             "</b><span>" + prose(card.note) + "</span></div>\n";
+             "</b><span>" + note + "</span></div>\n";
+  }
   body_ += "</div>\n";
 }
 

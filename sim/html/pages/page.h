@@ -9,7 +9,7 @@
 
 namespace stepcast {
 
-/// A key number that an HTML page shows in a box, with a label and a note.
+/// A key number that an HTML page shows in a box, with a label and a note of one or more lines.
 struct Card {
   std::string label, value, note;
 };

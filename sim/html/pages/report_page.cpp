@@ -24,6 +24,11 @@ constexpr Bytes kGibibyte(std::int64_t{1} << 30);
 std::string percent(double share) { return printed("%.1f %%", 100 * share); }
 std::string text_of(Fit fit) { return std::string(name_of(fit)); }
 
+/// A job without a pipeline has no stages to tell apart.
+std::string stage_label(const Report& report, const StageMemory& stage) {
+  return report.memory.size() == 1 ? "each GPU" : stage.name;
+}
+
 void add_step(Page& page, const Report& report) {
   constexpr double kLeastNamedShare = 0.02;
   std::vector<std::pair<std::string, std::vector<BarPart>>> bars;
@@ -71,7 +76,7 @@ void add_memory(Page& page, const Report& report) {
   const auto cell = [&](Bytes size) { return printed("%.2f", size / unit); };
   for (const StageMemory& stage : report.memory) {
     std::vector<BarPart> parts;
-    TableRow row{stage.name};
+    TableRow row{stage_label(report, stage)};
     Bytes counted_bytes(0);
     for (std::size_t category = 0; category < kCategories.size(); ++category) {
       const Bytes size = stage.peak.at_peak[category];
@@ -85,7 +90,7 @@ void add_memory(Page& page, const Report& report) {
     row.push_back(cell(stage.reserved - counted_bytes));
     row.push_back(cell(stage.reserved));
     row.push_back(text_of(stage.fit));
-    bars.emplace_back(stage.name, std::move(parts));
+    bars.emplace_back(row.front(), std::move(parts));
     rows.push_back(std::move(row));
   }
   page.bars(bars, "share of the GPU's memory", 1 / scale);
@@ -130,7 +135,7 @@ std::vector<std::pair<double, double>> memory_over_time(const Prediction& predic
 void add_memory_over_time(Page& page, const Prediction& prediction) {
   const std::size_t fullest = prediction.report.fullest_stage;
   const StageMemory& stage = prediction.report.memory[fullest];
-  page.heading("Memory of " + stage.name + " during the step");
+  page.heading("Memory of " + stage_label(prediction.report, stage) + " during the step");
   Plot plot({0, prediction.simulation.step_time.value()},
             {0, std::max(stage.capacity, stage.peak.total) / kGibibyte},
             [](double size) { return printed("%g GiB", size); },

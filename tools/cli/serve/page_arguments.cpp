@@ -17,7 +17,8 @@ constexpr std::string_view kPageSwitches = "lora qlora packing dpo ignore-memory
 constexpr std::string_view kPageFlags =
     "tokens samples epochs mean-length lora-r seq-len global-batch-size precision optimizer gpus "
     "price deadline budget confidence within prompts samples-per-prompt prompt-length "
-    "response-length max-response-length rl-steps generation-gpus vendor networks row";
+    "response-length max-response-length rl-steps generation-gpus vendor networks row "
+    "setup-time min-rental value-per-day";
 /// The page can change these fields of a scenario with --set. "set.topology" sets "topology".
 constexpr std::string_view kPagePaths =
     "num_gpus plan plan.* set.topology topology.node.nic_bandwidth prices.price_per_gpu_hour "
@@ -99,9 +100,9 @@ std::vector<PageArgument> page_arguments(const JsonValue& fields, const Library&
   return arguments;
 }
 
-std::string quotes_table(const JsonValue& quotes) {
+std::string quotes_table(const JsonValue& quotes, const Library& library) {
   if (!quotes.is_object()) throw Error(ErrorKind::kInput, "quotes must be an object");
-  std::string table = "name,topology,term,price\n";
+  std::string table = "name,topology,term,price,max_gpus\n";
   for (const std::string& name : quotes.keys()) {
     const std::string text = quotes.member(name)->as_string().value_or("");
     const double price = hourly_price(text).value_or(0);
@@ -110,7 +111,9 @@ std::string quotes_table(const JsonValue& quotes) {
     if (!(price > 0))
       throw Error(ErrorKind::kInput, "The price of " + name + " is \"" + text +
                                          "\". Enter USD per GPU-hour above 0, such as 2.10.");
-    table += name + "," + name + ",on_demand," + number_text(price) + "\n";
+    const std::int64_t most = load_topology(name, library).price_facts.rented_up_to.value_or(0);
+    table += name + "," + name + ",on_demand," + number_text(price) + "," +
+             (most > 0 ? std::to_string(most) : "") + "\n";
   }
   return table;
 }

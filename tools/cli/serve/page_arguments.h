@@ -20,9 +20,10 @@ struct PageArgument {
 std::vector<PageArgument> page_arguments(const JsonValue& fields, const Library& library,
                                          Problems& problems);
 
-/// Returns the CSV file of --offers for prices by cluster, such as {"dgx-h100": "$2.10"}. Throws
-/// Error(kInput) for an invalid name or price.
-std::string quotes_table(const JsonValue& quotes);
+/// Returns the CSV file of --offers for prices by cluster, such as {"dgx-h100": "$2.10"}. An offer
+/// has at most as many GPUs as providers rent out of its cluster. Throws Error(kInput) for an
+/// invalid name or price.
+std::string quotes_table(const JsonValue& quotes, const Library& library);
 
 /// Throws Error(kInput) unless an uploaded model is a JSON object that refers to no file.
 void require_self_contained_model(const std::string& text);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/base/plain_text.h"
+#include "sim/html/pages/plain_words.h"
 #include "sim/model/optimizers.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/scenario/catalog.h"
@@ -38,6 +39,7 @@ void write_topology_entry(JsonWriter& json, const CatalogEntry& entry, const Lib
     json.member("gpu", gpu_label(topology.device.name));
     json.member("vendor", vendor_of(topology.device));
     json.member("price", topology.price_per_gpu_hour.value());
+    json.member("rented_up_to", topology.price_facts.rented_up_to.value_or(0));
   } catch (const Error&) {
     json.member("current", false);  // The entry's description reports the error.
   }
@@ -67,6 +69,10 @@ void write_page_menus(JsonWriter& json, const Library& library) {
   json.end_array();
   write_row_names(json, "schedules", schedule_table());
   write_row_names(json, "optimizers", optimizer_table());
+  json.key("settings");
+  json.begin_object();
+  for (const Wording& setting : named_settings()) json.member(setting.technical, setting.plain);
+  json.end_object();
 }
 
 }  // namespace stepcast::cli

@@ -140,7 +140,7 @@ void PageSession::add_inputs(Fields& request, const ChildCommand& child, PageCom
     line.add_path(uploads_.folder(measured), "runs");
   }
   if (const auto quotes = request.child("quotes")) {
-    const std::string table = quotes_table(*quotes);
+    const std::string table = quotes_table(*quotes, library_);
     line.preparation = "printf '%s\\n'";
     for (const std::string& row : split_at(table, "\n")) line.preparation += " " + shell_word(row);
     line.preparation += " > quotes.csv\n";

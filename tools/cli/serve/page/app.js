@@ -88,7 +88,7 @@ async function givenPlanResults(state, view, asked, run) {
 
 // Runs the commands that lead to `view`, and returns their results up to the first failure.
 async function resultsFor(state, view, run) {
-  const asked = questionRequest(state);
+  const asked = questionRequest(await withCatalogRows(state, run));
   if (state.get("ask") !== "search") return givenPlanResults(state, view, asked, run);
   const activity = { find: "Comparing clusters", network: "Comparing networks" }[state.get("cluster")] ?? "Searching for the best plan";
   let search = await run(activity, { ...asked, do: "search", report: true });

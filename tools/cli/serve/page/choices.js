@@ -19,6 +19,12 @@ function openedRow(answer, number) {
            verdict: !isFirst ? "" : row.meetsLimits === false ? "Closest" : "Recommended" };
 }
 
+// A saved scenario has the setup time and the billing of its row, which depend on the cluster and its size.
+function isRentedAlike(a, b) {
+  const paysAsUsed = (row) => row.paid_gpus === row.num_gpus && 3600 * row.paid_hours < 1.001 * row.run_time_s;
+  return a.setup_s === b.setup_s && paysAsUsed(a) && paysAsUsed(b);
+}
+
 // Returns the fields that turn the scenario that the search has saved into that of `row`, or null if only a search with
 // --row can save it. The command derives dp, so that edits need not.
 function rowFields(answer, row) {
@@ -27,7 +33,7 @@ function rowFields(answer, row) {
   // The saved row may need memory savings, such as a chunked loss, whose defaults only the command knows.
   const inheritsSavings = Object.keys(settingsOf(saved)).some(
     (path) => path.startsWith("training.") && (row.row === answer.own?.row || !(path in settingsOf(row))));
-  if (!answer.plans || !row.plan || inheritsSavings) return null;
+  if (!answer.plans || !row.plan || inheritsSavings || (isOffers(answer) && !isRentedAlike(saved, row))) return null;
   if (row.topology !== saved.topology) fields["set.topology"] = row.topology;
   fields.num_gpus = String(row.num_gpus);
   if (typeof row.plan === "object" && !settingsOf(row).plan) {
@@ -50,18 +56,33 @@ function slotted(host, node, name) {
   return element("slot", { name });
 }
 
+// Adds a button that asks the question again with the largest saving, if the form has a control for each of its flags.
+function addSavingButton(host, answer) {
+  const flags = [...answer.savings[0]?.matchAll(/--([a-z-]+)(?: (\w+)(?=[.,]| --))?/g) ?? []];
+  const applies = ([, name]) => question.elements[name]?.disabled === false;
+  if (flags.length === 0 || !flags.every(applies)) return;
+  const askAgain = () => {
+    history.pushState(null, "", addressWith({ ...Object.fromEntries(flags.map(([, name, value]) => [name, value ?? "on"])), row: [], plan: [], edit: [] }));
+    followAddress();
+  };
+  host.shadowRoot.querySelector(".saving p").append(slotted(host, linkButton("Try this", askAgain), "saving"));
+}
+
 // Makes the rows of the report in `host` open, and their prices editable.
 function addChoices(host, answer) {
   const table = host.shadowRoot.querySelector("table");
-  if (table?.tHead.rows[0].cells[0].textContent !== "row") return;
-  if (isOffers(answer)) addPrices(host, table, answer);
+  if (table?.tHead.rows[0].cells[0].textContent.toLowerCase() !== "row") return;
+  if (isOffers(answer)) {
+    addSavingButton(host, answer);
+    addPrices(host, table, answer);
+  }
   const rows = rowsOf(answer), hasScripts = currentState().get("model") !== CAPTURED;
   table.className = "";  // The page measures this table, which is now wider than the report has estimated.
-  table.tHead.rows[0].append(element("th", { className: "t" }, "open"));
+  table.tHead.rows[0].append(element("th", { className: "t" }, isOffers(answer) ? "Open" : "open"));
   for (const line of table.tBodies[0].rows) {
-    const mark = line.cells[0].textContent, shown = Number(mark.replace(">", "")), cell = line.insertCell();
+    const shown = Number(line.cells[0].textContent), cell = line.insertCell();
     if (!shown) continue;
-    const row = isOffers(answer) ? rows[shown - 1] : rows.find((other) => other.row === shown) ?? (mark.startsWith(">") ? {} : { row: shown });
+    const row = isOffers(answer) ? rows[shown - 1] : rows.find((other) => other.row === shown) ?? (line.classList.contains("chosen") ? {} : { row: shown });
     const link = (label, view) => Object.assign(linkButton(label, () => openRow(row.row, view)),
                                                 { value: view, ariaLabel: `${label} of ${row.label ?? `row ${shown}`}` });
     const links = element("span", { className: "opens" }, link("Plan", "plan"), hasScripts ? link("Script", "launch") : "");

@@ -7,7 +7,6 @@ const unitOf = (value, units) => units.find(([least]) => value >= least)?.slice(
 
 // Each of these returns the size and the name of a unit.
 const stepUnit = (seconds) => unitOf(asShown(seconds), [[7200, 3600, "h"], [600, 60, "min"], [1, 1, "s"], [1e-3, 1e-3, "ms"], [0, 1e-6, "us"]]);
-const runUnit = (seconds) => unitOf(seconds, [[2 * 86400, 86400, "days"], [3600, 3600, "h"], [60, 60, "min"], [0, 1, "s"]]);
 const sizeUnit = (bytes) => unitOf(bytes, [[2 ** 29, 2 ** 30, "GiB"], [0, 2 ** 20, "MiB"]]);
 
 const inUnit = (value, [size, name]) => withUnit(threeDigits(value / size), name);

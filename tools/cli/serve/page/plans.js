@@ -6,8 +6,6 @@ const keyOf = (path) => path.split(".").at(-1);
 const pathOf = (key) => [...editor.elements].find((control) => keyOf(control.name) === key)?.name ?? `plan.${key}`;
 const typed = (text) => /^(\d+|true|false|null)$/.test(text) ? JSON.parse(text) : text;
 const valueText = (value) => typeof value === "object" ? "custom" : String(value);
-const settingText = ([key, value]) =>
-  value === null ? `no ${key}` : `${key} ${{ true: "on", false: "off" }[value] ?? value}`;
 const editPairs = (edits) => [...new URLSearchParams(edits)].map(([path, value]) => [keyOf(path), typed(value)]);
 
 // These frameworks have only data parallelism (is_data_parallel_only in sim/frameworks).
@@ -51,7 +49,8 @@ const followedSettings = (first, edits) => first && !first.is_captured && edits 
 
 function editsLabel(first, edits) {
   const followed = followedSettings(first, edits);
-  return editPairs(edits).map(([key, value]) => settingText([key, key in followed ? followed[key] : value])).join(", ");
+  const shownValue = (path, value) => keyOf(path) in followed ? followed[keyOf(path)] : value;
+  return capitalized([...new URLSearchParams(edits)].map(([path, value]) => settingWords(path, shownValue(path, value))).join(", "));
 }
 
 // Returns the fields of a request for `edits` and the settings that follow them.
@@ -75,13 +74,13 @@ function showEditor(first, edits, result) {
   }
   const hasControl = (key) => JOB_FACTS.includes(key) || controls.some(({ name }) => keyOf(name) === key);
   byId("removals").replaceChildren(...Object.entries(first ?? {}).filter(([key]) => !hasControl(key)).map(([key, value]) => {
-    const box = checkbox(`plan.${key}`, "null", value === true ? key : `${key} ${valueText(value)}`);
+    const box = checkbox(`plan.${key}`, "null", value === true ? valueWords(key) : settingWords(`plan.${key}`, valueText(value)));
     Object.assign(box.control, { checked: (values[key] ?? null) !== null, disabled: key in followed });
     return box;
   }));
   byId("removals").parentElement.hidden = byId("removals").children.length === 0;
   if (focused?.type === "checkbox" && !focused.isConnected) editor.elements[focused.name]?.focus();
-  const changes = Object.entries(followed).map(settingText).join(", ");
+  const changes = Object.entries(followed).map(([key, value]) => settingWords(pathOf(key), value)).join(", ");
   byId("followed").textContent = changes && `Also changed, to keep the plan valid: ${changes}.`;
 }
 

@@ -6,7 +6,8 @@ const SERVED = "@served";
 const MAX_CONFIG_BYTES = 50_000;
 const question = byId("question");
 const pickers = [question.elements.model, question.elements.topology].map(addPicker);
-const plainOptions = (names) => names.map((name) => new Option(name));
+const plainOption = (value) => new Option(valueWords(value), value);
+const plainOptions = (values) => values.map(plainOption);
 
 // Returns the visible entries of a menu: the current ones first, and numbers in names by their value.
 const menuOrder = (entries) => entries.filter((entry) => !entry.hidden)
@@ -32,6 +33,7 @@ function fillMenus(setup) {
   topology.append(...menuOptions(setup.topologies, "dgx-h100"));
   byId("candidates").append(...menuOrder(setup.topologies).map(({ name, description, current }) => checkbox(
     "topologies", name, name, current ? element("span", { className: "tag" }, "current") : "", element("small", {}, description))));
+  for (const [setting, name] of Object.entries(setup.settings)) settingNames.set(setting, name);
   addQuoteFields(menuOrder(setup.topologies));
 }
 
@@ -44,7 +46,7 @@ async function fillStacks() {
 
 // Sets the value of a control. A menu gains the value if it lacks it.
 function setControl(control, value) {
-  if (control.options && ![...control.options].some((option) => option.value === value)) control.add(new Option(value));
+  if (control.options && ![...control.options].some((option) => option.value === value)) control.add(plainOption(value));
   control.value = value;
 }
 
@@ -123,6 +125,7 @@ const networksField = (state) => state.getAll("networks").map(
 // Returns the name and the value with which a control appears in a request.
 function requestField([name, value]) {
   if (name.endsWith("_price")) return [`topology.network_hardware.${name}`, `${plainAmount(value)} USD`];
+  if (name === "value-per-day") return [name, plainAmount(value)];
   return [name, name.startsWith("vary.") ? value.replaceAll(" ", "") : value];
 }
 

@@ -19,6 +19,8 @@ function takeQuote(event) {
   if (!isValid) return;
   if (text) quotes.set(cluster, text);
   else quotes.delete(cluster);
+  // Only a search can tell whether a cluster without a row wins at this price.
+  if (shownOffers?.answer.plans.every((row) => row.topology !== cluster)) byId("stale").hidden = false;
   followQuotes();
 }
 
@@ -54,12 +56,12 @@ function showQuoteFields() {
   }
 }
 
-// Returns the clusters to compare at the user's prices if none is checked. `shown` are those of the answer on the page,
-// which may include small GPUs. The list is empty if the command can choose, or keeps the scenario's own cluster.
+// Returns the clusters to compare at the user's prices if none is checked. `shown` are those of the answer on the
+// page. The list is empty if the command can choose, or keeps the scenario's own cluster.
 function comparedClusters(model, shown) {
   if (quotes.size === 0 || ([SERVED, CAPTURED].includes(model) && shown.length === 1 && quotes.has(shown[0]))) return [];
   const current = [...shippedClusters.values()].filter((cluster) => cluster.current).map(({ name }) => name);
-  return [...new Set([...current, ...shown, ...quotes.keys()])].filter((name) => shippedClusters.has(name));
+  return [...new Set([...current, ...quotes.keys()])].filter((name) => shippedClusters.has(name));
 }
 
 // Adds the prices of the search to `request`. Clusters without one keep their list price, with its range and its age.
@@ -68,9 +70,23 @@ function addQuotes(request, state) {
   const compared = state.getAll(state.has("topologies") ? "topologies" : "compared");
   if (compared.length === 0 && searched.length > 0) request.fields.price = searched[0][1];
   const quoted = new Map(searched.filter(([name]) => compared.includes(name)));
+  // Only an offer can limit the size of a cluster that the user has not named.
+  for (const name of state.has("topologies") ? [] : compared.filter((other) => !quoted.has(other)))
+    if (shippedClusters.get(name)?.rented_up_to > 0) quoted.set(name, String(shippedClusters.get(name).price));
   const listed = compared.filter((name) => !quoted.has(name));
   if (quoted.size > 0) request.quotes = Object.fromEntries(quoted);
   if (listed.length > 0) request.fields.topologies = listed.join(",");
+}
+
+// Returns `state` with the clusters that compete at list prices among the compared ones, since a command with quotes
+// does not search the catalog.
+async function withCatalogRows(state, run) {
+  if (!state.has("compared")) return state;
+  const listed = new URLSearchParams([...state].filter(([name]) => !["searched", "compared"].includes(name)));
+  const { output } = await run("Comparing clusters at list prices", { ...questionRequest(listed), do: "search", report: true });
+  const names = new Set(JSON.parse(output || "{}").plans?.filter((row) => !row.refused).map((row) => row.topology));
+  const added = [...names].filter((name) => shippedClusters.has(name) && !state.has("compared", name));
+  return new URLSearchParams([...state, ...added.map((name) => ["compared", name])]);
 }
 
 // Returns the part of the address with which a search uses the user's prices.

@@ -35,7 +35,8 @@ function codeBlock(id, title, text) {
 // Reports are laid out for a wider column than this page has.
 const COMPACT_REPORT = `[hidden] { display: none; } h1 { margin-top: .4rem; } .chosen { background: var(--tint); }
   td:has(slot), tr:has(slot) td { vertical-align: middle; }
-  @media screen { .wide { font-size: .8rem; } th, td { padding: .3em .4em; } .wide img { min-width: 0; } tr:has(slot) .long { min-width: 9em; } }`;
+  @media screen { .wide { font-size: .8rem; } th, td { padding: .3em .4em; } .wide img { min-width: 0; } tr:has(slot) .long { min-width: 7em; }
+    .ranking td.t { white-space: normal; } .ranking td:nth-child(2) { min-width: 8.5em; } }`;
 
 // Scripts that DOMParser has parsed never run.
 const reportPage = (result) => new DOMParser().parseFromString(result.report, "text/html");
@@ -78,6 +79,8 @@ function showProblem(title, text) {
     control.ariaInvalid = names.includes(control.name) ? "true" : null;
 }
 
+let showsCommands = false;  // Once the user has unfolded the commands, they stay open.
+
 // Shows the last of `results`. The others are the commands that lead to it.
 function showResults(results) {
   const last = results.at(-1), blocks = [];
@@ -89,8 +92,10 @@ function showResults(results) {
     blocks.push(element("div", { id: "warnings", className: "notice" }, ...warnings.map((text) => element("p", {}, inPageWords(text)))));
   if (isError) showProblem(failureTitle(last), error);
   else blocks.push(last.report ? reportBlock(last) : codeBlock("script", "Script that starts this plan", last.output), downloadBar(results));
-  const commands = codeBlock("command", "The same answer in a terminal", results.map((result) => result.command).join("\n"));
-  blocks.push(commands);
+  const commands = codeBlock("command", "Commands", results.map((result) => result.command).join("\n"));
+  const terminal = element("details", { id: "terminal", open: showsCommands }, element("summary", {}, "The same answer in a terminal"), commands);
+  terminal.ontoggle = () => { showsCommands = terminal.open; };
+  blocks.push(terminal);
   if (currentState().has("runs")) commands.append(element("p", { className: "hint" }, "The folder runs has your measured runs."));
   commands.append(element("pre", { className: "hint" }, notes));
   const hadFocus = byId("result").contains(document.activeElement);

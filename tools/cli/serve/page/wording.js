@@ -1,22 +1,51 @@
 // Commands advise a terminal user with flags. These functions name the page's own controls instead.
 
+const settingNames = new Map();  // by "path=value"; the server has them from sim/html/pages/plain_words.h
+const VALUE_NAMES = { true: "on", false: "off", one_f_one_b: "1F1B" };
+
+const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+const valueWords = (value) => Object.hasOwn(VALUE_NAMES, value) ? VALUE_NAMES[value] : String(value).replaceAll("_", " ");
+const labelOf = (control) => [...control?.labels?.[0]?.childNodes ?? []].find((node) => node.nodeType === Node.TEXT_NODE)?.data.trim();
+
+// Returns the label of the editor's control for the field `path`, to be used inside a sentence.
+function fieldWords(path) {
+  const label = labelOf(editor.querySelector(`.fields [name="${CSS.escape(path)}"]`));
+  return label?.replace(/ \(.*/, "").replace(/^[A-Z](?=[a-z]+\b)/, (letter) => letter.toLowerCase()) ?? valueWords(keyOf(path));
+}
+
+// Returns "microbatch size 8" or "padding-free batches".
+function settingWords(path, value) {
+  if (String(value) === "null") return `default ${fieldWords(path)}`;
+  return settingNames.get(`${path}=${value}`) ?? `${fieldWords(path)} ${valueWords(value)}`;
+}
+
 const PAGE_WORDING = [
+  [/^(best\.json|plan\.json|scenario): /gm, ""],
+  [/^plan does not/g, "The plan does not"],
   [/ \(peak at .*--ignore-memory predicts anyway/g, ""],
-  [/compare them with --offers/g, "enter them in the table"],
+  [/(the peak is [^(]*) \(([a-z]+)[^()]*\)/g, "$1, during $2"],
+  [/^padding_free;/g, "padding-free;"],
+  [/\bstage 0 of 1\b/g, "each GPU"],
+  // The percentage of a remedy refers to a plan that cannot run.
+  [/^ +[+-]\d+ % step time \((.*?)\), (.*?): (--set .*)/g, "With $3: $1 per step, in $2."],
+  [/^(Q?LoRA) fits \((.*)\): --q?lora(.*)/g, (_, name, figures, settings) => `${name} fits (${figures}): choose it under “Job”${settings && `, with${settings}`}.`],
   [/\b(with|as) --(offers|price)( or --offers)?\b/g, "in the table of prices"],
   [/in the topology's network_hardware(: switch_price, transceiver_price and cable_price)?/g, "under “Other designs and part prices”"],
   [/combined with --vary or --topologies/g, "combined with other designs"],
-  [/--topologies (\S+) --gpus (\d+)/g, "$2 x $1 (add it under “Candidates and confidence”)"],
   [/--packing (?=--)/g, "--packing and "],
   [/ \(-o saves it, --launch prints its command\)/g, ""],
   [/--launch prints its script/g, "its row opens its script"],
   [/whose script --launch prints/g, "whose row opens its script"],
   [/\b(add|pass) (its log|the log|the run|it|them) with --measured/g, "upload $2 under “Measured runs”"],
   [/\badd --measured\b/g, "upload the log under “Measured runs”"],
+  [/; use a stack fitted to such runs, or fit one \(stepcast fit\)/g, "; a measured run corrects this"],
   [/(?<==\S+) (?=--set )/g, ", "],
-  [/--set (?:\w+\.)*(\w+)=(\S+)/g, "$1 $2"],
-  [/^(best\.json|plan\.json|scenario): /gm, ""],
-  [/\b(undated, )?quotes\.csv\b/g, "your price"],
+  [/--set ([\w.]+)=([^\s,;:]*[^\s,;:.])/g, (_, path, value) => settingWords(path, value)],
+  [/: training\.[\w.]+=\w+(?=\))/g, ""],
+  [/^For the scenario:$|^"plan": \{.*\}$/g, ""],
+  [/slower --variants/g, "slower variants"],
+  [/\btp \d+, pp \d+, .*|^Not tried[,:] .*/g, (fields) => fields.replace(/\w+_\w+/g, valueWords)],
+  [/\b(undated, )?quotes\.csv\b/g, "the price in the table"],
 ];
 // These flags have no control with their name and a short label.
 const FLAG_NAMES = {
@@ -25,10 +54,7 @@ const FLAG_NAMES = {
   networks: "Compare networks",
 };
 
-function controlName(flag) {
-  const label = question.querySelector(`[name="${flag}"]`)?.labels?.[0];
-  return FLAG_NAMES[flag] ?? [...label?.childNodes ?? []].find((node) => node.nodeType === Node.TEXT_NODE)?.data.trim();
-}
+const controlName = (flag) => FLAG_NAMES[flag] ?? labelOf(question.querySelector(`[name="${flag}"]`));
 
 // Returns `text` in the words of the page. Flags for which the page has no control stay, as do whole command lines.
 function inPageWords(text) {
@@ -37,10 +63,14 @@ function inPageWords(text) {
                       (found, flag) => flag && controlName(flag) ? `“${controlName(flag)}”` : found);
 }
 
+// Removes the advice that needs a flag for which the page has no control. It is a clause, or a later sentence.
+const withoutFlagAdvice = (text) => text.replace(/(?:;|(?<=\.)) (?:predict )?--[a-z](?:[^.;]|\.\w)*(\.?)/g,
+                                                 (found, period) => found.startsWith(";") ? period : "");
+
 // Rewords a report, except for the user's own texts: the name of the scenario, and the command of a captured script.
 function rewordTexts(root) {
   const isOwnText = (parent) => parent?.closest("h1, style, pre") || parent?.closest("tr")?.cells[0].textContent === "captured";
   const texts = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
   while (texts.nextNode())
-    if (!isOwnText(texts.currentNode.parentElement)) texts.currentNode.data = inPageWords(texts.currentNode.data);
+    if (!isOwnText(texts.currentNode.parentElement)) texts.currentNode.data = withoutFlagAdvice(inPageWords(texts.currentNode.data));
 }
