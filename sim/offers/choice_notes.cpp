@@ -193,8 +193,8 @@ std::string left_out_text(const OfferComparison& comparison) {
   std::string names = gpus.front();
   for (std::size_t i = 1; i < std::min(gpus.size(), kMostNames); ++i) names += ", " + gpus[i];
   if (gpus.size() > kMostNames)
-    names += " and " + std::to_string(gpus.size() - kMostNames) + " more";
-  return "Left out: clusters of " + names + ", rented only as single machines.";
+    names += " and " + counted(std::ssize(gpus) - std::int64_t{kMostNames}, "other GPU");
+  return "Not rented in larger numbers, and so left out: " + names + ".";
 }
 
 std::string remarks_on(const OfferComparison& comparison, const PricedPlan& plan,

@@ -131,7 +131,6 @@ std::size_t ClusterPlans::screen(const std::string& topology, std::int64_t gpus)
 ClusterAnswer ClusterPlans::changed(const ClusterAnswer& known, std::int64_t gpus,
                                     std::vector<std::string> changes) {
   changes.insert(changes.begin(), known.economies.begin(), known.economies.end());
-  changes.insert(changes.begin(), known.settings.begin(), known.settings.end());
   ClusterAnswer answer =
       loaded(changed_scenario_text(question_.scenario, library_, changes), known.topology, gpus);
   improve(answer, {known.best->plan});

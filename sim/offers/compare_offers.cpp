@@ -204,7 +204,7 @@ OfferComparison compare_offers(const OfferQuestion& question, const Library& lib
     return ClusterPlans(asked, library, answers, ClusterPlans::Depth::kQuick, &shared)
         .floor(topology, gpus);
   };
-  add_choices(question, library, comparison, find, floor);
+  add_choices(question, comparison, find, floor);
   if (question.searches_sizes) sizes.add_neighbors(question, comparison);
   rank_by_money(comparison);
   add_savings(question, library, comparison);

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -154,8 +153,9 @@ struct OfferQuestion {
   /// Without `offers`, the choice is among these clusters. Otherwise they may provide a saving. The
   /// listings must outlive the comparison.
   std::span<const Listing> catalog = {};
-  /// The overrides that the scenario needs on some topologies, such as fp16 on a GPU without bf16.
-  std::map<std::string, std::vector<std::string>> settings = {};
+  /// The topologies whose GPUs lack bf16, and the scenario with their defaults, such as fp16.
+  std::vector<std::string> fp16_topologies = {};
+  std::string fp16_scenario = {};
   std::vector<std::int64_t> gpus = {};  ///< GPU counts to try; empty: the scenario's
   bool searches_sizes = false;          ///< The GPU counts are searched, and `gpus` is ignored.
   bool keeps_topology = false;          ///< The only offer is for the scenario's own cluster.
@@ -173,6 +173,10 @@ struct OfferQuestion {
   std::function<void(const std::string& cluster)> now = {};
   /// Called with a cluster's best choice in words, as soon as a search of GPU counts has found it.
   std::function<void(const std::string& choice)> found = {};
+
+  bool uses_fp16_on(const std::string& topology) const {
+    return std::ranges::count(fp16_topologies, topology) > 0;
+  }
 };
 
 /// For a described model, finds the best parallelism plan on the cluster of each offer, and ranks

@@ -9,7 +9,6 @@
 
 #include "sim/offers/run_pricing.h"
 #include "sim/offers/size_search.h"
-#include "sim/scenario/written_out.h"
 #include "sim/topology/device_labels.h"
 
 namespace stepcast {
@@ -26,18 +25,14 @@ constexpr std::int64_t kLargestImaginedCluster = 4096;
 /// A job on more GPUs than one machine has is not tried on smaller ones for a saving.
 constexpr std::int64_t kGpusOfMachine = 8;
 
-std::vector<std::string> settings_of(const OfferQuestion& question, const Offer& offer) {
-  const auto found = question.settings.find(offer.topology);
-  return found == question.settings.end() ? std::vector<std::string>() : found->second;
-}
-
 /// Searches `offers`, and appends them and their choices to `comparison`.
 void search_offers(const std::vector<Offer>& offers, const OfferQuestion& question,
-                   const Library& library, const ChoiceFinder& find, OfferComparison& comparison) {
-  std::map<std::vector<std::string>, std::vector<Offer>> by_settings;
-  for (const Offer& offer : offers) by_settings[settings_of(question, offer)].push_back(offer);
-  for (const auto& [settings, alike] : by_settings) {
-    const OfferQuestion asked = question_about(alike, question, library);
+                   const ChoiceFinder& find, OfferComparison& comparison) {
+  std::map<bool, std::vector<Offer>> by_precision;
+  for (const Offer& offer : offers)
+    by_precision[question.uses_fp16_on(offer.topology)].push_back(offer);
+  for (const auto& [uses_fp16, alike] : by_precision) {
+    const OfferQuestion asked = question_about(alike, question);
     OfferComparison part = empty_comparison(asked, comparison.run);
     find(asked, part);
     for (PricedPlan& plan : part.plans) {
@@ -47,7 +42,7 @@ void search_offers(const std::vector<Offer>& offers, const OfferQuestion& questi
     }
     comparison.offers.insert(comparison.offers.end(), alike.begin(), alike.end());
     for (ClusterAnswer& answer : part.answers) {
-      answer.settings.insert(answer.settings.begin(), settings.begin(), settings.end());
+      if (uses_fp16) answer.settings.emplace_back("training.precision=fp16");
       comparison.answers.push_back(std::move(answer));
     }
   }
@@ -55,13 +50,9 @@ void search_offers(const std::vector<Offer>& offers, const OfferQuestion& questi
 
 class CatalogSearch {
  public:
-  CatalogSearch(const OfferQuestion& question, const Library& library, const ChoiceFinder& find,
-                const StepFloor& floor, OfferComparison& comparison)
-      : question_(question),
-        library_(library),
-        find_(find),
-        floor_(floor),
-        comparison_(comparison) {
+  CatalogSearch(const OfferQuestion& question, const ChoiceFinder& find, const StepFloor& floor,
+                OfferComparison& comparison)
+      : question_(question), find_(find), floor_(floor), comparison_(comparison) {
     for (const Listing& listing : question.catalog) {
       Entry& entry = entries_.emplace_back(Entry{.listing = &listing});
       entry.is_open =
@@ -181,7 +172,7 @@ class CatalogSearch {
         (entry.gpu_time && (gpus == 0 || gpus > kGpusOfMachine || entry.step_times.contains(gpus))))
       return false;
     const Offer& offer = entry.listing->offer;
-    const OfferQuestion asked = question_about({offer}, question_, library_);
+    const OfferQuestion asked = question_about({offer}, question_);
     if (entry.gpu_time)
       entry.step_times[gpus] = floor_(asked, offer.topology, gpus);
     else
@@ -263,7 +254,7 @@ class CatalogSearch {
     std::vector<Offer> offers;
     offers.reserve(round.size());
     for (const Entry* const entry : round) offers.push_back(entry->listing->offer);
-    search_offers(offers, question_, library_, find_, comparison_);
+    search_offers(offers, question_, find_, comparison_);
     for (Entry* const entry : round) {
       const auto offer =
           std::ranges::find(comparison_.offers, entry->listing->offer.topology, &Offer::topology);
@@ -325,7 +316,6 @@ class CatalogSearch {
   }
 
   const OfferQuestion& question_;
-  const Library& library_;
   const ChoiceFinder& find_;
   const StepFloor& floor_;
   OfferComparison& comparison_;
@@ -334,17 +324,16 @@ class CatalogSearch {
 };
 
 /// Adds what a single machine of the catalog would save against the offers that the user has named.
-void add_saving_of_machine(const OfferQuestion& question, const Library& library,
-                           const ChoiceFinder& find, const StepFloor& floor,
-                           OfferComparison& comparison) {
+void add_saving_of_machine(const OfferQuestion& question, const ChoiceFinder& find,
+                           const StepFloor& floor, OfferComparison& comparison) {
   const PricedPlan& named = best_choice_of(comparison);
   if (!named.refused.empty() || comparison.answers[named.answer].num_gpus > kGpusOfMachine) return;
   OfferComparison wider = comparison;
-  CatalogSearch(question, library, find, floor, wider).search_machine();
+  CatalogSearch(question, find, floor, wider).search_machine();
   const PricedPlan& best = best_choice_of(wider);
   if (!best.meets_limits() || best.bill.money * (1 + kSearchMargin) > named.bill.money) return;
   const ClusterAnswer& answer = wider.answers[best.answer];
-  const bool needs_fp16 = question.settings.contains(answer.topology);
+  const bool needs_fp16 = question.uses_fp16_on(answer.topology);
   comparison.savings.push_back(
       {.what = "A smaller GPU",
        .flags = "--topologies " + answer.topology + " --gpus " + std::to_string(answer.num_gpus),
@@ -360,24 +349,22 @@ const PricedPlan& best_choice_of(const OfferComparison& comparison) {
       comparison.plans, {}, [&](const PricedPlan& plan) { return ranking_key(comparison, plan); });
 }
 
-OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& question,
-                             const Library& library) {
+OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& question) {
   OfferQuestion asked = question;
   asked.catalog = {};
   asked.offers = std::move(offers);
-  if (const auto settings = settings_of(question, asked.offers.front()); !settings.empty())
-    asked.scenario = changed_scenario_text(question.scenario, library, settings);
+  if (question.uses_fp16_on(asked.offers.front().topology)) asked.scenario = question.fp16_scenario;
   return asked;
 }
 
-void add_choices(const OfferQuestion& question, const Library& library, OfferComparison& comparison,
+void add_choices(const OfferQuestion& question, OfferComparison& comparison,
                  const ChoiceFinder& find, const StepFloor& floor) {
   comparison.offers.clear();
-  search_offers(question.offers, question, library, find, comparison);
+  search_offers(question.offers, question, find, comparison);
   if (question.offers.empty())
-    CatalogSearch(question, library, find, floor, comparison).search_all();
+    CatalogSearch(question, find, floor, comparison).search_all();
   else if (!question.catalog.empty())
-    add_saving_of_machine(question, library, find, floor, comparison);
+    add_saving_of_machine(question, find, floor, comparison);
 }
 
 }  // namespace stepcast

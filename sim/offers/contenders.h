@@ -23,13 +23,12 @@ using StepFloor = std::function<Seconds(const OfferQuestion& question, const std
 /// Fills `comparison`, which has no choices yet, with the choices that `find` returns for the
 /// offers of `question` and for the contenders of its catalog. Leaves them unsorted. Without
 /// `floor`, the model's FLOPs alone rule clusters out, so that more are searched.
-void add_choices(const OfferQuestion& question, const Library& library, OfferComparison& comparison,
+void add_choices(const OfferQuestion& question, OfferComparison& comparison,
                  const ChoiceFinder& find, const StepFloor& floor = {});
 
-/// Returns `question` without a catalog, for `offers` alone and with their settings in its
-/// scenario. They must have the same OfferQuestion::settings.
-OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& question,
-                             const Library& library);
+/// Returns `question` without a catalog, for `offers` alone and with the scenario for their GPUs,
+/// of which all or none must have bf16.
+OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& question);
 
 /// Returns the first of the unsorted choices of `comparison`, which must have one.
 const PricedPlan& best_choice_of(const OfferComparison& comparison);

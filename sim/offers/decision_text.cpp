@@ -120,7 +120,7 @@ std::string unrented_size_text(const OfferComparison& comparison, const PricedPl
   const std::optional<std::int64_t>& most = answer.scenario->topology.price_facts.rented_up_to;
   if (!most || answer.num_gpus <= *most || !offer.file.empty() || answer.scenario->own_prices)
     return "";
-  const std::string reason = *most == 0 ? "Providers do not rent out " + offer.name
+  const std::string reason = *most == 0 ? offer.name + " is not rented on demand at this price"
                                         : "The list price holds for up to " + counted(*most, "GPU");
   return reason + ", so a search of all clusters leaves this choice out; get a quote for it.";
 }
@@ -191,6 +191,21 @@ Lines basis_lines(const OfferComparison& comparison, const PricedPlan& first, Da
   if (comparison.sizes_are_searched)
     lines.push_back("Search: a plan or GPU count that was not tried may be about " +
                     percent_of(kSearchMargin) + " better.");
+  return lines;
+}
+
+/// Names the clusters of the catalog that are no row, by their reason.
+Lines left_out_lines(const OfferComparison& comparison) {
+  using enum LeftOut::Reason;
+  Lines lines;
+  for (const auto& [reason, label] :
+       {std::pair(kTooFewRented, "More of these might win, but are not rented together: "),
+        std::pair(kNotRented, "Not rented on demand: "), std::pair(kCannotWin, "Cannot win: ")}) {
+    std::string names;
+    for (const LeftOut& cluster : comparison.left_out)
+      if (cluster.reason == reason) names += (names.empty() ? "" : ", ") + cluster.topology;
+    if (!names.empty()) lines.push_back(label + names + ".");
+  }
   return lines;
 }
 
@@ -367,7 +382,8 @@ std::vector<DecisionSection> decision_sections(const OfferComparison& comparison
       {"May be cheaper", doubted_lines(comparison)},
       {"Rent or buy", purchase_lines(comparison, *first)},
       {"What the answer rests on", basis_lines(comparison, *first, today)},
-      {"Before you sign", signing_lines(comparison, *first)}};
+      {"Before you sign", signing_lines(comparison, *first)},
+      {"Left out", left_out_lines(comparison)}};
   std::erase_if(sections, [](const DecisionSection& section) { return section.lines.empty(); });
   return sections;
 }

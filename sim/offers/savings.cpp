@@ -5,6 +5,7 @@
 #include "sim/advice/advice.h"
 #include "sim/base/plain_text.h"
 #include "sim/offers/cluster_plans.h"
+#include "sim/offers/contenders.h"
 #include "sim/offers/run_pricing.h"
 #include "sim/search/training_changes.h"
 
@@ -14,8 +15,7 @@ namespace {
 class SavingSearch {
  public:
   SavingSearch(const OfferQuestion& question, const Library& library, OfferComparison& comparison)
-      : comparison_(comparison),
-        clusters_(question, library, unused_, ClusterPlans::Depth::kQuick) {}
+      : question_(question), library_(library), comparison_(comparison) {}
 
   /// Doubles the batch of a choice, and its GPUs too if it is late, while that clearly helps.
   std::optional<LargerBatch> larger_batch(const PricedPlan& plan, std::int64_t most_growth) {
@@ -52,8 +52,11 @@ class SavingSearch {
   std::optional<PricedPlan> priced(const PricedPlan& plan, std::int64_t gpus,
                                    const std::string& change) {
     try {
+      const OfferQuestion asked = question_about({comparison_.offers[plan.offer]}, question_);
+      std::vector<ClusterAnswer> unused;
       const ClusterAnswer answer =
-          clusters_.changed(comparison_.answers[plan.answer], gpus, {change});
+          ClusterPlans(asked, library_, unused, ClusterPlans::Depth::kQuick)
+              .changed(comparison_.answers[plan.answer], gpus, {change});
       if (!answer.best) return std::nullopt;
       return priced_like(comparison_, offer_as_billed(comparison_, plan.offer, answer), answer,
                          gpus, answer.best->expected_step_time);
@@ -63,9 +66,9 @@ class SavingSearch {
     }
   }
 
+  const OfferQuestion& question_;
+  const Library& library_;
   OfferComparison& comparison_;
-  std::vector<ClusterAnswer> unused_;
-  ClusterPlans clusters_;
 };
 
 }  // namespace

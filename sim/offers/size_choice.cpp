@@ -134,7 +134,7 @@ void SizeChoice::add_neighbors(const OfferQuestion& question, OfferComparison& c
   const PricedPlan best = best_choice_of(comparison);
   if (!best.refused.empty()) return;
   const Offer& offer = comparison.offers[best.offer];
-  const OfferQuestion asked = question_about({offer}, question, library_);
+  const OfferQuestion asked = question_about({offer}, question);
   const ClusterAnswer known = comparison.answers[best.answer];
   ClusterPlans clusters(asked, library_, comparison.answers, Depth::kQuick, &shared_);
   for (const std::int64_t gpus : neighboring_counts(comparison, offer, known)) {

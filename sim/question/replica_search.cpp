@@ -226,10 +226,9 @@ OfferComparison compare_replica_offers(const OfferQuestion& question, const Repl
   comparison.workload = {.trial_nodes = 1,
                          .how_to_time = " with stepcast capture --measure.",
                          .has_fixed_batch = false};
-  add_choices(question, library, comparison,
-              [&](const OfferQuestion& asked, OfferComparison& part) {
-                part.plans = ReplicaSearch(asked, options, library, part).run();
-              });
+  add_choices(question, comparison, [&](const OfferQuestion& asked, OfferComparison& part) {
+    part.plans = ReplicaSearch(asked, options, library, part).run();
+  });
   rank_by_money(comparison);
   add_saving_of_edits(comparison);
   return comparison;

@@ -114,12 +114,10 @@ OfferComparison compare_rl_offers(const OfferQuestion& question, const RlSearchO
       "Run three steps of this choice, whose script --launch prints, and add its log with "
       "--measured. "
       "The log also shows the real length of the responses, on which the time depends most.";
-  add_choices(question, library, comparison,
-              [&](const OfferQuestion& offers, OfferComparison& part) {
-                RlSizeSearch search(offers, options, library, part);
-                for (std::size_t offer = 0; offer < offers.offers.size(); ++offer)
-                  search.add_choices(offer);
-              });
+  add_choices(question, comparison, [&](const OfferQuestion& offers, OfferComparison& part) {
+    RlSizeSearch search(offers, options, library, part);
+    for (std::size_t offer = 0; offer < offers.offers.size(); ++offer) search.add_choices(offer);
+  });
   rank_by_money(comparison);
   return comparison;
 }

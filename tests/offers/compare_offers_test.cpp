@@ -36,6 +36,7 @@ PricedPlan priced(std::size_t number, double gpus, double days, double price) {
 TEST(CompareOffers, FindsThePriceAtWhichAnOfferStopsBeingTheCheapest) {
   OfferComparison comparison;
   comparison.answers = {answer("dgx-h100", 256), answer("dgx-b200", 128)};
+  comparison.value_per_day = Dollars(0);
   comparison.plans = {priced(0, 256, 38, 3), priced(1, 128, 34, 5.5)};
   rank_by_money(comparison);
   EXPECT_EQ(comparison.plans[0].offer, 1u);
@@ -73,6 +74,18 @@ TEST(CompareOffers, DaysCountAsMuchAsTheUserSays) {
   rank_by_money(comparison);
   EXPECT_EQ(comparison.plans[0].offer, 1u);
   EXPECT_NEAR(comparison.plans[0].even_at->value(), 5.30, 0.005);
+}
+
+// Without a value from the user, a day counts 0.1 % of a large bill. The first has 122,880 x 1.04 =
+// 127,795 USD, which the second reaches in its 20 days with 127,795 / 1.02 / (64 x 480) = 4.078
+// USD/h.
+TEST(CompareOffers, ADayCountsAThousandthOfALargeBill) {
+  OfferComparison comparison;
+  comparison.answers = {answer("a", 64), answer("b", 64)};
+  comparison.plans = {priced(0, 64, 40, 2), priced(1, 64, 20, 4.05)};
+  rank_by_money(comparison);
+  EXPECT_EQ(comparison.plans[0].offer, 1u);
+  EXPECT_NEAR(comparison.plans[0].even_at->value(), 4.078, 0.001);
 }
 
 // What is paid beside the hours does not fall with their price: 60,000 USD ahead are more than the
@@ -201,7 +214,7 @@ TEST(CompareOffers, EachClusterHasItsOwnBestPlan) {
   }
   const std::string text =
       to_text(offers_document(comparison, *parse_date("2026-12-01"), Detail::kVerbose));
-  EXPECT_EQ(text.find("with days"), std::string::npos) << text;
+  EXPECT_EQ(text.find("per day"), std::string::npos) << text;
   EXPECT_NE(text.find("even at"), std::string::npos) << text;
 }
 

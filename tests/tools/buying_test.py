@@ -58,7 +58,7 @@ class Buying(unittest.TestCase):
                 found = self.search(line)
                 ours = found["recommendation"]
                 best = self.search(line + " --gpus " + ",".join(map(str, counts)))["recommendation"]
-                ratio = ours["cost_usd"] / best["cost_usd"]
+                ratio = ours["score_usd"] / best["score_usd"]
                 print(f"{ratio:.3f}", *(f"{c['num_gpus']} {c['offer']}" for c in (ours, best)), question, flush=True)
                 self.assertLessEqual(ratio, 1 + found["margin"])
                 self.assertLessEqual(ours["days_high"], found["deadline_days"])
@@ -73,7 +73,8 @@ class Buying(unittest.TestCase):
         self.assertAlmostEqual(step["run"]["time_s"] / 86400 / choice["days"], 1, places=5)
         self.assertAlmostEqual(step["run"]["rent_usd"] / choice["cost_usd"], 1, places=5)
         # The 95th percentile is the end of the step's 90 % interval, since this run hardly ever fails.
-        self.assertAlmostEqual(choice["days_high"] / choice["days"],
+        setup = choice["setup_s"] / 86400
+        self.assertAlmostEqual((choice["days_high"] - setup) / (choice["days"] - setup),
                                step["step_time_high_s"] / step["expected_step_time_s"], places=2)
 
     def test_the_probability_at_the_end_of_the_range_is_the_confidence(self) -> None:
@@ -123,27 +124,72 @@ class Buying(unittest.TestCase):
         h100 = next(plan for plan in among if plan["topology"] == "dgx-h100")
         self.assertEqual((h100["num_gpus"], h100["cost_usd"]), (alone[0]["num_gpus"], alone[0]["cost_usd"]))
 
-    def test_only_offers_that_can_win_are_searched_in_full(self) -> None:
-        # The A100 has the most FLOPs for a dollar, but too few are on offer for the deadline.
-        line = SMALL + " --deadline 6h" + self.offers(["a100,dgx-a100-80g,on_demand,0.5,,2", THREE[1],
-                                                       "h200,dgx-h200,on_demand,9,,64"])
-        quick, full = ({plan["offer"]: plan for plan in reversed(self.search(line + effort)["plans"])}
-                       for effort in ("", " --effort 2"))
-        self.assertEqual(quick["h100"]["row"], 1)
-        self.assertEqual([quick[offer]["searched_in_full"] for offer in ("h100", "h200")], [True, False])
-        for offer, plan in full.items():
-            self.assertTrue(plan["searched_in_full"])
-            self.assertLessEqual(quick[offer]["cost_usd"], 1.03 * plan["cost_usd"])
+    def test_predict_gives_a_saved_row_the_bill_of_its_terms(self) -> None:
+        common = {"name": "x", "topology": "dgx-h100", "price_per_gpu_hour": "2 USD/h", "valid_on": "2026-06-01", "source": "x"}
+        for number, terms in enumerate([{"term": "reserved", "months": 1, "gpus": 16, "upfront_per_gpu": "100 USD"},
+                                        {"term": "spot", "interruptions_per_node_day": 6, "wait": "20 min"},
+                                        {"term": "block", "egress_price": "0.09 USD/GB"},
+                                        {"term": "on_demand", "rented_in": 8}]):
+            (self.folder / "offer.json").write_text(json.dumps({**common, **terms}))
+            row = self.search(f"{SMALL} --gpus 4 --offers offer.json -o {number}.json")["recommendation"]
+            run = json.loads(self.stepcast(f"predict {number}.json --json").stdout)["run"]
+            self.assertAlmostEqual(run["rent_usd"] / row["cost_usd"], 1, places=5, msg=terms)
+            self.assertAlmostEqual(run["time_s"] / row["run_time_s"], 1, places=5, msg=terms)
+            if number == 0:
+                self.assertAlmostEqual(row["cost_usd"], 16 * (730 * 2 + 100))
 
-    def test_a_commitment_is_searched_in_full_although_it_is_behind(self) -> None:
-        offers = self.offers([*THREE[:2], "h200,dgx-h200,reserved,9,72,64"])
-        plans = self.search(SMALL + " --deadline 6h" + offers)["plans"]
-        self.assertEqual([plan["searched_in_full"] for plan in plans if plan["offer"] == "h200"], [True])
+    def test_a_run_pays_for_its_setup_and_the_least_rental(self) -> None:
+        line = "--model llama3.2-1b --tokens 1e8 --global-batch-size 128 --topology dgx-h100 --price 3 --deadline 1d --gpus "
+        bare, set_up, usual = (self.search(line + flags)["recommendation"] for flags in (
+            "16 --setup-time 0 --min-rental 0", "16 --setup-time 20min --min-rental 0", "16"))
+        self.assertAlmostEqual(set_up["run_time_s"] - bare["run_time_s"], 1200, places=3)
+        self.assertAlmostEqual(set_up["cost_usd"] - bare["cost_usd"], 16 * 3 / 3, places=3)
+        self.assertEqual((usual["setup_s"], usual["cost_usd"]), (1800, 16 * 3))
+        self.assertIn("such as", self.stepcast(f"search {line}8 --setup-time 5", 2).stderr)
 
-    def test_saving_a_choice_warns_of_the_terms_that_it_loses(self) -> None:
-        for row, warns in (THREE[1], False), ("h100,dgx-h100,reserved,2,720,64", True):
-            run = self.stepcast(f"search {SMALL} --gpus 8 -o {warns}.json" + self.offers([row]))
-            self.assertEqual("omits this offer's commitment" in run.stderr, warns)
+    def test_whole_nodes_and_trays_are_billed(self) -> None:
+        line = "--model llama3.2-1b --tokens 1e10 --global-batch-size 48 --deadline 9d"
+        for cluster, gpus, paid in ("h100", 6, 6), ("h100", 12, 16), ("gb200", 2, 4):
+            self.assertEqual(self.search(f"{line} --topology {cluster} --gpus {gpus}")["recommendation"]["paid_gpus"], paid)
+
+    def test_a_reader_can_recompute_the_ranking(self) -> None:
+        for question in SMALL + " --deadline 2d", "--model llama3-8b --tokens 1T --deadline 90d":
+            rows = [row for row in self.search(question + " --topologies h100")["plans"] if row["meets_limits"]]
+            scores = [row["budget_for_usd"] + row["days"] * max(24, row["budget_for_usd"] / 1000) for row in rows]
+            self.assertEqual(scores, sorted(scores))
+            for row, score in zip(rows, scores):
+                self.assertAlmostEqual(row["score_usd"] / score, 1, places=6)
+
+    def test_hours_are_not_traded_for_cents(self) -> None:
+        line = "--model llama3.2-1b --tokens 1B --topology rtx4090-8 --deadline 9d"
+        usual, cheapest = (self.search(line + flags)["recommendation"] for flags in ("", " --value-per-day 0"))
+        self.assertLess(usual["days"], cheapest["days"] / 2)
+        self.assertLess(usual["cost_usd"] - cheapest["cost_usd"], 24 * (cheapest["days"] - usual["days"]))
+
+    def test_a_size_that_is_not_rented_is_named(self) -> None:
+        line = "--model llama3.2-1b --tokens 100B --deadline 2d"
+        left_out = {cluster["topology"]: cluster for cluster in self.search(line)["left_out"]}
+        self.assertEqual([left_out["a100-40g-8x200"][key] for key in ("reason", "rented_up_to")], ["too_few_rented", 8])
+        self.assertIn("Not rented in larger numbers", self.stepcast(f"search {line}").stdout)
+        self.assertIn("up to 8 GPUs", " ".join(self.search(line + " --topologies a100-40g-8x200")["cautions"]))
+
+    def test_a_gpu_without_bf16_is_compared_and_saved_in_fp16(self) -> None:
+        answer = self.search(LORA + " --gpus 1 --topologies h100,v100 --price 9,0.01 --value-per-day 0 -o best.json")
+        self.assertEqual([row.get("settings") for row in answer["plans"]], [["training.precision=fp16"], None])
+        step = json.loads(self.stepcast("predict best.json --json").stdout)
+        self.assertAlmostEqual(step["expected_step_time_s"], answer["recommendation"]["expected_step_time_s"])
+
+    def test_padding_is_removed_or_named_first(self) -> None:
+        line = "--model qwen3-0.6b --lora --samples 500k --mean-length 200 --topology h100 --gpus 1 --deadline 9d"
+        self.assertIn("training.batching=padding_free", self.search(line)["recommendation"]["settings"])
+        padded = self.search(line + " --set training.batching=padded")
+        self.assertNotIn("settings", padded["recommendation"])
+        self.assertIn("training.batching=padding_free", padded["savings"][0])
+
+    def test_weak_grounds_stand_beside_the_winner(self) -> None:
+        line = "--model qwen3-0.6b --lora --samples 640 --global-batch-size 64 --topologies mi300x --gpus 1"
+        self.assertEqual([ground["code"] for ground in self.search(line)["weak_grounds"]], ["unfitted_gpu", "few_steps"])
+        self.assertEqual(self.stepcast(f"search {line}").stdout.split("\n\n")[0].count("Warning: "), 2)
 
     def test_an_answer_without_a_choice_says_how_it_ranks_and_what_it_left_out(self) -> None:
         text = self.stepcast(f"search {SMALL} --gpus 8,128 --deadline 1h" + self.offers([THREE[1]]), 4).stdout
@@ -189,11 +235,11 @@ class Buying(unittest.TestCase):
         closest = self.search(LORA + " --deadline 1h" + self.offers(["few,dgx-h100,on_demand,3,,1"]), 4)["closest"]
         self.assertEqual(closest["reason"], "misses the deadline, limited by the GPUs on offer")
 
-    def test_without_a_cluster_the_current_gpus_are_compared(self) -> None:
+    def test_without_a_cluster_the_catalog_is_compared(self) -> None:
         answer = self.search(LORA + " --deadline 2026-06-03 --today 2026-06-01")
         self.assertEqual(answer["deadline_days"], 2)
-        self.assertLessEqual({"dgx-h100", "dgx-b200", "mi355x-8x400", "rtx4090-1"},
-                             {plan["topology"] for plan in answer["plans"]})
+        self.assertLessEqual({"dgx-h100", "dgx-b200", "mi355x-8x400", "rtx4090-8"},
+                             {cluster["topology"] for cluster in answer["plans"] + answer["left_out"]})
 
     def test_the_default_batch_follows_the_tokens(self) -> None:
         # 0.58 x (1e10)^0.571 = 297,000 tokens are 73 sequences of 4,096.

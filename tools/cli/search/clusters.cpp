@@ -143,18 +143,6 @@ bool is_of_vendor(const Topology& topology, const std::string& vendor) {
   return vendor.empty() || vendor_of(topology.device) == vendor;
 }
 
-/// Returns the overrides that turn the changes `usual` into `other`, apart from the topology.
-Changes differences(const Changes& usual, const Changes& other) {
-  Changes changes;
-  for (const std::string& change : usual)
-    if (const std::string path = change.substr(0, change.find('=')); !value_set(other, path))
-      changes.push_back(path + "=null");
-  for (const std::string& change : other)
-    if (std::ranges::count(usual, change) == 0 && !change.starts_with("topology="))
-      changes.push_back(change);
-  return changes;
-}
-
 /// The compared topologies by whether their GPUs have bf16, on which some defaults depend.
 struct ComparedTopologies {
   std::vector<std::string> with_bf16, without_bf16;
@@ -236,12 +224,18 @@ void require_run_length(const OfferQuestion& question, const ScenarioArguments& 
                 "or --rl-steps 500; to find a plan for one cluster, give --topology and --gpus");
 }
 
-/// Gives `question` its scenario, offers and limits, and returns its workload. Unless
+/// The workload of a comparison, and its variant for OfferQuestion::fp16_topologies.
+struct Workloads {
+  Workload usual;
+  std::optional<Workload> fp16 = {};
+};
+
+/// Gives `question` its scenario, offers and limits, and returns its workloads. Unless
 /// `names_cluster` is set, a scenario's own cluster does not keep others from being compared. The
 /// question's catalog refers to `listings`.
-Workload complete_question(OfferQuestion& question, const SearchArguments& arguments,
-                           bool names_cluster, std::vector<Listing>& listings,
-                           const Library& library) {
+Workloads complete_question(OfferQuestion& question, const SearchArguments& arguments,
+                            bool names_cluster, std::vector<Listing>& listings,
+                            const Library& library) {
   ScenarioArguments scenario = arguments.scenario;
   choose_limits(question, arguments, scenario.leaves_open("num_gpus"));
   const Changes rental = rental_settings(arguments);
@@ -268,15 +262,6 @@ Workload complete_question(OfferQuestion& question, const SearchArguments& argum
   ScenarioSource source =
       (question.keeps_topology ? scenario : scenario.with_default_topology(topologies.usual()))
           .source(library, gpus);
-  if (!topologies.with_bf16.empty() && !topologies.without_bf16.empty() &&
-      scenario.leaves_open("training.precision")) {
-    const ScenarioArguments older =
-        scenario.quietly().with_default_topology(topologies.without_bf16.front());
-    const Changes settings = differences(source.changes, older.source(library, gpus).changes);
-    for (const std::string& topology : topologies.without_bf16)
-      question.settings[topology] = settings;
-  }
-  source.changes.insert(source.changes.end(), rental.begin(), rental.end());
   for (std::string& warning : warnings) source.notes.warn(std::move(warning));
   for (const std::string& change : source.changes)
     if (!question.keeps_topology && change.starts_with("topology."))
@@ -286,15 +271,26 @@ Workload complete_question(OfferQuestion& question, const SearchArguments& argum
               ": the compared clusters would ignore it; use --topology, or compare topology files");
   if (question.limits.is_assumed)
     assume_aloud(source, std::string("assuming --deadline ") + assumed_deadline(question.limits));
-  Workload workload(std::move(source), library);
-  if (gpus > 0 && scenario.name().empty()) workload = workload.loadable_on(gpus);
-  question.scenario = workload.source().as_argument(library);
-  if (question.keeps_topology) question.offers = {own_offer(workload.trainer(1))};
+  const auto workload_of = [&](ScenarioSource of_defaults) {
+    const Workload workload = Workload(std::move(of_defaults), library).with(rental);
+    return gpus > 0 && scenario.name().empty() ? workload.loadable_on(gpus) : workload;
+  };
+  Workloads workloads{.usual = workload_of(std::move(source))};
+  question.scenario = workloads.usual.source().as_argument(library);
+  if (!topologies.with_bf16.empty() && !topologies.without_bf16.empty() &&
+      scenario.leaves_open("training.precision")) {
+    workloads.fp16 = workload_of(scenario.quietly()
+                                     .with_default_topology(topologies.without_bf16.front())
+                                     .source(library, gpus));
+    question.fp16_topologies = topologies.without_bf16;
+    question.fp16_scenario = workloads.fp16->source().as_argument(library);
+  }
+  if (question.keeps_topology) question.offers = {own_offer(workloads.usual.trainer(1))};
   if (!question.offers.empty() && std::ranges::none_of(question.offers, &Offer::has_price))
     throw Error(ErrorKind::kInput,
                 "topology \"" + question.offers.front().topology +
                     "\" has no price_per_gpu_hour; give one with --price or --offers");
-  return workload;
+  return workloads;
 }
 
 OfferComparison compare_aloud(const Workload& workload, OfferQuestion question,
@@ -319,10 +315,12 @@ bool has_further_terms(const Offer& offer, const Bill& bill, std::int64_t gpus) 
 
 /// Returns the workload with the cluster, the plan, the price and the terms of `choice`, so that
 /// `predict` gives it the same bill.
-Workload job_of_choice(const Workload& workload, const OfferQuestion& question,
+Workload job_of_choice(const Workloads& workloads, const OfferQuestion& question,
                        const OfferComparison& comparison, const PricedPlan& choice) {
   const ClusterAnswer& answer = comparison.answers[choice.answer];
   const Offer offer = offer_as_billed(comparison, choice.offer, answer);
+  const Workload& workload =
+      workloads.fp16 && question.uses_fp16_on(offer.topology) ? *workloads.fp16 : workloads.usual;
   Changes changes = workload.changes_to(answer);
   if (!question.keeps_topology) changes.push_back("topology=" + offer.topology);
   if (!offer.file.empty())
@@ -344,8 +342,9 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   const auto today = date_of(arguments);
   OfferQuestion question = arguments.offer_question();
   std::vector<Listing> listings;
-  const Workload workload =
+  const Workloads workloads =
       complete_question(question, arguments, names_cluster, listings, library);
+  const Workload& workload = workloads.usual;
   const LaunchOptions launch = arguments.launch_options(workload, 1);
   OfferComparison comparison = compare_aloud(workload, question, options);
   comparison.warnings = workload.source().notes.warnings();
@@ -360,7 +359,7 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
   if (!arguments.page.empty()) write_output(arguments.page, offers_page(comparison, today));
   if (!arguments.csv.empty()) write_output(arguments.csv, offers_csv(comparison));
   if (first)
-    arguments.write_selected(job_of_choice(workload, question, comparison, comparison.plans[row]),
+    arguments.write_selected(job_of_choice(workloads, question, comparison, comparison.plans[row]),
                              launch);
   // A deadline that was only assumed is no reason to fail.
   const bool is_met = std::ranges::any_of(comparison.plans, [&](const PricedPlan& plan) {
