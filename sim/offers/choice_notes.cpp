@@ -105,7 +105,7 @@ std::string value_of_time_text(const OfferComparison& comparison) {
   });
   const std::string hourly = number_text(kLeastValuePerDay.value() / 24) + " USD per hour";
   if (!has_large_bill) return hourly;
-  return number_text(100 * kValuePerDayShare) + " % per day or at least " + hourly;
+  return number_text(100 * kValuePerDayShare) + " % per day (at least " + hourly + ")";
 }
 
 }  // namespace
@@ -148,26 +148,25 @@ RowNote worth_a_quote(const OfferComparison& comparison) {
 }
 
 std::string ranking_title(const OfferComparison& comparison) {
-  if (!comparison.limits.ranks_by_time()) return "with time";
+  if (!comparison.limits.ranks_by_time()) return "score";
   return "USD x " + unit_of_run(comparison.first()->bill.run.time).name;
 }
 
 std::string ranking_text(const OfferComparison& comparison) {
   const std::string confidence = number_text(100 * comparison.limits.confidence, 4) + " %";
-  if (!comparison.first()->meets_limits())
+  if (const PricedPlan& first = *comparison.first(); !first.meets_limits())
     return "The rows are ranked by how close they come to the limits, with a probability of " +
-           confidence + "." +
-           (comparison.first()->overspending > 1
-                ? " Waiting counts as " + value_of_time_text(comparison) + "."
-                : "");
+           confidence + ". " +
+           (first.lateness > 1 ? "Twice the cost must make a late run 15 % faster."
+                               : "Waiting counts as " + value_of_time_text(comparison) + ".");
   const bool has_few = std::ranges::any_of(comparison.plans, [&](const PricedPlan& plan) {
     return plan.meets_limits() && has_few_runs(comparison, plan);
   });
   const std::string rule = comparison.limits.ranks_by_time()
-                               ? "multiplied by the time"
-                               : "plus " + value_of_time_text(comparison);
+                               ? "The least product of that and the time wins."
+                               : "The score adds " + value_of_time_text(comparison) + ".";
   return std::string("3 in 4 runs cost less than \"budget for\"") +
-         (has_few ? " (9 in 10 with \"few runs\")" : "") + ". That, " + rule + ", ranks the rows.";
+         (has_few ? " (9 in 10 with \"few runs\")" : "") + ". " + rule;
 }
 
 std::string rental_text(const OfferComparison& comparison) {
@@ -194,7 +193,7 @@ std::string left_out_text(const OfferComparison& comparison) {
   for (std::size_t i = 1; i < std::min(gpus.size(), kMostNames); ++i) names += ", " + gpus[i];
   if (gpus.size() > kMostNames)
     names += " and " + counted(std::ssize(gpus) - std::int64_t{kMostNames}, "other GPU");
-  return "Not rented in larger numbers, and so left out: " + names + ".";
+  return "Left out: clusters of " + names + ", since providers rent only single machines of them.";
 }
 
 std::string remarks_on(const OfferComparison& comparison, const PricedPlan& plan,

@@ -26,7 +26,7 @@ std::vector<RowNote> alternative_lines(const OfferComparison& comparison);
 /// text is empty if there is none.
 RowNote worth_a_quote(const OfferComparison& comparison);
 
-/// Returns the name of the figure that ranks the rows, such as "with time" or "USD x h".
+/// Returns the name of the figure that ranks the rows, such as "score" or "USD x h".
 std::string ranking_title(const OfferComparison& comparison);
 /// States the rule by which the rows are ranked.
 std::string ranking_text(const OfferComparison& comparison);

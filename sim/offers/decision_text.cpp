@@ -79,8 +79,9 @@ std::string bought_text(const OfferComparison& comparison) {
   return " With a probability of " + number_text(100 * comparison.limits.confidence, 4) +
          " %, the budget buys about " + number_text(100 * share, 2) + " % of the run" +
          (comparison.run.tokens > 0
-              ? ", or " + count_text(share * comparison.run.tokens) + " tokens."
-              : ".");
+              ? ", or " + count_text(share * comparison.run.tokens) + " tokens,"
+              : "") +
+         " on " + choice_name(comparison, *least) + ".";
 }
 
 /// Lists the offers that lost by their doubts alone, with what would settle each.
@@ -299,10 +300,16 @@ std::vector<std::string> cautions_on_first(const OfferComparison& comparison, Da
   const PricedPlan* const first = comparison.first();
   Lines lines = weak_ground_lines(comparison);
   if (!first) return lines;
+  if (const Seconds setup = first->bill.run.setup;
+      comparison.limits.deadline && setup >= *comparison.limits.deadline)
+    lines.push_back("The setup alone takes " + duration_text(setup) +
+                    ", which misses the deadline.");
   if (const Report& report = report_of(comparison, *first); report.fit != Fit::kFits)
     lines.emplace_back(
         "Memory is tight in row 1; run a few steps before you commit, or raise "
         "--headroom.");
+  if (comparison.answers[first->answer].best->plan.replicas.offload != Offload::kNone)
+    lines.emplace_back("Row 1 offloads to host memory; check how much the provider's machine has.");
   if (const double used = first->bill.run.time.value() / (3600 * first->bill.paid_hours);
       comparison.offers[first->offer].min_hours > 0 && used < 0.5)
     lines.push_back("The run uses " + percent_of(used) +

@@ -71,7 +71,7 @@ class OffersAnswer {
     std::string text = rental_text(comparison_);
     if (text.empty() || comparison_.run.setup) return text;
     text.pop_back();
-    return text + " (assumed; --setup-time, --min-rental).";
+    return text + " (assumed; set --setup-time and --min-rental).";
   }
 
   Table choice_table() const {

@@ -325,17 +325,19 @@ class SheetReader {
                              (counts_nodes ? "nodes" : "GPUs") +
                              ", all of which are paid; for a limit, use a column \"max_gpus\"");
     }
-    if (instance > 1 && price.row.field("rented_in").empty())
-      offer.numbers["rented_in"] = static_cast<double>(instance);
+    const std::int64_t unit = instance == 0 && is_per_instance ? node_size(price) : instance;
+    if (unit > 1 && price.row.field("rented_in").empty())
+      offer.numbers["rented_in"] = static_cast<double>(unit);
     // Instances that are a part of a node have no fast network between them.
     const bool is_part =
         instance > 0 && instance < price.gpu.node_gpus && price.gpu.node_gpus <= kMostInstanceGpus;
     if (is_part && !offer.numbers.contains("gpus") && !offer.numbers.contains("max_gpus") &&
         price.row.field("max_gpus").empty()) {
       offer.numbers["max_gpus"] = static_cast<double>(instance);
-      state(price.row,
-            "an instance that is smaller than a node is taken to run a job alone; a column "
-            "\"max_gpus\" changes that");
+      state(
+          price.row,
+          "a job is taken to use only one of the instances that are smaller than a node; a column "
+          "\"max_gpus\" changes that");
     }
     return gpus > 0 ? gpus : instance;
   }

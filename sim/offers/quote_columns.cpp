@@ -136,6 +136,11 @@ class ColumnReader {
     if (is_price()) return ColumnRole::kPrice;
     if (has("currency") || is_listed(column_.name, "unit units uom per *_unit *_basis unit_of_*"))
       return ColumnRole::kPriceUnit;
+    if (has("billing billed charged") && any_cell([](const std::string& cell) {
+          const PriceUnit unit = read_price_unit(quote_words(cell));
+          return unit.basis != PriceBasis::kUnstated && unit.rest.empty();
+        }))
+      return ColumnRole::kPriceUnit;
     if (is_term()) return ColumnRole::kTerm;
     if (gpu_cells() > 0) return ColumnRole::kProduct;
     if (has(kRemarkWords)) return ColumnRole::kRemark;
@@ -224,6 +229,11 @@ class ColumnReader {
           return lower_case(cell).ends_with('x') && read_count(cell);
         }))
       return ColumnRole::kInstanceSize;
+    if (has("max maximum available") && any_cell([](const std::string& cell) {
+          const QuotedCount count = read_count(cell).value_or(QuotedCount{});
+          return count.counts_gpus || count.counts_nodes;
+        }))
+      return ColumnRole::kCount;
     const bool has_counts = any_cell([](const std::string& cell) {
       return read_count(cell).value_or(QuotedCount{}).number > 0;
     });

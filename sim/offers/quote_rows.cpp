@@ -197,6 +197,14 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu) {
       size.cell = cell;
       continue;
     }
+    if (size.count.bound == CountBound::kAtLeast && count.bound == CountBound::kAtMost) {
+      // A minimum of several nodes becomes the size, which is within the limit.
+      if (size.count.number <= (size.count.counts_nodes ? 1 : gpu.node_gpus)) {
+        size.count = count;
+        size.cell = cell;
+      }
+      continue;
+    }
     // Two counts are those of nodes and of GPUs, either in a node or in all.
     if (count.counts_gpus == size.count.counts_gpus)
       throw row.error(cell,

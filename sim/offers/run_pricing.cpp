@@ -172,10 +172,13 @@ double cautious_objective(const OfferComparison& comparison, const PricedPlan& p
 
 RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan) {
   if (!plan.refused.empty()) return {};
-  RankingKey key{.lateness = std::max(plan.lateness, 1.0),
+  RankingKey key{.lateness = 1,
                  .lacks_utilization = plan.lacks_utilization,
                  .objective = cautious_objective(comparison, plan),
                  .seconds = plan.bill.run.time.value()};
+  // Twice the money must make a late run about kClearSpeedup times as fast, since 2^0.2 = 1.15.
+  if (plan.lateness > 1)
+    key.lateness += plan.lateness * exponential(0.2 * natural_log(1 + plan.bill.money.value()));
   // Without the days, the closest choice to a budget would be the fewest GPUs, for years.
   if (plan.overspending > 1)
     key.overspending =

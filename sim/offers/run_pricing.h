@@ -13,7 +13,8 @@ namespace stepcast {
 /// Orders choices: by the deadline, then by the budget, and those that meet both by their
 /// objective. The default value is that of a choice without a plan.
 struct RankingKey {
-  double lateness = std::numeric_limits<double>::infinity();  ///< 1 if the deadline is met
+  double lateness = std::numeric_limits<double>::infinity();  ///< 1 if the deadline is met;
+                                                              ///< otherwise it counts the cost, too
   double overspending = 1;         ///< 1 if the budget is met; otherwise it counts the days, too
   bool lacks_utilization = false;  ///< It is a purchase, and the user has not said how busy.
   double objective = 0;            ///< cautious_objective()

@@ -35,6 +35,28 @@ std::string scenario_named_after(const std::string& model) {
   return text + R"(, "model": null, "topology": null, "stack": null})";
 }
 
+/// Removes the rent and the terms of a scenario whose changes give it another GPU, and says so.
+void drop_rent_of_other_gpu(ScenarioSource& source, const Library& library, Notes& notes) {
+  if (!value_set(source.changes, "topology")) return;
+  const JsonValue root =
+      open_own_or_named(source.scenario, library, &Library::scenario_file).root();
+  const auto prices = root.member("prices");
+  if (!prices || !root.member("topology") || value_set(source.changes, "prices")) return;
+  Changes dropped;
+  for (const std::string key : {"price_per_gpu_hour", "terms"})
+    if (prices->member(key) && !value_set(source.changes, "prices." + key))
+      dropped.push_back("prices." + key + "=null");
+  if (dropped.empty()) return;
+  const auto gpu_of = [&](const ScenarioSource& of) {
+    return load_topology(topology_argument(of, library), library).device.name;
+  };
+  const std::string quoted = gpu_of({source.scenario, {}});
+  if (quoted == gpu_of(source)) return;
+  source.changes.insert(source.changes.end(), dropped.begin(), dropped.end());
+  notes.warn("left out: the scenario's rent and terms, which are those of " + quoted +
+             "; --price gives a rent");
+}
+
 ScenarioSource source_without_runs(const Question& question, const Library& library, Notes& notes) {
   const Changes flags = spelled_out(question.flags), sets = spelled_out(question.sets);
   Changes given = flags;
@@ -59,6 +81,7 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
   ScenarioSource source = question.scenario.empty()
                               ? ScenarioSource{scenario_named_after(*model), std::move(all)}
                               : changed_source(question.scenario, library, std::move(all));
+  if (!question.scenario.empty()) drop_rent_of_other_gpu(source, library, notes);
   source.checkpoint = files.checkpoint;
   source.data_set = files.data_set;
   return source;

@@ -12,6 +12,7 @@
 #include "sim/base/text/shown_unit.h"
 #include "sim/report/owned_cost.h"
 #include "sim/report/training_cost.h"
+#include "sim/run/offer.h"
 #include "sim/topology/prices.h"
 
 namespace stepcast {
@@ -59,6 +60,27 @@ void add_speed_line(Document& document, const Report& report) {
   if (!text.empty()) document.line("speed", text);
 }
 
+namespace {
+
+/// Says what a run's time and cost include besides its steps at the hourly price.
+std::string rental_remarks(const Scenario& scenario, const WholeRun& run) {
+  std::string text;
+  if (run.setup > Seconds(0)) text += "; with " + duration_text(run.setup) + " of setup";
+  Seconds least = scenario.run.min_rental.value_or(Seconds(0));
+  if (const Offer* const terms = scenario.rental_terms.get()) {
+    least = std::max(least, Seconds(3600 * terms->min_hours));
+    if (terms->term == Term::kSpot) text += "; spot";
+    if (terms->has_fixed_size)
+      text += "; pays " + counted(terms->max_gpus, "GPU");
+    else if (scenario.num_gpus % terms->rented_in != 0)
+      text += "; pays multiples of " + counted(terms->rented_in, "GPU");
+  }
+  if (least > run.time) text += "; pays " + duration_text(least);
+  return text;
+}
+
+}  // namespace
+
 void add_run_line(Document& document, const Scenario& scenario, const Report& report) {
   if (!report.run && report.facts->tokens == 0) return;
   const TrainingCost cost = training_cost(scenario, report);
@@ -72,6 +94,7 @@ void add_run_line(Document& document, const Scenario& scenario, const Report& re
                     mean_rent(scenario.topology, scenario.num_gpus).value());
   if (cost.rent > Dollars(0) && report.idle_gpus > 0)
     text += ", with " + counted(report.idle_gpus, "idle GPU");
+  if (report.run) text += rental_remarks(scenario, *report.run);
   if (const auto owned = owned_cost(scenario, report))
     text += " and " + money_text(money_of_training(scenario, report)) +
             printed(" as owned, at %.2f USD per GPU hour", owned->per_gpu_hour.value());

@@ -214,7 +214,7 @@ TEST(CompareOffers, EachClusterHasItsOwnBestPlan) {
   }
   const std::string text =
       to_text(offers_document(comparison, *parse_date("2026-12-01"), Detail::kVerbose));
-  EXPECT_EQ(text.find("per day"), std::string::npos) << text;
+  EXPECT_EQ(text.find("USD per day"), std::string::npos) << text;
   EXPECT_NE(text.find("even at"), std::string::npos) << text;
 }
 

@@ -137,6 +137,21 @@ class Buying(unittest.TestCase):
             self.assertAlmostEqual(run["time_s"] / row["run_time_s"], 1, places=5, msg=terms)
             if number == 0:
                 self.assertAlmostEqual(row["cost_usd"], 16 * (730 * 2 + 100))
+        self.assertIn("pays 30.4 days", " ".join(self.stepcast("predict 0.json").stdout.split()))
+        moved = self.stepcast("predict 0.json --topology h200")
+        self.assertIn("left out: the scenario's rent", moved.stderr)
+        self.assertNotRegex(moved.stdout, "2.00 USD|pays")
+
+    def test_a_sheet_bills_whole_instances_and_keeps_its_limit(self) -> None:
+        (self.folder / "sheet.csv").write_text("GPU,Rate,Billing,Max. available\np5.48xlarge,40,per node per hour,16 GPUs\n")
+        rows = self.search(f"{SMALL} --offers sheet.csv --gpus 4,32")["plans"]
+        self.assertEqual([rows[0]["paid_gpus"], rows[0]["price_per_gpu_hour_usd"]], [8, 5])
+        self.assertEqual(rows[1]["refused"], "has 16 GPUs at most")
+
+    def test_an_impossible_deadline_buys_no_useless_gpus(self) -> None:
+        answer = self.search(SMALL + " --topology h100 --deadline 1h --setup-time 2h", 4)
+        self.assertLessEqual(answer["closest"]["num_gpus"], 64)
+        self.assertIn("The setup alone takes 2 h", " ".join(answer["cautions"]))
 
     def test_a_run_pays_for_its_setup_and_the_least_rental(self) -> None:
         line = "--model llama3.2-1b --tokens 1e8 --global-batch-size 128 --topology dgx-h100 --price 3 --deadline 1d --gpus "
@@ -170,7 +185,7 @@ class Buying(unittest.TestCase):
         line = "--model llama3.2-1b --tokens 100B --deadline 2d"
         left_out = {cluster["topology"]: cluster for cluster in self.search(line)["left_out"]}
         self.assertEqual([left_out["a100-40g-8x200"][key] for key in ("reason", "rented_up_to")], ["too_few_rented", 8])
-        self.assertIn("Not rented in larger numbers", self.stepcast(f"search {line}").stdout)
+        self.assertIn("Left out: clusters of", self.stepcast(f"search {line}").stdout)
         self.assertIn("up to 8 GPUs", " ".join(self.search(line + " --topologies a100-40g-8x200")["cautions"]))
 
     def test_a_gpu_without_bf16_is_compared_and_saved_in_fp16(self) -> None:
