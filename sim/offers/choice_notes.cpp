@@ -162,9 +162,11 @@ std::string ranking_text(const OfferComparison& comparison) {
   const bool has_few = std::ranges::any_of(comparison.plans, [&](const PricedPlan& plan) {
     return plan.meets_limits() && has_few_runs(comparison, plan);
   });
-  const std::string rule = comparison.limits.ranks_by_time()
-                               ? "The least product of that and the time wins."
-                               : "The score adds " + value_of_time_text(comparison) + ".";
+  const std::string rule =
+      "\"" + ranking_title(comparison) + "\" ranks the rows: that " +
+      (comparison.limits.ranks_by_time() ? "times the duration"
+                                         : "plus " + value_of_time_text(comparison)) +
+      ".";
   return std::string("3 in 4 runs cost less than \"budget for\"") +
          (has_few ? " (9 in 10 with \"few runs\")" : "") + ". " + rule;
 }

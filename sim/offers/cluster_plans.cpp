@@ -3,10 +3,10 @@
 #include <functional>
 
 #include "sim/base/plain_text.h"
-#include "sim/offers/step_floors.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"
 #include "sim/search/least_effort.h"
+#include "sim/search/step_floors.h"
 
 namespace stepcast {
 

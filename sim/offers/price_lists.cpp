@@ -309,10 +309,12 @@ class SheetReader {
     const bool is_one_node = !counts_nodes && price.fits_one_node(gpus);
     const bool is_committed = offer.numbers.contains("months");
     std::int64_t instance = price.size.instance_gpus;
+    std::int64_t least =
+        price.size.least.number * (price.size.least.counts_nodes ? node_size(price) : 1);
     if (gpus > 0 && count.bound == CountBound::kAtMost) {
       offer.numbers["max_gpus"] = static_cast<double>(gpus);
     } else if (gpus > 0 && count.bound == CountBound::kAtLeast && is_one_node) {
-      if (gpus > 1) state(price.row, "a minimum of one node or less is ignored");
+      least = gpus;
     } else if (gpus > 0 && !is_plain && is_one_node && (is_per_instance || !is_committed)) {
       instance = gpus;
       state(price.row,
@@ -325,7 +327,13 @@ class SheetReader {
                              (counts_nodes ? "nodes" : "GPUs") +
                              ", all of which are paid; for a limit, use a column \"max_gpus\"");
     }
-    const std::int64_t unit = instance == 0 && is_per_instance ? node_size(price) : instance;
+    std::int64_t unit = instance == 0 && is_per_instance ? node_size(price) : instance;
+    if (least > std::max<std::int64_t>(unit, 1)) {
+      unit = least;
+      state(price.row,
+            "GPUs are taken to be billed in multiples of the minimum; a column \"rented_in\" "
+            "changes that");
+    }
     if (unit > 1 && price.row.field("rented_in").empty())
       offer.numbers["rented_in"] = static_cast<double>(unit);
     // Instances that are a part of a node have no fast network between them.

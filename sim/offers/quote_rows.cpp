@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <utility>
 
 #include "sim/base/plain_text.h"
 #include "sim/base/text/file_extension.h"
@@ -198,11 +199,8 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu) {
       continue;
     }
     if (size.count.bound == CountBound::kAtLeast && count.bound == CountBound::kAtMost) {
-      // A minimum of several nodes becomes the size, which is within the limit.
-      if (size.count.number <= (size.count.counts_nodes ? 1 : gpu.node_gpus)) {
-        size.count = count;
-        size.cell = cell;
-      }
+      size.least = std::exchange(size.count, count);
+      size.cell = cell;
       continue;
     }
     // Two counts are those of nodes and of GPUs, either in a node or in all.

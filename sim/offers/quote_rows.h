@@ -55,6 +55,7 @@ struct QuotedSize {
   std::int64_t instance_gpus = 0;  ///< 0: not stated
   QuoteCell cell = {};             ///< the source of `count`
   QuotedCount count = {};          ///< of GPUs or nodes
+  QuotedCount least = {};          ///< a minimum, if `count` is a limit beside it
 };
 
 /// Throws Error(kInput) for a size that cannot be read.

@@ -18,10 +18,8 @@ constexpr double kMuchExposedShare = 0.3;
 constexpr double kFewOptimizerSteps = 20;
 
 std::string unfitted_gpu_text(const Scenario& scenario, const Report& report) {
-  // A capture has the user's own kernels, and a run of the user's replaces the fit.
-  if (report.facts->is_captured ||
-      (report.evidence.nearest_is_own && report.evidence.has_near_run()))
-    return "";
+  // A run of the user's replaces the fit.
+  if (report.evidence.nearest_is_own && report.evidence.has_near_run()) return "";
   for (std::uint32_t number = 0; number < report.devices.size(); ++number) {
     const Device& device = device_of(scenario, number);
     const std::vector<std::string>& fitted = stack_on(scenario, number).fitted_generations;
@@ -34,7 +32,7 @@ std::string unfitted_gpu_text(const Scenario& scenario, const Report& report) {
 }
 
 /// Returns the labels under which a report lists the waits for gradients and sharded weights.
-std::set<std::string> data_parallel_labels(const Model& model) {
+std::set<std::string> data_parallel_labels() {
   std::set<std::string> labels;
   for (const ChannelRow& channel : first_channels())
     if (channel.report_key == "data") labels.insert(channel.report_line);
@@ -43,14 +41,14 @@ std::set<std::string> data_parallel_labels(const Model& model) {
   hybrid.dp = 4;
   hybrid.zero_stage = 3;
   hybrid.replicas.shard_group = 2;
-  for (const GroupRow& group : groups_of(model, hybrid, {}))
+  for (const GroupRow& group : groups_of(Model{}, hybrid, {}))
     if (group.report_key == "shards") labels.insert(group.report_line);
   return labels;
 }
 
-std::string exposed_gradients_text(const Scenario& scenario, const Report& report) {
+std::string exposed_gradients_text(const Report& report) {
   if (report.communication_share < kMuchExposedShare) return "";
-  const std::set<std::string> labels = data_parallel_labels(scenario.model);
+  const std::set<std::string> labels = data_parallel_labels();
   double share = 0;
   for (const Share& wait : report.idle)
     if (labels.contains(wait.name)) share += wait.time / report.step_time;
@@ -81,7 +79,7 @@ std::string partial_amd_node_text(const Scenario& scenario, const Report& report
 std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& report) {
   using enum WeakGround::Code;
   std::vector<WeakGround> grounds = {{kUnfittedGpu, unfitted_gpu_text(scenario, report)},
-                                     {kExposedGradients, exposed_gradients_text(scenario, report)},
+                                     {kExposedGradients, exposed_gradients_text(report)},
                                      {kFewSteps, few_steps_text(report)},
                                      {kPartialAmdNode, partial_amd_node_text(scenario, report)}};
   std::erase_if(grounds, [](const WeakGround& ground) { return ground.text.empty(); });

@@ -6,6 +6,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/offers/contenders.h"
 #include "sim/offers/run_pricing.h"
+#include "sim/offers/size_search.h"
 #include "sim/rl/rl_prediction.h"
 #include "sim/rl/rl_search.h"
 
@@ -71,24 +72,42 @@ class RlSizeSearch {
     return priced_plan(comparison_, offer, comparison_.answers.size() - 1);
   }
 
-  /// Keeps the best count, and the next one that was tried.
+  /// Doubles the GPUs while that clearly helps. Keeps the best count, and the next one that was
+  /// tried.
   void add_sizes(std::size_t offer) {
+    const Offer& terms = comparison_.offers[offer];
     std::optional<PricedPlan> best;
     for (std::int64_t gpus = 1;; gpus *= 2) {
       PricedPlan plan = priced(offer, gpus);
       const std::optional<Scenario>& scenario = comparison_.answers[plan.answer].scenario;
-      const bool is_last = !scenario || 2 * gpus > scenario->topology.num_gpus() ||
-                           !comparison_.offers[offer].has_price();
+      const bool is_last =
+          !scenario || 2 * gpus > scenario->topology.num_gpus() || !terms.has_price();
       if (!plan.refused.empty() && !best && !is_last) continue;
-      const bool improves =
-          !best || (plan.refused.empty() &&
-                    ranking_key(comparison_, plan) < ranking_key(comparison_, *best) &&
-                    plan.bill.run.time * kClearSpeedup < best->bill.run.time);
-      if (!improves && plan.refused.empty() && plan.meets_limits())
-        comparison_.plans.push_back(plan);
+      const bool improves = !best || (is_better(plan, *best) &&
+                                      plan.bill.run.time * kClearSpeedup < best->bill.run.time);
+      if (!improves && plan.meets_limits()) comparison_.plans.push_back(plan);
       if (improves) best = std::move(plan);
-      if (!improves || is_last) return comparison_.plans.push_back(std::move(*best));
+      if (!improves || is_last) return comparison_.plans.push_back(best_near(std::move(*best)));
     }
+  }
+
+  bool is_better(const PricedPlan& plan, const PricedPlan& other) const {
+    return ranking_key(comparison_, plan) < ranking_key(comparison_, other);
+  }
+
+  /// Returns the best of `doubled` and the counts between its half and its double.
+  PricedPlan best_near(PricedPlan doubled) {
+    if (!doubled.refused.empty()) return doubled;
+    const ClusterAnswer& known = comparison_.answers[doubled.answer];
+    const std::int64_t middle = known.num_gpus;
+    const Topology& topology = known.scenario->topology;
+    // The range is a copy, so it outlives `known`, which further answers move.
+    for (const std::int64_t gpus : gpu_counts(topology.node.installed_gpus(),
+                                              std::min(2 * middle - 1, topology.num_gpus()), 1))
+      if (2 * gpus > middle && gpus != middle)
+        if (PricedPlan plan = priced(doubled.offer, gpus); is_better(plan, doubled))
+          doubled = std::move(plan);
+    return doubled;
   }
 
   const OfferQuestion& question_;

@@ -218,13 +218,14 @@ class Recommendations(Answers):
     def check_sentences(self, text: str, rows: dict[str, dict[str, str]]) -> None:
         first = rows["1"]
         expected = amount(first["expected"])
-        for number, percent in re.findall(r"in row (\d+) (?:is expected to cost|takes [\d.]+ \w+, for) (\d+) %", text):
+        for number, percent in re.findall(r"in row (\d+) (?:is expected to cost|takes [^,]+, for) (\d+) %", text):
             self.assertAlmostEqual(int(percent), 100 * abs(amount(rows[number]["expected"]) / expected - 1), delta=0.51)
         for percent, cost in re.findall(rf"saves (\d+) %: .*? and ({AMOUNT}) USD", text):
             self.assertAlmostEqual(int(percent), 100 * (1 - amount(cost) / expected), delta=0.51)
         for number, price in re.findall(r"in row (\d+) wins below ([\d.]+)", text):
-            if "budget for" in first:
-                ratio = amount(first["budget for"]) / amount(rows[number]["budget for"])
+            if "score" in first:
+                own = amount(rows[number]["budget for"])
+                ratio = (amount(first["score"]) - (amount(rows[number]["score"]) - own)) / own
                 self.assertAlmostEqual(float(price) / (float(rows[number]["USD/GPU h"]) * ratio), 1, delta=0.015)
 
     def test_a_network_is_first_by_its_owned_cost_per_token(self) -> None:

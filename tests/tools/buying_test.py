@@ -86,7 +86,7 @@ class Buying(unittest.TestCase):
         self.assertEqual(answer["closest"]["reason"], "risks the deadline")
 
     def test_failures_lengthen_and_widen_the_range(self) -> None:
-        line = LORA + " --topology dgx-h100 --gpus 8 --deadline 9d --set run.restart=2h --set run.failures="
+        line = LORA + " --topology dgx-h100 --gpus 8 --deadline 9d --setup-time 0 --set run.restart=2h --set run.failures="
         calm, failing = (self.search(line + rate)["recommendation"] for rate in ("0", "4"))
         # A failure every 6 hours with restarts of 2 hours lengthens a run by exp(1/3) = 1.4.
         self.assertGreater(failing["days"], 1.39 * calm["days"])
@@ -94,7 +94,7 @@ class Buying(unittest.TestCase):
 
     def test_a_budget_alone_buys_speed(self) -> None:
         line = LORA + " --topology dgx-h100 --price 3"
-        cheapest = self.search(line + " --deadline 1y")["recommendation"]
+        cheapest = self.search(line + " --deadline 1y --value-per-day 0")["recommendation"]
         budget = 2 * cheapest["cost_high_usd"]
         fastest = self.search(f"{line} --budget {budget}")["recommendation"]
         self.assertLess(fastest["days"], cheapest["days"] / 2)
@@ -147,6 +147,8 @@ class Buying(unittest.TestCase):
         rows = self.search(f"{SMALL} --offers sheet.csv --gpus 4,32")["plans"]
         self.assertEqual([rows[0]["paid_gpus"], rows[0]["price_per_gpu_hour_usd"]], [8, 5])
         self.assertEqual(rows[1]["refused"], "has 16 GPUs at most")
+        (self.folder / "sheet.csv").write_text("GPU,Price,Min. order,Max. available\nGB200,5,72 GPUs,144 GPUs\n")
+        self.assertEqual(self.search(f"{SMALL} --offers sheet.csv --gpus 4")["recommendation"]["paid_gpus"], 72)
 
     def test_an_impossible_deadline_buys_no_useless_gpus(self) -> None:
         answer = self.search(SMALL + " --topology h100 --deadline 1h --setup-time 2h", 4)
@@ -227,7 +229,7 @@ class Buying(unittest.TestCase):
             self.assertIn(reason, next(plan for plan in found["plans"] if plan["offer"] == "own")["reason"])
 
     def test_an_impossible_question_says_what_the_deadline_needs_and_the_budget_buys(self) -> None:
-        line = SMALL + " --topology dgx-h100 --price 3 --deadline 12h"
+        line = SMALL + " --topology dgx-h100 --price 3 --deadline 12h --setup-time 0"
         needed = self.search(line)["recommendation"]
         answer = self.search(f"{line} --budget {needed['cost_high_usd'] / 10}", 4)
         self.assertEqual(answer["closest"]["cost_usd"], needed["cost_usd"])
@@ -235,12 +237,14 @@ class Buying(unittest.TestCase):
 
     def test_the_flags_of_a_saving_deliver_it(self) -> None:
         line = "--model qwen3-1.7b --lora --samples 200k --mean-length 300 --deadline 1d --topologies h100"
+        line += " --set training.batching=padded"
         answer = self.search(line)
         self.assertLessEqual({"Packing", "A smaller GPU"}, {text.split(" saves")[0] for text in answer["savings"]})
         for text in answer["savings"]:
             percent, flags = re.findall(r"saves (\d+) %.* with (--[^,]*?)(?:, if .*)?\.$", text)[0]
             asked = line.replace("--topologies h100", "") if "--topologies" in flags else line
-            cost = self.search(f"{asked} {flags}")["recommendation"]["cost_usd"]
+            asked = asked.replace(" --set training.batching=padded", "") if "--packing" in flags else asked
+            cost = self.search(f"{asked} {flags} --value-per-day 0")["recommendation"]["cost_usd"]
             self.assertLess(cost / answer["recommendation"]["cost_usd"], 1.05 - int(percent) / 100, text)
 
     def test_it_tells_a_limiting_batch_from_limited_hardware(self) -> None:
@@ -263,7 +267,7 @@ class Buying(unittest.TestCase):
         self.assertIn("--deadline 90d", run.stderr)
 
     def test_a_cluster_without_a_price_is_named_and_skipped(self) -> None:
-        (self.folder / "free.json").write_text('{"like": "dgx-h100", "name": "free", "price_per_gpu_hour": "0 USD/h"}')
+        (self.folder / "free.json").write_text('{"like": "a10-8", "name": "free"}')
         answer = self.search(LORA + " --topologies free.json,dgx-h100")
         self.assertEqual(answer["recommendation"]["topology"], "dgx-h100")
         self.assertIn("no price", answer["plans"][-1]["refused"])

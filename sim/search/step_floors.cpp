@@ -1,4 +1,4 @@
-#include "sim/offers/step_floors.h"
+#include "sim/search/step_floors.h"
 
 #include <algorithm>
 #include <limits>
@@ -13,12 +13,12 @@
 namespace stepcast {
 namespace {
 
-constexpr Seconds kNever(std::numeric_limits<double>::infinity());
+constexpr Seconds kWithoutPlan(std::numeric_limits<double>::infinity());
 
 Seconds least_bound(const Scenario& scenario, const SearchOptions& options,
                     const OptionalSearchAxes& techniques) {
   PlanBounds bounds(scenario, options.shared_passes);
-  Seconds least = kNever;
+  Seconds least = kWithoutPlan;
   for_each_plan(scenario, options.pattern, techniques, [&](Plan plan) {
     if (plan.recompute == Recompute::kToFit) {
       plan.recompute = Recompute::kBlock;
@@ -43,7 +43,7 @@ Seconds plan_floor(const Scenario& scenario, const SearchOptions& options) {
   for (const Economy& economy : options.economies)
     if (!economy.is_harmless) differs |= economy.apply(frugal);
   if (differs) least = std::min(least, least_bound(frugal, options, options.techniques));
-  if (least < kNever) return least;
+  if (least < kWithoutPlan) return least;
   OptionalSearchAxes last_resorts = options.techniques;
   last_resorts.context_parallel = last_resorts.offload = true;
   return least_bound(usual, options, last_resorts);
