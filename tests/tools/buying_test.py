@@ -86,7 +86,7 @@ class Buying(unittest.TestCase):
         self.assertEqual(answer["closest"]["reason"], "risks the deadline")
 
     def test_failures_lengthen_and_widen_the_range(self) -> None:
-        line = LORA + " --topology dgx-h100 --gpus 8 --deadline 9d --setup-time 0 --set run.restart=2h --set run.failures="
+        line = LORA + " --topology h100 --gpus 8 --deadline 9d --setup-time 0 --set run.restart=2h --set run.failures="
         calm, failing = (self.search(line + rate)["recommendation"] for rate in ("0", "4"))
         # A failure every 6 hours with restarts of 2 hours lengthens a run by exp(1/3) = 1.4.
         self.assertGreater(failing["days"], 1.39 * calm["days"])
@@ -125,7 +125,8 @@ class Buying(unittest.TestCase):
         self.assertEqual((h100["num_gpus"], h100["cost_usd"]), (alone[0]["num_gpus"], alone[0]["cost_usd"]))
 
     def test_predict_gives_a_saved_row_the_bill_of_its_terms(self) -> None:
-        common = {"name": "x", "topology": "dgx-h100", "price_per_gpu_hour": "2 USD/h", "valid_on": "2026-06-01", "source": "x"}
+        common = {"name": "x", "topology": "dgx-h100", "price_per_gpu_hour": "2 USD/h",
+                  "valid_on": "2026-06-01", "source": "x"}
         for number, terms in enumerate([{"term": "reserved", "months": 1, "gpus": 16, "upfront_per_gpu": "100 USD"},
                                         {"term": "spot", "interruptions_per_node_day": 6, "wait": "20 min"},
                                         {"term": "block", "egress_price": "0.09 USD/GB"},
@@ -143,7 +144,8 @@ class Buying(unittest.TestCase):
         self.assertNotRegex(moved.stdout, "2.00 USD|pays")
 
     def test_a_sheet_bills_whole_instances_and_keeps_its_limit(self) -> None:
-        (self.folder / "sheet.csv").write_text("GPU,Rate,Billing,Max. available\np5.48xlarge,40,per node per hour,16 GPUs\n")
+        (self.folder / "sheet.csv").write_text("GPU,Rate,Billing,Max. available\n"
+                                               "p5.48xlarge,40,per node per hour,16 GPUs\n")
         rows = self.search(f"{SMALL} --offers sheet.csv --gpus 4,32")["plans"]
         self.assertEqual([rows[0]["paid_gpus"], rows[0]["price_per_gpu_hour_usd"]], [8, 5])
         self.assertEqual(rows[1]["refused"], "has 16 GPUs at most")
@@ -156,7 +158,8 @@ class Buying(unittest.TestCase):
         self.assertIn("The setup alone takes 2 h", " ".join(answer["cautions"]))
 
     def test_a_run_pays_for_its_setup_and_the_least_rental(self) -> None:
-        line = "--model llama3.2-1b --tokens 1e8 --global-batch-size 128 --topology dgx-h100 --price 3 --deadline 1d --gpus "
+        line = "--model llama3.2-1b --tokens 1e8 --global-batch-size 128 --topology h100 --price 3 --deadline 1d"
+        line += " --gpus "
         bare, set_up, usual = (self.search(line + flags)["recommendation"] for flags in (
             "16 --setup-time 0 --min-rental 0", "16 --setup-time 20min --min-rental 0", "16"))
         self.assertAlmostEqual(set_up["run_time_s"] - bare["run_time_s"], 1200, places=3)
@@ -167,7 +170,8 @@ class Buying(unittest.TestCase):
     def test_whole_nodes_and_trays_are_billed(self) -> None:
         line = "--model llama3.2-1b --tokens 1e10 --global-batch-size 48 --deadline 9d"
         for cluster, gpus, paid in ("h100", 6, 6), ("h100", 12, 16), ("gb200", 2, 4):
-            self.assertEqual(self.search(f"{line} --topology {cluster} --gpus {gpus}")["recommendation"]["paid_gpus"], paid)
+            row = self.search(f"{line} --topology {cluster} --gpus {gpus}")["recommendation"]
+            self.assertEqual(row["paid_gpus"], paid)
 
     def test_a_reader_can_recompute_the_ranking(self) -> None:
         for question in SMALL + " --deadline 2d", "--model llama3-8b --tokens 1T --deadline 90d":
@@ -205,7 +209,8 @@ class Buying(unittest.TestCase):
 
     def test_weak_grounds_stand_beside_the_winner(self) -> None:
         line = "--model qwen3-0.6b --lora --samples 640 --global-batch-size 64 --topologies mi300x --gpus 1"
-        self.assertEqual([ground["code"] for ground in self.search(line)["weak_grounds"]], ["unfitted_gpu", "few_steps"])
+        codes = [ground["code"] for ground in self.search(line)["weak_grounds"]]
+        self.assertEqual(codes, ["unfitted_gpu", "few_steps"])
         self.assertEqual(self.stepcast(f"search {line}").stdout.split("\n\n")[0].count("Warning: "), 2)
 
     def test_an_answer_without_a_choice_says_how_it_ranks_and_what_it_left_out(self) -> None:

@@ -64,7 +64,8 @@ class Records(unittest.TestCase):
             self.assertIn(f".py:{advice['edits'][1]['line']}", shown)
             self.assertIn("F.scaled_dot_product_attention", shown)
         self.assertNotIn("<i>.py", "".join(pages))
-        purchase = self.json("search decoder-none.json --tokens 1B --deadline 30d --topologies a100 --gpus 1 --setup-time 0")
+        purchase = self.json("search decoder-none.json --tokens 1B --deadline 30d --topologies a100 --gpus 1 "
+                             "--setup-time 0")
         self.assertIn(f"Editing the script saves {100 - 100 / advice['speedup']:.0f} %", json.dumps(purchase))
         refused = self.run_line("predict decoder-none.json --set topology.device.memory_capacity=7GiB")
         self.assertRegex(refused.stderr, "edits make the job.* fit")

@@ -1,7 +1,7 @@
 """Checks the invariants of `stepcast search` on seeded purchases, against the answers to narrower questions.
 
 STEPCAST_PURCHASES=60 asks that many questions instead of the quick ones, and tries every priced cluster alone, which
-takes about half an hour. STEPCAST_FIRST_PURCHASE skips the first ones, and STEPCAST_SEED selects others.
+takes about half an hour on two cores. STEPCAST_FIRST_PURCHASE skips the first ones, and STEPCAST_SEED selects others.
 """
 import concurrent.futures
 import json
@@ -91,7 +91,7 @@ def priced_topologies() -> dict[str, Any]:
 
 
 def rivals(catalog: dict[str, Any]) -> list[str]:
-    """Returns the rented clusters, but for those of clouds that charge a quarter more than a current cluster of their GPU."""
+    """Returns the rented clusters, unless they cost a quarter more than the current cluster of their GPU."""
     def price(topology: Any) -> float:
         return float(topology["price_per_gpu_hour"].split()[0])
 
@@ -126,21 +126,23 @@ class Purchases(unittest.TestCase):
         winner, faults, worst = answer["recommendation"], [], 1.0
         limited = {cluster["topology"] for cluster in answer["left_out"] if cluster["reason"] == "too_few_rented"}
         for narrower in self.narrower_questions(flags, answer, random.Random(number)):
+            added = narrower[len(flags):][:70]
             rows = [row for row in (search(narrower) or {"plans": []})["plans"] if row.get("meets_limits")]
             for row in rows:
                 is_rented = row["num_gpus"] <= catalog[row["topology"]].get("rented_up_to", row["num_gpus"])
                 ratio = score(winner) / score(row) if winner else float("inf")
                 if ratio > WINNER_MARGIN and (is_rented or not self.is_named(row, limited, catalog)):
-                    faults.append(f"{narrower[len(flags):][:70]}: {name(row)} beats {name(winner) if winner else 'nothing'}")
+                    faults.append(f"{added}: {name(row)} beats {name(winner) if winner else 'nothing'}")
                 worst = max(worst, ratio if is_rented else 1)
-                faults += [f"{narrower[len(flags):][:70]}: {name(row)} beats the row {name(shown)}" for shown in answer["plans"]
+                faults += [f"{added}: {name(row)} beats the row {name(shown)}" for shown in answer["plans"]
                            if (shown["topology"], shown["num_gpus"]) == (row["topology"], row["num_gpus"])
                            and "refused" not in shown and score(shown) > ROW_MARGIN * score(row)]
         for limit in sorted(limits)[:1] if winner else []:
             looser = search(flags_of(job, {**limits, limit: 3 * limits[limit]}))["recommendation"]
             if not looser or score(looser) > WINNER_MARGIN * score(winner):
                 faults.append(f"{flags}: three times the {limit} gives {looser and name(looser)} for {name(winner)}")
-        print(f"{number:2} {worst:.3f} {name(winner) if winner else 'nothing'}: {flags}", *faults, sep="\n   ", flush=True)
+        print(f"{number:2} {worst:.3f} {name(winner) if winner else 'nothing'}: {flags}", *faults, sep="\n   ",
+              flush=True)
         return faults
 
     @staticmethod
