@@ -33,8 +33,8 @@ std::vector<Listing> catalog_of(const Library& library) {
     listing.offer.max_gpus = limit.value_or(0);
     catalog.push_back(std::move(listing));
   }
-  std::ranges::stable_partition(catalog,
-                                [](const Listing& one) { return one.topology.is_current; });
+  std::ranges::stable_sort(catalog, {},
+                           [](const Listing& one) { return !one.topology.is_current; });
   return catalog;
 }
 

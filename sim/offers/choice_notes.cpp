@@ -103,7 +103,7 @@ std::string value_of_time_text(const OfferComparison& comparison) {
   const bool has_large_bill = std::ranges::any_of(comparison.plans, [](const PricedPlan& plan) {
     return plan.refused.empty() && budget_for(plan) * kValuePerDayShare > kLeastValuePerDay;
   });
-  const std::string hourly = number_text(kLeastValuePerDay.value() / 24) + " USD per hour";
+  std::string hourly = number_text(kLeastValuePerDay.value() / 24) + " USD per hour";
   if (!has_large_bill) return hourly;
   return number_text(100 * kValuePerDayShare) + " % per day (at least " + hourly + ")";
 }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "sim/report/owned_cost.h"
+#include "sim/search/search.h"
 
 namespace stepcast {
 namespace {

@@ -32,7 +32,8 @@ constexpr std::string_view kOtherTimeWords =
 constexpr std::string_view kHostWords =
     "cpu cpus vcpu vcpus pcpus cores processor ram storage disk ssd nvme architecture tflops";
 
-std::string replaced_everywhere(std::string text, std::string_view from, std::string_view to) {
+std::string replaced_everywhere(const std::string& text, std::string_view from,
+                                std::string_view to) {
   std::string result;
   std::size_t begin = 0;
   for (std::size_t at = 0; (at = text.find(from, begin)) != std::string::npos;

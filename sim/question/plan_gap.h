@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "sim/base/json_writer.h"
+#include "sim/predict/result/step_report.h"
 #include "sim/question/question.h"
 #include "sim/search/simple_plans.h"
 

@@ -148,7 +148,7 @@ void SearchArguments::declare(Options& options) {
   options.group(kOutputGroup, "--variants --top --why --row");
   options.group("Studies", "--store --shard --merge --workers");
   options.introduce(
-      "What do we rent to finish in time? Without a cluster, the current GPUs are compared:\n"
+      "What do we rent to finish in time? Without a cluster, all rented GPUs are compared:\n"
       "  stepcast search --model qwen3-30b-a3b --tokens 3T --deadline 60d\n"
       "Which of our quotes is the best?\n"
       "  stepcast search --model 20b --tokens 1T --deadline 30d --topologies h100,b200 --price "

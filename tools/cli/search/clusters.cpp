@@ -207,7 +207,7 @@ void choose_limits(OfferQuestion& question, const SearchArguments& arguments, bo
 
 /// Returns the offer of a scenario's own cluster, with the terms that a saved choice has kept.
 Offer own_offer(const Scenario& scenario) {
-  const Offer hourly = offer_of_topology(scenario.topology);
+  Offer hourly = offer_of_topology(scenario.topology);
   if (!scenario.rental_terms) return hourly;
   Offer offer = *scenario.rental_terms;
   offer.name = offer.topology = hourly.name;
