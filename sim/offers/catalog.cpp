@@ -1,9 +1,11 @@
 #include "sim/offers/catalog.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "sim/offers/offer_files.h"
+#include "sim/scenario/cluster.h"
 #include "sim/scenario/resolve.h"
 
 namespace stepcast {
@@ -13,6 +15,21 @@ BytesPerSec network_per_gpu(const Node& node) {
   return node.nic_bandwidth * (static_cast<double>(node.nics) / static_cast<double>(node.gpus));
 }
 
+/// Returns nothing if the topology `name` is no candidate. Throws the errors of its files.
+std::optional<Listing> listing_of(const std::string& name, const Library& library) {
+  Listing listing{.topology = load_topology(name, library), .offer = {}};
+  const Topology& topology = listing.topology;
+  const std::optional<std::int64_t>& limit = topology.price_facts.rented_up_to;
+  if (!topology.is_current && (!limit || topology.price_per_gpu_hour == DollarsPerHour{}))
+    return std::nullopt;
+  // This checks its profiles, which a search would otherwise reject with the whole question.
+  if (listing.most_gpus() > 0) load_cluster(name, library);
+  listing.offer = offer_of_topology(topology);
+  listing.offer.topology = name;
+  listing.offer.max_gpus = limit.value_or(0);
+  return listing;
+}
+
 }  // namespace
 
 std::int64_t Listing::most_gpus() const {
@@ -20,18 +37,15 @@ std::int64_t Listing::most_gpus() const {
                   topology.price_facts.rented_up_to.value_or(topology.num_gpus()));
 }
 
-std::vector<Listing> catalog_of(const Library& library) {
+std::vector<Listing> catalog_of(const Library& library, std::vector<std::string>& warnings) {
   std::vector<Listing> catalog;
   for (const auto& [name, file] : shipped_files(library, &Library::topology_file)) {
-    Listing listing{.topology = load_topology(name, library), .offer = {}};
-    const Topology& topology = listing.topology;
-    const std::optional<std::int64_t>& limit = topology.price_facts.rented_up_to;
-    if (!topology.is_current && (!limit || topology.price_per_gpu_hour == DollarsPerHour{}))
-      continue;
-    listing.offer = offer_of_topology(topology);
-    listing.offer.topology = name;
-    listing.offer.max_gpus = limit.value_or(0);
-    catalog.push_back(std::move(listing));
+    try {
+      if (auto listing = listing_of(name, library)) catalog.push_back(std::move(*listing));
+    } catch (const Error& error) {
+      if (error.kind() != ErrorKind::kInput && error.kind() != ErrorKind::kUnsupported) throw;
+      warnings.push_back("left out: " + name + ", since " + error.problems().front().text());
+    }
   }
   std::ranges::stable_sort(catalog, {},
                            [](const Listing& one) { return !one.topology.is_current; });

@@ -278,6 +278,15 @@ class Buying(unittest.TestCase):
         self.assertIn("no price", answer["plans"][-1]["refused"])
         self.stepcast(f"search {LORA} --topologies free.json", 3)
 
+    def test_a_faulty_cluster_of_the_library_is_left_out_with_a_warning(self) -> None:
+        (self.folder / "topologies").mkdir()
+        (self.folder / "topologies/odd.json").write_text(json.dumps(
+            {"like": "rtx4090-1", "name": "odd", "device_profile": "h100"}))
+        run = subprocess.run([PROGRAM, "search", *SMALL.split(), "--json"], capture_output=True, text=True,
+                             env={**os.environ, "STEPCAST_HOME": str(self.folder)})
+        self.assertEqual(run.returncode, 0, run.stderr)
+        self.assertIn("left out: odd", json.loads(run.stdout)["warnings"][0])
+
     def test_a_model_that_fits_nowhere_gets_the_reason(self) -> None:
         answer = self.search("--model llama3-70b --samples 100 --topology rtx4090-1 --deadline 1d", 4)
         self.assertEqual(answer["plans"][0]["refused"], "no plan fits in memory")

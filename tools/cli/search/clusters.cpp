@@ -159,13 +159,14 @@ struct ComparedTopologies {
 /// Gives `question` the user's offers, or else the catalog, of which `listings` keeps the vendor's
 /// part.
 ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments& arguments,
-                                 std::vector<Listing>& listings, const Library& library) {
+                                 std::vector<Listing>& listings, std::vector<std::string>& warnings,
+                                 const Library& library) {
   const bool is_open = question.offers.empty();
   std::erase_if(question.offers, [&](const Offer& offer) {
     return !is_of_vendor(load_topology(offer.topology, library), arguments.vendor);
   });
   // A user with quotes has no use for list prices.
-  if (arguments.offers.empty()) listings = catalog_of(library);
+  if (arguments.offers.empty()) listings = catalog_of(library, warnings);
   const auto has_current = [&] {
     return !listings.empty() && listings.front().topology.is_current;
   };
@@ -250,7 +251,7 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
   if (!question.keeps_topology) {
     question.offers = named_offers(arguments, scenario.take_flag("--price"), library, warnings);
     if (question.offers.empty()) require_run_length(question, scenario);
-    topologies = choose_offers(question, arguments, listings, library);
+    topologies = choose_offers(question, arguments, listings, warnings, library);
     if (question.offers.empty() ||
         std::ranges::adjacent_find(question.offers, std::not_equal_to(), &Offer::topology) !=
             question.offers.end())
