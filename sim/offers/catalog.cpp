@@ -37,7 +37,7 @@ std::int64_t Listing::most_gpus() const {
                   topology.price_facts.rented_up_to.value_or(topology.num_gpus()));
 }
 
-std::vector<Listing> catalog_of(const Library& library, std::vector<std::string>& warnings) {
+std::vector<Listing> listings_of(const Library& library, std::vector<std::string>& warnings) {
   std::vector<Listing> catalog;
   for (const auto& [name, file] : shipped_files(library, &Library::topology_file)) {
     try {

@@ -166,7 +166,7 @@ ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments&
     return !is_of_vendor(load_topology(offer.topology, library), arguments.vendor);
   });
   // A user with quotes has no use for list prices.
-  if (arguments.offers.empty()) listings = catalog_of(library, warnings);
+  if (arguments.offers.empty()) listings = listings_of(library, warnings);
   const auto has_current = [&] {
     return !listings.empty() && listings.front().topology.is_current;
   };
