@@ -25,8 +25,11 @@ class RotaryTables {
  public:
   explicit RotaryTables(DeviceContext& /*context*/) {}
   const cuda::DeviceRotaryTable& of(std::int64_t positions, std::int64_t head_dim) {
-    return tables_.try_emplace({positions, head_dim}, RotaryTable(positions, head_dim))
-        .first->second;
+    const std::pair key(positions, head_dim);
+    auto found = tables_.find(key);
+    if (found == tables_.end())
+      found = tables_.emplace(key, RotaryTable(positions, head_dim)).first;
+    return found->second;
   }
 
  private:
