@@ -51,10 +51,10 @@ struct Attention {
 
 /// Backward from the reference's result, as the device's forward pass is judged by itself.
 template <typename T>
-void expect_same(AttentionShape shape) {
+void expect_same(AttentionShape shape, const DeviceFacts& facts = device_facts()) {
   SCOPED_TRACE(testing::Message() << shape.queries << " queries, " << shape.keys << " keys, head "
                                   << shape.head_dim << ", causal " << shape.causal);
-  TestDevice device;
+  TestDevice device(facts);
   shape.scale = 1 / std::sqrt(static_cast<float>(shape.head_dim));
   Attention<T> want(shape);
   want.run_reference();
@@ -206,14 +206,15 @@ TEST(AttentionOps, HeadsBeyondSharedMemoryAreRefused) {
 // Compute capability 8.6 and 8.9 allow 99 KiB for a block. The emulation enforces the limit.
 TEST(AttentionOps, WideHeadsFitTheSharedMemoryOfSmallerGpus) {
   ::setenv("STEPCAST_EMULATED_SHARED_MEMORY", "101376", 1);
-  for (const std::int64_t head_dim : {192, 256})
-    expect_same<float>({.batch = 1,
-                        .heads = 2,
-                        .kv_heads = 1,
-                        .queries = 37,
-                        .keys = 41,
-                        .head_dim = head_dim,
-                        .causal = true});
+  AttentionShape shape{
+      .batch = 1, .heads = 2, .kv_heads = 1, .queries = 37, .keys = 41, .causal = true};
+  for (const std::int64_t head_dim : {192, 256}) {
+    shape.head_dim = head_dim;
+    expect_same<float>(shape, with_least_shared_memory());
+  }
+  shape.queries = shape.keys = 17;
+  expect_same<Bf16>(shape, with_least_shared_memory());
+  expect_same<Fp16>(shape, with_least_shared_memory());
   ::unsetenv("STEPCAST_EMULATED_SHARED_MEMORY");
 }
 

@@ -1,7 +1,6 @@
 #include "kernels/cuda/ops/norm.h"
 
 #include "kernels/reference/norm.h"
-#include "sim/base/error.h"
 #include "tests/ops/on_device.h"
 
 namespace stepcast {
@@ -51,6 +50,53 @@ void expect_same(const NormShape& shape, const DeviceArray<T>& y, const DeviceAr
   // Every row's share has the errors of the statistics of its columns.
   expect_close(from_device(dgain), want.dgain, {.elementary = 16, .terms = shape.rows + terms});
   expect_close(from_device(dbias), want.dbias, {.terms = shape.rows});
+}
+
+/// Compares the backward pass of one LayerNorm or RMSNorm row with the reference.
+template <typename T>
+void expect_gradients(TestDevice& device, bool is_layer_norm, std::int64_t cols) {
+  SCOPED_TRACE(testing::Message() << cols << " columns, LayerNorm " << is_layer_norm);
+  const NormShape shape{.rows = 1, .cols = cols};
+  Tensors<T> want(shape);
+  const auto x = on_device<T>(want.x), gain = on_device<T>(want.gain), dy = on_device<T>(want.dy),
+             dx = on_device<T>(want.dx), y = on_device<T>(want.y);
+  const DeviceArray<float> dgain(want.dgain), dbias(want.dbias);
+  if (is_layer_norm) {
+    cuda::layer_norm_backward(shape, x.data(), gain.data(), dy.data(), dx.data(), false,
+                              dgain.data(), dbias.data(), device.context);
+    reference::layer_norm_backward(shape, want.x.data(), want.gain.data(), want.dy.data(),
+                                   want.dx.data(), false, want.dgain.data(), want.dbias.data());
+  } else {
+    cuda::rms_norm_backward(shape, x.data(), gain.data(), dy.data(), dx.data(), false, dgain.data(),
+                            device.context);
+    reference::rms_norm_backward(shape, want.x.data(), want.gain.data(), want.dy.data(),
+                                 want.dx.data(), false, want.dgain.data());
+  }
+  expect_same(shape, y, dx, dgain, dbias, want);
+}
+
+// The column sums of 12,288 floats take exactly 48 KiB, so only the reductions' static shared
+// memory (128 or 384 bytes) makes the launch opt in. 12,192 floats fit with it. A kernel stays
+// opted in for the life of the process, so this test precedes all that have wider rows.
+TEST(NormGradient, StaticSharedMemoryCountsTowardsTheDefaultLimit) {
+  TestDevice device;
+  for (const std::int64_t floats : {12192, 12200, 12256, 12264, 12288, 12296}) {
+    expect_gradients<Bf16>(device, false, floats);
+    expect_gradients<float>(device, true, floats / 2);
+  }
+}
+
+// The reductions get 1 KiB, and each column one float for RMSNorm and two for LayerNorm.
+TEST(NormGradient, TheWidestRowRunsAndAWiderOneIsRejected) {
+  for (const DeviceFacts& facts : {with_least_shared_memory(), device_facts()})
+    for (const bool is_layer_norm : {false, true}) {
+      TestDevice device(facts);
+      const auto widest =
+          static_cast<std::int64_t>(facts.shared_per_block - 1024) / (is_layer_norm ? 8 : 4);
+      expect_gradients<Bf16>(device, is_layer_norm, widest);
+      expect_unsupported(widest + 1,
+                         [&] { expect_gradients<Bf16>(device, is_layer_norm, widest + 1); });
+    }
 }
 
 TYPED_TEST(Norm, LayerNormAgreesWithTheReference) {
@@ -109,15 +155,6 @@ TYPED_TEST(Norm, WorksInPlace) {
   cuda::layer_norm_forward(shape, x.data(), gain.data(), bias.data(), x.data(),
                            this->device.context);
   EXPECT_EQ(from_device(x), from_device(y));
-}
-
-TEST(NormGradient, RowsBeyondSharedMemoryAreRefused) {
-  TestDevice device;
-  const float* none = nullptr;
-  float* no_result = nullptr;
-  EXPECT_THROW(cuda::layer_norm_backward({.rows = 1, .cols = 20481}, none, none, none, no_result,
-                                         false, no_result, no_result, device.context),
-               Error);
 }
 
 }  // namespace

@@ -1,19 +1,44 @@
 // Runs a kernel on copies of host tensors in device memory.
 #pragma once
 
+#include <string>
 #include <type_traits>
 #include <vector>
 
 #include "kernels/cuda/ops/device_context.h"
+#include "sim/base/error.h"
 #include "tests/support/tensors.h"
 
 namespace stepcast {
 
 /// The context of a test: its own stream, which is waited for by values().
 struct TestDevice {
+  explicit TestDevice(const DeviceFacts& facts = device_facts())
+      : context(stream.handle(), facts) {}
   DeviceStream stream;
-  DeviceContext context{stream.handle()};
+  DeviceContext context;
 };
+
+/// Returns the device's facts with the 99 KiB of shared memory per block of compute capability 8.6,
+/// 8.9 and 12.0, which is the least of any supported GPU.
+inline DeviceFacts with_least_shared_memory() {
+  DeviceFacts facts = device_facts();
+  facts.shared_per_block = std::size_t{99} * 1024;
+  return facts;
+}
+
+/// Expects `run` to throw Error(kUnsupported) with a message that names the number `value`.
+template <typename Run>
+void expect_unsupported(std::int64_t value, Run run) {
+  try {
+    run();
+    ADD_FAILURE() << "no error for " << value;
+  } catch (const Error& error) {
+    EXPECT_EQ(error.kind(), ErrorKind::kUnsupported) << error.what();
+    EXPECT_NE(std::string(error.what()).find(std::to_string(value)), std::string::npos)
+        << error.what();
+  }
+}
 
 template <typename T>
 inline constexpr double kEpsilonOf = std::is_same_v<T, Bf16>   ? reference::kBf16Epsilon

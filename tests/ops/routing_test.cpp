@@ -8,8 +8,9 @@ namespace stepcast {
 namespace {
 
 template <typename T>
-void expect_same_routes(const RouteShape& shape, const std::vector<float>& bias) {
-  TestDevice device;
+void expect_same_routes(const RouteShape& shape, const std::vector<float>& bias,
+                        const DeviceFacts& facts = device_facts()) {
+  TestDevice device(facts);
   const auto count = static_cast<std::size_t>(shape.tokens * shape.chosen);
   const auto logits = rounded<T>(random_values(shape.tokens * shape.experts, 1));
   const auto dweights = random_values(shape.tokens * shape.chosen, 3);
@@ -52,6 +53,16 @@ TEST(RoutingOps, ExpertsWeightsSlotsAndGradients) {
       expect_same_routes<Bf16>(shape, {});
     }
   expect_same_routes<float>({.tokens = 3, .experts = 5, .chosen = 1, .capacity = 1}, {});
+}
+
+// A block keeps 8 * (2 * experts + top-k) words: 48 KiB with 767 experts, and 99 KiB with 1,583.
+TEST(RoutingOps, ManyExpertsUpToTheLimitOfSharedMemory) {
+  const auto route = [](std::int64_t experts) {
+    expect_same_routes<float>({.tokens = 9, .experts = experts, .chosen = 2, .capacity = 1}, {},
+                              with_least_shared_memory());
+  };
+  for (const std::int64_t experts : {767, 768, 1583}) route(experts);
+  expect_unsupported(1584, [&] { route(1584); });
 }
 
 template <typename T>

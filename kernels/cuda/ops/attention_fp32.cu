@@ -255,6 +255,7 @@ struct TiledKernel {
 
 /// Launches a block for each tile of `rows` rows, with the largest tile that the device can hold.
 /// Heads of 256 take 103 to 140 kB with 32 rows, and compute capability 8.6 and 8.9 allow 101 kB.
+/// These kernels have no static shared memory.
 template <typename T>
 void launch_tiled(const TiledKernel<T>& kernel, std::int64_t rows, std::int64_t heads,
                   const AttentionShape& shape, const AttentionOperands<T>& operands,

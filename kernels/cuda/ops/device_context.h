@@ -18,7 +18,7 @@ namespace stepcast {
 struct DeviceFacts {
   int multiprocessors = 0;
   int major = 0, minor = 0;          ///< compute capability
-  std::size_t shared_per_block = 0;  ///< bytes of shared memory that a block can ask for
+  std::size_t shared_per_block = 0;  ///< limit of a block's static plus dynamic shared bytes
 };
 /// Of the current device.
 DeviceFacts device_facts();
@@ -35,6 +35,9 @@ class DeviceContext {
  public:
   /// On the current device. The stream outlives the context.
   explicit DeviceContext(StreamHandle stream) : stream_(stream), facts_(device_facts()) {}
+  /// Chooses kernels and grids as for a device with `facts`, whose shared memory must not exceed
+  /// that of the current device.
+  DeviceContext(StreamHandle stream, const DeviceFacts& facts) : stream_(stream), facts_(facts) {}
 
   StreamHandle stream() const { return stream_; }
   const DeviceFacts& facts() const { return facts_; }

@@ -198,21 +198,30 @@ void forward(const NormShape& shape, const T* x, const T* gain, const T* bias, T
     run(forward_kernel<1, 0, kCentred, T>, row_threads(shape.cols, 1));
 }
 
-/// Of shared memory of a block: what A100 has [CUDA C++ Programming Guide, table of technical
-/// specifications, compute capability 8.0: 163 KiB] and its successors too.
-constexpr std::int64_t kMostSums = 40960;
+/// An upper bound on the static shared memory of backward_kernel, which its reductions use.
+constexpr std::size_t kReductionBytes = 1024;
+
+/// Throws unless a block's shared memory holds `sums_per_column` floats for each column.
+void check_width(const NormShape& shape, std::int64_t sums_per_column, const DeviceFacts& device) {
+  const std::int64_t widest =
+      static_cast<std::int64_t>((device.shared_per_block - kReductionBytes) / sizeof(float)) /
+      sums_per_column;
+  if (shape.cols > widest)
+    throw Error(ErrorKind::kUnsupported,
+                "the backward pass of a norm over " + std::to_string(shape.cols) +
+                    " columns is not supported on this GPU, whose " +
+                    std::to_string(device.shared_per_block) +
+                    " bytes of shared memory per block hold at most " + std::to_string(widest) +
+                    "; use a smaller hidden size, or run on CPU ranks");
+}
 
 template <bool kCentred, typename T>
 void backward(const NormShape& shape, const T* x, const T* gain, const T* dy, T* dx, bool add_dx,
               float* dgain, float* dbias, DeviceContext& context) {
   constexpr int kWidth = kWidest<T>;
-  const std::int64_t sums = (kCentred ? 2 : 1) * shape.cols;
-  // The reductions take a little static shared memory as well.
-  const auto room =
-      static_cast<std::int64_t>((context.facts().shared_per_block - 1024) / sizeof(float));
-  if (sums > kMostSums || sums > room)
-    throw Error(ErrorKind::kUnsupported, "the gradient of a norm of " + std::to_string(shape.cols) +
-                                             " columns needs more shared memory than this GPU has");
+  constexpr std::int64_t kSumsPerColumn = kCentred ? 2 : 1;
+  check_width(shape, kSumsPerColumn, context.facts());
+  const std::int64_t sums = kSumsPerColumn * shape.cols;
   if (shape.rows == 0 || shape.cols == 0) return;
   const bool vectors =
       shape.cols % kWidth == 0 && aligned(x) && aligned(gain) && aligned(dy) && aligned(dx);

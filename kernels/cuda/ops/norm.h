@@ -15,8 +15,8 @@ void layer_norm_forward(const NormShape& shape, const T* x, const T* gain, const
                         DeviceContext& context);
 
 /// Overwrites dx, or adds to it with add_dx; dx may be dy when it is overwritten. Always adds to
-/// dgain and dbias; dbias may be null. Rows of more than 20,480 columns are an Error(kUnsupported):
-/// the sums of a block are in its shared memory.
+/// dgain and dbias; dbias may be null. Throws Error(kUnsupported) if a block's shared memory
+/// cannot hold two floats per column: above 12,544 columns with 99 KiB, 28,928 with 227 KiB.
 template <typename T>
 void layer_norm_backward(const NormShape& shape, const T* x, const T* gain, const T* dy, T* dx,
                          bool add_dx, float* dgain, float* dbias, DeviceContext& context);
@@ -25,7 +25,7 @@ template <typename T>
 void rms_norm_forward(const NormShape& shape, const T* x, const T* gain, T* y,
                       DeviceContext& context);
 
-/// As layer_norm_backward; up to 40,960 columns.
+/// As layer_norm_backward, for up to twice as many columns.
 template <typename T>
 void rms_norm_backward(const NormShape& shape, const T* x, const T* gain, const T* dy, T* dx,
                        bool add_dx, float* dgain, DeviceContext& context);

@@ -1,3 +1,6 @@
+#include <algorithm>
+#include <string>
+
 #include "kernels/cuda/ops/primitives/each.h"
 #include "kernels/cuda/ops/primitives/reduce.h"
 #include "kernels/cuda/ops/routing.h"
@@ -394,8 +397,22 @@ __global__ void __launch_bounds__(kThreads)
   if (lane == 0) dweights[choice] = dot;
 }
 
-void check(const RouteShape& shape) {
+/// Returns the shared memory of ChunkExperts.
+std::size_t chunk_bytes_of(const RouteShape& shape) {
+  return static_cast<std::size_t>(kChunk * shape.chosen) * sizeof(int);
+}
+
+/// The routing kernels have no static shared memory.
+void check(const RouteShape& shape, const DeviceFacts& device) {
   STEPCAST_CHECK(shape.groups <= kMostGroups, "experts fall into more than 64 groups");
+  const std::size_t bytes = std::max(kWarps * Choice::bytes(shape), chunk_bytes_of(shape));
+  if (bytes > device.shared_per_block)
+    throw Error(ErrorKind::kUnsupported,
+                "top-" + std::to_string(shape.chosen) + " routing over " +
+                    std::to_string(shape.experts) + " experts needs " + std::to_string(bytes) +
+                    " bytes of shared memory per block, but this GPU has " +
+                    std::to_string(device.shared_per_block) +
+                    "; use fewer experts, or run on CPU ranks");
 }
 
 }  // namespace
@@ -403,13 +420,13 @@ void check(const RouteShape& shape) {
 template <typename T>
 void route_forward(const RouteShape& shape, const T* logits, const float* bias, float* weights,
                    std::int32_t* slots, DeviceContext& context) {
-  check(shape);
+  check(shape, context.facts());
   launch(choose_kernel<T>, dim3(blocks_for(shape.tokens, kWarps)), dim3(kThreads),
          kWarps * Choice::bytes(shape), context.stream(), shape, logits, bias, weights, slots);
   const unsigned chunks = blocks_for(shape.tokens, kChunk);
   auto* const counts = reinterpret_cast<int*>(
       context.scratch(chunks * static_cast<std::size_t>(shape.experts) * sizeof(int)));
-  const auto chunk_bytes = static_cast<std::size_t>(kChunk * shape.chosen) * sizeof(int);
+  const std::size_t chunk_bytes = chunk_bytes_of(shape);
   launch(count_kernel, dim3(chunks), dim3(kThreads), chunk_bytes, context.stream(), shape, slots,
          counts);
   launch(add_up_kernel, dim3(blocks_for(shape.experts, kThreads)), dim3(kThreads), 0,
@@ -422,7 +439,7 @@ template <typename T>
 void route_backward(const RouteShape& shape, const T* logits, const float* bias,
                     const std::int32_t* slots, const float* dweights, T* dlogits,
                     DeviceContext& context) {
-  check(shape);
+  check(shape, context.facts());
   launch(route_backward_kernel<T>, dim3(blocks_for(shape.tokens, kWarps)), dim3(kThreads),
          kWarps * Choice::bytes(shape), context.stream(), shape, logits, bias, slots, dweights,
          dlogits);

@@ -8,7 +8,8 @@ namespace stepcast::cuda {
 
 /// Selects each token's top-k MoE experts from the router logits. Writes the routing weights, and
 /// the token's row indices in the experts' input buffer (`slots`). Group-limited routing supports
-/// at most 64 expert groups.
+/// at most 64 expert groups. Throws Error(kUnsupported) if the scores of eight tokens exceed a
+/// block's shared memory: above about 1,580 experts with 99 KiB.
 template <typename T>
 void route_forward(const RouteShape& shape, const T* logits, const float* bias, float* weights,
                    std::int32_t* slots, DeviceContext& context);

@@ -20,6 +20,7 @@ inline constexpr unsigned kAllLanes = 0xffffffff;
 #ifdef STEPCAST_EMULATED
 #include "tests/emulation/launch.h"
 #else
+#include "kernels/cuda/ops/primitives/shared_memory.h"
 #include "kernels/cuda/wrappers/check.h"
 
 namespace stepcast::cuda {
@@ -30,15 +31,13 @@ __device__ __forceinline__ std::byte* dynamic_shared() {
   return reinterpret_cast<std::byte*>(stepcast_dynamic_shared);
 }
 
-/// Issues kernel(arguments...) to the stream, as <<<>>> does. An empty grid is no launch. More than
-/// 48 KiB of shared memory are asked for first [CUDA C++ Programming Guide, shared memory].
+/// Issues kernel(arguments...) to the stream, as <<<>>> does, with `shared` bytes of dynamic shared
+/// memory. An empty grid is no launch. Throws as allow_shared_memory().
 template <typename... Parameters, typename... Arguments>
 void launch(void (*kernel)(Parameters...), dim3 grid, dim3 block, std::size_t shared,
             StreamHandle stream, Arguments... arguments) {
   if (grid.x == 0 || grid.y == 0 || grid.z == 0) return;
-  if (shared > 48 * 1024)
-    check_cuda(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize,
-                                    static_cast<int>(shared)));
+  if (shared > 0) allow_shared_memory(reinterpret_cast<const void*>(kernel), shared);
   cudaLaunchConfig_t config{};
   config.gridDim = grid;
   config.blockDim = block;

@@ -1,0 +1,56 @@
+// Opting in to more than 48 KiB of shared memory for a kernel. Only launch.h includes this file.
+#pragma once
+
+#include <cuda_runtime_api.h>
+
+#include <cstddef>
+#include <map>
+#include <string>
+
+#include "kernels/cuda/wrappers/check.h"
+#include "sim/base/error.h"
+
+namespace stepcast::cuda {
+
+/// The static and dynamic shared memory that a block may use together without opting in.
+inline constexpr std::size_t kDefaultSharedBytes = std::size_t{48} * 1024;
+
+/// Lets `kernel` be launched on the current device with `dynamic_bytes` of dynamic shared memory.
+/// Throws Error(kUnsupported) if these and the kernel's static shared memory exceed the device's
+/// limit. After a kernel's first launch on a device, the only runtime call is cudaGetDevice(), and
+/// only above the default limit.
+inline void allow_shared_memory(const void* kernel, std::size_t dynamic_bytes) {
+  struct KernelState {
+    std::size_t static_bytes = 0;
+    std::map<int, std::size_t> limits = {};  ///< The opted-in total, by device.
+  };
+  thread_local std::map<const void*, KernelState> kernels;
+  auto found = kernels.find(kernel);
+  if (found == kernels.end()) {
+    cudaFuncAttributes attributes{};
+    check_cuda(cudaFuncGetAttributes(&attributes, kernel));
+    found = kernels.emplace(kernel, KernelState{.static_bytes = attributes.sharedSizeBytes}).first;
+  }
+  KernelState& state = found->second;
+  const std::size_t total = state.static_bytes + dynamic_bytes;
+  if (total <= kDefaultSharedBytes) return;
+
+  int device = 0;
+  check_cuda(cudaGetDevice(&device));
+  if (total <= state.limits[device]) return;
+  int attribute = 0;
+  check_cuda(cudaDeviceGetAttribute(&attribute, cudaDevAttrMaxSharedMemoryPerBlockOptin, device));
+  const auto limit = static_cast<std::size_t>(attribute);
+  if (total > limit)
+    throw Error(ErrorKind::kUnsupported,
+                "a kernel needs " + std::to_string(total) + " bytes of shared memory per block (" +
+                    std::to_string(state.static_bytes) + " of them static), but GPU " +
+                    std::to_string(device) + " allows " + std::to_string(limit) +
+                    "; run on CPU ranks, or on a GPU with more shared memory");
+  // Every thread sets the same value, the largest, so none can lower the limit of another.
+  check_cuda(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize,
+                                  static_cast<int>(limit - state.static_bytes)));
+  state.limits[device] = limit;
+}
+
+}  // namespace stepcast::cuda
