@@ -1,5 +1,6 @@
 #include "kernels/launch/documents.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "sim/compute/dims.h"
@@ -47,17 +48,26 @@ void attend_within(const Launch& launch, Launcher attention, std::int64_t sequen
 
 }  // namespace
 
+std::int64_t tokens_of_first_document(std::span<const std::int32_t> positions) {
+  // After a restart, every position is lower than it would be had the document gone on.
+  const auto continues = [&](const std::int32_t& position) {
+    return position - positions.front() == &position - positions.data();
+  };
+  return std::partition_point(positions.begin(), positions.end(), continues) - positions.begin();
+}
+
 void for_each_document(const Launch& launch, Launcher attention) {
   const AttentionDims dims = attention_dims(launch.kernel);
-  const auto starts_document = [&](std::int64_t sequence, std::int64_t token) {
-    if (launch.positions.empty()) return token % dims.document == 0;
-    return launch.positions[static_cast<std::size_t>(sequence * dims.keys + token)] == 0;
+  const auto tokens_from = [&](std::int64_t sequence, std::int64_t first) {
+    const std::int64_t left = dims.keys - first;
+    if (launch.positions.empty()) return std::min(dims.document, left);
+    return tokens_of_first_document(launch.positions.subspan(
+        static_cast<std::size_t>(sequence * dims.keys + first), static_cast<std::size_t>(left)));
   };
   for (std::int64_t sequence = 0; sequence < dims.batch; ++sequence)
-    for (std::int64_t first = 0, end = 1; end <= dims.keys; ++end) {
-      if (end < dims.keys && !starts_document(sequence, end)) continue;
-      attend_within(launch, attention, sequence, {first, end - first});
-      first = end;
+    for (TokenRange keys; keys.first < dims.keys; keys.first += keys.count) {
+      keys.count = tokens_from(sequence, keys.first);
+      attend_within(launch, attention, sequence, keys);
     }
 }
 

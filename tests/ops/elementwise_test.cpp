@@ -121,6 +121,78 @@ TYPED_TEST(Elementwise, CopiesRoundOnceToTheTypeOfTheResult) {
   expect_copies<TypeParam, Fp16>(this->device);
 }
 
+/// Returns the offset of an element of a batch by the definition of cuda::MatrixBatch.
+std::size_t offset_in(const cuda::MatrixBatch& batch, std::int64_t matrix, std::int64_t within) {
+  return static_cast<std::size_t>(matrix / batch.inner * batch.outer_stride +
+                                  matrix % batch.inner / batch.repeat * batch.inner_stride +
+                                  within);
+}
+
+/// Two sequences of three tokens have six query heads of `cols` features in `wide`, and two shared
+/// key heads with gaps between them in `narrow`.
+struct GroupedHeads {
+  explicit GroupedHeads(std::int64_t cols)
+      : wide{.outer = 2, .inner = 6, .outer_stride = 18 * cols, .inner_stride = cols},
+        narrow{.outer = 2,
+               .inner = 6,
+               .outer_stride = 16 * cols,
+               .inner_stride = 2 * cols,
+               .repeat = 3},
+        wide_stride(6 * cols),
+        narrow_stride(5 * cols) {}
+  cuda::MatrixBatch wide, narrow;
+  std::int64_t wide_stride, narrow_stride;
+};
+
+template <typename T>
+void expect_batch_copied(TestDevice& device, const CopyShape& shape, const cuda::MatrixBatch& from,
+                         const cuda::MatrixBatch& to, bool add) {
+  const auto x = as_stored<T>(random_values(36 * shape.cols, 1));
+  auto want = as_stored<T>(random_values(36 * shape.cols, 2));
+  const auto on_x = on_device<T>(x), on_y = on_device<T>(want);
+  cuda::copy(shape, on_x.data(), on_y.data(), add, device.context, from, to);
+  for (std::int64_t matrix = 0; matrix < from.matrices(); ++matrix) {
+    for (std::int64_t r = 0; r < shape.rows; ++r)
+      for (std::int64_t c = 0; c < shape.cols; ++c) {
+        float& element = want[offset_in(to, matrix, r * shape.to_stride + c)];
+        if (!add && matrix % to.repeat == 0) element = 0;
+        element += x[offset_in(from, matrix, r * shape.from_stride + c)];
+      }
+    want = as_stored<T>(want);
+  }
+  EXPECT_EQ(from_device(on_y), want);
+}
+
+// Key heads are repeated for their query heads, and the gradients of those are summed.
+TYPED_TEST(Elementwise, CopiesBatchesOfHeads) {
+  for (const std::int64_t cols : {5, 8})
+    for (const bool add : {false, true}) {
+      const GroupedHeads heads(cols);
+      expect_batch_copied<TypeParam>(this->device,
+                                     {3, cols, heads.narrow_stride, heads.wide_stride},
+                                     heads.narrow, heads.wide, add);
+      expect_batch_copied<TypeParam>(this->device,
+                                     {3, cols, heads.wide_stride, heads.narrow_stride}, heads.wide,
+                                     heads.narrow, add);
+    }
+}
+
+TYPED_TEST(Elementwise, ClearsBatchesOfHeadsWithAndWithoutGaps) {
+  for (const std::int64_t cols : {5, 8}) {
+    const GroupedHeads heads(cols);
+    for (const auto& [batch, stride] :
+         {std::pair{heads.wide, heads.wide_stride}, {heads.narrow, heads.narrow_stride}}) {
+      std::vector<float> want(static_cast<std::size_t>(37 * cols), 3);
+      const auto x = on_device<TypeParam>(want);
+      cuda::clear(3, cols, stride, x.data(), this->device.context, batch);
+      for (std::int64_t matrix = 0; matrix < batch.matrices(); ++matrix)
+        for (std::int64_t row = 0; row < 3; ++row)
+          std::fill_n(&want[offset_in(batch, matrix, row * stride)], cols, 0.0F);
+      EXPECT_EQ(from_device(x), want);
+    }
+  }
+}
+
 TYPED_TEST(Elementwise, ClearsABlockOfWiderRows) {
   for (const std::int64_t stride : {16, 19}) {
     const auto x =

@@ -12,8 +12,8 @@
 #include "kernels/cuda/ops/elementwise.h"
 #include "kernels/cuda/ops/embedding.h"
 #include "kernels/cuda/ops/rotary.h"
+#include "kernels/launch/documents.h"
 #include "kernels/launch/launch_shapes.h"
-#include "kernels/launch/matrices.h"
 
 namespace stepcast {
 namespace {
@@ -93,8 +93,8 @@ std::vector<PositionRun> position_runs(const Launch& launch, std::int64_t rows) 
       runs.push_back({row, end - row, position - phase, phase, arguments.sequence});
       continue;
     }
-    std::int64_t count = 1;
-    while (row + count < rows && embedded_position(launch, token + count) > 0) ++count;
+    const std::int64_t count = tokens_of_first_document(launch.positions.subspan(
+        static_cast<std::size_t>(token), static_cast<std::size_t>(rows - row)));
     runs.push_back({row, count, position, 0, count});
   }
   return runs;
@@ -193,8 +193,7 @@ void cuda_copy(const Launch& launch) {
   if (launch.arguments.merges_attention) return cuda_merge_attention(launch);
   for (std::size_t i = 0; i + 1 < launch.operands.size(); i += 2) {
     const LiveOperand &x = launch.operands[i], &y = launch.operands[i + 1];
-    for (std::int64_t matrix = 0; x && matrix < x.layout.matrices(); ++matrix)
-      copy_or_add_on_device(matrix_of(x, matrix), matrix_of(y, matrix), *launch.device);
+    if (x) copy_or_add_on_device(x, y, *launch.device);
     if (!x && y) clear_on_device_unless_added_to(y, *launch.device);
   }
 }

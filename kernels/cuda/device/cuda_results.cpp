@@ -1,6 +1,17 @@
 #include "kernels/cuda/device/device_results.h"
 
 namespace stepcast {
+namespace {
+
+cuda::MatrixBatch batch_of(const Layout& layout) {
+  return {.outer = layout.outer.count,
+          .inner = layout.inner.count,
+          .outer_stride = layout.outer.stride,
+          .inner_stride = layout.inner.stride,
+          .repeat = layout.repeat};
+}
+
+}  // namespace
 
 AddedOnDevice::AddedOnDevice(const LiveOperand& result, DeviceContext& context, ScratchUse use)
     : result_(result), context_(context) {
@@ -28,17 +39,9 @@ void AddedOnDevice::finish() const {
 void clear_on_device_unless_added_to(const LiveOperand& result, DeviceContext& context) {
   if (result.add) return;
   const Layout& layout = result.layout;
-  const std::int64_t heads = layout.inner.count / layout.repeat;
-  // Heads side by side are one block.
-  const bool together = heads == 1 || layout.inner.stride == layout.columns;
   with_element_type(result.dtype, [&]<typename T>() {
-    for (std::int64_t matrix = 0; matrix < layout.outer.count * (together ? 1 : heads); ++matrix) {
-      T* const first = elements<T>(result) +
-                       (together ? matrix : matrix / heads) * layout.outer.stride +
-                       (together ? 0 : matrix % heads * layout.inner.stride);
-      cuda::clear(layout.rows, together ? heads * layout.columns : layout.columns,
-                  layout.row_stride, first, context);
-    }
+    cuda::clear(layout.rows, layout.columns, layout.row_stride, elements<T>(result), context,
+                batch_of(layout));
   });
 }
 
@@ -54,7 +57,7 @@ void copy_or_add_on_device(const LiveOperand& x, const LiveOperand& y, DeviceCon
   with_element_type(x.dtype, [&]<typename From>() {
     with_element_type(y.dtype, [&]<typename To>() {
       cuda::copy(block, static_cast<const From*>(elements<From>(x)), elements<To>(y), y.add,
-                 context);
+                 context, batch_of(x.layout), batch_of(y.layout));
     });
   });
 }

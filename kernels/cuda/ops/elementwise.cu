@@ -1,32 +1,83 @@
 #include "kernels/cuda/ops/elementwise.h"
 #include "kernels/cuda/ops/primitives/columns.h"
+#include "kernels/cuda/ops/primitives/divider.h"
 #include "kernels/cuda/ops/primitives/each.h"
+#include "sim/base/error.h"
 
 namespace stepcast::cuda {
 namespace {
+
+/// Numbers the rows of the matrices first, first + step, ... of a batch, and finds them in memory.
+class BatchRows {
+ public:
+  BatchRows(std::int64_t rows, std::int64_t stride, const MatrixBatch& batch, std::int64_t first,
+            std::int64_t step)
+      : by_rows_(rows),
+        by_inner_(batch.inner),
+        by_repeat_(batch.repeat),
+        rows_(static_cast<int>(rows)),
+        inner_(static_cast<int>(batch.inner)),
+        first_(static_cast<int>(first)),
+        step_(static_cast<int>(step)),
+        stride_(stride),
+        outer_stride_(batch.outer_stride),
+        inner_stride_(batch.inner_stride) {
+    STEPCAST_CHECK(rows * batch.matrices() < std::int64_t{1} << 31,
+                   "a batch has 2^31 rows or more");
+  }
+
+  /// Returns the offset of a row's first element.
+  __device__ __forceinline__ std::int64_t operator[](std::int64_t row) const {
+    const int index = by_rows_(static_cast<int>(row)), matrix = first_ + index * step_;
+    const int outer = by_inner_(matrix), inner = by_repeat_(matrix - outer * inner_);
+    return outer * outer_stride_ + inner * inner_stride_ +
+           (static_cast<int>(row) - index * rows_) * stride_;
+  }
+
+ private:
+  Divider by_rows_, by_inner_, by_repeat_;
+  int rows_, inner_, first_, step_;
+  std::int64_t stride_, outer_stride_, inner_stride_;
+};
+
+/// Returns whether every row of a batch starts a multiple of `width` elements after the first.
+bool has_aligned_rows(std::int64_t stride, const MatrixBatch& batch, int width) {
+  return stride % width == 0 && (batch.outer == 1 || batch.outer_stride % width == 0) &&
+         (batch.inner == batch.repeat || batch.inner_stride % width == 0);
+}
+
+template <int N, typename To, typename From>
+__device__ __forceinline__ void copy_pack(const From* from, To* to, bool add) {
+  float values[N];
+  load<N>(from, values);
+  if (add) {
+    float old[N];
+    load<N>(to, old);
+    for (int i = 0; i < N; ++i) values[i] += old[i];
+  }
+  save<N>(to, values);
+}
 
 template <typename To, typename From>
 struct CopyBody {
   const From* from;
   To* to;
-  std::int64_t from_stride, to_stride;
   bool add;
-
-  template <int N>
-  __device__ void run(std::int64_t row, std::int64_t col) const {
-    float values[N];
-    load<N>(from + row * from_stride + col, values);
-    To* const at = to + row * to_stride + col;
-    if (add) {
-      float old[N];
-      load<N>(at, old);
-      for (int i = 0; i < N; ++i) values[i] += old[i];
-    }
-    save<N>(at, values);
-  }
   template <int N>
   __device__ void run(std::int64_t i) const {
-    run<N>(0, i);
+    copy_pack<N>(from + i, to + i, add);
+  }
+};
+
+template <typename To, typename From>
+struct CopyRowsBody {
+  const From* from;
+  To* to;
+  BatchRows from_rows, to_rows;
+  bool add;
+  template <int N>
+  __device__ void run(std::int64_t row, std::int64_t col) const {
+    copy_pack<N>(from + from_rows[row] + col, to + to_rows[row] + col, add);
   }
 };
 
@@ -78,11 +129,11 @@ struct ScaleBody {
 template <typename T>
 struct ClearBody {
   T* x;
-  std::int64_t stride;
+  BatchRows rows;
   template <int N>
   __device__ void run(std::int64_t row, std::int64_t col) const {
     const float zeros[N] = {};
-    save<N>(x + row * stride + col, zeros);
+    save<N>(x + rows[row] + col, zeros);
   }
 };
 
@@ -206,19 +257,29 @@ __global__ void __launch_bounds__(kThreads)
 }  // namespace
 
 template <typename To, typename From>
-void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceContext& context) {
+void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceContext& context,
+          const MatrixBatch& from_batch, const MatrixBatch& to_batch) {
   constexpr int kWidth = kWidest<To, From>;
-  const CopyBody<To, From> body{from, to, shape.from_stride, shape.to_stride, add};
-  const bool vectors = aligned(from) && aligned(to);
+  const std::int64_t matrices = from_batch.matrices();
+  if (matrices * shape.rows == 0) return;
+  const bool starts_aligned = aligned(from) && aligned(to);
   const bool flat =
       shape.rows == 1 || (shape.from_stride == shape.cols && shape.to_stride == shape.cols);
-  if (flat)
-    each_element<kWidth>(shape.rows * shape.cols, vectors, body, context.stream());
-  else
-    each_in_rows<kWidth>(
-        shape.rows, shape.cols,
-        vectors && shape.from_stride % kWidth == 0 && shape.to_stride % kWidth == 0, body,
-        context.stream());
+  if (flat && matrices == 1)
+    return each_element<kWidth>(shape.rows * shape.cols, starts_aligned,
+                                CopyBody<To, From>{from, to, add}, context.stream());
+  STEPCAST_CHECK(matrices == to_batch.matrices(), "a copy changes the number of matrices");
+  const bool vectors = starts_aligned && has_aligned_rows(shape.from_stride, from_batch, kWidth) &&
+                       has_aligned_rows(shape.to_stride, to_batch, kWidth);
+  // Sources of the same destination must not be added concurrently.
+  const std::int64_t passes = to_batch.repeat;
+  for (std::int64_t pass = 0; pass < passes; ++pass) {
+    const CopyRowsBody<To, From> body{
+        from, to, BatchRows(shape.rows, shape.from_stride, from_batch, pass, passes),
+        BatchRows(shape.rows, shape.to_stride, to_batch, pass, passes), add || pass > 0};
+    each_in_rows<kWidth>(matrices / passes * shape.rows, shape.cols, vectors, body,
+                         context.stream());
+  }
 }
 
 template <typename T>
@@ -274,12 +335,17 @@ void add_slices(std::int64_t slices, std::int64_t cols, std::int64_t stride, con
 }
 
 template <typename T>
-void clear(std::int64_t rows, std::int64_t cols, std::int64_t stride, T* x,
-           DeviceContext& context) {
+void clear(std::int64_t rows, std::int64_t cols, std::int64_t stride, T* x, DeviceContext& context,
+           const MatrixBatch& batch) {
   constexpr int kWidth = kWidest<T>;
-  if (rows == 1 || stride == cols)
-    return fill_zero(x, static_cast<std::size_t>(rows * cols) * sizeof(T), context.stream());
-  each_in_rows<kWidth>(rows, cols, aligned(x) && stride % kWidth == 0, ClearBody<T>{x, stride},
+  const std::int64_t inner = batch.inner / batch.repeat, all_rows = batch.outer * inner * rows;
+  if (all_rows == 0) return;
+  const std::int64_t extent = (batch.outer - 1) * batch.outer_stride +
+                              (inner - 1) * batch.inner_stride + (rows - 1) * stride + cols;
+  if (extent == all_rows * cols)
+    return fill_zero(x, static_cast<std::size_t>(extent) * sizeof(T), context.stream());
+  each_in_rows<kWidth>(all_rows, cols, aligned(x) && has_aligned_rows(stride, batch, kWidth),
+                       ClearBody<T>{x, BatchRows(rows, stride, batch, 0, batch.repeat)},
                        context.stream());
 }
 
@@ -287,14 +353,16 @@ void fill_bytes(std::int64_t n, std::uint8_t value, std::uint8_t* to, DeviceCont
   each_element<16>(n, aligned(to), FillBody{to, value}, context.stream());
 }
 
-#define STEPCAST_COPY(To, From) \
-  template void copy(const CopyShape&, const From*, To*, bool, DeviceContext&);
+#define STEPCAST_COPY(To, From)                                                                    \
+  template void copy(const CopyShape&, const From*, To*, bool, DeviceContext&, const MatrixBatch&, \
+                     const MatrixBatch&);
 #define STEPCAST_OF(T)                                                                      \
   STEPCAST_COPY(T, float)                                                                   \
   STEPCAST_COPY(T, Bf16)                                                                    \
   STEPCAST_COPY(T, Fp16)                                                                    \
   template void transpose(const CopyShape&, const T*, T*, DeviceContext&);                  \
-  template void clear(std::int64_t, std::int64_t, std::int64_t, T*, DeviceContext&);        \
+  template void clear(std::int64_t, std::int64_t, std::int64_t, T*, DeviceContext&,         \
+                      const MatrixBatch&);                                                  \
   template void add(std::int64_t, const T*, const T*, T*, DeviceContext&);                  \
   template void blend(std::int64_t, float, const T*, float, const T*, T*, DeviceContext&);  \
   template void scale(std::int64_t, float, const float*, const T*, T*, DeviceContext&);     \

@@ -10,10 +10,23 @@
 
 namespace stepcast::cuda {
 
-/// to = from, block by block, in another type where they differ (rounded to nearest); they do not
-/// overlap. With `add`, to += from, summed in fp32.
+/// The places of a batch of matrices, such as the heads of several sequences: matrix (i, j) starts
+/// i * outer_stride + j / repeat * inner_stride elements after the first. A batch has fewer than
+/// 2^31 rows in all.
+struct MatrixBatch {
+  std::int64_t outer = 1, inner = 1;
+  std::int64_t outer_stride = 0, inner_stride = 0;
+  std::int64_t repeat = 1;  ///< The number of consecutive matrices that share their memory.
+
+  std::int64_t matrices() const { return outer * inner; }
+};
+
+/// to = from, matrix by matrix, in another type where they differ (rounded to nearest); they do not
+/// overlap. With `add`, to += from, summed in fp32. Destinations that share their memory get the
+/// sum of their sources. Launches to_batch.repeat kernels, however many matrices there are.
 template <typename To, typename From>
-void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceContext& context);
+void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceContext& context,
+          const MatrixBatch& from_batch = {}, const MatrixBatch& to_batch = {});
 
 /// to (cols, rows) = from (rows, cols) transposed, in tiles; to_stride is between rows of `to`.
 template <typename T>
@@ -39,9 +52,10 @@ template <typename T>
 void add_column_sums(std::int64_t rows, std::int64_t cols, std::int64_t stride, const T* x,
                      float* sums, DeviceContext& context);
 
-/// Zeros in a block of (rows, cols), rows `stride` apart.
+/// Zeroes each matrix (rows, cols) of a batch, whose rows are `stride` apart, in one launch.
 template <typename T>
-void clear(std::int64_t rows, std::int64_t cols, std::int64_t stride, T* x, DeviceContext& context);
+void clear(std::int64_t rows, std::int64_t cols, std::int64_t stride, T* x, DeviceContext& context,
+           const MatrixBatch& batch = {});
 
 /// The same byte everywhere.
 void fill_bytes(std::int64_t n, std::uint8_t value, std::uint8_t* to, DeviceContext& context);
