@@ -22,28 +22,20 @@ TYPED_TEST(ActivationOps, ForwardAndBackwardAgreeWithTheReference) {
        {ActivationFunction::kGeluTanh, ActivationFunction::kGeluErf, ActivationFunction::kRelu})
     for (const auto& [rows, cols] :
          std::vector<std::pair<std::int64_t, std::int64_t>>{{1, 1}, {9, 33}, {70, 264}})
-      for (const bool with_bias : {false, true}) {
+      for (const std::size_t offset : kOffsets) {
         const ActivationShape shape{.kind = kind, .rows = rows, .cols = cols};
         const auto x = as_stored<T>(random_values(rows * cols, 1, 2));
         const auto dy = as_stored<T>(random_values(rows * cols, 2));
-        const auto bias = as_stored<T>(random_values(cols, 3));
-        std::vector<float> y(x.size()), dx(x.size()), dbias = random_values(cols, 4);
-        const auto on_x = on_device<T>(x), on_bias = on_device<T>(bias), on_dy = on_device<T>(dy);
-        const DeviceArray<T> on_y(x.size());
-        const DeviceArray<float> on_dbias(dbias);
-        const T* device_bias = with_bias ? on_bias.data() : nullptr;
-        const float* host_bias = with_bias ? bias.data() : nullptr;
-        cuda::activation_forward(shape, on_x.data(), device_bias, on_y.data(),
-                                 this->device.context);
-        cuda::activation_backward(shape, on_x.data(), device_bias, on_dy.data(), on_dy.data(),
-                                  with_bias ? on_dbias.data() : nullptr, this->device.context);
+        std::vector<float> y(x.size()), dx(x.size());
+        const OffsetArray<T> on_x(x, offset), on_dy(dy, offset), on_y(dy, offset);
+        cuda::activation_forward(shape, on_x.data(), on_y.data(), this->device.context);
+        cuda::activation_backward(shape, on_x.data(), on_dy.data(), on_dy.data(),
+                                  this->device.context);
         float* none = nullptr;
-        reference::activation_forward(shape, x.data(), host_bias, y.data());
-        reference::activation_backward(shape, x.data(), host_bias, dy.data(), dx.data(),
-                                       with_bias ? dbias.data() : none);
+        reference::activation_forward(shape, x.data(), none, y.data());
+        reference::activation_backward(shape, x.data(), none, dy.data(), dx.data(), none);
         expect_stored(on_y, y, kTails);
         expect_stored(on_dy, dx, kTails);
-        expect_close(from_device(on_dbias), dbias, {.elementary = 64, .terms = 4 * rows});
       }
 }
 

@@ -67,14 +67,15 @@ void expect_split(TestDevice& device, std::int64_t vocabulary, std::int64_t held
       picked[t] += part_picked.values()[t];
     }
   }
-  const DeviceArray<float> on_sums(sums), on_picked(picked), on_losses(kTokens);
-  cuda::losses(shape_of(0), on_targets.data(), on_sums.data(), on_picked.data(), on_losses.data(),
-               device.context);
+  const DeviceArray<float> on_sums(sums);
+  std::vector<float> got_losses(kTokens, 0);
+  for (std::size_t t = 0; t < kTokens; ++t)
+    if (targets[t] >= 0) got_losses[t] = std::log(sums[t]) - picked[t];
   const CrossEntropyShape whole{.tokens = kTokens, .last = static_cast<std::int32_t>(vocabulary)};
   std::vector<float> losses(kTokens), dlogits(logits.size());
   reference::cross_entropy_forward(whole, logits.data(), targets.data(), losses.data());
   reference::cross_entropy_backward(whole, logits.data(), targets.data(), 0.25, dlogits.data());
-  expect_close(from_device(on_losses), losses, {.elementary = 16, .terms = vocabulary});
+  expect_close(got_losses, losses, {.elementary = 16, .terms = vocabulary});
   for (std::int64_t rank = 0; rank < ranks; ++rank) {
     const auto& part = parts[static_cast<std::size_t>(rank)];
     cuda::cross_entropy_gradient(shape_of(rank), part.data(), on_targets.data(), on_sums.data(),

@@ -30,24 +30,16 @@ TYPED_TEST(DropoutOps, DropsTheElementsThatTheReferenceDrops) {
         const auto x = as_stored<T>(random_values(shape.rows * shape.cols, 1));
         const auto residual = as_stored<T>(random_values(shape.rows * shape.cols, 2));
         const auto bias = as_stored<T>(random_values(shape.cols, 3));
-        std::vector<float> y(x.size()), dx(x.size()), dbias = random_values(shape.cols, 4);
+        std::vector<float> y(x.size());
         const auto on_x = on_device<T>(x), on_bias = on_device<T>(bias),
                    on_residual = on_device<T>(residual);
         const DeviceArray<T> on_y(x.size());
-        const DeviceArray<float> on_dbias(dbias);
         cuda::residual_dropout_forward(shape, dropout, on_x.data(), all ? on_bias.data() : nullptr,
                                        all ? on_residual.data() : nullptr, on_y.data(),
                                        this->device.context);
-        cuda::residual_dropout_backward(shape, dropout, on_x.data(), on_x.data(),
-                                        all ? on_dbias.data() : nullptr, this->device.context);
-        float* none = nullptr;
         reference::residual_dropout_forward(shape, dropout, x.data(), all ? bias.data() : nullptr,
                                             all ? residual.data() : nullptr, y.data());
-        reference::residual_dropout_backward(shape, dropout, x.data(), dx.data(),
-                                             all ? dbias.data() : none);
         expect_stored(on_y, y, {});
-        expect_stored(on_x, dx, {});
-        expect_close(from_device(on_dbias), dbias, {.terms = shape.rows});
       }
 }
 

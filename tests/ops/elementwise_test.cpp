@@ -1,6 +1,5 @@
 #include "kernels/cuda/ops/elementwise.h"
 
-#include "kernels/cpu/elementwise.h"
 #include "tests/ops/on_device.h"
 
 namespace stepcast {
@@ -15,49 +14,17 @@ TYPED_TEST_SUITE(Elementwise, Types);
 
 const std::vector<std::int64_t> kSizes = {1, 7, 8, 255, 2049};
 
-TYPED_TEST(Elementwise, AddsTwoArraysAlsoInPlace) {
-  for (const std::int64_t n : kSizes) {
-    const auto a = as_stored<TypeParam>(random_values(n, 1));
-    const auto b = as_stored<TypeParam>(random_values(n, 2));
-    std::vector<float> want(a.size());
-    for (std::size_t i = 0; i < a.size(); ++i) want[i] = a[i] + b[i];
-    const auto on_a = on_device<TypeParam>(a), on_b = on_device<TypeParam>(b);
-    cuda::add(n, on_a.data(), on_b.data(), on_b.data(), this->device.context);
-    expect_stored(on_b, want, {.elementary = 0, .terms = 0});
-  }
-}
-
 TYPED_TEST(Elementwise, BlendsInPlace) {
-  const auto a = as_stored<TypeParam>(random_values(77, 1)),
-             b = as_stored<TypeParam>(random_values(77, 2));
-  std::vector<float> want;
-  for (std::size_t i = 0; i < a.size(); ++i) want.push_back(0.25F * a[i] - 2 * b[i]);
-  const auto on_a = on_device<TypeParam>(a), on_b = on_device<TypeParam>(b);
-  cuda::blend(77, 0.25F, on_a.data(), -2.0F, on_b.data(), on_a.data(), this->device.context);
-  expect_stored(on_a, want, {.elementary = 0, .terms = 2});
-}
-
-// Elements 1 .. n of an array are not at a multiple of 16 bytes.
-TYPED_TEST(Elementwise, ArraysMayBeginAnywhere) {
-  const auto a = on_device<TypeParam>(random_values(100, 1));
-  const auto b = on_device<TypeParam>(random_values(100, 2));
-  const DeviceArray<TypeParam> got(100), want(100);
-  cuda::add(100, a.data(), b.data(), want.data(), this->device.context);
-  fill_zero(got.data(), sizeof(TypeParam), this->device.context.stream());
-  cuda::add(99, a.data() + 1, b.data() + 1, got.data() + 1, this->device.context);
-  auto expected = from_device(want);
-  expected[0] = 0;
-  EXPECT_EQ(from_device(got), expected);
-}
-
-TYPED_TEST(Elementwise, ScalesByAFactorOfTheHostAndOneOfTheDevice) {
-  const auto x = as_stored<TypeParam>(random_values(77, 1));
-  const DeviceArray<float> factor(std::vector<float>{0.5f});
-  const auto y = on_device<TypeParam>(x);
-  cuda::scale(77, 3.0f, factor.data(), y.data(), y.data(), this->device.context);
-  std::vector<float> want;
-  for (const float value : x) want.push_back(1.5f * value);
-  expect_stored(y, want, {.elementary = 0, .terms = 0});
+  for (const std::int64_t n : kSizes)
+    for (const std::size_t offset : kOffsets) {
+      const auto a = as_stored<TypeParam>(random_values(n, 1)),
+                 b = as_stored<TypeParam>(random_values(n, 2));
+      std::vector<float> want;
+      for (std::size_t i = 0; i < a.size(); ++i) want.push_back(0.25F * a[i] - 2 * b[i]);
+      const OffsetArray<TypeParam> on_a(a, offset), on_b(b, offset);
+      cuda::blend(n, 0.25F, on_a.data(), -2.0F, on_b.data(), on_a.data(), this->device.context);
+      expect_stored(on_a, want, {.elementary = 0, .terms = 2});
+    }
 }
 
 TYPED_TEST(Elementwise, ColumnSumsAreAddedToTheGradient) {
@@ -77,26 +44,24 @@ TYPED_TEST(Elementwise, ColumnSumsAreAddedToTheGradient) {
   }
 }
 
-// The last two by whole packs of 16 bytes, several tiles and less than one.
-TYPED_TEST(Elementwise, TransposesBlocksOfWiderRows) {
-  for (const auto& [rows, cols] : std::vector<std::pair<std::int64_t, std::int64_t>>{
-           {1, 1}, {5, 33}, {64, 31}, {130, 70}, {136, 72}, {8, 200}}) {
-    const std::int64_t gap = rows % 8 == 0 && cols % 8 == 0 ? 8 : 3;
-    const CopyShape shape{
-        .rows = rows, .cols = cols, .from_stride = cols + gap, .to_stride = rows + gap};
-    const auto x = as_stored<TypeParam>(random_values(rows * shape.from_stride, 1));
-    const auto on = on_device<TypeParam>(x);
-    const auto y = on_device<TypeParam>(
-        std::vector<float>(static_cast<std::size_t>(cols * shape.to_stride), -1.0f));
-    cuda::transpose(shape, on.data(), y.data(), this->device.context);
-    std::vector<float> want(y.size(), -1.0f);
-    cpu::transpose(shape, x.data(), want.data());
-    EXPECT_EQ(from_device(y), want);
-  }
+template <typename To, typename From>
+void expect_dense_copies(TestDevice& device) {
+  for (const std::size_t offset : kOffsets)
+    for (const bool add : {false, true}) {
+      const auto x = as_stored<From>(random_values(77, 1));
+      auto want = as_stored<To>(random_values(77, 2));
+      const OffsetArray<From> from(x, offset);
+      const OffsetArray<To> to(want, offset);
+      cuda::copy({.rows = 7, .cols = 11, .from_stride = 11, .to_stride = 11}, from.data(),
+                 to.data(), add, device.context);
+      for (std::size_t i = 0; i < x.size(); ++i) want[i] = add ? want[i] + x[i] : x[i];
+      EXPECT_EQ(from_device(to), as_stored<To>(want));
+    }
 }
 
 template <typename To, typename From>
 void expect_copies(TestDevice& device) {
+  expect_dense_copies<To, From>(device);
   for (const std::int64_t stride : {40, 43})
     for (const bool add : {false, true}) {
       const CopyShape shape{.rows = 6, .cols = 40, .from_stride = stride, .to_stride = 48};
@@ -206,11 +171,13 @@ TYPED_TEST(Elementwise, ClearsABlockOfWiderRows) {
 
 TEST(Fill, EveryByteAndNoOther) {
   TestDevice device;
-  const DeviceArray<std::uint8_t> bytes(std::vector<std::uint8_t>(50, 7));
-  cuda::fill_bytes(37, 1, bytes.data() + 3, device.context);
-  std::vector<std::uint8_t> want(50, 7);
-  std::fill_n(want.begin() + 3, 37, std::uint8_t{1});
-  EXPECT_EQ(bytes.values(), want);
+  for (const int offset : {0, 3}) {
+    std::vector<std::uint8_t> want(50, 7);
+    const DeviceArray<std::uint8_t> bytes(want);
+    cuda::fill_bytes(37, 1, bytes.data() + offset, device.context);
+    std::fill_n(want.begin() + offset, 37, std::uint8_t{1});
+    EXPECT_EQ(bytes.values(), want);
+  }
 }
 
 }  // namespace

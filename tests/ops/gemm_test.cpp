@@ -155,15 +155,18 @@ TEST(GemmOps, EpiloguesAddBiasAndApplyGelu) {
 
 /// x as fp8 numbers on the device, and what they stand for.
 struct Scaled {
-  Scaled(Fp8 kind, const std::vector<float>& x, TestDevice& device) : numbers(x.size()) {
-    const DeviceArray<float> on_x(x);
-    const auto n = static_cast<std::int64_t>(x.size());
-    fp8_scale(kind, n, on_x.data(), scale.data(), device.context);
-    cast_to_fp8(kind, n, on_x.data(), scale.data(), numbers.data(), device.context);
-    for (const std::uint8_t number : numbers.values())
-      values.push_back(scale.values()[0] * from_fp8(kind, number));
+  Scaled(Fp8 kind, const std::vector<float>& x) {
+    const float unit =
+        static_cast<float>(reference::largest_magnitude(std::span(x))) / largest_of(kind);
+    std::vector<std::uint8_t> bits;
+    for (const float value : x) {
+      bits.push_back(to_fp8(kind, value / unit));
+      values.push_back(unit * from_fp8(kind, bits.back()));
+    }
+    scale = DeviceArray(std::vector{unit});
+    numbers = DeviceArray(bits);
   }
-  DeviceArray<float> scale{1};
+  DeviceArray<float> scale;
   DeviceArray<std::uint8_t> numbers;
   std::vector<float> values;
 };
@@ -172,8 +175,8 @@ TEST(GemmOps, Fp8OperandsAreScaled) {
   TestDevice device;
   const Gemm g{.m = 16, .n = 32, .k = 48, .transpose_b = true};
   for (const Fp8 kind : {Fp8::kE4m3, Fp8::kE5m2}) {
-    const Scaled a(kind, random_values(16 * 48, 1, 100), device);
-    const Scaled b(Fp8::kE4m3, random_values(32 * 48, 2, 0.01), device);
+    const Scaled a(kind, random_values(16 * 48, 1, 100));
+    const Scaled b(Fp8::kE4m3, random_values(32 * 48, 2, 0.01));
     std::vector<float> want(16 * 32);
     const DeviceArray<Bf16> c(want.size());
     gemm({.shape = g,
@@ -230,19 +233,6 @@ TEST(Fp8Numbers, RoundToNearestEvenAndSaturate) {
     EXPECT_EQ(to_fp8(kind, -INFINITY), last + 0x80);
     EXPECT_EQ(to_fp8(kind, NAN) & 0x7f, 0x7f);
   }
-}
-
-TEST(Fp8Numbers, TheScaleMakesTheLargestElementTheLargestNumber) {
-  TestDevice device;
-  for (const std::int64_t n : {1, 7, 3001}) {
-    auto x = random_values(n, 1);
-    x[static_cast<std::size_t>(n / 2)] = -30;
-    const Scaled scaled(Fp8::kE4m3, x, device);
-    EXPECT_FLOAT_EQ(scaled.scale.values()[0], 30.0f / 448);
-    expect_close(scaled.values, x, {.epsilon = 1.0 / 16, .elementary = 1.01, .terms = 0});
-  }
-  const Scaled zeros(Fp8::kE4m3, {0, 0}, device);
-  EXPECT_EQ(zeros.scale.values()[0], 1);
 }
 
 }  // namespace

@@ -60,10 +60,45 @@ std::vector<float> as_stored(const std::vector<float>& values) {
   return widened(rounded<T>(values));
 }
 
+/// A device copy of `values` that starts `offset` elements after a multiple of 16 bytes. With an
+/// offset of 1, kernels must use their variant without vector loads.
+template <typename T>
+class OffsetArray {
+ public:
+  OffsetArray(std::vector<float> values, std::size_t offset) : offset_(offset) {
+    values.insert(values.begin(), offset, kGuard);
+    values.push_back(kGuard);
+    array_ = on_device<T>(values);
+  }
+
+  T* data() const { return array_.data() + offset_; }
+
+  /// Returns the elements, and expects their neighbors to be unchanged.
+  std::vector<float> values() const {
+    const std::vector<float> all = from_device(array_);
+    for (std::size_t i = 0; i < offset_; ++i) EXPECT_EQ(all[i], kGuard);
+    EXPECT_EQ(all.back(), kGuard);
+    return {all.begin() + static_cast<std::ptrdiff_t>(offset_), all.end() - 1};
+  }
+
+ private:
+  static constexpr float kGuard = -96;
+  std::size_t offset_;
+  DeviceArray<T> array_;
+};
+
+/// The offsets of an OffsetArray that select a kernel's vectorized and its scalar variant.
+inline constexpr std::size_t kOffsets[] = {0, 1};
+
+template <typename T>
+std::vector<float> from_device(const OffsetArray<T>& array) {
+  return array.values();
+}
+
 /// Results computed in fp32 within `tolerance`, then rounded to T: half a unit of the last place of
 /// the element more, and of the smallest subnormal number where it underflows.
-template <typename T>
-void expect_stored(const DeviceArray<T>& result, const std::vector<float>& want,
+template <template <typename> class Array, typename T>
+void expect_stored(const Array<T>& result, const std::vector<float>& want,
                    reference::Tolerance tolerance) {
   const std::vector<float> got = from_device(result);
   if constexpr (std::is_same_v<T, float>) return expect_close(got, want, tolerance);

@@ -105,7 +105,7 @@ std::vector<PositionRun> position_runs(const Launch& launch, std::int64_t rows) 
 void cuda_activation_forward(const Launch& launch) {
   const LiveOperand &x = launch.operands[0], &y = launch.operands[1];
   with_element_type(x.dtype, [&]<typename T>() {
-    cuda::activation_forward<T>(activation_shape(launch, x.layout), elements<T>(x), nullptr,
+    cuda::activation_forward<T>(activation_shape(launch, x.layout), elements<T>(x),
                                 elements_of_type<T>(y, x.dtype), *launch.device);
   });
 }
@@ -114,9 +114,8 @@ void cuda_activation_backward(const Launch& launch) {
   const LiveOperand &x = launch.operands[0], &dy = launch.operands[1];
   with_element_type(x.dtype, [&]<typename T>() {
     const OverwrittenOnDevice<T> dx(launch.operands[2], *launch.device);
-    cuda::activation_backward<T>(activation_shape(launch, x.layout), elements<T>(x), nullptr,
-                                 elements_of_type<T>(dy, x.dtype), dx.data(), nullptr,
-                                 *launch.device);
+    cuda::activation_backward<T>(activation_shape(launch, x.layout), elements<T>(x),
+                                 elements_of_type<T>(dy, x.dtype), dx.data(), *launch.device);
     dx.finish();
   });
 }

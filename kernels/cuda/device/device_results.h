@@ -22,9 +22,9 @@ class OverwrittenOnDevice {
 
   T* data() const { return to_; }
   void finish() const {
-    if (result_.add)
-      cuda::add(count(), elements<T>(result_), static_cast<const T*>(to_), elements<T>(result_),
-                context_);
+    if (!result_.add) return;
+    cuda::copy({.rows = 1, .cols = count(), .from_stride = count(), .to_stride = count()},
+               static_cast<const T*>(to_), elements<T>(result_), true, context_);
   }
 
  private:

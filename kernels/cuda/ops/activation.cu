@@ -2,7 +2,6 @@
 
 #include "kernels/cuda/ops/activation.h"
 #include "kernels/cuda/ops/primitives/approximate.h"
-#include "kernels/cuda/ops/primitives/columns.h"
 #include "kernels/cuda/ops/primitives/each.h"
 
 namespace stepcast::cuda {
@@ -78,28 +77,10 @@ void with_function(ActivationFunction kind, Run run) {
   }
 }
 
-template <int N, typename T>
-__device__ __forceinline__ void add_bias(const T* bias, std::int64_t col, float (&values)[N]) {
-  if (bias == nullptr) return;
-  float shifts[N];
-  load<N>(bias + col, shifts);
-  for (int i = 0; i < N; ++i) values[i] += shifts[i];
-}
-
 template <ActivationFunction kKind, typename T>
 struct ForwardBody {
-  std::int64_t cols;
-  const T *x, *bias;
+  const T* x;
   T* y;
-  template <int N>
-  __device__ void run(std::int64_t row, std::int64_t col) const {
-    float values[N];
-    load<N>(x + row * cols + col, values);
-    add_bias(bias, col, values);
-    activate<kKind>(values);
-    save<N>(y + row * cols + col, values);
-  }
-  /// Of a flat array, which has no bias.
   template <int N>
   __device__ void run(std::int64_t i) const {
     float values[N];
@@ -111,25 +92,8 @@ struct ForwardBody {
 
 template <ActivationFunction kKind, typename T>
 struct BackwardBody {
-  std::int64_t cols;
-  const T *x, *bias, *dy;
+  const T *x, *dy;
   T* dx;
-  /// `gradients` get dx in fp32.
-  template <int N>
-  __device__ void run(std::int64_t row, std::int64_t col, float (&gradients)[N]) const {
-    float values[N];
-    load<N>(x + row * cols + col, values);
-    load<N>(dy + row * cols + col, gradients);
-    add_bias(bias, col, values);
-    for (int j = 0; j < N; ++j) gradients[j] *= slope<kKind>(values[j]);
-    save<N>(dx + row * cols + col, gradients);
-  }
-  template <int N>
-  __device__ void run(std::int64_t row, std::int64_t col) const {
-    float values[N];
-    run<N>(row, col, values);
-  }
-  /// Of a flat array, which has no bias.
   template <int N>
   __device__ void run(std::int64_t i) const {
     float values[N], gradients[N];
@@ -180,32 +144,19 @@ struct SwigluBackwardBody {
 }  // namespace
 
 template <typename T>
-void activation_forward(const ActivationShape& shape, const T* x, const T* bias, T* y,
-                        DeviceContext& context) {
-  constexpr int kWidth = kWidest<T>;
-  const bool vectors = aligned(x) && aligned(bias) && aligned(y);
+void activation_forward(const ActivationShape& shape, const T* x, T* y, DeviceContext& context) {
   with_function(shape.kind, [&]<ActivationFunction kKind>() {
-    const ForwardBody<kKind, T> body{shape.cols, x, bias, y};
-    if (bias == nullptr)
-      each_element<kWidth>(shape.rows * shape.cols, vectors, body, context.stream());
-    else
-      each_in_rows<kWidth>(shape.rows, shape.cols, vectors, body, context.stream());
+    each_element<kWidest<T>>(shape.rows * shape.cols, aligned(x) && aligned(y),
+                             ForwardBody<kKind, T>{x, y}, context.stream());
   });
 }
 
 template <typename T>
-void activation_backward(const ActivationShape& shape, const T* x, const T* bias, const T* dy,
-                         T* dx, float* dbias, DeviceContext& context) {
-  constexpr int kWidth = kWidest<T>;
-  const bool vectors = aligned(x) && aligned(bias) && aligned(dy) && aligned(dx);
+void activation_backward(const ActivationShape& shape, const T* x, const T* dy, T* dx,
+                         DeviceContext& context) {
   with_function(shape.kind, [&]<ActivationFunction kKind>() {
-    const BackwardBody<kKind, T> body{shape.cols, x, bias, dy, dx};
-    if (dbias != nullptr)
-      add_column_sums_of<kWidth>(shape.rows, shape.cols, vectors, body, dbias, context);
-    else if (bias != nullptr)
-      each_in_rows<kWidth>(shape.rows, shape.cols, vectors, body, context.stream());
-    else
-      each_element<kWidth>(shape.rows * shape.cols, vectors, body, context.stream());
+    each_element<kWidest<T>>(shape.rows * shape.cols, aligned(x) && aligned(dy) && aligned(dx),
+                             BackwardBody<kKind, T>{x, dy, dx}, context.stream());
   });
 }
 
@@ -228,13 +179,12 @@ void swiglu_backward(const SwigluShape& shape, const T* gate, const T* up, const
                        SwigluBackwardBody<T>{shape, gate, up, dy, dgate, dup}, context.stream());
 }
 
-#define STEPCAST_OF(T)                                                                        \
-  template void activation_forward(const ActivationShape&, const T*, const T*, T*,            \
-                                   DeviceContext&);                                           \
-  template void activation_backward(const ActivationShape&, const T*, const T*, const T*, T*, \
-                                    float*, DeviceContext&);                                  \
-  template void swiglu_forward(const SwigluShape&, const T*, const T*, T*, DeviceContext&);   \
-  template void swiglu_backward(const SwigluShape&, const T*, const T*, const T*, T*, T*,     \
+#define STEPCAST_OF(T)                                                                      \
+  template void activation_forward(const ActivationShape&, const T*, T*, DeviceContext&);   \
+  template void activation_backward(const ActivationShape&, const T*, const T*, T*,         \
+                                    DeviceContext&);                                        \
+  template void swiglu_forward(const SwigluShape&, const T*, const T*, T*, DeviceContext&); \
+  template void swiglu_backward(const SwigluShape&, const T*, const T*, const T*, T*, T*,   \
                                 DeviceContext&);
 STEPCAST_OF(float)
 STEPCAST_OF(Bf16)

@@ -1,6 +1,6 @@
 // Activations and SwiGLU on a GPU: kernels/cpu/activation.h says what they compute and what may
-// alias. T is float, Bf16 or Fp16, arithmetic is fp32; one pass over memory each, column sums of
-// the bias's gradient included.
+// alias. T is float, Bf16 or Fp16, arithmetic is fp32; one pass over memory each. The preceding
+// GEMM adds the bias.
 #pragma once
 
 #include "kernels/cuda/ops/device_context.h"
@@ -8,16 +8,14 @@
 
 namespace stepcast::cuda {
 
-/// y = activation(x + bias); bias (cols) may be null; y may be x.
+/// y = activation(x); y may be x.
 template <typename T>
-void activation_forward(const ActivationShape& shape, const T* x, const T* bias, T* y,
-                        DeviceContext& context);
+void activation_forward(const ActivationShape& shape, const T* x, T* y, DeviceContext& context);
 
-/// dx = dy * activation'(x + bias); dx may be dy. Adds the column sums of dx, before they are
-/// rounded to T, to dbias (cols), unless it is null.
+/// dx = dy * activation'(x); dx may be dy.
 template <typename T>
-void activation_backward(const ActivationShape& shape, const T* x, const T* bias, const T* dy,
-                         T* dx, float* dbias, DeviceContext& context);
+void activation_backward(const ActivationShape& shape, const T* x, const T* dy, T* dx,
+                         DeviceContext& context);
 
 /// y = silu(gate) * up; y (rows, cols), dense.
 template <typename T>

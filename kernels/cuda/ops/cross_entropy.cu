@@ -111,15 +111,6 @@ struct GradientBody {
   }
 };
 
-struct LossBody {
-  const std::int32_t* targets;
-  const float *sums, *picked;
-  float* losses;
-  __device__ void operator()(std::int64_t t) const {
-    losses[t] = targets[t] < 0 ? 0 : logf(sums[t]) - picked[t];
-  }
-};
-
 constexpr int kLossThreads = 1024;
 
 __global__ void __launch_bounds__(kLossThreads)
@@ -168,11 +159,6 @@ void cross_entropy_gradient(const CrossEntropyShape& shape, const E* exponential
       shape.tokens, shape.columns(), aligned(exponentials) && aligned(dlogits),
       GradientBody<T, E>{shape, exponentials, targets, sums, weights, scale, dlogits},
       context.stream());
-}
-
-void losses(const CrossEntropyShape& shape, const std::int32_t* targets, const float* sums,
-            const float* picked, float* losses, DeviceContext& context) {
-  each(shape.tokens, LossBody{targets, sums, picked, losses}, context.stream());
 }
 
 void sum_of_losses(std::int64_t tokens, const float* sums, const float* picked, double scale,

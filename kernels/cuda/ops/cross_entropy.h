@@ -32,10 +32,6 @@ void cross_entropy_gradient(const CrossEntropyShape& shape, const E* exponential
                             const std::int32_t* targets, const float* sums, float scale, T* dlogits,
                             DeviceContext& context, const float* weights = nullptr);
 
-/// losses[t] = log(sums[t]) - picked[t], 0 for negative targets. losses may be picked.
-void losses(const CrossEntropyShape& shape, const std::int32_t* targets, const float* sums,
-            const float* picked, float* losses, DeviceContext& context);
-
 /// *loss = or += scale * the sum of log(sums[t]) - picked[t], taken in fp64 and rounded once.
 void sum_of_losses(std::int64_t tokens, const float* sums, const float* picked, double scale,
                    bool add, float* loss, DeviceContext& context);

@@ -1,5 +1,4 @@
 #include "kernels/cuda/ops/dropout.h"
-#include "kernels/cuda/ops/primitives/columns.h"
 #include "kernels/cuda/ops/primitives/divider.h"
 #include "kernels/cuda/ops/primitives/each.h"
 #include "sim/base/error.h"
@@ -111,25 +110,6 @@ struct ForwardBody {
   }
 };
 
-template <typename T>
-struct BackwardBody {
-  Keep keep;
-  const T* dy;
-  T* dx;
-  template <int N>
-  __device__ void run(std::int64_t row, std::int64_t col, float (&values)[N]) const {
-    const std::int64_t at = row * keep.shape.cols + col;
-    load<N>(dy + at, values);
-    keep.apply(row, col, values);
-    save<N>(dx + at, values);
-  }
-  template <int N>
-  __device__ void run(std::int64_t row, std::int64_t col) const {
-    float values[N];
-    run<N>(row, col, values);
-  }
-};
-
 }  // namespace
 
 template <typename T>
@@ -142,23 +122,9 @@ void residual_dropout_forward(const DropoutShape& shape, const Dropout& dropout,
       ForwardBody<T>{keep, x, bias, residual, y}, context.stream());
 }
 
-template <typename T>
-void residual_dropout_backward(const DropoutShape& shape, const Dropout& dropout, const T* dy,
-                               T* dx, float* dbias, DeviceContext& context) {
-  const Keep keep(shape, dropout);
-  const BackwardBody<T> body{keep, dy, dx};
-  const bool vectors = keep.whole_counters() && aligned(dy) && aligned(dx);
-  if (dbias != nullptr)
-    add_column_sums_of<kWidest<T>>(shape.rows, shape.cols, vectors, body, dbias, context);
-  else
-    each_in_rows<kWidest<T>>(shape.rows, shape.cols, vectors, body, context.stream());
-}
-
 #define STEPCAST_OF(T)                                                                            \
   template void residual_dropout_forward(const DropoutShape&, const Dropout&, const T*, const T*, \
-                                         const T*, T*, DeviceContext&);                           \
-  template void residual_dropout_backward(const DropoutShape&, const Dropout&, const T*, T*,      \
-                                          float*, DeviceContext&);
+                                         const T*, T*, DeviceContext&);
 STEPCAST_OF(float)
 STEPCAST_OF(Bf16)
 STEPCAST_OF(Fp16)

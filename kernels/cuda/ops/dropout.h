@@ -8,14 +8,10 @@
 
 namespace stepcast::cuda {
 
-/// bias (cols) and residual (rows, cols) may be null; y may be x or residual.
+/// bias (cols) and residual (rows, cols) may be null; y may be x or residual. Without
+/// them, the function is its own backward pass.
 template <typename T>
 void residual_dropout_forward(const DropoutShape& shape, const Dropout& dropout, const T* x,
                               const T* bias, const T* residual, T* y, DeviceContext& context);
-
-/// Overwrites dx, which may be dy; adds the column sums of dx to dbias, unless it is null.
-template <typename T>
-void residual_dropout_backward(const DropoutShape& shape, const Dropout& dropout, const T* dy,
-                               T* dx, float* dbias, DeviceContext& context);
 
 }  // namespace stepcast::cuda

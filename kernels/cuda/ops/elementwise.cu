@@ -82,20 +82,6 @@ struct CopyRowsBody {
 };
 
 template <typename T>
-struct AddBody {
-  const T *a, *b;
-  T* y;
-  template <int N>
-  __device__ void run(std::int64_t i) const {
-    float left[N], right[N];
-    load<N>(a + i, left);
-    load<N>(b + i, right);
-    for (int j = 0; j < N; ++j) left[j] += right[j];
-    save<N>(y + i, left);
-  }
-};
-
-template <typename T>
 struct BlendBody {
   float of_x, of_y;
   const T *x, *y;
@@ -107,22 +93,6 @@ struct BlendBody {
     load<N>(y + i, right);
     for (int j = 0; j < N; ++j) left[j] = of_x * left[j] + of_y * right[j];
     save<N>(z + i, left);
-  }
-};
-
-template <typename T>
-struct ScaleBody {
-  float factor;
-  const float* device_factor;
-  const T* x;
-  T* y;
-  template <int N>
-  __device__ void run(std::int64_t i) const {
-    const float by = device_factor != nullptr ? factor * *device_factor : factor;
-    float values[N];
-    load<N>(x + i, values);
-    for (int j = 0; j < N; ++j) values[j] *= by;
-    save<N>(y + i, values);
   }
 };
 
@@ -182,78 +152,6 @@ __global__ void __launch_bounds__(kColumnsAcross* kSlicesDown)
   sums[col] += sum;
 }
 
-constexpr int kTile = 32;
-
-/// A tile is read along rows and written along columns. The odd width of a row of the tile in
-/// shared memory keeps threads of a warp on different banks.
-template <typename T>
-__global__ void __launch_bounds__(kTile * 8)
-    transpose_kernel(CopyShape shape, const T* from, T* to) {
-  __shared__ T tile[kTile][kTile + 1];
-  const std::int64_t col = static_cast<std::int64_t>(blockIdx.x) * kTile;
-  for (std::int64_t row = static_cast<std::int64_t>(blockIdx.y) * kTile; row < shape.rows;
-       row += static_cast<std::int64_t>(gridDim.y) * kTile) {
-    for (int i = static_cast<int>(threadIdx.y); i < kTile; i += 8)
-      if (row + i < shape.rows && col + threadIdx.x < shape.cols)
-        tile[i][threadIdx.x] = from[(row + i) * shape.from_stride + col + threadIdx.x];
-    __syncthreads();
-    for (int i = static_cast<int>(threadIdx.y); i < kTile; i += 8)
-      if (col + i < shape.cols && row + threadIdx.x < shape.rows)
-        to[(col + i) * shape.to_stride + row + threadIdx.x] = tile[threadIdx.x][i];
-    __syncthreads();
-  }
-}
-
-/// The same by packs of 16 bytes, where they are whole on both sides. A tile is eight packs wide
-/// and as many elements high. In shared memory pack p of row r lies at p xor (r / elements of a
-/// pack): so the eight packs that a warp gathers, of four columns, come from different banks.
-template <typename T>
-struct PackedTile {
-  static constexpr int kPack = 16 / sizeof(T), kPacks = 8, kSide = kPack * kPacks;
-  alignas(16) T elements[kSide * kSide];
-
-  /// Of the rows from `pack` * kPack on: where element `column` of the first one is.
-  __device__ __forceinline__ T* at(int pack, int column) {
-    return elements + pack * kPack * kSide + ((column / kPack) ^ pack) * kPack + column % kPack;
-  }
-};
-
-template <typename T>
-__global__ void __launch_bounds__(kThreads)
-    transpose_packs_kernel(CopyShape shape, const T* from, T* to) {
-  using Tile = PackedTile<T>;
-  constexpr int kPack = Tile::kPack, kLines = kThreads / Tile::kPacks;
-  __shared__ Tile tile;
-  const int own_line = static_cast<int>(threadIdx.x) / Tile::kPacks,
-            pack = static_cast<int>(threadIdx.x) % Tile::kPacks;
-  const std::int64_t col = static_cast<std::int64_t>(blockIdx.x) * Tile::kSide;
-  for (std::int64_t row = static_cast<std::int64_t>(blockIdx.y) * Tile::kSide; row < shape.rows;
-       row += static_cast<std::int64_t>(gridDim.y) * Tile::kSide) {
-#pragma unroll
-    for (int line = own_line; line < own_line + Tile::kSide; line += kLines)
-      if (row + line < shape.rows && col + pack * kPack < shape.cols) {
-        Pack<T, kPack> copied;
-        copied.read(from + (row + line) * shape.from_stride + col + pack * kPack);
-        std::memcpy(tile.at(line / kPack, pack * kPack) + line % kPack * Tile::kSide, copied.words,
-                    sizeof(copied.words));
-      }
-    __syncthreads();
-    // A line is a column of the tile now, and the pack is of its rows.
-#pragma unroll
-    for (int line = own_line; line < own_line + Tile::kSide; line += kLines) {
-      if (col + line >= shape.cols || row + pack * kPack >= shape.rows) continue;
-      const T* const first = tile.at(pack, line);
-      T gathered[kPack];
-#pragma unroll
-      for (int i = 0; i < kPack; ++i) gathered[i] = first[i * Tile::kSide];
-      Pack<T, kPack> result;
-      std::memcpy(result.words, gathered, sizeof(gathered));
-      result.write(to + (col + line) * shape.to_stride + row + pack * kPack);
-    }
-    __syncthreads();
-  }
-}
-
 }  // namespace
 
 template <typename To, typename From>
@@ -283,40 +181,8 @@ void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceCont
 }
 
 template <typename T>
-void transpose(const CopyShape& shape, const T* from, T* to, DeviceContext& context) {
-  const auto run = [&](auto kernel, int side, dim3 threads) {
-    const auto tiles = [&](std::int64_t n) { return (n + side - 1) / side; };
-    const std::int64_t down = tiles(shape.rows);
-    launch(kernel,
-           dim3(static_cast<unsigned>(tiles(shape.cols)),
-                static_cast<unsigned>(down < 65535 ? down : 65535)),
-           threads, 0, context.stream(), shape, from, to);
-  };
-  constexpr int kPack = PackedTile<T>::kPack;
-  const auto whole = [](std::int64_t n) { return n % kPack == 0; };
-  if (aligned(from) && aligned(to) && whole(shape.rows) && whole(shape.cols) &&
-      whole(shape.from_stride) && whole(shape.to_stride))
-    run(transpose_packs_kernel<T>, PackedTile<T>::kSide, dim3(kThreads));
-  else
-    run(transpose_kernel<T>, kTile, dim3(kTile, 8));
-}
-
-template <typename T>
-void add(std::int64_t n, const T* a, const T* b, T* y, DeviceContext& context) {
-  each_element<kWidest<T>>(n, aligned(a) && aligned(b) && aligned(y), AddBody<T>{a, b, y},
-                           context.stream());
-}
-
-template <typename T>
 void blend(std::int64_t n, float a, const T* x, float b, const T* y, T* z, DeviceContext& context) {
   each_element<kWidest<T>>(n, aligned(x) && aligned(y) && aligned(z), BlendBody<T>{a, b, x, y, z},
-                           context.stream());
-}
-
-template <typename T>
-void scale(std::int64_t n, float factor, const float* device_factor, const T* x, T* y,
-           DeviceContext& context) {
-  each_element<kWidest<T>>(n, aligned(x) && aligned(y), ScaleBody<T>{factor, device_factor, x, y},
                            context.stream());
 }
 
@@ -360,12 +226,9 @@ void fill_bytes(std::int64_t n, std::uint8_t value, std::uint8_t* to, DeviceCont
   STEPCAST_COPY(T, float)                                                                   \
   STEPCAST_COPY(T, Bf16)                                                                    \
   STEPCAST_COPY(T, Fp16)                                                                    \
-  template void transpose(const CopyShape&, const T*, T*, DeviceContext&);                  \
   template void clear(std::int64_t, std::int64_t, std::int64_t, T*, DeviceContext&,         \
                       const MatrixBatch&);                                                  \
-  template void add(std::int64_t, const T*, const T*, T*, DeviceContext&);                  \
   template void blend(std::int64_t, float, const T*, float, const T*, T*, DeviceContext&);  \
-  template void scale(std::int64_t, float, const float*, const T*, T*, DeviceContext&);     \
   template void add_column_sums(std::int64_t, std::int64_t, std::int64_t, const T*, float*, \
                                 DeviceContext&);
 STEPCAST_OF(float)

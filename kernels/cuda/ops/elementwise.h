@@ -28,23 +28,9 @@ template <typename To, typename From>
 void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceContext& context,
           const MatrixBatch& from_batch = {}, const MatrixBatch& to_batch = {});
 
-/// to (cols, rows) = from (rows, cols) transposed, in tiles; to_stride is between rows of `to`.
-template <typename T>
-void transpose(const CopyShape& shape, const T* from, T* to, DeviceContext& context);
-
-/// y = a + b; y may be either.
-template <typename T>
-void add(std::int64_t n, const T* a, const T* b, T* y, DeviceContext& context);
-
 /// z = a x + b y; z may be either.
 template <typename T>
 void blend(std::int64_t n, float a, const T* x, float b, const T* y, T* z, DeviceContext& context);
-
-/// y = factor * x, rounded once; y may be x. `device_factor` (one float on the device) multiplies
-/// as well unless it is null: loss scales and factors of clipping need no round trip to the host.
-template <typename T>
-void scale(std::int64_t n, float factor, const float* device_factor, const T* x, T* y,
-           DeviceContext& context);
 
 /// Adds the column sums of x (rows, cols), rows `stride` apart, to sums (cols): the gradient of a
 /// bias.

@@ -26,6 +26,16 @@ DeviceArray<T> random(std::int64_t n, unsigned seed, float lowest = -1) {
   return DeviceArray<T>(values);
 }
 
+/// Returns E4M3 numbers that are uniform over the format's range.
+DeviceArray<std::uint8_t> fp8_numbers(std::int64_t n, unsigned seed) {
+  constexpr cuda::Fp8 kKind = cuda::Fp8::kE4m3;
+  std::minstd_rand draw(seed);
+  std::uniform_real_distribution<float> uniform(-cuda::largest_of(kKind), cuda::largest_of(kKind));
+  std::vector<std::uint8_t> values(static_cast<std::size_t>(n));
+  for (std::uint8_t& value : values) value = cuda::to_fp8(kKind, uniform(draw));
+  return DeviceArray<std::uint8_t>(values);
+}
+
 DeviceArray<std::int32_t> words(std::int64_t n) {
   std::minstd_rand draw(1);
   std::vector<std::int32_t> values(static_cast<std::size_t>(n));
@@ -108,7 +118,7 @@ Bench::Bench()
       vector(random<Bf16>(kHidden, 3)),
       half(random<Fp16>(kElements, 4)),
       f(random<float>(kElements, 5)),
-      numbers(kElements),
+      numbers(fp8_numbers(kElements, 5)),
       tokens(words(kTokens)),
       places(every_hundredth()),
       y(random<Bf16>(kElements, 6)),
@@ -122,9 +132,6 @@ Bench::Bench()
       sums(random<float>(2 * kHidden, 14)),
       bytes(kElements),
       sum(1) {
-  cuda::fp8_scale(cuda::Fp8::kE4m3, kElements, f.data(), sums.data(), context);
-  cuda::cast_to_fp8(cuda::Fp8::kE4m3, kElements, f.data(), sums.data(), numbers.data(), context);
-  stream.synchronize();
   copy_rate = measured_copy(*this);
 }
 

@@ -13,16 +13,10 @@ constexpr ActivationShape kGelu{ActivationFunction::kGeluTanh, kTokens, kHidden}
 constexpr SwigluShape kSwiglu{kTokens, kHidden, 2 * kHidden};
 
 void add_activations(Bench& bench) {
-  add(bench, {.name = "gelu_forward", .bytes = 2 * kBf16Tensor}, [](Bench& b) {
-    cuda::activation_forward<Bf16>(kGelu, b.x.data(), nullptr, b.y.data(), b.context);
-  });
+  add(bench, {.name = "gelu_forward", .bytes = 2 * kBf16Tensor},
+      [](Bench& b) { cuda::activation_forward<Bf16>(kGelu, b.x.data(), b.y.data(), b.context); });
   add(bench, {.name = "gelu_backward", .bytes = 3 * kBf16Tensor}, [](Bench& b) {
-    cuda::activation_backward<Bf16>(kGelu, b.x.data(), nullptr, b.z.data(), b.y.data(), nullptr,
-                                    b.context);
-  });
-  add(bench, {.name = "gelu_backward with bias", .bytes = 3 * kBf16Tensor}, [](Bench& b) {
-    cuda::activation_backward<Bf16>(kGelu, b.x.data(), b.vector.data(), b.z.data(), b.y.data(),
-                                    b.sums.data(), b.context);
+    cuda::activation_backward<Bf16>(kGelu, b.x.data(), b.z.data(), b.y.data(), b.context);
   });
   add(bench, {.name = "swiglu_forward", .bytes = 3 * kBf16Tensor}, [](Bench& b) {
     cuda::swiglu_forward<Bf16>(kSwiglu, b.z.data(), b.z.data() + kHidden, b.y.data(), b.context);
@@ -57,10 +51,6 @@ void add_residuals(Bench& bench) {
   add(bench, {.name = "residual_dropout_forward", .bytes = 3 * kBf16Tensor}, [](Bench& b) {
     cuda::residual_dropout_forward<Bf16>(kShape, {.probability = 0.1, .seed = 1}, b.x.data(),
                                          b.vector.data(), b.z.data(), b.y.data(), b.context);
-  });
-  add(bench, {.name = "residual_dropout_backward", .bytes = 2 * kBf16Tensor}, [](Bench& b) {
-    cuda::residual_dropout_backward<Bf16>(kShape, {.probability = 0.1, .seed = 1}, b.x.data(),
-                                          b.y.data(), b.sums.data(), b.context);
   });
 }
 

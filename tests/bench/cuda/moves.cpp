@@ -6,7 +6,6 @@
 
 #include "kernels/cuda/ops/compression.h"
 #include "kernels/cuda/ops/elementwise.h"
-#include "kernels/cuda/ops/fp8.h"
 #include "kernels/cuda/wrappers/check.h"
 #include "tests/bench/cuda/cases.h"
 
@@ -49,9 +48,6 @@ void add_device_copies(Bench& bench) {
     cuda::copy({kTokens, kHidden / 2, kHidden, kHidden / 2}, b.x.data(), b.y.data(), false,
                b.context);
   });
-  add(bench, {.name = "transpose", .bytes = 2 * kBf16Tensor}, [](Bench& b) {
-    cuda::transpose({kTokens, kHidden, kHidden, kTokens}, b.x.data(), b.y.data(), b.context);
-  });
 }
 
 void add_casts(Bench& bench) {
@@ -59,22 +55,11 @@ void add_casts(Bench& bench) {
       [](Bench& b) { cuda::copy(kFlat, b.f.data(), b.y.data(), false, b.context); });
   add(bench, {.name = "cast bf16 to fp32", .bytes = kBf16Tensor + kFp32Tensor},
       [](Bench& b) { cuda::copy(kFlat, b.x.data(), b.g.data(), false, b.context); });
-  add(bench, {.name = "cast to fp8", .bytes = kBf16Tensor + kElements}, [](Bench& b) {
-    cuda::cast_to_fp8(cuda::Fp8::kE4m3, kElements, b.x.data(), b.sums.data(), b.bytes.data(),
-                      b.context);
-  });
-  add(bench, {.name = "scale of fp8", .bytes = kBf16Tensor}, [](Bench& b) {
-    cuda::fp8_scale(cuda::Fp8::kE4m3, kElements, b.x.data(), b.sums.data(), b.context);
-  });
-  add(bench, {.name = "scale", .bytes = 2 * kBf16Tensor},
-      [](Bench& b) { cuda::scale(kElements, 0.5F, nullptr, b.x.data(), b.y.data(), b.context); });
 }
 
 void add_sums(Bench& bench) {
   add(bench, {.name = "accumulate into fp32", .bytes = kBf16Tensor + 2 * kFp32Tensor},
       [](Bench& b) { cuda::copy(kFlat, b.x.data(), b.g.data(), true, b.context); });
-  add(bench, {.name = "add", .bytes = 3 * kBf16Tensor},
-      [](Bench& b) { cuda::add(kElements, b.x.data(), b.z.data(), b.y.data(), b.context); });
   add(bench, {.name = "column sums", .bytes = kBf16Tensor}, [](Bench& b) {
     cuda::add_column_sums(kTokens, kHidden, kHidden, b.x.data(), b.sums.data(), b.context);
   });

@@ -1,0 +1,58 @@
+#include "kernels/cuda/ops/fp8.h"
+
+#include <cmath>
+#include <cstring>
+
+namespace stepcast::cuda {
+namespace {
+
+/// Bits of fraction, and what is added to the exponent.
+struct Format {
+  int fraction, bias;
+  std::uint32_t largest, not_a_number;  ///< without sign
+};
+
+Format format_of(Fp8 kind) {
+  return kind == Fp8::kE4m3 ? Format{3, 7, 0x7e, 0x7f} : Format{2, 15, 0x7b, 0x7f};
+}
+
+/// The fraction is cut to the format's length
+/// after half of the last place has been added; subnormal numbers are multiples of a power of two.
+std::uint8_t encoded(Format f, float x) {
+  std::uint32_t bits = 0;
+  std::memcpy(&bits, &x, sizeof(bits));
+  const std::uint32_t sign = bits >> 24 & 0x80, magnitude = bits & 0x7fffffff;
+  if (magnitude > 0x7f800000) return static_cast<std::uint8_t>(sign | f.not_a_number);
+  const int cut = 23 - f.fraction;
+  std::uint32_t result = 0;
+  if (magnitude >> 23 > static_cast<std::uint32_t>(127 - f.bias)) {
+    const std::uint32_t rounded = magnitude + (1U << (cut - 1)) - 1 + (magnitude >> cut & 1);
+    result = (rounded - (static_cast<std::uint32_t>(127 - f.bias) << 23)) >> cut;
+  } else {
+    // 1.5 * 2^23 units of the smallest subnormal number: adding it rounds to whole units.
+    const float unit = std::ldexp(1.0F, 1 - f.bias - f.fraction);
+    const float shift = 12582912.0F * unit;
+    float value = 0;
+    std::memcpy(&value, &magnitude, sizeof(value));
+    result = static_cast<std::uint32_t>((value + shift - shift) / unit);
+  }
+  return static_cast<std::uint8_t>(sign | (result < f.largest ? result : f.largest));
+}
+
+}  // namespace
+
+std::uint8_t to_fp8(Fp8 kind, float x) { return encoded(format_of(kind), x); }
+
+float from_fp8(Fp8 kind, std::uint8_t bits) {
+  const Format f = format_of(kind);
+  const int exponent = (bits & 0x7f) >> f.fraction, fraction = bits & ((1 << f.fraction) - 1);
+  const bool special = kind == Fp8::kE4m3 ? (bits & 0x7f) == 0x7f : exponent == 31;
+  float value = std::ldexp(static_cast<float>(fraction), 1 - f.bias - f.fraction);
+  if (exponent > 0)
+    value = std::ldexp(static_cast<float>(fraction + (1 << f.fraction)),
+                       exponent - f.bias - f.fraction);
+  if (special) value = kind == Fp8::kE5m2 && fraction == 0 ? INFINITY : NAN;
+  return (bits & 0x80) != 0 ? -value : value;
+}
+
+}  // namespace stepcast::cuda
