@@ -3,6 +3,7 @@
 #include <cmath>
 #include <limits>
 
+#include "kernels/cuda/ops/attention_kernels.h"
 #include "kernels/reference/attention.h"
 #include "sim/base/error.h"
 #include "tests/ops/on_device.h"
@@ -125,6 +126,38 @@ TEST(AttentionOps, TensorCoresAgreeWithTheReference) {
     shape.causal = false;
     expect_same<Fp16>(shape);
   }
+}
+
+// Two sequences with two KV heads give four blocks for dk and dv. They fill 1 SM; 2 SMs get groups
+// of 3 and 2 query heads, 3 SMs groups of 2, 2 and 1, and 132 SMs a group for each head.
+TEST(AttentionOps, QueryHeadsAreSplitAmongBlocksToFillTheGpu) {
+  DeviceFacts facts = device_facts();
+  AttentionShape shape{.batch = 2,
+                       .heads = 10,
+                       .kv_heads = 2,
+                       .queries = 35,
+                       .keys = 35,
+                       .head_dim = 8,
+                       .causal = true};
+  for (const auto& [sms, groups] : {std::pair{1, 1}, {2, 2}, {3, 3}, {132, 5}}) {
+    facts.multiprocessors = sms;
+    EXPECT_EQ(cuda::attention_backward_mma_workspace(shape, facts),
+              groups == 1 ? 0 : 2 * (2 * 35 * 2 * 8) * groups);
+    if (sms == 3)
+      expect_same<Fp16>(shape, facts);
+    else
+      expect_same<Bf16>(shape, facts);
+  }
+  // Here a group spans several blocks of keys, of which the window hides the first from all
+  // queries.
+  expect_same<Bf16>({.batch = 1,
+                     .heads = 3,
+                     .kv_heads = 1,
+                     .queries = 9,
+                     .keys = 140,
+                     .head_dim = 16,
+                     .window = 20,
+                     .causal = true});
 }
 
 // The windows end inside tiles and skip whole ones, with fewer queries than keys and with more.

@@ -117,7 +117,11 @@ void attention_backward(const AttentionShape& shape, HeadsView<const T> q, Heads
                         DeviceContext& context) {
   check(shape);
   const std::int64_t rows = shape.batch * shape.heads * shape.queries;
-  float* const deltas = context.scratch_floats(rows);
+  const bool on_tensor_cores = for_tensor_cores<T>(shape, q, k, v, dout, dq, dk, dv);
+  const std::int64_t delta_floats = (rows + 3) / 4 * 4;  // keeps the workspace aligned
+  const std::int64_t workspace_floats =
+      on_tensor_cores ? attention_backward_mma_workspace(shape, context.facts()) / 2 : 0;
+  float* const deltas = context.scratch_floats(delta_floats + workspace_floats);
   launch(deltas_kernel<T>, warp_per_query(shape), dim3(kThreads), 0, context.stream(), shape, out,
          dout, deltas);
   const AttentionOperands<T> operands{.q = q,
@@ -131,9 +135,10 @@ void attention_backward(const AttentionShape& shape, HeadsView<const T> q, Heads
                                       .log_sums = const_cast<float*>(log_sums),
                                       .deltas = deltas};
   if constexpr (sizeof(T) == 2)
-    if (for_tensor_cores<T>(shape, q, k, v, dout, dq, dk, dv)) {
+    if (on_tensor_cores) {
       context.set_implementation(kOwnTensorCoreKernel);
-      return attention_backward_mma(shape, operands, context.stream());
+      return attention_backward_mma(shape, operands, reinterpret_cast<T*>(deltas + delta_floats),
+                                    context);
     }
   context.set_implementation(kOwnFp32Kernel);
   attention_backward_fp32(shape, operands, context);

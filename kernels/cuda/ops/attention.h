@@ -31,7 +31,9 @@ void attention_forward(const AttentionShape& shape, HeadsView<const T> q, HeadsV
 
 /// Overwrites dq, dk and dv, which may lie inside one buffer but not over q, k, v, out or dout. One
 /// kernel goes through the keys of each query for dq, another through the queries of each key for
-/// dk and dv: seven products instead of five, and no atomics, so results repeat to the bit.
+/// dk and dv: seven products instead of five, and no atomics, so results repeat to the bit. If
+/// the KV heads are too few to fill the GPU, several blocks share their query heads, and a third
+/// kernel sums their results in a fixed order.
 template <typename T>
 void attention_backward(const AttentionShape& shape, HeadsView<const T> q, HeadsView<const T> k,
                         HeadsView<const T> v, HeadsView<const T> out, const float* log_sums,

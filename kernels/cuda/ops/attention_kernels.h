@@ -36,7 +36,12 @@ void attention_forward_mma(const AttentionShape& shape, const AttentionOperands<
                            StreamHandle stream);
 template <typename T>
 void attention_backward_mma(const AttentionShape& shape, const AttentionOperands<T>& operands,
-                            StreamHandle stream);
+                            T* workspace, const DeviceContext& context);
+
+/// Returns the number of 16-bit elements of attention_backward_mma()'s workspace, which must be
+/// aligned to 16 bytes. It takes at most 256 KiB per SM.
+std::int64_t attention_backward_mma_workspace(const AttentionShape& shape,
+                                              const DeviceFacts& device);
 
 /// Keys that query i sees are 0 .. i + keys - queries in a causal mask, all otherwise.
 STEPCAST_ATTENTION_SHARED inline std::int64_t keys_seen(const AttentionShape& shape,

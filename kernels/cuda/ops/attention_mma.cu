@@ -3,10 +3,12 @@
 // while the tile before is computed. Scores and results stay in registers, as tensor cores leave
 // them: lane l has rows g = l / 4 and g + 8 of the 16, and columns 2 (l % 4) and the next of every
 // eight. kWindow adds the mask of a sliding window, which would cost registers where it is unused.
+#include <algorithm>
 #include <cmath>
 
 #include "kernels/cuda/ops/attention_kernels.h"
 #include "kernels/cuda/ops/primitives/approximate.h"
+#include "kernels/cuda/ops/primitives/each.h"
 #include "kernels/cuda/ops/primitives/tensor_cores.h"
 
 namespace stepcast::cuda {
@@ -335,27 +337,47 @@ __global__ void __launch_bounds__(kBlock) dq_kernel(AttentionShape shape, Attent
   store_rows<kDim>(x.dq, here, shape.queries, shape.head_dim, sums, factors);
 }
 
-/// A block per 64 keys; it goes through the queries of all heads that read them.
+/// How dkv_kernel divides the query heads that share a KV head: into `count` groups of `heads`, of
+/// which the last may have fewer.
+struct HeadGroups {
+  int count = 1, heads = 1;
+};
+
+/// A tile of kInner queries of one head.
+struct QueryTile {
+  int head, first;
+};
+
+/// A block handles 64 keys, and loops over the queries of one group of the heads that read them.
+/// x.dk and x.dv have a head for each group.
 template <typename T, int kDim, bool kWindow>
-__global__ void __launch_bounds__(kBlock) dkv_kernel(AttentionShape shape, AttentionOperands<T> x) {
+__global__ void __launch_bounds__(kBlock)
+    dkv_kernel(AttentionShape shape, AttentionOperands<T> x, HeadGroups groups) {
   constexpr int kTile = kInner * kPitch<kDim>;
   __shared__ float statistics[2][2][kInner];
   T* const k = reinterpret_cast<T*>(dynamic_shared());
   T *const v = k + kRows * kPitch<kDim>, *const tiles = v + kRows * kPitch<kDim>;
   const Place here = place();
-  const std::int64_t sharing = shape.heads / shape.kv_heads;
-  const std::int64_t begin = first_query(shape, here.first) / kInner * kInner;
+  const int sharing = static_cast<int>(shape.heads) / static_cast<int>(shape.kv_heads);
+  const int kv_head = static_cast<int>(here.head) / groups.count;
+  const int first_head =
+      kv_head * sharing + static_cast<int>(here.head) % groups.count * groups.heads;
+  const int end_head = std::min(first_head + groups.heads, (kv_head + 1) * sharing);
+  const int begin = static_cast<int>(first_query(shape, here.first)) / kInner * kInner;
   // Key j has left the window of the queries from j + reach on.
   const std::int64_t reach = shape.window + shape.queries - shape.keys;
-  const std::int64_t end =
-      kWindow ? min(shape.queries, here.first + kRows - 1 + reach) : shape.queries;
-  const std::int64_t steps = begin < end ? (end - begin + kInner - 1) / kInner : 0;
+  const int end = static_cast<int>(kWindow ? min(shape.queries, here.first + kRows - 1 + reach)
+                                           : shape.queries);
   const float scale = shape.scale * kLog2E;
-  // Queries in the first half of a stage, gradients of results in the second; step by step, one
-  // head after the other.
-  const auto copy = [&](std::int64_t step, int stage) {
-    const std::int64_t head = here.head * sharing + step / steps;
-    const std::int64_t first = begin + step % steps * kInner;
+  // Stepping from tile to tile avoids integer divisions, for which GPUs have no instruction.
+  const auto after = [&](const QueryTile& tile) {
+    return tile.first + kInner < end ? QueryTile{tile.head, tile.first + kInner}
+                                     : QueryTile{tile.head + 1, begin};
+  };
+  // A stage holds the queries in its first half, and the output gradients in its second.
+  const auto copy = [&](const QueryTile& tile, int stage) {
+    if (tile.head >= end_head) return;
+    const std::int64_t head = tile.head, first = tile.first;
     T* const to = tiles + stage * 2 * kTile;
     copy_tile<kDim, kInner>(x.q, here.sequence, head, first, shape.queries, shape.head_dim, to);
     copy_tile<kDim, kInner>(x.dout, here.sequence, head, first, shape.queries, shape.head_dim,
@@ -367,9 +389,10 @@ __global__ void __launch_bounds__(kBlock) dkv_kernel(AttentionShape shape, Atten
     statistics[stage][0][threadIdx.x] = x.log_sums[at] * kLog2E;
     statistics[stage][1][threadIdx.x] = x.deltas[at];
   };
-  copy_tile<kDim, kRows>(x.k, here.sequence, here.head, here.first, shape.keys, shape.head_dim, k);
-  copy_tile<kDim, kRows>(x.v, here.sequence, here.head, here.first, shape.keys, shape.head_dim, v);
-  if (steps > 0) copy(0, 0);
+  copy_tile<kDim, kRows>(x.k, here.sequence, kv_head, here.first, shape.keys, shape.head_dim, k);
+  copy_tile<kDim, kRows>(x.v, here.sequence, kv_head, here.first, shape.keys, shape.head_dim, v);
+  QueryTile tile{begin < end ? first_head : end_head, begin};
+  copy(tile, 0);
   close_group();
   float of_k[kDim / 8][4] = {}, of_v[kDim / 8][4] = {};
   // The queries that see this lane's two keys, less the first column that it has in a tile.
@@ -378,9 +401,8 @@ __global__ void __launch_bounds__(kBlock) dkv_kernel(AttentionShape shape, Atten
   const int sees[2] = {static_cast<int>(first_query(shape, own_key)) - own_column,
                        static_cast<int>(first_query(shape, own_key + 8)) - own_column};
   const int passed = static_cast<int>(own_key + reach) - own_column;
-  for (std::int64_t step = 0; step < sharing * steps; ++step) {
-    const int stage = static_cast<int>(step % 2);
-    if (step + 1 < sharing * steps) copy(step + 1, 1 - stage);
+  for (int stage = 0; tile.head < end_head; tile = after(tile), stage = 1 - stage) {
+    copy(after(tile), 1 - stage);
     close_group();
     wait_for_groups<1>();
     __syncthreads();
@@ -388,12 +410,11 @@ __global__ void __launch_bounds__(kBlock) dkv_kernel(AttentionShape shape, Atten
     float p[kInner / 8][4] = {}, ds[kInner / 8][4] = {};
     multiply_rows<T, kDim, kInner>(p, k, q);
     multiply_rows<T, kDim, kInner>(ds, v, dout);
-    const int first = static_cast<int>(begin + step % steps * kInner);
 #pragma unroll
     for (int n = 0; n < kInner / 8; ++n)
 #pragma unroll
       for (int i = 0; i < 4; ++i) {
-        const int column = n * 8 + own_column + i % 2, query = first + n * 8 + i % 2;
+        const int column = n * 8 + own_column + i % 2, query = tile.first + n * 8 + i % 2;
         const bool seen =
             query < queries && query >= sees[i / 2] && (!kWindow || query < passed + i / 2 * 8);
         p[n][i] = seen ? exp2_approximate(p[n][i] * scale - statistics[stage][0][column]) : 0;
@@ -407,6 +428,50 @@ __global__ void __launch_bounds__(kBlock) dkv_kernel(AttentionShape shape, Atten
   const float scales[2] = {shape.scale, shape.scale}, ones[2] = {1, 1};
   store_rows<kDim>(x.dk, here, shape.keys, shape.head_dim, of_k, scales);
   store_rows<kDim>(x.dv, here, shape.keys, shape.head_dim, of_v, ones);
+}
+
+/// Sums the groups' partial gradients of each KV head in fp32, in a fixed order. A row is a key of
+/// a sequence, and the columns are the features of all KV heads.
+template <typename T>
+struct SumGroupsBody {
+  unsigned keys, head_dim;
+  int groups;
+  HeadsView<T> partial_dk, partial_dv, dk, dv;
+
+  template <int N>
+  __device__ void run(std::int64_t row, std::int64_t col) const {
+    const auto of_row = static_cast<unsigned>(row), of_col = static_cast<unsigned>(col);
+    const std::int64_t sequence = of_row / keys, key = of_row % keys, head = of_col / head_dim;
+    const auto at = [&](const HeadsView<T>& view, std::int64_t h) {
+      return view.data + sequence * view.sequence + key * view.token + h * view.head +
+             of_col % head_dim;
+    };
+    const auto sum = [&](const HeadsView<T>& from, const HeadsView<T>& to) {
+      float sums[N] = {}, values[N];
+      for (int group = 0; group < groups; ++group) {
+        load<N>(at(from, head * groups + group), values);
+        for (int i = 0; i < N; ++i) sums[i] += values[i];
+      }
+      save<N>(at(to, head), sums);
+    };
+    sum(partial_dk, dk);
+    sum(partial_dv, dv);
+  }
+};
+
+/// Returns the fewest groups that give each SM about four blocks of dkv_kernel. Its registers allow
+/// two at a time, and a second wave evens out the blocks' unequal work under a causal mask.
+/// FlashAttention-2 always has a block per query head, and sums 16-bit partial gradients likewise
+/// [csrc/flash_attn/flash_api.cpp, dk_expanded].
+HeadGroups head_groups(const AttentionShape& shape, const DeviceFacts& device) {
+  constexpr std::int64_t kBlocksPerSm = 4;
+  const auto divide_up = [](std::int64_t a, std::int64_t b) { return (a + b - 1) / b; };
+  const std::int64_t blocks =
+      std::max<std::int64_t>(divide_up(shape.keys, kRows) * shape.kv_heads * shape.batch, 1);
+  const std::int64_t sharing = shape.heads / shape.kv_heads;
+  const std::int64_t heads =
+      divide_up(sharing, divide_up(kBlocksPerSm * device.multiprocessors, blocks));
+  return {.count = static_cast<int>(divide_up(sharing, heads)), .heads = static_cast<int>(heads)};
 }
 
 dim3 grid_of(std::int64_t rows, std::int64_t heads, std::int64_t batch) {
@@ -428,13 +493,28 @@ void forward_of(const AttentionShape& shape, const AttentionOperands<T>& operand
 }
 
 template <typename T, int kDim, bool kWindow>
-void backward_of(const AttentionShape& shape, const AttentionOperands<T>& operands,
-                 StreamHandle stream) {
+void backward_of(const AttentionShape& shape, const AttentionOperands<T>& operands, T* workspace,
+                 const DeviceContext& context) {
   const std::size_t shared = shared_of<kDim>(2 * kRows + 4 * kInner);
   launch(dq_kernel<T, kDim, kWindow>, grid_of(shape.queries, shape.heads, shape.batch),
-         dim3(kBlock), shared, stream, shape, operands);
-  launch(dkv_kernel<T, kDim, kWindow>, grid_of(shape.keys, shape.kv_heads, shape.batch),
-         dim3(kBlock), shared, stream, shape, operands);
+         dim3(kBlock), shared, context.stream(), shape, operands);
+
+  const HeadGroups groups = head_groups(shape, context.facts());
+  const std::int64_t all_groups = shape.kv_heads * groups.count;
+  AttentionOperands<T> partial = operands;
+  if (groups.count > 1) {
+    const std::int64_t token = all_groups * shape.head_dim, sequence = shape.keys * token;
+    partial.dk = {workspace, sequence, token, shape.head_dim};
+    partial.dv = {workspace + shape.batch * sequence, sequence, token, shape.head_dim};
+  }
+  launch(dkv_kernel<T, kDim, kWindow>, grid_of(shape.keys, all_groups, shape.batch), dim3(kBlock),
+         shared, context.stream(), shape, partial, groups);
+  if (groups.count == 1) return;
+  each_pack_of_rows<kWidest<T>>(
+      shape.batch * shape.keys, shape.kv_heads * shape.head_dim,
+      SumGroupsBody<T>{static_cast<unsigned>(shape.keys), static_cast<unsigned>(shape.head_dim),
+                       groups.count, partial.dk, partial.dv, operands.dk, operands.dv},
+      context.stream());
 }
 
 }  // namespace
@@ -447,19 +527,25 @@ void attention_forward_mma(const AttentionShape& shape, const AttentionOperands<
   (shape.head_dim <= 64 ? narrow : wide)(shape, operands, stream);
 }
 
-template <typename T>
-void attention_backward_mma(const AttentionShape& shape, const AttentionOperands<T>& operands,
-                            StreamHandle stream) {
-  const auto narrow = shape.window > 0 ? backward_of<T, 64, true> : backward_of<T, 64, false>;
-  const auto wide = shape.window > 0 ? backward_of<T, 128, true> : backward_of<T, 128, false>;
-  (shape.head_dim <= 64 ? narrow : wide)(shape, operands, stream);
+std::int64_t attention_backward_mma_workspace(const AttentionShape& shape,
+                                              const DeviceFacts& device) {
+  const int groups = head_groups(shape, device).count;
+  return groups == 1 ? 0 : 2 * shape.batch * shape.keys * shape.kv_heads * groups * shape.head_dim;
 }
 
-#define STEPCAST_OF(T)                                                                     \
-  template void attention_forward_mma(const AttentionShape&, const AttentionOperands<T>&,  \
-                                      StreamHandle);                                       \
-  template void attention_backward_mma(const AttentionShape&, const AttentionOperands<T>&, \
-                                       StreamHandle);
+template <typename T>
+void attention_backward_mma(const AttentionShape& shape, const AttentionOperands<T>& operands,
+                            T* workspace, const DeviceContext& context) {
+  const auto narrow = shape.window > 0 ? backward_of<T, 64, true> : backward_of<T, 64, false>;
+  const auto wide = shape.window > 0 ? backward_of<T, 128, true> : backward_of<T, 128, false>;
+  (shape.head_dim <= 64 ? narrow : wide)(shape, operands, workspace, context);
+}
+
+#define STEPCAST_OF(T)                                                                         \
+  template void attention_forward_mma(const AttentionShape&, const AttentionOperands<T>&,      \
+                                      StreamHandle);                                           \
+  template void attention_backward_mma(const AttentionShape&, const AttentionOperands<T>&, T*, \
+                                       const DeviceContext&);
 STEPCAST_OF(Bf16)
 STEPCAST_OF(Fp16)
 
