@@ -171,8 +171,60 @@ TEST(AttentionOps, SlidingWindowsAgreeWithTheReference) {
     shape.batch = shape.kv_heads = 1;
     shape.causal = true;
     expect_same<Bf16>(shape);
+    expect_same<Fp16>(shape);
     expect_same<float>(shape);
   }
+}
+
+/// Returns the reference's attention over `count` keys from `first` on, without a mask.
+template <typename T>
+Attention<T> attention_over(const AttentionShape& shape, std::int64_t first, std::int64_t count) {
+  Attention<T> x(shape);
+  x.shape.keys = count;
+  const float *queries = x.qkv.data(), *keys = queries + first * x.width;
+  reference::attention_forward(x.shape, x.part(queries, 0), x.part(keys, shape.heads),
+                               x.part(keys, shape.heads + shape.kv_heads), x.result(x.out.data()),
+                               x.log_sums.data());
+  return x;
+}
+
+template <typename T>
+void expect_merged() {
+  TestDevice device;
+  const AttentionShape shape{.batch = 2,
+                             .heads = 3,
+                             .kv_heads = 1,
+                             .queries = 5,
+                             .keys = 9,
+                             .head_dim = 35,
+                             .scale = 0.2F};
+  const auto whole = attention_over<T>(shape, 0, 9);
+  // The sum starts without any key, and so does the first part.
+  const std::vector<float> zeros(whole.out.size()), no_keys(whole.log_sums.size(), -INFINITY);
+  const auto out = on_device<T>(zeros);
+  const DeviceArray<float> log_sums(no_keys);
+  const auto merge = [&](const std::vector<float>& part, const std::vector<float>& part_log_sums) {
+    const auto on_part = on_device<T>(part);
+    const DeviceArray<float> on_part_log_sums(part_log_sums);
+    cuda::merge_attention<T>(
+        shape, {whole.template result<const T>(on_part.data()), on_part_log_sums.data(), 5},
+        {whole.result(out.data()), log_sums.data(), 5}, device.context);
+    device.stream.synchronize();
+  };
+  merge(zeros, no_keys);
+  EXPECT_EQ(from_device(out), zeros);
+  EXPECT_EQ(log_sums.values(), no_keys);
+  for (const auto& part : {attention_over<T>(shape, 0, 4), attention_over<T>(shape, 4, 5)})
+    merge(part.out, part.log_sums);
+  expect_close(log_sums.values(), whole.log_sums, {.elementary = 16, .terms = 9});
+  // Both parts were rounded to T.
+  expect_stored(out, whole.out, {.epsilon = kEpsilonOf<T>, .terms = sizeof(T) == 2 ? 1 : 16});
+}
+
+TEST(AttentionOps, MergedPartsOfTheKeysGiveTheAttentionOverAll) {
+  expect_merged<float>();
+  expect_merged<Bf16>();
+  expect_merged<Fp16>();
 }
 
 // Scores of +-2,000 overflow an exponential that is taken before the maximum is; the first two of 3

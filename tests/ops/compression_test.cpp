@@ -2,6 +2,8 @@
 #include "kernels/cuda/ops/compression.h"
 
 #include "kernels/cpu/compression.h"
+#include "kernels/cpu/signs.h"
+#include "kernels/cuda/ops/signs.h"
 #include "tests/ops/on_device.h"
 
 namespace stepcast {
@@ -42,8 +44,11 @@ TEST(TopKOps, OfEqualOnesTheEarlier) {
 
 TEST(QuantizeOps, NumbersScalesAndWhatComesBack) {
   TestDevice device;
-  for (const QuantizeShape& shape : std::vector<QuantizeShape>{
-           {.n = 1}, {.n = 1000}, {.n = 999, .block = 100}, {.n = 4096, .block = 64}}) {
+  for (const QuantizeShape& shape : std::vector<QuantizeShape>{{.n = 1},
+                                                               {.n = 1000},
+                                                               {.n = 999, .block = 100},
+                                                               {.n = 4096, .block = 64},
+                                                               {.n = 200, .block = 33}}) {
     auto x = random_values(shape.n, 1);
     if (shape.n > 900) std::fill_n(x.begin() + shape.block, shape.block, 0.0F);  // scale 0
     std::vector<std::int8_t> q(x.size());
@@ -58,6 +63,25 @@ TEST(QuantizeOps, NumbersScalesAndWhatComesBack) {
     cuda::dequantize(shape, on_q.data(), on_scales.data(), on_x.data(), device.context);
     EXPECT_EQ(on_x.values(), back);
   }
+}
+
+// The last block and the last byte are partial. The scales are summed in another order.
+TEST(SignOps, BitsScalesAndWhatComesBack) {
+  TestDevice device;
+  const QuantizeShape shape{.n = 1003, .block = 600};
+  auto x = random_values(shape.n, 1);
+  x[5] = 0;
+  std::vector<std::uint8_t> codes(126);
+  std::vector<float> scales(2), back(x.size());
+  cpu::pack_signs(shape, x.data(), codes.data(), scales.data());
+  const DeviceArray<float> on_x(x), on_scales(scales.size());
+  const DeviceArray<std::uint8_t> on_codes(codes.size());
+  cuda::pack_signs(shape, on_x.data(), on_codes.data(), on_scales.data(), device.context);
+  EXPECT_EQ(on_codes.values(), codes);
+  expect_close(on_scales.values(), scales, {.terms = shape.block});
+  cuda::unpack_signs(shape, on_codes.data(), on_scales.data(), on_x.data(), device.context);
+  cpu::unpack_signs(shape, codes.data(), on_scales.values().data(), back.data());
+  EXPECT_EQ(on_x.values(), back);
 }
 
 // Sums are in another order and in fp32. Zeros and what is there twice are replaced alike.

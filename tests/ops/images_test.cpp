@@ -138,10 +138,11 @@ TEST(PoolingOps, MaximumAndAverageAgreeWithTheReference) {
                                                 {3, 1, 1, 21},
                                                 {2, 3, 0, 21},
                                                 {5, 3, 4, 21},
-                                                {17, 5, 9, 21}}) {
+                                                {17, 5, 9, 21},
+                                                {17, 5, 9, 11}}) {
     const PoolingShape shape{.planes = 3,
                              .height = height,
-                             .width = window == 5 ? 9 : 16,
+                             .width = window == 5 || height == 11 ? 9 : 16,
                              .window = window,
                              .stride = stride,
                              .padding = padding};

@@ -8,6 +8,9 @@
 namespace stepcast {
 namespace {
 
+const std::vector<std::pair<std::int64_t, std::size_t>> kSizesAndOffsets = {
+    {1, 0}, {7, 0}, {2051, 0}, {267, 1}};
+
 /// State of `n` parameters; second moments are not negative.
 struct State {
   explicit State(std::int64_t n)
@@ -23,11 +26,11 @@ struct State {
 template <typename G, typename C>
 void expect_adam(bool clipped) {
   TestDevice device;
-  for (const std::int64_t n : {1, 7, 2051}) {
+  for (const auto& [n, offset] : kSizesAndOffsets) {
     State state(n);
     state.gradient = as_stored<G>(state.gradient);
     Adam settings{.learning_rate = 0.1f, .weight_decay = 0.01f, .gradient_scale = 0.5f, .step = 3};
-    const auto gradient = on_device<G>(state.gradient);
+    const OffsetArray<G> gradient(state.gradient, offset);
     const DeviceArray<float> weights(state.weights), m(state.moment1), v(state.moment2);
     const DeviceArray<float> square(std::vector<float>{16});
     const DeviceArray<C> copy(static_cast<std::size_t>(n));
@@ -54,28 +57,44 @@ TEST(AdamOps, UpdatesFp32StateFromGradientsOfAnyType) {
   }
 }
 
-TEST(SgdOps, AgreesWithTheReference) {
+template <typename G, typename C>
+void expect_sgd(bool has_copy) {
   TestDevice device;
-  for (const std::int64_t n : {1, 7, 2051}) {
+  for (const auto& [n, offset] : kSizesAndOffsets) {
     State state(n);
+    state.gradient = as_stored<G>(state.gradient);
     const Sgd settings{
         .learning_rate = 0.1f, .momentum = 0.9f, .weight_decay = 0.01f, .gradient_scale = 0.5f};
-    const DeviceArray<float> gradient(state.gradient), weights(state.weights), u(state.moment1);
-    cuda::sgd<float, float>(settings, {}, n, gradient.data(), weights.data(), u.data(), nullptr,
-                            device.context);
+    const OffsetArray<G> gradient(state.gradient, offset);
+    const DeviceArray<float> weights(state.weights), u(state.moment1);
+    const DeviceArray<C> copy(static_cast<std::size_t>(n));
+    cuda::sgd(settings, {}, n, gradient.data(), weights.data(), u.data(),
+              has_copy ? copy.data() : nullptr, device.context);
     reference::sgd(settings, n, state.gradient.data(), state.weights.data(), state.moment1.data());
     expect_close(from_device(weights), state.weights, {.elementary = 16});
     expect_close(from_device(u), state.moment1, {.elementary = 16});
+    if (has_copy) {
+      EXPECT_EQ(from_device(copy), as_stored<C>(from_device(weights)));
+    }
   }
+}
+
+TEST(SgdOps, AgreesWithTheReference) {
+  expect_sgd<float, float>(false);
+  expect_sgd<float, Bf16>(true);
+  expect_sgd<float, Fp16>(true);
+  expect_sgd<Bf16, Bf16>(true);
+  expect_sgd<Fp16, Fp16>(true);
 }
 
 TEST(LambOps, TwoStepsAgreeWithTheReference) {
   TestDevice device;
-  for (const std::int64_t n : {1, 7, 2051}) {
+  for (const auto& [n, offset] : kSizesAndOffsets) {
     State state(n);
     const Adam settings{.learning_rate = 0.1f, .weight_decay = 0.01f, .step = 2};
-    const DeviceArray<float> gradient(state.gradient), weights(state.weights), m(state.moment1),
-        v(state.moment2), direction(static_cast<std::size_t>(n));
+    const OffsetArray<float> weights(state.weights, offset);
+    const DeviceArray<float> gradient(state.gradient), m(state.moment1), v(state.moment2),
+        direction(static_cast<std::size_t>(n));
     const DeviceArray<float> norms(2);
     cuda::lamb_direction(settings, n, gradient.data(), weights.data(), m.data(), v.data(),
                          direction.data(), norms.data(), device.context);
@@ -91,11 +110,12 @@ TEST(LambOps, TwoStepsAgreeWithTheReference) {
 template <typename G>
 void expect_norm() {
   TestDevice device;
-  for (const std::int64_t n : {1, 9, 40001}) {
+  for (const auto& [n, offset] :
+       std::vector<std::pair<std::int64_t, std::size_t>>{{1, 0}, {9, 0}, {40001, 0}, {2051, 1}}) {
     const auto x = as_stored<G>(random_values(n, 1));
     double want = 0;
     for (const float value : x) want += static_cast<double>(value) * value;
-    const auto on_x = on_device<G>(x);
+    const OffsetArray<G> on_x(x, offset);
     const DeviceArray<double> sum(std::vector<double>{100});
     const DeviceArray<float> square(std::vector<float>{7});
     cuda::sum_of_squares(n, on_x.data(), false, sum.data(), device.context);

@@ -17,11 +17,12 @@ TYPED_TEST_SUITE(Softmax, Types);
 TYPED_TEST(Softmax, ForwardAndBackwardAgreeWithTheReferenceAlsoInPlace) {
   using T = TypeParam;
   for (const auto& [queries, keys] :
-       {std::pair{1, 1}, {7, 7}, {32, 32}, {5, 129}, {40, 24}, {3, 1000}, {2, 4101}})
+       {std::pair{1, 1}, {7, 7}, {32, 32}, {5, 129}, {40, 24}, {3, 1000}, {2, 4101}, {1, 32776}})
     for (const bool causal : {false, true}) {
+      const std::int64_t matrices = keys < 10000 ? 3 : 1;
       const SoftmaxShape shape{
-          .matrices = 3, .queries = queries, .keys = keys, .causal = causal, .scale = 0.3f};
-      const std::int64_t n = 3 * queries * keys;
+          .matrices = matrices, .queries = queries, .keys = keys, .causal = causal, .scale = 0.3f};
+      const std::int64_t n = matrices * queries * keys;
       const auto scores = as_stored<T>(random_values(n, 1, 20));
       const auto dp = as_stored<T>(random_values(n, 2));
       std::vector<float> want(scores.size()), gradient(scores.size());
