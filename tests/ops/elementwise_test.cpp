@@ -82,8 +82,8 @@ void expect_copies(TestDevice& device) {
 
 TYPED_TEST(Elementwise, CopiesRoundOnceToTheTypeOfTheResult) {
   expect_copies<TypeParam, float>(this->device);
-  expect_copies<TypeParam, Bf16>(this->device);
-  expect_copies<TypeParam, Fp16>(this->device);
+  expect_copies<float, TypeParam>(this->device);
+  expect_copies<TypeParam, TypeParam>(this->device);
 }
 
 /// Returns the offset of an element of a batch by the definition of cuda::MatrixBatch.
@@ -116,16 +116,14 @@ void expect_batch_copied(TestDevice& device, const CopyShape& shape, const cuda:
   auto want = as_stored<T>(random_values(36 * shape.cols, 2));
   const auto on_x = on_device<T>(x), on_y = on_device<T>(want);
   cuda::copy(shape, on_x.data(), on_y.data(), add, device.context, from, to);
-  for (std::int64_t matrix = 0; matrix < from.matrices(); ++matrix) {
+  for (std::int64_t matrix = 0; matrix < from.matrices(); ++matrix)
     for (std::int64_t r = 0; r < shape.rows; ++r)
       for (std::int64_t c = 0; c < shape.cols; ++c) {
         float& element = want[offset_in(to, matrix, r * shape.to_stride + c)];
         if (!add && matrix % to.repeat == 0) element = 0;
         element += x[offset_in(from, matrix, r * shape.from_stride + c)];
       }
-    want = as_stored<T>(want);
-  }
-  EXPECT_EQ(from_device(on_y), want);
+  expect_stored(on_y, want, {.elementary = 0, .terms = to.repeat});
 }
 
 // Key heads are repeated for their query heads, and the gradients of those are summed.

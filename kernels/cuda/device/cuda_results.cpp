@@ -1,3 +1,5 @@
+#include <type_traits>
+
 #include "kernels/cuda/device/device_results.h"
 
 namespace stepcast {
@@ -56,8 +58,11 @@ void copy_or_add_on_device(const LiveOperand& x, const LiveOperand& y, DeviceCon
                         .to_stride = y.layout.row_stride};
   with_element_type(x.dtype, [&]<typename From>() {
     with_element_type(y.dtype, [&]<typename To>() {
-      cuda::copy(block, static_cast<const From*>(elements<From>(x)), elements<To>(y), y.add,
-                 context, batch_of(x.layout), batch_of(y.layout));
+      if constexpr (std::is_same_v<From, To> || sizeof(From) != sizeof(To))
+        cuda::copy(block, static_cast<const From*>(elements<From>(x)), elements<To>(y), y.add,
+                   context, batch_of(x.layout), batch_of(y.layout));
+      else
+        STEPCAST_CHECK(false, "bf16 and fp16 are mixed");
     });
   });
 }

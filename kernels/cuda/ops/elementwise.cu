@@ -7,18 +7,13 @@
 namespace stepcast::cuda {
 namespace {
 
-/// Numbers the rows of the matrices first, first + step, ... of a batch, and finds them in memory.
+/// Finds the rows of a batch of matrices in memory.
 class BatchRows {
  public:
-  BatchRows(std::int64_t rows, std::int64_t stride, const MatrixBatch& batch, std::int64_t first,
-            std::int64_t step)
-      : by_rows_(rows),
-        by_inner_(batch.inner),
+  BatchRows(std::int64_t rows, std::int64_t stride, const MatrixBatch& batch)
+      : by_inner_(batch.inner),
         by_repeat_(batch.repeat),
-        rows_(static_cast<int>(rows)),
         inner_(static_cast<int>(batch.inner)),
-        first_(static_cast<int>(first)),
-        step_(static_cast<int>(step)),
         stride_(stride),
         outer_stride_(batch.outer_stride),
         inner_stride_(batch.inner_stride) {
@@ -26,18 +21,38 @@ class BatchRows {
                    "a batch has 2^31 rows or more");
   }
 
-  /// Returns the offset of a row's first element.
-  __device__ __forceinline__ std::int64_t operator[](std::int64_t row) const {
-    const int index = by_rows_(static_cast<int>(row)), matrix = first_ + index * step_;
+  /// Returns the offset of the first element of a row.
+  __device__ __forceinline__ std::int64_t offset(int matrix, int row) const {
     const int outer = by_inner_(matrix), inner = by_repeat_(matrix - outer * inner_);
-    return outer * outer_stride_ + inner * inner_stride_ +
-           (static_cast<int>(row) - index * rows_) * stride_;
+    return outer * outer_stride_ + inner * inner_stride_ + row * stride_;
   }
 
  private:
-  Divider by_rows_, by_inner_, by_repeat_;
-  int rows_, inner_, first_, step_;
+  Divider by_inner_, by_repeat_;
+  int inner_;
   std::int64_t stride_, outer_stride_, inner_stride_;
+};
+
+/// Numbers the distinct rows of a destination, in which `repeat` matrices share their memory.
+struct DistinctRows {
+  struct Row {
+    int matrix, row;  ///< `matrix` is the first of those that share the row.
+  };
+
+  DistinctRows(std::int64_t matrix_rows, const MatrixBatch& batch)
+      : by_rows(matrix_rows),
+        rows(static_cast<int>(matrix_rows)),
+        repeat(static_cast<int>(batch.repeat)),
+        count(batch.matrices() / batch.repeat * matrix_rows) {}
+
+  __device__ __forceinline__ Row operator[](std::int64_t number) const {
+    const int index = by_rows(static_cast<int>(number));
+    return {index * repeat, static_cast<int>(number) - index * rows};
+  }
+
+  Divider by_rows;
+  int rows, repeat;
+  std::int64_t count;
 };
 
 /// Returns whether every row of a batch starts a multiple of `width` elements after the first.
@@ -46,16 +61,11 @@ bool has_aligned_rows(std::int64_t stride, const MatrixBatch& batch, int width) 
          (batch.inner == batch.repeat || batch.inner_stride % width == 0);
 }
 
-template <int N, typename To, typename From>
-__device__ __forceinline__ void copy_pack(const From* from, To* to, bool add) {
+template <int N, typename T>
+__device__ __forceinline__ void add_pack(const T* from, float (&sums)[N]) {
   float values[N];
   load<N>(from, values);
-  if (add) {
-    float old[N];
-    load<N>(to, old);
-    for (int i = 0; i < N; ++i) values[i] += old[i];
-  }
-  save<N>(to, values);
+  for (int i = 0; i < N; ++i) sums[i] += values[i];
 }
 
 template <typename To, typename From>
@@ -65,7 +75,10 @@ struct CopyBody {
   bool add;
   template <int N>
   __device__ void run(std::int64_t i) const {
-    copy_pack<N>(from + i, to + i, add);
+    float values[N];
+    load<N>(from + i, values);
+    if (add) add_pack(to + i, values);
+    save<N>(to + i, values);
   }
 };
 
@@ -73,11 +86,19 @@ template <typename To, typename From>
 struct CopyRowsBody {
   const From* from;
   To* to;
+  DistinctRows rows;
   BatchRows from_rows, to_rows;
   bool add;
   template <int N>
-  __device__ void run(std::int64_t row, std::int64_t col) const {
-    copy_pack<N>(from + from_rows[row] + col, to + to_rows[row] + col, add);
+  __device__ void run(std::int64_t number, std::int64_t col) const {
+    const auto [matrix, row] = rows[number];
+    float values[N];
+    load<N>(from + from_rows.offset(matrix, row) + col, values);
+    for (int i = 1; i < rows.repeat; ++i)
+      add_pack(from + from_rows.offset(matrix + i, row) + col, values);
+    To* const at = to + to_rows.offset(matrix, row) + col;
+    if (add) add_pack(at, values);
+    save<N>(at, values);
   }
 };
 
@@ -99,11 +120,13 @@ struct BlendBody {
 template <typename T>
 struct ClearBody {
   T* x;
-  BatchRows rows;
+  DistinctRows rows;
+  BatchRows places;
   template <int N>
-  __device__ void run(std::int64_t row, std::int64_t col) const {
+  __device__ void run(std::int64_t number, std::int64_t col) const {
+    const auto [matrix, row] = rows[number];
     const float zeros[N] = {};
-    save<N>(x + rows[row] + col, zeros);
+    save<N>(x + places.offset(matrix, row) + col, zeros);
   }
 };
 
@@ -169,15 +192,12 @@ void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceCont
   STEPCAST_CHECK(matrices == to_batch.matrices(), "a copy changes the number of matrices");
   const bool vectors = starts_aligned && has_aligned_rows(shape.from_stride, from_batch, kWidth) &&
                        has_aligned_rows(shape.to_stride, to_batch, kWidth);
-  // Sources of the same destination must not be added concurrently.
-  const std::int64_t passes = to_batch.repeat;
-  for (std::int64_t pass = 0; pass < passes; ++pass) {
-    const CopyRowsBody<To, From> body{
-        from, to, BatchRows(shape.rows, shape.from_stride, from_batch, pass, passes),
-        BatchRows(shape.rows, shape.to_stride, to_batch, pass, passes), add || pass > 0};
-    each_in_rows<kWidth>(matrices / passes * shape.rows, shape.cols, vectors, body,
-                         context.stream());
-  }
+  const DistinctRows rows(shape.rows, to_batch);
+  each_in_rows<kWidth>(
+      rows.count, shape.cols, vectors,
+      CopyRowsBody<To, From>{from, to, rows, BatchRows(shape.rows, shape.from_stride, from_batch),
+                             BatchRows(shape.rows, shape.to_stride, to_batch), add},
+      context.stream());
 }
 
 template <typename T>
@@ -211,7 +231,7 @@ void clear(std::int64_t rows, std::int64_t cols, std::int64_t stride, T* x, Devi
   if (extent == all_rows * cols)
     return fill_zero(x, static_cast<std::size_t>(extent) * sizeof(T), context.stream());
   each_in_rows<kWidth>(all_rows, cols, aligned(x) && has_aligned_rows(stride, batch, kWidth),
-                       ClearBody<T>{x, BatchRows(rows, stride, batch, 0, batch.repeat)},
+                       ClearBody<T>{x, DistinctRows(rows, batch), BatchRows(rows, stride, batch)},
                        context.stream());
 }
 
@@ -223,9 +243,7 @@ void fill_bytes(std::int64_t n, std::uint8_t value, std::uint8_t* to, DeviceCont
   template void copy(const CopyShape&, const From*, To*, bool, DeviceContext&, const MatrixBatch&, \
                      const MatrixBatch&);
 #define STEPCAST_OF(T)                                                                      \
-  STEPCAST_COPY(T, float)                                                                   \
-  STEPCAST_COPY(T, Bf16)                                                                    \
-  STEPCAST_COPY(T, Fp16)                                                                    \
+  STEPCAST_COPY(T, T)                                                                       \
   template void clear(std::int64_t, std::int64_t, std::int64_t, T*, DeviceContext&,         \
                       const MatrixBatch&);                                                  \
   template void blend(std::int64_t, float, const T*, float, const T*, T*, DeviceContext&);  \
@@ -234,5 +252,9 @@ void fill_bytes(std::int64_t n, std::uint8_t value, std::uint8_t* to, DeviceCont
 STEPCAST_OF(float)
 STEPCAST_OF(Bf16)
 STEPCAST_OF(Fp16)
+STEPCAST_COPY(float, Bf16)
+STEPCAST_COPY(float, Fp16)
+STEPCAST_COPY(Bf16, float)
+STEPCAST_COPY(Fp16, float)
 
 }  // namespace stepcast::cuda

@@ -21,9 +21,9 @@ struct MatrixBatch {
   std::int64_t matrices() const { return outer * inner; }
 };
 
-/// to = from, matrix by matrix, in another type where they differ (rounded to nearest); they do not
-/// overlap. With `add`, to += from, summed in fp32. Destinations that share their memory get the
-/// sum of their sources. Launches to_batch.repeat kernels, however many matrices there are.
+/// Copies each matrix of `from` to the same one of `to`, or with `add` adds it, in one launch.
+/// Destinations that share their memory get the sum of their sources. Sums are fp32 and are rounded
+/// once. To and From are the same type, or one is float. The arrays do not overlap.
 template <typename To, typename From>
 void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceContext& context,
           const MatrixBatch& from_batch = {}, const MatrixBatch& to_batch = {});
