@@ -239,24 +239,14 @@ void Executor::initialise_master_copy(const Compute& update) {
     if (signature.slot(i).name != "master") continue;
     std::size_t of = i;  // in front of it, in the same piece
     while (signature.slot(of).name != "weight") --of;
-    const LiveOperand master = run.live(update.operands[i].view),
-                      weight = run.live(update.operands[of].view);
-    if (!master) continue;
-    if (options_.observer)
-      options_.observer->prepares(program_.buffers[update.operands[of].view.buffer].name);
-    copy_widened(weight, master);
+    const View &weight = update.operands[of].view, &master = update.operands[i].view;
+    if (!run.live(master)) continue;
+    if (options_.observer) options_.observer->prepares(program_.buffers[weight.buffer].name);
+    // The device widens the weights, which may be too large for the host's memory.
+    run(HostCopy{.from = weight, .to = master, .size = program_.buffers[master.buffer].size});
+    device_.wait(Stream::kCompute);
+    host_copies_.clear();
   }
-}
-
-void Executor::copy_widened(const LiveOperand& weight, const LiveOperand& master) {
-  with_element_type(weight.dtype, [&]<typename T>() {
-    std::vector<T> narrow(static_cast<std::size_t>(weight.layout.elements()));
-    device_.read(reinterpret_cast<const std::byte*>(elements<T>(weight)),
-                 std::as_writable_bytes(std::span(narrow)));
-    std::vector<float> wide(narrow.size());
-    std::ranges::transform(narrow, wide.begin(), [](T value) { return widened(value); });
-    device_.write(std::as_bytes(std::span(wide)), reinterpret_cast<std::byte*>(master.floats()));
-  });
 }
 
 void Executor::begin_step(const BatchSource& source) {

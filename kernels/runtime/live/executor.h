@@ -96,7 +96,6 @@ class Executor {
   void initialise_host_weights();
   void initialise_master_copies();
   void initialise_master_copy(const Compute& update);
-  void copy_widened(const LiveOperand& weight, const LiveOperand& master);
   void begin_step(const BatchSource& source);
   std::int64_t sequences_per_step() const;
   void fill_ids(BufferId buffer, const BatchSource& source, std::int64_t shift);
