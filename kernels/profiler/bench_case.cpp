@@ -291,11 +291,11 @@ std::vector<std::int32_t> slots_of(std::int64_t rows, std::size_t count) {
   std::int64_t experts = 64;
   while (rows % experts != 0) experts /= 2;
   const std::int64_t own = rows / experts;
-  std::vector<std::int32_t> slots(count);
-  for (std::size_t i = 0; i < count; ++i) {
-    const auto choice = static_cast<std::int64_t>(i), row = choice / experts;
-    slots[i] = static_cast<std::int32_t>(row < own ? choice % experts * own + row : -1);
-  }
+  std::vector<std::int32_t> slots(count, -1);
+  std::size_t choice = 0;
+  for (std::int64_t row = 0; row < own; ++row)
+    for (std::int64_t expert = 0; expert < experts && choice < count; ++expert)
+      slots[choice++] = static_cast<std::int32_t>(expert * own + row);
   return slots;
 }
 

@@ -46,6 +46,8 @@ void add_products(const GridLimits& limits, Dtype dtype, std::vector<Kernel>& ke
                        k = lengths[picks.below(lengths.size())];
     const KernelKind kind = kKinds[seen.size() % kKinds.size()];
     const Kernel kernel{.kind = kind, .dtype = dtype, .dims = {m, n, k}};
+    // FP4 GEMMs need k to be a multiple of 32.
+    if (dtype == Dtype::kFp4 && k % 32 != 0) continue;
     if (flops_of(kernel).value() > limits.most_flops || !seen.insert({m, n, k}).second) continue;
     kernels.push_back(kernel);
   }

@@ -122,8 +122,8 @@ void CudaGpu::launch(GpuLane lane, const Launch& launch) {
   launchers()[static_cast<std::size_t>(launch.kernel.kind)](here);
   const std::string_view implementation = at(lane).context->take_implementation();
   if (implementation.empty()) return;
-  std::vector<Kernel>& kernels = implemented_[launch.kernel.kind][implementation];
-  if (std::ranges::find(kernels, launch.kernel) == kernels.end()) kernels.push_back(launch.kernel);
+  const Kernel& kernel = launch.kernel;
+  implemented_[kernel.kind][implementation].emplace(kernel.dtype, kernel.causal, kernel.dims);
 }
 
 std::vector<std::pair<std::string, std::string>> CudaGpu::implementations() const {

@@ -4,8 +4,10 @@
 #include <array>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -54,6 +56,9 @@ class CudaGpu final : public GpuDevice {
   void forget_marks() override { num_marks_ = 0; }
 
  private:
+  using Shape =
+      std::tuple<Dtype, bool, KernelDims>;  ///< of a kernel: its type, mask and dimensions
+
   /// Made current before any member that lives on it.
   struct Current {
     explicit Current(int device);
@@ -80,7 +85,7 @@ class CudaGpu final : public GpuDevice {
   std::vector<DeviceEvent> marks_;  ///< the first num_marks_ are set
   std::size_t num_marks_ = 0;
   /// The distinct kernels that were launched, by kind and by the name of the implementation.
-  std::map<KernelKind, std::map<std::string_view, std::vector<Kernel>>> implemented_;
+  std::map<KernelKind, std::map<std::string_view, std::set<Shape>>> implemented_;
 };
 
 }  // namespace stepcast
