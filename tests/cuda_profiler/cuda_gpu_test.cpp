@@ -4,8 +4,6 @@
 
 #include <gtest/gtest.h>
 
-#include <cstring>
-
 #include "kernels/gpu_profiler/gpu_bench.h"
 #include "kernels/gpu_profiler/gpu_stopwatch.h"
 #include "sim/base/error.h"
@@ -16,8 +14,12 @@ namespace {
 
 constexpr std::int64_t kBytes = 4096 * sizeof(float);
 
-/// Memory of an emulated GPU is the host's.
-float* floats(std::byte* memory) { return reinterpret_cast<float*>(memory); }
+std::vector<float> floats(const std::byte* memory) {
+  std::vector<float> values(kBytes / sizeof(float));
+  copy_bytes(memory, values.data(), kBytes, nullptr);
+  synchronize_device();
+  return values;
+}
 
 /// `bytes` of a GPU, all floats with one value.
 std::byte* filled(CudaGpu& gpu, float value) {
@@ -48,7 +50,7 @@ TEST(CudaGpu, AReductionAddsAsOftenAsItIsTold) {
     std::byte *const x = filled(gpu, 0.5F), *const y = filled(gpu, 1);
     gpu.reduce(GpuLane::kBeside, blocks, x, y, kBytes, 3);
     gpu.wait();
-    for (std::size_t i = 0; i < kBytes / sizeof(float); ++i) ASSERT_EQ(floats(y)[i], 2.5F) << i;
+    for (const float sum : floats(y)) ASSERT_EQ(sum, 2.5F);
   }
 }
 
@@ -58,7 +60,7 @@ TEST(CudaGpu, AMessageIsCopiedByItsBlocks) {
     std::byte *const x = filled(gpu, 0.5F), *const y = filled(gpu, 1);
     gpu.move(GpuLane::kBeside, blocks, x, y, kBytes, 2);
     gpu.wait();
-    EXPECT_EQ(std::memcmp(x, y, kBytes), 0);
+    EXPECT_EQ(floats(y), floats(x));
   }
 }
 
@@ -68,13 +70,13 @@ TEST(CudaGpu, CopiesAndRepeats) {
   gpu.copy(GpuLane::kMain, x, y, kBytes, 2);
   gpu.copy_to_host(GpuLane::kBeside, x, kBytes, 2);
   gpu.wait();
-  EXPECT_EQ(std::memcmp(x, y, kBytes), 0);
+  EXPECT_EQ(floats(y), floats(x));
   const std::vector<float> period = {1, 2, 3};
   std::byte* const from = gpu.allocate(12);
   gpu.upload(std::as_bytes(std::span(period)), from);
   gpu.repeat(from, 12, y, kBytes);
-  for (std::size_t i = 0; i < kBytes / sizeof(float); ++i)
-    ASSERT_EQ(floats(y)[i], period[i % 3]) << i;
+  const std::vector<float> repeated = floats(y);
+  for (std::size_t i = 0; i < repeated.size(); ++i) ASSERT_EQ(repeated[i], period[i % 3]) << i;
 }
 
 TEST(CudaGpu, MarksAreMomentsInTheirOrder) {

@@ -1,7 +1,7 @@
 // The results of the kernels that only the profiler launches, on an emulated GPU.
 #include <gtest/gtest.h>
 
-#include <cstring>
+#include <algorithm>
 
 #include "kernels/cuda/cuda_profiler/cuda_gpu.h"
 #include "kernels/cuda/cuda_profiler/dequantize_nf4.h"
@@ -14,39 +14,43 @@ namespace {
 
 using enum KernelKind;
 
-/// A kernel with zeroed operands. The memory of an emulated GPU is the host's.
+/// A kernel with zeroed operands. The test works on copies in host memory.
 class Launched {
  public:
   Launched(const Kernel& kernel, const KernelVariants& variants) : case_(default_case(kernel)) {
     gpu_.select(variants);
     for (const BenchOperand& one : case_.operands) {
       operands_.push_back({.layout = one.layout, .dtype = one.dtype, .add = one.add});
-      if (one.layout.rows == 0) continue;
-      operands_.back().memory = gpu_.allocate(one.bytes());
-      fill(operands_.size() - 1, 0);
+      on_host_.emplace_back(one.layout.rows == 0 ? 0 : static_cast<std::size_t>(one.bytes()));
+      if (one.layout.rows > 0) operands_.back().memory = gpu_.allocate(one.bytes());
     }
   }
   void fill(std::size_t slot, int byte) {
-    std::memset(operands_[slot].memory, byte,
-                static_cast<std::size_t>(case_.operands[slot].bytes()));
+    std::ranges::fill(on_host_[slot], static_cast<std::byte>(byte));
   }
   template <typename T>
   std::span<T> at(std::size_t slot) {
-    return {reinterpret_cast<T*>(operands_[slot].memory),
+    return {reinterpret_cast<T*>(on_host_[slot].data()),
             static_cast<std::size_t>(operands_[slot].layout.end())};
   }
   void run() {
+    for (std::size_t slot = 0; slot < operands_.size(); ++slot)
+      gpu_.upload(on_host_[slot], operands_[slot].memory);
     gpu_.launch(GpuLane::kMain, {.kernel = case_.kernel,
                                  .arguments = case_.arguments,
                                  .operands = operands_,
                                  .adam = still_settings(case_.kernel)});
     gpu_.wait();
+    for (std::size_t slot = 0; slot < operands_.size(); ++slot)
+      copy_bytes(operands_[slot].memory, on_host_[slot].data(), on_host_[slot].size(), nullptr);
+    synchronize_device();
   }
 
  private:
   CudaGpu gpu_{0, {}};
   BenchCase case_;
   std::vector<LiveOperand> operands_;
+  std::vector<std::vector<std::byte>> on_host_;
 };
 
 // Activations of 1 and weights of 2, with scales of 1: every result is 2 k = 320.

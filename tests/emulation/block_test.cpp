@@ -11,6 +11,14 @@
 namespace stepcast::cuda {
 namespace {
 
+/// Runs the grid at once on host memory, without a stream.
+template <typename... Parameters, typename... Arguments>
+void run_now(void (*kernel)(Parameters...), dim3 grid, dim3 block, std::size_t shared,
+             Arguments... arguments) {
+  emulation::run_grid({grid.x, grid.y, grid.z}, {block.x, block.y, block.z}, shared,
+                      [&] { kernel(arguments...); });
+}
+
 __global__ void reverse(int n, const int* from, int* to) {
   __shared__ int kept[256];
   const int i = static_cast<int>(threadIdx.x);
@@ -23,7 +31,7 @@ TEST(EmulatedBlock, ABarrierMakesSharedMemoryVisible) {
   std::vector<int> from(200), to(200);
   for (int i = 0; i < 200; ++i) from[static_cast<std::size_t>(i)] = i;
   for (int order = 0; order < 3; ++order) {
-    launch(reverse, dim3(1), dim3(200), 0, nullptr, 200, from.data(), to.data());
+    run_now(reverse, dim3(1), dim3(200), 0, 200, from.data(), to.data());
     EXPECT_EQ(to, std::vector<int>(from.rbegin(), from.rend()));
   }
 }
@@ -39,8 +47,8 @@ TEST(EmulatedBlock, AMissingBarrierGivesWrongNumbersInEveryOrder) {
   const std::vector<int> from(64, 5);
   std::vector<int> to(64);
   for (int order = 0; order < 3; ++order) {
-    launch(reverse_without_barrier, dim3(1), dim3(64), 64 * sizeof(int), nullptr, 64, from.data(),
-           to.data());
+    run_now(reverse_without_barrier, dim3(1), dim3(64), 64 * sizeof(int), 64, from.data(),
+            to.data());
     EXPECT_NE(to, from);
   }
 }
@@ -54,7 +62,7 @@ __global__ void sum_lanes(int* sums) {
 // 0 + ... + 31 = 496; 32 more each in the second warp: 496 + 32 * 32.
 TEST(EmulatedWarp, LanesExchangeWordsWithinTheirWarp) {
   std::vector<int> sums(64);
-  launch(sum_lanes, dim3(1), dim3(64), 0, nullptr, sums.data());
+  run_now(sum_lanes, dim3(1), dim3(64), 0, sums.data());
   EXPECT_EQ(sums.front(), 496);
   EXPECT_EQ(sums.back(), 1520);
 }
@@ -67,7 +75,7 @@ __global__ void votes(unsigned* ballots, int* counts) {
 TEST(EmulatedWarp, BallotsAndCountsSeeEveryVote) {
   std::vector<unsigned> ballots(64);
   std::vector<int> counts(64);
-  launch(votes, dim3(1), dim3(64), 0, nullptr, ballots.data(), counts.data());
+  run_now(votes, dim3(1), dim3(64), 0, ballots.data(), counts.data());
   EXPECT_EQ(ballots, std::vector<unsigned>(64, 0xf));
   EXPECT_EQ(counts, std::vector<int>(64, 32));
 }
@@ -76,7 +84,7 @@ __global__ void count_all(int* count) { atomicAdd(count, 1); }
 
 TEST(EmulatedGrid, EveryThreadOfEveryBlockRunsOnce) {
   int count = 0;
-  launch(count_all, dim3(3, 2, 2), dim3(4, 3), 0, nullptr, &count);
+  run_now(count_all, dim3(3, 2, 2), dim3(4, 3), 0, &count);
   EXPECT_EQ(count, 3 * 2 * 2 * 4 * 3);
 }
 
@@ -85,10 +93,10 @@ __global__ void half_waits() {
 }
 
 TEST(EmulatedBlock, ThreadsThatMissABarrierAreAnError) {
-  EXPECT_THROW(launch(half_waits, dim3(1), dim3(32), 0, nullptr), InternalError);
+  EXPECT_THROW(run_now(half_waits, dim3(1), dim3(32), 0), InternalError);
   // The next launch is not disturbed.
   int count = 0;
-  launch(count_all, dim3(1), dim3(32), 0, nullptr, &count);
+  run_now(count_all, dim3(1), dim3(32), 0, &count);
   EXPECT_EQ(count, 32);
 }
 

@@ -16,15 +16,23 @@ namespace {
 
 using enum KernelKind;
 
-/// Memory of an emulated GPU is the host's.
-void expect_agreement(const BenchCase& bench_case, bool add) {
-  SCOPED_TRACE(add ? "added to" : "written");
+/// Runs the CUDA launcher on copies of the operands in device memory, and copies them back.
+void run_on_gpu(const BenchCase& bench_case, CaseOperands& operands) {
   const DeviceStream stream;
   DeviceContext context(stream.handle());
+  std::vector<DeviceArray<float>> copies;
+  for (std::size_t i = 0; i < operands.memories.size(); ++i)
+    operands.live_operands[i].memory =
+        reinterpret_cast<std::byte*>(copies.emplace_back(operands.memories[i]).data());
+  operands.run(cuda_launchers(), bench_case, &context);
+  for (std::size_t i = 0; i < copies.size(); ++i) operands.memories[i] = copies[i].values();
+}
+
+void expect_agreement(const BenchCase& bench_case, bool add) {
+  SCOPED_TRACE(add ? "added to" : "written");
   CaseOperands expected(bench_case, add), got(bench_case, add);
   expected.run(reference_launchers(), bench_case);
-  got.run(cuda_launchers(), bench_case, &context);
-  stream.synchronize();
+  run_on_gpu(bench_case, got);
   expect_same_operands(bench_case, expected, got, 2e-5);
 }
 
@@ -84,21 +92,17 @@ TEST(CudaLaunchers, ChooseExpertsByABias) {
   BenchCase bench_case = default_case(small_kernel(info(kRouteForward)));
   bench_case.arguments.sigmoid_scores = bench_case.arguments.normalised_weights = true;
   bench_case.operands[1].layout = Layout::dense(1, 13);
-  const DeviceStream stream;
-  DeviceContext context(stream.handle());
   CaseOperands expected(bench_case, false), wide(bench_case, false), narrow(bench_case, false);
-  std::vector<Bf16> halves(13);
+  auto* const halves = reinterpret_cast<Bf16*>(narrow.memories[1].data());
   for (std::size_t e = 0; e < 13; ++e) {
     const float bias = static_cast<float>(e * 5 % 13) / 16;
     expected.memories[1][e] = wide.memories[1][e] = bias;
     store(halves[e], bias);
   }
-  narrow.live_operands[1].memory = reinterpret_cast<std::byte*>(halves.data());
   narrow.live_operands[1].dtype = Dtype::kBf16;
   expected.run(reference_launchers(), bench_case);
-  wide.run(cuda_launchers(), bench_case, &context);
-  narrow.run(cuda_launchers(), bench_case, &context);
-  stream.synchronize();
+  run_on_gpu(bench_case, wide);
+  run_on_gpu(bench_case, narrow);
   expect_same_operands(bench_case, expected, wide, 2e-5);
   narrow.memories[1] = wide.memories[1];
   expect_same_operands(bench_case, wide, narrow, 0);
@@ -119,10 +123,8 @@ TEST(CudaLaunchers, MultiplyBatchesOfWeights) {
 
 TEST(CudaLaunchers, OfImagesRefuseOtherTypes) {
   const BenchCase bench_case = default_case(small_kernel(info(kQuantize), Dtype::kBf16));
-  const DeviceStream stream;
-  DeviceContext context(stream.handle());
   CaseOperands operands(bench_case, false);
-  EXPECT_THROW(operands.run(cuda_launchers(), bench_case, &context), Error);
+  EXPECT_THROW(run_on_gpu(bench_case, operands), Error);
 }
 
 }  // namespace

@@ -1,0 +1,3 @@
+#pragma once
+#include <cstddef>
+extern "C" std::size_t cudnnGetVersion();
