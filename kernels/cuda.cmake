@@ -51,6 +51,8 @@ if(STEPCAST_CUDA AND CMAKE_CUDA_COMPILER)
   set(CMAKE_CUDA20_EXTENSION_COMPILE_OPTION -std=c++20)
   set(CMAKE_CUDA_STANDARD 20)
   add_compile_options($<$<COMPILE_LANGUAGE:CUDA>:--expt-relaxed-constexpr>)
+  # The tests interpret the PTX in the objects (tests/emulation/README.md).
+  add_compile_options($<$<COMPILE_LANGUAGE:CUDA>:--no-compress>)
   find_package(CUDAToolkit REQUIRED)
   find_path(CUDNN_INCLUDE cudnn.h HINTS ${CUDAToolkit_INCLUDE_DIRS})
   find_library(CUDNN_LIBRARY cudnn HINTS ${CUDAToolkit_LIBRARY_DIR} ${CUDAToolkit_LIBRARY_ROOT}/lib
