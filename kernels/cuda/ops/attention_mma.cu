@@ -460,7 +460,7 @@ struct SumGroupsBody {
 };
 
 /// Returns the fewest groups that give each SM about four blocks of dkv_kernel. Its registers allow
-/// two at a time, and a second wave evens out the blocks' unequal work under a causal mask.
+/// two or three at a time, and a second wave evens out their unequal work under a causal mask.
 /// FlashAttention-2 always has a block per query head, and sums 16-bit partial gradients likewise
 /// [csrc/flash_attn/flash_api.cpp, dk_expanded].
 HeadGroups head_groups(const AttentionShape& shape, const DeviceFacts& device) {

@@ -8,8 +8,8 @@
 
 namespace stepcast::cuda {
 
-/// bias (cols) and residual (rows, cols) may be null; y may be x or residual. Without
-/// them, the function is its own backward pass.
+/// bias (cols) and residual (rows, cols) may be null; y may be x or residual. Without them, the
+/// function is its own backward pass.
 template <typename T>
 void residual_dropout_forward(const DropoutShape& shape, const Dropout& dropout, const T* x,
                               const T* bias, const T* residual, T* y, DeviceContext& context);

@@ -1,4 +1,4 @@
-// Kernels that only move, add or scale, on a GPU. Shapes are those of kernels/cpu/elementwise.h; T
+// Kernels that only move, add or blend, on a GPU. Shapes are those of kernels/cpu/elementwise.h; T
 // is float, Bf16 or Fp16; sums are fp32. All pointers are device memory; calls are issued to the
 // context's stream and return at once.
 #pragma once

@@ -16,8 +16,8 @@ Format format_of(Fp8 kind) {
   return kind == Fp8::kE4m3 ? Format{3, 7, 0x7e, 0x7f} : Format{2, 15, 0x7b, 0x7f};
 }
 
-/// The fraction is cut to the format's length
-/// after half of the last place has been added; subnormal numbers are multiples of a power of two.
+/// The fraction is cut to the format's length after half of the last place has been added;
+/// subnormal numbers are multiples of a power of two.
 std::uint8_t encoded(Format f, float x) {
   std::uint32_t bits = 0;
   std::memcpy(&bits, &x, sizeof(bits));
