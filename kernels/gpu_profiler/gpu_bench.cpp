@@ -8,7 +8,6 @@
 
 #include "kernels/shapes/element.h"
 #include "sim/base/error.h"
-#include "sim/compute/dims.h"
 
 namespace stepcast {
 namespace {
@@ -171,7 +170,6 @@ Trial GpuBench::trial(const Kernel& kernel) {
                       .ones = memory_->ones,
                       .byte_inputs = memory_->byte_inputs}));
   const int count = static_cast<int>(turns->size());
-  const bool is_linear = info(kernel.kind).family == KernelFamily::kGemm;
   GpuDevice& device = device_;
   return {.run =
               [found, turns, &device](int turn) {
@@ -180,8 +178,7 @@ Trial GpuBench::trial(const Kernel& kernel) {
                                                .operands = (*turns)[static_cast<std::size_t>(turn)],
                                                .adam = still_settings(found->kernel)});
               },
-          .turns = count,
-          .launches = is_linear ? static_cast<int>(product_dims(kernel).batch) : 1};
+          .turns = count};
 }
 
 const BenchCase* GpuBench::heaviest() const {

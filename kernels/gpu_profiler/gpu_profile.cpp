@@ -50,6 +50,7 @@ class GpuProfiler {
         time_(time),
         options_(options),
         scope_(scope),
+        head_start_(device, time.clock),
         begin_(now()) {}
 
   GpuProfileRun run(const std::vector<Kernel>& kernels, const DeviceProfile* earlier) {
@@ -73,6 +74,11 @@ class GpuProfiler {
       result_.facts.emplace_back(kind, implementations);
       result_.notes.push_back(kind + " was timed with " + implementations);
     }
+    if (head_start_.is_impossible()) {
+      result_.facts.emplace_back("launches", "blocking");
+      result_.notes.emplace_back(
+          "warning: the host cannot run ahead of this GPU, so kernel times include their launches");
+    }
     const std::vector<std::string> disturbed = watch_.disturbances();
     result_.notes.insert(result_.notes.end(), disturbed.begin(), disturbed.end());
     return std::move(result_);
@@ -81,6 +87,15 @@ class GpuProfiler {
  private:
   double now() const { return time_.clock.wall(); }
   double spent() const { return now() - begin_; }
+  /// Returns the options for a part of the profile that leaves the share `later` of the budget to
+  /// the other parts. Its first two rounds may take that share too.
+  TimingOptions options_leaving(double later) const {
+    TimingOptions options = options_;
+    if (options_.budget == 0) return options;
+    options.budget = std::max((1 - later) * options_.budget - spent(), 1e-3);
+    options.deadline = std::max(options_.budget - spent(), 1e-3);
+    return options;
+  }
   bool goes_on() const {
     return result_.run.broken.empty() && (options_.stop == nullptr || !options_.stop->load());
   }
@@ -96,11 +111,10 @@ class GpuProfiler {
 
   void sustained(const std::vector<Kernel>& kernels, const DeviceProfile* earlier,
                  const GpuLoad* load) {
-    TimingOptions options = options_;
-    const double later = kShareOfBursts + (scope_.cudnn_attention.empty() ? 0 : kShareOfCudnn);
-    if (options.budget > 0) options.budget = std::max((1 - later) * options.budget - spent(), 1e-3);
+    const TimingOptions options =
+        options_leaving(kShareOfBursts + (scope_.cudnn_attention.empty() ? 0 : kShareOfCudnn));
     watch_.forget();
-    GpuStopwatch stopwatch(device_, watch_, time_, load);
+    GpuStopwatch stopwatch(device_, watch_, time_, head_start_, load);
     result_.run = run_profile(bench_, kernels, earlier, options, stopwatch);
     result_.run.broken = stopwatch.failure();
   }
@@ -109,12 +123,11 @@ class GpuProfiler {
   void cudnn_attention(const DeviceProfile* earlier, const GpuLoad* load) {
     DeviceProfile before;
     if (earlier != nullptr) before.points = earlier->cudnn_points;
-    TimingOptions options = options_;
-    options.budget *= kShareOfCudnn;
+    const TimingOptions options = options_leaving(kShareOfBursts);
     KernelVariants variants = scope_.variants;
     variants.cudnn_attention = true;
     device_.select(variants);
-    GpuStopwatch stopwatch(device_, watch_, time_, load);
+    GpuStopwatch stopwatch(device_, watch_, time_, head_start_, load);
     const std::vector<Kernel> kernels = goes_on() ? scope_.cudnn_attention : std::vector<Kernel>{};
     ProfileRun cudnn = run_profile(bench_, kernels, &before, options, stopwatch);
     device_.select(scope_.variants);
@@ -173,10 +186,9 @@ class GpuProfiler {
     const double left = options_.budget > 0 ? options_.budget - spent() : 0;
     if (products.empty() || left < 0 || !goes_on()) return;
     time_.sleep(options_.budget > 0 ? std::min(kRestAfterLoad, left / 4) : kRestAfterLoad);
-    TimingOptions options = options_;
+    TimingOptions options = options_leaving(0);
     options.rounds = std::min(options.rounds, kBurstRounds);
-    options.budget = options_.budget > 0 ? std::max(options_.budget - spent(), 1e-3) : 0;
-    GpuStopwatch stopwatch(device_, watch_, time_, nullptr);
+    GpuStopwatch stopwatch(device_, watch_, time_, head_start_, nullptr);
     ProfileRun run = run_profile(bench_, products, nullptr, options, stopwatch);
     for (TimedKernel& one : run.timed) {
       one.condition = Condition::kShortBenchmark;
@@ -192,6 +204,7 @@ class GpuProfiler {
   const HostTime& time_;
   const TimingOptions& options_;
   const GpuProfileScope& scope_;
+  HeadStart head_start_;
   double begin_;
   GpuProfileRun result_;
 };

@@ -25,7 +25,8 @@ struct GpuProfileScope {
 };
 
 /// As run_profile(). Of the budget a quarter at the most is spent on settling, and a quarter is
-/// left for short benchmarks, which `earlier` may have, too. When the GPU stops working, what was
+/// left for short benchmarks, which `earlier` may have, too. Kernels that would not get two rounds
+/// within the budget are left to a later run. When the GPU stops working, what was
 /// timed until then is kept, and run.broken says why.
 GpuProfileRun run_gpu_profile(GpuDevice& device, GpuBench& bench, GpuWatch& watch,
                               const HostTime& time, const std::vector<Kernel>& kernels,

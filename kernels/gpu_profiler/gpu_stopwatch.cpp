@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "sim/base/error.h"
+#include "sim/base/quantity_text.h"
 
 namespace stepcast {
 namespace {
@@ -16,6 +17,11 @@ constexpr double kRestSeconds = 0.1;
 /// Of load between two looks at how long it takes.
 constexpr double kBatchSeconds = 0.05;
 constexpr int kMostRuns = 1000;  ///< of a load at once
+/// The largest share of a kernel's time that may be the host's.
+constexpr double kMostExposed = 0.005;
+/// The first attempt may build a plan, and the host may be preempted in others.
+constexpr int kAttempts = 5;
+constexpr double kLongestHeadStart = 0.1;  ///< seconds
 
 bool is_of_one_kernel(const Error& error) {
   return error.kind() == ErrorKind::kInfeasible || error.kind() == ErrorKind::kUnsupported;
@@ -52,6 +58,7 @@ Settling settle(GpuDevice& device, GpuLoad& load, const HostTime& time,
 }
 
 void GpuStopwatch::prepare() {
+  lead_ = 0;
   if (!works()) return;
   try {
     if (load_ != nullptr) {
@@ -65,29 +72,57 @@ void GpuStopwatch::prepare() {
   }
 }
 
-double GpuStopwatch::timed_runs(const Trial& trial, int turn, int runs, bool& good) {
+GpuStopwatch::Attempt GpuStopwatch::attempt(const Trial& trial, int turn, int runs) {
+  struct Run {
+    GpuDevice::Mark begin = 0, end = 0;
+    double enqueued = 0;  ///< seconds after the start
+  };
   device_.forget_marks();
-  std::vector<std::pair<GpuDevice::Mark, GpuDevice::Mark>> marks;
-  for (int i = 0; i < runs; ++i) {
-    // A flush also keeps the GPU busy while the host enqueues about two launches.
-    for (int launch = 0; launch < trial.launches; launch += 2) device_.flush_cache(GpuLane::kMain);
-    const GpuDevice::Mark begin = device_.mark(GpuLane::kMain);
-    trial.run((turn + i) % trial.turns);
-    marks.emplace_back(begin, device_.mark(GpuLane::kMain));
+  const double started = now();
+  const GpuDevice::Mark start = device_.mark(GpuLane::kMain);
+  if (lead_ > 0) head_start_.issue(lead_);
+  std::vector<Run> timed(static_cast<std::size_t>(runs));
+  for (Run& run : timed) {
+    device_.flush_cache(GpuLane::kMain);
+    run.begin = device_.mark(GpuLane::kMain);
+    trial.run(turn++ % trial.turns);
+    run.end = device_.mark(GpuLane::kMain);
+    run.enqueued = now() - started;
   }
-  good = watch_.undisturbed(now());  // while it works
+  Attempt result{.sample = {.good = watch_.undisturbed(now())},  // while the GPU works
+                 .enqueue = timed.back().enqueued};
   device_.wait();
-  double seconds = 0;
-  for (const auto& [begin, end] : marks) seconds += device_.seconds(begin, end);
-  return seconds / runs;
+  for (const Run& run : timed) {
+    result.sample.seconds += device_.seconds(run.begin, run.end) / runs;
+    // The GPU reached `start` no earlier than the host recorded it. So it cannot have waited in a
+    // run that it began after the host had enqueued all of it.
+    result.exposed += std::max(0.0, run.enqueued - device_.seconds(start, run.begin)) / runs;
+  }
+  return result;
+}
+
+Sample GpuStopwatch::sample_without_host_time(const Trial& trial, int turn, int runs) {
+  for (int attempts = 1;; ++attempts) {
+    const Attempt latest = attempt(trial, turn, runs);
+    const bool is_hidden = latest.exposed <= kMostExposed * latest.sample.seconds;
+    if (!is_hidden || lead_ > 0) lead_ = std::min(2 * latest.enqueue, kLongestHeadStart);
+    if (is_hidden) return latest.sample;
+    if (!head_start_.calibrate()) {
+      lead_ = 0;
+      return latest.sample;
+    }
+    if (attempts == kAttempts)
+      throw Error(ErrorKind::kUnsupported,
+                  "cannot be timed apart from its launch, which waits for the GPU or is too slow: "
+                  "the host took " +
+                      to_text(Seconds(latest.enqueue / runs)));
+  }
 }
 
 Sample GpuStopwatch::sample(const Trial& trial, int turn, int runs) {
   if (!works()) return {.good = false};
   try {
-    Sample sample;
-    sample.seconds = timed_runs(trial, turn, runs, sample.good);
-    return sample;
+    return sample_without_host_time(trial, turn, runs);
   } catch (const Error& error) {
     if (is_of_one_kernel(error)) {
       device_.wait();

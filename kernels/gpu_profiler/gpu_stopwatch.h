@@ -5,7 +5,8 @@
 //   burst       as in a short benchmark: the GPU was idle for a moment
 //
 // In both, the last cache is overwritten before every run, and a sample that heat, the power supply
-// or another process disturbed does not count.
+// or another process disturbed does not count. A sample is repeated with a head start
+// (head_start.h) if the GPU may have waited for the host between its events.
 #pragma once
 
 #include <atomic>
@@ -14,6 +15,7 @@
 
 #include "kernels/gpu_profiler/gpu_device.h"
 #include "kernels/gpu_profiler/gpu_watch.h"
+#include "kernels/gpu_profiler/head_start.h"
 #include "kernels/gpu_profiler/settling.h"
 #include "kernels/profiler/timing.h"
 
@@ -42,23 +44,33 @@ Settling settle(GpuDevice& device, GpuLoad& load, const HostTime& time,
 class GpuStopwatch final : public Stopwatch {
  public:
   /// `load`: the state is sustained, by this load; null: burst. All are kept as references.
-  GpuStopwatch(GpuDevice& device, GpuWatch& watch, const HostTime& time, const GpuLoad* load)
-      : device_(device), watch_(watch), time_(time), load_(load) {}
+  GpuStopwatch(GpuDevice& device, GpuWatch& watch, const HostTime& time, HeadStart& head_start,
+               const GpuLoad* load)
+      : device_(device), watch_(watch), time_(time), head_start_(head_start), load_(load) {}
 
   double now() const override { return time_.clock.wall(); }
   void prepare() override;
+  /// Throws Error(kUnsupported) if no head start hides the host's time to launch the trial.
   Sample sample(const Trial& trial, int turn, int runs) override;
   bool works() const override { return failure_.empty(); }
   /// What the GPU reported when it stopped working; empty while it works.
   const std::string& failure() const { return failure_; }
 
  private:
-  double timed_runs(const Trial& trial, int turn, int runs, bool& good);
+  struct Attempt {
+    Sample sample;
+    double enqueue = 0;  ///< seconds that the host took to enqueue all runs
+    double exposed = 0;  ///< seconds of a run that may be the host's
+  };
+  Attempt attempt(const Trial& trial, int turn, int runs);
+  Sample sample_without_host_time(const Trial& trial, int turn, int runs);
 
   GpuDevice& device_;
   GpuWatch& watch_;
   const HostTime& time_;
+  HeadStart& head_start_;
   const GpuLoad* load_;
+  double lead_ = 0;  ///< seconds of head start that the current trial gets
   std::string failure_;
 };
 

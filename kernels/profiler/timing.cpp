@@ -119,13 +119,17 @@ std::vector<Timing> time_in_rounds(std::span<const Trial> trials, const TimingOp
   const auto stopped = [&] {
     return (options.stop != nullptr && options.stop->load()) || !stopwatch.works();
   };
-  std::size_t done = 0;
+  const int least_rounds = options.deadline > 0 ? 2 : 1;
+  std::size_t done = 0, taken = trials.size();
   for (int round = 0; round < options.rounds && !stopped(); ++round) {
-    if (options.budget > 0 && round > 0 && stopwatch.now() - begin > options.budget) break;
-    for (std::size_t i = 0; i < trials.size() && !stopped(); ++i) {
+    if (options.budget > 0 && round >= least_rounds && stopwatch.now() - begin > options.budget)
+      break;
+    for (std::size_t i = 0; i < taken && !stopped(); ++i) {
       sampler.visit(trials[i], records[i]);
+      if (round == 0 && options.deadline > 0 && stopwatch.now() - begin > options.deadline / 2)
+        taken = i + 1;
       if (options.progress)
-        options.progress(++done, trials.size() * static_cast<std::size_t>(options.rounds));
+        options.progress(++done, taken * static_cast<std::size_t>(options.rounds));
     }
   }
   std::vector<Timing> timings;

@@ -35,7 +35,6 @@ class SystemClock : public Clock {
 struct Trial {
   std::function<void(int turn)> run;
   int turns = 1;
-  int launches = 1;  ///< GPU kernels that one run launches
 };
 
 /// Some runs of a trial, timed together.
@@ -80,7 +79,10 @@ struct TimingOptions {
   double least_sample = 5e-6;  ///< seconds; shorter runs are timed several at once
   /// Seconds of samples of a trial after which a round takes no more of it; 0: always all of them.
   double enough = 0;
-  double budget = 0;                        ///< seconds; no round begins after it; 0: none
+  double budget = 0;  ///< seconds; no round begins after it; 0: none
+  /// Seconds in which the first two rounds end; 0: none. A time is stored only if two rounds agree,
+  /// so the second round ignores `budget`, and the first omits the trials after half of this time.
+  double deadline = 0;
   const std::atomic<bool>* stop = nullptr;  ///< set by Ctrl-C: ends after the trial at hand
   std::function<void(std::size_t done, std::size_t of)> progress{};  ///< in trials
 };

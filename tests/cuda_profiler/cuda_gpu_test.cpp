@@ -127,7 +127,8 @@ TEST(CudaGpu, KernelsOfTheCatalogueRunOnABenchsOperands) {
   GpuWatch watch(sensors, {});
   const SystemClock clock;
   const HostTime host{.clock = clock, .sleep = [](double) {}};
-  GpuStopwatch stopwatch(gpu, watch, host, nullptr);
+  HeadStart head_start(gpu, clock);
+  GpuStopwatch stopwatch(gpu, watch, host, head_start, nullptr);
   for (const BenchCase& one : cases) {
     ASSERT_EQ(bench.refusal(one.kernel), "") << to_text(one.kernel);
     const Trial trial = bench.trial(one.kernel);

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <set>
 
 #include "sim/base/error.h"
 #include "tests/gpu_profiler/simulated_gpu.h"
@@ -74,6 +75,49 @@ TEST_F(GpuProfileTest, KeepsItsBudget) {
   const GpuProfileRun result = run(nullptr, {.rounds = 1000, .budget = 8});
   EXPECT_LT(gpu.now(), 8.5);
   EXPECT_EQ(result.run.timed.size(), 5u);
+}
+
+// Building a plan takes 2 s at the first launch of each of 30 shapes, as for cuDNN's attention.
+TEST_F(GpuProfileTest, SlowPlansDoNotBreakTheBudgetAndRerunsFinishTheProfile) {
+  std::vector<Kernel> kernels;
+  std::vector<BenchCase> cases = {default_case(kProduct)};
+  for (std::int64_t batch = 1; batch <= 30; ++batch) {
+    kernels.push_back({.kind = KernelKind::kFlashAttentionForward,
+                       .dtype = Dtype::kBf16,
+                       .dims = {batch, 8, 8, 1024, 1024, 64}});
+    cases.push_back(default_case(kernels.back()));
+  }
+  std::set<std::int64_t> planned;
+  gpu.on_launch = [&](const Kernel& kernel) {
+    if (kernel != kProduct && planned.insert(kernel.dims[0]).second) gpu.sleep(2);
+  };
+  GpuBench bench(gpu, cases);
+  DeviceProfile saved;
+  int runs = 0;
+  for (bool complete = false; !complete && runs < 10; ++runs) {
+    const double begin = gpu.now();
+    const GpuProfileRun result = run_gpu_profile(gpu, bench, watch, host, {}, &saved,
+                                                 {.budget = 30}, {.cudnn_attention = kernels});
+    EXPECT_LT(gpu.now() - begin, 30);
+    for (const TimedKernel& one : result.run.cudnn) {
+      EXPECT_LT(one.disagreement, 0.15) << "it would not be saved";
+      saved.cudnn_points.set({.kernel = one.kernel, .time = one.time});
+    }
+    complete = result.run.complete;
+  }
+  EXPECT_GT(runs, 1);
+  EXPECT_EQ(saved.cudnn_points.all().size(), kernels.size());
+}
+
+TEST_F(GpuProfileTest, BlockingLaunchesAreReported) {
+  gpu.launch_seconds = 100e-6;
+  const auto reports = [&](const GpuProfileRun& result) {
+    return std::ranges::count(result.facts,
+                              std::pair<std::string, std::string>("launches", "blocking"));
+  };
+  EXPECT_EQ(reports(run()), 0);
+  gpu.blocks = true;
+  EXPECT_EQ(reports(run()), 1);
 }
 
 TEST_F(GpuProfileTest, CtrlCKeepsWhatIsDoneAndStartsNoBursts) {

@@ -33,6 +33,7 @@ struct GpuStopwatchTest : testing::Test {
   HostTime host{.clock = clock, .sleep = [this](double seconds) { gpu.sleep(seconds); }};
   SimulatedSensors sensors;
   GpuWatch watch{sensors, {}};
+  HeadStart head_start{gpu, clock};
   GpuBench bench{gpu, {default_case(kProduct), default_case(kCopy), default_case(kTiny)}};
 };
 
@@ -55,24 +56,50 @@ TEST_F(GpuStopwatchTest, CtrlCEndsSettling) {
 TEST_F(GpuStopwatchTest, ASustainedProductIsSlowerThanABurst) {
   const double cold = SimulatedGpu::seconds_of(kProduct);
   const GpuLoad load = settled_load();
-  GpuStopwatch sustained(gpu, watch, host, &load);
+  GpuStopwatch sustained(gpu, watch, host, head_start, &load);
   EXPECT_NEAR(time(kProduct, sustained).median, cold * gpu.settled_slowdown(), 0.02 * cold);
   gpu.sleep(2);
-  GpuStopwatch burst(gpu, watch, host, nullptr);
+  GpuStopwatch burst(gpu, watch, host, head_start, nullptr);
   EXPECT_NEAR(time(kProduct, burst).median, cold, 0.02 * cold);
 }
 
 // In the simulation cached operands are read three times as fast.
 TEST_F(GpuStopwatchTest, OperandsAreNeverFoundInTheCache) {
-  GpuStopwatch burst(gpu, watch, host, nullptr);
+  GpuStopwatch burst(gpu, watch, host, head_start, nullptr);
   for (const Kernel& kernel : {kCopy, kTiny})
     EXPECT_NEAR(time(kernel, burst).median, SimulatedGpu::seconds_of(kernel), 1e-9);
   EXPECT_EQ(gpu.flushes, gpu.launches);
 }
 
+// The flush before a run hides only 30 us of its launch.
+TEST_F(GpuStopwatchTest, TheTimeOfASlowLaunchIsNotTheKernels) {
+  for (const double launch_seconds : {40e-6, 14e-3, 90e-3}) {
+    gpu.launch_seconds = launch_seconds;
+    GpuStopwatch burst(gpu, watch, host, head_start, nullptr);
+    EXPECT_NEAR(time(kCopy, burst).median, SimulatedGpu::seconds_of(kCopy), 1e-9) << launch_seconds;
+  }
+  // Each sample has three runs of this kernel.
+  gpu.launch_seconds = 1e-3;
+  GpuStopwatch burst(gpu, watch, host, head_start, nullptr);
+  EXPECT_NEAR(time(kTiny, burst).median, SimulatedGpu::seconds_of(kTiny), 1e-9);
+  EXPECT_FALSE(head_start.is_impossible());
+}
+
+TEST_F(GpuStopwatchTest, ALaunchThatNoHeadStartHidesIsRefused) {
+  GpuStopwatch burst(gpu, watch, host, head_start, nullptr);
+  gpu.launch_seconds = 0.9;
+  EXPECT_NE(time(kCopy, burst).failure.find("the host took 900 ms"), std::string::npos);
+  gpu.launch_seconds = 20e-6;
+  gpu.on_launch = [this](const Kernel&) { gpu.wait(); };
+  const Timing waiting = time(kCopy, burst);
+  EXPECT_EQ(waiting.rounds, 0);
+  EXPECT_NE(waiting.failure, "");
+  EXPECT_TRUE(burst.works());
+}
+
 TEST_F(GpuStopwatchTest, SamplesOfAHotGpuDoNotCount) {
   sensors.now.limits = ClockLimits{.heat = true};
-  GpuStopwatch burst(gpu, watch, host, nullptr);
+  GpuStopwatch burst(gpu, watch, host, head_start, nullptr);
   const Timing timing = time(kCopy, burst);
   EXPECT_EQ(timing.samples, 0);
   EXPECT_EQ(timing.dropped, 12);
@@ -82,7 +109,7 @@ TEST_F(GpuStopwatchTest, OutOfMemoryIsOfOneKernelAndTheGpuGoesOn) {
   gpu.on_launch = [](const Kernel& kernel) {
     if (kernel == kCopy) throw Error(ErrorKind::kInfeasible, "CUDA: out of memory");
   };
-  GpuStopwatch burst(gpu, watch, host, nullptr);
+  GpuStopwatch burst(gpu, watch, host, head_start, nullptr);
   EXPECT_EQ(time(kCopy, burst).failure, "CUDA: out of memory");
   EXPECT_TRUE(burst.works());
   EXPECT_EQ(time(kTiny, burst).rounds, 4);
@@ -92,7 +119,7 @@ TEST_F(GpuStopwatchTest, AGpuThatBreaksDownIsNotAskedAgain) {
   gpu.on_launch = [](const Kernel& kernel) {
     if (kernel == kCopy) throw Error(ErrorKind::kLiveRank, "CUDA: an illegal memory access");
   };
-  GpuStopwatch burst(gpu, watch, host, nullptr);
+  GpuStopwatch burst(gpu, watch, host, head_start, nullptr);
   EXPECT_EQ(time(kCopy, burst).rounds, 0);
   EXPECT_FALSE(burst.works());
   EXPECT_EQ(burst.failure(), "CUDA: an illegal memory access");

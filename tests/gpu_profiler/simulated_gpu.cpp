@@ -92,6 +92,7 @@ void SimulatedGpu::launch(GpuLane lane, const Launch& launch) {
   end_of(lane) = end_beside(begin, work, memory_bound);
   load_or_rest(begin, end_of(lane), !memory_bound);
   cached_ = true;
+  if (blocks) wait();
 }
 
 void SimulatedGpu::flush_cache(GpuLane lane) {
@@ -104,6 +105,7 @@ void SimulatedGpu::occupy(GpuLane lane, double seconds, double products, double 
   const double begin = begin_in(lane);
   end_of(lane) = begin + seconds;
   beside_.push_back({begin, begin + seconds, products, memory_bound});
+  if (blocks) wait();
 }
 
 void SimulatedGpu::reduce(GpuLane lane, int blocks, const std::byte* /*x*/, std::byte* /*y*/,

@@ -44,6 +44,7 @@ class SimulatedGpu final : public GpuDevice {
   /// Replaces the formulas for the time of a kernel.
   std::function<double(const Kernel&, const KernelVariants&)> kernel_seconds;
   double launch_seconds = 0;  ///< that the host spends on a launch
+  bool blocks = false;        ///< A launch returns only when the GPU has finished it.
   std::int64_t memory = 100'000'000'000;
 
   // What tests look at.
