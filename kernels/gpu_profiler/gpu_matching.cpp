@@ -5,7 +5,6 @@
 #include <string>
 #include <string_view>
 
-#include "sim/base/error.h"
 #include "sim/base/text_encoding.h"
 
 namespace stepcast {
@@ -37,18 +36,13 @@ bool may_be(const GpuFacts& gpu, const Device& device) {
          form_factor_of(gpu.name) == form_factor_of(device.name);
 }
 
-const Device& match_gpu(const GpuFacts& gpu, const std::vector<Device>& devices) {
+const Device* match_gpu(const GpuFacts& gpu, const std::vector<Device>& devices) {
   const Device* best = nullptr;
   for (const Device& device : devices)
     if (may_be(gpu, device) &&
         (best == nullptr || memory_difference(gpu, device) < memory_difference(gpu, *best)))
       best = &device;
-  if (best != nullptr && memory_difference(gpu, *best) <= kMemoryWithin) return *best;
-  throw Error(ErrorKind::kUnsupported,
-              "\"" + gpu.name + "\" with " + std::to_string(gpu.num_sms) + " SMs and " +
-                  std::to_string(gpu.memory_bytes >> 20) +
-                  " MiB is not a shipped device: write its datasheet to a file like those in "
-                  "topologies/devices/, and pass it with --as");
+  return best != nullptr && memory_difference(gpu, *best) <= kMemoryWithin ? best : nullptr;
 }
 
 }  // namespace stepcast

@@ -13,8 +13,8 @@ namespace stepcast {
 /// the same chip, memory decides (match_gpu).
 bool may_be(const GpuFacts& gpu, const Device& device);
 
-/// The one of `devices` that the GPU is: of those it may be, the one whose memory is nearest, if it
-/// is within 8 %. Throws Error(kUnsupported) when there is none, with what the GPU says of itself.
-const Device& match_gpu(const GpuFacts& gpu, const std::vector<Device>& devices);
+/// Returns the one of `devices` that the GPU is: of those it may be, the one whose memory is
+/// nearest, if it is within 8 %. Returns null if there is none.
+const Device* match_gpu(const GpuFacts& gpu, const std::vector<Device>& devices);
 
 }  // namespace stepcast

@@ -26,6 +26,14 @@ std::size_t num_points(const DeviceProfile& profile) {
   return profile.points.all().size() + profile.cudnn_points.all().size();
 }
 
+void write_texts(JsonWriter& json, const char* key, const std::vector<std::string>& texts) {
+  if (texts.empty()) return;
+  json.key(key);
+  json.begin_array();
+  for (const std::string& text : texts) json.value(text);
+  json.end_array();
+}
+
 }  // namespace
 
 void require_usable(const ProfileRun& run, const std::vector<std::string>& notes) {
@@ -70,7 +78,8 @@ std::string profile_table(const Device& device, const ProfileRun& run,
   return text + "errors are on held-out shapes, or on the fitted shapes if none was held out\n";
 }
 
-std::string profile_json(const Device& device, const ProfileRun& run, const FittedProfile& fitted) {
+std::string profile_json(const Device& device, const ProfileRun& run, const FittedProfile& fitted,
+                         const ProfileUse& use) {
   JsonWriter json;
   json.begin_object();
   json.member("device", device.name);
@@ -103,6 +112,8 @@ std::string profile_json(const Device& device, const ProfileRun& run, const Fitt
     json.end_object();
   }
   json.end_array();
+  write_texts(json, "assumptions", use.assumptions);
+  write_texts(json, "predict_command", use.predict_command);
   json.end_object();
   return json.text();
 }

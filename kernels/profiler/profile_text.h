@@ -17,9 +17,17 @@ void require_usable(const ProfileRun& run, const std::vector<std::string>& notes
 /// For people: how each model does on shapes it has not seen, what was refused and what is unknown.
 std::string profile_table(const Device& device, const ProfileRun& run, const FittedProfile& fitted);
 
+/// How to predict with a profile.
+struct ProfileUse {
+  std::vector<std::string> assumptions{};      ///< about the GPU and its machine
+  std::vector<std::string> predict_command{};  ///< its words; empty: there is none
+};
+
 /// {"device", "kernels", "kept", "points", "refused": [{"kernel", "reason"}], "unknown", "samples",
 /// "dropped_samples", "complete", "models": [{"name", "fitted_shapes", "held_out_shapes",
-/// "median_abs", "p90_abs", "bias"}]}; errors are fractions.
-std::string profile_json(const Device& device, const ProfileRun& run, const FittedProfile& fitted);
+/// "median_abs", "p90_abs", "bias"}]}; errors are fractions. The lists of `use` follow
+/// unless they are empty.
+std::string profile_json(const Device& device, const ProfileRun& run, const FittedProfile& fitted,
+                         const ProfileUse& use = {});
 
 }  // namespace stepcast

@@ -129,6 +129,33 @@ TEST_F(LiveDevice, MemoryIsComparedWithWhatIsFreeBeforeAnyRankStarts) {
   EXPECT_NE(nccl.err.find("libraries take up to 2.29 GiB"), std::string::npos) << nccl.err;
 }
 
+const std::vector<std::string> kL4 = {kEmulated, "STEPCAST_EMULATED_NAME=NVIDIA L4",
+                                      "STEPCAST_EMULATED_SMS=58",
+                                      "STEPCAST_EMULATED_MEMORY=23659151360"};
+
+TEST_F(LiveDevice, AScenarioThatIsTooLargeForThisGpuNamesOneThatFits) {
+  for (const char* large : {"live-gpu-7b-recompute", "live-gpu-350m"}) {
+    const ProgramRun run =
+        run_program({STEPCAST_BINARY, "live", large, "--compare"}, {.environment = kL4});
+    EXPECT_EQ(run.exit_code, 4);
+    EXPECT_NE(run.err.find("GPU 0 (NVIDIA L4) has 22.0 GiB"), std::string::npos) << run.err;
+    EXPECT_NE(run.err.find("The scenario live-gpu-125m fits here"), std::string::npos) << run.err;
+  }
+}
+
+TEST_F(LiveDevice, AComparisonSaysWhichGpusAndLinksItIsFor) {
+  std::vector<std::string> two = kL4;
+  two.insert(two.end(), {"STEPCAST_EMULATED_GPUS=2", "STEPCAST_CACHE_MIB=1"});
+  const ProgramRun moved = live({"--compare", "--rounds", "2", "--json"}, two);
+  ASSERT_EQ(moved.exit_code, 0) << moved.err;
+  for (const char* text : {"is for H100-SXM-80GB, but this machine has NVIDIA L4",
+                           "those of topology l4-8: PCIe", R"("exchange": "nccl")"})
+    EXPECT_NE(moved.out.find(text), std::string::npos) << moved.out;
+  const ProgramRun shared = live({"--json"}, kL4);
+  for (const char* text : {"is for 2 GPUs, but its ranks run on 1", R"("exchange": "host")"})
+    EXPECT_NE(shared.out.find(text), std::string::npos) << shared.out;
+}
+
 // Emulated kernels take any time; that they are timed on the memory of the GPU, and the step is
 // predicted from them, is what counts.
 TEST_F(LiveDevice, StepsAreComparedWithKernelsOfTheSameGpu) {

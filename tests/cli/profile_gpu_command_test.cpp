@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "sim/base/json_document.h"
+#include "sim/scenario/scenario.h"
 #include "tests/support/run_program.h"
 
 namespace stepcast {
@@ -81,8 +82,75 @@ TEST_F(ProfileOnGpu, WhatIsMissingIsToldPlainlyAndNothingIsWritten) {
   expect_refused(profile("no driver"), "no NVIDIA driver is installed");
   expect_refused(profile("old driver"), "too old: it supports CUDA 12.4");
   expect_refused(profile("no gpu"), "no GPU can be used here (CUDA: no device)");
-  expect_refused(profile("h200"), "this GPU (NVIDIA H200) is H200-SXM-141GB");
+  expect_refused(profile("", {"CUDA_LAUNCH_BLOCKING=1"}), "adds the host's time");
   expect_refused(run({"--device", "cuda", "--gpu", "3", "-o", file()}), "there are 1 GPUs here");
+}
+
+/// Runs the command that a profile names, and returns its JSON.
+JsonValue predicted_with(const ProgramRun& profiled) {
+  std::vector<std::string> words;
+  for (const JsonValue& word : document(profiled.out).member("predict_command")->elements())
+    words.push_back(*word.as_string());
+  words.front() = STEPCAST_BINARY;
+  words.emplace_back("--json");
+  const ProgramRun predicted = run_program(words);
+  EXPECT_EQ(predicted.exit_code, 0) << predicted.err;
+  return document(predicted.out);
+}
+
+struct Move {
+  const char *scenario, *device, *topology;
+};
+
+TEST_F(ProfileOnGpu, AScenarioIsMovedToThisGpuAndPredictedByTheCommandThatIsNamed) {
+  for (const auto& [scenario, device, topology] :
+       {Move{"live-gpu-125m-tp2", "H100-SXM-80GB", "dgx-h100"},
+        Move{"live-gpu-125m-tp2-pp2-dp2", "A10G", "a10g-8"},
+        Move{"live-gpu-7b-recompute", "L4", "l4-1"},              // It does not fit.
+        Move{"live-gpu-125m-dp2-shared", "L4", "h200-shared-2"},  // The links are host memory.
+        Move{"llama3-8b-128xh100-hsdp", "RTX-4090", "dgx-h100"},  // No shipped machine has 128.
+        Move{"llama2-13b-32xa100-32xh100", "A100-SXM-80GB", "dgx-a100-80g"}}) {
+    SCOPED_TRACE(scenario);
+    const ProgramRun ran = run(
+        {"--for", scenario, "--as", device, "--rounds", "2", "--again", "-o", file(), "--json"});
+    ASSERT_EQ(ran.exit_code, 0) << ran.err;
+    EXPECT_NE(ran.out.find("this machine has NVIDIA A100-SXM4-80GB; it is moved to topology " +
+                           std::string(topology) + " with device " + device),
+              std::string::npos)
+        << ran.out;
+    EXPECT_EQ(predicted_with(ran).member("device")->as_string(), device);
+  }
+}
+
+TEST_F(ProfileOnGpu, AScenarioThatThisGpuCannotRunIsRefusedWithBothNames) {
+  const ProgramRun ran = run({"--for", "deepseek-v3-2048xh800", "-o", file()});
+  EXPECT_NE(ran.exit_code, 0);
+  for (const char* text : {"is for H800-SXM-80GB, but this machine has NVIDIA A100", "fp8"})
+    EXPECT_NE(ran.err.find(text), std::string::npos) << ran.err;
+  EXPECT_FALSE(left_something());
+}
+
+// The GPU takes the times of an H100 with its 132 SMs, so the estimate is that datasheet: the
+// simulated GPU does not speed up in bursts, which the shipped profile expects by up to a fifth.
+TEST_F(ProfileOnGpu, AGpuWithoutADeviceFileGetsAnEstimatedDatasheet) {
+  const std::vector<std::string> unknown = {"STEPCAST_SIMULATED_SCENARIO=llama3-8b-128xh100-hsdp",
+                                            "STEPCAST_SIMULATED_NAME=NVIDIA X 1"};
+  const std::vector<std::string> arguments = {
+      "--for", "live-gpu-125m-dp2", "--rounds", "2", "-o", file(), "--json"};
+  const ProgramRun ran = run(arguments, "", unknown);
+  ASSERT_EQ(ran.exit_code, 0) << ran.err;
+  EXPECT_NE(ran.out.find("topology l40s-8: PCIe"), std::string::npos) << ran.out;
+  EXPECT_EQ(predicted_with(ran).member("device")->as_string(), "X-1-estimated");
+  const std::string datasheet = fs::path(file()).replace_filename("a100-device.json");
+  const Device device = load_device(datasheet, Library{STEPCAST_SOURCE_DIR});
+  EXPECT_NEAR(device.peak_bf16.value() / 989e12, 1, 0.2);
+  EXPECT_NEAR(device.memory_bandwidth.value() / 3350e9, 1, 0.02);
+  EXPECT_EQ(device.num_sms, 132);
+
+  EXPECT_GT(*document(run(arguments, "", unknown).out).member("kept")->as_number(), 0);
+  const ProgramRun other = run(arguments, "", {"STEPCAST_SIMULATED_NAME=NVIDIA X 2"});
+  EXPECT_EQ(other.exit_code, 3);
+  EXPECT_NE(other.err.find("describes X-1-estimated"), std::string::npos) << other.err;
 }
 
 TEST_F(ProfileOnGpu, AGpuThatIsHotOrInUseIsRefused) {

@@ -4,7 +4,6 @@
 
 #include <filesystem>
 
-#include "sim/base/error.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -30,7 +29,8 @@ GpuFacts gpu(const std::string& name, int num_sms, std::int64_t mib) {
 TEST(GpuMatching, KnowsShippedDevicesByWhatDriversCallThem) {
   const std::vector<Device> devices = shipped_devices();
   const auto name_of = [&](const std::string& name, int num_sms, std::int64_t mib) {
-    return match_gpu(gpu(name, num_sms, mib), devices).name;
+    const Device* const device = match_gpu(gpu(name, num_sms, mib), devices);
+    return device != nullptr ? device->name : "none";
   };
   EXPECT_EQ(name_of("NVIDIA H200", 132, 143167), "H200-SXM-141GB");
   EXPECT_EQ(name_of("NVIDIA H100 80GB HBM3", 132, 81090), "H100-SXM-80GB");
@@ -45,25 +45,18 @@ TEST(GpuMatching, KnowsShippedDevicesByWhatDriversCallThem) {
   EXPECT_EQ(name_of("NVIDIA B200", 148, 182632), "B200-SXM-180GB");
   EXPECT_EQ(name_of("NVIDIA GB200", 152, 188416), "GB200");
   EXPECT_EQ(name_of("NVIDIA L40S", 142, 45589), "L40S");
+  EXPECT_EQ(name_of("NVIDIA GeForce RTX 4090", 128, 24111), "RTX-4090");
+  EXPECT_EQ(name_of("NVIDIA L4", 58, 22478), "L4");
+  EXPECT_EQ(name_of("NVIDIA A10G", 80, 22502), "A10G");
 }
 
-TEST(GpuMatching, WhatIsNotShippedIsRefusedWithItsFigures) {
+TEST(GpuMatching, WhatIsNotShippedMatchesNothing) {
   const std::vector<Device> devices = shipped_devices();
-  const auto refusal = [&](const GpuFacts& facts) {
-    try {
-      return "taken for " + match_gpu(facts, devices).name;
-    } catch (const Error& error) {
-      EXPECT_EQ(error.kind(), ErrorKind::kUnsupported);
-      return std::string(error.what());
-    }
-  };
-  const std::string other = refusal(gpu("NVIDIA TITAN RTX", 72, 24217));
-  EXPECT_NE(other.find("\"NVIDIA TITAN RTX\" with 72 SMs and 24217 MiB"), std::string::npos);
-  EXPECT_NE(other.find("--as"), std::string::npos);
-  // A part of an H100 (MIG), another model of the chip, and one whose name only begins alike.
-  EXPECT_NE(refusal(gpu("NVIDIA H100 80GB HBM3", 60, 40000)).find("60 SMs"), std::string::npos);
-  EXPECT_NE(refusal(gpu("NVIDIA A100-SXM4-80GB", 108, 60000)).find("60000"), std::string::npos);
-  EXPECT_NE(refusal(gpu("NVIDIA L40", 142, 45589)).find("L40"), std::string::npos);
+  // Another chip, a part of an H100 (MIG), another model of a chip, and a name that begins alike.
+  for (const GpuFacts& facts :
+       {gpu("NVIDIA TITAN RTX", 72, 24217), gpu("NVIDIA H100 80GB HBM3", 60, 40000),
+        gpu("NVIDIA A100-SXM4-80GB", 108, 60000), gpu("NVIDIA L40", 142, 45589)})
+    EXPECT_EQ(match_gpu(facts, devices), nullptr) << facts.name;
 }
 
 TEST(GpuMatching, ADeviceIsNotTakenForAnotherChip) {

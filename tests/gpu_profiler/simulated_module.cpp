@@ -1,6 +1,7 @@
 // A part for GPUs with a simulated one, for stepcast profile to load: an A100 by its name.
 // STEPCAST_SIMULATED says what is the matter with it. With STEPCAST_SIMULATED_SCENARIO it is the
 // GPU of that scenario, and kernels take the times of the scenario's device profile.
+// STEPCAST_SIMULATED_NAME replaces its name.
 #include <cstdlib>
 #include <string_view>
 
@@ -37,13 +38,17 @@ void imitate(const Scenario& scenario, SimulatedGpu& gpu) {
   gpu.launch_seconds = said("slow own kernels") ? 10e-6 : 5e-6;
   gpu.kernel_seconds = [gemms = scenario.device_profile.gemm, own = bare_costs(scenario, ""),
                         cudnn = bare_costs(scenario, "cuDNN"), slow_own = said("slow own kernels"),
-                        slow_cudnn = said("slow cudnn"), slow_gemms = said("slow gemms")](
+                        slow_cudnn = said("slow cudnn"), slow_gemms = said("slow gemms"),
+                        slow_convolutions = said("slow convolutions")](
                            const Kernel& kernel, const KernelVariants& variants) {
     const KernelFamily family = info(kernel.kind).family;
     if (family == KernelFamily::kGemm && !gemms[static_cast<std::size_t>(kernel.dtype)])
       return SimulatedGpu::seconds_of(kernel);
     const bool by_cudnn = family == KernelFamily::kAttention && variants.cudnn_attention;
-    const bool slow = by_cudnn ? slow_cudnn : family == KernelFamily::kGemm ? slow_gemms : slow_own;
+    const bool slow = by_cudnn                               ? slow_cudnn
+                      : family == KernelFamily::kGemm        ? slow_gemms
+                      : family == KernelFamily::kConvolution ? slow_convolutions
+                                                             : slow_own;
     return (by_cudnn ? cudnn : own).kernel(kernel).time.value() * (slow ? 2 : 1);
   };
 }
@@ -59,13 +64,14 @@ class SimulatedModule final : public ProfilerModule {
   std::string bus_id(int) const override { return "00000000:18:00.0"; }
   std::unique_ptr<GpuDevice> open(int) const override {
     auto gpu = std::make_unique<SimulatedGpu>();
-    gpu->facts().name = said("h200") ? "NVIDIA H200" : "NVIDIA A100-SXM4-80GB";
-    gpu->facts().num_sms = said("h200") ? 132 : 108;
-    gpu->facts().memory_bytes = said("h200") ? 150'000'000'000 : 85'094'825'984;
+    gpu->facts().name = "NVIDIA A100-SXM4-80GB";
+    gpu->facts().num_sms = 108;
+    gpu->facts().memory_bytes = 85'094'825'984;
     gpu->facts().peers = 1;
     gpu->facts().versions = {{"cuda_driver", "13.0"}, {"cuda", "13.0"}};
     if (const char* const scenario = std::getenv("STEPCAST_SIMULATED_SCENARIO"))
       imitate(load_scenario(scenario, find_library(STEPCAST_SOURCE_DIR)), *gpu);
+    if (const char* const name = std::getenv("STEPCAST_SIMULATED_NAME")) gpu->facts().name = name;
     if (said("little memory")) gpu->memory = 300'000'000;
     if (said("out of memory"))
       gpu->on_launch = [](const Kernel& kernel) {

@@ -236,12 +236,11 @@ void conclude(const LiveArguments& arguments, LiveRun& run) {
   if (not_put_out) throw *not_put_out;
 }
 
-void check_devices(const Scenario& scenario) {
-  if (!scenario.further_devices.empty())
-    throw Error(ErrorKind::kUnsupported,
-                scenario.file +
-                    ": the plan uses nodes with different devices, but live ranks must be "
-                    "identical; use nodes with one kind of device");
+/// On this machine's GPUs, their free memory decides instead of the topology's device.
+void check_fit(const LocalScenario& local, const Job& job) {
+  const Report memory = predict_memory(local.scenario, job);
+  if (!local.has_local_gpus || !std::ranges::all_of(memory.memory, &StageMemory::fits_on_host))
+    require_fit(local.scenario, memory);
 }
 
 /// An hour of training is not to end at a folder that is not there. (Under mpirun the folder may be
@@ -256,12 +255,16 @@ void check_outputs(const LiveArguments& arguments, const LiveRanks& ranks) {
 
 int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
   const Library library = find_library();
-  const Scenario scenario = load_scenario(arguments.scenario, library);
-  require_described(scenario, "live training");
-  check_devices(scenario);
+  const DeviceChoice choice{.device = arguments.device,
+                            .reference = arguments.reference,
+                            .through_host = arguments.through_host};
+  const LocalScenario local =
+      load_local_scenario(arguments.scenario, choice, arguments.compare, ranks, library);
+  const Scenario& scenario = local.scenario;
   if (arguments.compare) check_comparable(scenario);
   LiveRun run{.scenario = scenario, .job = build_programs(scenario), .outcome = {}, .memory = {}};
-  require_fit(scenario, predict_memory(scenario, run.job));
+  run.assumptions = local.assumptions;
+  check_fit(local, run.job);
   check_ranks(ranks, run.job);
   check_outputs(arguments, ranks);
   std::uint64_t seed = arguments.seed;
@@ -283,12 +286,10 @@ int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
   };
   if (const auto code = ranks.look_after(run.job, options, last_words)) return *code;
   ranks.check_agreement(run.job, options, choices_of(arguments, course, *batches, ranks));
-  const ChosenDevice device = choose_device({.device = arguments.device,
-                                             .reference = arguments.reference,
-                                             .through_host = arguments.through_host},
-                                            ranks, scenario, run.job, library);
+  const ChosenDevice device = choose_device(choice, ranks, scenario, run.job, library);
   ranks.computes_on(run.device = device.name);
   run.peak = device.peak;
+  run.exchange = device.exchange;
   options.platform = device.platform.get();
   LossFile losses(arguments.loss_csv);
   if (course.resumed) losses.begin_at(course.resumed->progress.position.steps + 1);

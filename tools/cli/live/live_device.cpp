@@ -14,13 +14,21 @@
 #include "kernels/runtime/ranks/process_facts.h"
 #include "kernels/runtime/ranks/rank_main.h"
 #include "sim/base/error.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
+#include "sim/scenario/resolve.h"
+#include "tools/cli/profile/local_machine.h"
 #include "tools/cli/profile/profile_targets.h"
 
 namespace stepcast::cli {
 namespace {
 
 bool has_gpus(const Scenario& scenario) { return scenario.topology.device.generation != "cpu"; }
+
+bool wants_gpus(const DeviceChoice& choice, const Scenario& scenario) {
+  return choice.device == "cuda" ||
+         (choice.device == "auto" && !choice.reference && has_gpus(scenario));
+}
 
 std::string count_of(std::size_t ranks) {
   return std::to_string(ranks) + (ranks == 1 ? " rank" : " ranks");
@@ -75,9 +83,13 @@ void check_room(const std::string& gpu, const std::vector<int>& ranks, const Gpu
                   "on the GPU");
 }
 
+bool exchanges_by_nccl(const GpuPlacement& placement, bool through_host) {
+  return !through_host && placement.ranks() > 1 && placement.each_has_its_own();
+}
+
 void check_memory(const GpuRooms& rooms, const std::vector<GpusInSight>& sights,
                   const GpuPlacement& placement, bool through_host, const Job& job) {
-  const bool uses_nccl = !through_host && placement.ranks() > 1 && placement.each_has_its_own();
+  const bool uses_nccl = exchanges_by_nccl(placement, through_host);
   for (int rank = 0; rank < placement.ranks(); ++rank) {
     const std::vector<int> together = placement.together(rank);
     if (together.front() != rank) continue;
@@ -88,6 +100,43 @@ void check_memory(const GpuRooms& rooms, const std::vector<GpusInSight>& sights,
                kWorkspaces + Bytes(kNcclCommunicator.value() * communicators), job,
                RankMemory::kDevice);
   }
+}
+
+/// Returns the largest shipped GPU scenario that fits in this machine's free memory, with as many
+/// ranks and GPUs as `scenario` or else with one rank. Returns "" if none fits.
+std::string fitting_scenario(const Scenario& scenario, LiveRanks& ranks, bool through_host,
+                             const Library& library) {
+  std::pair<std::int64_t, Bytes> largest{0, Bytes{0}};
+  std::string found;
+  for (const auto& [name, file] : shipped_files(library, &Library::scenario_file)) {
+    if (!name.starts_with("live-gpu-")) continue;
+    try {
+      const Scenario other = load_scenario(name, library);
+      const bool is_alike = other.num_gpus == scenario.num_gpus &&
+                            other.topology.ranks_per_gpu == scenario.topology.ranks_per_gpu;
+      if (!is_alike && other.num_gpus > 1) continue;
+      const Job job = build_programs(other);
+      const std::vector<GpusInSight> sights = ranks.see_gpus(job);
+      const GpuPlacement placement(sights);
+      check_memory(ranks.gpu_rooms(placement), sights, placement, through_host, job);
+      const std::pair size(other.num_gpus, walk_memory(job.programs.front()).total);
+      if (size > largest) largest = size, found = name;
+    } catch (const Error&) {  // It does not fit either, or it is a faulty file of the user's.
+    }
+  }
+  return found;
+}
+
+/// Returns a sentence if the ranks do not get the GPUs that the topology gives them, or "".
+std::string unexpected_sharing(const Scenario& scenario, const std::vector<GpuState>& gpus) {
+  const std::int64_t used = std::min<std::int64_t>(scenario.num_gpus, std::ssize(gpus));
+  const std::int64_t per_gpu = scenario.topology.ranks_per_gpu;
+  const std::int64_t planned = (scenario.num_gpus + per_gpu - 1) / per_gpu;
+  if (used == planned) return "";
+  return "the scenario is for " + counted(planned, "GPU") + ", but its ranks run on " +
+         std::to_string(used) +
+         (used < planned ? ": they take turns, and communicate through host memory"
+                         : "; CUDA_VISIBLE_DEVICES hides the others");
 }
 
 /// mpirun puts ranks where a file of hosts or a scheduler says, out of the user's sight: so GPUs
@@ -161,20 +210,77 @@ ChosenDevice on_gpus(LiveRanks& ranks, const DeviceChoice& choice, const Scenari
   const GpuPlacement placement(sights);
   if (!ranks.on_this_machine()) check_placement(sights, placement, scenario);
   const GpuRooms rooms = ranks.gpu_rooms(placement);
-  check_memory(rooms, sights, placement, choice.through_host, job);
+  try {
+    check_memory(rooms, sights, placement, choice.through_host, job);
+  } catch (const Error& error) {
+    if (!ranks.on_this_machine()) throw;
+    const std::string other = fitting_scenario(scenario, ranks, choice.through_host, library);
+    if (other.empty()) throw;
+    throw Error(error.kind(), error.what() + (". The scenario " + other) + " fits here");
+  }
   return {.platform = load_gpu_module().platform(placement, choice.through_host),
           .name = std::to_string(placement.gpus()) + " x " + sights.front().gpus.front().name,
           .peak = peak_of_gpus(gpus_in_use(rooms, sights, placement), shipped_devices(library),
-                               scenario.training.precision)};
+                               scenario.training.precision),
+          .exchange = placement.ranks() == 1                              ? ""
+                      : exchanges_by_nccl(placement, choice.through_host) ? "nccl"
+                                                                          : "host"};
 }
 
 }  // namespace
 
+LocalScenario load_local_scenario(const std::string& name, const DeviceChoice& choice,
+                                  bool compared, LiveRanks& ranks, const Library& library) {
+  LocalScenario local{.scenario = load_scenario(name, library)};
+  const Scenario& scenario = local.scenario;
+  require_described(scenario, "live training");
+  if (!scenario.further_devices.empty())
+    throw Error(ErrorKind::kUnsupported,
+                scenario.file +
+                    ": the plan uses nodes with different devices, but live ranks must be "
+                    "identical; use nodes with one kind of device");
+  if (!has_gpus(scenario) || !wants_gpus(choice, scenario)) return local;
+  const std::vector<GpuState> gpus = ranks.local_gpus();
+  if (gpus.empty()) return local;
+  require_cuda_gpus(scenario);
+  local.has_local_gpus = true;
+  const auto assume = [&](const std::string& text) {
+    if (!text.empty()) local.assumptions.push_back(text);
+  };
+  assume(unexpected_sharing(scenario, gpus));
+  const GpuName& gpu = gpus.front().name;
+  for (std::int64_t i = 1; i < std::min<std::int64_t>(scenario.num_gpus, std::ssize(gpus)); ++i)
+    if (const std::string& other = gpus[static_cast<std::size_t>(i)].name.name; other != gpu.name)
+      assume("GPU " + std::to_string(i) + " (" + other + ") is counted as another " + gpu.name);
+  if (!compared) return local;
+
+  const std::vector<Device> devices = shipped_devices(library);
+  const GpuFacts facts{.name = gpu.name,
+                       .bus_id = gpu.bus_id,
+                       .num_sms = gpu.num_sms,
+                       .memory_bytes = gpus.front().room.total.value()};
+  if (const Device* const device = match_gpu(facts, devices)) {
+    MovedScenario moved = move_to_gpu(
+        scenario, {.name = gpu.name, .device = *device, .argument = device->name}, library,
+        [&](const Changes& changes) { return load_changed_scenario(name, library, changes); });
+    assume(moved.assumption);
+    local.scenario = std::move(moved.scenario);
+  } else {
+    assume("\"" + gpu.name +
+           "\" is not a shipped device; the prediction uses the kernel times that are measured on "
+           "it, not those of " +
+           scenario.topology.device.name);
+  }
+  if (const std::string links = assumed_links(scenario); !links.empty())
+    assume(
+        links +
+        ". Transfers are timed on this machine, but are never predicted faster than these links");
+  return local;
+}
+
 ChosenDevice choose_device(const DeviceChoice& choice, LiveRanks& ranks, const Scenario& scenario,
                            const Job& job, const Library& library) {
-  const bool gpus = choice.device == "cuda" ||
-                    (choice.device == "auto" && !choice.reference && has_gpus(scenario));
-  if (!gpus) return on_cores(ranks, choice, scenario, job);
+  if (!wants_gpus(choice, scenario)) return on_cores(ranks, choice, scenario, job);
   if (choice.reference)
     throw Error(ErrorKind::kUsage, "--reference runs only on CPU cores; remove --device cuda");
   require_cuda_gpus(scenario);

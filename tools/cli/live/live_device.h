@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "kernels/runtime/live/live_platform.h"
 #include "sim/stepcast.h"
@@ -21,7 +22,19 @@ struct ChosenDevice {
   std::unique_ptr<LivePlatform> platform;
   std::string name;  ///< for the user: "cores", "1 x NVIDIA H200"
   LivePeak peak;
+  std::string exchange = {};  ///< between several ranks on GPUs: "nccl" or "host"
 };
+
+struct LocalScenario {
+  Scenario scenario;
+  bool has_local_gpus = false;  ///< whose free memory choose_device() checks
+  std::vector<std::string> assumptions = {};
+};
+
+/// Loads the scenario `name`. If the run is `compared` with a prediction on this machine's GPUs,
+/// the scenario is moved to them (local_machine.h). It is not moved under mpirun.
+LocalScenario load_local_scenario(const std::string& name, const DeviceChoice& choice,
+                                  bool compared, LiveRanks& ranks, const Library& library);
 
 /// Throws Error(kUnsupported) with the reason when GPUs are asked for and can't be used,
 /// Error(kInfeasible) when the ranks' tensors don't fit in what is free on them, and under mpirun

@@ -26,9 +26,16 @@ class LocalRanks final : public LiveRanks {
     told.progress = [&](std::size_t done, std::size_t of) { progress.update(done, of); };
     return run_live(job, told);
   }
-  /// The driver must not be started in this process, which will be forked.
+  std::vector<GpuState> local_gpus() override {
+    try {
+      find();
+    } catch (const Error& error) {
+      if (error.kind() != ErrorKind::kUnsupported) throw;  // see_gpus() gives the reason.
+    }
+    return gpus_;
+  }
   std::vector<GpusInSight> see_gpus(const Job& job) override {
-    gpus_ = find_gpus(load_gpu_module());
+    find();
     GpusInSight sight;
     for (const GpuState& gpu : gpus_) sight.gpus.push_back(gpu.name);
     return std::vector<GpusInSight>(job.ranks.size(), sight);
@@ -41,6 +48,11 @@ class LocalRanks final : public LiveRanks {
   }
 
  private:
+  /// The driver must not be started in this process, which will be forked.
+  void find() {
+    if (gpus_.empty()) gpus_ = find_gpus(load_gpu_module());
+  }
+
   std::vector<GpuState> gpus_;
 };
 

@@ -52,6 +52,8 @@ class LiveRanks {
   /// What the process that speaks says, on all of them.
   virtual bool agree(bool said) { return said; }
 
+  /// Returns the GPUs of this machine, or none if it has none or mpirun has placed the ranks.
+  virtual std::vector<GpuState> local_gpus() { return {}; }
   /// What each rank of the job sees. Throws Error(kUnsupported) with the reason where there is no
   /// GPU.
   virtual std::vector<GpusInSight> see_gpus(const Job& job) = 0;

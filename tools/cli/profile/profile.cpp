@@ -2,6 +2,7 @@
 #include <atomic>
 #include <csignal>
 #include <cstdio>
+#include <cstdlib>
 #include <ctime>
 #include <filesystem>
 #include <memory>
@@ -15,11 +16,13 @@
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/named_by.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/question/workload.h"
 #include "sim/rl/rl_work.h"
 #include "sim/stepcast.h"
 #include "tools/cli/capture/profile_record.h"
 #include "tools/cli/commands.h"
+#include "tools/cli/common/answer.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/profile/profile_overlap.h"
 #include "tools/cli/profile/profile_targets.h"
@@ -88,19 +91,22 @@ std::unique_ptr<DeviceProfile> earlier_profile(const ProfileArguments& arguments
   return profile;
 }
 
+/// A launch that blocks adds the host's time to its kernel's, which no profile may store.
+void require_queued_launches() {
+  const char* const blocks = std::getenv("CUDA_LAUNCH_BLOCKING");
+  if (blocks != nullptr && std::string_view(blocks) == "1")
+    throw Error(
+        ErrorKind::kUnsupported,
+        "CUDA_LAUNCH_BLOCKING=1 adds the host's time to every kernel's; unset it, or remove "
+        "-o to look for a failing kernel");
+}
+
 /// By --device; without one, what the scenario runs on, or a GPU where there is one to use.
 std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
                                          const Library& library) {
   std::optional<Scenario> scenario;
-  GpuChoice choice = arguments.gpu_choice;
-  if (kind_of(arguments.scenario, {}, library) == WorkloadKind::kRl) {
-    const RlScenario rl = load_rl_scenario(arguments.scenario, library);
-    const RlWork work = rl_work(rl);
-    scenario = update_scenario(rl, work.lengths);
-    choice.further_kernels = work.rollout.decoder().kernels();
-  } else if (!arguments.scenario.empty()) {
-    scenario = load_scenario(arguments.scenario, library);
-  }
+  if (!arguments.scenario.empty())
+    scenario = load_profiled(arguments.scenario, {}, library).scenario;
   bool gpu = arguments.on == "cuda";
   if (arguments.on == "auto" && scenario) {
     gpu = scenario->topology.device.generation != "cpu";
@@ -111,13 +117,21 @@ std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
   }
   if (!gpu) return cpu_target(scenario, library);
   if (scenario) require_cuda_gpus(*scenario);
-  try {
-    return gpu_target(scenario, choice, library);
-  } catch (const Error& error) {
-    if (arguments.on == "cuda" || error.kind() != ErrorKind::kUnsupported || !scenario) throw;
-    throw Error(error.kind(), scenario->file + ": runs on " + scenario->topology.device.name +
-                                  ", and " + error.what());
+  if (scenario && scenario->topology.device.generation == "cpu")
+    throw Error(ErrorKind::kUnsupported, scenario->file + ": runs on " +
+                                             scenario->topology.device.name +
+                                             ", not on a GPU; remove --device cuda");
+  if (arguments.on == "auto" && scenario)
+    if (const std::string why = why_no_gpu(arguments.gpu_choice.number); !why.empty())
+      throw Error(ErrorKind::kUnsupported,
+                  scenario->file + ": runs on " + scenario->topology.device.name + ", and " + why);
+  GpuChoice choice = arguments.gpu_choice;
+  if (!arguments.output.empty()) {
+    require_queued_launches();
+    choice.estimate_file =
+        std::filesystem::path(arguments.output).replace_extension().string() + "-device.json";
   }
+  return gpu_target(arguments.scenario, choice, library);
 }
 
 TimingOptions timing_options(const ProfileArguments& arguments, double budget, Progress& progress) {
@@ -160,6 +174,17 @@ bool is_device_profile(const std::string& file) {
   }
 }
 
+std::string use_text(const ProfileUse& use) {
+  std::string text;
+  for (const std::string& assumption : use.assumptions) text += wrap_text(assumption, 0);
+  if (!use.predict_command.empty()) {
+    text += "Predict with this profile:\n ";
+    for (const std::string& word : use.predict_command) text += " " + pasteable(word);
+    text += "\n";
+  }
+  return text.empty() ? text : "\n" + text;
+}
+
 int measure(const ProfileArguments& arguments) {
   if (is_device_profile(arguments.output)) allow_update(arguments.output);
   const Library library = find_library();
@@ -186,7 +211,9 @@ int measure(const ProfileArguments& arguments) {
     std::fprintf(stderr, "kept from the earlier profile, since no new timings improve on it: %s\n",
                  kept.c_str());
   if (!base) fit_missing_attention(device, run.timed, fitted.profile);
-  print(arguments.json ? profile_json(device, run, fitted) : profile_table(device, run, fitted));
+  const ProfileUse use = target->use(arguments.output);
+  print(arguments.json ? profile_json(device, run, fitted, use)
+                       : profile_table(device, run, fitted) + use_text(use));
   if (!arguments.output.empty())
     write_profile(arguments, fitted.profile,
                   "stepcast profile on " + target->machine() +
@@ -288,6 +315,17 @@ void require_gpu_for_its_options(const ProfileArguments& arguments,
 
 }  // namespace
 
+ProfiledScenario load_profiled(const std::string& scenario, const std::vector<std::string>& changes,
+                               const Library& library) {
+  if (kind_of(scenario, changes, library) != WorkloadKind::kRl)
+    return {.scenario = load_changed_scenario(scenario, library, changes)};
+  const RlScenario rl = load_rl_scenario(scenario, library, changes);
+  const RlWork work = rl_work(rl);
+  return {.scenario = update_scenario(rl, work.lengths),
+          .is_rl = true,
+          .further_kernels = work.rollout.decoder().kernels()};
+}
+
 void add_profile(Options& options, std::function<int()>& run) {
   const auto arguments = std::make_shared<ProfileArguments>();
   const Option& output = options
@@ -328,13 +366,14 @@ void add_profile(Options& options, std::function<int()>& run) {
           .excludes(from);
   const Option& as = options
                          .add("--as", arguments->gpu_choice.as,
-                              "the device description (datasheet) to use for this GPU, if the name "
-                              "that the driver reports is not recognized")
+                              "the device description (datasheet) to use for this GPU (default: "
+                              "the shipped one, or else an estimate)")
                          .excludes(from);
   const Option& overlap = add_overlap(options, *arguments, from).excludes(as);
   const Option& scenario = options
                                .add("--for", arguments->scenario,
-                                    "time only the kernels of this scenario, or the operators of a "
+                                    "time only the kernels of this scenario, moved to this "
+                                    "machine's GPU, or the operators of a "
                                     "capture (default: a grid of shapes)")
                                .named_in("scenarios")
                                .excludes(from)
@@ -359,7 +398,8 @@ void add_profile(Options& options, std::function<int()>& run) {
       .excludes(from);
   options
       .add("--budget", arguments->budget,
-           "time limit in seconds after which no new round starts; 0: no limit (default: 60; 3600 "
+           "time limit in seconds after which no new round starts; on a GPU, a rerun times the "
+           "kernels that it cuts off; 0: no limit (default: 60; 3600 "
            "for a GPU grid)")
       .number_in(0, 1e6)
       .excludes(from);

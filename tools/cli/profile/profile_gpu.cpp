@@ -1,13 +1,18 @@
 #include <algorithm>
+#include <filesystem>
 
+#include "kernels/gpu_profiler/estimated_device.h"
 #include "kernels/gpu_profiler/gpu_matching.h"
 #include "kernels/gpu_profiler/gpu_profile.h"
 #include "kernels/gpu_profiler/opened_gpu.h"
 #include "kernels/profiler/sweep.h"
+#include "sim/base/file_io.h"
 #include "sim/base/named_by.h"
+#include "sim/base/quantity_text.h"
 #include "sim/cost/kernel_costs.h"
 #include "sim/scenario/default_profile.h"
 #include "sim/scenario/resolve.h"
+#include "tools/cli/profile/local_machine.h"
 #include "tools/cli/profile/profile_targets.h"
 
 namespace stepcast::cli {
@@ -15,6 +20,9 @@ namespace {
 
 /// Of a scenario's kernels, and of the full grid.
 constexpr double kScenarioBudget = 60, kGridBudget = 3600;
+
+/// The scenario in the command that shows how to use the profile of a grid. It fits in 10 GB.
+constexpr const char* kExampleScenario = "live-gpu-125m-recompute";
 
 /// The key in a profile's provenance for the scaling recipe of its FP8 GEMMs.
 constexpr const char* kFp8ScalingKey = "fp8_scaling";
@@ -27,7 +35,11 @@ struct GpuWork {
   DeviceProfile base{};
   double budget = 0;
   std::vector<std::string> notes{};
+  ProfileUse use{};  ///< without the profile's file in its command
 };
+
+/// Returns `file` as a value that is read as a path, and not as a shipped name.
+std::string as_path(const std::string& file) { return is_path(file) ? file : "./" + file; }
 
 bool is_fused_attention(const Kernel& kernel) {
   return info(kernel.kind).family == KernelFamily::kAttention;
@@ -88,6 +100,15 @@ class GpuTarget final : public ProfileTarget {
     for (const std::string& line : gpu_->unknown()) notes.push_back("not monitored: " + line);
     return notes;
   }
+  ProfileUse use(const std::string& file) const override {
+    ProfileUse use = work_.use;
+    if (file.empty() || use.predict_command.empty())
+      use.predict_command.clear();
+    else
+      use.predict_command.insert(use.predict_command.end(),
+                                 {"--set", "device_profile=" + as_path(file)});
+    return use;
+  }
 
  private:
   std::unique_ptr<OpenedGpu> gpu_;
@@ -121,15 +142,20 @@ std::string framework_note(const StackProfile& stack, const GpuWork& work) {
   const std::vector<Kernel>& attention = work.scope.cudnn_attention;
   const bool other_attention =
       !attention.empty() && !runs_cudnn_attention(work.base, stack, attention.front().dtype);
+  const bool has_convolutions = std::ranges::any_of(work.kernels, [](const Kernel& kernel) {
+    return info(kernel.kind).family == KernelFamily::kConvolution;
+  });
   return "stack " + stack.name + " runs its own memory-bound kernels" +
+         (has_convolutions ? " and convolutions" : "") +
          (other_attention ? " and another attention kernel than cuDNN's" : "") +
          ", which keep the models of profile " + work.base.name;
 }
 
-GpuWork scenario_work(const Scenario& scenario, const Device& device, const Library& library) {
+GpuWork scenario_work(const Scenario& scenario, const Job& job, const Device& device,
+                      const Library& library) {
   // A measured profile, such as the one that is being extended, is no base for another.
   const bool is_measured = !scenario.device_profile.kernel_library.empty();
-  GpuWork work{.cases = cases_of(build_programs(scenario)),
+  GpuWork work{.cases = cases_of(job),
                .base = is_measured ? default_profile(device, library) : scenario.device_profile,
                .budget = kScenarioBudget};
   const ScaleRecipe recipe = scenario.training.formats.recipe;
@@ -144,19 +170,99 @@ GpuWork scenario_work(const Scenario& scenario, const Device& device, const Libr
   return work;
 }
 
-/// The device that the GPU is, as the user says or as its name does.
-Device device_of(const GpuFacts& gpu, const GpuChoice& choice, const Library& library) {
-  if (choice.as.empty()) return match_gpu(gpu, shipped_devices(library));
-  return named_by("--as", [&] { return load_device(choice.as, library); });
+/// Returns the GPU with the estimated datasheet in `file`, which is kept if an earlier run has
+/// written it for this GPU: its figures may have been corrected since.
+LocalGpu estimated_gpu(OpenedGpu& gpu, const std::string& file, const Library& library) {
+  const GpuFacts& facts = gpu.device().facts();
+  if (!file.empty() && std::filesystem::exists(file)) {
+    const Device saved = load_device(as_path(file), library);
+    if (saved.name != estimated_name(facts) || saved.num_sms != facts.num_sms)
+      throw Error(ErrorKind::kInput, file + ": describes " + saved.name + " with " +
+                                         std::to_string(saved.num_sms) + " SMs, not this GPU (" +
+                                         facts.name +
+                                         "); delete it, pass it with --as, or name another output");
+    return {.name = facts.name, .device = saved, .argument = as_path(file)};
+  }
+  const std::string text = estimated_device_json(gpu, shipped_devices(library), library);
+  Problems problems;
+  const Device device = read_device(parse_json(text, "the estimated datasheet").root(), problems);
+  problems.raise_if_any();
+  if (!file.empty()) write_text_file_atomically(file, text);
+  return {.name = facts.name, .device = device, .argument = file.empty() ? text : as_path(file)};
 }
 
-void require_device(const Scenario& scenario, const Device& here, const GpuFacts& gpu) {
-  const Device& wanted = scenario.topology.device;
-  if (wanted.name == here.name) return;
-  throw Error(ErrorKind::kUnsupported,
-              scenario.file + ": runs on " + wanted.name + ", and this GPU (" + gpu.name + ") is " +
-                  here.name +
-                  "; choose a scenario for this GPU, or transfer its profile with --transfer-from");
+/// Returns the GPU with its device: that of --as, the shipped one, or an estimate.
+LocalGpu identify(OpenedGpu& gpu, const GpuChoice& choice, const Library& library,
+                  std::vector<std::string>& assumptions) {
+  const GpuFacts& facts = gpu.device().facts();
+  if (!choice.as.empty())
+    return {.name = facts.name,
+            .device = named_by("--as", [&] { return load_device(choice.as, library); }),
+            .argument = choice.as};
+  const std::vector<Device> shipped = shipped_devices(library);
+  if (const Device* const device = match_gpu(facts, shipped))
+    return {.name = facts.name, .device = *device, .argument = device->name};
+  LocalGpu local = estimated_gpu(gpu, choice.estimate_file, library);
+  assumptions.push_back("\"" + facts.name + "\" with " + std::to_string(facts.num_sms) +
+                        " SMs and " + std::to_string(facts.memory_bytes >> 20) +
+                        " MiB is not a shipped device, so its datasheet" +
+                        (choice.estimate_file.empty() ? "" : " in " + choice.estimate_file) +
+                        " is an estimate: " + to_text(local.device.peak_bf16) + " in BF16 and " +
+                        to_text(local.device.memory_bandwidth) + ". Pass the real one with --as");
+  return local;
+}
+
+/// Returns the command that predicts the scenario `name` as it was moved, but for its profile.
+std::vector<std::string> predict_command(const std::string& name, const Changes& changes) {
+  std::vector<std::string> words = {"stepcast", "predict", name};
+  for (const std::string& change : changes) {
+    if (change.ends_with("device_profile=null")) continue;  // The measured profile replaces both.
+    if (change.starts_with("topology="))
+      words.insert(words.end(), {"--topology", change.substr(change.find('=') + 1)});
+    else
+      words.insert(words.end(), {"--set", change});
+  }
+  return words;
+}
+
+/// Returns the command for the profile of a grid, or none if the device of --as cannot run it.
+std::vector<std::string> example_command(const LocalGpu& gpu, const Library& library) {
+  const auto load = [&](const Changes& changes) {
+    return load_changed_scenario(kExampleScenario, library, changes);
+  };
+  try {
+    return predict_command(kExampleScenario, move_to_gpu(load({}), gpu, library, load).changes);
+  } catch (const Error&) {
+    return {};
+  }
+}
+
+/// Returns the work of the scenario `name` after it is moved to `gpu`.
+GpuWork moved_work(const std::string& name, const LocalGpu& gpu, const Library& library) {
+  ProfiledScenario profiled = load_profiled(name, {}, library);
+  const Scenario written = profiled.scenario;
+  const MovedScenario moved = move_to_gpu(written, gpu, library, [&](const Changes& changes) {
+    profiled = load_profiled(name, changes, library);
+    return profiled.scenario;
+  });
+  const Job job = build_programs(moved.scenario);
+  GpuWork work = scenario_work(moved.scenario, job, gpu.device, library);
+  for (const Kernel& kernel : profiled.further_kernels) {
+    if (std::ranges::count(work.kernels, kernel) > 0) continue;
+    work.kernels.push_back(kernel);
+    work.cases.push_back(default_case(kernel));
+  }
+  ProfileUse& use = work.use;
+  use.predict_command = predict_command(name, moved.changes);
+  if (!moved.changes.empty())
+    for (const std::string& text : {moved.assumption, assumed_links(moved.scenario)})
+      if (!text.empty()) use.assumptions.push_back(text);
+  if (!profiled.is_rl && predict_memory(moved.scenario, job).fit == Fit::kDoesNotFit) {
+    use.assumptions.push_back(name + " does not fit in the memory of " + gpu.device.name +
+                              "; without --ignore-memory, `stepcast predict` says what does");
+    use.predict_command.emplace_back("--ignore-memory");
+  }
+  return work;
 }
 
 }  // namespace
@@ -190,23 +296,16 @@ void require_cuda_gpus(const Scenario& scenario) {
                   "this GPU. Use `stepcast predict`, and `stepcast fit` with your own step times");
 }
 
-std::unique_ptr<ProfileTarget> gpu_target(const std::optional<Scenario>& scenario,
-                                          const GpuChoice& choice, const Library& library) {
-  if (scenario && scenario->topology.device.generation == "cpu")
-    throw Error(ErrorKind::kUnsupported, scenario->file + ": runs on " +
-                                             scenario->topology.device.name +
-                                             ", not on a GPU; remove --device cuda");
+std::unique_ptr<ProfileTarget> gpu_target(const std::string& scenario, const GpuChoice& choice,
+                                          const Library& library) {
   auto gpu = std::make_unique<OpenedGpu>(load_profiler_module(), choice.number);
-  Device device = device_of(gpu->device().facts(), choice, library);
-  if (scenario) require_device(*scenario, device, gpu->device().facts());
-  GpuWork work = scenario ? scenario_work(*scenario, device, library)
-                          : grid_work(device, choice.quick, library);
-  for (const Kernel& kernel : choice.further_kernels) {
-    if (std::ranges::count(work.kernels, kernel) > 0) continue;
-    work.kernels.push_back(kernel);
-    work.cases.push_back(default_case(kernel));
-  }
-  return std::make_unique<GpuTarget>(std::move(gpu), std::move(device), std::move(work));
+  std::vector<std::string> assumptions;
+  const LocalGpu local = identify(*gpu, choice, library, assumptions);
+  GpuWork work = scenario.empty() ? grid_work(local.device, choice.quick, library)
+                                  : moved_work(scenario, local, library);
+  if (scenario.empty()) work.use.predict_command = example_command(local, library);
+  work.use.assumptions.insert(work.use.assumptions.begin(), assumptions.begin(), assumptions.end());
+  return std::make_unique<GpuTarget>(std::move(gpu), local.device, std::move(work));
 }
 
 }  // namespace stepcast::cli

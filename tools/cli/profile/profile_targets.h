@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "kernels/profiler/profile_run.h"
+#include "kernels/profiler/profile_text.h"
 #include "sim/stepcast.h"
 
 namespace stepcast::cli {
@@ -30,6 +31,8 @@ class ProfileTarget {
   /// After run(): for DeviceProfile::provenance, the machine among it; and lines for the user.
   virtual std::vector<std::pair<std::string, std::string>> facts() const = 0;
   virtual std::vector<std::string> notes() const { return {}; }
+  /// Returns how to predict with the profile in `file`, which is empty if none is written.
+  virtual ProfileUse use(const std::string& /*file*/) const { return {}; }
 };
 
 /// The kernels of `scenario`, or a grid of shapes where there is none. Throws Error(kUnsupported)
@@ -41,12 +44,25 @@ struct GpuChoice {
   int number = 0;
   std::string as;      ///< a device's name or file; empty: by what the driver calls the GPU
   bool quick = false;  ///< the smaller grid, where no scenario says what is timed
-  std::vector<Kernel> further_kernels = {};  ///< to be timed besides those of the scenario
+  /// The file for the estimated datasheet of a GPU that is not shipped; empty: it is not saved.
+  std::string estimate_file{};
 };
 
-/// The same on a GPU. Throws Error(kUnsupported) when it can't be used, or is not the scenario's.
-std::unique_ptr<ProfileTarget> gpu_target(const std::optional<Scenario>& scenario,
-                                          const GpuChoice& choice, const Library& library);
+/// Returns the target that times the kernels of `scenario`, a name or a path, on a GPU, or a grid
+/// if it is empty. A scenario for another GPU is moved to this one (local_machine.h). Throws
+/// Error(kUnsupported) if the GPU cannot be used.
+std::unique_ptr<ProfileTarget> gpu_target(const std::string& scenario, const GpuChoice& choice,
+                                          const Library& library);
+
+struct ProfiledScenario {
+  Scenario scenario;  ///< for RL, that of its update
+  bool is_rl = false;
+  std::vector<Kernel> further_kernels = {};  ///< those of RL's generation
+};
+
+/// Loads the scenario of --for with the overrides `changes`.
+ProfiledScenario load_profiled(const std::string& scenario, const std::vector<std::string>& changes,
+                               const Library& library);
 
 /// Throws Error(kUnsupported) if the scenario's GPUs are known not to run CUDA, as AMD's are.
 void require_cuda_gpus(const Scenario& scenario);

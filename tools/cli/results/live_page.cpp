@@ -89,6 +89,7 @@ std::string live_page(const LiveRun& run) {
   Page page(run.scenario.name + ", trained live");
   page.paragraph(counted(static_cast<std::int64_t>(run.outcome.ranks.size()), "rank") + " on " +
                  run.device + ": " + to_text(run.scenario.plan));
+  for (const std::string& assumption : run.assumptions) page.paragraph("Note: " + assumption);
   if (!run.outcome.failure.empty()) page.paragraph("Ended early: " + run.outcome.failure);
   if (run.comparison)
     add_comparison(page, *run.comparison);

@@ -25,13 +25,10 @@ LivePeak peak_of_gpus(const std::vector<GpuFacts>& used, const std::vector<Devic
   FlopsPerSec sum{};
   const Device* found = nullptr;
   for (const GpuFacts& gpu : used) {
-    try {
-      found = &match_gpu(gpu, devices);
-    } catch (const Error& error) {
-      if (error.kind() != ErrorKind::kUnsupported) throw;
+    found = match_gpu(gpu, devices);
+    if (found == nullptr)
       return unknown("\"" + gpu.name + "\" with " + std::to_string(gpu.num_sms) +
                      " SMs is not a shipped device (topologies/devices/)");
-    }
     sum += found->peak(precision);
   }
   return known(*found, used.size(), sum, precision);

@@ -8,6 +8,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
+#include "sim/base/text/text_wrap.h"
 #include "sim/plan/step_flops.h"
 
 namespace stepcast {
@@ -279,6 +280,7 @@ std::string live_table(const LiveRun& run) {
   std::string text = printed("%s: %s on %s, %s\n", run.scenario.name.c_str(),
                              counted(std::ssize(run.job.ranks), "rank").c_str(), run.device.c_str(),
                              to_text(run.scenario.plan).c_str());
+  for (const std::string& assumption : run.assumptions) text += wrap_text(assumption, 0);
   text += losses_table(run.outcome.losses(run.job), first_step(run), run.comparison ? 1 : 20);
   text += evaluations_table(run);
   if (run.comparison) {
@@ -308,6 +310,13 @@ std::string live_json(const LiveRun& run) {
   json.member("scenario", run.scenario.name);
   json.member("ranks", run.job.ranks.size());
   json.member("device", run.device);
+  if (!run.exchange.empty()) json.member("exchange", run.exchange);
+  if (!run.assumptions.empty()) {
+    json.key("assumptions");
+    json.begin_array();
+    for (const std::string& assumption : run.assumptions) json.value(assumption);
+    json.end_array();
+  }
   json.member("complete", run.outcome.failure.empty());
   if (!run.outcome.failure.empty()) json.member("failure", run.outcome.failure);
   json.key("losses");

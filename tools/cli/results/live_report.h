@@ -21,6 +21,9 @@ struct LiveRun {
   RunEvents* events = nullptr;  ///< its curves, where they are wanted
   /// Why a first attempt at a comparison could not be measured; empty: there was only one.
   std::string first_attempt = {};
+  std::string exchange = {};  ///< between several ranks on GPUs: "nccl" or "host"
+  /// Sentences on how this machine differs from the scenario's, and what was assumed about it.
+  std::vector<std::string> assumptions = {};
 };
 
 /// 1, unless the training was resumed.
