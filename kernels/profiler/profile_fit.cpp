@@ -21,8 +21,8 @@ constexpr std::size_t kLeastGemms = 8;
 constexpr std::size_t kLeastAttentions = 4;
 constexpr std::size_t kLeastConvolutions = 8;
 /// With fewer shapes than these, a base profile's model is adjusted or kept, not replaced. The
-/// quick grid of a GPU has 100, 96 and 60.
-constexpr std::size_t kGemmsOfGrid = 80, kAttentionsOfGrid = 64, kConvolutionsOfGrid = 48;
+/// quick grid of a GPU has 100 and 96.
+constexpr std::size_t kGemmsOfGrid = 80, kAttentionsOfGrid = 64;
 /// The sigma of a model that too few shapes determine.
 constexpr double kUnderdeterminedSigma = 0.3;
 /// Two profiles of one machine differ by this much at the least.
@@ -247,9 +247,11 @@ void fit_memory_kernels(const Timed& timed, Fitter& fitter, FittedProfile& resul
   result.profile.memory_relative_sigma = median(sigmas);
 }
 
-std::size_t least_convolutions(const DeviceProfile* base, Dtype dtype) {
-  if (base == nullptr) return kLeastConvolutions;
-  return base->convolution[static_cast<std::size_t>(dtype)] ? kConvolutionsOfGrid : 1;
+/// The convolutions that are timed on a GPU are not those of frameworks, so they get a model only
+/// if `base` cannot predict them at all. FP32 and TF32 have stand-ins.
+bool fits_convolutions(const DeviceProfile* base, Dtype dtype, std::size_t shapes) {
+  if (base == nullptr) return shapes >= kLeastConvolutions;
+  return size_of(dtype) != 4 && !base->convolution[static_cast<std::size_t>(dtype)];
 }
 
 /// A burst belongs to the point of its kernel, where that is one.
@@ -297,7 +299,7 @@ FittedProfile fit_profile(const Device& device, const std::vector<TimedKernel>& 
       fit_attentions_over(*base, device, some, dtype, fitter, result);
     else if (family == KernelFamily::kAttention && some.size() >= kLeastAttentions)
       fit_attentions(device, some, dtype, fitter, result);
-    if (family == KernelFamily::kConvolution && some.size() >= least_convolutions(base, dtype))
+    if (family == KernelFamily::kConvolution && fits_convolutions(base, dtype, some.size()))
       fit_convolutions(device, some, dtype, fitter, result);
     if (family == KernelFamily::kMemoryBound) {
       set_memory_defaults(device, some, result.profile);

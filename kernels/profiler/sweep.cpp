@@ -207,7 +207,7 @@ GridLimits full_gpu_grid(std::vector<Dtype> dtypes) {
           .longest_side = 32'768,
           .head_dims = {64, 96, 128, 256},
           .longest_sequence = 32'768,
-          .images = {8, 32, 128}};
+          .images = {}};
 }
 
 GridLimits quick_gpu_grid(std::vector<Dtype> dtypes) {
@@ -221,15 +221,14 @@ GridLimits quick_gpu_grid(std::vector<Dtype> dtypes) {
           .longest_side = 16'384,
           .head_dims = {64, 128},
           .longest_sequence = 8192,
-          .images = {32}};
+          .images = {}};
 }
 
 std::vector<Kernel> grid(const GridLimits& limits) {
   std::vector<Kernel> kernels;
   for (const Dtype dtype : limits.dtypes) {
     add_products(limits, dtype, kernels);
-    if (dtype == Dtype::kFp32 || dtype == Dtype::kTf32 || dtype == Dtype::kFp16)
-      add_convolutions(limits, dtype, kernels);
+    if (dtype == Dtype::kFp32) add_convolutions(limits, dtype, kernels);
     // TF32 is stored as FP32, and only GEMMs run in FP8 and FP4.
     if (dtype == Dtype::kTf32 || size_of(dtype) == 1) continue;
     add_attentions(limits, dtype, kernels);

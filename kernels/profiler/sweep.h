@@ -24,19 +24,19 @@ struct GridLimits {
   std::int64_t longest_side = 2048;  ///< of a product
   std::vector<std::int64_t> head_dims = {32, 64};
   std::int64_t longest_sequence = 512;
-  std::vector<std::int64_t> images = {1, 2};  ///< of a convolution
+  std::vector<std::int64_t> images = {1, 2};  ///< of a convolution; a GPU's grid has none
 };
 
 /// Seconds on a CPU core: some 1,000 kernels, few of more than 20 ms.
 GridLimits quick_cpu_grid();
 /// An hour or less on a data-centre GPU, in the types that it computes in.
 GridLimits full_gpu_grid(std::vector<Dtype> dtypes);
-/// Some five minutes there, with every kind of kernel: fewer shapes, and none that takes long.
+/// Some five minutes there, with the same kinds of kernel: fewer shapes, and none that takes long.
 GridLimits quick_gpu_grid(std::vector<Dtype> dtypes);
 
 /// Products over sides that grow by powers of two, with some in between, no two alike; attention
 /// over lengths, head dimensions and heads, grouped ones among them; convolutions of well-known
-/// networks, in fp32, tf32 and fp16; every memory-bound kernel at sizes that grow by a factor.
+/// networks, in fp32; every memory-bound kernel at sizes that grow by a factor.
 /// The same list on every machine.
 std::vector<Kernel> grid(const GridLimits& limits);
 

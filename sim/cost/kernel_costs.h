@@ -30,8 +30,8 @@ Cost operator_cost(const Kernel& kernel, const Device& device, const DeviceProfi
 FlopsPerSec large_gemm_rate(Dtype dtype, const Device& device, const DeviceProfile& profile,
                             const StackProfile& stack);
 
-/// Returns whether `stack` runs the kernels of `family` that `profile` measured. GEMMs and
-/// convolutions come from the vendor's library in every stack.
+/// Returns whether `stack` runs the kernels of `family` that `profile` measured. GEMMs are the
+/// same in every stack, and so are convolutions unless stepcast timed them on a GPU.
 bool same_implementation(const DeviceProfile& profile, const StackProfile& stack,
                          KernelFamily family);
 

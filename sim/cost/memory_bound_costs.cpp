@@ -112,9 +112,10 @@ void require_timeable_by_traffic(const Kernel& kernel, const DeviceProfile& prof
 
 bool same_implementation(const DeviceProfile& profile, const StackProfile& stack,
                          KernelFamily family) {
-  if (family == KernelFamily::kGemm || family == KernelFamily::kBatchedGemm ||
-      family == KernelFamily::kConvolution)
-    return true;
+  if (family == KernelFamily::kGemm || family == KernelFamily::kBatchedGemm) return true;
+  // On a GPU, stepcast times deterministic NCHW convolutions. Frameworks may choose among all of
+  // cuDNN's algorithms, and use NHWC, which tensor cores read without a transpose.
+  if (family == KernelFamily::kConvolution && !profile.library) return true;
   return !profile.kernel_library.empty() && profile.kernel_library == stack.kernel_library;
 }
 

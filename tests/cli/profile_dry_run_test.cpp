@@ -150,6 +150,13 @@ TEST(ProfileOverlay, OwnKernelsCountOnlyForLiveStacks) {
   EXPECT_EQ(library.member("launch_time")->as_string(), "10 us");
 }
 
+TEST(ProfileOverlay, ConvolutionsCountOnlyForLiveStacks) {
+  const DryRun run("resnet-50-8xv100", kH100);
+  ASSERT_EQ(run.profile("slow convolutions").exit_code, 0);
+  EXPECT_NEAR(run.ratio(), 1, 1e-3);
+  EXPECT_GT(run.ratio({"stack=stepcast-live-gpu"}), 1.1);
+}
+
 TEST(ProfileOverlay, KernelsWithoutALauncherAreListedAndKeepTheirModel) {
   const DryRun run("qwen3-30b-a3b-16xh100", kH100,
                    {{R"("model": "qwen3-30b-a3b")", R"("model": "qwen3-next-80b-a3b")"}});

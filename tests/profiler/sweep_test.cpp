@@ -103,8 +103,8 @@ TEST(Sweep, AGridHasNoKernelTwiceAndIsTheSameEveryTime) {
   EXPECT_EQ(kernels, grid(full_gpu_grid({Dtype::kBf16, Dtype::kFp8})));
 }
 
-// Of images and compression in fp32 alone, of convolutions on tensor cores, too.
-TEST(Sweep, TheQuickGridOfAGpuHasEveryKindOfKernel) {
+// Of images and compression in fp32 alone. Its convolutions would not be those of any framework.
+TEST(Sweep, TheQuickGridOfAGpuHasEveryKindOfKernelButConvolutions) {
   const std::vector<Kernel> kernels =
       grid(quick_gpu_grid({Dtype::kBf16, Dtype::kFp16, Dtype::kFp32}));
   const auto has = [&](KernelKind kind, Dtype dtype) {
@@ -115,9 +115,8 @@ TEST(Sweep, TheQuickGridOfAGpuHasEveryKindOfKernel) {
   for (const KernelInfo& row : kernel_table())
     if (row.family != KernelFamily::kBatchedGemm && row.family != KernelFamily::kMixer &&
         row.kind != KernelKind::kSparseGemmForward && row.kind != KernelKind::kSparseGemmDgrad) {
-      EXPECT_TRUE(has(row.kind, Dtype::kFp32)) << row.name;
+      EXPECT_EQ(has(row.kind, Dtype::kFp32), row.family != KernelFamily::kConvolution) << row.name;
     }
-  EXPECT_TRUE(has(KernelKind::kConvolutionDgrad, Dtype::kFp16));
   EXPECT_LT(kernels.size(), 2100u);
 }
 
@@ -129,10 +128,8 @@ TEST(Sweep, TypesOfProductsAloneHaveNoOtherKernels) {
     EXPECT_EQ(kinds,
               (std::set{KernelKind::kGemmForward, KernelKind::kGemmDgrad, KernelKind::kGemmWgrad}));
   }
-  for (const Kernel& kernel : grid(full_gpu_grid({Dtype::kTf32}))) {
-    const KernelFamily family = info(kernel.kind).family;
-    EXPECT_TRUE(family == KernelFamily::kGemm || family == KernelFamily::kConvolution);
-  }
+  for (const Kernel& kernel : grid(full_gpu_grid({Dtype::kTf32})))
+    EXPECT_EQ(info(kernel.kind).family, KernelFamily::kGemm);
 }
 
 }  // namespace
