@@ -8,6 +8,7 @@ every figure: its bar, what was reached, and one of
 
   pass, miss    there is a bar
   stated        there is none; the figure is to be looked at
+  skipped       this machine or build cannot have the figure: it lacks GPUs, memory or a library
   not run       with the reason. It is never a pass: a part failed, was left out, or left no sound document
 
 Exit code 1: a bar was missed, or something did not run.
@@ -18,12 +19,15 @@ import pathlib
 import sys
 import typing
 
-PASS, MISS, STATED, NOT_RUN = "pass", "miss", "stated", "not run"
+PASS, MISS, STATED, SKIPPED, NOT_RUN = "pass", "miss", "stated", "skipped", "not run"
 LEAST_OF_COPY, LEAST_OF_CUBLASLT = 0.85, 0.97
 MOST_HELD_OUT = {"products, m, n, k >= 512": 0.04, "attention": 0.05, "memory-bound": 0.04}
 MOST_DISAGREEMENT = 0.03
 MOST_SECONDS_OF_175B = 60
-MOST_ERROR_ALONE, MOST_ERROR_SHARED = 0.05, 0.10
+MOST_ERROR_ALONE, MOST_ERROR_SEVERAL, MOST_ERROR_OF_PROFILE = 0.05, 0.10, 0.10
+# The relative difference of the losses in the first steps, by precision. Later steps amplify rounding errors.
+# On CPUs, plans of a small BF16 model differ by 3e-5, and five steps without any update by 9e-3.
+MOST_LOSS_DIFFERENCE, COMPARED_STEPS = {"fp32": 1e-4, "bf16": 1e-3}, 5
 
 
 class Row(typing.NamedTuple):
@@ -35,6 +39,10 @@ class Row(typing.NamedTuple):
 
 class Missing(Exception):
     """Why a figure is not there."""
+
+
+class Skipped(Missing):
+    """Why this machine cannot have a figure."""
 
 
 class Results:
@@ -53,7 +61,8 @@ class Results:
     def part(self, name):
         record = self.parts.get(name, {"state": "not run", "why": "it was not asked for"})
         if record["state"] != "done":
-            raise Missing(f"{name}: {record.get('why') or record['state']}")
+            kind = Skipped if record["state"] == SKIPPED else Missing
+            raise kind(f"{name}: {record.get('why') or record['state']}")
         return record
 
     def document(self, name, also_failed=False):
@@ -90,7 +99,7 @@ def judged(figure, bar, judge):
     try:
         return Row(figure, bar, *judge())
     except Missing as missing:
-        return Row(figure, bar, str(missing), NOT_RUN)
+        return Row(figure, bar, str(missing), SKIPPED if isinstance(missing, Skipped) else NOT_RUN)
     except (AttributeError, KeyError, TypeError, ValueError, ZeroDivisionError) as error:
         return Row(figure, bar, f"malformed document: {error!r}", NOT_RUN)
 
@@ -105,7 +114,9 @@ def tests(results):
     good = count["tests"] - bad - skipped - count["disabled"]
     if bad == 0:
         results.part("tests")  # all passed, and yet it ended with an error: that is no pass
-    return f"{good} of {count['tests']}" + (f", {skipped} skipped" if skipped else ""), verdict(good == count["tests"])
+    # A build without cuDNN skips the tests of convolutions, which the report lists.
+    expected = count["tests"] - (skipped if results.parts["tests"].get("left_out") else 0)
+    return f"{good} of {count['tests']}" + (f", {skipped} skipped" if skipped else ""), verdict(good == expected)
 
 
 def failures(rows, counter):
@@ -145,7 +156,7 @@ def beside_cudnn(results):
 def whole_profile(results, part):
     document = results.document(part)
     if document["complete"] is not True:
-        raise Missing(f"{part}: its time was up before the first round was over; give gpu_check more --budget")
+        raise Missing(f"{part}: its time was up before all kernels were timed; give gpu_check more --budget")
     return document
 
 
@@ -195,6 +206,50 @@ def live_error(results, name, bar):
     return f"{100 * error:+.1f} % of {measured * 1e3:.1f} ms", verdict(abs(error) <= bar)
 
 
+def losses_of(results, name):
+    document = results.document(name)
+    losses = document["losses"][:COMPARED_STEPS]
+    if document["complete"] is not True or len(losses) < COMPARED_STEPS:
+        raise Missing(f"{name}: it trained fewer than {COMPARED_STEPS} steps")
+    return losses
+
+
+def same_losses(results, name, bar):
+    """Compares with the first reference that is done, since a small GPU skips some."""
+    references = results.parts[name]["references"]
+    reference = next((one for one in references if results.parts[one]["state"] == "done"), references[-1])
+    ours, theirs = losses_of(results, name), losses_of(results, reference)
+    if None in ours + theirs:
+        return f"a loss is NaN, here or in {reference}", MISS
+    difference = max(abs(one / other - 1) for one, other in zip(ours, theirs))
+    return f"{difference:.1e} from {reference}", verdict(difference <= bar)
+
+
+def nccl(results, names):
+    """Whether the runs with a GPU per rank communicated through NCCL. Their own rows judge their results."""
+    runs = [name for name in names if results.parts[name]["state"] != SKIPPED] or names[:1]
+    if why := results.part(runs[0]).get("left_out"):
+        raise Skipped(why)
+    used = sum(results.document(name).get("exchange") == "nccl" for name in runs)
+    most = max(results.parts[name]["gpus"] for name in runs)
+    return f"{used} of {len(runs)} runs, on up to {most} GPUs", verdict(used == len(runs))
+
+
+def profile_of_scenario(results):
+    document = whole_profile(results, "for-125m")
+    kernels, points = number(document, "kernels", "for-125m"), number(document, "points", "for-125m")
+    missing = len(document["refused"]) + number(document, "unknown", "for-125m")
+    return f"{kernels} timings on {document['device']}, {points} points, {missing} missing", verdict(not missing)
+
+
+def predicted_from_profile(results, part):
+    predicted = number(results.document(part), "step_time_s", part)
+    name = results.parts[part]["predicts"]
+    measured = number(measured_run(results, name)[1], "measured_step_time_s", name)
+    error = predicted / measured - 1
+    return f"{100 * error:+.1f} % of {measured * 1e3:.1f} ms", verdict(abs(error) <= MOST_ERROR_OF_PROFILE)
+
+
 def beside_pytorch(results, name):
     """Both of the peak that live found for the GPU that is here."""
     document, comparison = measured_run(results, name)
@@ -220,10 +275,9 @@ def pytorch_part(live_part):
     return live_part.replace("live-", "pytorch-", 1)
 
 
-def judge(results, scenarios):
-    """scenarios: (part, ranks) of the live runs. -> rows."""
+def kernel_rows(results):
+    """The rows of the parts that only the full check has."""
     rows = [
-        judged("tests of the kernels", "all pass", lambda: tests(results)),
         judged("memory-bound kernels beside the copy, >= 64 MiB", ">= 85 %",
                lambda: at_least(results, "of_copy", LEAST_OF_COPY)),
         judged("products beside plain cuBLASLt", ">= 97 %",
@@ -233,18 +287,40 @@ def judge(results, scenarios):
     for name, bar in MOST_HELD_OUT.items():
         rows.append(judged(f"profile, median on held-out shapes: {name}", f"<= {percent(bar, 0)}",
                            lambda name=name, bar=bar: held_out(results, name, bar)))
-    rows += [
+    return rows + [
         judged("two profiles of this machine, median difference", f"<= {percent(MOST_DISAGREEMENT, 0)}",
                lambda: agreement(results)),
         judged("profile --for a 175B scenario", f"<= {MOST_SECONDS_OF_175B} s", lambda: profile_of_175b(results)),
     ]
-    for name, ranks in scenarios:
-        bar = MOST_ERROR_ALONE if ranks == 1 else MOST_ERROR_SHARED
-        who = "one rank" if ranks == 1 else f"{ranks} ranks sharing"
+
+
+def judge(results):
+    """Returns the rows of the parts that gpu_check knew, in its order."""
+    def parts_with(fact):
+        return {name: record for name, record in results.parts.items() if fact in record}
+
+    rows = [judged("tests of the kernels", "all pass", lambda: tests(results))]
+    if "rates" in results.parts:
+        rows += kernel_rows(results)
+    if several := [name for name, record in parts_with("gpus").items() if record["gpus"] > 1]:
+        rows.append(judged("NCCL between GPUs", "is used", lambda: nccl(results, several)))
+    for name, record in parts_with("references").items():
+        bar = MOST_LOSS_DIFFERENCE[record["precision"]]
+        rows.append(judged(f"losses of {COMPARED_STEPS} steps: {name}", f"<= {bar:.0e}",
+                           lambda name=name, bar=bar: same_losses(results, name, bar)))
+    for part, record in parts_with("predicts").items():
+        rows += [judged(f"profile --for {record['predicts']}", "complete", lambda: profile_of_scenario(results)),
+                 judged(f"step predicted from that profile against measured: {record['predicts']}",
+                        f"<= {percent(MOST_ERROR_OF_PROFILE, 0)}",
+                        lambda part=part: predicted_from_profile(results, part))]
+    for name, record in parts_with("ranks").items():
+        ranks = record["ranks"]
+        bar = MOST_ERROR_ALONE if ranks == 1 else MOST_ERROR_SEVERAL
+        who = "one rank" if ranks == 1 else f"{ranks} GPUs" if record.get("gpus") == ranks else f"{ranks} ranks sharing"
         rows.append(judged(f"step predicted against measured, {who}: {name}", f"<= {percent(bar, 0)}",
                            lambda name=name, bar=bar: live_error(results, name, bar)))
-    for name, ranks in scenarios:
-        if ranks == 1:
+    for name in parts_with("ranks"):
+        if pytorch_part(name) in results.parts:
             rows.append(judged(f"model FLOP/s utilisation beside PyTorch: {name}", "stated",
                                lambda name=name: beside_pytorch(results, name)))
     return rows
@@ -253,7 +329,7 @@ def judge(results, scenarios):
 def table(rows, parts):
     lines = [f"{'verdict':<8}  {'bar':<9} figure: reached"]
     lines += [f"{row.verdict:<8}  {row.bar:<9} {row.figure}: {row.reached}" for row in rows]
-    counts = {name: sum(row.verdict == name for row in rows) for name in (PASS, MISS, STATED, NOT_RUN)}
+    counts = {name: sum(row.verdict == name for row in rows) for name in (PASS, MISS, STATED, NOT_RUN, SKIPPED)}
     lines += ["", ", ".join(f"{count} {name}" for name, count in counts.items()), "", "wall time of each part"]
     for name, record in parts.items():
         why = f" ({record['why']})" if record.get("why") else ""
@@ -264,15 +340,10 @@ def table(rows, parts):
     return "\n".join(lines)
 
 
-def scenarios_of(results):
-    """The live runs that gpu_check knew, in its order, with their ranks."""
-    return [(name, record["ranks"]) for name, record in results.parts.items() if "ranks" in record]
-
-
 def conclude(folder):
     """Writes verdicts.json; returns (table, exit code)."""
     results = Results(folder)
-    rows = judge(results, scenarios_of(results))
+    rows = judge(results)
     document = {"schema": "stepcast.gpu_check/1", "rows": [row._asdict() for row in rows], "parts": results.parts}
     unfinished = results.folder / "verdicts.json.part"
     unfinished.write_text(json.dumps(document, indent=2) + "\n", encoding="utf-8")

@@ -1,12 +1,14 @@
 """The flow of tools/gpu_check, in a copy of the tree, with programs of our own for all that it runs: no GPU, no build.
 
-STEPCAST_BINARY, the real program, checks the profile that is kept and the scenario that is written.
+STEPCAST_BINARY, the real program, checks the profile that is kept. gpu_check_emulated_test.py runs all of stepcast.
 """
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -20,6 +22,7 @@ STEPCAST = os.environ.get("STEPCAST_BINARY", str(ROOT / "build" / "stepcast"))
 PROFILE = {"name": "gpu-1", "device": "H200-SXM-141GB", "condition": "sustained",
            "gemm": {"bf16": {"efficiency": 0.8, "memory_efficiency": 0.8}}, "memory": {"efficiency": 0.8},
            "points": [{"kernel": "gemm_forward", "dtype": "bf16", "dims": [4096, 4096, 4096], "time": "200 us"}]}
+BUILD = ["build"] * 2 + ["build-tests"] * 2  # Each configures and compiles.
 
 # Whatever its name, it says what a part of that name would; FAKE (JSON) says otherwise: {"part": [exit code, stderr]},
 # or {"part": "hang"}.
@@ -34,25 +37,25 @@ if name == "ldd":
     print("\tlibsimgrid.so => /lib/libsimgrid.so (0x1)")
     if os.environ.get("FAKE_CUDA"): print("\tlibcudnn.so.9 => not found")
     sys.exit()
-if name == "nvidia-smi": print(os.environ.get("FAKE_GPU", "NVIDIA H200, GPU-1")); sys.exit()
-if name == "dpkg-query": print("install ok installed"); sys.exit()
-if name == "git": sys.exit(1)
+if arguments == ["--version"]: print("stepcast 9.9"); sys.exit()
 if name == "python" and arguments[0] == "-c": sys.exit()
 documents, out = gpu_results.documents(), None
 if name == "cmake":
-    part = "build"
-    if "-B" in arguments and not os.environ.get("FAKE_NO_CUDA"): pathlib.Path({build!r}, "libstepcast_cuda.so").touch()
+    part = "build-tests" if "-DSTEPCAST_TESTS=ON" in arguments or "test_ops_gpu" in arguments else "build"
+    if "-B" in arguments and not os.environ.get("FAKE_NO_CUDA"): pathlib.Path(after("-B"), "libstepcast_cuda.so").touch()
 elif name == "test_ops_gpu": part, out = "tests", arguments[-1].split("json:")[1]
 elif name == "stepcast_cuda_kernels_bench": part, out = "rates", arguments[0].split("=")[1]
 elif name == "python": part = pathlib.Path(arguments[1]).stem.replace("live-", "pytorch-")
 elif arguments[0] == "check": os.execv({stepcast!r}, ["stepcast", *arguments])
+elif arguments[0] == "predict": part = "predict-125m"
+elif arguments[0] == "live" and "cpu" in arguments: part = "cpu-losses"
 elif arguments[0] == "live": part = pathlib.Path(arguments[1]).stem
 elif "--overlap" in arguments: part = "overlap"
-elif "--for" in arguments: part = "for-175b"
+elif "--for" in arguments: part = "for-175b" if "175b" in after("--for") else "for-125m"
 else:
     part = "profile-" + after("-o")[-6]
     if not pathlib.Path(after("-o")).exists(): pathlib.Path(after("-o")).write_text({profile!r})
-print(part, os.environ.get("CUDA_VISIBLE_DEVICES", "all"), file=log, flush=True)
+print(part, os.environ.get("CUDA_VISIBLE_DEVICES", "all"), *arguments, file=log, flush=True)
 what = json.loads(os.environ.get("FAKE", "{{}}")).get(part)
 if what == "hang":
     try: time.sleep(60)
@@ -64,6 +67,11 @@ if part.startswith("profile"): document = gpu_results.profile()
 text = json.dumps(document)
 pathlib.Path(out).write_text(text) if out else print(text)
 """
+# These run many times, so they are not Python.
+SCRIPTS = {
+    "bin/nvidia-smi": 'line=${FAKE_GPU-NVIDIA H200, GPU-1}; case $1 in *=compute_cap) line=${FAKE_CAPABILITY-9.0}; '
+                      'esac; for _ in $(seq "${FAKE_GPUS-1}"); do echo "$line"; done',
+    "bin/git": "exit 1", "tools/install-packages": "exit 0"}
 
 
 class Fakes(unittest.TestCase):
@@ -78,13 +86,13 @@ class Fakes(unittest.TestCase):
         self.build, self.log = self.root / "build-gpu", self.root / "log.txt"
         self.results = self.build / "results"
         text = FAKE.format(python=sys.executable, tests=str(ROOT / "tests" / "tools"), log=str(self.log),
-                           build=str(self.build), stepcast=STEPCAST, profile=json.dumps(PROFILE))
-        for name in ("bin/nvidia-smi", "bin/cmake", "bin/dpkg-query", "bin/git", "bin/python", "bin/ldd",
-                     "build-gpu/stepcast", "build-gpu/tests/test_ops_gpu",
-                     "build-gpu/tests/bench/stepcast_cuda_kernels_bench"):
+                           stepcast=STEPCAST, profile=json.dumps(PROFILE))
+        programs = ("bin/cmake", "bin/python", "bin/ldd", "build-gpu/stepcast", "build-gpu/tests/test_ops_gpu",
+                    "build-gpu/tests/bench/stepcast_cuda_kernels_bench")
+        for name in (*programs, *SCRIPTS):
             file = self.root / name
             file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_text(text)
+            file.write_text(f"#!/bin/sh\n{SCRIPTS[name]}\n" if name in SCRIPTS else text)
             file.chmod(0o755)
 
     def start(self, *arguments, **environment):
@@ -105,49 +113,65 @@ class Fakes(unittest.TestCase):
     def parts_run(self):
         return [line.split()[0] for line in self.log.read_text().splitlines()]
 
+    def command_of(self, part):
+        """The visible GPUs and the arguments of the part's last command."""
+        return [line for line in self.log.read_text().splitlines() if line.startswith(part + " ")][-1].split()[1:]
+
     def rows(self):
         return {row["figure"]: row for row in json.loads((self.results / "verdicts.json").read_text())["rows"]}
 
 
 class GpuCheck(Fakes):
     def test_everything_runs_once_and_is_judged(self):
-        code, out, err = self.run_check()
+        code, out, err = self.run_check(FAKE_GPUS="8")
         self.assertEqual(code, 0, out + err)
         ran = self.parts_run()
         self.assertEqual(len(list((ROOT / "scenarios").glob("live-gpu-*.json"))),
                          sum(part.startswith("live-gpu") for part in ran))
         self.assertEqual([part for part in ran if "-gpu-" not in part],
-                         ["build"] * 2 + ["overlap", "build", "tests", "build", "rates", "profile-1", "for-175b",
-                                          "profile-2"])
+                         [*BUILD, "tests", "cpu-losses", "live-tiny-1", "live-tiny-dp2", "live-tiny-tp2",
+                          "live-tiny-dp4", "for-125m", "predict-125m", "overlap", "build", "rates", "profile-1",
+                          "for-175b", "profile-2"])
         self.assertIn(" 0 miss, ", out)
         self.assertIn("no part begins after 10800 s", out)
         self.assertTrue(all(row["verdict"] in ("pass", "stated") for row in self.rows().values()), out)
         # Ranks that share a GPU are to find one; a copy to a second GPU is timed where there is one.
-        log = self.log.read_text()
-        self.assertIn("overlap all\n", log)
-        self.assertIn("live-gpu-125m-dp2-shared 0\n", log)
+        self.assertEqual([self.command_of(part)[0] for part in ("overlap", "live-gpu-125m-dp2-shared",
+                                                                "live-gpu-125m-dp2")], ["all", "0", "all"])
         # Done is done, but for the build, which is only brought up to date; unless it is asked for again.
-        code, out, err = self.run_check()
-        self.assertEqual((code, self.parts_run()), (0, ["build"] * 2), out + err)
-        code, out, err = self.run_check("--only", "live-gpu-3.6b", "--again")
+        code, out, err = self.run_check(FAKE_GPUS="8")
+        self.assertEqual((code, self.parts_run()), (0, BUILD), out + err)
+        code, out, err = self.run_check("--only", "live-gpu-3.6b", "--again", FAKE_GPUS="8")
         self.assertEqual((code, self.parts_run()), (0, ["build"] * 2 + ["live-gpu-3.6b"]), out + err)
 
     def test_a_part_that_fails_says_why_and_the_rest_goes_on(self):
         fake = {"rates": [1, "no cuBLASLt here"], "profile-1": [7, "broke\nan illegal memory access"],
-                "live-gpu-7b-recompute": [4, "does not fit"]}
+                "live-gpu-7b-recompute": [7, "out of order"]}
         code, out, _ = self.run_check(FAKE=json.dumps(fake))
         self.assertEqual(code, 1)
         rows = self.rows()
         self.assertEqual(rows["products beside plain cuBLASLt"]["reached"], "rates: exit code 1: no cuBLASLt here")
-        self.assertEqual(rows["profile --for a 175B scenario"]["reached"], "for-175b: it needs profile-1")
+        self.assertEqual(rows["two profiles of this machine, median difference"]["reached"],
+                         "profile-1: exit code 7: an illegal memory access")
         name = "step predicted against measured, one rank: live-gpu-"
-        self.assertEqual(rows[name + "7b-recompute"]["reached"], "live-gpu-7b-recompute: exit code 4: does not fit")
+        self.assertEqual(rows[name + "7b-recompute"]["reached"], "live-gpu-7b-recompute: exit code 7: out of order")
         self.assertEqual(rows[name + "125m"]["verdict"], "pass")
         self.assertIn("failed in", out)
         # What failed is tried again, with what waited for it.
         code, out, err = self.run_check()
-        self.assertEqual((code, self.parts_run()[2:]),
-                         (0, ["build", "rates", "profile-1", "for-175b", "live-gpu-7b-recompute"]), out + err)
+        self.assertEqual((code, self.parts_run()[len(BUILD):]),
+                         (0, ["build", "rates", "profile-1", "live-gpu-7b-recompute", "pytorch-gpu-7b-recompute"]), out)
+
+    def test_a_small_old_gpu_skips_what_it_cannot_run(self):
+        fake = {"live-gpu-7b-recompute": [4, "does not fit"]}
+        _, out, err = self.run_check("--only", "rates", "--only", "pytorch-gpu-7b-recompute", "--only",
+                                     "live-gpu-125m-dp2", FAKE=json.dumps(fake), FAKE_CAPABILITY="8.6")
+        parts = json.loads((self.results / "parts.json").read_text())
+        self.assertEqual({name: part["why"] for name, part in parts.items() if part["state"] == "skipped"},
+                         {"live-gpu-7b-recompute": "does not fit",
+                          "pytorch-gpu-7b-recompute": "it needs live-gpu-7b-recompute",
+                          "live-gpu-125m-dp2": "it needs 2 GPUs, and this machine has 1"}, out + err)
+        self.assertIn("--benchmark_filter=-fp8", self.command_of("rates"))
 
     def test_without_a_gpu_a_compiler_or_pytorch_that_is_said(self):
         (self.root / "bin" / "python").write_text("#!/bin/sh\necho 'PyTorch is not installed' >&2; exit 6\n")
@@ -182,7 +206,7 @@ gpu_check = importlib.util.module_from_spec(importlib.util.spec_from_loader("gpu
 loader.exec_module(gpu_check)
 results = pathlib.Path({str(self.results)!r})
 parts = [gpu_check.gpu_parts.Part(name, [["true"]], 60, needs=()) for name in ("first", "second", "third")]
-options = argparse.Namespace(budget=100, again=False, only=None)
+options = argparse.Namespace(budget=100, again=False, only=None, quick=False)
 for _ in range(2):
     ticks = iter([0, 0, 70, 97])  # the begin, and before each part
     gpu_check.run_parts(parts, gpu_check.Record(results), results, options, lambda: next(ticks))
@@ -194,15 +218,15 @@ for _ in range(2):
         self.assertEqual(states, ["['done', 'done', 'not run']", "['done', 'done', 'done']"])
 
     def test_ctrl_c_ends_the_part_and_keeps_what_is_done(self):
-        process = self.start("--only", "overlap", "--only", "tests", FAKE=json.dumps({"tests": "hang"}))
-        while "tests " not in self.log.read_text() and process.poll() is None:
+        process = self.start("--only", "overlap", "--only", "tests", FAKE=json.dumps({"overlap": "hang"}))
+        while "overlap " not in self.log.read_text() and process.poll() is None:
             time.sleep(0.05)
         process.send_signal(signal.SIGINT)
         out, err = process.communicate()
         self.assertEqual(process.returncode, 130, out + err)
         parts = json.loads((self.results / "parts.json").read_text())
-        self.assertEqual((parts["overlap"]["state"], parts["tests"]["why"]), ("done", "Ctrl-C"))
-        self.assertIn("tests of the kernels: tests: Ctrl-C", out)
+        self.assertEqual((parts["tests"]["state"], parts["overlap"]["why"]), ("done", "Ctrl-C"))
+        self.assertIn("not run (Ctrl-C)", (self.results / "report.txt").read_text())
 
     def test_results_of_two_machines_are_not_mixed(self):
         self.assertEqual(self.run_check("--only", "overlap")[0], 1)
@@ -214,22 +238,6 @@ for _ in range(2):
         self.assertEqual((parts["overlap"]["state"], parts["rates"]["state"]), ("not run", "done"))
         self.assertFalse((self.results / "overlap.json").exists())
         self.assertEqual(self.run_check("--only", "nonsense")[0], 2)
-
-    def test_the_scenario_of_175b_is_on_the_device_that_was_profiled(self):
-        for device, topology in (("H200-SXM-141GB", "dgx-h200"), ("L40S", None)):
-            self.results.mkdir(exist_ok=True)
-            (self.results / "gpu-1.json").write_text(json.dumps({**PROFILE, "device": device}))
-            code = (f"import sys, pathlib; sys.path.insert(0, {str(self.root / 'tools')!r}); from gpu import gpu_parts; "
-                    f"gpu_parts.write_175b(pathlib.Path({str(self.results)!r}))")
-            subprocess.run([sys.executable, "-B", "-c", code], check=True)
-            file = self.results / "gpt3-175b.json"
-            if topology:
-                self.assertEqual(json.loads(file.read_text())["topology"], topology)
-            step = subprocess.run([STEPCAST, "export", "training-step", file, "-o", "-"], capture_output=True,
-                                  text=True)
-            self.assertEqual(step.returncode, 0, step.stderr)
-            self.assertEqual(json.loads(step.stdout)["device"], device)
-            self.assertGreater(json.loads(step.stdout)["parameters"], 170e9)
 
     def test_a_profile_is_kept_when_it_is_sound_and_only_then(self):
         kept = self.root / "topologies" / "calibrations" / "h200-measured.json"
@@ -250,6 +258,60 @@ for _ in range(2):
         self.assertEqual(code, 3)
         self.assertIn("is no sound profile and was not copied", err)
         self.assertFalse(kept.exists())
+
+
+class Quick(Fakes):
+    """After tools/quickstart --kernels."""
+
+    def setUp(self):
+        super().setUp()
+        self.build = self.build.rename(self.root / "build")
+        (self.build / "CMakeCache.txt").touch()
+        self.results = self.root / "build-gpu" / "results-quick"
+
+    def test_the_quickstarts_build_is_reused_and_its_options_are_kept(self):
+        code, out, err = self.run_check("--quick", FAKE_GPUS="4")
+        self.assertEqual(code, 0, out + err)
+        self.assertEqual(self.log.read_text().splitlines()[0].split()[2:],
+                         ["-S", str(self.root), "-B", str(self.build), "-DSTEPCAST_KERNELS=ON", "-DSTEPCAST_CUDA=ON"])
+        self.assertEqual([figure for figure, row in self.rows().items() if row["verdict"] != "pass"],
+                         ["losses of 5 steps: live-gpu-125m-tp2-pp2-dp2",
+                          "step predicted against measured, 8 GPUs: live-gpu-125m-tp2-pp2-dp2"])
+        self.assertEqual(self.rows()["NCCL between GPUs"]["reached"], "8 of 8 runs, on up to 4 GPUs")
+        self.assertEqual(out.splitlines()[-1].strip(), str(self.results / "report.txt"))
+
+    def test_without_nccl_and_googletest_the_rest_runs(self):
+        (self.build / "components.tsv").write_text("CUDA\tbuilt\t12.4\t\nNCCL\tleft out\tnot found\tinstall it\n")
+        code, out, err = self.run_check("--quick", FAKE_GPUS="2", FAKE=json.dumps({"build-tests": [1, "no GTest"]}))
+        rows = self.rows()
+        self.assertEqual((code, rows["tests of the kernels"]["reached"]), (1, "tests: it needs build-tests"), out + err)
+        self.assertIn("-DSTEPCAST_TESTS=OFF", self.command_of("build"))
+        self.assertEqual(rows["NCCL between GPUs"]["reached"], "this build has no NCCL: not found; install it")
+        self.assertIn("--through-host", self.command_of("live-gpu-125m-tp2"))
+        self.assertEqual(rows["losses of 5 steps: live-gpu-125m-tp2"]["verdict"], "pass")
+
+    def test_a_rerun_repeats_what_was_disturbed_cut_short_or_without_a_library(self):
+        (self.build / "components.tsv").write_text("NCCL\tleft out\tnot found\tinstall it\n")
+        only = [f"--only={part}" for part in ("live-tiny-1", "live-tiny-dp2", "predict-125m", "live-gpu-125m")]
+        self.run_check("--quick", *only, FAKE_GPUS="2")
+        (self.build / "components.tsv").write_text("NCCL\tbuilt\t2.27\t\n")
+        (self.results / "for-125m.json").write_text('{"complete": false}')
+        (self.results / "live-gpu-125m.json").write_text('{"comparison": {"measurable": false}}')
+        self.run_check("--quick", *only, FAKE_GPUS="2")
+        self.assertEqual(self.parts_run()[2:], ["live-tiny-dp2", "for-125m", "predict-125m", "live-gpu-125m"])
+
+    def test_the_report_has_the_failure_but_identifies_nobody(self):
+        private = [socket.gethostname(), "alice", "/mnt/people/a1", str(self.root), "10.2.3.4",
+                   "GPU-0b7e3c1a-52f0-4d6e-9a41-7c2d9e8f1a35"]
+        said = "first line\n" + " and ".join(private) + ": NCCL: unhandled system error"
+        code, out, err = self.run_check("--quick", FAKE=json.dumps({"live-tiny-dp2": [7, said]}), FAKE_GPUS="2",
+                                        FAKE_GPU=f"NVIDIA L4, {private[-1]}", HOME=private[2], LOGNAME="alice")
+        self.assertEqual(code, 1, out + err)
+        report = (self.results / "report.txt").read_text()
+        for wanted in ("stepcast 9.9", "2 usable", "first line", "NCCL: unhandled system error", "measured_step_time_s"):
+            self.assertIn(wanted, report)
+        for secret in private:
+            self.assertNotRegex(report, rf"(?<![\w<]){re.escape(secret)}\b")
 
 
 class Built(Fakes):

@@ -17,6 +17,9 @@ PRODUCTS = "profile, median on held-out shapes: products, m, n, k >= 512"
 ALONE = "step predicted against measured, one rank: live-gpu-125m"
 SHARED = "step predicted against measured, 2 ranks sharing: live-gpu-125m-dp2-shared"
 TORCH = "model FLOP/s utilisation beside PyTorch: live-gpu-125m"
+SEVERAL = "step predicted against measured, 2 GPUs: live-gpu-125m-dp2"
+LOSSES = "losses of 5 steps: live-gpu-125m-dp2"
+FROM_PROFILE = "step predicted from that profile against measured: live-gpu-125m"
 OF_175B = "profile --for a 175B scenario"
 
 
@@ -35,7 +38,7 @@ class GpuVerdicts(unittest.TestCase):
 
     def expect(self, figure, verdict, reached, changed=(), states=()):
         rows, code = self.judge(changed, states)
-        self.assertEqual((rows[figure]["verdict"], code), (verdict, 0 if verdict in ("pass", "stated") else 1),
+        self.assertEqual((rows[figure]["verdict"], code), (verdict, 1 if verdict in ("miss", "not run") else 0),
                          rows[figure])
         self.assertIn(reached, rows[figure]["reached"])
         for other, row in rows.items():  # a figure says nothing of the others
@@ -46,8 +49,8 @@ class GpuVerdicts(unittest.TestCase):
         rows, code = self.judge()
         self.assertEqual(code, 0)
         self.assertEqual([row["verdict"] for row in rows.values()],
-                         ["pass"] * 3 + ["stated"] + ["pass"] * 7 + ["stated"])
-        self.assertIn("10 pass, 0 miss, 2 stated, 0 not run", self.text)
+                         ["pass"] * 3 + ["stated"] + ["pass"] * 12 + ["stated"])
+        self.assertIn("15 pass, 0 miss, 2 stated, 0 not run, 0 skipped", self.text)
         self.assertIn("  profile-2                              42.0 s  done", self.text)
         # 1.4e13 FLOPs in 28 ms of 989.5 TFLOP/s, and in 35 ms.
         self.assertEqual(rows[TORCH]["reached"],
@@ -77,6 +80,34 @@ class GpuVerdicts(unittest.TestCase):
         self.expect(ALONE, "miss", "-6.0 % of 28.0 ms", {"live-gpu-125m": gpu_results.live(-0.06)})
         self.expect(SHARED, "pass", "+9.9 %", {"live-gpu-125m-dp2-shared": gpu_results.live(0.099)})
         self.expect(SHARED, "miss", "+10.1 %", {"live-gpu-125m-dp2-shared": gpu_results.live(0.101)})
+
+    def test_a_parallel_plan_must_have_the_first_losses_of_one_gpu_and_use_nccl(self):
+        def with_loss(step, loss):
+            return self.changed_row("live-gpu-125m-dp2", lambda d: d["losses"].__setitem__(step, loss))
+
+        self.expect(LOSSES, "pass", "5.0e-04 from live-gpu-125m", with_loss(4, 6.003))
+        self.expect(LOSSES, "miss", "2.0e-03", with_loss(4, 5.988))
+        self.expect(LOSSES, "pass", "0.0e+00", with_loss(5, 4.0))
+        self.expect(LOSSES, "miss", "NaN", with_loss(1, None))
+        self.expect(LOSSES, "not run", "fewer than 5",
+                    self.changed_row("live-gpu-125m-dp2", lambda d: d.update(losses=[10.0])))
+        self.expect("NCCL between GPUs", "miss", "0 of 1 runs",
+                    self.changed_row("live-gpu-125m-dp2", lambda d: d.update(exchange="host")))
+        self.expect(SEVERAL, "miss", "+10.1 %", {"live-gpu-125m-dp2": gpu_results.live(0.101)})
+
+    def test_the_prediction_from_a_profile_is_compared_with_the_measured_step(self):
+        self.expect(FROM_PROFILE, "pass", "+5.0 % of 28.0 ms")
+        self.expect(FROM_PROFILE, "miss", "-12.5 %", {"predict-125m": {"step_time_s": 0.0245}})
+        self.expect("profile --for live-gpu-125m", "miss", "1 missing",
+                    self.changed_row("for-125m", lambda d: d.update(refused=[{"kernel": "adam", "reason": "x"}])))
+
+    def test_what_this_machine_cannot_have_is_skipped_and_no_failure(self):
+        rows, code = self.judge(states={"live-gpu-125m-dp2": {"state": "skipped", "why": "it needs 2 GPUs"}})
+        self.assertEqual((code, [figure for figure, row in rows.items() if row["verdict"] == "skipped"]),
+                         (0, ["NCCL between GPUs", LOSSES, SEVERAL]))
+        self.expect("NCCL between GPUs", "skipped", "no NCCL", states={"live-gpu-125m-dp2": {"left_out": "no NCCL"}})
+        skip = self.changed_row("tests", lambda d: d["testsuites"].append({"testsuite": [{"result": "SKIPPED"}]}))
+        self.expect("tests of the kernels", "pass", "2 of 3, 1 skipped", skip, {"tests": {"left_out": "no cuDNN"}})
 
     def test_a_failed_test_is_a_miss_and_a_skipped_one_no_pass(self):
         failed = self.changed_row("tests", lambda d: d.update(failures=1))

@@ -1,82 +1,191 @@
 """gpu_parts: what tools/gpu_check runs, part by part, and how one part is run.
 
-A part is done when all its commands ended with 0. Standard output of the last one is build-gpu/results/PART.json (PART
-of one that writes no document: PART.txt), standard error of all of them PART.log.
+A part is done when all its commands ended with 0. Standard output of the last one is PART.json in the results folder
+(PART.txt if it writes no document), standard error of all of them PART.log. A part is skipped if this machine or this
+build cannot run it, which is no failure.
 """
+import contextlib
 import dataclasses
 import json
 import os
-import pathlib
 import signal
 import subprocess
 import sys
 import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-GPUS_OF_175B = 1024
+from gpu import gpu_machine, gpu_report
+
+ROOT = Path(__file__).resolve().parents[2]
+PROGRESS_SECONDS = 30
+DOES_NOT_FIT = 4  # stepcast's exit code
+# The scenario that is profiled and then predicted. It fits in 10 GB.
+PROFILED = "live-gpu-125m-recompute"
+QUICK_ON_ONE_GPU = ("live-gpu-125m", PROFILED, "live-gpu-135m-llama")
+# Scenarios in FP32 whose losses on GPUs must be those of the first one on a CPU core.
+TINY = ("live-tiny-1", "live-tiny-dp2", "live-tiny-tp2", "live-tiny-dp4")
 
 
 @dataclasses.dataclass
 class Part:
     name: str
-    commands: list
+    commands: list[list[str]]
     at_most: float  # seconds
-    needs: tuple = ("build",)
+    needs: tuple[str, ...] = ("build",)
     document: bool = True
-    ranks: int = 0  # of a live run
+    facts: dict[str, Any] = dataclasses.field(default_factory=dict)  # for the verdicts, in parts.json
     one_gpu: bool = True  # else all that are here; ranks that are to share one must not find more
     always: bool = False  # also when it was done before
+    compiles: bool = False
     worth: float = 5  # seconds: with less left, it does not begin unless it would be the first
-    prepare: object = None  # called before; ValueError says why the part can't run
-    check: object = None  # called after; the same
+    why_skipped: Callable[[], str] = str  # called first; returns why the part does not apply here, or ""
+    why_left_out: Callable[[], str] = str  # returns why the build lacks an optional library of the part, or ""
+    may_not_fit: bool = False  # it is skipped if it needs more memory than the GPU has
+    more: Callable[[], list[str]] = list  # called before; returns further arguments of the last command
+    check: Callable[[], None] | None = None  # called after; ValueError says why the part has failed
+    attempt: list[str] = dataclasses.field(default_factory=list)  # a command that runs first, and may fail
+    undo: list[str] = dataclasses.field(default_factory=list)  # a command that runs after a failure
 
 
 @dataclasses.dataclass
 class Outcome:
-    state: str  # "done", "failed", "not run"
+    state: str  # "done", "failed", "skipped", "not run"
     why: str = ""
     exit_code: int = 0
     seconds: float = 0
 
 
-def parts_of(build, results, python, profile_seconds):
+def build_parts(build: Path) -> list[Part]:
+    """Brings a configured folder up to date, as that of tools/quickstart, or else builds for this machine's GPUs."""
+    configure = ["cmake", "-S", str(ROOT), "-B", str(build)]
+    fresh = [] if (build / "CMakeCache.txt").exists() else [
+        "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Release", "-DCMAKE_UNITY_BUILD=ON", "-DSTEPCAST_TESTS=OFF",
+        "-DCMAKE_CUDA_ARCHITECTURES=native"]
+    install = f"{ROOT}/tools/install-packages"
+    return [
+        Part("build", [[install, "kernels"], [*configure, "-DSTEPCAST_KERNELS=ON", "-DSTEPCAST_CUDA=ON", *fresh],
+                       ["cmake", "--build", str(build), "--target", "stepcast"]],
+             3600, needs=(), document=False, always=True, compiles=True, check=lambda: require_cuda(build)),
+        # The installer also fails for a missing linter, which the tests do not need. Without GoogleTest, a folder whose
+        # tests stay turned on could not be built any more.
+        Part("build-tests", [[*configure, "-DSTEPCAST_TESTS=ON"],
+                             ["cmake", "--build", str(build), "--target", "test_ops_gpu"]],
+             1800, document=False, always=True, compiles=True, attempt=[install],
+             undo=[*configure, "-DSTEPCAST_TESTS=OFF"]),
+    ]
+
+
+def scenario_file(name: str) -> str:
+    return str(ROOT / "scenarios" / f"{name}.json")
+
+
+def read_scenario(name: str) -> dict[str, Any]:
+    return json.loads(Path(scenario_file(name)).read_text(encoding="utf-8"))
+
+
+def ranks_share_a_gpu(scenario: dict[str, Any]) -> bool:
+    topology = json.loads((ROOT / "topologies" / f"{scenario['topology']}.json").read_text(encoding="utf-8"))
+    return topology.get("ranks_per_gpu", 1) > 1
+
+
+def live_part(name: str, build: Path, stepcast: str, arguments: list[str], facts: dict[str, Any]) -> Part:
+    """Returns the part that trains a scenario on its GPUs, through host memory if the build has no NCCL."""
+    scenario = read_scenario(name)
+    gpus = 1 if ranks_share_a_gpu(scenario) else scenario["num_gpus"]
+
+    def why_skipped() -> str:
+        usable = gpu_machine.usable_gpus()
+        return f"it needs {gpus} GPUs, and this machine has {usable}" if gpus > max(usable, 1) else ""
+
+    def why_no_nccl() -> str:
+        return gpu_machine.why_left_out(build, "NCCL") if gpus > 1 else ""
+
+    # The first launch of a kernel may compile its PTX, and cuDNN builds plans.
+    command = [stepcast, "live", scenario_file(name), "--device", "cuda", "--json", "--stand-still", "60", *arguments]
+    return Part(name, [command], 600, one_gpu=gpus == 1, why_skipped=why_skipped, may_not_fit=True,
+                why_left_out=why_no_nccl, more=lambda: ["--through-host"] if why_no_nccl() else [],
+                facts={"gpus": gpus, "precision": scenario["training"]["precision"], **facts})
+
+
+def tiny_parts(build: Path, stepcast: str) -> list[Part]:
+    """Returns small trainings, which show within seconds whether the GPU and NCCL compute what a CPU core does."""
+    steps = ["--steps", "5"]
+    on_cpu = Part("cpu-losses", [[stepcast, "live", scenario_file(TINY[0]), "--device", "cpu", "--json", *steps]], 120)
+    return [on_cpu, *(dataclasses.replace(live_part(name, build, stepcast, steps, {"references": [on_cpu.name]}),
+                                          at_most=120, needs=("build", on_cpu.name)) for name in TINY)]
+
+
+def compared_parts(build: Path, stepcast: str, quick: bool) -> list[Part]:
+    """Returns the live-gpu scenarios with --compare, those for one GPU first."""
+    scenarios = {path.stem: read_scenario(path.stem) for path in sorted((ROOT / "scenarios").glob("live-gpu-*.json"))}
+    if quick:
+        scenarios = {name: one for name, one in scenarios.items()
+                     if name in QUICK_ON_ONE_GPU or (one["num_gpus"] > 1 and not ranks_share_a_gpu(one))}
+    parts = []
+    for name, scenario in sorted(scenarios.items(), key=lambda item: item[1]["num_gpus"]):
+        facts = {"ranks": scenario["num_gpus"]}
+        # Weights and batches do not depend on the plan, so these scenarios have the same losses.
+        references = [other for other, one in scenarios.items() if one["num_gpus"] == 1 and
+                      (one["model"], one["training"]) == (scenario["model"], scenario["training"])]
+        if references and scenario["num_gpus"] > 1:
+            facts["references"] = references
+        parts.append(live_part(name, build, stepcast, ["--compare", *(["--rounds", "3"] if quick else [])], facts))
+    return parts
+
+
+def prediction_parts(stepcast: str, results: Path) -> list[Part]:
+    """Profiles a scenario, and predicts it with the command that the profile names."""
+    def command() -> list[str]:
+        return json.loads((results / "for-125m.json").read_text(encoding="utf-8"))["predict_command"][1:]
+
+    return [Part("for-125m", [[stepcast, "profile", "--device", "cuda", "--for", scenario_file(PROFILED), "--again",
+                               "--rounds", "4", "-o", str(results / "gpu-125m.json"), "--json"]], 180),
+            Part("predict-125m", [[stepcast]], 60, needs=("build", "for-125m"), facts={"predicts": PROFILED},
+                 more=lambda: [*command(), "--json"])]
+
+
+def parts_of(programs: Path, build: Path, results: Path, python: str, profile_seconds: float,
+             quick: bool) -> list[Part]:
     """In the order in which they run: what takes a minute and says what is wrong with the GPU first, what is worth
-    most before what is worth less. `build` and `results` are folders, `python` is the one with PyTorch."""
-    stepcast, root = str(build / "stepcast"), str(ROOT)
+    most before what is worth less. `programs` is the folder that `build` fills, unless they were built elsewhere.
+    `python` is the one with PyTorch."""
+    stepcast, root = str(programs / "stepcast"), str(ROOT)
     profile = [stepcast, "profile", "--device", "cuda"]
+    compared = compared_parts(build, stepcast, quick)
     parts = [
-        Part("build", [
-            [f"{root}/tools/install-packages"],
-            ["cmake", "-S", root, "-B", str(build), "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Release", "-DSTEPCAST_CUDA=ON",
-             "-DCMAKE_CUDA_ARCHITECTURES=native"],
-            ["cmake", "--build", str(build), "--target", "stepcast"],
-        ], 3600, needs=(), document=False, always=True, check=lambda: require_cuda(build)),
+        *build_parts(build),
+        Part("tests", [[str(programs / "tests" / "test_ops_gpu"), "--gtest_brief=1",
+                        f"--gtest_output=json:{results / 'tests.json'}"]], 300 if quick else 1200,
+             needs=("build", "build-tests"), document=False,
+             why_left_out=lambda: gpu_machine.why_left_out(build, "cuDNN")),
+        *tiny_parts(build, stepcast),
+        *prediction_parts(stepcast, results),
+    ]
+    if quick:
+        return parts + [dataclasses.replace(part, at_most=180) for part in compared]
+    parts += [
         Part("overlap", [[*profile[:2], "--overlap", "--stack", "megatron-lm", "-o", str(results / "gpu-stack.json"),
                           "--json"]], 300, one_gpu=False),
-        Part("tests", [["cmake", "--build", str(build), "--target", "test_ops_gpu"],
-                       [str(build / "tests" / "test_ops_gpu"), "--gtest_brief=1",
-                        f"--gtest_output=json:{results / 'tests.json'}"]], 1200, document=False),
         Part("rates", [["cmake", "--build", str(build), "--target", "stepcast_cuda_kernels_bench"],
-                       [str(build / "tests" / "bench" / "stepcast_cuda_kernels_bench"),
+                       [str(programs / "tests" / "bench" / "stepcast_cuda_kernels_bench"),
                         f"--benchmark_out={results / 'rates.json'}", "--benchmark_out_format=json"]], 1200,
-             document=False),
+             needs=("build", "build-tests"), document=False,
+             why_skipped=lambda: gpu_machine.why_left_out(build, "cuDNN"),
+             more=lambda: ["--benchmark_filter=-fp8 into"] if gpu_machine.lacks_fp8() else []),
         Part("profile-1", [[*profile, "--budget", f"{profile_seconds:.0f}", "-o", str(results / "gpu-1.json"),
                             "--json"]], profile_seconds + 600),
         # It is to take a minute with all that stands around the rounds; so these begin within 40 s.
-        Part("for-175b", [[*profile, "--for", str(results / "gpt3-175b.json"), "--again", "--budget", "40", "-o",
-                           str(results / "for-175b-profile.json"), "--json"]], 300, needs=("build", "profile-1"),
-             prepare=lambda: write_175b(results)),
+        Part("for-175b", [[*profile, "--for", scenario_file("gpt3-175b-1024xa100"), "--again", "--budget", "40",
+                           "-o", str(results / "for-175b-profile.json"), "--json"]], 300),
+        *compared,
     ]
-    scenarios = [(path, json.loads(path.read_text(encoding="utf-8"))["num_gpus"])
-                 for path in sorted((ROOT / "scenarios").glob("live-gpu-*.json"))]
-    for path, ranks in scenarios:
-        parts.append(Part(path.stem, [[stepcast, "live", str(path), "--device", "cuda", "--compare", "--json"]], 600,
-                          ranks=ranks))
-    for path, ranks in scenarios:
-        if ranks == 1:
-            parts.append(Part(path.stem.replace("live-", "pytorch-", 1),
-                              [[python, f"{root}/tools/pytorch_step.py", str(path), "--device", "cuda", "--stepcast",
-                                stepcast, "--json"]], 600))
+    for part in compared:
+        if part.facts["ranks"] == 1:
+            parts.append(Part(part.name.replace("live-", "pytorch-", 1),
+                              [[python, f"{root}/tools/pytorch_step.py", scenario_file(part.name), "--device", "cuda",
+                                "--stepcast", stepcast, "--json"]], 600, needs=("build", part.name)))
     parts += [
         Part("profile-2", [[*profile, "--budget", f"{profile_seconds:.0f}", "-o", str(results / "gpu-2.json"),
                             "--json"]], profile_seconds + 600),
@@ -92,53 +201,38 @@ BUILT_FIRST = {"tests": 60, "live-gpu-125m": 60, "profile-1": 120, "rates": 200}
 BUILT_AT_MOST = 530
 
 
-def built_parts(parts):
+def built_parts(parts: list[Part]) -> list[Part]:
     """The same parts for programs that are there already."""
-    taken = []
+    taken, compiling = [], [part.name for part in parts if part.compiles]
     for part in parts:
-        if part.name == "build":
+        if part.compiles:
             continue
         commands = [command + ["--quick"] if part.name.startswith("profile-") else command
                     for command in part.commands if command[0] != "cmake"]
         taken.append(dataclasses.replace(part, commands=commands, at_most=min(part.at_most, BUILT_AT_MOST),
-                                         needs=tuple(name for name in part.needs if name != "build"),
+                                         needs=tuple(name for name in part.needs if name not in compiling),
                                          worth=BUILT_FIRST.get(part.name, 60)))
     first = list(BUILT_FIRST)
     return sorted(taken, key=lambda part: first.index(part.name) if part.name in first else len(first))
 
 
-def require_cuda(build):
+def require_cuda(build: Path) -> None:
     if not (build / "libstepcast_cuda.so").exists():
-        raise ValueError("CMake left CUDA out (build.log says why): install nvcc, cuBLASLt, cuDNN and NCCL")
+        raise ValueError(gpu_machine.why_left_out(build, "CUDA") or "CMake left CUDA out; build.txt says why")
 
 
-def write_175b(results):
-    """results/gpt3-175b.json: the shipped scenario of 175B on the device that the first profile is of."""
-    device = json.loads((results / "gpu-1.json").read_text(encoding="utf-8"))["device"]
-    scenario = json.loads((ROOT / "scenarios" / "gpt3-175b-1024xa100.json").read_text(encoding="utf-8"))
-    scenario["name"] = f"GPT-3 175B on {GPUS_OF_175B} x {device}"
-    for key in ("description", "published"):
-        scenario.pop(key, None)
-    scenario["topology"] = topology_of(device)
-    (results / "gpt3-175b.json").write_text(json.dumps(scenario, indent=2) + "\n", encoding="utf-8")
+def is_outdated(part: Part, entry: dict[str, Any], results: Path) -> bool:
+    """Returns whether a part that is done should run again: it ran out of time, other programs disturbed it, or a
+    library that it lacked has been added. `entry` is its record in parts.json."""
+    document = gpu_report.read_object(results / f"{part.name}.json")
+    return (document.get("complete") is False or document.get("comparison", {}).get("measurable") is False
+            or ("left_out" in entry and not part.why_left_out()))
 
 
-def topology_of(device):
-    """A shipped cluster of that device, with nodes enough; of a device without one dgx-h100 with the device and its
-    profile replaced: kernels, and only they are timed, do not depend on the fabric."""
-    # NVIDIA's reference design comes before the clouds' instances.
-    for path in sorted((ROOT / "topologies").glob("*.json"), key=lambda path: (not path.stem.startswith("dgx"), path)):
-        topology = json.loads(path.read_text(encoding="utf-8"))
-        if topology.get("device") == device and topology["num_nodes"] * topology["node"]["gpus"] >= GPUS_OF_175B:
-            return path.stem
-    topology = json.loads((ROOT / "topologies" / "dgx-h100.json").read_text(encoding="utf-8"))
-    topology.update(name="as-dgx-h100", device=device, device_profile="./gpu-1.json")
-    return topology
-
-
-def environment(one_gpu):
+def environment(one_gpu: bool) -> dict[str, str]:
     """With nvcc where NVIDIA's packages put it, if it is on no path."""
     variables = dict(os.environ)
+    variables.pop("NCCL_DEBUG", None)  # NCCL would write its messages into the JSON on standard output.
     if one_gpu:  # the first of those that the user or a scheduler allows
         variables["CUDA_VISIBLE_DEVICES"] = variables.get("CUDA_VISIBLE_DEVICES", "0").split(",")[0]
     usual = "/usr/local/cuda/bin"
@@ -147,7 +241,7 @@ def environment(one_gpu):
     return variables
 
 
-def end(process):
+def end(process: subprocess.Popen[bytes]) -> int:
     """As Ctrl-C does, since a profile then keeps what is timed; and by force half a minute later."""
     for number in (signal.SIGINT, signal.SIGKILL):
         try:
@@ -161,22 +255,33 @@ def end(process):
     return process.wait()
 
 
-def last_line(log):
+def last_line(log: Path) -> str:
     lines = [line.strip() for line in log.read_text(encoding="utf-8", errors="replace").splitlines() if line.strip()]
     return lines[-1] if lines else ""
 
 
-def run_command(command, out, log, seconds, variables):
+def wait_aloud(process: subprocess.Popen[bytes], seconds: float, out: Path, log: Path) -> int:
+    """Returns the exit code, and prints the command's latest line meanwhile. Raises subprocess.TimeoutExpired."""
+    begin = time.monotonic()
+    while (left := begin + seconds - time.monotonic()) > PROGRESS_SECONDS:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            return process.wait(timeout=PROGRESS_SECONDS)
+        print(f"   {time.monotonic() - begin:.0f} s: {(last_line(out) or last_line(log))[:100]}", flush=True)
+    return process.wait(timeout=left)
+
+
+def run_command(command: list[str], out: Path, log: Path, seconds: float, variables: dict[str, str]) -> tuple[int, str]:
     """(exit code, why): `why` where it was ended. Passes Ctrl-C on to the command."""
     process = None
     with open(out, "wb") as output, open(log, "ab") as errors:
         try:
             process = subprocess.Popen(command, stdout=output, stderr=errors, stdin=subprocess.DEVNULL, cwd=ROOT,
                                        env=variables, start_new_session=True)
-            return process.wait(timeout=max(seconds, 0.1)), ""
+            return wait_aloud(process, max(seconds, 0.1), out, log), ""
         except OSError as error:
             return 127, f"{command[0]}: {error.strerror}"
         except subprocess.TimeoutExpired:
+            assert process is not None
             end(process)
             return 124, f"it was ended after {seconds:.0f} s"
         except KeyboardInterrupt:
@@ -185,25 +290,32 @@ def run_command(command, out, log, seconds, variables):
             raise
 
 
-def run_part(part, results, seconds):
+def run_part(part: Part, results: Path, seconds: float) -> Outcome:
     """Runs the part's commands within `seconds`; -> Outcome. KeyboardInterrupt passes through, the command ended."""
     begin, log = time.monotonic(), results / f"{part.name}.log"
     log.write_bytes(b"")
     last = results / (part.name + (".json" if part.document else ".txt"))
 
-    def spent():
+    def spent() -> float:
         return time.monotonic() - begin
 
     try:
-        if part.prepare:
-            part.prepare()
-        for index, command in enumerate(part.commands):
-            is_last = index + 1 == len(part.commands)
-            out = results / f"{part.name}.unfinished"
+        if why := part.why_skipped():
+            return Outcome("skipped", why)
+        commands = [*part.commands[:-1], part.commands[-1] + part.more()]
+        out = results / f"{part.name}.unfinished"
+        if part.attempt:
+            run_command(part.attempt, out, log, seconds - spent(), environment(part.one_gpu))
+        for index, command in enumerate(commands):
+            is_last = index + 1 == len(commands)
             code, why = run_command(command, out, log, seconds - spent(), environment(part.one_gpu))
             if code != 0:
                 os.replace(out, results / f"{part.name}.txt")
                 said = last_line(log) or last_line(results / f"{part.name}.txt")
+                if part.undo:
+                    gpu_machine.output_of(part.undo)
+                if part.may_not_fit and code == DOES_NOT_FIT:
+                    return Outcome("skipped", said, code, spent())
                 return Outcome("failed", why or f"exit code {code}: {said}", code, spent())
             os.replace(out, last if is_last else results / f"{part.name}.txt")
         if part.check:
