@@ -130,36 +130,23 @@ TEST_F(OwnGpus, PlansTrainAsOneRankDoes) {
   }
 }
 
-// In 1F1B both neighbors send and then receive. If a send returns only when it has been received,
-// that deadlocks unless the two are one group and use different memory.
+// Neighboring stages both send and then receive. If a send returns only when it has been received,
+// that deadlocks unless one of them postpones its send.
 TEST_F(OwnGpus, PipelinesRunWhenSendsWaitForTheirReceives) {
   TinyTraining base;
   base.training.global_batch_size = 8;
-  base.steps = 2;  // NCCL carries messages from the second step on
+  base.steps = 2;
   const Outcome one = train(base);
   ::setenv("STEPCAST_EMULATED_SENDS_WAIT", "1", 1);
   for (const Case& c :
-       {plan("pp 2", 1, 1, 2), plan("pp 4", 1, 1, 4), plan("pp 4, gpipe", 1, 1, 4, gpipe)}) {
+       {plan("pp 2", 1, 1, 2), plan("pp 4", 1, 1, 4), plan("pp 4, gpipe", 1, 1, 4, gpipe),
+        plan("pp 2, interleaved", 1, 1, 2, interleaved)}) {
     TinyTraining changed = base;
     c.change(changed);
     const Distance d = distance(one, train_on_own(changed));
     EXPECT_TRUE(d.small()) << c.name << ": " << d;
   }
   ::unsetenv("STEPCAST_EMULATED_SENDS_WAIT");
-}
-
-// First uses of kernels and libraries block the host as a waiting send does here, and the
-// interleaved schedule deadlocks if its sends block.
-TEST_F(OwnGpus, TheFirstStepHasNoPendingSends) {
-  TinyTraining tiny;
-  tiny.training.global_batch_size = 4;
-  tiny.steps = 1;
-  const Outcome one = train(tiny);
-  plan("pp 2, interleaved", 1, 1, 2, interleaved).change(tiny);
-  ::setenv("STEPCAST_EMULATED_SENDS_WAIT", "1", 1);
-  const Distance d = distance(one, train_on_own(tiny));
-  ::unsetenv("STEPCAST_EMULATED_SENDS_WAIT");
-  EXPECT_TRUE(d.small()) << d;
 }
 
 // Live runs on GPUs refuse a program with one that is not (check_runnable).

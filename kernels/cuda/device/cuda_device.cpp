@@ -1,8 +1,6 @@
 #include "kernels/cuda/device/cuda_device.h"
 
-#include <algorithm>
 #include <string>
-#include <utility>
 
 #include "kernels/cuda/device/cuda_launchers.h"
 #include "kernels/cuda/ops/spin.h"
@@ -23,8 +21,7 @@ void wait_for_work(Wait wait) {
     throw Error(error.kind(),
                 std::string(error.what()) +
                     "; the error comes from an earlier op: set CUDA_LAUNCH_BLOCKING=1 to make that "
-                    "op report it, and with several ranks add --through-host, since an NCCL send "
-                    "would block on its receive");
+                    "op report it");
   }
 }
 
@@ -72,23 +69,7 @@ DeviceContext& CudaDevice::context_of(Stream stream) {
   return *context;
 }
 
-void CudaDevice::postpone(Stream stream, std::function<void()> issue) {
-  postponed_streams_.set(static_cast<std::size_t>(stream));
-  issue_postponed_ = std::move(issue);
-}
-
-void CudaDevice::issue_postponed() {
-  if (postponed_streams_.none()) return;
-  postponed_streams_.reset();
-  issue_postponed_();
-  for (const auto& [stamp, stream] : std::exchange(postponed_stamps_, {}))
-    stamps_[stamp].record(handle(stream));
-  for (const auto& [mark, stream] : std::exchange(postponed_marks_, {}))
-    marks_[mark].record(handle(stream));
-}
-
 void CudaDevice::launch(Stream stream, const Launch& launch) {
-  issue_postponed();
   Launch here = launch;
   here.device = &context_of(stream);
   launchers()[static_cast<std::size_t>(launch.kernel.kind)](here);
@@ -99,39 +80,31 @@ void CudaDevice::transfer(Stream stream, const Launch& copy) {
   // The copy engines cannot convert, but a kernel can address page-locked host memory.
   if (!from || from.dtype != to.dtype || !from.layout.contiguous() || !to.layout.contiguous())
     return launch(stream, copy);
-  issue_postponed();
   const std::int64_t size = size_of(from.dtype);
   copy_bytes(from.memory + from.layout.offset * size, to.memory + to.layout.offset * size,
              static_cast<std::size_t>(from.layout.elements() * size), handle(stream));
 }
 
 void CudaDevice::zero(Stream stream, std::span<std::byte> memory) {
-  issue_postponed();
   fill_zero(memory.data(), memory.size(), handle(stream));
 }
 
 void CudaDevice::mark(Stream stream, Mark mark) {
-  while (marks_.size() <= mark) marks_.emplace_back(DeviceEvent::Timing::kNo);
-  if (is_postponed(stream))
-    postponed_marks_.emplace_back(mark, stream);
-  else
-    marks_[mark].record(handle(stream));
+  if (marks_.size() <= mark) marks_.resize(mark + 1);
+  if (!marks_[mark]) marks_[mark].emplace(DeviceEvent::Timing::kNo);
+  marks_[mark]->record(handle(stream));
 }
 
+/// A mark of a periodic block that has not run yet is not set, and holds nothing.
 void CudaDevice::hold(Stream stream, Mark mark) {
-  const auto is_this_mark = [&](const auto& postponed) { return postponed.first == mark; };
-  if (is_postponed(stream) || std::ranges::any_of(postponed_marks_, is_this_mark))
-    issue_postponed();
-  marks_.at(mark).hold(handle(stream));
+  if (mark < marks_.size() && marks_[mark]) marks_[mark]->hold(handle(stream));
 }
 
 void CudaDevice::wait(Stream stream) {
-  issue_postponed();
   wait_for_work([&] { of(stream).synchronize(); });
 }
 
 void CudaDevice::wait_for_all() {
-  issue_postponed();
   wait_for_work([&] {
     for (const DeviceStream& stream : streams_) stream.synchronize();
   });
@@ -139,10 +112,7 @@ void CudaDevice::wait_for_all() {
     if (context) context->free_outgrown_scratch();
 }
 
-void CudaDevice::occupy(Stream stream, double seconds) {
-  issue_postponed();
-  cuda::spin(seconds, handle(stream));
-}
+void CudaDevice::occupy(Stream stream, double seconds) { cuda::spin(seconds, handle(stream)); }
 
 void CudaDevice::begin_stamps() {
   num_stamps_ = 0;
@@ -153,10 +123,7 @@ void CudaDevice::begin_stamps() {
 
 Stamp CudaDevice::stamp(Stream stream) {
   if (num_stamps_ == stamps_.size()) stamps_.emplace_back(DeviceEvent::Timing::kYes);
-  if (is_postponed(stream))
-    postponed_stamps_.emplace_back(num_stamps_, stream);
-  else
-    stamps_[num_stamps_].record(handle(stream));
+  stamps_[num_stamps_].record(handle(stream));
   return num_stamps_++;
 }
 

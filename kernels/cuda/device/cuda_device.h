@@ -2,15 +2,12 @@
 // mark, and the kernels of kernels/cuda/ops/.
 //
 // A kernel that goes wrong says so at a later call. CUDA_LAUNCH_BLOCKING=1 in the environment makes
-// every launch wait for its kernel, so that the op at fault is the one that is reported. NCCL's
-// kernels wait for those of other ranks and must run concurrently, so that setting goes together
-// with exchanges through the host.
+// every launch wait for its kernel, so that the op at fault is the one that is reported.
 #pragma once
 
 #include <array>
-#include <bitset>
-#include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "kernels/cuda/wrappers/device_buffer.h"
@@ -51,19 +48,7 @@ class CudaDevice final : public LiveDevice {
   /// For libraries that issue work themselves (NCCL).
   StreamHandle handle(Stream stream) const { return of(stream).handle(); }
 
-  /// Declares that a library has work for `stream` that it has not issued yet, because it may group
-  /// it with what comes next. Marks and stamps of the stream are postponed with it. `issue` issues
-  /// all such work; it is called before any kernel, any wait, and anything else that must follow
-  /// it.
-  void postpone(Stream stream, std::function<void()> issue);
-  /// Issues the postponed work now, if there is any.
-  void issue_postponed();
-
  private:
-  bool is_postponed(Stream stream) const {
-    return postponed_streams_[static_cast<std::size_t>(stream)];
-  }
-
   const DeviceStream& of(Stream stream) const { return streams_[static_cast<std::size_t>(stream)]; }
   DeviceContext& context_of(Stream stream);
 
@@ -76,13 +61,9 @@ class CudaDevice final : public LiveDevice {
   std::array<DeviceStream, kMaxStreams> streams_;
   DeviceStream copies_;                                               ///< of write() and read()
   std::array<std::unique_ptr<DeviceContext>, kMaxStreams> contexts_;  ///< made at first use
-  std::vector<DeviceEvent> marks_;
-  std::vector<DeviceEvent> stamps_;  ///< the first num_stamps_ are set
+  std::vector<std::optional<DeviceEvent>> marks_;  ///< made when they are first set
+  std::vector<DeviceEvent> stamps_;                ///< the first num_stamps_ are set
   Stamp num_stamps_ = 0;
-  std::function<void()> issue_postponed_;
-  std::bitset<kMaxStreams> postponed_streams_;
-  std::vector<std::pair<Mark, Stream>> postponed_marks_;
-  std::vector<std::pair<Stamp, Stream>> postponed_stamps_;
   DeviceEvent base_;         ///< a moment of the device, and
   double base_seconds_ = 0;  ///< the same on the host's clock
 };

@@ -1,6 +1,8 @@
 #include "kernels/cuda/device/nccl_exchange.h"
 
 #include <algorithm>
+#include <exception>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -39,8 +41,8 @@ ncclDataType_t type_of(Element element) {
   STEPCAST_CHECK(false, "an element without a type");
 }
 
-/// Channels that every program has: the pairs of join_neighbours() serve their messages.
-constexpr std::size_t kFirstChannels = static_cast<std::size_t>(Channel::kSendPrevious) + 1;
+/// The members of a communicator for messages.
+constexpr int kSender = 0, kReceiver = 1;
 
 ncclRedOp_t op_of(ReduceOp reduce) { return reduce == ReduceOp::kMax ? ncclMax : ncclSum; }
 
@@ -72,29 +74,55 @@ ncclUniqueId new_id() {
   return id;
 }
 
-ncclComm* join(const ncclUniqueId& id, int members, int index) {
-  ncclComm* communicator = nullptr;
-  check_nccl(ncclCommInitRank(&communicator, members, id, index));
-  return communicator;
+/// One direction of messages between two ranks.
+struct MessageLink {
+  Rank sender = 0, receiver = 0;
+  Channel send_channel{}, receive_channel{};
+  int round = 0;  ///< links of one round have no rank in common, and are created concurrently
+};
+
+/// Returns all links of a job, ordered by round.
+std::vector<MessageLink> message_links(const Job& job) {
+  std::vector<MessageLink> links;
+  std::set<std::pair<Rank, int>> busy;  // rank and round
+  for (Rank sender = 0; sender < job.ranks.size(); ++sender) {
+    const RankPlace& place = job.ranks[sender];
+    const std::vector<ChannelRow>& rows = job.programs[place.program].channels;
+    for (std::size_t channel = 0; channel < rows.size(); ++channel) {
+      const Rank receiver = place.channels[channel];
+      if (rows[channel].kind != ChannelKind::kSend || receiver == kNone) continue;
+      int round = 0;
+      while (busy.contains({sender, round}) || busy.contains({receiver, round})) ++round;
+      busy.insert({{sender, round}, {receiver, round}});
+      links.push_back({.sender = sender,
+                       .receiver = receiver,
+                       .send_channel = static_cast<Channel>(channel),
+                       .receive_channel = rows[channel].meets,
+                       .round = round});
+    }
+  }
+  std::ranges::stable_sort(links, {}, &MessageLink::round);
+  return links;
 }
 
 }  // namespace
 
-NcclExchange::NcclExchange(int own, const Program& program, const LiveRank& rank)
-    : device_(static_cast<CudaDevice&>(*rank.device)), first_step_(std::in_place, program, rank) {
-  // All ranks in the same order, so none waits for one that waits for another group first.
-  for (std::size_t channel = 0; channel < groups_.size(); ++channel) join_group(rank, channel);
-  join_neighbours(own, rank);
+NcclExchange::NcclExchange(const Job& job, Rank own, const LiveRank& rank)
+    : device_(static_cast<CudaDevice&>(*rank.device)),
+      postponed_sends_(find_postponed_sends(job)[own]) {
+  join_groups(rank);
+  join_peers(job, own, *rank.world);
+}
+
+/// A rank that fails keeps its communicators until its process ends: it would otherwise wait for
+/// the other members, and never report its error.
+void NcclExchange::Destroy::operator()(ncclComm* communicator) const {
+  if (std::uncaught_exceptions() == 0) (void)ncclCommDestroy(communicator);
 }
 
 std::unique_ptr<Exchange> nccl_exchange(const Job& job, const RankContext& context,
                                         const LiveRank& rank) {
-  for (const ChannelRow& row :
-       std::span(job.programs[rank.place.program].channels).subspan(kFirstChannels))
-    if (row.kind != ChannelKind::kGroup)
-      throw Error(ErrorKind::kUnsupported,
-                  "backward pipeline messages have no NCCL communicator; use --through-host");
-  return std::make_unique<NcclExchange>(context.rank(), job.programs[rank.place.program], rank);
+  return std::make_unique<NcclExchange>(job, static_cast<Rank>(context.rank()), rank);
 }
 
 std::string nccl_version() {
@@ -105,62 +133,42 @@ std::string nccl_version() {
          std::to_string(version % 100);
 }
 
-void NcclExchange::join_group(const LiveRank& rank, std::size_t channel) {
-  stepcast::Communicator* const group = rank.groups[channel].get();
-  if (!group) return;
-  ncclUniqueId id{};
-  if (group->index() == 0) id = new_id();
-  const std::span<std::byte> bytes = std::as_writable_bytes(std::span(&id, 1));
-  group->run(CollectiveKind::kBroadcast, bytes, bytes, Element::kByte);
-  groups_[channel].reset(join(id, group->size(), group->index()));
-  indices_[channel] = group->index();
-}
-
-/// Each rank names the pair that it makes with the next one. Of its two pairs the one of the lower
-/// rank comes first, on all ranks: nobody waits in a circle, also where the last stage's next is
-/// the first.
-void NcclExchange::join_neighbours(int own, const LiveRank& rank) {
-  const Rank next = rank.place.at(Channel::kSendNext),
-             previous = rank.place.at(Channel::kSendPrevious);
-  std::array<ncclUniqueId, 2> with_next{}, with_previous{};
-  if (next != kNone) {
-    with_next = {new_id(), new_id()};
-    rank.world->send(static_cast<int>(next), std::as_bytes(std::span(with_next)));
+void NcclExchange::join_groups(const LiveRank& rank) {
+  for (std::size_t channel = 0; channel < rank.groups.size(); ++channel) {
+    Communicator* const group = rank.groups[channel].get();
+    if (!group) continue;
+    ncclUniqueId id = group->index() == 0 ? new_id() : ncclUniqueId{};
+    const std::span<std::byte> bytes = std::as_writable_bytes(std::span(&id, 1));
+    group->run(CollectiveKind::kBroadcast, bytes, bytes, Element::kByte);
+    join(static_cast<Channel>(channel), id, group->size(), group->index());
   }
-  if (previous != kNone)
-    rank.world->receive(static_cast<int>(previous),
-                        std::as_writable_bytes(std::span(with_previous)));
-  const bool next_first = previous == kNone || own < static_cast<int>(previous);
-  if (next != kNone && next_first) join_pair(with_next, 0);
-  if (previous != kNone) join_pair(with_previous, 1);
-  if (next != kNone && !next_first) join_pair(with_next, 0);
 }
 
-void NcclExchange::join_pair(const std::array<ncclUniqueId, 2>& ids, int index) {
-  const Stream forward = index == 0 ? Stream::kSendNext : Stream::kRecvPrevious;
-  const Stream backward = index == 0 ? Stream::kRecvNext : Stream::kSendPrevious;
-  messages_[static_cast<std::size_t>(forward)].reset(join(ids[0], 2, index));
-  messages_[static_cast<std::size_t>(backward)].reset(join(ids[1], 2, index));
-  connect(forward);
-  connect(backward);
+void NcclExchange::join_peers(const Job& job, Rank own, Communicator& world) {
+  for (const MessageLink& link : message_links(job)) {
+    if (link.sender == own) {
+      const ncclUniqueId id = new_id();
+      world.send(static_cast<int>(link.receiver), std::as_bytes(std::span(&id, 1)));
+      join(link.send_channel, id, 2, kSender);
+    } else if (link.receiver == own) {
+      ncclUniqueId id{};
+      world.receive(static_cast<int>(link.sender), std::as_writable_bytes(std::span(&id, 1)));
+      join(link.receive_channel, id, 2, kReceiver);
+    }
+  }
 }
 
-/// NCCL connects two ranks at their first message, and blocks the host until both have issued it.
-/// One byte is sent here, where both neighbors are known to be waiting.
-void NcclExchange::connect(Stream stream) {
-  const DeviceBlock memory = device_.allocate(Bytes(1));
-  const std::span<std::byte> byte(memory.get(), 1);
-  const bool sends = stream == Stream::kSendNext || stream == Stream::kSendPrevious;
-  postpone(sends ? Message{.stream = stream, .sent = byte}
-                 : Message{.stream = stream, .received = byte});
-  device_.wait(stream);
+void NcclExchange::join(Channel channel, const ncclUniqueId& id, int members, int index) {
+  ncclComm* communicator = nullptr;
+  check_nccl(ncclCommInitRank(&communicator, members, id, index));
+  communicators_.emplace_back(communicator);
+  members_[static_cast<std::size_t>(channel)] = {.communicator = communicator, .index = index};
 }
 
 void NcclExchange::collective(Stream stream, Channel channel, CollectiveKind kind,
                               std::span<const ExchangePart> parts, Element element,
                               ReduceOp reduce) {
-  device_.issue_postponed();
-  ncclComm* const communicator = groups_[static_cast<std::size_t>(channel)].get();
+  ncclComm* const communicator = member(channel).communicator;
   const StreamHandle handle = device_.handle(stream);
   const ncclDataType_t type = type_of(element);
   const ncclRedOp_t op = op_of(reduce);
@@ -187,8 +195,7 @@ void NcclExchange::collective(Stream stream, Channel channel, CollectiveKind kin
         all_to_all({.from = from, .to = to}, communicator, handle);
         break;
       case CollectiveKind::kSendRecv:
-        shift_in_ring({.from = from, .to = to}, indices_[static_cast<std::size_t>(channel)],
-                      communicator, handle);
+        shift_in_ring({.from = from, .to = to}, member(channel).index, communicator, handle);
         break;
     }
   }
@@ -196,34 +203,13 @@ void NcclExchange::collective(Stream stream, Channel channel, CollectiveKind kin
 }
 
 void NcclExchange::send(Stream stream, Channel channel, std::span<const std::byte> bytes) {
-  if (first_step_) return first_step_->send(stream, channel, bytes);
-  postpone({.stream = stream, .sent = bytes});
+  check_nccl(ncclSend(bytes.data(), bytes.size(), ncclUint8, kReceiver,
+                      member(channel).communicator, device_.handle(stream)));
 }
 
 void NcclExchange::receive(Stream stream, Channel channel, std::span<std::byte> bytes) {
-  if (first_step_) return first_step_->receive(stream, channel, bytes);
-  postpone({.stream = stream, .received = bytes});
-  device_.issue_postponed();
-}
-
-void NcclExchange::postpone(const Message& message) {
-  postponed_.push_back(message);
-  device_.postpone(message.stream, [this] { issue_postponed(); });
-}
-
-void NcclExchange::issue_postponed() {
-  check_nccl(ncclGroupStart());
-  for (const auto& [stream, sent, received] : std::exchange(postponed_, {})) {
-    // In a pair of neighbors, the later stage is member 1.
-    const int other = stream == Stream::kSendNext || stream == Stream::kRecvNext ? 1 : 0;
-    const StreamHandle handle = device_.handle(stream);
-    if (stream == Stream::kSendNext || stream == Stream::kSendPrevious)
-      check_nccl(ncclSend(sent.data(), sent.size(), ncclUint8, other, of(stream).get(), handle));
-    else
-      check_nccl(
-          ncclRecv(received.data(), received.size(), ncclUint8, other, of(stream).get(), handle));
-  }
-  check_nccl(ncclGroupEnd());
+  check_nccl(ncclRecv(bytes.data(), bytes.size(), ncclUint8, kSender, member(channel).communicator,
+                      device_.handle(stream)));
 }
 
 }  // namespace stepcast

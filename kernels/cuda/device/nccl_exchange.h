@@ -1,29 +1,29 @@
 // Communication by NCCL, where each rank has a GPU of its own: collectives and messages are kernels
 // of the rank's streams, and the host does not wait.
 //
-// A communicator for each group of the rank, and one for each direction of a pair of neighbours,
-// since kernels of one communicator run one after the other: a message must not wait for one of
-// another direction that its partner has yet to send.
+// A rank has a communicator for each of its channels: one per group, and one per peer and direction
+// of messages. The kernels of a communicator run one after the other, so messages that shared one
+// could not overlap.
 //
-// Neighboring stages both send and then receive, so they would call their two communicators in
-// opposite orders, which NCCL does not allow. A send is therefore postponed, and issued in one
-// group with the receive that follows it, as in Megatron-LM. Any other work issues it alone.
+// NCCL requires all ranks to issue the operations of all communicators in one order [NCCL user
+// guide, "Using multiple NCCL communicators concurrently"]. Ranks follow the order of
+// message_order.h, which explains why it cannot deadlock. No NCCL group spans two communicators, so
+// the host may block in any call: when NCCL connects two ranks at their first transfer, when CUDA
+// loads a kernel or frees memory, and under CUDA_LAUNCH_BLOCKING=1.
 //
-// The messages of the first step go through the host. In that step libraries create handles,
-// compile kernels and upload tables, which waits for all streams of the device. A pending NCCL send
-// would then deadlock whenever its receiver first needs something else from this rank.
+// One assumption remains: kernels that wait for their peers must leave SMs for earlier work. NCCL
+// 2.26 and later ensure this with NCCL_LAUNCH_ORDER_IMPLICIT, which load_gpu_module() sets. With
+// older versions, the kernels of a rank's communicators must fit on the GPU together.
 #pragma once
 
 #include <nccl.h>
 
 #include <array>
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
 #include "kernels/cuda/device/cuda_device.h"
-#include "kernels/runtime/live/host_exchange.h"
 #include "kernels/runtime/live/live_rank.h"
 
 namespace stepcast {
@@ -33,44 +33,37 @@ class NcclExchange final : public Exchange {
   /// Called by all ranks of the job together; they talk over the communicators of `rank` to find
   /// each other. Its device is a CudaDevice, and outlives this. Throws Error(kLiveRank) with NCCL's
   /// reason.
-  NcclExchange(int own, const Program& program, const LiveRank& rank);
+  NcclExchange(const Job& job, Rank own, const LiveRank& rank);
 
   void collective(Stream stream, Channel channel, CollectiveKind kind,
                   std::span<const ExchangePart> parts, Element element, ReduceOp reduce) override;
   void send(Stream stream, Channel channel, std::span<const std::byte> bytes) override;
   void receive(Stream stream, Channel channel, std::span<std::byte> bytes) override;
-  void end_step() override { first_step_.reset(); }
+  std::span<const PostponedSend> postponed_sends() const override { return postponed_sends_; }
 
  private:
   struct Destroy {
-    void operator()(ncclComm* communicator) const { (void)ncclCommDestroy(communicator); }
+    void operator()(ncclComm* communicator) const;
   };
-  using Communicator = std::unique_ptr<ncclComm, Destroy>;
-
-  /// Has either `sent` or `received`.
-  struct Message {
-    Stream stream;
-    std::span<const std::byte> sent = {};
-    std::span<std::byte> received = {};
+  /// This rank's end of a communicator.
+  struct Member {
+    ncclComm* communicator = nullptr;
+    int index = 0;
   };
 
-  void postpone(const Message& message);
-  void issue_postponed();
-  void join_group(const LiveRank& rank, std::size_t channel);
-  void join_neighbours(int own, const LiveRank& rank);
-  /// A pair of neighbours, both ways; this rank is member `index`, and 0 is the earlier stage.
-  void join_pair(const std::array<ncclUniqueId, 2>& ids, int index);
-  void connect(Stream stream);
-  const Communicator& of(Stream stream) const {
-    return messages_[static_cast<std::size_t>(stream)];
+  void join_groups(const LiveRank& rank);
+  void join_peers(const Job& job, Rank own, Communicator& world);
+  void join(Channel channel, const ncclUniqueId& id, int members, int index);
+  const Member& member(Channel channel) const {
+    return members_[static_cast<std::size_t>(channel)];
   }
 
   CudaDevice& device_;
-  std::array<Communicator, kMaxChannels> groups_;
-  std::array<int, kMaxChannels> indices_{};         ///< of this rank in each group
-  std::array<Communicator, kMaxStreams> messages_;  ///< by stream; empty for those of collectives
-  std::vector<Message> postponed_;
-  std::optional<HostExchange> first_step_;  ///< carries messages until the first step has ended
+  std::vector<PostponedSend> postponed_sends_;
+  /// In the order of creation. Creating and destroying a communicator both wait for its other
+  /// members, so all ranks do either in one order.
+  std::vector<std::unique_ptr<ncclComm, Destroy>> communicators_;
+  std::array<Member, kMaxChannels> members_;  ///< by Channel
 };
 
 /// What CudaPlatform takes.

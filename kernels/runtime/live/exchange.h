@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <span>
 
+#include "kernels/runtime/live/message_order.h"
 #include "kernels/runtime/ranks/element.h"
 #include "sim/collective/kind.h"
 #include "sim/program/program.h"
@@ -29,8 +30,9 @@ class Exchange {
   /// To and from the rank at the other end of the channel.
   virtual void send(Stream stream, Channel channel, std::span<const std::byte> bytes) = 0;
   virtual void receive(Stream stream, Channel channel, std::span<std::byte> bytes) = 0;
-  /// Called when all streams have finished a training step.
-  virtual void end_step() {}
+  /// Returns the sends that this rank must issue later than its program says. There are none unless
+  /// a send blocks until it is received.
+  virtual std::span<const PostponedSend> postponed_sends() const { return {}; }
 };
 
 }  // namespace stepcast

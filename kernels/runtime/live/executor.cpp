@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <string>
+#include <utility>
 
 #include "kernels/launch/element_type.h"
 #include "kernels/runtime/live/image_source.h"
@@ -165,9 +166,11 @@ Executor::Executor(const Program& program, const LiveRank& rank, const ExecutorO
       rank_(rank),
       options_(options),
       device_(*rank.device),
-      plan_((check_runnable(program, device_.launchers()), plan_step(program))),
+      plan_((check_runnable(program, device_.launchers()),
+             plan_step(program, rank.exchange->postponed_sends()))),
       arena_(program, plan_, device_),
       positions_(program.num_microbatches) {
+  for (const PostponedSend& send : rank.exchange->postponed_sends()) waiting_sends_[send.op] = {};
   initialise_residents();
   initialise_weights();
   initialise_host_weights();
@@ -329,12 +332,18 @@ void Executor::run_step(const BatchSource& source) {
   begin_step(program_.batch.pairs ? pairs : source);
   auto set = plan_.set_after.begin(), wait = plan_.wait_before.begin();
   std::uint32_t flat = 0;
+  const std::span<const PostponedSend> postponed = rank_.exchange->postponed_sends();
+  auto due = postponed.begin();
+  const auto issue_sends_before = [&](std::uint32_t next) {
+    for (; due != postponed.end() && due->after < next; ++due) issue_postponed(due->op);
+  };
   bool left_out = false;
   for (std::uint32_t c = 0; c < program_.calls.size(); ++c) {
     const Call& call = program_.calls[c];
     const std::vector<Op>& ops = program_.blocks[call.block].ops;
     if (!runs_in(program_.blocks[call.block], step_)) {
       flat += leave_out(ops);
+      issue_sends_before(flat);
       left_out = true;
       continue;
     }
@@ -347,16 +356,17 @@ void Executor::run_step(const BatchSource& source) {
         device_.hold(op.stream, plan_.mark_of(program_, event, call.microbatch));
       for (; wait != plan_.wait_before.end() && wait->op <= flat; ++wait)
         if (wait->op == flat) device_.hold(op.stream, wait->mark);
-      issue(c, i);
+      const bool is_postponed = postpone(c, i, flat);
+      if (!is_postponed) issue(c, i);
       if (op.signals != kNone)
         device_.mark(op.stream, plan_.mark_of(program_, op.signals, call.microbatch));
       for (; set != plan_.set_after.end() && set->op <= flat; ++set)
-        if (set->op == flat) device_.mark(op.stream, set->mark);
+        if (set->op == flat && !is_postponed) device_.mark(op.stream, set->mark);
+      issue_sends_before(flat + 1);
     }
   }
   if (options_.observer) options_.observer->waits();
   device_.wait_for_all();
-  rank_.exchange->end_step();
   host_copies_.clear();
   sequences_ += sequences_per_step();
 }
@@ -374,6 +384,31 @@ void Executor::issue(std::uint32_t call, std::uint32_t op) {
   if (observer) observer->begins(call, op);
   std::visit(OpRunner{*this, program_.calls[call].microbatch, what.stream}, what.what);
   if (observer) observer->ended(call, op);
+}
+
+/// Returns whether the op is a postponed send, and if so keeps it for issue_postponed().
+bool Executor::postpone(std::uint32_t call, std::uint32_t op, std::uint32_t flat) {
+  const Op& what = program_.blocks[program_.calls[call].block].ops[op];
+  const auto* const send = std::get_if<Send>(&what.what);
+  if (!send || !waiting_sends_.contains(flat)) return false;
+  const OpRunner run{*this, program_.calls[call].microbatch, what.stream};
+  waiting_sends_[flat] = WaitingSend{
+      .call = call, .op = op, .bytes = run.message(send->buffer, send->size, send->own_part)};
+  return true;
+}
+
+void Executor::issue_postponed(std::uint32_t flat) {
+  const std::optional<WaitingSend> send = std::exchange(waiting_sends_.at(flat), std::nullopt);
+  if (!send) return;  // This step skips its block.
+  const Call& call = program_.calls[send->call];
+  const Op& op = program_.blocks[call.block].ops[send->op];
+  if (options_.observer) options_.observer->begins(send->call, send->op);
+  rank_.exchange->send(op.stream, std::get<Send>(op.what).channel, send->bytes);
+  if (options_.observer) options_.observer->ended(send->call, send->op);
+  if (op.signals != kNone)
+    device_.mark(op.stream, plan_.mark_of(program_, op.signals, call.microbatch));
+  for (const OpMark& set : std::ranges::equal_range(plan_.set_after, flat, {}, &OpMark::op))
+    device_.mark(op.stream, set.mark);
 }
 
 double Executor::loss() const {

@@ -3,7 +3,8 @@
 //
 // Ops are issued in the order of the program, each to its stream, with the program's events as
 // marks between streams. Whether streams then run beside each other is the device's business. A
-// step ends when all streams have.
+// step ends when all streams have. The only exception to that order are the sends that the exchange
+// wants postponed (message_order.h).
 //
 // The executor never looks at the plan. kernels/launch/ maps each KernelKind to a launcher, and
 // OpObserver sees every op, for traces and heartbeats. Each rank's arena is touched before the
@@ -12,6 +13,8 @@
 
 #include <cstdint>
 #include <deque>
+#include <map>
+#include <optional>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -91,6 +94,12 @@ class Executor {
 
  private:
   friend struct OpRunner;
+  /// A postponed send that the step has reached. Its buffer may be freed before it is issued.
+  struct WaitingSend {
+    std::uint32_t call = 0, op = 0;
+    std::span<const std::byte> bytes;
+  };
+
   void initialise_residents();
   void initialise_weights();
   void initialise_host_weights();
@@ -102,6 +111,8 @@ class Executor {
   void draw_documents();
   std::int64_t first_sequence(std::uint32_t microbatch) const;
   void issue(std::uint32_t call, std::uint32_t op);
+  bool postpone(std::uint32_t call, std::uint32_t op, std::uint32_t flat);
+  void issue_postponed(std::uint32_t flat);
   std::uint32_t leave_out(const std::vector<Op>& ops);
   void check_fp32(BufferId buffer) const;
   std::span<std::byte> bytes_of(BufferId buffer, std::uint32_t instance) const;
@@ -121,6 +132,8 @@ class Executor {
   /// Launch::positions of each microbatch of this step.
   std::vector<std::vector<std::int32_t>> positions_;
   std::deque<Kernel> host_copies_;  ///< of this step; launches refer to them
+  /// An entry for each postponed send, by its op; it has a value while the send waits.
+  std::map<std::uint32_t, std::optional<WaitingSend>> waiting_sends_;
 };
 
 }  // namespace stepcast

@@ -95,9 +95,9 @@ void* gpu_module_entry(const char* name) {
 }
 
 const GpuModule& load_gpu_module() {
-  // By default CUDA loads a kernel at its first launch, and may wait for all running kernels to do
-  // so, including an NCCL send whose receiver waits for this rank. A setting of the user is kept.
-  ::setenv("CUDA_MODULE_LOADING", "EAGER", 0);
+  // NCCL 2.26 and later then start the kernels of all communicators in the order of issue
+  // (nccl_exchange.h). A setting of the user is kept.
+  ::setenv("NCCL_LAUNCH_ORDER_IMPLICIT", "1", 0);
   return *reinterpret_cast<GpuModuleEntry>(gpu_module_entry(kGpuModuleEntry))();
 }
 

@@ -3,7 +3,11 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <optional>
 #include <span>
+
+#include "sim/base/error.h"
+#include "sim/program/channels.h"
 
 namespace stepcast {
 namespace {
@@ -15,27 +19,28 @@ void join(Clock& clock, const Clock& other) {
   for (std::size_t s = 0; s < clock.size(); ++s) clock[s] = std::max(clock[s], other[s]);
 }
 
-/// Calls visit(buffer) for every buffer that the op reads or writes; some come twice.
+/// Calls visit(buffer, is_written) for every buffer that the op reads or writes; some come twice.
 template <typename Visit>
 struct Touched {
   Visit visit;
-  void one(BufferId buffer) const {
-    if (buffer != kNone) visit(buffer);
+  void one(BufferId buffer, bool is_written) const {
+    if (buffer != kNone) visit(buffer, is_written);
   }
   void operator()(const Compute& op) const {
-    for (const Operand& operand : op.operands) one(operand.view.buffer);
+    for (const Operand& operand : op.operands)
+      one(operand.view.buffer, operand.access != Access::kRead);
   }
   void operator()(const Collective& op) const {
     for (const CollectivePart& part : op.parts) {
-      one(part.from.buffer);
-      one(part.to.buffer);
+      one(part.from.buffer, false);
+      one(part.to.buffer, true);
     }
   }
-  void operator()(const Send& op) const { one(op.buffer); }
-  void operator()(const Recv& op) const { one(op.buffer); }
+  void operator()(const Send& op) const { one(op.buffer, false); }
+  void operator()(const Recv& op) const { one(op.buffer, true); }
   void operator()(const HostCopy& op) const {
-    one(op.from.buffer);
-    one(op.to.buffer);
+    one(op.from.buffer, false);
+    one(op.to.buffer, true);
   }
   void operator()(const HostWork& op) const {
     for (const Compute& kernel : op.kernels) (*this)(kernel);
@@ -80,7 +85,9 @@ class LastUses {
 
 class Planner {
  public:
-  explicit Planner(const Program& program) : program_(program) {
+  Planner(const Program& program, std::span<const PostponedSend> postponed)
+      : program_(program), postponed_(postponed) {
+    for (const PostponedSend& send : postponed) postponed_sends_[send.op] = {};
     for (const Event& event : program.events) {
       plan_.event_marks.push_back(marks_);
       marks_ += event.scope == Scope::kStep ? 1 : program.num_microbatches;
@@ -96,15 +103,15 @@ class Planner {
   }
 
   StepPlan plan() {
-    for (std::size_t c = 0; c < program_.calls.size(); ++c) {
-      const Call& call = program_.calls[c];
-      const std::vector<Op>& ops = program_.blocks[call.block].ops;
-      for (std::size_t i = 0; i < ops.size(); ++i, ++flat_) {
-        if (does_work(ops[i]))
-          before_receive_ = std::holds_alternative<Send>(ops[i].what) && receive_follows(c, i + 1);
-        issue(ops[i], call.microbatch);
+    auto next = postponed_.begin();
+    for (const Call& call : program_.calls)
+      for (const Op& op : program_.blocks[call.block].ops) {
+        issue(op, call);
+        for (; next != postponed_.end() && next->after == flat_; ++next)
+          issue_send(postponed_sends_.at(next->op));
+        give_back_freed();
+        ++flat_;
       }
-    }
     plan_.arena_size = device_memory_.placement.reach();
     plan_.host_arena_size = host_memory_.placement.reach();
     std::ranges::sort(plan_.set_after, {}, &OpMark::op);
@@ -117,6 +124,17 @@ class Planner {
     std::int64_t offset = -1;
     Clock before{};  ///< uses of what lay here before
     Clock uses{};
+    int unsent = 0;  ///< sends of it that are not issued yet
+    /// The stream and the call that sent it to another pipeline stage.
+    std::optional<std::pair<std::size_t, const Call*>> sent_by = {};
+  };
+
+  /// A send that has waited for its events.
+  struct ReadySend {
+    const Op* op = nullptr;
+    const Call* call = nullptr;
+    std::uint32_t flat = 0;
+    std::int64_t offset = -1;  ///< of its buffer
   };
 
   struct Memory {
@@ -125,45 +143,80 @@ class Planner {
   };
   Memory& memory_of(const Buffer& buffer) { return buffer.on_host ? host_memory_ : device_memory_; }
 
-  static bool does_work(const Op& op) {
-    return !std::holds_alternative<Alloc>(op.what) && !std::holds_alternative<Free>(op.what);
-  }
-
-  /// Returns whether the first op that does work, from op `first` of a call on, is a receive.
-  bool receive_follows(std::size_t call, std::size_t first) const {
-    for (; call < program_.calls.size(); ++call, first = 0)
-      for (const Op& op : std::span(program_.blocks[program_.calls[call].block].ops).subspan(first))
-        if (does_work(op)) return std::holds_alternative<Recv>(op.what);
-    return false;
-  }
-
-  void issue(const Op& op, std::uint32_t microbatch) {
+  void issue(const Op& op, const Call& call) {
     const auto stream = static_cast<std::size_t>(op.stream);
+    const std::uint32_t microbatch = call.microbatch;
     join(known_[stream], host_);
     for (const EventId event : op.waits_for)
       join(known_[stream], events_[plan_.mark_of(program_, event, microbatch)]);
-    std::visit(Touched{[&](BufferId buffer) { wait_for_memory(stream, at(buffer, microbatch)); }},
-               op.what);
-    ops_[stream].push_back(flat_);
-    known_[stream][stream] = static_cast<std::uint32_t>(ops_[stream].size());
-    std::visit(Touched{[&](BufferId buffer) {
-                 at(buffer, microbatch).uses[stream] = known_[stream][stream];
+    std::visit(Touched{[&](BufferId buffer, bool is_written) {
+                 STEPCAST_CHECK(!is_written || at(buffer, microbatch).unsent == 0,
+                                program_.buffers[buffer].name + " is overwritten before its send");
+                 wait_for_memory(stream, at(buffer, microbatch));
                }},
                op.what);
+    if (std::holds_alternative<Send>(op.what)) return reach_send(op, call);
+    const std::uint32_t number = append(stream, flat_);
+    std::visit(
+        Touched{[&](BufferId buffer, bool) { at(buffer, microbatch).uses[stream] = number; }},
+        op.what);
     if (const auto* alloc = std::get_if<Alloc>(&op.what)) take(alloc->buffer, microbatch);
     if (const auto* free = std::get_if<Free>(&op.what))
       freed_.emplace_back(free->buffer, at(free->buffer, microbatch));
-    // A receive must not get the memory of the send before it. It would wait for that send, as
-    // would the neighbor's receive for its own, and large sends wait for their receives.
-    if (!before_receive_) {
-      for (const auto& [buffer, instance] : freed_) give_back(buffer, instance);
-      freed_.clear();
-    }
     const auto* const work = std::get_if<HostWork>(&op.what);
     if (std::holds_alternative<HostWait>(op.what) || (work && !work->kernels.empty()))
       join(host_, known_[stream]);
-    if (op.signals != kNone)
-      events_[plan_.mark_of(program_, op.signals, microbatch)] = known_[stream];
+    signal(op, microbatch);
+  }
+
+  /// Appends an op to a stream, and returns its number there.
+  std::uint32_t append(std::size_t stream, std::uint32_t flat) {
+    ops_[stream].push_back(flat);
+    return known_[stream][stream] = static_cast<std::uint32_t>(ops_[stream].size());
+  }
+
+  void signal(const Op& op, std::uint32_t microbatch) {
+    if (op.signals == kNone) return;
+    events_[plan_.mark_of(program_, op.signals, microbatch)] =
+        known_[static_cast<std::size_t>(op.stream)];
+  }
+
+  /// Handles a send at its place in the program. A postponed send signals its event twice: here,
+  /// for the ops that are issued before it, and again after it.
+  void reach_send(const Op& op, const Call& call) {
+    Instance& instance = at(std::get<Send>(op.what).buffer, call.microbatch);
+    ++instance.unsent;
+    const ReadySend send{.op = &op, .call = &call, .flat = flat_, .offset = instance.offset};
+    const auto postponed = postponed_sends_.find(flat_);
+    if (postponed == postponed_sends_.end()) return issue_send(send);
+    postponed->second = send;
+    signal(op, call.microbatch);
+  }
+
+  void issue_send(const ReadySend& send) {
+    const auto stream = static_cast<std::size_t>(send.op->stream);
+    const Send& what = std::get<Send>(send.op->what);
+    const auto freed = std::ranges::find_if(freed_, [&](const auto& entry) {
+      return entry.first == what.buffer && entry.second.offset == send.offset;
+    });
+    Instance& instance =
+        freed != freed_.end() ? freed->second : at(what.buffer, send.call->microbatch);
+    --instance.unsent;
+    instance.uses[stream] = append(stream, send.flat);
+    if (row_of(program_, what.channel).joins_stages) instance.sent_by = {stream, send.call};
+    last_sender_[stream] = send.call;
+    signal(*send.op, send.call->microbatch);
+  }
+
+  bool is_kept_for_send(const Instance& instance) const {
+    return instance.unsent > 0 ||
+           (instance.sent_by && last_sender_[instance.sent_by->first] == instance.sent_by->second);
+  }
+
+  void give_back_freed() {
+    for (const auto& [buffer, instance] : freed_)
+      if (!is_kept_for_send(instance)) give_back(buffer, instance);
+    std::erase_if(freed_, [&](const auto& entry) { return !is_kept_for_send(entry.second); });
   }
 
   void wait_for_memory(std::size_t stream, const Instance& instance) {
@@ -204,6 +257,7 @@ class Planner {
   }
 
   const Program& program_;
+  std::span<const PostponedSend> postponed_;
   StepPlan plan_;
   Memory device_memory_, host_memory_;
   Mark marks_ = 0;
@@ -213,13 +267,16 @@ class Planner {
   std::array<std::vector<std::uint32_t>, kMaxStreams> ops_{};  ///< by stream, in its order
   std::vector<Clock> events_;                                  ///< by mark
   std::vector<std::vector<Instance>> buffers_;
-  std::vector<std::pair<BufferId, Instance>> freed_;  ///< and not given back yet
-  bool before_receive_ = false;           ///< between a send and the receive that follows it
-  std::map<std::uint32_t, Mark> marked_;  ///< by op
+  std::vector<std::pair<BufferId, Instance>> freed_;    ///< and not given back yet
+  std::map<std::uint32_t, ReadySend> postponed_sends_;  ///< by op
+  std::array<const Call*, kMaxStreams> last_sender_{};  ///< by stream: the call of its latest send
+  std::map<std::uint32_t, Mark> marked_;                ///< by op
 };
 
 }  // namespace
 
-StepPlan plan_step(const Program& program) { return Planner(program).plan(); }
+StepPlan plan_step(const Program& program, std::span<const PostponedSend> postponed) {
+  return Planner(program, postponed).plan();
+}
 
 }  // namespace stepcast

@@ -7,18 +7,24 @@
 // the program's own events say so already (vector clocks over streams, hosts and events). Waits
 // refer to ops that were issued before, so whatever runs in the order of issue can wait no circle.
 // PyTorch's allocator puts off the reuse instead (record_stream), and its peak depends on timing.
+//
+// The memory of a sent buffer is not reused before its send is issued (message_order.h). That of a
+// pipeline message is kept until the next message of its stream, so that the following pass does
+// not wait for the receiver. This enlarges the arena, but not the peak, which counts live buffers.
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <vector>
 
 #include "kernels/runtime/live/arena.h"
 #include "kernels/runtime/live/live_device.h"
+#include "kernels/runtime/live/message_order.h"
 #include "sim/program/program.h"
 
 namespace stepcast {
 
-/// A mark that belongs to an op; ops are counted in the order of issue over all calls.
+/// A mark that belongs to an op; ops are counted in program order over all calls.
 struct OpMark {
   std::uint32_t op = 0;
   Mark mark = 0;
@@ -39,7 +45,9 @@ struct StepPlan {
   }
 };
 
-/// The program has passed verify(). Linear in the ops of the step, but for the search for gaps.
-StepPlan plan_step(const Program& program);
+/// The program has passed verify(). Linear in the ops of the step, but for the search for gaps. A
+/// postponed send waits for its events at its place in the program; its marks are set when it is
+/// issued.
+StepPlan plan_step(const Program& program, std::span<const PostponedSend> postponed = {});
 
 }  // namespace stepcast

@@ -56,12 +56,13 @@ enum class RankMemory : std::uint8_t { kDevice, kDeviceAndHost };
 
 /// The ranks of one GPU, side by side, in what is free on it.
 void check_room(const std::string& gpu, const std::vector<int>& ranks, const GpuRoom& room,
-                Bytes further_context, Bytes libraries, const Job& job, RankMemory counted) {
+                Bytes further_context, Bytes libraries, const Job& job,
+                const std::vector<std::vector<PostponedSend>>& postponed, RankMemory counted) {
   Bytes needed = libraries, most{0};
   std::string largest;
   for (const int rank : ranks) {
     const Program& program = job.programs[job.ranks[static_cast<std::size_t>(rank)].program];
-    const StepPlan plan = plan_step(program);
+    const StepPlan plan = plan_step(program, postponed[static_cast<std::size_t>(rank)]);
     const Bytes own =
         plan.arena_size + (counted == RankMemory::kDeviceAndHost ? plan.host_arena_size : Bytes{0});
     needed += own + (rank == ranks.front() ? Bytes{0} : further_context);
@@ -90,6 +91,8 @@ bool exchanges_by_nccl(const GpuPlacement& placement, bool through_host) {
 void check_memory(const GpuRooms& rooms, const std::vector<GpusInSight>& sights,
                   const GpuPlacement& placement, bool through_host, const Job& job) {
   const bool uses_nccl = exchanges_by_nccl(placement, through_host);
+  const auto postponed = uses_nccl ? find_postponed_sends(job)
+                                   : std::vector<std::vector<PostponedSend>>(job.ranks.size());
   for (int rank = 0; rank < placement.ranks(); ++rank) {
     const std::vector<int> together = placement.together(rank);
     if (together.front() != rank) continue;
@@ -97,7 +100,7 @@ void check_memory(const GpuRooms& rooms, const std::vector<GpusInSight>& sights,
     const std::int64_t communicators = uses_nccl ? num_communicators(job.ranks[index]) : 0;
     check_room(text_of(sights[index], placement.number(rank)), together, rooms.by_rank[index],
                rooms.further_context,
-               kWorkspaces + Bytes(kNcclCommunicator.value() * communicators), job,
+               kWorkspaces + Bytes(kNcclCommunicator.value() * communicators), job, postponed,
                RankMemory::kDevice);
   }
 }
@@ -186,7 +189,8 @@ void check_host_room(const Job& job) {
   std::vector<int> ranks(job.ranks.size());
   std::iota(ranks.begin(), ranks.end(), 0);
   check_room("this machine", ranks, {.free = memory->left, .total = memory->total}, Bytes{0},
-             Bytes{0}, job, RankMemory::kDeviceAndHost);
+             Bytes{0}, job, std::vector<std::vector<PostponedSend>>(ranks.size()),
+             RankMemory::kDeviceAndHost);
 }
 
 ChosenDevice on_cores(LiveRanks& ranks, const DeviceChoice& choice, const Scenario& scenario,
