@@ -117,7 +117,7 @@ find_package(Python3 COMPONENTS Interpreter)
 # A script that skips one of its tests counts as skipped, so that CI notices it.
 set(partly_skipped "OK \\(skipped=")
 # A build without kernels (tools/test --fast) leaves out the scripts that need kernels, PyTorch or a browser.
-set(scripts_of_whole_suite "^(capture(_.*)?|gpu_check|isolation|live_compare|manual"
+set(scripts_of_whole_suite "^(capture(_.*)?|gpu_check|isolation|live_.*|manual"
                            "pages_in_browser|pytorch_step|serve|transformers_.*)$")
 list(JOIN scripts_of_whole_suite "|" scripts_of_whole_suite)
 if(Python3_FOUND)

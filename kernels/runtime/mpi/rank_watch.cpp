@@ -4,7 +4,6 @@
 #include <signal.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -15,6 +14,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "kernels/runtime/ranks/child_process.h"
 #include "kernels/runtime/ranks/core_clock.h"
 #include "kernels/runtime/ranks/process_facts.h"
 #include "kernels/runtime/ranks/watch_clock.h"
@@ -50,8 +50,8 @@ int required(int descriptor, const char* call, pid_t child) {
   const int error = errno;
   ::kill(child, SIGKILL);
   ::waitpid(child, nullptr, 0);
-  throw Error(ErrorKind::kIo, std::string("a rank can't be monitored: ") + call + ": " +
-                                  std::strerror(error) + "; Linux 5.3 or later is needed");
+  throw Error(ErrorKind::kIo,
+              std::string("a rank can't be monitored: ") + call + ": " + std::strerror(error));
 }
 
 /// A rank's process, seen by the one that looks after it.
@@ -63,22 +63,17 @@ class Watch {
         stand_still_s_(stand_still_s),
         last_words_(last_words),
         child_(child),
-        handle_(
-            required(static_cast<int>(::syscall(SYS_pidfd_open, child, 0)), "pidfd_open", child)),
         signals_(signals),
         mpirun_(::getppid()),
         oom_kills_before_(oom_kills()) {}
-  ~Watch() { ::close(handle_); }
-  Watch(const Watch&) = delete;
-  Watch& operator=(const Watch&) = delete;
 
   int until_it_ends() {
     for (;;) {
-      std::array<pollfd, 2> polled = {{{.fd = handle_, .events = POLLIN, .revents = 0},
+      std::array<pollfd, 2> polled = {{{.fd = child_.descriptor(), .events = POLLIN, .revents = 0},
                                        {.fd = signals_, .events = POLLIN, .revents = 0}}};
       ::poll(polled.data(), polled.size(), kPollMs);
       if (polled[1].revents != 0) pass_on_signal();
-      if (polled[0].revents != 0) return ended(reap());
+      if (child_.has_ended()) return ended(child_.reap());
       if (ending_at_ > 0) {
         if (leaves_too_late()) return kill_and_say(ending_text());
         if (outlives_mpirun()) return kill_child();
@@ -89,8 +84,6 @@ class Watch {
   }
 
  private:
-  void send(int signal) const { ::syscall(SYS_pidfd_send_signal, handle_, signal, nullptr, 0); }
-
   /// Whoever was stopped (Ctrl-Z) goes on after SIGCONT.
   bool ends(const signalfd_siginfo& signal) const {
     return signal.ssi_signo != SIGCONT ||
@@ -102,7 +95,7 @@ class Watch {
     signalfd_siginfo signal{};
     if (::read(signals_, &signal, sizeof signal) != sizeof signal || !ends(signal)) return;
     if (ending_at_ == 0) ending_at_ = wall_seconds();
-    send(SIGTERM);
+    child_.send(SIGTERM);
     remove_shared_files();  // in time: SIGKILL may follow
   }
 
@@ -139,7 +132,7 @@ class Watch {
     const int rank = witness_.rank();
     const std::string operation = witness_.state().last_operation();
     return (rank < 0 ? "a rank" : "rank " + std::to_string(rank)) + " on " + host_name() +
-           " (process " + std::to_string(child_) + ") " + what +
+           " (process " + std::to_string(child_.pid()) + ") " + what +
            (operation.empty() ? ", before its first operation" : ", in \"" + operation + '"');
   }
 
@@ -157,16 +150,9 @@ class Watch {
     return "";
   }
 
-  int reap() const {
-    int status = 0;
-    while (::waitpid(child_, &status, 0) < 0 && errno == EINTR) {
-    }
-    return status;
-  }
-
   int kill_child() {
-    send(SIGKILL);
-    reap();
+    child_.send(SIGKILL);
+    child_.reap();
     remove_shared_files();
     return kFailed;
   }
@@ -201,8 +187,8 @@ class Watch {
   const RankWitness& witness_;
   double stand_still_s_;
   const LastWords& last_words_;
-  pid_t child_;
-  int handle_, signals_;
+  ChildProcess child_;
+  int signals_;
   pid_t mpirun_;
   long oom_kills_before_;
   bool speaks_ = false;

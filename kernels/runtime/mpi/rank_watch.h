@@ -34,7 +34,7 @@ inline constexpr unsigned kLongestWordsS = 3;
 /// Neither process outlives the other, nor mpirun, but for rank 0's last words, which may take some
 /// seconds. Files in memory that MPI would leave are removed. To be called before MPI_Init and
 /// before threads are started. Throws Error(kIo) when there is no process, or no
-/// descriptor of it.
+/// descriptor for signals.
 std::optional<int> watch_rank(const RankWitness& witness, double stand_still_s,
                               const LastWords& last_words);
 

@@ -3,16 +3,11 @@
 #include <poll.h>
 #include <signal.h>
 #include <sys/signalfd.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cerrno>
-#include <cstring>
-
 #include "kernels/runtime/ranks/core_clock.h"
 #include "kernels/runtime/ranks/process_facts.h"
-#include "sim/base/error.h"
 
 namespace stepcast {
 namespace {
@@ -27,32 +22,21 @@ Supervisor::Supervisor(const Switchboard& board, const ProcessGroupOptions& opti
       heartbeats_(board, options.stand_still_s),
       oom_kills_before_(oom_kills()) {}
 
-Supervisor::~Supervisor() {
-  kill_all();
-  for (const Process& process : processes_)
-    if (process.handle >= 0) ::close(process.handle);
-}
+Supervisor::~Supervisor() { kill_all(); }
 
 void Supervisor::add(pid_t process) {
-  const int handle = static_cast<int>(::syscall(SYS_pidfd_open, process, 0));
-  if (handle < 0) {
-    const int error = errno;
-    ::kill(process, SIGKILL);
-    ::waitpid(process, nullptr, 0);
-    throw Error(ErrorKind::kIo, std::string("pidfd_open: ") + std::strerror(error));
-  }
   outcomes_.push_back({.rank = static_cast<int>(processes_.size()),
                        .process = process,
                        .ending = Ending::kEnded,
                        .status = 0,
                        .why = {},
                        .last_operation = {}});
-  processes_.push_back({.pid = process, .handle = handle});
+  processes_.emplace_back(process);
 }
 
 int Supervisor::running() const {
   int count = 0;
-  for (const Process& process : processes_) count += process.handle >= 0 ? 1 : 0;
+  for (const ChildProcess& process : processes_) count += process.is_reaped() ? 0 : 1;
   return count;
 }
 
@@ -71,11 +55,11 @@ bool Supervisor::watch(int signals) {
 /// Waits for an end or a signal, and takes note of it.
 void Supervisor::poll_once(int signals, int timeout_ms) {
   std::vector<pollfd> polled = {{.fd = signals, .events = POLLIN, .revents = 0}};
-  for (const Process& process : processes_)
-    polled.push_back({.fd = process.handle, .events = POLLIN, .revents = 0});
-  if (::poll(polled.data(), polled.size(), timeout_ms) <= 0) return;
+  for (const ChildProcess& process : processes_)
+    polled.push_back({.fd = process.descriptor(), .events = POLLIN, .revents = 0});
+  ::poll(polled.data(), polled.size(), timeout_ms);
   for (std::size_t rank = 0; rank < processes_.size(); ++rank)
-    if (polled[rank + 1].revents != 0) reap(static_cast<int>(rank));
+    if (processes_[rank].has_ended()) reap(static_cast<int>(rank));
   signalfd_siginfo signal{};
   if (polled[0].revents != 0 && ::read(signals, &signal, sizeof signal) == sizeof signal &&
       trouble_.empty())
@@ -83,13 +67,8 @@ void Supervisor::poll_once(int signals, int timeout_ms) {
 }
 
 void Supervisor::reap(int rank) {
-  Process& process = processes_[static_cast<std::size_t>(rank)];
   RankOutcome& outcome = outcomes_[static_cast<std::size_t>(rank)];
-  int status = 0;
-  while (::waitpid(process.pid, &status, 0) < 0 && errno == EINTR) {
-  }
-  ::close(process.handle);
-  process.handle = -1;
+  const int status = processes_[static_cast<std::size_t>(rank)].reap();
   const RankState& state = board_.state(rank);
   outcome.last_operation = state.last_operation();
   if (outcome.ending == Ending::kStoodStill) return;
@@ -117,7 +96,8 @@ void Supervisor::record_signal(RankOutcome& outcome, int signal) const {
 
 void Supervisor::check_heartbeats() {
   std::vector<pid_t> alive;
-  for (const Process& process : processes_) alive.push_back(process.handle >= 0 ? process.pid : 0);
+  for (const ChildProcess& process : processes_)
+    alive.push_back(process.is_reaped() ? 0 : process.pid());
   const auto verdict = heartbeats_.check(alive, wall_seconds());
   if (!verdict) return;
   if (verdict->rank < 0) {
@@ -141,11 +121,9 @@ void Supervisor::end_all() {
 
 void Supervisor::kill_all() {
   ending_ = true;
-  // Through the handle, which never means another process that got the number since.
-  for (const Process& process : processes_)
-    if (process.handle >= 0) ::syscall(SYS_pidfd_send_signal, process.handle, SIGKILL, nullptr, 0);
+  for (const ChildProcess& process : processes_) process.send(SIGKILL);
   for (std::size_t rank = 0; rank < processes_.size(); ++rank)
-    if (processes_[rank].handle >= 0) reap(static_cast<int>(rank));
+    if (!processes_[rank].is_reaped()) reap(static_cast<int>(rank));
 }
 
 std::string Supervisor::failure() const {

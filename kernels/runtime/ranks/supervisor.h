@@ -3,9 +3,11 @@
 
 #include <sys/types.h>
 
+#include <deque>
 #include <string>
 #include <vector>
 
+#include "kernels/runtime/ranks/child_process.h"
 #include "kernels/runtime/ranks/heartbeat.h"
 #include "kernels/runtime/ranks/process_group.h"
 #include "kernels/runtime/ranks/switchboard.h"
@@ -20,7 +22,7 @@ class Supervisor {
   Supervisor(const Supervisor&) = delete;
   Supervisor& operator=(const Supervisor&) = delete;
 
-  /// `process` is a child of ours that runs the next rank. Throws Error(kIo).
+  /// `process` is a child of ours that runs the next rank.
   void add(pid_t process);
 
   /// Returns when all have ended; ends them when one fails or when `signals`, a signalfd, reports a
@@ -32,10 +34,6 @@ class Supervisor {
   std::string failure() const;
 
  private:
-  struct Process {
-    pid_t pid = 0;
-    int handle = -1;  ///< pidfd; -1 once reaped
-  };
   int running() const;
   void poll_once(int signals, int timeout_ms);
   void reap(int rank);
@@ -46,7 +44,7 @@ class Supervisor {
 
   const Switchboard& board_;
   ProcessGroupOptions options_;
-  std::vector<Process> processes_;
+  std::deque<ChildProcess> processes_;
   std::vector<RankOutcome> outcomes_;
   Heartbeats heartbeats_;
   std::string trouble_;  ///< of the group as a whole: a signal to us, ranks that wait in a circle
