@@ -138,6 +138,20 @@ TEST(Comparison, MostlyDisturbedRunIsNotMeasurable) {
   EXPECT_TRUE(comparison.parts.phases.empty());
 }
 
+// StepRecord::lost is then the time for which the GPU waited for the host.
+TEST(Comparison, OnAGpuNeedsNoReportOfPreemptionsUnlessTheGpuWaited) {
+  MadeUpRun run("live-tiny-1");
+  RankRecords& rank = run.outcome.ranks.front();
+  rank.lost_known = false;
+  EXPECT_NE(compare(run.scenario, run.job, run.outcome).not_measurable, "");
+  rank.on_gpu = true;
+  EXPECT_EQ(compare(run.scenario, run.job, run.outcome).not_measurable, "");
+  for (StepRecord& step : rank.steps) step.lost = step.wall / 2;
+  const LiveComparison host_bound = compare(run.scenario, run.job, run.outcome);
+  EXPECT_NE(host_bound.not_measurable, "");
+  EXPECT_FALSE(host_bound.worth_another_try);
+}
+
 TEST(Comparison, PieceOfOneRoundIsFilledFromTheOthers) {
   MadeUpRun run("live-tiny-1");
   run.outcome.ranks.front().rounds[1][0] = 0;

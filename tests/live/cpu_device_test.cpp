@@ -21,6 +21,7 @@ class WatchedRank final : public RankContext {
     EXPECT_EQ(what, "taking memory");
     ++signs;
   }
+  void set_starting(bool) override {}
   void keep(std::span<const std::byte>) override {}
 
   int signs = 0;

@@ -5,7 +5,9 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cmath>
+#include <thread>
 
 #include "kernels/runtime/compare/comparison.h"
 #include "kernels/runtime/live/program_bench.h"
@@ -123,6 +125,48 @@ TEST(LiveRun, RankThatThrowsIsNamedWithItsLastOp) {
   for (const char* part : {"rank ", "the disk with the text is gone", "step 3"})
     EXPECT_NE(outcome.failure.find(part), std::string::npos) << outcome.failure;
   EXPECT_EQ(outcome.losses(job).size(), 2u);
+}
+
+/// CPU ranks that stand in for GPUs. Creating rank 1's device takes longer than the stall timeout.
+class SlowlyStartingGpus final : public LivePlatform {
+ public:
+  LauncherTable launchers() const override { return kPlainLoops.launchers(); }
+  bool on_cores() const override { return false; }
+  std::unique_ptr<LiveDevice> device(RankContext& context) const override {
+    if (context.rank() == 1) std::this_thread::sleep_for(std::chrono::seconds(3));
+    return kPlainLoops.device(context);
+  }
+};
+
+/// Counts as CountingTask does, but takes longer than the stall timeout for one sequence.
+class SlowSequence final : public BatchSource {
+ public:
+  SlowSequence(std::int64_t sequence, std::chrono::seconds delay)
+      : slow_(sequence), delay_(delay) {}
+  std::int32_t token(std::int64_t sequence, std::int64_t position) const override {
+    if (sequence == slow_ && position == 0) std::this_thread::sleep_for(delay_);
+    return task_.token(sequence, position);
+  }
+
+ private:
+  std::int64_t slow_;
+  std::chrono::seconds delay_;
+  CountingTask task_{20, 7};
+};
+
+TEST(LiveRun, GpuRanksMayStallUntilTheirFirstStepHasEnded) {
+  TinyTraining tiny;
+  tiny.plan.dp = 2;
+  const Job job = lower(tiny.model, tiny.plan, tiny.training, tiny.traits);
+  const SlowlyStartingGpus gpus;
+  const auto train_on = [&](const BatchSource& batches) {
+    return run_live(job, {.platform = &gpus, .batches = &batches, .steps = 2, .stand_still_s = 2});
+  };
+  EXPECT_EQ(train_on(SlowSequence(0, std::chrono::seconds(3))).failure, "");
+  const LiveOutcome stalled =
+      train_on(SlowSequence(tiny.training.global_batch_size, std::chrono::seconds(30)));
+  EXPECT_NE(stalled.failure.find("no heartbeat"), std::string::npos) << stalled.failure;
+  EXPECT_EQ(stalled.losses(job).size(), 1u);
 }
 
 TEST(LiveRun, ProgramsThatCannotRunAreRefusedBeforeARankStarts) {

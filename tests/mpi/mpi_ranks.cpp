@@ -5,6 +5,7 @@
 //     stopped or killed, kills mpirun or the process that looks after it, while the others wait
 //   deaf: rank 1 throws, and rank 0 hears nothing of it
 //   circle: each waits for a message of the next
+//   slow: rank 1 declares that it starts, and is silent for longer than any normal timeout
 //   early: rank 1 is stopped before MPI_Init
 //   version: they train, and the last rank is of another build
 //   between, after: rank 1 throws when it has exchanged once, and the others exchange again, or are
@@ -13,6 +14,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <fstream>
@@ -20,6 +22,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <vector>
 
 #include "kernels/runtime/live/batch_source.h"
@@ -45,6 +48,12 @@ void do_harm(std::string_view fault) {
   if (fault == "kill") ::raise(SIGKILL);
   if (fault == "orphan") ::kill(parent_of(::getppid()), SIGKILL);
   if (fault == "unwatched") ::kill(::getppid(), SIGKILL);
+}
+
+void start_slowly(stepcast::RankContext& context) {
+  context.set_starting(true);
+  std::this_thread::sleep_for(std::chrono::seconds(5));
+  context.set_starting(false);
 }
 
 /// Signals that are handled end a single pause.
@@ -111,7 +120,8 @@ void run(stepcast::MpiGroup& group, const stepcast::RankWitness& witness, std::s
   if (culprit == 0) fault.remove_prefix(kFirst.size());
   group.run([&](stepcast::RankContext& context) {
     context.begin_operation("the beginning");
-    if (fault != "none") keep_before_the_fault(context, witness);
+    if (fault == "slow" && context.rank() == culprit) start_slowly(context);
+    if (fault != "none" && fault != "slow") keep_before_the_fault(context, witness);
     if (fault == "circle") wait_for_the_next(context);
     if (context.rank() == culprit) do_harm(fault);
     // Rank 0 hears nothing of what the others, and mpirun, say. It does in the barrier before, so

@@ -41,6 +41,12 @@ TEST(Mpi, GivesTheSameBitsAsSharedMemory) {
   }
 }
 
+TEST(Mpi, ARankThatStartsSlowlyIsWaitedFor) {
+  const ScratchFolder folder;
+  const ProgramRun ran = run_ranks(2, "slow", folder.root());
+  EXPECT_EQ(ran.exit_code, 0) << ran.err;
+}
+
 TEST(Mpi, AFailingRankEndsAllAndIsNamed) {
   const ScratchFolder folder;
   const ProgramRun ran = run_ranks(3, "throw", folder.root());

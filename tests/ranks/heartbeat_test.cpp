@@ -26,6 +26,19 @@ TEST_F(StalledRank, IsNoticedAfterTheLimit) {
   EXPECT_EQ(seconds_until_verdict(100, 0.25), kStallLimit);
 }
 
+TEST_F(StalledRank, HasThirtyTimesAsLongWhileItStarts) {
+  board_.state(0).set_starting(true);
+  EXPECT_EQ(seconds_until_verdict(100, 0.25), 30 * kStallLimit);
+}
+
+TEST_F(StalledRank, HasTheNormalLimitFromTheEndOfItsStart) {
+  board_.state(0).set_starting(true);
+  for (int check = 0; check < 40; ++check)
+    EXPECT_FALSE(heartbeats_.check({::getpid()}, 100 + 0.25 * check));
+  board_.state(0).set_starting(false);
+  EXPECT_EQ(seconds_until_verdict(110, 0.25), kStallLimit);
+}
+
 TEST_F(StalledRank, IsNoticedAsSoonAfterTheRunWasSuspendedForAnHour) {
   EXPECT_FALSE(heartbeats_.check({::getpid()}, 100));
   board_.state(0).beat();

@@ -59,13 +59,16 @@ class RoundsOfRun {
   void compare(LiveComparison& comparison) {
     // A job that cannot be simulated is rejected however busy the machine was.
     simulate(placeholder_profile(job_), false);
-    if (!std::ranges::all_of(ranks_, &RankRecords::lost_known)) {
+    const bool lost_known = std::ranges::all_of(ranks_, &RankRecords::lost_known);
+    if (lost_known || ranks_.front().on_gpu) find_clean_steps(comparison);
+    const bool has_too_few =
+        static_cast<double>(clean_.size()) < kLeastClean * static_cast<double>(comparison.steps);
+    if (!lost_known && (has_too_few || clean_.empty())) {
       comparison.not_measurable =
           "this system does not report when a rank is preempted (/proc/thread-self/schedstat)";
       return;
     }
-    find_clean_steps(comparison);
-    if (static_cast<double>(clean_.size()) < kLeastClean * static_cast<double>(comparison.steps)) {
+    if (has_too_few) {
       comparison.worth_another_try = true;
       comparison.not_measurable = printed(
           "other programs used the CPU cores in %zu of %zu steps; try again when they are done",

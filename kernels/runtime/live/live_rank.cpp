@@ -36,6 +36,7 @@ LiveRank connect(const Job& job, RankContext& context, const LivePlatform& platf
     rank.groups[c] =
         context.communicator(std::vector<int>(members.begin(), members.end()), group + 1);
   }
+  if (!platform.on_cores()) context.begin_operation("creating the CUDA context and communicators");
   rank.device = platform.device(context);
   rank.exchange = platform.exchange(job, context, rank);
   return rank;

@@ -35,6 +35,7 @@ void add(RankRecords& records, RecordKind kind, std::span<const std::byte> bytes
       records.sharing = begin.sharing;
       records.processor = begin.processor;
       records.lost_known = begin.lost_known;
+      records.on_gpu = begin.on_gpu;
       return;
     }
     case RecordKind::kStep:

@@ -51,6 +51,9 @@ struct RankRecords {
   std::int32_t sharing = 1;    ///< ranks on its core
   std::int32_t processor = 0;  ///< the lowest of them
   bool lost_known = true;      ///< whether StepRecord::lost says anything
+  /// In the rounds of a comparison, StepRecord::lost is then at most the time for which the GPU
+  /// waited for the host, and equals that time unless `lost_known`.
+  bool on_gpu = false;
   std::vector<StepRecord> steps;
   std::vector<std::vector<ChannelUse>> channels;  ///< by step, by Channel; where they are kept
   std::vector<EvaluationRecord> evaluations;
@@ -82,6 +85,7 @@ inline constexpr std::size_t kMostWords = 512;
 struct BeginRecord {
   std::int32_t sharing = 1, processor = 0;
   bool lost_known = true;
+  bool on_gpu = false;
 };
 struct EndRecord {
   std::int64_t peak_memory_bytes = 0;

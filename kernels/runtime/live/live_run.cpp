@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <set>
 
 #include "kernels/runtime/live/kept_state.h"
 #include "kernels/runtime/live/program_bench.h"
@@ -15,6 +16,14 @@
 
 namespace stepcast {
 namespace {
+
+/// Returns, for all blocks of all programs, whether they run in a step.
+std::vector<bool> blocks_of_step(const Job& job, std::int64_t step) {
+  std::vector<bool> runs;
+  for (const Program& program : job.programs)
+    for (const Block& block : program.blocks) runs.push_back(runs_in(block, step));
+  return runs;
+}
 
 /// The life of one rank.
 class RankRun {
@@ -31,8 +40,10 @@ class RankRun {
                   {.adam = options.adam, .seed = options.seed, .observer = &recorder_}) {}
 
   void run() {
-    const BeginRecord start{
-        .sharing = share_.ranks, .processor = share_.first, .lost_known = lost_.known()};
+    const BeginRecord start{.sharing = share_.ranks,
+                            .processor = share_.first,
+                            .lost_known = lost_.known(),
+                            .on_gpu = on_gpu()};
     keep_record(context_, RecordKind::kBegin, std::as_bytes(std::span(&start, 1)));
     try {
       if (options_.companion) companion_ = options_.companion({job_, context_, rank_, executor_});
@@ -59,7 +70,14 @@ class RankRun {
   }
 
  private:
+  bool on_gpu() const { return !options_.platform->on_cores(); }
+
   void step(std::int64_t round, bool timed) {
+    // In the first step of each kind, CUDA loads kernels, cuDNN plans and NCCL connects ranks. The
+    // other ranks wait for that inside CUDA, where they have no heartbeat either.
+    const bool is_starting =
+        on_gpu() && kinds_of_steps_.insert(blocks_of_step(job_, executor_.steps() + 1)).second;
+    if (is_starting) context_.set_starting(true);
     barrier(*rank_.world);
     const double waited = waited_seconds();
     const CoreTimes before = lost_.times();
@@ -69,13 +87,20 @@ class RankRun {
     executor_.run_step(*options_.batches);
     const double wall = wall_seconds() - begin;
     const CoreTimes now = lost_.times();
+    if (is_starting) context_.set_starting(false);
+    double lost = now.lost - before.lost;
+    if (on_gpu() && round >= 0) {
+      // A preempted host delays the step only while the GPU waits for it.
+      const double most = seconds_waiting_for_host(recorder_.compute_ops(), begin, begin + wall);
+      lost = lost_.known() ? std::min(lost, most) : most;
+    }
     const StepRecord record{.step = executor_.steps(),
                             .round = round,
                             .timed = timed,
                             .loss = executor_.loss(),
                             .begin = begin,
                             .wall = wall,
-                            .lost = now.lost - before.lost,
+                            .lost = lost,
                             .waited = waited_seconds() - waited,
                             .on_core = now.on_core - before.on_core,
                             .outside = std::max(0.0, wall - seconds_in_ops()),
@@ -165,6 +190,7 @@ class RankRun {
   Executor executor_;
   LostTime lost_;
   std::array<double, kMaxChannels> waited_before_{};  ///< by Channel, before the step
+  std::set<std::vector<bool>> kinds_of_steps_;        ///< that have run, as blocks_of_step()
   std::unique_ptr<StepHook> companion_;
 };
 
@@ -298,7 +324,14 @@ void check_live(const Job& job, const LiveOptions& options) {
 }
 
 void run_live_rank(RankContext& context, const Job& job, const LiveOptions& options) {
-  RankRun(context, job, options).run();
+  const bool on_gpu = !options.platform->on_cores();
+  context.set_starting(on_gpu);
+  {
+    RankRun rank(context, job, options);
+    rank.run();
+    context.set_starting(on_gpu);  // Destroying communicators takes as long as creating them.
+  }
+  context.set_starting(false);
 }
 
 std::vector<double> LiveOutcome::losses(const Job& job) const {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "kernels/runtime/ranks/core_clock.h"
 #include "sim/program/channels.h"
 #include "sim/program/traffic.h"
 
@@ -39,6 +40,15 @@ std::vector<std::string> names_of(const Block& block) {
 }
 
 }  // namespace
+
+double seconds_waiting_for_host(std::span<const IssuedOp> ops, double begin, double end) {
+  double waited = 0, idle_since = begin;
+  for (const IssuedOp& op : ops) {
+    waited += std::max(0.0, op.issued - idle_since);
+    idle_since = std::max(op.issued, op.end);
+  }
+  return waited + std::max(0.0, end - idle_since);
+}
 
 StepRecorder::StepRecorder(const Job& job, RankContext& context, LiveDevice& device)
     : program_(job.programs[job.ranks[static_cast<std::size_t>(context.rank())].program]),
@@ -82,8 +92,9 @@ void StepRecorder::begins(std::uint32_t call, std::uint32_t op) {
 }
 
 void StepRecorder::ended(std::uint32_t call, std::uint32_t op) {
-  if (record_times_ && !names_[program_.calls[call].block][op].empty())
-    ops_.back().end = device_.stamp(stream_of(call, op));
+  if (!record_times_ || names_[program_.calls[call].block][op].empty()) return;
+  ops_.back().end = device_.stamp(stream_of(call, op));
+  if (device_.asynchronous()) ops_.back().issued = wall_seconds();
 }
 
 Stream StepRecorder::stream_of(std::uint32_t call, std::uint32_t op) const {
@@ -97,6 +108,14 @@ std::vector<TimedOp> StepRecorder::ops() const {
                    .op = op.op,
                    .begin = device_.seconds(op.begin),
                    .end = op.end ? device_.seconds(*op.end) : 0});
+  return ops;
+}
+
+std::vector<IssuedOp> StepRecorder::compute_ops() const {
+  std::vector<IssuedOp> ops;
+  for (const Stamped& op : ops_)
+    if (op.end && stream_of(op.call, op.op) == Stream::kCompute)
+      ops.push_back({.issued = op.issued, .end = device_.seconds(*op.end)});
   return ops;
 }
 

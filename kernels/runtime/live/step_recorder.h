@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,16 @@ struct TimedOp {
   std::uint32_t call = 0, op = 0;
   double begin = 0, end = 0;  ///< wall_seconds() of its stream
 };
+
+/// An op of the compute stream of an asynchronous device, on the clock of wall_seconds().
+struct IssuedOp {
+  double issued = 0;  ///< when the host had issued it
+  double end = 0;     ///< when the device had finished it
+};
+
+/// Returns an upper bound of the time for which a device waited for its host in a step from `begin`
+/// to `end`: the time in which its compute stream had finished all issued `ops`.
+double seconds_waiting_for_host(std::span<const IssuedOp> ops, double begin, double end);
 
 /// A kernel of the last recorded step. Refers to the program. Operands that hold indices are
 /// copies, since the step reuses their memory and the kernel would address whatever lies there
@@ -52,6 +63,8 @@ class StepRecorder final : public OpObserver {
 
   /// When the step, or its issue, has ended: one that has not begun or ended has a time of 0.
   std::vector<TimedOp> ops() const;
+  /// Returns the ops of the compute stream, when the step has ended.
+  std::vector<IssuedOp> compute_ops() const;
   /// Bytes that the rank sent in the step, by Channel.
   const std::vector<double>& sent() const { return sent_; }
   const std::vector<RecordedLaunch>& launches() const { return launches_; }
@@ -71,6 +84,7 @@ class StepRecorder final : public OpObserver {
     std::uint32_t call = 0, op = 0;
     Stamp begin = 0;
     std::optional<Stamp> end = {};
+    double issued = 0;  ///< wall_seconds(), on an asynchronous device
   };
   Stream stream_of(std::uint32_t call, std::uint32_t op) const;
   /// Points the operand at a copy of its present contents.

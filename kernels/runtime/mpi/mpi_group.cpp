@@ -34,6 +34,7 @@ class MpiRankContext final : public RankContext {
     return std::make_unique<MpiCommunicator>(std::move(members), group, pulse_);
   }
   void begin_operation(std::string_view what) override { pulse_.begin_operation(what); }
+  void set_starting(bool is_starting) override { pulse_.set_starting(is_starting); }
   void keep(std::span<const std::byte> bytes) override { kept_.keep(bytes); }
 
  private:

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "kernels/runtime/ranks/watch_clock.h"
 #include "sim/base/error.h"
 
 namespace stepcast {
@@ -106,6 +107,16 @@ void MpiPulse::begin_operation(std::string_view what) {
   send_beats(now);
 }
 
+void MpiPulse::set_starting(bool is_starting) {
+  state_.set_starting(is_starting);
+  ++mine_.operations;
+  mine_.is_starting = is_starting;
+  const double now = MPI_Wtime();
+  forgive_absence(now);
+  next_beat_ = 0;
+  send_beats(now);
+}
+
 void MpiPulse::end() {
   mine_.waits_for = kDone;
   next_beat_ = 0;
@@ -159,13 +170,14 @@ void MpiPulse::find_standing(double now) const {
   for (int rank = 0; rank < ranks_; ++rank) {
     const Seen& seen = seen_[static_cast<std::size_t>(rank)];
     if (seen.beat.waits_for == kDone) continue;
+    const double limit = stall_limit(stand_still_s_, seen.beat.is_starting);
     // Keepers (rank_watch.h) see a stopped rank themselves, and sooner: they say more of it.
-    if (now - seen.alive_at > stand_still_s_ * 1.5)
+    if (now - seen.alive_at > limit * 1.5)
       throw Error(ErrorKind::kLiveRank,
                   described(rank) + " was stopped or is in an endless loop: no heartbeat for " +
                       std::to_string(static_cast<int>(now - seen.alive_at)) + " s, in \"" +
                       seen.beat.operation.data() + '"');
-    all_wait = all_wait && seen.beat.waits_for >= 0 && now - seen.moved_at > stand_still_s_;
+    all_wait = all_wait && seen.beat.waits_for >= 0 && now - seen.moved_at > limit;
     if (seen.beat.waits_for >= 0)
       circle += (circle.empty() ? "" : ", ") + described(rank) + " for rank " +
                 std::to_string(seen.beat.waits_for) + " in \"" + seen.beat.operation.data() + '"';

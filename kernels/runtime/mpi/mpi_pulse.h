@@ -40,6 +40,8 @@ class MpiPulse {
   /// A run begins, in which all ranks are alive and have done nothing yet.
   void begin();
   void begin_operation(std::string_view what);
+  /// Tells all ranks at once; see RankContext::set_starting().
+  void set_starting(bool is_starting);
   /// Nobody waits for a sign of life of this rank any more.
   void end();
 
@@ -61,7 +63,8 @@ class MpiPulse {
   struct Beat {
     std::int64_t operations = 0;
     std::int32_t waits_for = kWorks;  ///< a rank
-    std::array<char, 116> operation{};
+    bool is_starting = false;
+    std::array<char, 115> operation{};
   };
   struct Seen {
     Beat beat;

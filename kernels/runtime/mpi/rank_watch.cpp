@@ -140,13 +140,14 @@ class Watch {
 
   std::string why_it_stands_still() {
     const double now = clock_.advance(wall_seconds());
+    const double limit = stall_limit(stand_still_s_, witness_.state().starting);
     const std::uint64_t beats = witness_.state().heartbeat;
     if (beats != beats_ || !witness_.running()) beat_at_ = now;
-    if (!is_stopped(child_)) went_at_ = now;
+    if (!is_stopped(child_.pid())) went_at_ = now;
     beats_ = beats;
     if (const double stopped = now - went_at_; stopped >= stand_still_s_)
       return stopped_for(stopped);
-    if (const double still = now - beat_at_; still >= 2 * stand_still_s_) return silent_for(still);
+    if (const double still = now - beat_at_; still >= 2 * limit) return silent_for(still);
     return "";
   }
 

@@ -11,10 +11,12 @@ Heartbeats::Heartbeats(const Switchboard& board, double limit_s)
 void Heartbeats::take_note(const std::vector<pid_t>& processes, double now_s) {
   for (int rank = 0; rank < board_.ranks(); ++rank) {
     Beat& beat = beats_[static_cast<std::size_t>(rank)];
+    const double limit_s = stall_limit(limit_s_, board_.state(rank).starting);
     const std::uint64_t count = board_.state(rank).heartbeat.load(std::memory_order_relaxed);
     if (count != beat.count) beat = {.count = count, .since_s = now_s};
     const bool runs = processes[static_cast<std::size_t>(rank)] != 0;
     beat.still_s = runs ? now_s - beat.since_s : 0;
+    beat.limit_s = limit_s;
   }
 }
 
@@ -28,7 +30,7 @@ int Heartbeats::culprit(const std::vector<pid_t>& processes) const {
     const bool stopped = is_stopped(processes[static_cast<std::size_t>(rank)]);
     const bool waits = board_.state(rank).doorbell.waits_for.load(std::memory_order_relaxed) != 0;
     const std::tuple key{!stopped, beat.count};
-    if ((waits && !stopped) || key >= least) continue;
+    if ((!stopped && (waits || beat.still_s < beat.limit_s)) || key >= least) continue;
     least = key;
     found = rank;
   }
@@ -40,7 +42,7 @@ std::optional<Heartbeats::Verdict> Heartbeats::check(const std::vector<pid_t>& p
   take_note(processes, clock_.advance(now_s));
   bool all_still = true;
   for (std::size_t rank = 0; rank < beats_.size(); ++rank)
-    if (processes[rank] != 0 && beats_[rank].still_s < limit_s_) all_still = false;
+    if (processes[rank] != 0 && beats_[rank].still_s < beats_[rank].limit_s) all_still = false;
   const int rank = culprit(processes);
   if (rank >= 0) {
     const auto index = static_cast<std::size_t>(rank);

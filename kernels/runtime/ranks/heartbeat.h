@@ -32,6 +32,7 @@ class Heartbeats {
     std::uint64_t count = 0;
     double since_s = 0;  ///< when it was first seen, by `clock_`
     double still_s = 0;  ///< of a running rank, at the last check
+    double limit_s = 0;  ///< the rank's stall limit at that check
   };
   void take_note(const std::vector<pid_t>& processes, double now_s);
   int culprit(const std::vector<pid_t>& processes) const;

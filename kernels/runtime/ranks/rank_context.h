@@ -40,6 +40,11 @@ class RankContext {
   /// A sign of life, and what is shown should this rank fail in it. Costs some ten nanoseconds.
   virtual void begin_operation(std::string_view what) = 0;
 
+  /// Declares whether the rank is in calls that can take long without a sign of life, because GPU
+  /// libraries set themselves up or shut down. Its stall timeout is longer meanwhile
+  /// (stall_limit()). A stopped or dead rank is noticed as soon as ever.
+  virtual void set_starting(bool is_starting) = 0;
+
   /// Hands bytes to whoever started the ranks: they are appended to what this rank kept before.
   /// Throws Error(kLiveRank) when there is no more room.
   virtual void keep(std::span<const std::byte> bytes) = 0;

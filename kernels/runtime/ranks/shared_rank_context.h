@@ -16,6 +16,7 @@ class SharedRankContext final : public RankContext {
   std::unique_ptr<Communicator> communicator(std::vector<int> members,
                                              std::uint32_t group) override;
   void begin_operation(std::string_view what) override { board_.state(rank_).begin(what); }
+  void set_starting(bool is_starting) override { board_.state(rank_).set_starting(is_starting); }
   void keep(std::span<const std::byte> bytes) override;
 
   // For communicators.

@@ -53,6 +53,11 @@ void RankState::beat() {
   heartbeat.store(heartbeat.load(std::memory_order_relaxed) + 1, std::memory_order_relaxed);
 }
 
+void RankState::set_starting(bool is_starting) {
+  beat();
+  starting = is_starting;
+}
+
 void RankState::begin(std::string_view operation) {
   const std::uint64_t next = begun.load(std::memory_order_relaxed) + 1;
   copy_text(operations[next % 2], kTextBytes, operation);

@@ -25,6 +25,9 @@ struct RankState {
   Doorbell doorbell;
   /// Counts signs of life: operations and collectives that were begun, messages received.
   alignas(64) std::atomic<std::uint64_t> heartbeat;
+  /// See RankContext::set_starting(). A monitor reads it before `heartbeat`, so that it never holds
+  /// the silence of the start against the normal limit.
+  std::atomic<bool> starting;
   /// Operations that were begun. Its parity says which of the two texts names the last one, so a
   /// rank that stands still is read without tearing.
   std::atomic<std::uint64_t> begun;
@@ -41,6 +44,7 @@ struct RankState {
   std::atomic<std::uint64_t> kept_bytes;
 
   void beat();
+  void set_starting(bool is_starting);
   void begin(std::string_view operation);
   std::string last_operation() const;
   void end(Farewell how, std::string_view why = {});

@@ -10,6 +10,14 @@ namespace stepcast {
 /// (Ctrl-Z, a paused virtual machine).
 inline constexpr double kLongestAbsenceS = 0.5;
 
+/// Returns the seconds without a heartbeat after which a rank counts as stalled. A rank that starts
+/// its GPU libraries (RankContext::set_starting) gets 300 s by default, instead of 10 s:
+/// ncclCommInitRank alone has taken 55 s [github.com/NVIDIA/nccl/issues/1646].
+inline double stall_limit(double stand_still_s, bool is_starting) {
+  constexpr double kStartUpFactor = 30;
+  return is_starting ? kStartUpFactor * stand_still_s : stand_still_s;
+}
+
 /// Counts the seconds in which the monitor was running. Of a longer absence it counts only the
 /// beginning: a suspension then neither looks like a stall nor delays the detection of one, and the
 /// clock still advances on a machine so busy that every check is late.
