@@ -304,22 +304,32 @@ static bool keeps_half_state(const Program& program, const Compute& compute) {
   return false;
 }
 
-static void check_gpu_dtypes(const Program& program) {
+/// Rejects what only the CPU kernels have, before any rank starts.
+static void check_gpu_kernel(const Program& program, const Compute& compute) {
+  if (keeps_half_state(program, compute))
+    throw Error(
+        ErrorKind::kUnsupported,
+        "live training with 16-bit moments or probabilities, or without master weights, "
+        "is supported only on CPU ranks; remove training.master_weights and "
+        "moment_dtype and set fp32_probabilities of the stack's traits, or use --device cpu");
+  using Function = KernelArguments::Function;
+  const Function function = compute.arguments.function;
+  if (function == Function::kSquaredRelu || function == Function::kSigmoid)
+    throw Error(ErrorKind::kUnsupported,
+                "live training with the squared ReLU or a sigmoid gate is supported only on CPU "
+                "ranks; change model.activation or attention_output_gate, or use --device cpu");
+}
+
+static void check_gpu_kernels(const Program& program) {
   for (const Block& block : program.blocks)
     for (const Op& op : block.ops)
-      if (const auto* compute = std::get_if<Compute>(&op.what);
-          compute && keeps_half_state(program, *compute))
-        throw Error(
-            ErrorKind::kUnsupported,
-            "live training with 16-bit moments or probabilities, or without master weights, "
-            "is supported only on CPU ranks; remove training.master_weights and "
-            "moment_dtype and set fp32_probabilities of the stack's traits, or use --device cpu");
+      if (const auto* compute = std::get_if<Compute>(&op.what)) check_gpu_kernel(program, *compute);
 }
 
 void check_live(const Job& job, const LiveOptions& options) {
   for (const Program& program : job.programs) {
     check_runnable(program, options.platform->launchers());
-    if (!options.platform->on_cores()) check_gpu_dtypes(program);
+    if (!options.platform->on_cores()) check_gpu_kernels(program);
   }
 }
 
