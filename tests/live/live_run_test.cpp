@@ -80,6 +80,23 @@ TEST(LiveRun, EveryPieceIsTimedWhereItRuns) {
   }
 }
 
+TEST(LiveRun, GossipMessagesAreTimedWithoutAPipeline) {
+  TinyTraining tiny;
+  tiny.plan.dp = tiny.plan.sites = 4;
+  tiny.plan.between_sites.pattern = BetweenSites::Pattern::kGossip;
+  const JobPieces pieces = pieces_of(lower(tiny.model, tiny.plan, tiny.training, tiny.traits));
+  ASSERT_EQ(pieces.messages.size(), 1u);
+  const LiveOutcome outcome =
+      run(tiny, {.steps = 1, .rounds = 3, .steps_per_round = 2, .repeated_step = 1});
+  ASSERT_EQ(outcome.failure, "");
+  // A sample is discarded if its rank was preempted, so any one will do.
+  double longest = 0;
+  for (const RankRecords& rank : outcome.ranks)
+    for (const std::vector<double>& round : rank.rounds)
+      longest = std::max(longest, round[pieces.message_at(0)]);
+  EXPECT_GT(longest, 0);
+}
+
 TEST(LiveRun, LossThatIsNoNumberEndsTheRunAndKeepsItsSteps) {
   TinyTraining tiny;
   tiny.plan.dp = 2;

@@ -3,8 +3,11 @@
 #include <algorithm>
 #include <chrono>
 #include <thread>
+#include <tuple>
+#include <utility>
 
 #include "sim/base/numerics/statistics.h"
+#include "sim/program/channels.h"
 
 namespace stepcast {
 namespace {
@@ -23,14 +26,27 @@ JobPieces::Exchange exchange_of(const Collective& op) {
   return {.kind = op.kind, .channel = op.channel, .size = op.size};
 }
 
-/// Every rank with the next one of its pipeline, as far as both are free.
-Rank partner_of(const Job& job, Rank rank) {
-  std::vector<Rank> partners(job.ranks.size(), kNone);
+/// Returns the first channel on which rank 0 can send: to the next stage or, without a pipeline, to
+/// a gossip peer.
+Channel first_send_channel(const Job& job) {
+  const RankPlace& place = job.ranks.front();
+  const std::vector<ChannelRow>& rows = job.programs[place.program].channels;
+  for (std::size_t c = 0; c < rows.size(); ++c)
+    if (rows[c].kind == ChannelKind::kSend && place.channels[c] != kNone)
+      return static_cast<Channel>(c);
+  return Channel::kSendNext;
+}
+
+/// Pairs every rank with its receiver on `channel`, as far as both are free. Returns the partner of
+/// `rank`, and whether `rank` is the sender.
+std::pair<Rank, bool> partner_of(const Job& job, Channel channel, Rank rank) {
+  std::vector<std::pair<Rank, bool>> partners(job.ranks.size(), {kNone, false});
+  const auto is_free = [&](Rank r) { return partners[r].first == kNone; };
   for (Rank r = 0; r < job.ranks.size(); ++r) {
-    const Rank next = job.ranks[r].at(Channel::kSendNext);
-    if (next == kNone || next == r || partners[r] != kNone || partners[next] != kNone) continue;
-    partners[r] = next;
-    partners[next] = r;
+    const Rank next = job.ranks[r].at(channel);
+    if (next == kNone || next == r || !is_free(r) || !is_free(next)) continue;
+    partners[r] = {next, true};
+    partners[next] = {r, false};
   }
   return partners[rank];
 }
@@ -54,13 +70,14 @@ JobPieces pieces_of(const Job& job) {
 ProgramBench::ProgramBench(const Job& job, int rank, const LiveRank& live, const CoreShare& share,
                            const StepRecorder& recorder, const AdamSettings& adam)
     : pieces_(pieces_of(job)),
-      rank_(rank),
       share_(share),
-      partner_(partner_of(job, static_cast<Rank>(rank))),
+      send_channel_(first_send_channel(job)),
+      receive_channel_(row_of(job.programs[live.place.program], send_channel_).meets),
       live_(live),
       recorder_(recorder),
       kernels_(pieces_.kernels, recorder, *live.device, adam, share),
       parts_(pieces_.collectives.size()) {
+  std::tie(partner_, is_sender_) = partner_of(job, send_channel_, static_cast<Rank>(rank));
   const std::vector<RecordedCollective>& collectives = recorder.collectives();
   for (std::size_t i = 0; i < collectives.size(); i += collectives[i].op->parts.size()) {
     std::vector<std::size_t> parts(collectives[i].op->parts.size());
@@ -120,7 +137,7 @@ double ProgramBench::collective(const JobPieces::Exchange& exchange,
   return good.empty() ? 0 : median(good);
 }
 
-// The lower rank of two partners is the earlier stage: forward is from it to the other.
+// Forward is from the earlier stage of two partners to the later one.
 void ProgramBench::send_and_wait(bool forward, std::span<const std::byte> bytes) const {
   const Stream stream = forward ? Stream::kSendNext : Stream::kSendPrevious;
   live_.exchange->send(stream, forward ? Channel::kSendNext : Channel::kSendPrevious, bytes);
@@ -133,7 +150,32 @@ void ProgramBench::receive_and_wait(bool forward, std::span<std::byte> bytes) co
   live_.device->wait(stream);
 }
 
-/// There and back, halved.
+/// Returns half the time there and back on the earlier stage, and 0 on the later one, which is done
+/// as soon as its answer is on the way.
+double ProgramBench::round_trip(std::span<std::byte> bytes) const {
+  const double begin = wall_seconds();
+  if (!is_sender_) {
+    receive_and_wait(true, bytes);
+    send_and_wait(false, bytes);
+    return 0;
+  }
+  send_and_wait(true, bytes);
+  receive_and_wait(false, bytes);
+  return (wall_seconds() - begin) / 2;
+}
+
+/// A gossip peer may have no channel back. Returns the time since the barrier on the receiver, and
+/// 0 on the sender.
+double ProgramBench::one_way(std::span<std::byte> bytes) const {
+  const double begin = wall_seconds();
+  if (is_sender_)
+    live_.exchange->send(Stream::kSendNext, send_channel_, bytes);
+  else
+    live_.exchange->receive(Stream::kRecvPrevious, receive_channel_, bytes);
+  live_.device->wait_for_all();
+  return is_sender_ ? 0 : wall_seconds() - begin;
+}
+
 double ProgramBench::message(Bytes size) const {
   const DeviceBlock memory = live_.device->allocate(size);
   const std::span<std::byte> bytes(memory.get(), static_cast<std::size_t>(size.value()));
@@ -141,20 +183,11 @@ double ProgramBench::message(Bytes size) const {
   for (int i = 0; i <= kSamples; ++i) {
     barrier(*live_.world);
     if (partner_ == kNone) continue;
-    const auto other = static_cast<int>(partner_);
-    const double lost = lost_.seconds(), begin = wall_seconds();
-    if (rank_ < other) {
-      send_and_wait(true, bytes);
-      receive_and_wait(false, bytes);
-    } else {
-      receive_and_wait(true, bytes);
-      send_and_wait(false, bytes);
-    }
-    const double time = (wall_seconds() - begin) / 2;
-    if (i > 0 && had_core(lost, time)) good.push_back(time);
+    const double lost = lost_.seconds();
+    const double time = send_channel_ == Channel::kSendNext ? round_trip(bytes) : one_way(bytes);
+    if (i > 0 && time > 0 && had_core(lost, time)) good.push_back(time);
   }
-  // Who answers is done as soon as its message is on the way.
-  return good.empty() || rank_ > static_cast<int>(partner_) ? 0 : median(good);
+  return good.empty() ? 0 : median(good);
 }
 
 }  // namespace stepcast

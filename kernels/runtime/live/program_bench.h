@@ -1,5 +1,5 @@
 // Times what a rank's program does, piece by piece: every kernel (step_kernel_bench.h), every
-// collective between its members, every message between two stages.
+// collective between its members, every message between two stages or sites.
 //
 // All ranks do so at the same time, as they do in a step. Ranks that share a core time kernels in
 // turn: at the same time the median would see the moments alone.
@@ -62,15 +62,19 @@ class ProgramBench {
   double collective(const JobPieces::Exchange& exchange,
                     std::span<const std::vector<std::size_t>> places) const;
   double message(Bytes size) const;
+  double round_trip(std::span<std::byte> bytes) const;
+  double one_way(std::span<std::byte> bytes) const;
   void send_and_wait(bool forward, std::span<const std::byte> bytes) const;
   void receive_and_wait(bool forward, std::span<std::byte> bytes) const;
   /// Ranks that share a core take it from each other, so nothing can be said there.
   bool had_core(double lost_before, double time) const;
 
   JobPieces pieces_;
-  int rank_ = 0;
   CoreShare share_;
-  Rank partner_ = kNone;  ///< with whom this rank exchanges messages
+  Channel send_channel_;  ///< on which messages are timed
+  Channel receive_channel_;
+  Rank partner_ = kNone;    ///< with whom this rank exchanges messages
+  bool is_sender_ = false;  ///< on `send_channel_`
   const LiveRank& live_;
   const StepRecorder& recorder_;
   StepKernelBench kernels_;
