@@ -130,14 +130,13 @@ TEST_F(OwnGpus, PlansTrainAsOneRankDoes) {
   }
 }
 
-// Neighboring stages both send and then receive. If a send returns only when it has been received,
+// Neighboring stages both send and then receive. Since a send blocks until it has been received,
 // that deadlocks unless one of them postpones its send.
 TEST_F(OwnGpus, PipelinesRunWhenSendsWaitForTheirReceives) {
   TinyTraining base;
   base.training.global_batch_size = 8;
   base.steps = 2;
   const Outcome one = train(base);
-  ::setenv("STEPCAST_EMULATED_SENDS_WAIT", "1", 1);
   for (const Case& c :
        {plan("pp 2", 1, 1, 2), plan("pp 4", 1, 1, 4), plan("pp 4, gpipe", 1, 1, 4, gpipe),
         plan("pp 2, interleaved", 1, 1, 2, interleaved)}) {
@@ -146,7 +145,6 @@ TEST_F(OwnGpus, PipelinesRunWhenSendsWaitForTheirReceives) {
     const Distance d = distance(one, train_on_own(changed));
     EXPECT_TRUE(d.small()) << c.name << ": " << d;
   }
-  ::unsetenv("STEPCAST_EMULATED_SENDS_WAIT");
 }
 
 // Live runs on GPUs refuse a program with one that is not (check_runnable).
