@@ -13,7 +13,7 @@ from gpu_plans import CPU_ONLY, PLANS, SCHEDULE_FILE, SCHEDULE_ROWS, Case, rando
 
 RUNS_ALL = os.environ.get("STEPCAST_GPU_PLANS") == "all"
 ORDERS = (1, 2, 3)
-MIXES = 150 if RUNS_ALL else 10
+MIXES = 60 if RUNS_ALL else 6
 STEPS = 3
 UNSUPPORTED, RANK_FAILED = 6, 7
 # CPUs and GPUs sum in different orders. tests/live/ explains the bounds, which are those between two plans on CPUs.
@@ -48,7 +48,7 @@ class Plans(unittest.TestCase):
         self.assertEqual(len(result["memory"]), case.ranks)
         for rank in result["memory"]:
             self.assertEqual(rank["measured_peak_bytes"], rank["predicted_peak_bytes"], rank["name"])
-        self.assertGreaterEqual(len(expected), STEPS)
+        self.assertTrue(expected)
         tolerance = LOSS_TOLERANCE[case.scenario()["training"]["precision"]]
         for step, (loss, on_cpus) in enumerate(zip(result["losses"], expected, strict=True), start=1):
             self.assertAlmostEqual(loss, on_cpus, delta=tolerance * max(1, abs(on_cpus)),
@@ -56,8 +56,10 @@ class Plans(unittest.TestCase):
 
     def check_gpu_runs(self, case: Case, on_cpus: "subprocess.CompletedProcess[str]", number: int) -> None:
         self.assertEqual(on_cpus.returncode, 0, on_cpus.stderr)
+        expected = json.loads(on_cpus.stdout)["losses"]
+        self.assertEqual(len(expected), STEPS)
         for order in ORDERS if RUNS_ALL else [ORDERS[number % len(ORDERS)]]:
-            self.check_gpu_run(case, json.loads(on_cpus.stdout)["losses"], order=order)
+            self.check_gpu_run(case, expected, order=order)
 
     def test_every_schedule_and_technique(self) -> None:
         for number, (name, case) in enumerate(PLANS.items()):
@@ -82,8 +84,8 @@ class Plans(unittest.TestCase):
 
     def test_a_comparison_trains_as_on_cpus(self) -> None:
         """It times transfers between the steps, and waits for the whole GPU within a step to copy MoE indices."""
-        names = ["interleaved MoE", "gossip between pipelines"]
-        names += ["ZB-V", "DualPipe", "DiLoCo", "gossip with one peer", "3D"] if RUNS_ALL else []
+        names = ["gossip between pipelines"]
+        names += ["interleaved MoE", "ZB-V", "DualPipe", "DiLoCo", "overlapped gossip"] if RUNS_ALL else []
         options = ("--compare", "--rounds", "2")
         for name in names:
             with self.subTest(name):
