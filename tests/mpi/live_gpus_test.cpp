@@ -81,6 +81,17 @@ TEST_F(LiveGpusUnderMpi, RanksWithGpusOfTheirOwnTrainAsProcessesOfOneMachineDo) 
   EXPECT_EQ(device_of(run), std::string("2 x ") + kH100);
 }
 
+/// Each rank works out the order of all transfers by itself.
+TEST_F(LiveGpusUnderMpi, MessagesInBothDirectionsAndToGossipPeersTrainAsOnOneMachine) {
+  for (const char* plan : {R"("pp": 2, "schedule": "dualpipe")",
+                           R"("dp": 2, "sites": 2, "between_sites": {"method": "overlap_sgp"})"}) {
+    const std::string two = scenario(2, plan);
+    const std::vector<double> expected = losses_of(run_program(live(two, 2)));
+    ASSERT_EQ(expected.size(), 3u) << plan;
+    EXPECT_EQ(losses_of(on_ranks(2, live(two, 2))), expected) << plan;
+  }
+}
+
 /// Against one rank on a core.
 TEST_F(LiveGpusUnderMpi, APlanOfGroupsAndStagesTrainsAsOneRankDoes) {
   const std::vector<double> one =
