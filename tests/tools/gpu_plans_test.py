@@ -13,6 +13,8 @@ from gpu_plans import CPU_ONLY, PLANS, SCHEDULE_FILE, SCHEDULE_ROWS, Case, rando
 
 RUNS_ALL = os.environ.get("STEPCAST_GPU_PLANS") == "all"
 ORDERS = (1, 2, 3)
+# By order. With one hardware queue, a GPU starts all work in the order of issue, which deadlocks most easily.
+HARDWARE_QUEUES = {1: 8, 2: 1, 3: 32}
 MIXES = 60 if RUNS_ALL else 6
 STEPS = 3
 UNSUPPORTED, RANK_FAILED = 6, 7
@@ -33,7 +35,8 @@ class Plans(unittest.TestCase):
         environment = {**os.environ, "TMPDIR": str(self.folder), "STEPCAST_CACHE_MIB": "1",
                        "STEPCAST_CUDA_MODULE": os.environ["STEPCAST_EMULATED_MODULE"],
                        "STEPCAST_EMULATED_GPUS": str(case.ranks), "STEPCAST_EMULATED_MEMORY": str(80 << 30),
-                       "STEPCAST_EMULATED_ORDER": str(order)}
+                       "STEPCAST_EMULATED_ORDER": str(order),
+                       "CUDA_DEVICE_MAX_CONNECTIONS": str(HARDWARE_QUEUES[order])}
         # An emulated step on a busy machine can take longer than the default timeout.
         return subprocess.run([os.environ["STEPCAST_BINARY"], "live", str(file), "--device", device, "--json",
                                "--stand-still", "120", *(options or ("--steps", str(STEPS)))],
@@ -91,7 +94,7 @@ class Plans(unittest.TestCase):
             with self.subTest(name):
                 on_cpus = self.live(PLANS[name], "cpu", *options)
                 self.assertEqual(on_cpus.returncode, 0, on_cpus.stderr)
-                self.check_gpu_run(PLANS[name], json.loads(on_cpus.stdout)["losses"], *options, order=1)
+                self.check_gpu_run(PLANS[name], json.loads(on_cpus.stdout)["losses"], *options, order=2)
 
     def test_features_without_gpu_kernels_are_rejected_before_ranks_start(self) -> None:
         for name, case in CPU_ONLY.items():
