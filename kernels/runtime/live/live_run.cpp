@@ -339,7 +339,7 @@ void run_live_rank(RankContext& context, const Job& job, const LiveOptions& opti
   {
     RankRun rank(context, job, options);
     rank.run();
-    context.set_starting(on_gpu);  // Destroying communicators takes as long as creating them.
+    context.set_starting(on_gpu);  // Destroying communicators sends no heartbeat either.
   }
   context.set_starting(false);
 }
