@@ -23,6 +23,9 @@ constexpr unsigned kArchitecture = AUDIT_ARCH_AARCH64;
 constexpr unsigned kArchitecture = AUDIT_ARCH_X86_64;
 #endif
 
+/// SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, which the headers of Ubuntu 22.04 lack.
+constexpr unsigned long kWaitKillable = 1UL << 5;
+
 /// Finds the path by which another process reaches what the caller has named. Returns false if the
 /// kernel should handle it: the library's own folders, devices, and the C library's semaphores.
 bool path_of_caller(const seccomp_notif& call, int argument, Path& path) {
@@ -93,7 +96,7 @@ extern "C" [[gnu::visibility("default")]] int stepcast_trap_direct_calls() {
   };
   prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
   // With the first flag, a signal does not repeat a call. The second only proves the kernel's age.
-  const int listener = install(SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV);
+  const int listener = install(kWaitKillable);
   return listener >= 0 ? listener : install(SECCOMP_FILTER_FLAG_TSYNC_ESRCH);
 }
 

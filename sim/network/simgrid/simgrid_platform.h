@@ -12,6 +12,7 @@
 // none. Cross-traffic, the TCP window and the correction factors of LV08 are off.
 #pragma once
 
+#include <map>
 #include <simgrid/s4u.hpp>
 #include <span>
 #include <string>
@@ -32,6 +33,9 @@ class GivenRouteZone final : public simgrid::kernel::routing::NetZoneImpl {
                        simgrid::kernel::routing::Route* into, double*) override {
     into->link_list_.insert(into->link_list_.end(), next_route.begin(), next_route.end());
   }
+  /// Only SimGrid's tracing draws zones. SimGrid 3.30 has no default for this function.
+  void get_graph(const s_xbt_graph_t*, std::map<std::string, xbt_node_t, std::less<>>*,
+                 std::map<std::string, xbt_edge_t, std::less<>>*) override {}
   Links next_route;
 };
 
