@@ -54,7 +54,7 @@ TYPED_TEST(DivergenceOps, LossAndGradientAreThoseOfTheKlDivergence) {
 
     const auto on_student = on_device<T>(student.logits), on_teacher = on_device<T>(teacher.logits);
     const DeviceArray<float> student_maxima(student.maxima), teacher_maxima(teacher.maxima),
-        sums(15), loss(std::vector{kLossBefore});
+        sums(15), loss(std::vector<float>{kLossBefore});
     const cuda::DivergenceInputs<T> inputs{
         .shape = shape,
         .student = on_student.data(),
