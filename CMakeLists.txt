@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.22...3.25)
 project(stepcast VERSION 0.6.0 LANGUAGES CXX)
 
 # A project that embeds stepcast wants its library and program.
@@ -14,8 +14,25 @@ option(STEPCAST_KERNELS "kernels that run: stepcast live, profile and collective
        ${PROJECT_IS_TOP_LEVEL})
 option(STEPCAST_MPI "ranks over several nodes, where MPI is found" ON)
 option(STEPCAST_ONEDNN "convolutions and bf16 products of cores by oneDNN, where it is found" ON)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 11)
+  message(FATAL_ERROR "${CMAKE_CXX_COMPILER} is gcc ${CMAKE_CXX_COMPILER_VERSION}, and stepcast needs gcc 11 or newer. "
+                      "Set CXX to a newer compiler, and remove ${CMAKE_BINARY_DIR}.")
+endif()
+include(tools/package/components.cmake)
+set(has_kernels OFF)
 if(STEPCAST_KERNELS)
-  include(kernels/cuda.cmake)
+  # OpenBLAS for one thread: ranks are processes, and none starts threads of its own. It is linked by its full path,
+  # since the name alone may be the build for many threads.
+  find_path(OPENBLAS_INCLUDE cblas.h PATH_SUFFIXES x86_64-linux-gnu/openblas-serial
+            aarch64-linux-gnu/openblas-serial openblas-serial)
+  find_library(OPENBLAS_LIBRARY openblas PATH_SUFFIXES openblas-serial)
+  if(OPENBLAS_INCLUDE AND OPENBLAS_LIBRARY)
+    set(has_kernels ON)
+    stepcast_built(kernels "live, profile and collective --live, with OpenBLAS on CPUs")
+    include(kernels/cuda.cmake)
+  else()
+    stepcast_left_out(kernels "live, profile and collective --live need OpenBLAS" "install libopenblas-serial-dev")
+  endif()
 endif()
 
 set(CMAKE_CXX_STANDARD 20)
@@ -86,7 +103,7 @@ if(STEPCAST_HAS_MOLD)
 endif()
 
 find_package(PkgConfig REQUIRED)
-pkg_check_modules(SIMGRID REQUIRED IMPORTED_TARGET simgrid)
+pkg_check_modules(SIMGRID REQUIRED IMPORTED_TARGET simgrid>=3.30)
 if(POLICY CMP0167)
   cmake_policy(SET CMP0167 NEW) # Boost's own package file replaces CMake's FindBoost.
 endif()
@@ -281,12 +298,14 @@ stepcast_module(sim/probe front exporters)
 stepcast_module(sim/interop/verl rl exporters)
 stepcast_embed(stepcast_verl verl_keys sim/interop/verl/data/settings.json)
 stepcast_module(sim/question probe verl calibration)
+set(YAML_package libyaml-cpp-dev)
+set(TOML_package "libtomlplusplus-dev (Ubuntu 22.04 lacks it)")
 foreach(format YAML TOML)
   if(${format}_FOUND)
     target_link_libraries(stepcast_settings PRIVATE PkgConfig::${format})
     target_compile_definitions(stepcast_settings PRIVATE STEPCAST_HAS_${format})
   else()
-    message(STATUS "configurations in ${format} can't be imported; libyaml-cpp-dev and libtomlplusplus-dev read them")
+    stepcast_left_out(${format} "importing ${format} configurations needs a parser" "install ${${format}_package}")
   endif()
 endforeach()
 stepcast_module(sim/html/pages drawing rl diagnosis)
@@ -295,7 +314,7 @@ if(SQLITE_FOUND)
   target_link_libraries(stepcast_study PRIVATE PkgConfig::SQLITE)
   target_compile_definitions(stepcast_study PRIVATE STEPCAST_HAS_SQLITE)
 else()
-  message(STATUS "without SQLite (libsqlite3-dev) the answers of a study can't be kept: search --store")
+  stepcast_left_out(SQLite "search --store needs it, and it was not found" "install libsqlite3-dev")
 endif()
 # A static libevent adds nothing to the start of other commands. Its symbols stay private, since MPI loads its own copy.
 find_library(LIBEVENT NAMES libevent.a event REQUIRED)
@@ -306,9 +325,10 @@ target_link_options(stepcast_serve INTERFACE LINKER:--exclude-libs,libevent.a)
 stepcast_embed(stepcast_serve serve_page tools/cli/serve/page/*)
 set_source_files_properties(tools/cli/serve/app_page.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 stepcast_module(tools/cli/isolation base)
-if(STEPCAST_KERNELS)
+if(has_kernels)
   add_subdirectory(kernels)
 endif()
+stepcast_write_components()
 
 # The commands that need no kernels compile alike with and without them, so adding kernels does not rebuild them.
 file(GLOB cli_sources CONFIGURE_DEPENDS tools/cli/*.cpp tools/cli/capture/*.cpp tools/cli/common/*.cpp

@@ -117,7 +117,7 @@ find_package(Python3 COMPONENTS Interpreter)
 # A script that skips one of its tests counts as skipped, so that CI notices it.
 set(partly_skipped "OK \\(skipped=")
 # A build without kernels (tools/test --fast) leaves out the scripts that need kernels, PyTorch or a browser.
-set(scripts_of_whole_suite "^(capture(_.*)?|gpu_check|isolation|live_.*|manual"
+set(scripts_of_whole_suite "^(absent_libraries|capture(_.*)?|gpu_(check.*|plans)|isolation|live_.*|manual"
                            "pages_in_browser|pytorch_step|serve|transformers_.*)$")
 list(JOIN scripts_of_whole_suite "|" scripts_of_whole_suite)
 if(Python3_FOUND)
@@ -192,13 +192,24 @@ if(TARGET test_cli)
                              STEPCAST_EMULATED_MODULE="$<TARGET_FILE:stepcast_emulated_module>")
   add_dependencies(test_cli stepcast_emulated_module)
 endif()
+# The emulated GPU module as built without cuDNN and NCCL: these two files take precedence over the module behind them.
+stepcast_gpu_module(gpu_without_libraries ${PROJECT_SOURCE_DIR}/kernels/cuda/device/nccl_absent.cpp
+                    ${PROJECT_SOURCE_DIR}/kernels/cuda/ops/libraries/convolution_absent.cpp)
+target_include_directories(gpu_without_libraries PRIVATE $<TARGET_PROPERTY:stepcast_emulated_module,INCLUDE_DIRECTORIES>)
+target_compile_options(gpu_without_libraries PRIVATE ${test_options})
+target_link_libraries(gpu_without_libraries PRIVATE -Wl,--no-as-needed $<TARGET_FILE:stepcast_emulated_module>)
+add_dependencies(gpu_without_libraries stepcast_emulated_module)
+if(TARGET test_tools)
+  add_dependencies(test_tools gpu_without_libraries)
+endif()
 if(STEPCAST_HAS_CUDA)
   stepcast_test_executable(test_ops_gpu ops stepcast_ops stepcast_cuda_profiler stepcast_reference)
   target_sources(test_ops_gpu PRIVATE ops/device.cpp)
   # What cuDNN says of the graphs of attention: it needs no GPU.
-  stepcast_tests(cuda_bench stepcast_ops stepcast_cudnn ${CMAKE_DL_LIBS})
-  target_compile_definitions(test_cuda_bench PRIVATE
-                             STEPCAST_CUDA_DRIVER_STUB="${CUDA_cuda_driver_LIBRARY}")
+  if(TARGET stepcast_cudnn)
+    stepcast_tests(cuda_bench stepcast_ops stepcast_cudnn ${CMAKE_DL_LIBS})
+    target_compile_definitions(test_cuda_bench PRIVATE STEPCAST_CUDA_DRIVER_STUB="${CUDA_cuda_driver_LIBRARY}")
+  endif()
   # What is undefined in the loaded part shows when it is loaded.
   add_test(NAME Gpu.ThePartForGpusIsLoaded
            COMMAND stepcast live ${PROJECT_SOURCE_DIR}/scenarios/live-tiny-1.json --device cuda --steps 1)

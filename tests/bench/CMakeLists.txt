@@ -12,7 +12,7 @@ if(benchmark_FOUND)
   add_executable(stepcast_kernels_bench ${cpu_sources})
   target_link_libraries(stepcast_kernels_bench PRIVATE stepcast_cpu benchmark::benchmark_main)
   add_custom_target(benchmarks DEPENDS stepcast_bench stepcast_kernels_bench)
-  if(STEPCAST_HAS_CUDA)
+  if(TARGET stepcast_cudnn)
     file(GLOB cuda_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cuda/*.cpp)
     add_executable(stepcast_cuda_kernels_bench ${cuda_sources})
     target_link_libraries(stepcast_cuda_kernels_bench PRIVATE stepcast_ops stepcast_cpu stepcast_validation CUDA::cublasLt stepcast_cudnn

@@ -17,7 +17,7 @@ set_target_properties(stepcast_strict_gpu PROPERTIES UNITY_BUILD "${join_tests}"
 
 file(GLOB_RECURSE emulated CONFIGURE_DEPENDS ${cuda}/wrappers/*.cpp ${cuda}/ops/*.cpp ${cuda}/ops/*.cu)
 # What calls cuBLASLt and cuDNN has a plain counterpart here.
-list(FILTER emulated EXCLUDE REGEX "_(cublaslt|cudnn)\\.cpp$")
+list(FILTER emulated EXCLUDE REGEX "(_cublaslt|_cudnn|/convolution_absent)\\.cpp$")
 file(GLOB plain CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_plain.cpp)
 file(GLOB_RECURSE kernel_sources CONFIGURE_DEPENDS ${cuda}/*.cu)
 # Unrolling and other hints to nvcc mean nothing here.
@@ -65,7 +65,7 @@ endif()
 stepcast_strict_library(stepcast_ptx_interpreter ptx)
 stepcast_strict_library(stepcast_strict_libraries nvcc)
 target_sources(stepcast_strict_libraries PRIVATE cuda_runtime.cpp nccl.cpp convolution_plain.cpp
-                                                 library_attention_plain.cpp)
+                                                 ${cuda}/ops/libraries/attention_absent.cpp)
 target_include_directories(stepcast_strict_libraries SYSTEM PRIVATE ${CUDAToolkit_INCLUDE_DIRS}
                            $<TARGET_PROPERTY:stepcast_nccl,INTERFACE_INCLUDE_DIRECTORIES>)
 target_compile_options(stepcast_strict_libraries PRIVATE $<$<CONFIG:Release>:-O1>)

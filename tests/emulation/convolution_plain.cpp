@@ -10,8 +10,6 @@
 #include "tests/emulation/gpu/machine.h"
 #include "tests/emulation/gpu/settings.h"
 
-extern "C" std::size_t cudnnGetVersion() { return 0; }
-
 namespace stepcast::cuda {
 namespace {
 
@@ -112,6 +110,8 @@ Convolutions::Convolutions(DeviceContext& context) : state_(std::make_unique<Sta
 }
 
 Convolutions::~Convolutions() = default;
+
+bool Convolutions::available() { return true; }
 
 void Convolutions::run(const ConvolutionArguments& g, const void* a, const void* b, void* result) {
   check_cuda(emulation::host_call(cudaErrorLaunchFailure, [&] {

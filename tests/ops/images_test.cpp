@@ -13,6 +13,7 @@ namespace stepcast {
 namespace {
 
 TEST(ConvolutionOps, AllThreePassesAgreeWithTheReference) {
+  if (!cuda::Convolutions::available()) GTEST_SKIP() << "this build has no cuDNN";
   TestDevice device;
   for (const auto& [kernel, stride, padding] :
        std::vector<std::array<std::int64_t, 3>>{{1, 1, 0}, {3, 1, 1}, {3, 2, 1}, {2, 3, 0}}) {
@@ -50,6 +51,7 @@ TYPED_TEST_SUITE(HalfConvolution, Halves);
 
 // Gradients of weights are added to in fp32, once they are rounded.
 TYPED_TEST(HalfConvolution, AgreesWithTheReference) {
+  if (!cuda::Convolutions::available()) GTEST_SKIP() << "this build has no cuDNN";
   using T = TypeParam;
   TestDevice device;
   const ConvolutionShape shape{.images = 2,

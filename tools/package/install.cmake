@@ -48,6 +48,9 @@ foreach(module stepcast_simgrid_module stepcast_null_driver stepcast_preload ste
     install(TARGETS ${module} LIBRARY DESTINATION lib/stepcast)
   endif()
 endforeach()
+if(TARGET stepcast_live)
+  install(FILES ${PROJECT_BINARY_DIR}/components.tsv DESTINATION lib/stepcast)
+endif()
 install(DIRECTORY models topologies scenarios DESTINATION ${CMAKE_INSTALL_DATADIR}/stepcast
         FILES_MATCHING PATTERN "*.json" PATTERN "*.md")
 install(DIRECTORY tools/manual DESTINATION ${CMAKE_INSTALL_DATADIR}/stepcast/tools)

@@ -122,7 +122,7 @@ def bundle_libraries(prefix: Path) -> None:
     Raises UnknownLicense, before it copies anything, if a library comes from no Debian package.
     """
     libraries = needed_libraries(prefix)
-    if any(name.startswith(("libmpi", "libnccl")) for name in libraries):
+    if any(name.startswith(("libmpi", "libcublas")) for name in libraries):
         raise PackagingError("this build uses MPI or CUDA, which must match the machine that runs it; "
                              "configure it with -DSTEPCAST_MPI=OFF -DSTEPCAST_CUDA=OFF")
     contents: dict[str, list[str]] = {}

@@ -1,8 +1,8 @@
 // libstepcast_cuda.so, as kernels/gpu_profiler/profiler_module.h loads it.
 #include <cublasLt.h>
-#include <cudnn.h>
 
 #include "kernels/cuda/cuda_profiler/cuda_gpu.h"
+#include "kernels/cuda/ops/libraries/cudnn_version.h"
 
 namespace stepcast {
 namespace {
@@ -14,7 +14,7 @@ class CudaModule final : public ProfilerModule {
   std::unique_ptr<GpuDevice> open(int number) const override {
     const std::vector<std::pair<std::string, std::string>> libraries = {
         {"cublaslt", std::to_string(cublasLtGetVersion())},
-        {"cudnn", std::to_string(cudnnGetVersion())}};
+        {"cudnn", cuda::cudnn_version().value_or("none")}};
     return std::make_unique<CudaGpu>(number, libraries);
   }
 };

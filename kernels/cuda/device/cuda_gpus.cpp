@@ -2,7 +2,7 @@
 
 #include <array>
 
-#include "kernels/cuda/device/nccl_exchange.h"
+#include "kernels/cuda/device/nccl_library.h"
 #include "kernels/cuda/wrappers/check.h"
 #include "kernels/cuda/wrappers/device_buffer.h"
 #include "sim/base/error.h"
@@ -36,8 +36,9 @@ std::string cuda_versions() {
   int driver = 0, runtime = 0;
   check_cuda(cudaDriverGetVersion(&driver));
   check_cuda(cudaRuntimeGetVersion(&runtime));
+  const std::string nccl = nccl_version();
   return "driver for CUDA " + cuda_version_text(driver) + ", CUDA " + cuda_version_text(runtime) +
-         ", NCCL " + nccl_version();
+         (nccl.empty() ? ", no NCCL" : ", NCCL " + nccl);
 }
 
 }  // namespace stepcast

@@ -3,7 +3,8 @@
 
 #include "kernels/cuda/device/cuda_gpus.h"
 #include "kernels/cuda/device/cuda_platform.h"
-#include "kernels/cuda/device/nccl_exchange.h"
+#include "kernels/cuda/device/nccl_library.h"
+#include "kernels/cuda/ops/convolution.h"
 
 namespace stepcast {
 namespace {
@@ -13,6 +14,8 @@ class CudaModule final : public GpuModule {
   std::vector<GpuName> gpus() const override { return cuda_gpus(); }
   GpuRoom room(int gpu) const override { return cuda_room(gpu); }
   std::string versions() const override { return cuda_versions(); }
+  bool has_convolutions() const override { return cuda::Convolutions::available(); }
+  bool has_nccl() const override { return !nccl_version().empty(); }
   std::unique_ptr<LivePlatform> platform(const GpuPlacement& placement,
                                          bool through_host) const override {
     return std::make_unique<CudaPlatform>(placement, through_host ? nullptr : nccl_exchange);

@@ -66,11 +66,4 @@ class NcclExchange final : public Exchange {
   std::array<Member, kMaxChannels> members_;  ///< by Channel
 };
 
-/// What CudaPlatform takes.
-std::unique_ptr<Exchange> nccl_exchange(const Job& job, const RankContext& context,
-                                        const LiveRank& rank);
-
-/// "2.27.3"
-std::string nccl_version();
-
 }  // namespace stepcast

@@ -39,6 +39,9 @@ class Convolutions {
   Convolutions(const Convolutions&) = delete;
   Convolutions& operator=(const Convolutions&) = delete;
 
+  /// Returns false in a build without cuDNN, where run() throws Error(kUnsupported).
+  static bool available();
+
   /// `a` and `b` are read: x and weights, weights and dy, or x and dy. The result is y, dx or
   /// dweights, which alone is added to where it is fp32. Throws Error(kUnsupported) where cuDNN has
   /// no kernel.

@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <sstream>
 
+#include "kernels/runtime/live/build_record.h"
 #include "sim/base/error.h"
 #include "sim/base/program_part.h"
 
@@ -18,9 +19,11 @@ namespace {
 
 namespace fs = std::filesystem;
 
-fs::path module_file() {
-  if (const char* file = std::getenv("STEPCAST_CUDA_MODULE"); file && *file) return file;
-  return program_part("libstepcast_cuda.so");
+/// Returns the module's path, or with `name` that of another file in the module's folder.
+fs::path module_file(const char* name = nullptr) {
+  if (const char* file = std::getenv("STEPCAST_CUDA_MODULE"); file && *file)
+    return name != nullptr ? fs::path(file).replace_filename(name) : fs::path(file);
+  return program_part(name != nullptr ? name : "libstepcast_cuda.so");
 }
 
 [[noreturn]] void unsupported(const std::string& why) { throw Error(ErrorKind::kUnsupported, why); }
@@ -78,12 +81,16 @@ std::string read_all(int descriptor) {
 
 }  // namespace
 
+std::string why_gpu_module_lacks(std::string_view component) {
+  return why_left_out(component, module_file(kBuildRecord));
+}
+
 void* gpu_module_entry(const char* name) {
   const fs::path file = module_file();
   std::error_code ignored;
   if (!fs::exists(file, ignored))
     unsupported("this build has no GPU module (" + file.string() +
-                "): build it where CMake finds CUDA, with -DSTEPCAST_CUDA=ON");
+                "): " + why_gpu_module_lacks("CUDA"));
   void* const library = ::dlopen(file.c_str(), RTLD_NOW | RTLD_LOCAL);
   if (library == nullptr)
     unsupported("the GPU module can't be loaded: " + std::string(::dlerror()) +

@@ -7,6 +7,7 @@
 
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "kernels/runtime/live/gpu_placement.h"
@@ -29,8 +30,12 @@ class GpuModule {
   virtual GpuRoom room(int gpu) const = 0;
   /// "driver for CUDA 13.0, CUDA 13.0, NCCL 2.27.3"
   virtual std::string versions() const = 0;
+  /// These two functions return false if the module was built without cuDNN or without NCCL.
+  virtual bool has_convolutions() const = 0;
+  virtual bool has_nccl() const = 0;
   /// Ranks on GPUs as placed. Where each has one of its own they communicate by NCCL, unless
-  /// `through_host` says that they use memory of the host there as well.
+  /// `through_host` says that they use memory of the host there as well, as they must
+  /// without NCCL.
   virtual std::unique_ptr<LivePlatform> platform(const GpuPlacement& placement,
                                                  bool through_host) const = 0;
 };
@@ -44,6 +49,8 @@ using GpuModuleEntry = const GpuModule* (*)();
 const GpuModule& load_gpu_module();
 /// The same of any function that the library exports.
 void* gpu_module_entry(const char* name);
+/// Returns why the build left out `component` ("CUDA", "cuDNN" or "NCCL"), and the fix.
+std::string why_gpu_module_lacks(std::string_view component);
 
 /// A GPU that this process may use.
 struct GpuState {

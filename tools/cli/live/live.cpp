@@ -257,9 +257,9 @@ int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
   const Library library = find_library();
   const DeviceChoice choice{.device = arguments.device,
                             .reference = arguments.reference,
-                            .through_host = arguments.through_host};
-  const LocalScenario local =
-      load_local_scenario(arguments.scenario, choice, arguments.compare, ranks, library);
+                            .through_host = arguments.through_host,
+                            .compare = arguments.compare};
+  const LocalScenario local = load_local_scenario(arguments.scenario, choice, ranks, library);
   const Scenario& scenario = local.scenario;
   if (arguments.compare) check_comparable(scenario);
   LiveRun run{.scenario = scenario, .job = build_programs(scenario), .outcome = {}, .memory = {}};

@@ -17,6 +17,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/scenario/resolve.h"
+#include "tools/cli/live/gpu_libraries.h"
 #include "tools/cli/profile/local_machine.h"
 #include "tools/cli/profile/profile_targets.h"
 
@@ -213,28 +214,31 @@ ChosenDevice on_gpus(LiveRanks& ranks, const DeviceChoice& choice, const Scenari
   const std::vector<GpusInSight> sights = ranks.see_gpus(job);
   const GpuPlacement placement(sights);
   if (!ranks.on_this_machine()) check_placement(sights, placement, scenario);
+  const GpuModule& module = load_gpu_module();
+  require_convolutions(module, job);
+  const bool through_host = communicates_through_host(module, choice, placement, ranks.speaks());
   const GpuRooms rooms = ranks.gpu_rooms(placement);
   try {
-    check_memory(rooms, sights, placement, choice.through_host, job);
+    check_memory(rooms, sights, placement, through_host, job);
   } catch (const Error& error) {
     if (!ranks.on_this_machine()) throw;
-    const std::string other = fitting_scenario(scenario, ranks, choice.through_host, library);
+    const std::string other = fitting_scenario(scenario, ranks, through_host, library);
     if (other.empty()) throw;
     throw Error(error.kind(), error.what() + (". The scenario " + other) + " fits here");
   }
-  return {.platform = load_gpu_module().platform(placement, choice.through_host),
+  return {.platform = module.platform(placement, through_host),
           .name = std::to_string(placement.gpus()) + " x " + sights.front().gpus.front().name,
           .peak = peak_of_gpus(gpus_in_use(rooms, sights, placement), shipped_devices(library),
                                scenario.training.precision),
-          .exchange = placement.ranks() == 1                              ? ""
-                      : exchanges_by_nccl(placement, choice.through_host) ? "nccl"
-                                                                          : "host"};
+          .exchange = placement.ranks() == 1                       ? ""
+                      : exchanges_by_nccl(placement, through_host) ? "nccl"
+                                                                   : "host"};
 }
 
 }  // namespace
 
 LocalScenario load_local_scenario(const std::string& name, const DeviceChoice& choice,
-                                  bool compared, LiveRanks& ranks, const Library& library) {
+                                  LiveRanks& ranks, const Library& library) {
   LocalScenario local{.scenario = load_scenario(name, library)};
   const Scenario& scenario = local.scenario;
   require_described(scenario, "live training");
@@ -256,7 +260,7 @@ LocalScenario load_local_scenario(const std::string& name, const DeviceChoice& c
   for (std::int64_t i = 1; i < std::min<std::int64_t>(scenario.num_gpus, std::ssize(gpus)); ++i)
     if (const std::string& other = gpus[static_cast<std::size_t>(i)].name.name; other != gpu.name)
       assume("GPU " + std::to_string(i) + " (" + other + ") is counted as another " + gpu.name);
-  if (!compared) return local;
+  if (!choice.compare) return local;
 
   const std::vector<Device> devices = shipped_devices(library);
   const GpuFacts facts{.name = gpu.name,

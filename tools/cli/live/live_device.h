@@ -16,6 +16,7 @@ struct DeviceChoice {
   std::string device = "auto";  ///< "cpu", "cuda", or "auto": as the scenario's topology has it
   bool reference = false;       ///< plain loops, on cores only
   bool through_host = false;    ///< GPUs communicate by memory of the host, not by NCCL
+  bool compare = false;         ///< the run is compared with its prediction
 };
 
 struct ChosenDevice {
@@ -31,10 +32,10 @@ struct LocalScenario {
   std::vector<std::string> assumptions = {};
 };
 
-/// Loads the scenario `name`. If the run is `compared` with a prediction on this machine's GPUs,
+/// Loads the scenario `name`. If the run is compared with a prediction on this machine's GPUs,
 /// the scenario is moved to them (local_machine.h). It is not moved under mpirun.
 LocalScenario load_local_scenario(const std::string& name, const DeviceChoice& choice,
-                                  bool compared, LiveRanks& ranks, const Library& library);
+                                  LiveRanks& ranks, const Library& library);
 
 /// Throws Error(kUnsupported) with the reason when GPUs are asked for and can't be used,
 /// Error(kInfeasible) when the ranks' tensors don't fit in what is free on them, and under mpirun

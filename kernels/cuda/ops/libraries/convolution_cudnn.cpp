@@ -129,6 +129,8 @@ struct Convolutions::State {
 Convolutions::Convolutions(DeviceContext& context) : state_(std::make_unique<State>(context)) {}
 Convolutions::~Convolutions() = default;
 
+bool Convolutions::available() { return true; }
+
 void Convolutions::run(const ConvolutionArguments& arguments, const void* a, const void* b,
                        void* result) {
   const cudnnHandle_t handle = state_->library.get();

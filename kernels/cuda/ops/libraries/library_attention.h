@@ -1,6 +1,6 @@
 // Interface to cuDNN's attention, whose forward pass uses features that stepcast's kernel cannot:
 // four-warp matrix instructions and the copy engine of Hopper and later GPUs. It is unavailable
-// when CUDA is emulated on the CPU for tests (tests/emulation/library_attention_plain.cpp).
+// in a build without cuDNN and in the emulation (attention_absent.cpp).
 #pragma once
 
 #include <memory>

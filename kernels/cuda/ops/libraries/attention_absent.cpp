@@ -1,11 +1,14 @@
-// cuDNN's side of kernels/cuda/ops/libraries/library_attention.h: it has no kernel, so that ours
-// run in live mode, and the profiler lists cuDNN's attention as not timed.
+// Attention in a build without cuDNN: stepcast's kernels run in live mode, and the profiler lists
+// cuDNN's attention as not timed.
+#include "kernels/cuda/ops/libraries/cudnn_version.h"
 #include "kernels/cuda/ops/libraries/framework_attention.h"
 #include "kernels/cuda/ops/libraries/library_attention.h"
 #include "kernels/shapes/element.h"
 #include "sim/base/error.h"
 
 namespace stepcast::cuda {
+
+std::optional<std::string> cudnn_version() { return std::nullopt; }
 
 struct LibraryAttention::State {};
 LibraryAttention::LibraryAttention(DeviceContext& /*context*/) {}
@@ -25,7 +28,7 @@ FrameworkAttention::FrameworkAttention(DeviceContext& /*context*/) {}
 FrameworkAttention::~FrameworkAttention() = default;
 
 void FrameworkAttention::run(const FrameworkAttentionCall& /*call*/) {
-  throw Error(ErrorKind::kUnsupported, "an emulated GPU has no cuDNN");
+  throw Error(ErrorKind::kUnsupported, std::string(kCudnnIsAbsent));
 }
 
 }  // namespace stepcast::cuda

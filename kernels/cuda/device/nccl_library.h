@@ -1,0 +1,19 @@
+// What the rest of the GPU module uses of NCCL, without NCCL's header. CMake compiles either
+// nccl_exchange.cpp or, in a build without NCCL, nccl_absent.cpp.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "kernels/runtime/live/live_platform.h"
+
+namespace stepcast {
+
+/// Returns NCCL's version, such as "2.27.3", or an empty string in a build without NCCL.
+std::string nccl_version();
+
+/// Creates a rank's NCCL communicators, for CudaPlatform. Requires a build with NCCL.
+std::unique_ptr<Exchange> nccl_exchange(const Job& job, const RankContext& context,
+                                        const LiveRank& rank);
+
+}  // namespace stepcast

@@ -1,3 +1,0 @@
-#pragma once
-#include <cstddef>
-extern "C" std::size_t cudnnGetVersion();
