@@ -5,9 +5,9 @@
 
 #include "kernels/cuda/cuda_profiler/cuda_gpu.h"
 #include "kernels/cuda/cuda_profiler/dequantize_nf4.h"
-#include "kernels/cuda/ops/fp8.h"
 #include "kernels/profiler/bench_placement.h"
 #include "kernels/shapes/element.h"
+#include "tests/support/fp8.h"
 
 namespace stepcast {
 namespace {

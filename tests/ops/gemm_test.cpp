@@ -4,11 +4,11 @@
 
 #include <cmath>
 
-#include "kernels/cuda/ops/fp8.h"
 #include "kernels/cuda/ops/libraries/lt_arguments.h"
 #include "kernels/reference/gemm.h"
 #include "sim/base/error.h"
 #include "tests/ops/on_device.h"
+#include "tests/support/fp8.h"
 
 namespace stepcast::cuda {
 namespace {

@@ -7,9 +7,9 @@
 #include <random>
 #include <vector>
 
-#include "kernels/cuda/ops/fp8.h"
 #include "sim/base/error.h"
 #include "sim/base/numerics/statistics.h"
+#include "tests/support/fp8.h"
 
 namespace stepcast::bench {
 namespace {

@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "kernels/cuda/ops/fp8.h"
 #include "kernels/shapes/element.h"
 #include "tests/emulation/gpu/machine.h"
 #include "tests/emulation/gpu/settings.h"
+#include "tests/support/fp8.h"
 
 namespace stepcast::emulation {
 namespace {

@@ -1,24 +1,31 @@
-#include "kernels/cuda/ops/fp8.h"
+// Conversions between floats and the 8-bit formats of FP8 GEMMs, on the host.
+#pragma once
 
 #include <cmath>
+#include <cstdint>
 #include <cstring>
 
+#include "kernels/cuda/ops/gemm.h"
+
 namespace stepcast::cuda {
-namespace {
+
+/// Returns the largest finite number.
+constexpr float largest_of(Fp8 kind) { return kind == Fp8::kE4m3 ? 448.0F : 57344.0F; }
 
 /// Bits of fraction, and what is added to the exponent.
-struct Format {
+struct Fp8Format {
   int fraction, bias;
   std::uint32_t largest, not_a_number;  ///< without sign
 };
 
-Format format_of(Fp8 kind) {
-  return kind == Fp8::kE4m3 ? Format{3, 7, 0x7e, 0x7f} : Format{2, 15, 0x7b, 0x7f};
+inline Fp8Format fp8_format(Fp8 kind) {
+  return kind == Fp8::kE4m3 ? Fp8Format{3, 7, 0x7e, 0x7f} : Fp8Format{2, 15, 0x7b, 0x7f};
 }
 
-/// The fraction is cut to the format's length after half of the last place has been added;
-/// subnormal numbers are multiples of a power of two.
-std::uint8_t encoded(Format f, float x) {
+/// Rounds to the nearest number, ties to even, and saturates as cvt.satfinite does. The fraction is
+/// cut to the format's length after half of the last place has been added.
+inline std::uint8_t to_fp8(Fp8 kind, float x) {
+  const Fp8Format f = fp8_format(kind);
   std::uint32_t bits = 0;
   std::memcpy(&bits, &x, sizeof(bits));
   const std::uint32_t sign = bits >> 24 & 0x80, magnitude = bits & 0x7fffffff;
@@ -39,12 +46,8 @@ std::uint8_t encoded(Format f, float x) {
   return static_cast<std::uint8_t>(sign | (result < f.largest ? result : f.largest));
 }
 
-}  // namespace
-
-std::uint8_t to_fp8(Fp8 kind, float x) { return encoded(format_of(kind), x); }
-
-float from_fp8(Fp8 kind, std::uint8_t bits) {
-  const Format f = format_of(kind);
+inline float from_fp8(Fp8 kind, std::uint8_t bits) {
+  const Fp8Format f = fp8_format(kind);
   const int exponent = (bits & 0x7f) >> f.fraction, fraction = bits & ((1 << f.fraction) - 1);
   const bool special = kind == Fp8::kE4m3 ? (bits & 0x7f) == 0x7f : exponent == 31;
   float value = std::ldexp(static_cast<float>(fraction), 1 - f.bias - f.fraction);
