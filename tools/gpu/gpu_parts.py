@@ -45,7 +45,6 @@ class Part:
     may_not_fit: bool = False  # it is skipped if it needs more memory than the GPU has
     more: Callable[[], list[str]] = list  # called before; returns further arguments of the last command
     check: Callable[[], None] | None = None  # called after; ValueError says why the part has failed
-    attempt: list[str] = dataclasses.field(default_factory=list)  # a command that runs first, and may fail
     undo: list[str] = dataclasses.field(default_factory=list)  # a command that runs after a failure
 
 
@@ -68,12 +67,10 @@ def build_parts(build: Path) -> list[Part]:
         Part("build", [[install, "kernels"], [*configure, "-DSTEPCAST_KERNELS=ON", "-DSTEPCAST_CUDA=ON", *fresh],
                        ["cmake", "--build", str(build), "--target", "stepcast"]],
              3600, needs=(), document=False, always=True, compiles=True, check=lambda: require_cuda(build)),
-        # The installer also fails for a missing linter, which the tests do not need. Without GoogleTest, a folder whose
-        # tests stay turned on could not be built any more.
+        # Without GoogleTest, a folder whose tests stay turned on could not be built any more.
         Part("build-tests", [[*configure, "-DSTEPCAST_TESTS=ON"],
                              ["cmake", "--build", str(build), "--target", "test_ops_gpu"]],
-             1800, document=False, always=True, compiles=True, attempt=[install],
-             undo=[*configure, "-DSTEPCAST_TESTS=OFF"]),
+             1800, document=False, always=True, compiles=True, undo=[*configure, "-DSTEPCAST_TESTS=OFF"]),
     ]
 
 
@@ -304,8 +301,6 @@ def run_part(part: Part, results: Path, seconds: float) -> Outcome:
             return Outcome("skipped", why)
         commands = [*part.commands[:-1], part.commands[-1] + part.more()]
         out = results / f"{part.name}.unfinished"
-        if part.attempt:
-            run_command(part.attempt, out, log, seconds - spent(), environment(part.one_gpu))
         for index, command in enumerate(commands):
             is_last = index + 1 == len(commands)
             code, why = run_command(command, out, log, seconds - spent(), environment(part.one_gpu))
