@@ -201,6 +201,8 @@ target_link_libraries(gpu_without_libraries PRIVATE -Wl,--no-as-needed $<TARGET_
 add_dependencies(gpu_without_libraries stepcast_emulated_module)
 if(TARGET test_tools)
   add_dependencies(test_tools gpu_without_libraries)
+  set_property(TEST Tools.gpu_plans Tools.gpu_check_emulated APPEND PROPERTY ENVIRONMENT
+               STEPCAST_EMULATED_MODULE=$<TARGET_FILE:stepcast_emulated_module>)
 endif()
 if(STEPCAST_HAS_CUDA)
   stepcast_test_executable(test_ops_gpu ops stepcast_ops stepcast_cuda_profiler stepcast_reference)
@@ -225,11 +227,20 @@ if(TARGET stepcast_ptx)
   stepcast_tests(ptx stepcast_ptx stepcast_gpu_profiler)
   target_sources(test_ptx PRIVATE ptx/planted_kernels.cu)
   add_executable(test_ops_ptx $<TARGET_OBJECTS:test_ops_gpu> ptx/every_kernel.cpp)
+  target_compile_options(test_ops_ptx PRIVATE ${test_options})
   target_link_libraries(test_ops_ptx PRIVATE stepcast_ptx stepcast_gpu_profiler GTest::gtest_main)
   set_target_properties(test_ptx test_ops_ptx PROPERTIES LINKER_LANGUAGE CXX CUDA_RUNTIME_LIBRARY None)
   # One process, which fails at its end if a kernel has not been launched.
   add_test(NAME Ptx.Ops COMMAND test_ops_ptx)
   set_tests_properties(Ptx.Ops PROPERTIES LABELS ptx TIMEOUT ${time_limit} COST 100)
+  add_dependencies(test_ptx test_ops_ptx stepcast_ptx_module stepcast)
+  if(Python3_FOUND)
+    # Only here does the race check see what kernels access.
+    add_test(NAME Ptx.Plans COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/tools/gpu_plans_test.py --verbose)
+    set_tests_properties(
+      Ptx.Plans PROPERTIES LABELS ptx TIMEOUT 3600 COST 200 ENVIRONMENT
+      "STEPCAST_BINARY=$<TARGET_FILE:stepcast>;STEPCAST_EMULATED_MODULE=$<TARGET_FILE:stepcast_ptx_module>")
+  endif()
 endif()
 if(TARGET stepcast_mpi)
   add_executable(mpi_ranks mpi/mpi_ranks.cpp)

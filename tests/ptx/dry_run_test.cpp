@@ -32,8 +32,6 @@ struct GpuKind {
   std::vector<Dtype> narrow_types;
 };
 
-void PrintTo(const GpuKind& kind, std::ostream* out) { *out << kind.name; }
-
 /// The first has the least shared memory. Instructions are counted on it.
 const std::vector<GpuKind> kGpuKinds = {{"RTX 4090", 89, 128, {Dtype::kFp8}},
                                         {"A100", 80, 108, {}},
@@ -178,12 +176,10 @@ TEST(DryRunOfExtremes, MoreLogitsThanAnIntHolds) {
 /// smallest and the largest shape of each kind and type of kernel are counted.
 bool is_thorough() { return from_environment("STEPCAST_THOROUGH_DRY_RUNS", 0) != 0; }
 
-class DryRunOfTheGrid : public testing::TestWithParam<GpuKind> {};
-
-TEST_P(DryRunOfTheGrid, HasValidAndCheapLaunches) {
-  const DryMachine machine(GetParam());
+void run_grid_dry(const GpuKind& kind) {
+  const DryMachine machine(kind);
   std::vector<Dtype> types = {Dtype::kBf16, Dtype::kFp16, Dtype::kFp32, Dtype::kTf32};
-  types.insert(types.end(), GetParam().narrow_types.begin(), GetParam().narrow_types.end());
+  types.insert(types.end(), kind.narrow_types.begin(), kind.narrow_types.end());
   std::vector<BenchCase> cases;
   for (const Kernel& kernel : grid(full_gpu_grid(types))) cases.push_back(default_case(kernel));
   std::map<std::pair<KernelKind, Dtype>, std::set<std::int64_t>> sizes;
@@ -207,19 +203,19 @@ TEST_P(DryRunOfTheGrid, HasValidAndCheapLaunches) {
     ++launched;
     const std::set<std::int64_t>& of_kind = sizes[{one.kernel.kind, one.kernel.dtype}];
     const bool is_extreme = one.bytes() == *of_kind.begin() || one.bytes() == *of_kind.rbegin();
-    if (counts_instructions(GetParam()) && (is_extreme || is_thorough()))
+    if (counts_instructions(kind) && (is_extreme || is_thorough()))
       work.count(one.kernel, [&] { trial.run(0); });
   }
   std::cout << launched << " kernels of the grid were launched\n";
   EXPECT_GT(launched, 1000U);
 }
 
-INSTANTIATE_TEST_SUITE_P(Gpus, DryRunOfTheGrid,
-                         testing::ValuesIn(kGpuKinds.begin(),
-                                           is_thorough() ? kGpuKinds.end() : kGpuKinds.begin() + 1),
-                         [](const auto& test) {
-                           return "sm_" + std::to_string(test.param.capability);
-                         });
+TEST(DryRunOfTheGrid, HasValidAndCheapLaunches) {
+  for (const GpuKind& kind : std::span(kGpuKinds).first(is_thorough() ? kGpuKinds.size() : 1)) {
+    SCOPED_TRACE(kind.name);
+    run_grid_dry(kind);
+  }
+}
 
 TEST(HostWorkPerLaunch, ATableThatIsRebuiltAtEveryLaunchExceedsTheBound) {
   if (!kCanCountInstructions) GTEST_SKIP() << "counting instructions needs x86-64";
