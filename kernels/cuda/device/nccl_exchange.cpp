@@ -6,7 +6,6 @@
 #include <string>
 #include <utility>
 
-#include "kernels/cuda/device/nccl_library.h"
 #include "kernels/cuda/wrappers/check.h"
 #include "sim/base/error.h"
 

@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "kernels/cuda/device/cuda_device.h"
+#include "kernels/cuda/device/nccl_library.h"
 #include "kernels/runtime/live/live_rank.h"
 
 namespace stepcast {
