@@ -10,9 +10,10 @@ import unittest
 BINARY = pathlib.Path(os.environ["STEPCAST_BINARY"]).resolve()
 MODEL = {"name": "Micro GPT", "source": "made for a test", "num_layers": 1, "hidden_size": 32, "num_heads": 2,
          "vocab_size": 64, "max_positions": 16}
-TRAINING = {"global_batch_size": 2, "seq_len": 16, "precision": "fp32"}
-TWO_RANKS = {"model": "micro.json", "topology": "dgx-h100", "num_gpus": 2, "stack": "stepcast-live",
-             "plan": {"tp": 2, "micro_batch_size": 1}, "training": TRAINING}
+TRAINING: dict[str, object] = {"global_batch_size": 2, "seq_len": 16, "precision": "fp32"}
+TWO_RANKS: dict[str, object] = {
+    "model": "micro.json", "topology": "dgx-h100", "num_gpus": 2, "stack": "stepcast-live",
+    "plan": {"tp": 2, "micro_batch_size": 1}, "training": TRAINING}
 
 
 class AbsentLibraries(unittest.TestCase):
@@ -54,7 +55,7 @@ class AbsentLibraries(unittest.TestCase):
     def test_without_cudnn_the_profiler_lists_what_it_cannot_time(self) -> None:
         resnet = {"model": "tiny-resnet", "topology": "dgx-h100", "num_gpus": 1, "plan": {"micro_batch_size": 1},
                   "stack": "stepcast-live", "training": {"global_batch_size": 1, "precision": "fp32"}}
-        attention = {**TWO_RANKS, "stack": "megatron-core", "training": {**TRAINING, "precision": "bf16"}}
+        attention = TWO_RANKS | {"stack": "megatron-core", "training": TRAINING | {"precision": "bf16"}}
         for kernel, scenario in (("convolution", resnet), ("attention", attention)):
             (self.folder / "one.json").write_text(json.dumps(scenario))
             done = self.stepcast(0, f"profile --for one.json --as H100-SXM-80GB --rounds 2 -o {kernel}.json", DRY="1")

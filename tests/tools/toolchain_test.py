@@ -32,7 +32,7 @@ class Machine(unittest.TestCase):
         return file
 
     def start(self, *command: object, **environment: object) -> subprocess.CompletedProcess[str]:
-        variables = {"PATH": self.folder / "bin", "HOME": self.folder, **environment}
+        variables: dict[str, object] = {"PATH": self.folder / "bin", "HOME": self.folder, **environment}
         return subprocess.run(list(map(str, command)), capture_output=True, text=True, cwd=self.folder,
                               env={name: str(value) for name, value in variables.items()})
 
@@ -217,8 +217,8 @@ class Quickstart(Machine):
     def test_the_newest_toolkit_that_the_driver_runs_is_kept_until_another_is_named(self) -> None:
         self.gpus("9.0", driver="12.8")
         oldest, newer, newest = (self.nvcc(f"cuda-{version}", version) for version in ("12.2", "12.10", "13.0"))
-        for environment, expected in (({}, newer), ({"CUDACXX": oldest}, oldest), ({}, oldest)):
-            self.quickstart(0, **environment)
+        for named, expected in (("", newer), (oldest, oldest), ("", oldest)):
+            self.quickstart(CUDACXX=named)
             self.assertIn(str(expected), self.built["CUDA"])
         self.assertIn("the driver runs only CUDA 12", self.quickstart(code=1, CUDACXX=newest))
 
@@ -248,8 +248,8 @@ class Quickstart(Machine):
         self.program("bin/python3", f"printf '%s' ';{self.folder}/site-packages'")
         of_pip, of_conda = self.cudnn("site-packages/nvidia/cudnn", 10), self.nccl("conda", 27, header_minor=27)
         # The second run is in a shell without the conda environment.
-        for environment in ({"CONDA_PREFIX": self.folder / "conda"}, {}):
-            self.quickstart(0, **environment)
+        for prefix in (self.folder / "conda", ""):
+            self.quickstart(CONDA_PREFIX=prefix)
             self.assertEqual(self.built["cuDNN"], f"version 9.10 ({of_pip})")
             self.assertEqual(self.built["NCCL"], f"version 2.27 ({of_conda})")
 
