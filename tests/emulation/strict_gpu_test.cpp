@@ -143,7 +143,7 @@ TEST_F(TwoStreams, AccessesStayWithinTheirAllocation) {
 }
 
 TEST(StrictMemory, TheHostCannotTouchDeviceMemory) {
-  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  testing::GTEST_FLAG(death_test_style) = "threadsafe";
   const DeviceArray<int> array(std::vector<int>{7});
   EXPECT_EQ(array.values().front(), 7);
   EXPECT_DEATH(static_cast<void>(*static_cast<volatile int*>(array.data())), "");

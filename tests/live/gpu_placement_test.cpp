@@ -39,23 +39,23 @@ TEST(GpuPlacement, RanksOfOneMachineGoRoundItsGpus) {
 // mpirun --map-by node: ranks 0 and 2 on one node, 1 and 3 on another.
 TEST(GpuPlacement, EachNodeHasItsOwnGpus) {
   const GpusInSight a = sight("a", 0, {"01", "02"}), b = sight("b", 1, {"01", "02"});
-  const GpuPlacement placement(std::vector{a, b, a, b});
+  const GpuPlacement placement(std::vector<GpusInSight>{a, b, a, b});
   EXPECT_EQ(numbers(placement), (std::vector{0, 0, 1, 1}));
   EXPECT_TRUE(placement.each_has_its_own());
 }
 
 // srun --gpus-per-task=1: all call theirs number 0. NCCL too tells GPUs apart by their bus ids.
 TEST(GpuPlacement, ARankThatSeesOneGpuTakesIt) {
-  const GpuPlacement placement(
-      std::vector{sight("a", 0, {"02"}), sight("a", 0, {"01"}), sight("a", 0, {"02"})});
+  const GpuPlacement placement(std::vector<GpusInSight>{
+      sight("a", 0, {"02"}), sight("a", 0, {"01"}), sight("a", 0, {"02"})});
   EXPECT_EQ(numbers(placement), (std::vector{0, 0, 0}));
   EXPECT_EQ(placement.gpus(), 2);
   EXPECT_EQ(placement.together(0), (std::vector{0, 2}));
 }
 
 TEST(GpuPlacement, AFreeGpuIsTakenBeforeASharedOne) {
-  const GpuPlacement placement(std::vector{sight("a", 0, {"02"}), sight("a", 0, {"01", "02", "03"}),
-                                           sight("a", 0, {"01", "02", "03"})});
+  const GpuPlacement placement(std::vector<GpusInSight>{
+      sight("a", 0, {"02"}), sight("a", 0, {"01", "02", "03"}), sight("a", 0, {"01", "02", "03"})});
   EXPECT_EQ(numbers(placement), (std::vector{0, 0, 2}));
   EXPECT_TRUE(placement.each_has_its_own());
 }

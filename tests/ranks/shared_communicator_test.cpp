@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <numeric>
 #include <random>
+#include <thread>
 
 #include "kernels/runtime/ranks/thread_group.h"
 #include "sim/base/error.h"
