@@ -72,7 +72,10 @@ target_compile_options(stepcast_strict_libraries PRIVATE $<$<CONFIG:Release>:-O1
 
 # Objects are linked instead of libraries, so that every kernel registers itself, and no library of NVIDIA's follows.
 add_library(stepcast_ptx INTERFACE)
-foreach(part strict_gpu ptx_interpreter strict_libraries wrappers ops device cuda_profiler)
+foreach(part strict_gpu ptx_interpreter strict_libraries)
+  target_sources(stepcast_ptx INTERFACE $<TARGET_OBJECTS:stepcast_${part}>)
+endforeach()
+foreach(part wrappers ops device cuda_profiler)
   target_sources(stepcast_ptx INTERFACE "$<FILTER:$<TARGET_OBJECTS:stepcast_${part}>,EXCLUDE,_(cudnn|absent)\\.cpp>")
 endforeach()
 target_include_directories(stepcast_ptx SYSTEM INTERFACE ${CUDAToolkit_INCLUDE_DIRS}

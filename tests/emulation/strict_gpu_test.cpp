@@ -241,7 +241,7 @@ TEST(StrictConvolution, TheOutputHasTheExtentsThatFollowFromTheInput) {
 }
 
 TEST(InstructionCounter, CountsALoopExactlyButNotTheStandIns) {
-  if (!kCanCountInstructions) GTEST_SKIP() << "counting instructions needs x86-64";
+  if (!can_count_instructions()) GTEST_SKIP() << "counting instructions needs x86-64";
   const auto count_loop = [](int turns, bool is_counted = true) {
     return count_instructions(2000, [&] {
       std::optional<UncountedInstructions> uncounted;

@@ -71,7 +71,7 @@ class HostWork {
 
   void count(const Kernel& kernel, const std::function<void()>& issue) {
     const std::string name = to_text(kernel);
-    if (!kCanCountInstructions || counts_.contains(name)) return;
+    if (!can_count_instructions() || counts_.contains(name)) return;
     const std::int64_t count = counts_[name] = instructions_per_launch(issue);
     EXPECT_LE(count, kMostInstructions) << name;
     most_ = std::max(most_, count);
@@ -218,7 +218,7 @@ TEST(DryRunOfTheGrid, HasValidAndCheapLaunches) {
 }
 
 TEST(HostWorkPerLaunch, ATableThatIsRebuiltAtEveryLaunchExceedsTheBound) {
-  if (!kCanCountInstructions) GTEST_SKIP() << "counting instructions needs x86-64";
+  if (!can_count_instructions()) GTEST_SKIP() << "counting instructions needs x86-64";
   const Setting dry("DRY", 1);
   const DeviceMemory table(2048 * sizeof(float));
   const auto upload_new_table = [&] {

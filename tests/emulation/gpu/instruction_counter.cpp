@@ -15,6 +15,7 @@ namespace {
 std::atomic<std::int64_t> instructions_left{0};
 
 #ifdef __x86_64__
+constexpr bool kHasTrapFlag = true;
 constexpr unsigned long long kTrapFlag = 0x100;
 
 /// Sets or clears the trap flag, and returns whether it was set. The flags pass through the stack,
@@ -32,11 +33,14 @@ void on_step(int /*signal*/, siginfo_t* /*info*/, void* context) {
   static_cast<ucontext_t*>(context)->uc_mcontext.gregs[REG_EFL] &= ~static_cast<greg_t>(kTrapFlag);
 }
 #else
+constexpr bool kHasTrapFlag = false;
 bool set_stepping(bool /*on*/) { return false; }
 void on_step(int /*signal*/, siginfo_t* /*info*/, void* /*context*/) {}
 #endif
 
 }  // namespace
+
+bool can_count_instructions() { return kHasTrapFlag; }
 
 std::int64_t count_instructions(std::int64_t limit, const std::function<void()>& body) {
   struct sigaction action {};

@@ -9,11 +9,7 @@
 
 namespace stepcast::emulation {
 
-#ifdef __x86_64__
-inline constexpr bool kCanCountInstructions = true;
-#else
-inline constexpr bool kCanCountInstructions = false;
-#endif
+bool can_count_instructions();
 
 /// Runs `body`, and returns the number of its instructions, or `limit` if there are more. A `rep`
 /// instruction counts once per repetition. Only one thread may count at a time.
