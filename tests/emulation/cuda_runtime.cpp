@@ -1,5 +1,5 @@
-// The calls of the CUDA runtime that kernels/cuda/ makes, on the strict GPU. This file compiles with
-// NVIDIA's header as well as with that of tests/emulation/include/.
+// The calls of the CUDA runtime that kernels/cuda/ makes, on the strict GPU. This file compiles
+// with NVIDIA's header as well as with that of tests/emulation/include/.
 #include <cuda_runtime_api.h>
 
 #include <cstdio>
