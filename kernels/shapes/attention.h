@@ -43,4 +43,7 @@ struct HeadsView {
   }
 };
 
+/// The widest head of fused attention on a GPU.
+inline constexpr std::int64_t kWidestGpuHead = 256;
+
 }  // namespace stepcast

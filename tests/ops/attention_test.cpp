@@ -303,5 +303,19 @@ TEST(AttentionOps, WideHeadsFitTheSharedMemoryOfSmallerGpus) {
   ::unsetenv("STEPCAST_EMULATED_SHARED_MEMORY");
 }
 
+TEST(AttentionOfALargeBatch, RunsInPartsThatFitInAGrid) {
+  DeviceFacts facts = device_facts();
+  facts.most_blocks_in_z = 2;
+  const AttentionShape shape{.batch = 5,
+                             .heads = 2,
+                             .kv_heads = 1,
+                             .queries = 9,
+                             .keys = 9,
+                             .head_dim = 8,
+                             .causal = true};
+  expect_same<float>(shape, facts);
+  expect_same<Bf16>(shape, facts);
+}
+
 }  // namespace
 }  // namespace stepcast

@@ -165,6 +165,12 @@ TEST(DryRunOfExtremes, LongSequences) {
       shipped("live-gpu-7b-recompute", {"model.num_layers=1", "training.seq_len=131072"}));
 }
 
+TEST(DryRunOfExtremes, MoreSequencesThanAGridHasBlocksInZ) {
+  run_dry_on_every_kind(shipped(
+      "live-gpu-125m", {"model.num_layers=1", "training.seq_len=4", "plan.micro_batch_size=65536",
+                        "training.global_batch_size=65536"}));
+}
+
 // 16,384 tokens by 262,144 words are 2^32 logits.
 TEST(DryRunOfExtremes, MoreLogitsThanAnIntHolds) {
   run_dry_on_every_kind(

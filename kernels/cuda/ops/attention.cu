@@ -85,9 +85,27 @@ bool for_tensor_cores(const AttentionShape& shape, const Views&... views) {
 
 void check(const AttentionShape& shape) {
   const std::int64_t widest = std::max(shape.head_dim, shape.values());
-  if (widest > 256)
+  if (widest > kWidestGpuHead)
     throw Error(ErrorKind::kUnsupported, "fused attention of head_dim " + std::to_string(widest) +
-                                             " on a GPU; the maximum is 256");
+                                             " on a GPU; the maximum is " +
+                                             std::to_string(kWidestGpuHead));
+}
+
+/// The kernels' grids have a block in z for each sequence, so a large batch runs in parts. Calls
+/// run(the shape of a part, its first sequence, its first log-sum-exp) for each.
+template <typename Run>
+void for_parts_of_batch(const AttentionShape& shape, const DeviceFacts& device, Run run) {
+  AttentionShape part = shape;
+  for (std::int64_t first = 0; first < shape.batch; first += part.batch) {
+    part.batch = std::min(device.most_blocks_in_z, shape.batch - first);
+    run(part, first, first * shape.heads * shape.queries);
+  }
+}
+
+template <typename T>
+HeadsView<T> from_sequence(HeadsView<T> view, std::int64_t first) {
+  view.data += first * view.sequence;
+  return view;
 }
 
 }  // namespace
@@ -97,6 +115,14 @@ void attention_forward(const AttentionShape& shape, HeadsView<const T> q, HeadsV
                        HeadsView<const T> v, HeadsView<T> out, float* log_sums,
                        DeviceContext& context, AttentionLibrary library) {
   check(shape);
+  if (shape.batch > context.facts().most_blocks_in_z)
+    return for_parts_of_batch(
+        shape, context.facts(),
+        [&](const AttentionShape& part, std::int64_t first, std::int64_t row) {
+          attention_forward(part, from_sequence(q, first), from_sequence(k, first),
+                            from_sequence(v, first), from_sequence(out, first), log_sums + row,
+                            context, library);
+        });
   const AttentionOperands<T> operands{.q = q, .k = k, .v = v, .result = out, .log_sums = log_sums};
   if constexpr (sizeof(T) == 2)
     if (for_tensor_cores<T>(shape, q, k, v, out)) {
@@ -116,6 +142,15 @@ void attention_backward(const AttentionShape& shape, HeadsView<const T> q, Heads
                         HeadsView<const T> dout, HeadsView<T> dq, HeadsView<T> dk, HeadsView<T> dv,
                         DeviceContext& context) {
   check(shape);
+  if (shape.batch > context.facts().most_blocks_in_z)
+    return for_parts_of_batch(
+        shape, context.facts(),
+        [&](const AttentionShape& part, std::int64_t first, std::int64_t row) {
+          attention_backward(part, from_sequence(q, first), from_sequence(k, first),
+                             from_sequence(v, first), from_sequence(out, first), log_sums + row,
+                             from_sequence(dout, first), from_sequence(dq, first),
+                             from_sequence(dk, first), from_sequence(dv, first), context);
+        });
   const std::int64_t rows = shape.batch * shape.heads * shape.queries;
   const bool on_tensor_cores = for_tensor_cores<T>(shape, q, k, v, dout, dq, dk, dv);
   const std::int64_t delta_floats = (rows + 3) / 4 * 4;  // keeps the workspace aligned

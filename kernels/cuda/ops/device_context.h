@@ -17,8 +17,9 @@ namespace stepcast {
 
 struct DeviceFacts {
   int multiprocessors = 0;
-  int major = 0, minor = 0;          ///< compute capability
-  std::size_t shared_per_block = 0;  ///< limit of a block's static plus dynamic shared bytes
+  int major = 0, minor = 0;               ///< compute capability
+  std::size_t shared_per_block = 0;       ///< limit of a block's static plus dynamic shared bytes
+  std::int64_t most_blocks_in_z = 65535;  ///< of a grid, on every GPU; tests lower it
 };
 /// Of the current device.
 DeviceFacts device_facts();
