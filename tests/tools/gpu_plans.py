@@ -162,6 +162,7 @@ PLANS: dict[str, Case] = {
     "local SGD": Case(GPT, sites(2, method="local_sgd", period=2)),
     "post-local SGD": Case(GPT, sites(2, method="post_local_sgd", period=2, from_step=2)),
     "DiLoCo": Case(GPT, sites(2, method="diloco", period=2)),
+    "delayed DiLoCo in BF16": Case(GPT, sites(2, method="diloco", period=2, delay=1, wire="bf16"), training=BF16),
     "Streaming DiLoCo": Case(GPT, sites(2, method="streaming_diloco", period=2, fragments=2, delay=1, wire="fp32")),
     "gossip with one peer": Case(GPT, sites(4, method="sgp")),
     "overlapped gossip": Case(GPT, sites(3, method="overlap_sgp")),
@@ -214,6 +215,7 @@ CPU_ONLY: dict[str, Case] = {
     "gated attention": Case({**LLAMA, "attention_output_gate": True}, {"dp": 2}),
     "Mamba-2": Case({**LLAMA, "layers": [{"mixer": "mamba2"}], "mamba_num_heads": 2, "mamba_head_dim": 4,
                      "mamba_num_groups": 1, "mamba_state_dim": 4}, {"dp": 2}),
+    "wide heads": Case({**LLAMA, "head_dim": 264}, {"dp": 2}),
     "16-bit moments": Case(LLAMA, {"dp": 2}, training={**BF16, "moment_dtype": "bf16"}),
 }
 

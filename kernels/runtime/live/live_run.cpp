@@ -11,7 +11,9 @@
 #include "kernels/runtime/ranks/core_share.h"
 #include "kernels/runtime/ranks/process_facts.h"
 #include "kernels/runtime/ranks/process_group.h"
+#include "kernels/shapes/attention.h"
 #include "sim/base/error.h"
+#include "sim/compute/dims.h"
 #include "sim/program/step_kinds.h"
 
 namespace stepcast {
@@ -290,6 +292,8 @@ std::size_t room_to_keep(const Job& job, const LiveOptions& options) {
 /// Returns whether a kernel keeps in 16 bits what the GPU kernels keep in fp32: weights without a
 /// master copy, moments or probabilities.
 static bool keeps_half_state(const Program& program, const Compute& compute) {
+  // A copy converts any type, such as that of the messages between sites.
+  if (compute.kernel.kind == KernelKind::kCopy) return false;
   const Signature& signature = signature_of(compute.kernel.kind);
   const bool is_loss = compute.kernel.kind == KernelKind::kCrossEntropyForward;
   for (std::size_t i = 0; i < compute.operands.size(); ++i) {
@@ -318,6 +322,13 @@ static void check_gpu_kernel(const Program& program, const Compute& compute) {
     throw Error(ErrorKind::kUnsupported,
                 "live training with the squared ReLU or a sigmoid gate is supported only on CPU "
                 "ranks; change model.activation or attention_output_gate, or use --device cpu");
+  if (info(compute.kernel.kind).family != KernelFamily::kAttention) return;
+  const AttentionDims dims = attention_dims(compute.kernel);
+  if (const std::int64_t width = std::max(dims.head_dim, dims.value_dim); width > kWidestGpuHead)
+    throw Error(ErrorKind::kUnsupported,
+                "live training with heads of " + std::to_string(width) +
+                    " elements is supported only on CPU ranks; set model.head_dim to at most " +
+                    std::to_string(kWidestGpuHead) + ", or use --device cpu");
 }
 
 static void check_gpu_kernels(const Program& program) {
