@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "sim/base/file_io.h"
 #include "sim/base/json_document.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/scenario.h"
@@ -106,6 +107,9 @@ TEST_F(LiveDevice, WhatIsMissingIsSaid) {
               "no NVIDIA driver is installed");
   expect_said(live(cuda, {kEmulated, "STEPCAST_EMULATED_GPUS=-2"}), 6,
               "the NVIDIA driver supports CUDA up to 11.8, and this build has CUDA 13.0");
+  const ProgramRun turing = live({"--compare"}, {kEmulated, "STEPCAST_EMULATED_NAME=Tesla T4",
+                                                 "STEPCAST_EMULATED_CAPABILITY=75"});
+  expect_said(turing, 6, "Tesla T4 has compute capability 7.5");
   expect_said(live({"--device", "cuda", "--reference"}), 2, "--reference");
   expect_said(live({"--device", "gpu"}), 2, "gpu");
 }
@@ -141,6 +145,25 @@ TEST_F(LiveDevice, AScenarioThatIsTooLargeForThisGpuNamesOneThatFits) {
     EXPECT_NE(run.err.find("GPU 0 (NVIDIA L4) has 22.0 GiB"), std::string::npos) << run.err;
     EXPECT_NE(run.err.find("The scenario live-gpu-125m fits here"), std::string::npos) << run.err;
   }
+}
+
+// CUDA's context leaves about 7.2 GiB of an 8 GB card.
+TEST_F(LiveDevice, AShippedScenarioFitsInTheSmallestCards) {
+  const ProgramRun run =
+      run_program({STEPCAST_BINARY, "live", "live-gpu-125m"},
+                  {.environment = {kEmulated, "STEPCAST_EMULATED_MEMORY=7730000000"}});
+  EXPECT_EQ(run.exit_code, 4);
+  EXPECT_NE(run.err.find("The scenario live-gpu-135m-llama fits here"), std::string::npos)
+      << run.err;
+  EXPECT_EQ(run.err.find("other processes"), std::string::npos) << run.err;
+}
+
+TEST_F(LiveDevice, ATraceMayNotReplaceTheCheckpoint) {
+  const ScratchFolder folder;
+  const std::string file = folder.write("model.safetensors", "an earlier checkpoint");
+  const ProgramRun run = live({"--device", "cpu", "--save", file, "--trace", file});
+  EXPECT_EQ(run.exit_code, 2) << run.err;
+  EXPECT_EQ(read_file_bytes(file, 1024), "an earlier checkpoint");
 }
 
 TEST_F(LiveDevice, AComparisonSaysWhichGpusAndLinksItIsFor) {

@@ -12,6 +12,11 @@ namespace stepcast {
 std::vector<GpuName> cuda_gpus() {
   if (const std::string why = why_no_device(); !why.empty())
     throw Error(ErrorKind::kUnsupported, why);
+  // Every run uses the first GPU. An old one behind it, such as that of a display, may stay unused.
+  int major = 0, minor = 0;
+  check_cuda(cudaDeviceGetAttribute(&major, cudaDevAttrComputeCapabilityMajor, 0));
+  check_cuda(cudaDeviceGetAttribute(&minor, cudaDevAttrComputeCapabilityMinor, 0));
+  require_supported_gpu(device_name(0), major, minor);
   std::vector<GpuName> gpus;
   int count = 0;
   check_cuda(cudaGetDeviceCount(&count));

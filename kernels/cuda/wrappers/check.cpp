@@ -73,6 +73,8 @@ std::string why_no_device() {
   const cudaError_t status = cudaGetDeviceCount(&devices);
   (void)cudaGetLastError();
   if (status == cudaErrorInsufficientDriver) return why_insufficient();
+  if (status == cudaErrorNoDevice)
+    return cudaGetErrorString(status) + std::string("; check nvidia-smi and CUDA_VISIBLE_DEVICES");
   if (status != cudaSuccess) return cudaGetErrorString(status);
   return devices > 0 ? "" : "the driver lists no device";
 }

@@ -141,7 +141,8 @@ struct OpRunner {
 
 void check_runnable(const Program& program, LauncherTable launchers) {
   const auto unsupported = [&](const std::string& why) {
-    throw Error(ErrorKind::kUnsupported, program.name + " can't be run for real: " + why);
+    throw Error(ErrorKind::kUnsupported,
+                "live training of " + program.name + " is not supported: " + why);
   };
   if (!program.timing_only.empty()) unsupported(program.timing_only);
   for (const Block& block : program.blocks)

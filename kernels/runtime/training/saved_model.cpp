@@ -206,10 +206,13 @@ ModelLayout layout_of(const Scenario& scenario, const Job& job) {
   std::vector<std::string> kept = kept_beside_weights(whole);
   for (const Program& program : job.programs) {
     if (const BufferId other = kept_by_itself(program); other != kNone)
-      throw Error(
-          ErrorKind::kUnsupported,
-          scenario.file + ": each step passes the buffer " + program.buffers[other].name +
-              " on to the next step, but a checkpoint can store only weights and their state");
+      throw Error(ErrorKind::kUnsupported,
+                  scenario.file +
+                      ": saving and resuming this run is not supported, because a checkpoint "
+                      "cannot store its buffer " +
+                      program.buffers[other].name +
+                      ". That applies to offload, error feedback and optimizers whose state is not "
+                      "FP32 per weight; omit --save and --resume");
     for (const std::string& name : kept_beside_weights(program))
       if (std::ranges::find(kept, name) == kept.end())
         throw Error(ErrorKind::kUnsupported, scenario.file + ": the plan keeps \"" + name +

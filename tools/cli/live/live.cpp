@@ -1,5 +1,6 @@
 // stepcast live: the programs that predict simulates, executed.
 #include <algorithm>
+#include <array>
 #include <cstdio>
 #include <exception>
 #include <memory>
@@ -248,9 +249,18 @@ void check_fit(const LocalScenario& local, const Job& job) {
 void check_outputs(const LiveArguments& arguments, const LiveRanks& ranks) {
   if (is_same_file(arguments.course.resume, arguments.course.save))
     allow_update(arguments.course.save);
-  for (const std::string& file :
-       {arguments.trace, arguments.loss_csv, arguments.course.save, arguments.page})
-    if (!file.empty()) ranks.on_this_machine() ? check_can_write(file) : announce_output(file);
+  const std::array outputs = {arguments.trace, arguments.loss_csv, arguments.course.save,
+                              arguments.page};
+  for (auto file = outputs.begin(); file != outputs.end(); ++file) {
+    if (file->empty()) continue;
+    if (std::any_of(outputs.begin(), file, [&](const std::string& other) {
+          return !other.empty() && is_same_file(*file, other);
+        }))
+      throw Error(ErrorKind::kUsage, *file +
+                                         ": two of --trace, --loss-csv, --save and --report would "
+                                         "write this file; choose different names");
+    ranks.on_this_machine() ? check_can_write(*file) : announce_output(*file);
+  }
 }
 
 int live_on(LiveRanks& ranks, const LiveArguments& arguments) {

@@ -74,15 +74,16 @@ void check_room(const std::string& gpu, const std::vector<int>& ranks, const Gpu
   }
   if (needed <= room.free) return;
   const bool more = ranks.size() > 1 && further_context > Bytes{0};
-  throw Error(ErrorKind::kInfeasible,
-              gpu + " has " + to_text(room.free) + " of its " + to_text(room.total) +
-                  " free, and " + count_of(ranks.size()) +
-                  (ranks.size() == 1 ? " needs " : " on it need ") + to_text(needed) + ": " +
-                  largest +
-                  (libraries > Bytes{0} ? "; libraries take up to " + to_text(libraries) : "") +
-                  (more ? "; each additional process takes " + to_text(further_context) : "") +
-                  "; use recompute, a smaller model or micro_batch_size, or stop other processes "
-                  "on the GPU");
+  throw Error(
+      ErrorKind::kInfeasible,
+      gpu + " has " + to_text(room.free) + " of its " + to_text(room.total) + " free, and " +
+          count_of(ranks.size()) + (ranks.size() == 1 ? " needs " : " on it need ") +
+          to_text(needed) + ": " + largest +
+          (libraries > Bytes{0} ? "; libraries take up to " + to_text(libraries) : "") +
+          (more ? "; each additional process takes " + to_text(further_context) : "") +
+          (needed <= room.total ? "; stop other processes that use this memory, or " : "; ") +
+          "change the scenario to a smaller plan.micro_batch_size, more recompute or a "
+          "smaller model");
 }
 
 bool exchanges_by_nccl(const GpuPlacement& placement, bool through_host) {
