@@ -4,14 +4,14 @@
   tools/gpu_verdicts.py build-gpu/results
 
 Reads parts.json (what ran, and for how long) and the document of each part, writes verdicts.json, and prints a row for
-every figure: its bar, what was reached, and one of
+every check: its target, its result, and one of
 
-  pass, miss    there is a bar
-  stated        there is none; the figure is to be looked at
+  pass, miss    the result meets the target, or does not
+  info          there is no target; the result is for information ("stated" in verdicts.json)
   skipped       this machine or build cannot have the figure: it lacks GPUs, memory or a library
   not run       with the reason. It is never a pass: a part failed, was left out, or left no sound document
 
-Exit code 1: a bar was missed, or something did not run.
+Exit code 1: a target was missed, or something did not run.
 """
 import json
 import os
@@ -106,6 +106,8 @@ def judged(figure, bar, judge):
 
 def tests(results):
     document = results.document("tests", also_failed=True)
+    if document.get("no_device"):  # GoogleTest lists them as completed, although none ran.
+        raise Missing(f"CUDA cannot use any GPU: {document['no_device']}")
     count = {key: number(document, key, "tests.json") for key in ("tests", "failures", "errors", "disabled")}
     skipped = sum(test.get("result") == "SKIPPED" for suite in document["testsuites"] for test in suite["testsuite"])
     bad = count["failures"] + count["errors"]
@@ -221,6 +223,8 @@ def same_losses(results, name, bar):
     ours, theirs = losses_of(results, name), losses_of(results, reference)
     if None in ours + theirs:
         return f"a loss is NaN, here or in {reference}", MISS
+    if 0 in ours + theirs:
+        return f"a loss is 0, here or in {reference}", MISS
     difference = max(abs(one / other - 1) for one, other in zip(ours, theirs))
     return f"{difference:.1e} from {reference}", verdict(difference <= bar)
 
@@ -326,11 +330,19 @@ def judge(results):
     return rows
 
 
+def row_line(row):
+    """Returns a row of the table. A reason does not repeat the part with which the check's name ends."""
+    label, target = ("info", "none") if row.verdict == STATED else (row.verdict, row.bar.replace(STATED, "none"))
+    reached = row.reached.removeprefix(row.figure.split()[-1] + ": ")
+    return f"{label:<8}  {target:<9} {row.figure}: {reached}"
+
+
 def table(rows, parts):
-    lines = [f"{'verdict':<8}  {'bar':<9} figure: reached"]
-    lines += [f"{row.verdict:<8}  {row.bar:<9} {row.figure}: {row.reached}" for row in rows]
-    counts = {name: sum(row.verdict == name for row in rows) for name in (PASS, MISS, STATED, NOT_RUN, SKIPPED)}
-    lines += ["", ", ".join(f"{count} {name}" for name, count in counts.items()), "", "wall time of each part"]
+    lines = [f"{'verdict':<8}  {'target':<9} check and result", *map(row_line, rows)]
+    counts = [f"{sum(row.verdict == name for row in rows)} {name}" for name in (PASS, MISS, NOT_RUN, SKIPPED)]
+    if stated := sum(row.verdict == STATED for row in rows):
+        counts.append(f"{stated} for information")
+    lines += ["", ", ".join(counts), "", "wall time of each part"]
     for name, record in parts.items():
         why = f" ({record['why']})" if record.get("why") else ""
         lines.append(f"  {name:<34} {record.get('seconds', 0):8.1f} s  {record['state']}{why}")

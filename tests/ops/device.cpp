@@ -8,8 +8,12 @@ namespace {
 
 class DeviceEnvironment : public testing::Environment {
   void SetUp() override {
-    if (const std::string why = why_no_device(); !why.empty())
-      GTEST_SKIP() << "no CUDA device: " << why;
+    const std::string why = why_no_device();
+    if (why.empty()) return;
+    // GoogleTest reports the tests after a skipped environment as completed, so tools/gpu_check
+    // reads this property.
+    testing::Test::RecordProperty("no_device", why);
+    GTEST_SKIP() << "no CUDA device: " << why;
   }
 };
 

@@ -19,6 +19,7 @@ sys.dont_write_bytecode = True
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 STEPCAST = os.environ.get("STEPCAST_BINARY", str(ROOT / "build" / "stepcast"))
+KERNEL_TESTS = pathlib.Path(STEPCAST).parent / "tests" / "test_ops_gpu"
 PROFILE = {"name": "gpu-1", "device": "H200-SXM-141GB", "condition": "sustained",
            "gemm": {"bf16": {"efficiency": 0.8, "memory_efficiency": 0.8}}, "memory": {"efficiency": 0.8},
            "points": [{"kernel": "gemm_forward", "dtype": "bf16", "dims": [4096, 4096, 4096], "time": "200 us"}]}
@@ -300,6 +301,20 @@ class Quick(Fakes):
         self.run_check("--quick", *only, FAKE_GPUS="2")
         self.assertEqual(self.parts_run()[2:], ["live-tiny-dp2", "for-125m", "predict-125m", "live-gpu-125m"])
 
+    @unittest.skipUnless(KERNEL_TESTS.exists(), "this build has no CUDA")
+    def test_kernel_tests_that_find_no_gpu_are_not_run_and_are_tried_again(self):
+        program = self.build / "tests" / "test_ops_gpu"
+        fake = program.read_text()
+        program.write_text(f'#!/bin/sh\nCUDA_VISIBLE_DEVICES= exec "{KERNEL_TESTS}" "$@"\n')
+        code, out, err = self.run_check("--quick", "--only", "tests")
+        row = self.rows()["tests of the kernels"]
+        self.assertEqual((code, row["verdict"]), (1, "not run"), out + err)
+        self.assertRegex(row["reached"], r"CUDA cannot use any GPU: \w")
+        self.assertIn(row["reached"], (self.results / "report.txt").read_text().split("## Verdicts")[0])
+        program.write_text(fake)
+        self.run_check("--quick", "--only", "tests")
+        self.assertEqual(self.rows()["tests of the kernels"]["verdict"], "pass")
+
     def test_the_report_has_the_failure_but_identifies_nobody(self):
         private = [socket.gethostname(), "alice", "/mnt/people/a1", str(self.root), "10.2.3.4",
                    "GPU-0b7e3c1a-52f0-4d6e-9a41-7c2d9e8f1a35"]
@@ -308,7 +323,8 @@ class Quick(Fakes):
                                         FAKE_GPU=f"NVIDIA L4, {private[-1]}", HOME=private[2], LOGNAME="alice")
         self.assertEqual(code, 1, out + err)
         report = (self.results / "report.txt").read_text()
-        for wanted in ("stepcast 9.9", "2 usable", "first line", "NCCL: unhandled system error", "measured_step_time_s"):
+        for wanted in ("stepcast 9.9", "2 visible", "first line", "NCCL: unhandled system error",
+                       "measured_step_time_s"):
             self.assertIn(wanted, report)
         for secret in private:
             self.assertNotRegex(report, rf"(?<![\w<]){re.escape(secret)}\b")

@@ -50,7 +50,8 @@ class GpuVerdicts(unittest.TestCase):
         self.assertEqual(code, 0)
         self.assertEqual([row["verdict"] for row in rows.values()],
                          ["pass"] * 3 + ["stated"] + ["pass"] * 12 + ["stated"])
-        self.assertIn("15 pass, 0 miss, 2 stated, 0 not run, 0 skipped", self.text)
+        self.assertIn("15 pass, 0 miss, 0 not run, 0 skipped, 2 for information", self.text)
+        self.assertIn("info      none      attention beside", self.text)
         self.assertIn("  profile-2                              42.0 s  done", self.text)
         # 1.4e13 FLOPs in 28 ms of 989.5 TFLOP/s, and in 35 ms.
         self.assertEqual(rows[TORCH]["reached"],
@@ -89,6 +90,9 @@ class GpuVerdicts(unittest.TestCase):
         self.expect(LOSSES, "miss", "2.0e-03", with_loss(4, 5.988))
         self.expect(LOSSES, "pass", "0.0e+00", with_loss(5, 4.0))
         self.expect(LOSSES, "miss", "NaN", with_loss(1, None))
+        rows, _ = self.judge(self.changed_row("live-gpu-125m", lambda d: d.update(losses=[0.0] * 5)))
+        self.assertEqual((rows[LOSSES]["verdict"], rows[LOSSES]["reached"]),
+                         ("miss", "a loss is 0, here or in live-gpu-125m"))
         self.expect(LOSSES, "not run", "fewer than 5",
                     self.changed_row("live-gpu-125m-dp2", lambda d: d.update(losses=[10.0])))
         self.expect("NCCL between GPUs", "miss", "0 of 1 runs",
@@ -105,6 +109,7 @@ class GpuVerdicts(unittest.TestCase):
         rows, code = self.judge(states={"live-gpu-125m-dp2": {"state": "skipped", "why": "it needs 2 GPUs"}})
         self.assertEqual((code, [figure for figure, row in rows.items() if row["verdict"] == "skipped"]),
                          (0, ["NCCL between GPUs", LOSSES, SEVERAL]))
+        self.assertIn(f"{LOSSES}: it needs 2 GPUs\n", self.text)
         self.expect("NCCL between GPUs", "skipped", "no NCCL", states={"live-gpu-125m-dp2": {"left_out": "no NCCL"}})
         skip = self.changed_row("tests", lambda d: d["testsuites"].append({"testsuite": [{"result": "SKIPPED"}]}))
         self.expect("tests of the kernels", "pass", "2 of 3, 1 skipped", skip, {"tests": {"left_out": "no cuDNN"}})

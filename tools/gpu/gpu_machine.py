@@ -19,8 +19,8 @@ def query_gpus(fields: str) -> list[str]:
     return output_of(["nvidia-smi", f"--query-gpu={fields}", "--format=csv,noheader"]).splitlines()
 
 
-def usable_gpus() -> int:
-    """Returns the number of GPUs that CUDA_VISIBLE_DEVICES leaves."""
+def visible_gpus() -> int:
+    """Returns the number of GPUs that CUDA_VISIBLE_DEVICES leaves. CUDA may still be unable to use them."""
     installed = len(query_gpus("name"))
     visible = os.environ.get("CUDA_VISIBLE_DEVICES")
     return installed if visible is None else min(installed, len(list(filter(None, visible.split(",")))))

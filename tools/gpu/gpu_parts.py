@@ -46,6 +46,7 @@ class Part:
     more: Callable[[], list[str]] = list  # called before; returns further arguments of the last command
     check: Callable[[], None] | None = None  # called after; ValueError says why the part has failed
     undo: list[str] = dataclasses.field(default_factory=list)  # a command that runs after a failure
+    profile: str = ""  # a profile in the results folder that is deleted first, since the command would extend it
 
 
 @dataclasses.dataclass
@@ -93,8 +94,8 @@ def live_part(name: str, build: Path, stepcast: str, arguments: list[str], facts
     gpus = 1 if ranks_share_a_gpu(scenario) else scenario["num_gpus"]
 
     def why_skipped() -> str:
-        usable = gpu_machine.usable_gpus()
-        return f"it needs {gpus} GPUs, and this machine has {usable}" if gpus > max(usable, 1) else ""
+        visible = gpu_machine.visible_gpus()
+        return f"it needs {gpus} GPUs, and this machine has {visible}" if gpus > max(visible, 1) else ""
 
     def why_no_nccl() -> str:
         return gpu_machine.why_left_out(build, "NCCL") if gpus > 1 else ""
@@ -137,8 +138,9 @@ def prediction_parts(stepcast: str, results: Path) -> list[Part]:
     def command() -> list[str]:
         return json.loads((results / "for-125m.json").read_text(encoding="utf-8"))["predict_command"][1:]
 
-    return [Part("for-125m", [[stepcast, "profile", "--device", "cuda", "--for", scenario_file(PROFILED), "--again",
-                               "--rounds", "4", "-o", str(results / "gpu-125m.json"), "--json"]], 180),
+    return [Part("for-125m", [[stepcast, "profile", "--device", "cuda", "--for", scenario_file(PROFILED),
+                               "--rounds", "4", "-o", str(results / "gpu-125m.json"), "--json"]], 180,
+                 profile="gpu-125m.json"),
             Part("predict-125m", [[stepcast]], 60, needs=("build", "for-125m"), facts={"predicts": PROFILED},
                  more=lambda: [*command(), "--json"])]
 
@@ -155,7 +157,7 @@ def parts_of(programs: Path, build: Path, results: Path, python: str, profile_se
         *build_parts(build),
         Part("tests", [[str(programs / "tests" / "test_ops_gpu"), "--gtest_brief=1",
                         f"--gtest_output=json:{results / 'tests.json'}"]], 300 if quick else 1200,
-             needs=("build", "build-tests"), document=False,
+             needs=("build", "build-tests"), document=False, check=lambda: require_device(results),
              why_left_out=lambda: gpu_machine.why_left_out(build, "cuDNN")),
         *tiny_parts(build, stepcast),
         *prediction_parts(stepcast, results),
@@ -174,8 +176,9 @@ def parts_of(programs: Path, build: Path, results: Path, python: str, profile_se
         Part("profile-1", [[*profile, "--budget", f"{profile_seconds:.0f}", "-o", str(results / "gpu-1.json"),
                             "--json"]], profile_seconds + 600),
         # It is to take a minute with all that stands around the rounds; so these begin within 40 s.
-        Part("for-175b", [[*profile, "--for", scenario_file("gpt3-175b-1024xa100"), "--again", "--budget", "40",
-                           "-o", str(results / "for-175b-profile.json"), "--json"]], 300),
+        Part("for-175b", [[*profile, "--for", scenario_file("gpt3-175b-1024xa100"), "--budget", "40",
+                           "-o", str(results / "for-175b-profile.json"), "--json"]], 300,
+             profile="for-175b-profile.json"),
         *compared,
     ]
     for part in compared:
@@ -216,6 +219,11 @@ def built_parts(parts: list[Part]) -> list[Part]:
 def require_cuda(build: Path) -> None:
     if not (build / "libstepcast_cuda.so").exists():
         raise ValueError(gpu_machine.why_left_out(build, "CUDA") or "CMake left CUDA out; build.txt says why")
+
+
+def require_device(results: Path) -> None:
+    if why := gpu_report.why_no_device(results):
+        raise ValueError(why)
 
 
 def is_outdated(part: Part, entry: dict[str, Any], results: Path) -> bool:

@@ -63,7 +63,7 @@ def machine_lines(programs: pathlib.Path, build: pathlib.Path) -> Iterator[str]:
     processor = first_match("/proc/cpuinfo", r"^model name\s*: (.*)")
     memory = first_match("/proc/meminfo", r"^MemTotal:\s*(.*)")
     yield f"{processor}, {len(os.sched_getaffinity(0))} usable cores, {memory} of memory"
-    yield f"{gpu_machine.usable_gpus()} usable of these GPUs ({GPU_FIELDS}):"
+    yield f"{gpu_machine.visible_gpus()} visible of the GPUs that nvidia-smi lists ({GPU_FIELDS}):"
     yield from (f"  {line}" for line in gpu_machine.query_gpus(GPU_FIELDS) or gpu_machine.query_gpus("name"))
     links = re.sub(r"\x1b\[\d*m", "", gpu_machine.output_of(["nvidia-smi", "topo", "-m"]))
     yield from (f"  {line}" for line in links.split("\n\n")[0].expandtabs().splitlines())
@@ -77,6 +77,12 @@ def read_object(file: pathlib.Path) -> dict[str, Any]:
         if isinstance(document := json.loads(file.read_text(encoding="utf-8")), dict):
             return document
     return {}
+
+
+def why_no_device(results: pathlib.Path) -> str:
+    """Returns CUDA's reason if the kernel tests found no GPU, or "". They then end with 0 and look completed."""
+    why = read_object(results / "tests.json").get("no_device")
+    return f"CUDA cannot use any GPU: {why}" if why else ""
 
 
 def figure_lines(document: dict[str, Any], indent: str) -> Iterator[str]:
@@ -121,7 +127,7 @@ def write(results: pathlib.Path, programs: pathlib.Path, build: pathlib.Path, ve
     parts = read_object(results / "parts.json")
     commits = sorted({part["commit"] for part in parts.values() if part.get("commit")})
     lines = ["# stepcast gpu_check", "", "## Machine", f"commit {', '.join(commits) or 'unknown'}",
-             *machine_lines(programs, build)]
+             *machine_lines(programs, build), *filter(None, [why_no_device(results)])]
     for file in sorted(results.glob("gpu-*.json")):
         if provenance := read_object(file).get("provenance"):
             lines += [f"conditions of the profile {file.name}:", *figure_lines(provenance, "  ")]
