@@ -9,7 +9,7 @@ namespace stepcast {
 namespace {
 
 [[noreturn]] void refuse(const Launch& launch, const std::string& why) {
-  throw Error(ErrorKind::kUnsupported, to_text(launch.kernel) + " has no kernel here: " + why);
+  throw Error(ErrorKind::kUnsupported, to_text(launch.kernel) + ": " + why);
 }
 
 /// tf32 is fp32 in memory, and means something to products alone.

@@ -24,8 +24,11 @@ MemoryKernelModel fit_memory_kernel_model(const std::vector<TimedKernel>& timed)
       sizes.push_back(measured[end].first), times.push_back(measured[end].second);
     knots.push_back({mean(sizes), median(times), static_cast<double>(times.size())});
     begin = end;
-    // A larger kernel that took no longer is noise: both count as one in the middle.
-    while (knots.size() > 1 && knots.back().seconds <= knots[knots.size() - 2].seconds) {
+    // A larger kernel that took no longer is noise: both count as one in the middle. A file has
+    // five digits of a time, and its times must still ascend.
+    constexpr double kLeastRatio = 1.0002;
+    while (knots.size() > 1 &&
+           knots.back().seconds <= kLeastRatio * knots[knots.size() - 2].seconds) {
       const Knot last = knots.back();
       knots.pop_back();
       Knot& pooled = knots.back();

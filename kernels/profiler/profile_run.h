@@ -42,4 +42,8 @@ ProfileRun run_profile(KernelBench& bench, const std::vector<Kernel>& kernels,
                        const DeviceProfile* earlier, const TimingOptions& options,
                        Stopwatch& stopwatch);
 
+/// Completes a `run` that was made without `earlier`. A point of `earlier` is taken over unless the
+/// run has a time for its kernel whose halves agree within `points_within`.
+void keep_earlier_points(const DeviceProfile& earlier, double points_within, ProfileRun& run);
+
 }  // namespace stepcast

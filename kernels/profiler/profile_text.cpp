@@ -1,5 +1,6 @@
 #include "kernels/profiler/profile_text.h"
 
+#include <algorithm>
 #include <cstdio>
 
 #include "sim/base/error.h"
@@ -22,8 +23,27 @@ std::string model_line(const ModelError& error) {
          "  " + percent(error.bias) + "\n";
 }
 
-std::size_t num_points(const DeviceProfile& profile) {
-  return profile.points.all().size() + profile.cudnn_points.all().size();
+/// Returns a line for each reason why kernels were not timed, in the order of first appearance.
+std::string refusal_lines(const ProfileRun& run) {
+  std::vector<std::string> reasons;
+  for (const auto& [kernel, why] : run.refused)
+    if (std::ranges::count(reasons, why) == 0) reasons.push_back(why);
+  std::string text;
+  for (const std::string& reason : reasons) {
+    std::vector<Kernel> kernels;
+    std::string kinds;
+    for (const auto& [kernel, why] : run.refused) {
+      if (why != reason) continue;
+      if (std::ranges::count(kernels, kernel.kind, &Kernel::kind) == 0)
+        kinds += (kinds.empty() ? "" : ", ") + std::string(info(kernel.kind).name);
+      kernels.push_back(kernel);
+    }
+    text += "not timed: ";
+    text += kernels.size() == 1 ? to_text(kernels.front())
+                                : std::to_string(kernels.size()) + " shapes of " + kinds;
+    text += ": " + reason + "\n";
+  }
+  return text;
 }
 
 void write_texts(JsonWriter& json, const char* key, const std::vector<std::string>& texts) {
@@ -36,6 +56,10 @@ void write_texts(JsonWriter& json, const char* key, const std::vector<std::strin
 
 }  // namespace
 
+std::size_t num_points(const DeviceProfile& profile) {
+  return profile.points.all().size() + profile.cudnn_points.all().size();
+}
+
 void require_usable(const ProfileRun& run, const std::vector<std::string>& notes) {
   if (!run.timed.empty()) return;
   if (!run.broken.empty()) throw Error(ErrorKind::kLiveRank, run.broken);
@@ -47,7 +71,7 @@ void require_usable(const ProfileRun& run, const std::vector<std::string>& notes
            std::to_string(run.dropped) +
            " samples were preempted); run it when the machine is idle";
   else if (!run.refused.empty())
-    why += ": " + to_text(run.refused.front().first) + " " + run.refused.front().second +
+    why += ": " + to_text(run.refused.front().first) + ": " + run.refused.front().second +
            (run.refused.size() > 1
                 ? ", and " + std::to_string(run.refused.size() - 1) + " more kernels likewise"
                 : "");
@@ -69,8 +93,7 @@ std::string profile_table(const Device& device, const ProfileRun& run,
             std::to_string(run.samples) + " do\n";
   if (run.unknown > 0)
     text += std::to_string(run.unknown) + " kernels never had an undisturbed sample\n";
-  for (const auto& [kernel, why] : run.refused)
-    text += "not timed: " + to_text(kernel) + " " + why + "\n";
+  text += refusal_lines(run);
   if (fitted.errors.empty())
     return text + "too few shapes to fit a model: only the measured points are used\n";
   text += "\nmodel                        fitted  held out    median       p90      bias\n";

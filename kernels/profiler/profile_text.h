@@ -9,6 +9,9 @@
 
 namespace stepcast {
 
+/// Returns the number of measured points, including those of cuDNN.
+std::size_t num_points(const DeviceProfile& profile);
+
 /// Throws Error when the run timed nothing, with the reason: a device that stopped working
 /// (kLiveRank), else all refused, stopped before the first kernel, or what disturbed every sample
 /// (kUnsupported): `notes` say it of GPUs, else others have the cores of this machine.

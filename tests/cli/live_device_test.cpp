@@ -177,6 +177,11 @@ TEST_F(LiveDevice, AComparisonSaysWhichGpusAndLinksItIsFor) {
   const ProgramRun shared = live({"--json"}, kL4);
   for (const char* text : {"is for 2 GPUs, but its ranks run on 1", R"("exchange": "host")"})
     EXPECT_NE(shared.out.find(text), std::string::npos) << shared.out;
+
+  two.emplace_back("STEPCAST_EMULATED_NAME=NVIDIA A100-PCIE-40GB");  // It has no device file.
+  const ProgramRun card = live({"--compare", "--rounds", "2", "--json"}, two);
+  EXPECT_NE(card.out.find("those of topology a100-pcie-8: PCIe"), std::string::npos)
+      << card.out << card.err;
 }
 
 // Emulated kernels take any time; that they are timed on the memory of the GPU, and the step is

@@ -3,8 +3,10 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <filesystem>
 
+#include "sim/base/file_io.h"
 #include "sim/base/json_document.h"
 #include "sim/scenario/scenario.h"
 #include "tests/support/run_program.h"
@@ -106,9 +108,9 @@ TEST_F(ProfileOnGpu, AScenarioIsMovedToThisGpuAndPredictedByTheCommandThatIsName
   for (const auto& [scenario, device, topology] :
        {Move{"live-gpu-125m-tp2", "H100-SXM-80GB", "dgx-h100"},
         Move{"live-gpu-125m-tp2-pp2-dp2", "A10G", "a10g-8"},
-        Move{"live-gpu-7b-recompute", "L4", "l4-1"},              // It does not fit.
-        Move{"live-gpu-125m-dp2-shared", "L4", "h200-shared-2"},  // The links are host memory.
-        Move{"llama3-8b-128xh100-hsdp", "RTX-4090", "dgx-h100"},  // No shipped machine has 128.
+        Move{"live-gpu-7b-recompute", "L4", "l4-1"},               // It does not fit.
+        Move{"live-gpu-125m-dp2-shared", "L4", "h200-shared-2"},   // The links are host memory.
+        Move{"llama3-8b-128xh100-hsdp", "RTX-4090", "rtx4090-8"},  // It takes 16 of these servers.
         Move{"llama2-13b-32xa100-32xh100", "A100-SXM-80GB", "dgx-a100-80g"}}) {
     SCOPED_TRACE(scenario);
     const ProgramRun ran = run(
@@ -120,6 +122,104 @@ TEST_F(ProfileOnGpu, AScenarioIsMovedToThisGpuAndPredictedByTheCommandThatIsName
         << ran.out;
     EXPECT_EQ(predicted_with(ran).member("device")->as_string(), device);
   }
+}
+
+TEST_F(ProfileOnGpu, TheLinksThatAreAssumedSuitTheFormFactor) {
+  struct Links {
+    const char *scenario, *gpu, *links;
+  };
+  for (const auto& [scenario, gpu, links] :
+       {Links{"live-gpu-125m-dp2", "NVIDIA A100-PCIE-40GB", "a100-pcie-8: PCIe"},
+        Links{"llama3-8b-128xh100-hsdp", "NVIDIA A100-PCIE-40GB",
+              "a100-pcie-8: PCIe at 31.0 GB/s within a node, and 1 NIC of 12.5 GB/s per node"},
+        Links{"opendiloco-1.1b-32xh100", "NVIDIA A100-PCIE-40GB", "opendiloco-h100: PCIe"},
+        // Six NVLinks of 25 GB/s join each pair.
+        Links{"live-gpu-125m-dp2", "NVIDIA GH200 144G HBM3e",
+              "gh200-96g-4x200: NVLink at 150 GB/s"}}) {
+    const ProgramRun ran = run({"--for", scenario, "--rounds", "2", "--json"}, "",
+                               {"STEPCAST_SIMULATED_NAME=" + std::string(gpu)});
+    EXPECT_NE(ran.out.find(links), std::string::npos) << ran.out << ran.err;
+  }
+}
+
+std::size_t points_in(const std::string& file) {
+  return read_json_file(file).root().member("points")->elements().size();
+}
+
+TEST_F(ProfileOnGpu, AgainRemeasuresItsKernelsAndKeepsTheOtherPointsOfThisGpu) {
+  const auto measure = [&](const char* scenario, const std::string& matter) {
+    return run({"--for", scenario, "--rounds", "2", "--again", "-o", file()}, matter,
+               {"STEPCAST_SIMULATED_SCENARIO=llama3-8b-128xh100-hsdp"});
+  };
+  const auto load = [&] {
+    return load_device_profile(file(), Library{STEPCAST_SOURCE_DIR}).points;
+  };
+  ASSERT_EQ(measure("live-gpu-125m", "").exit_code, 0);
+  const MeasuredKernels small = load();
+  ASSERT_EQ(measure("live-gpu-1.7b", "").exit_code, 0);
+  const MeasuredKernels both = load();
+  ASSERT_GT(both.all().size(), small.all().size());
+  EXPECT_NE(measure("live-gpu-125m", "slow gemms").err.find("are kept"), std::string::npos);
+  const MeasuredKernels after = load();
+  for (const MeasuredKernel& point : both.all()) {
+    const bool is_slower = info(point.kernel.kind).family == KernelFamily::kGemm &&
+                           small.find(point.kernel) != nullptr;
+    ASSERT_NE(after.find(point.kernel), nullptr) << to_text(point.kernel);
+    EXPECT_NEAR(after.find(point.kernel)->time / point.time, is_slower ? 2 : 1, 0.05)
+        << to_text(point.kernel);
+  }
+
+  const ProgramRun other =
+      run({"--for", "live-gpu-125m", "--rounds", "2", "--again", "-o", file()});
+  EXPECT_NE(other.err.find("but this machine is \"NVIDIA A100-SXM4-80GB\"; --again drops " +
+                           std::to_string(after.all().size()) + " of its"),
+            std::string::npos)
+      << other.err;
+  EXPECT_EQ(points_in(file()), small.all().size());
+}
+
+TEST_F(ProfileOnGpu, TimesThatDifferByLessThanTheDigitsOfTheFileGiveAValidProfile) {
+  ASSERT_EQ(run({"--quick", "--rounds", "2", "-o", file()}, "nearly equal times").exit_code, 0);
+  const ProgramRun checked = run_program({STEPCAST_BINARY, "check", file()});
+  EXPECT_EQ(checked.exit_code, 0) << checked.err;
+}
+
+TEST_F(ProfileOnGpu, AgainSaysThatItReplacesAnInvalidFile) {
+  write_text_file_atomically(file(), "{}");
+  const ProgramRun ran = run({"--for", kScenario, "--rounds", "2", "--again", "-o", file()});
+  EXPECT_EQ(ran.exit_code, 0) << ran.err;
+  EXPECT_NE(ran.err.find("is not a valid device profile"), std::string::npos) << ran.err;
+}
+
+TEST_F(ProfileOnGpu, ASignalSavesWhatWasTimedEvenWithoutATerminal) {
+  const auto interrupt = [&](int signal, const std::string& shell) {
+    fs::remove(file());
+    return run_program({"/bin/sh", "-c", shell + "; exec \"$@\"", "sh", STEPCAST_BINARY, "profile",
+                        "--for", kScenario, "--rounds", "4", "-o", file()},
+                       {.environment = {"STEPCAST_CUDA_MODULE=" STEPCAST_SIMULATED_MODULE,
+                                        "STEPCAST_SIMULATED=signal in the third round",
+                                        "STEPCAST_SIMULATED_SIGNAL=" + std::to_string(signal)}});
+  };
+  const auto has_bursts = [&] {
+    return read_text_file(file(), 1 << 24).find("\"burst\":") != std::string::npos;
+  };
+  for (const auto& [signal, exit_code] : {std::pair{SIGINT, 0}, {SIGTERM, 128 + SIGTERM}}) {
+    EXPECT_EQ(interrupt(signal, ":").exit_code, exit_code);
+    EXPECT_GT(points_in(file()), 10U);
+    EXPECT_FALSE(has_bursts()) << "they are timed last";
+  }
+  EXPECT_NE(interrupt(SIGHUP, "exec >/dev/full 2>&1").exit_code, 0);
+  EXPECT_GT(points_in(file()), 10U);
+  EXPECT_EQ(interrupt(SIGHUP, "trap '' HUP").exit_code, 0);
+  EXPECT_TRUE(has_bursts());
+}
+
+TEST_F(ProfileOnGpu, CtrlCBeforeTheFirstKernelIsNamed) {
+  const ProgramRun ran =
+      profile("signal at once", {"STEPCAST_SIMULATED_SIGNAL=" + std::to_string(SIGINT)});
+  EXPECT_EQ(ran.exit_code, 5);
+  EXPECT_NE(ran.err.find("interrupted by Ctrl-C"), std::string::npos) << ran.err;
+  EXPECT_FALSE(left_something());
 }
 
 TEST_F(ProfileOnGpu, AScenarioThatThisGpuCannotRunIsRefusedWithBothNames) {
@@ -178,6 +278,11 @@ TEST_F(ProfileOnGpu, OutOfMemoryInTheSweepRefusesThoseKernelsAlone) {
   EXPECT_EQ(result.member("refused")->elements()[0].member("reason")->as_string(),
             "CUDA: out of memory");
   EXPECT_GT(*result.member("kernels")->as_number(), 10);
+  const std::string table = run({"--for", kScenario, "--rounds", "2"}, "out of memory").out;
+  EXPECT_NE(table.find("not timed: " + std::to_string(result.member("refused")->elements().size()) +
+                       " shapes of gemm_wgrad: CUDA: out of memory\n"),
+            std::string::npos)
+      << table;
 }
 
 TEST_F(ProfileOnGpu, AGpuThatBreaksDownLeavesASoundProfileOfWhatWasTimed) {

@@ -1,8 +1,10 @@
 // A part for GPUs with a simulated one, for stepcast profile to load: an A100 by its name.
 // STEPCAST_SIMULATED says what is the matter with it. With STEPCAST_SIMULATED_SCENARIO it is the
 // GPU of that scenario, and kernels take the times of the scenario's device profile.
-// STEPCAST_SIMULATED_NAME replaces its name.
+// STEPCAST_SIMULATED_NAME replaces its name. STEPCAST_SIMULATED_SIGNAL is a signal that it raises.
+#include <csignal>
 #include <cstdlib>
+#include <string>
 #include <string_view>
 
 #include "kernels/gpu_profiler/profiler_module.h"
@@ -72,6 +74,10 @@ class SimulatedModule final : public ProfilerModule {
     if (const char* const scenario = std::getenv("STEPCAST_SIMULATED_SCENARIO"))
       imitate(load_scenario(scenario, find_library(STEPCAST_SOURCE_DIR)), *gpu);
     if (const char* const name = std::getenv("STEPCAST_SIMULATED_NAME")) gpu->facts().name = name;
+    if (said("nearly equal times"))
+      gpu->kernel_seconds = [](const Kernel& kernel, const KernelVariants&) {
+        return 1e-3 + 1e-18 * static_cast<double>(bytes_of(kernel).value());
+      };
     if (said("little memory")) gpu->memory = 300'000'000;
     if (said("out of memory"))
       gpu->on_launch = [](const Kernel& kernel) {
@@ -82,6 +88,12 @@ class SimulatedModule final : public ProfilerModule {
       gpu->on_launch = [launches = 0](const Kernel& kernel) mutable {
         if (kernel.kind == KernelKind::kAdam && ++launches == 6)
           throw Error(ErrorKind::kLiveRank, "CUDA: an illegal memory access was encountered");
+      };
+    if (const char* const signal = std::getenv("STEPCAST_SIMULATED_SIGNAL"))
+      gpu->on_launch = [number = std::stoi(signal), adams = 0](const Kernel& kernel) mutable {
+        // A round launches each kernel four times.
+        const bool is_third_round = kernel.kind == KernelKind::kAdam && ++adams == 9;
+        if (said("signal at once") || is_third_round) std::raise(number);
       };
     return gpu;
   }

@@ -13,8 +13,8 @@ namespace stepcast {
 template <typename T>
 T* elements_of_type(const LiveOperand& operand, Dtype dtype) {
   if (operand && size_of(operand.dtype) != size_of(dtype))
-    throw Error(ErrorKind::kUnsupported, "a GPU kernel of " + std::string(name_of(dtype)) +
-                                             " is given an operand of " +
+    throw Error(ErrorKind::kUnsupported, "stepcast's own GPU kernel supports only " +
+                                             std::string(name_of(dtype)) + " here, not " +
                                              std::string(name_of(operand.dtype)));
   return elements<T>(operand);
 }

@@ -279,6 +279,9 @@ LocalScenario load_local_scenario(const std::string& name, const DeviceChoice& c
            "\" is not a shipped device; the prediction uses the kernel times that are measured on "
            "it, not those of " +
            scenario.topology.device.name);
+    local.scenario = with_links_of(scenario, gpu.name, library, [&](const Changes& changes) {
+      return load_changed_scenario(name, library, changes);
+    });
   }
   if (const std::string links = assumed_links(scenario); !links.empty())
     assume(

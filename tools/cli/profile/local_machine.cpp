@@ -1,9 +1,14 @@
 #include "tools/cli/profile/local_machine.h"
 
+#include <algorithm>
+#include <iterator>
 #include <vector>
 
+#include "kernels/gpu_profiler/gpu_matching.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/quantity_text.h"
 #include "sim/scenario/spellings.h"
+#include "tools/cli/profile/profile_targets.h"
 
 namespace stepcast::cli {
 namespace {
@@ -19,28 +24,87 @@ Changes device_changes(const LocalGpu& gpu, const Topology& topology) {
   return changes;
 }
 
-/// Returns the overrides for each shipped machine that may hold the job, the most likely one first.
+/// The network between PCIe servers, if a job needs several. Any card's slot can fill this NIC.
+constexpr const char* kAssumedNic = "topology.node.nic_bandwidth=100Gb/s";
+constexpr const char* kAssumedNetwork[] = {"topology.node.nics=1", kAssumedNic,
+                                           "topology.fabric.kind=single_switch"};
+
+/// What is known about the machine around a GPU.
+struct Hosts {
+  std::string device{};  ///< the shipped device whose topologies suit the GPU, or ""
+  std::string usual{};   ///< its usual topology
+  bool is_card = true;   ///< whether the GPU has only a PCIe slot
+};
+
+/// Returns the hosts of the GPU's own device, or else those of a shipped device with its chip and
+/// form factor. An unknown GPU is a card, unless the driver's name has a word of NVLink modules.
+Hosts hosts_of(const std::string& name, const std::string& device, const Library& library) {
+  const auto has = [&](const char* word) { return name.find(word) != std::string::npos; };
+  std::vector<std::string> devices = {device};
+  const bool is_partition = has(" MIG ");  // It cannot use its GPU's NVLinks.
+  for (const Device& other : shipped_devices(library))
+    if (!is_partition &&
+        may_be({.name = name, .bus_id = "", .num_sms = static_cast<int>(other.num_sms)}, other))
+      devices.push_back(other.name);
+  for (const std::string& one : devices)
+    if (const std::string usual = one.empty() ? "" : usual_topology_of(one, library);
+        !usual.empty())
+      return {.device = one,
+              .usual = usual,
+              .is_card = load_topology(usual, library).node.intra == IntraNode::kPcie};
+  return {.is_card = is_partition || !(has("SXM") || has("HBM"))};
+}
+
+/// Returns the overrides for each machine that may hold the job, the most likely one first. The
+/// last one keeps the scenario's topology.
 std::vector<Changes> likely_machines(const Scenario& scenario, const LocalGpu& gpu,
-                                     const Library& library) {
-  if (scenario.topology.ranks_per_gpu > 1) return {};
+                                     const Hosts& hosts, const Library& library) {
+  Changes own = device_changes(gpu, scenario.topology);
+  if (scenario.topology.ranks_per_gpu > 1) return {own};
+  const auto with_gpu = [&](const std::string& name) {
+    const Topology topology = load_topology(name, library);
+    Changes changes;
+    if (topology.device.name != gpu.device.name)
+      changes = device_changes(gpu, topology);
+    else if (gpu.argument != gpu.device.name)
+      changes = {"topology.device=" + gpu.argument};
+    changes.insert(changes.begin(), "topology=" + name);
+    return changes;
+  };
   std::vector<Changes> machines;
-  bool is_card = gpu.name.find("SXM") == std::string::npos;
-  if (const std::string usual = usual_topology_of(gpu.device.name, library); !usual.empty()) {
-    is_card = load_topology(usual, library).node.intra == IntraNode::kPcie;
-    for (const std::string& name :
-         {machine_for(gpu.device.name, scenario.num_gpus, library), usual}) {
-      if (name == gpu.device.name) continue;
-      machines.push_back({"topology=" + name});
-      if (gpu.argument != gpu.device.name)
-        machines.back().push_back("topology.device=" + gpu.argument);
-    }
+  std::string server = kPcieServer;
+  if (!hosts.device.empty()) {
+    const std::string sized = machine_for(hosts.device, scenario.num_gpus, library);
+    const std::string& first = sized == hosts.device ? hosts.usual : sized;
+    machines = {with_gpu(first), with_gpu(hosts.usual)};
+    if (load_topology(first, library).node.gpus > 1) server = first;
   }
-  if (is_card) {
-    Changes& server =
-        machines.emplace_back(device_changes(gpu, load_topology(kPcieServer, library)));
-    server.insert(server.begin(), std::string("topology=") + kPcieServer);
+  if (hosts.is_card) machines.push_back(with_gpu(kPcieServer));
+  if (hosts.is_card && scenario.num_gpus > 1 && scenario.topology.node.intra != IntraNode::kPcie) {
+    const Node node = load_topology(server, library).node;
+    Changes cluster = with_gpu(server);
+    cluster.push_back("topology.num_nodes=" +
+                      std::to_string((scenario.num_gpus + node.gpus - 1) / node.gpus));
+    if (node.nics == 0)
+      cluster.insert(cluster.end(), std::begin(kAssumedNetwork), std::end(kAssumedNetwork));
+    // One switch is no substitute for the links between data centers.
+    if (scenario.topology.data_centers.empty()) machines.push_back(std::move(cluster));
+    own.insert(own.end(), {"topology.node.intra=pcie", "topology.node.mesh=null",
+                           "topology.node.gpus_per_pcie_switch=1",
+                           "topology.node.intra_bandwidth=" + to_text(node.intra_bandwidth)});
+    const BytesPerSec slot = gpu.device.capabilities().pcie_bandwidth;
+    if (slot.value() > 0 && scenario.topology.node.nic_bandwidth > slot)
+      own.emplace_back(kAssumedNic);
   }
+  machines.push_back(std::move(own));
   return machines;
+}
+
+/// Returns the NVLink bandwidth between two GPUs of a mesh, whose pairs may have several links.
+std::string mesh_bandwidth(const Node& node) {
+  const auto [least, most] = std::ranges::minmax(node.mesh, {}, &MeshLink::count);
+  return (least.count < most.count ? "up to " : "") +
+         to_text(node.intra_bandwidth * static_cast<double>(most.count)) + " between two GPUs";
 }
 
 }  // namespace
@@ -55,8 +119,8 @@ MovedScenario move_to_gpu(const Scenario& scenario, const LocalGpu& gpu, const L
   for (const DeviceKind& further : scenario.further_devices)
     reason += " and " + further.device.name;
   reason += ", but this machine has " + gpu.name;
-  std::vector<Changes> machines = likely_machines(scenario, gpu, library);
-  machines.push_back(device_changes(gpu, scenario.topology));
+  std::vector<Changes> machines =
+      likely_machines(scenario, gpu, hosts_of(gpu.name, gpu.device.name, library), library);
   std::vector<Problem> problems = {{.file = scenario.file, .message = reason}};
   for (Changes& changes : machines) {
     changes.emplace_back("device_profile=null");
@@ -76,6 +140,22 @@ MovedScenario move_to_gpu(const Scenario& scenario, const LocalGpu& gpu, const L
   throw Error(ErrorKind::kUnsupported, std::move(problems));
 }
 
+Scenario with_links_of(const Scenario& scenario, const std::string& gpu, const Library& library,
+                       const std::function<Scenario(const Changes&)>& load) {
+  if (scenario.num_gpus == 1) return scenario;
+  const Device& device = scenario.topology.device;
+  const LocalGpu stand_in{.name = gpu, .device = device, .argument = device.name};
+  const std::vector<Changes> machines =
+      likely_machines(scenario, stand_in, hosts_of(gpu, "", library), library);
+  for (const Changes& changes : machines) {
+    try {
+      return load(changes);
+    } catch (const Error&) {  // The machine has too few GPUs, or the device is not a shipped one.
+    }
+  }
+  return scenario;
+}
+
 std::string assumed_links(const Scenario& scenario) {
   if (scenario.num_gpus == 1) return "";
   const Topology& topology = scenario.topology;
@@ -83,9 +163,12 @@ std::string assumed_links(const Scenario& scenario) {
   const char* const kind = topology.ranks_per_gpu > 1       ? "host memory"
                            : node.intra == IntraNode::kPcie ? "PCIe"
                                                             : "NVLink";
+  const bool is_mesh = node.intra == IntraNode::kMesh && !node.mesh.empty();
   return "the links are assumed to be those of topology " + topology.name + ": " + kind + " at " +
-         to_text(node.intra_bandwidth) +
-         (scenario.num_gpus > node.gpus ? " within a node, and its network" : "");
+         (is_mesh ? mesh_bandwidth(node) : to_text(node.intra_bandwidth)) +
+         (scenario.num_gpus > node.gpus ? " within a node, and " + counted(node.nics, "NIC") +
+                                              " of " + to_text(node.nic_bandwidth) + " per node"
+                                        : "");
 }
 
 }  // namespace stepcast::cli

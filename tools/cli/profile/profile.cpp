@@ -1,9 +1,8 @@
 // stepcast profile: times kernels on this machine, or carries a profile over to another device.
-#include <atomic>
-#include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
+#include <exception>
 #include <filesystem>
 #include <memory>
 #include <optional>
@@ -17,6 +16,7 @@
 #include "sim/base/input_guard.h"
 #include "sim/base/named_by.h"
 #include "sim/base/text/text_wrap.h"
+#include "sim/capture/profiled_calls.h"
 #include "sim/question/workload.h"
 #include "sim/rl/rl_work.h"
 #include "sim/stepcast.h"
@@ -26,6 +26,7 @@
 #include "tools/cli/common/progress.h"
 #include "tools/cli/profile/profile_overlap.h"
 #include "tools/cli/profile/profile_targets.h"
+#include "tools/cli/profile/stop_on_signal.h"
 
 namespace stepcast::cli {
 namespace {
@@ -39,19 +40,6 @@ struct ProfileArguments : RecordProfileArguments {
   double points_within = 0.15;
 };
 
-std::atomic<bool> g_stop = false;
-
-/// Ctrl-C ends the run after the kernel at hand; what was timed until then is kept.
-class StopOnCtrlC {
- public:
-  StopOnCtrlC() : before_(std::signal(SIGINT, [](int) { g_stop = true; })) {}
-  ~StopOnCtrlC() { std::signal(SIGINT, before_); }
-  StopOnCtrlC(const StopOnCtrlC&) = delete;
-
- private:
-  void (*before_)(int);
-};
-
 std::string profile_name(const ProfileArguments& arguments) {
   return std::filesystem::path(arguments.output).stem().string();
 }
@@ -61,34 +49,80 @@ void write_profile(const ProfileArguments& arguments, const DeviceProfile& profi
   JsonWriter json;
   write_device_profile(json, profile, source);
   write_text_file_atomically(arguments.output, json.text());
+}
+
+void name_written_profile(const ProfileArguments& arguments) {
   std::fprintf(stderr, "device profile, a scenario's \"device_profile\": %s\n",
                arguments.output.c_str());
 }
 
-/// The profile that an earlier run left in the output file; null when there is none.
-std::unique_ptr<DeviceProfile> earlier_profile(const ProfileArguments& arguments,
-                                               const ProfileTarget& target) {
-  if (arguments.again || arguments.output.empty() || !std::filesystem::exists(arguments.output))
-    return nullptr;
+/// Returns why `profile` is of another machine or device than the target, or "".
+std::string why_foreign(const DeviceProfile& profile, const ProfileTarget& target) {
+  const std::string machine = target.machine(), &device = target.device().name;
+  for (const auto& [key, text] : profile.provenance)
+    if (key == "machine" && text != machine)
+      return "was measured on \"" + text + "\", but this machine is \"" + machine + "\"";
+  if (profile.device != device) return "is a profile of " + profile.device + ", not of " + device;
+  return "";
+}
+
+/// Returns whether `file` holds a device profile. Only that may be both an input and the output:
+/// the scenario may name the profile that is being completed.
+bool is_device_profile(const std::string& file) {
+  const InputGuard not_an_input;
+  try {
+    Problems problems;
+    read_device_profile(read_json_file(file).root(), problems);
+    return problems.empty();
+  } catch (const Error&) {
+    return false;
+  }
+}
+
+DeviceProfile read_output(const ProfileArguments& arguments) {
   const InputGuard not_an_input;
   Problems problems;
-  auto profile = std::make_unique<DeviceProfile>(
-      read_device_profile(read_json_file(arguments.output).root(), problems));
+  DeviceProfile profile = read_device_profile(read_json_file(arguments.output).root(), problems);
   problems.raise_if_any();
-  const std::string machine = target.machine(), &device = target.device().name;
-  for (const auto& [key, text] : profile->provenance)
-    if (key == "machine" && text != machine)
-      throw Error(ErrorKind::kInput, arguments.output + ": was measured on \"" + text +
-                                         "\", but this machine is \"" + machine +
-                                         "\"; name another file, or measure anew with --again");
-  if (profile->device != device)
-    throw Error(ErrorKind::kInput, arguments.output + ": is a profile of " + profile->device +
-                                       ", not of " + device +
-                                       "; name another file, or measure anew with --again");
-  if (const std::string why = target.unlike(*profile); !why.empty())
+  return profile;
+}
+
+/// Returns the profile that an earlier run left in the output file, or null if there is none.
+std::unique_ptr<DeviceProfile> profile_to_extend(const ProfileArguments& arguments,
+                                                 const ProfileTarget& target) {
+  if (arguments.output.empty() || !std::filesystem::exists(arguments.output)) return nullptr;
+  auto profile = std::make_unique<DeviceProfile>(read_output(arguments));
+  std::string why = why_foreign(*profile, target);
+  if (why.empty()) why = target.unlike(*profile);
+  if (!why.empty())
     throw Error(ErrorKind::kInput, arguments.output + ": " + why +
                                        "; name another file, or measure anew with --again");
   return profile;
+}
+
+/// Returns the part of the profile in the output file that stays valid under --again, or null if
+/// none does. Tells the user what is dropped.
+std::unique_ptr<DeviceProfile> profile_to_update(const ProfileArguments& arguments,
+                                                 const ProfileTarget& target) {
+  if (!std::filesystem::is_regular_file(arguments.output)) return nullptr;
+  if (!is_device_profile(arguments.output)) {
+    std::fprintf(stderr, "%s: is not a valid device profile, so --again keeps nothing of it\n",
+                 arguments.output.c_str());
+    return nullptr;
+  }
+  auto profile = std::make_unique<DeviceProfile>(read_output(arguments));
+  const std::size_t before = num_points(*profile);
+  std::string why = why_foreign(*profile, target);
+  if (why.empty() && provenance_of(*profile, "machine").empty())
+    why = "does not name the machine that it was measured on";
+  bool is_usable = why.empty();
+  if (is_usable) why = target.unlike(*profile);
+  if (why.empty()) return profile;
+  is_usable = is_usable && target.drop_unlike(*profile);
+  const std::size_t dropped = before - (is_usable ? num_points(*profile) : 0);
+  std::fprintf(stderr, "%s: %s; --again drops %zu of its %zu points%s\n", arguments.output.c_str(),
+               why.c_str(), dropped, before, is_usable ? "" : ", and its models");
+  return is_usable ? std::move(profile) : nullptr;
 }
 
 /// A launch that blocks adds the host's time to its kernel's, which no profile may store.
@@ -137,7 +171,7 @@ std::unique_ptr<ProfileTarget> target_of(const ProfileArguments& arguments,
 TimingOptions timing_options(const ProfileArguments& arguments, double budget, Progress& progress) {
   return {.rounds = arguments.rounds,
           .budget = arguments.budget.value_or(budget),
-          .stop = &g_stop,
+          .stop = &StopOnSignal::flag(),
           .progress = [&](std::size_t done, std::size_t of) { progress.update(done, of); }};
 }
 
@@ -161,19 +195,6 @@ void raise_if_broken(const ProfileArguments& arguments, const ProfileRun& run) {
   throw Error(ErrorKind::kLiveRank, run.broken + kept);
 }
 
-/// Returns whether `file` holds a device profile. Only that may be both an input and the output:
-/// the scenario may name the profile that is being completed.
-bool is_device_profile(const std::string& file) {
-  const InputGuard not_an_input;
-  try {
-    Problems problems;
-    read_device_profile(read_json_file(file).root(), problems);
-    return problems.empty();
-  } catch (const Error&) {
-    return false;
-  }
-}
-
 std::string use_text(const ProfileUse& use) {
   std::string text;
   for (const std::string& assumption : use.assumptions) text += wrap_text(assumption, 0);
@@ -189,22 +210,36 @@ int measure(const ProfileArguments& arguments) {
   if (is_device_profile(arguments.output)) allow_update(arguments.output);
   const Library library = find_library();
   const std::unique_ptr<ProfileTarget> target = target_of(arguments, library);
-  const std::unique_ptr<DeviceProfile> earlier = earlier_profile(arguments, *target);
+  const std::unique_ptr<DeviceProfile> earlier = arguments.again
+                                                     ? profile_to_update(arguments, *target)
+                                                     : profile_to_extend(arguments, *target);
+  const StopOnSignal guard;  // It also covers fitting and saving.
   ProfileRun run;
   {
-    const StopOnCtrlC guard;
     Progress progress("kernels");
-    run = target->run(earlier.get(), timing_options(arguments, target->budget(), progress));
+    run = target->run(arguments.again ? nullptr : earlier.get(),
+                      timing_options(arguments, target->budget(), progress));
   }
+  if (StopOnSignal::flag() && run.timed.empty() && run.broken.empty())
+    throw Error(ErrorKind::kIo, "interrupted by " + StopOnSignal::name() +
+                                    " before the first kernel was timed; no profile is written");
   for (const std::string& line : target->notes()) std::fprintf(stderr, "%s\n", line.c_str());
   require_usable(run, target->notes());
+  if (earlier && arguments.again) {
+    keep_earlier_points(*earlier, arguments.points_within, run);
+    if (run.kept > 0)
+      std::fprintf(stderr,
+                   "%s: %zu of its %zu points were not remeasured and are kept; delete the file "
+                   "to start over\n",
+                   arguments.output.c_str(), run.kept, num_points(*earlier));
+  }
   const Device& device = target->device();
   const DeviceProfile* const base = target->base();
   FittedProfile fitted = base ? overlay_profile(*base, device, run, arguments.points_within)
                               : fit_profile(device, run.timed, arguments.points_within, "stepcast");
   fitted.profile.name = arguments.output.empty() ? "profile" : profile_name(arguments);
   fitted.profile.condition = "sustained";
-  fitted.profile.provenance = target->facts();
+  fitted.profile.provenance = target->facts(earlier.get());
   fitted.profile.provenance.emplace_back("date", today());
   if (const std::string kept = earlier && !base ? merge_profiles(*earlier, fitted.profile) : "";
       !kept.empty())
@@ -212,18 +247,27 @@ int measure(const ProfileArguments& arguments) {
                  kept.c_str());
   if (!base) fit_missing_attention(device, run.timed, fitted.profile);
   const ProfileUse use = target->use(arguments.output);
+  // The file comes first, since the terminal may be gone. If writing it fails, the times are still
+  // printed.
+  std::exception_ptr not_written;
+  try {
+    if (!arguments.output.empty())
+      write_profile(arguments, fitted.profile,
+                    "stepcast profile on " + target->machine() +
+                        (base ? ", over the profile " + base->name : ""));
+  } catch (const Error&) {
+    not_written = std::current_exception();
+  }
   print(arguments.json ? profile_json(device, run, fitted, use)
                        : profile_table(device, run, fitted) + use_text(use));
-  if (!arguments.output.empty())
-    write_profile(arguments, fitted.profile,
-                  "stepcast profile on " + target->machine() +
-                      (base ? ", over the profile " + base->name : ""));
+  if (not_written) std::rethrow_exception(not_written);
+  if (!arguments.output.empty()) name_written_profile(arguments);
   raise_if_broken(arguments, run);
   return 0;
 }
 
 int overlap(const ProfileArguments& arguments) {
-  const StopOnCtrlC guard;
+  const StopOnSignal guard;
   Progress progress("pairs");
   return measure_overlap_command(arguments.overlapping, arguments.gpu_choice,
                                  {.output = arguments.output, .json = arguments.json},
@@ -263,6 +307,7 @@ int transfer(const ProfileArguments& arguments) {
       transfer_anchored(source, from, to, read_anchors(arguments.anchors), condition);
   profile.name = profile_name(arguments);
   write_profile(arguments, profile, "transferred from " + source.name + " (" + from.name + ")");
+  name_written_profile(arguments);
   return 0;
 }
 
@@ -386,7 +431,10 @@ void add_profile(Options& options, std::function<int()>& run) {
           .excludes(from)
           .excludes(overlap)
           .excludes(scenario);
-  options.add("--again", arguments->again, "remeasure kernels that are already in the output file")
+  options
+      .add("--again", arguments->again,
+           "remeasure kernels that are already in the output file; its other points are kept, "
+           "unless they are of another machine")
       .excludes(from)
       .excludes(overlap);
   options
@@ -414,7 +462,9 @@ void add_profile(Options& options, std::function<int()>& run) {
   options.add("--json", arguments->json, "print JSON instead of the table").excludes(from);
   run = [arguments, &gpu, &as, &overlap, &quick] {
     require_gpu_for_its_options(*arguments, {&gpu, &as, &overlap, &quick});
-    return profile_command(*arguments);
+    const int exit_code = profile_command(*arguments);
+    StopOnSignal::end_if_terminated();
+    return exit_code;
   };
 }
 

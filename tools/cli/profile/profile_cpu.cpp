@@ -34,7 +34,8 @@ class CpuTarget final : public ProfileTarget {
     on_core.enough = 20e-3;        // long runs meet slow spells in any round, short ones in some
     return run_profile(bench, kernels, earlier, on_core, stopwatch);
   }
-  std::vector<std::pair<std::string, std::string>> facts() const override {
+  std::vector<std::pair<std::string, std::string>> facts(
+      const DeviceProfile* /*earlier*/) const override {
     return machine_facts();
   }
 

@@ -9,6 +9,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/named_by.h"
 #include "sim/base/quantity_text.h"
+#include "sim/capture/profiled_calls.h"
 #include "sim/cost/kernel_costs.h"
 #include "sim/scenario/default_profile.h"
 #include "sim/scenario/resolve.h"
@@ -51,12 +52,6 @@ std::string fp8_scaling_name(ScaleRecipe recipe) {
   return format.is_in_blocks() ? std::string(format.name) : "per tensor";
 }
 
-std::string fp8_scaling_of(const DeviceProfile& profile) {
-  for (const auto& [key, text] : profile.provenance)
-    if (key == kFp8ScalingKey) return text;
-  return "";
-}
-
 class GpuTarget final : public ProfileTarget {
  public:
   GpuTarget(std::unique_ptr<OpenedGpu> gpu, Device device, GpuWork work)
@@ -70,10 +65,17 @@ class GpuTarget final : public ProfileTarget {
   double budget() const override { return work_.budget; }
   const DeviceProfile* base() const override { return &work_.base; }
   std::string unlike(const DeviceProfile& earlier) const override {
-    const std::string before = fp8_scaling_of(earlier);
+    const std::string before = provenance_of(earlier, kFp8ScalingKey);
     if (before.empty() || fp8_scaling_.empty() || before == fp8_scaling_) return "";
     return "has FP8 GEMMs with the scaling \"" + before + "\", but this run times \"" +
            fp8_scaling_ + "\", and a profile holds one of them";
+  }
+  bool drop_unlike(DeviceProfile& earlier) const override {
+    MeasuredKernels others;
+    for (const MeasuredKernel& point : earlier.points.all())
+      if (point.kernel.dtype != Dtype::kFp8) others.set(point);
+    earlier.points = std::move(others);
+    return true;
   }
   ProfileRun run(const DeviceProfile* earlier, const TimingOptions& options) override {
     GpuBench bench(gpu_->device(), work_.cases);
@@ -81,17 +83,20 @@ class GpuTarget final : public ProfileTarget {
                                            work_.kernels, earlier, options, work_.scope);
     under_load_ = std::move(result.facts);
     notes_ = std::move(result.notes);
-    if (earlier != nullptr && fp8_scaling_.empty()) fp8_scaling_ = fp8_scaling_of(*earlier);
     if (!result.run.refused.empty())
       work_.notes.push_back("kernels that were not timed keep the models of profile " +
                             work_.base.name);
     return std::move(result.run);
   }
-  std::vector<std::pair<std::string, std::string>> facts() const override {
+  std::vector<std::pair<std::string, std::string>> facts(
+      const DeviceProfile* earlier) const override {
     std::vector<std::pair<std::string, std::string>> facts = gpu_->facts();
     facts.insert(facts.end(), under_load_.begin(), under_load_.end());
     facts.emplace_back("base_profile", work_.base.name);
-    if (!fp8_scaling_.empty()) facts.emplace_back(kFp8ScalingKey, fp8_scaling_);
+    const std::string scaling = earlier != nullptr && fp8_scaling_.empty()
+                                    ? provenance_of(*earlier, kFp8ScalingKey)
+                                    : fp8_scaling_;
+    if (!scaling.empty()) facts.emplace_back(kFp8ScalingKey, scaling);
     return facts;
   }
   std::vector<std::string> notes() const override {

@@ -22,6 +22,8 @@ class ProfileTarget {
   virtual const Device& device() const = 0;
   /// Why an earlier profile of that name is of another machine all the same; empty: it is not.
   virtual std::string unlike(const DeviceProfile& /*earlier*/) const { return ""; }
+  /// Removes the points that unlike() objects to. Returns false if no point of `earlier` is valid.
+  virtual bool drop_unlike(DeviceProfile& /*earlier*/) const { return false; }
   /// Seconds, where the user gives none.
   virtual double budget() const = 0;
   /// The profile that the timings are laid over; null if they make a profile by themselves.
@@ -29,7 +31,9 @@ class ProfileTarget {
   /// Times what the target was made for.
   virtual ProfileRun run(const DeviceProfile* earlier, const TimingOptions& options) = 0;
   /// After run(): for DeviceProfile::provenance, the machine among it; and lines for the user.
-  virtual std::vector<std::pair<std::string, std::string>> facts() const = 0;
+  /// `earlier` is the profile whose points are kept, or null.
+  virtual std::vector<std::pair<std::string, std::string>> facts(
+      const DeviceProfile* earlier) const = 0;
   virtual std::vector<std::string> notes() const { return {}; }
   /// Returns how to predict with the profile in `file`, which is empty if none is written.
   virtual ProfileUse use(const std::string& /*file*/) const { return {}; }
