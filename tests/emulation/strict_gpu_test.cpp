@@ -24,8 +24,7 @@ using enum FaultKind;
 constexpr std::size_t kBytes = 1024;
 
 /// Two streams and three buffers.
-class TwoStreams : public testing::Test {
- protected:
+struct TwoStreams : testing::Test {
   void write(const DeviceStream& stream, std::size_t first = 0, std::size_t bytes = kBytes) {
     fill_zero(contested.data() + first, bytes, stream.handle());
   }

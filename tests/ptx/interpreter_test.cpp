@@ -20,8 +20,7 @@ namespace {
 using enum FaultKind;
 using namespace planted;
 
-class PlantedKernel : public testing::Test {
- protected:
+struct PlantedKernel : testing::Test {
   DeviceArray<int> ints{64};
 };
 

@@ -45,9 +45,9 @@ struct Keep {
   float scale;
 
   /// Rows are counted in 31 bits.
-  explicit Keep(const DropoutShape& shape_, const Dropout& dropout)
-      : shape(shape_),
-        by_block(shape_.rows_per_block == 0 ? 1 : shape_.rows_per_block),
+  explicit Keep(const DropoutShape& of_tensor, const Dropout& dropout)
+      : shape(of_tensor),
+        by_block(of_tensor.rows_per_block == 0 ? 1 : of_tensor.rows_per_block),
         keys(dropout.seed),
         threshold(dropout_threshold(dropout.probability)),
         scale(static_cast<float>(1 / (1 - dropout.probability))) {

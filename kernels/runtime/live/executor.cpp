@@ -408,8 +408,9 @@ void Executor::issue_postponed(std::uint32_t flat) {
   if (options_.observer) options_.observer->ended(send->call, send->op);
   if (op.signals != kNone)
     device_.mark(op.stream, plan_.mark_of(program_, op.signals, call.microbatch));
-  for (const OpMark& set : std::ranges::equal_range(plan_.set_after, flat, {}, &OpMark::op))
-    device_.mark(op.stream, set.mark);
+  for (auto set = std::ranges::lower_bound(plan_.set_after, flat, {}, &OpMark::op);
+       set != plan_.set_after.end() && set->op == flat; ++set)
+    device_.mark(op.stream, set->mark);
 }
 
 double Executor::loss() const {

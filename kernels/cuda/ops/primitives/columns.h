@@ -34,7 +34,7 @@ __global__ void __launch_bounds__(kColumnsAcross* kColumnsDown)
   const std::int64_t at = static_cast<std::int64_t>(blockIdx.x) * kColumnsAcross * N + thread;
   if (thread >= kColumnsAcross * N || at >= cols) return;
   float sum = 0;
-  for (int row = 0; row < kColumnsDown; ++row) sum += sums[row][thread];
+  for (const auto& row : sums) sum += row[thread];
   partial[blockIdx.y * cols + at] = sum;
 }
 
