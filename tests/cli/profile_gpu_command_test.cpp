@@ -184,6 +184,17 @@ TEST_F(ProfileOnGpu, TimesThatDifferByLessThanTheDigitsOfTheFileGiveAValidProfil
   EXPECT_EQ(checked.exit_code, 0) << checked.err;
 }
 
+TEST_F(ProfileOnGpu, TheOperatorsOfACaptureAreNotDroppedSilently) {
+  ASSERT_EQ(profile().exit_code, 0);
+  std::string text = read_text_file(file(), 1 << 24);
+  text.insert(text.find('{') + 1, R"("operators": [{"key": "a", "name": "mm", "time": "1 us"}],)");
+  write_text_file_atomically(file(), text);
+  const ProgramRun refused = profile();
+  EXPECT_EQ(refused.exit_code, 3) << refused.err;
+  EXPECT_NE(refused.err.find("holds the times of 1 operator"), std::string::npos) << refused.err;
+  EXPECT_EQ(read_text_file(file(), 1 << 24), text);
+}
+
 TEST_F(ProfileOnGpu, AgainSaysThatItReplacesAnInvalidFile) {
   write_text_file_atomically(file(), "{}");
   const ProgramRun ran = run({"--for", kScenario, "--rounds", "2", "--again", "-o", file()});

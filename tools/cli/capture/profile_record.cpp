@@ -92,7 +92,12 @@ DeviceProfile profile_to_extend(const RecordProfileArguments& arguments, const S
     return load_device_profile(std::filesystem::absolute(arguments.output), library);
   }();
   allow_update(arguments.output);
-  if (arguments.again) return scenario.device_profile;
+  if (arguments.again) {
+    std::fprintf(stderr,
+                 "%s: --again replaces this profile, with its %zu operators and %zu points\n",
+                 arguments.output.c_str(), earlier.operators.size(), earlier.points.all().size());
+    return scenario.device_profile;
+  }
   if (!is_timed_on(earlier, scenario.topology.device.name))
     throw Error(ErrorKind::kInput, arguments.output + ": is a profile of " + earlier.device +
                                        ", not of " + scenario.topology.device.name +

@@ -15,6 +15,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/named_by.h"
+#include "sim/base/plain_text.h"
 #include "sim/base/text/text_wrap.h"
 #include "sim/capture/profiled_calls.h"
 #include "sim/question/workload.h"
@@ -125,6 +126,19 @@ std::unique_ptr<DeviceProfile> profile_to_update(const ProfileArguments& argumen
   return is_usable ? std::move(profile) : nullptr;
 }
 
+/// The operators of a capture apply only under the conditions in their profile's provenance, which
+/// a profile of kernels replaces. So they are not carried over, and only --again may drop them.
+void check_lost_operators(const ProfileArguments& arguments, const DeviceProfile& earlier,
+                          const DeviceProfile* base) {
+  if (earlier.operators.size() <= (base != nullptr ? base->operators.size() : 0)) return;
+  const std::string holds = arguments.output + ": holds the times of " +
+                            counted(std::ssize(earlier.operators), "operator") + " of a capture";
+  if (!arguments.again)
+    throw Error(ErrorKind::kInput,
+                holds + ", which a profile of kernels would drop; name another file");
+  std::fprintf(stderr, "%s, which --again drops\n", holds.c_str());
+}
+
 /// A launch that blocks adds the host's time to its kernel's, which no profile may store.
 void require_queued_launches() {
   const char* const blocks = std::getenv("CUDA_LAUNCH_BLOCKING");
@@ -213,6 +227,7 @@ int measure(const ProfileArguments& arguments) {
   const std::unique_ptr<DeviceProfile> earlier = arguments.again
                                                      ? profile_to_update(arguments, *target)
                                                      : profile_to_extend(arguments, *target);
+  if (earlier) check_lost_operators(arguments, *earlier, target->base());
   const StopOnSignal guard;  // It also covers fitting and saving.
   ProfileRun run;
   {
