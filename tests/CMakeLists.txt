@@ -200,7 +200,7 @@ target_compile_options(gpu_without_libraries PRIVATE ${test_options})
 target_link_libraries(gpu_without_libraries PRIVATE -Wl,--no-as-needed $<TARGET_FILE:stepcast_emulated_module>)
 add_dependencies(gpu_without_libraries stepcast_emulated_module)
 if(TARGET test_tools)
-  add_dependencies(test_tools gpu_without_libraries)
+  add_dependencies(test_tools gpu_without_libraries test_ops)
   set_property(TEST Tools.gpu_plans Tools.gpu_check_emulated APPEND PROPERTY ENVIRONMENT
                STEPCAST_EMULATED_MODULE=$<TARGET_FILE:stepcast_emulated_module>)
 endif()

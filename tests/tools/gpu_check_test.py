@@ -19,7 +19,7 @@ sys.dont_write_bytecode = True
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 STEPCAST = os.environ.get("STEPCAST_BINARY", str(ROOT / "build" / "stepcast"))
-KERNEL_TESTS = pathlib.Path(STEPCAST).parent / "tests" / "test_ops_gpu"
+KERNEL_TESTS = pathlib.Path(STEPCAST).parent / "tests" / "test_ops"  # on the emulated GPU
 PROFILE = {"name": "gpu-1", "device": "H200-SXM-141GB", "condition": "sustained",
            "gemm": {"bf16": {"efficiency": 0.8, "memory_efficiency": 0.8}}, "memory": {"efficiency": 0.8},
            "points": [{"kernel": "gemm_forward", "dtype": "bf16", "dims": [4096, 4096, 4096], "time": "200 us"}]}
@@ -301,11 +301,10 @@ class Quick(Fakes):
         self.run_check("--quick", *only, FAKE_GPUS="2")
         self.assertEqual(self.parts_run()[2:], ["live-tiny-dp2", "for-125m", "predict-125m", "live-gpu-125m"])
 
-    @unittest.skipUnless(KERNEL_TESTS.exists(), "this build has no CUDA")
     def test_kernel_tests_that_find_no_gpu_are_not_run_and_are_tried_again(self):
         program = self.build / "tests" / "test_ops_gpu"
         fake = program.read_text()
-        program.write_text(f'#!/bin/sh\nCUDA_VISIBLE_DEVICES= exec "{KERNEL_TESTS}" "$@"\n')
+        program.write_text(f'#!/bin/sh\nSTEPCAST_EMULATED_GPUS=-1 exec "{KERNEL_TESTS}" "$@"\n')
         code, out, err = self.run_check("--quick", "--only", "tests")
         row = self.rows()["tests of the kernels"]
         self.assertEqual((code, row["verdict"]), (1, "not run"), out + err)
