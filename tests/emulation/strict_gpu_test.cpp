@@ -25,10 +25,10 @@ constexpr std::size_t kBytes = 1024;
 
 /// Two streams and three buffers.
 struct TwoStreams : testing::Test {
-  void write(const DeviceStream& stream, std::size_t first = 0, std::size_t bytes = kBytes) {
+  void write(const DeviceStream& stream, std::size_t first = 0, std::size_t bytes = kBytes) const {
     fill_zero(contested.data() + first, bytes, stream.handle());
   }
-  void read(const DeviceStream& stream, const DeviceMemory& into) {
+  void read(const DeviceStream& stream, const DeviceMemory& into) const {
     copy_bytes(contested.data(), into.data(), kBytes, stream.handle());
   }
 
