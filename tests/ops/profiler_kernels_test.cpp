@@ -65,7 +65,7 @@ TEST(OccupyingOps, MoreSharedMemoryThanTheDeviceHasIsAnError) {
       Error);
 }
 
-// Its duration is not checked, since an interpreted GPU has a clock of its own.
+// Its duration is not checked, since the interpreter does not model time.
 TEST(SpinOps, EndsAndLetsTheStreamGoOn) {
   TestDevice device;
   const DeviceArray<float> x(std::vector<float>{1});

@@ -68,8 +68,8 @@ TYPED_TEST(WeightOps, BothPackedFormsUnpackToThePrunedWeight) {
     weight.push_back(static_cast<float>(id - 7));
   const auto on_weight = on_device<T>(weight);
   // Half of the values are followed by a byte of indices for every eight elements.
-  const std::vector<float> room(kCount / 2 + (kCount / 8 + sizeof(T) - 1) / sizeof(T), 1);
-  const auto along_rows = on_device<T>(room), along_columns = on_device<T>(room);
+  const std::vector<float> storage(kCount / 2 + (kCount / 8 + sizeof(T) - 1) / sizeof(T), 1);
+  const auto along_rows = on_device<T>(storage), along_columns = on_device<T>(storage);
   cuda::prune_two_of_four(kRows, kColumns, on_weight.data(), along_rows.data(),
                           along_columns.data(), this->device.context);
   for (const bool by_columns : {false, true}) {

@@ -1,4 +1,4 @@
-// Convolutions in a build without cuDNN, for which stepcast has no kernels of its own.
+// In a build without cuDNN, convolutions are rejected: stepcast has no CUDA kernels for them.
 #include "kernels/cuda/ops/convolution.h"
 #include "kernels/cuda/ops/libraries/cudnn_version.h"
 #include "sim/base/error.h"
