@@ -29,7 +29,7 @@ MODULE = "libstepcast_cuda.so"
 PROGRAMS = ("stepcast", "tests/test_ops_gpu", "tests/bench/stepcast_cuda_kernels_bench")
 PACKED = (*PROGRAMS, MODULE, "libstepcast_simgrid.so")
 ARCHIVE = "programs.tar.xz"
-MOST_BYTES = 64 << 20
+MAX_BYTES = 64 << 20
 # Every Linux has these, and no two of them may meet in one process; CUDA's are too large to travel.
 OF_THE_SYSTEM = re.compile(r"(ld-linux|linux-vdso|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+)\.so)")
 OF_CUDA = re.compile(r"lib(cuda|cublas|cublasLt|cudnn|nccl|nvrtc|nvidia)[\w.-]*\.so")
@@ -79,8 +79,8 @@ def pack(built: pathlib.Path, folder: pathlib.Path) -> pathlib.Path:
             if not path:
                 raise Unusable(f"{name}, which the programs need, is not found here")
             tar.add(os.path.realpath(path), f"lib/{name}")
-    if archive.stat().st_size > MOST_BYTES:
-        raise Unusable(f"{archive} has {archive.stat().st_size >> 20} MiB, more than {MOST_BYTES >> 20}; name fewer "
+    if archive.stat().st_size > MAX_BYTES:
+        raise Unusable(f"{archive} has {archive.stat().st_size >> 20} MiB, more than {MAX_BYTES >> 20}; name fewer "
                        "--architectures")
     return archive
 

@@ -13,7 +13,7 @@ constexpr std::int64_t kDelayBytes = 16 << 10;
 /// A calibrating delay is long enough if it outlasts its launch by this many seconds.
 constexpr double kClearLead = 1e-3;
 /// The calibration gives up at this many passes, or once a launch has blocked for so many seconds.
-constexpr int kMostCalibrationPasses = 1 << 16;
+constexpr int kMaxCalibrationPasses = 1 << 16;
 constexpr double kLongestBlock = 0.05;
 
 }  // namespace
@@ -41,7 +41,7 @@ bool HeadStart::calibrate() {
   if (memory_ != nullptr) return !is_impossible();
   memory_ = device_.allocate(2 * kDelayBytes);
   device_.upload(std::vector<std::byte>(2 * kDelayBytes), memory_);
-  for (int passes = 16; passes <= kMostCalibrationPasses; passes *= 4) {
+  for (int passes = 16; passes <= kMaxCalibrationPasses; passes *= 4) {
     // The median ignores the first launch, which loads the kernel, or one preemption of the host.
     std::array<double, 3> leads{};
     std::ranges::generate(leads, [&] { return lead_of(passes); });

@@ -74,7 +74,7 @@ double off_here(const DeviceProfile& profile, const Device& core) {
 
 double least_off(const std::function<double()>& probe) {
   double least = probe();
-  for (int again = 1; again < kProbes && least > kMostOff; ++again)
+  for (int again = 1; again < kProbes && least > kMaxDeviation; ++again)
     least = std::min(least, probe());
   return least;
 }
@@ -89,7 +89,7 @@ std::string unlike_this_machine(const DeviceProfile& profile, const Device& core
         return "was measured on a different \"" + machine->second + "\" than this one: " + key +
                " \"" + there + "\" there, \"" + here + "\" here";
   const double off = least_off([&] { return off_here(profile, core); });
-  if (off <= kMostOff) return "";
+  if (off <= kMaxDeviation) return "";
   return printed(
       "was measured on a different \"%s\" than this one, or other work keeps this one busy: kernel "
       "times differ by a factor of %.1f",

@@ -22,10 +22,10 @@ double off_here(const DeviceProfile& profile, const Device& core);
 /// The ratio between profiled and measured kernel times above which a profile is considered to come
 /// from another machine. The profiled machine itself reaches 1.1 under load; a different processor
 /// with an identical name reaches 1.45.
-inline constexpr double kMostOff = 1.25;
+inline constexpr double kMaxDeviation = 1.25;
 
 /// Returns the smallest result of `probe`, which measures the factor by which a profile's kernel
-/// times are off. Retries until the factor is at most kMostOff, up to kProbes calls in total:
+/// times are off. Retries until the factor is at most kMaxDeviation, up to kProbes calls in total:
 /// interference from other processes is transient, whereas a hardware difference is not.
 double least_off(const std::function<double()>& probe);
 inline constexpr int kProbes = 10;

@@ -323,12 +323,12 @@ Advice advise(const Scenario& scenario, const Report& report, const AdviceOption
 }
 
 std::optional<Advice> incidental_advice(const Scenario& scenario, const Report& report) {
-  constexpr std::size_t kMostOps = 100'000;  // A step of 30,000 operators has about so many.
+  constexpr std::size_t kMaxOps = 100'000;  // A step of 30,000 operators has about so many.
   if (!report.facts->is_captured) return {};
   std::size_t ops = 0;
   for (const Program& program : scenario.recorded->job.programs)
     for (const Block& block : program.blocks) ops += block.ops.size();
-  if (ops > kMostOps) return {};
+  if (ops > kMaxOps) return {};
   try {
     return advise(scenario, report);
   } catch (const Error&) {

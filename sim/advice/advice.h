@@ -25,11 +25,11 @@ struct PricedEdit {
   Edit edit;
   ScriptOutcome after;  ///< includes all earlier edits
   /// These are relative to the step before the edit, and equal unless the gain is uncertain.
-  double speedup = 1, least_speedup = 1, most_speedup = 1;
+  double speedup = 1, least_speedup = 1, max_speedup = 1;
   bool is_checked = false;                    ///< The script was captured with this edit.
   std::vector<PricedEdit> alternatives = {};  ///< smaller changes in its place
 
-  bool is_firm() const { return least_speedup == most_speedup; }
+  bool is_firm() const { return least_speedup == max_speedup; }
 };
 
 struct MinorEdit {

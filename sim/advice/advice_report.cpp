@@ -30,12 +30,12 @@ UserLine user_line(const std::string& source) {
 
 /// Returns "train.py:12, 16, model.py:3" for the most important lines.
 std::string lines_text(const Edit& edit) {
-  constexpr std::size_t kMostLines = 6;
+  constexpr std::size_t kMaxLines = 6;
   std::set<std::tuple<std::string, std::size_t, std::string>> sorted;
   bool has_others = false;
   for (const std::string& source : edit.sources) {
     const auto [file, line] = user_line(source);
-    if (sorted.size() < kMostLines) sorted.emplace(file, line.size(), line);
+    if (sorted.size() < kMaxLines) sorted.emplace(file, line.size(), line);
     has_others |= !sorted.contains({file, line.size(), line});
   }
   std::string text, last_file;
@@ -82,7 +82,7 @@ std::string caveats_of(const PricedEdit& row) {
   if (row.edit.numerics == Numerics::kPrecision)
     append_item(text, " ", "Changes numerics: compare the loss curves.");
   if (!row.is_firm())
-    append_item(text, " ", "Uncertain: " + speedup_text(row.least_speedup, row.most_speedup) + ".");
+    append_item(text, " ", "Uncertain: " + speedup_text(row.least_speedup, row.max_speedup) + ".");
   return text;
 }
 
@@ -121,12 +121,12 @@ void add_edits(Document& document, const Advice& advice) {
     append_item(note, " ", row.edit.how);
     for (const PricedEdit& other : row.alternatives) {
       const double before = other.after.step_time.value() * other.speedup;
-      append_item(note, " ",
-                  "A smaller change is " + other.edit.change + ": " +
-                      time.range(before / std::min(other.most_speedup,
-                                                   std::max(row.speedup, other.speedup)),
-                                 before / other.least_speedup) +
-                      ".");
+      append_item(
+          note, " ",
+          "A smaller change is " + other.edit.change + ": " +
+              time.range(before / std::min(other.max_speedup, std::max(row.speedup, other.speedup)),
+                         before / other.least_speedup) +
+              ".");
     }
     if (!note.empty()) document.optional(need).paragraph("(" + number + ") " + note);
     if (row.is_checked) append_item(checked, ", ", number);
@@ -183,7 +183,7 @@ void write_members(JsonWriter& json, const PricedEdit& row) {
   write_outcome(json, row.after);
   json.member("speedup", row.speedup);
   json.member("speedup_low", row.least_speedup);
-  json.member("speedup_high", row.most_speedup);
+  json.member("speedup_high", row.max_speedup);
   json.member("is_firm", row.is_firm());
   json.member("is_checked", row.is_checked);
   write_edits(json, "alternatives", row.alternatives);
@@ -193,7 +193,7 @@ std::string total_gain_text(const Advice& advice) {
   double least = 1, most = 1;
   for (const PricedEdit& row : advice.edits) {
     least *= row.least_speedup;
-    most *= row.most_speedup;
+    most *= row.max_speedup;
   }
   if (most < 0.995) return printed("%.0f %% longer", 100 * (1 / advice.speedup() - 1));
   return most < 1.005 ? "no slower" : speedup_text(least, most);

@@ -186,7 +186,7 @@ std::optional<NamedProgram> program_in(std::string_view line) {
 }
 
 std::optional<NamedProgram> title_in(std::string_view line) {
-  constexpr int kMostWords = 8;  // of a title
+  constexpr int kMaxWords = 8;  // of a title
   std::optional<NamedProgram> title;
   int words = 0;
   while (!line.empty()) {
@@ -205,7 +205,7 @@ std::optional<NamedProgram> title_in(std::string_view line) {
   // "reduce" and "broadcast" are words of English, too.
   const bool is_plain =
       title && (title->op == BenchOp::kReduce || title->op == BenchOp::kBroadcast);
-  return words <= (is_plain ? 1 : kMostWords) ? title : std::nullopt;
+  return words <= (is_plain ? 1 : kMaxWords) ? title : std::nullopt;
 }
 
 NcclTestsLog complete_log(const std::string& file, std::vector<FoundRun> runs,

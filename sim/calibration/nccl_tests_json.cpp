@@ -62,11 +62,11 @@ void read_devices(const JsonValue& root, FoundRun& run, std::vector<Problem>& pr
     if (!is_one_process(threads, gpus))
       return problems.push_back(
           config->problem("must hold nthreads and ngpus whose product is 1 to " +
-                          std::to_string(kMostRanksOfAProcess)));
-    if (std::ssize(devices->elements()) * (threads * gpus - 1) > kMostUnlistedRanks)
+                          std::to_string(kMaxRanksPerProcess)));
+    if (std::ssize(devices->elements()) * (threads * gpus - 1) > kMaxUnlistedRanks)
       return problems.push_back(devices->problem(
-          "lists too few devices: the list may imply at most " +
-          std::to_string(kMostUnlistedRanks) + " further ranks; check nthreads and ngpus"));
+          "lists too few devices: the list may imply at most " + std::to_string(kMaxUnlistedRanks) +
+          " further ranks; check nthreads and ngpus"));
   } else {
     devices = at(root, "devices");  // an entry for each rank
   }

@@ -14,7 +14,7 @@ namespace {
 constexpr double kBandwidthRounding = 0.0051;  // GB/s; nccl-tests prints hundredths
 
 struct RankRange {
-  std::int64_t least = 1, most = kMostUnlistedRanks;
+  std::int64_t least = 1, most = kMaxUnlistedRanks;
   bool operator==(const RankRange&) const = default;
 };
 
@@ -26,11 +26,11 @@ RankRange ranks_by_bandwidth(const FoundRun& run, std::optional<BenchOp> op) {
   if (busbw_factor(*op, 1) > 0) return {};
   const auto ranks_at = [&](double rounding) {
     const double share = (run.busbw + rounding) / (run.algbw - rounding) / busbw_factor(*op, 2) / 2;
-    return 1 / std::clamp(1 - share, 1.0 / kMostUnlistedRanks, 1.0);
+    return 1 / std::clamp(1 - share, 1.0 / kMaxUnlistedRanks, 1.0);
   };
   const RankRange range{.least = std::llround(std::ceil(ranks_at(-kBandwidthRounding))),
                         .most = std::llround(std::floor(ranks_at(kBandwidthRounding)))};
-  const bool is_of_op = range.least <= range.most && range.least < kMostUnlistedRanks;
+  const bool is_of_op = range.least <= range.most && range.least < kMaxUnlistedRanks;
   return is_of_op ? range : RankRange{};
 }
 
@@ -52,7 +52,7 @@ bool fills_hosts_of(const std::vector<FoundRun::Rank>& ranks, std::int64_t per_h
 std::map<std::int64_t, std::set<std::int64_t>> layouts_in(const std::vector<FoundRun::Rank>& ranks,
                                                           RankRange range) {
   std::map<std::int64_t, std::set<std::int64_t>> layouts;
-  for (std::int64_t per_host = 1; per_host <= kMostRanksOfAProcess; ++per_host) {
+  for (std::int64_t per_host = 1; per_host <= kMaxRanksPerProcess; ++per_host) {
     if (!fills_hosts_of(ranks, per_host)) continue;
     const std::int64_t fewest = (range.least + per_host - 1) / per_host;
     for (const std::int64_t hosts : {fewest, fewest + 1})

@@ -26,7 +26,7 @@ std::optional<NamedProgram> title_in(std::string_view line);
 /// Limits for parsing an nccl-tests log: the most ranks in one process, and the most ranks that the
 /// log implies without listing them. One log entry may represent all ranks of a process, so without
 /// these limits a few lines could expand to gigabytes.
-inline constexpr std::int64_t kMostRanksOfAProcess = 256, kMostUnlistedRanks = 1'000'000;
+inline constexpr std::int64_t kMaxRanksPerProcess = 256, kMaxUnlistedRanks = 1'000'000;
 
 /// Below this algbw in GB/s, the printed bandwidths have too few digits for their ratio to be of
 /// use.
@@ -34,7 +34,7 @@ inline constexpr double kLeastPreciseAlgbw = 2;
 
 /// Returns whether one process can have `threads` threads with `gpus` GPUs each.
 inline bool is_one_process(std::int64_t threads, std::int64_t gpus) {
-  return threads >= 1 && gpus >= 1 && threads <= kMostRanksOfAProcess / gpus;
+  return threads >= 1 && gpus >= 1 && threads <= kMaxRanksPerProcess / gpus;
 }
 
 /// One execution of an nccl-tests benchmark, as far as it has been parsed from a log.

@@ -139,12 +139,12 @@ class TaskReader {
   /// Of a process with many GPUs the first ones are listed, and then "...".
   void list_ranks_up_to(std::int64_t number) {
     while (is_inside_process() && next_rank() < number) {
-      if (++unlisted_ > kMostUnlistedRanks)
+      if (++unlisted_ > kMaxUnlistedRanks)
         throw Error(
             ErrorKind::kInput,
             {{.file = file_,
               .line = run_.line,
-              .message = "nThread and nGpus make more than " + std::to_string(kMostUnlistedRanks) +
+              .message = "nThread and nGpus make more than " + std::to_string(kMaxUnlistedRanks) +
                          " ranks, and the log has no list of its ranks; check nThread and nGpus"}});
       run_.ranks.push_back({.host = run_.ranks.back().host,
                             .group = run_.ranks.back().group,
@@ -166,7 +166,7 @@ class TaskReader {
         per_process_ = threads * gpus;
       else
         run_.useless = "nThread " + words[1] + " times nGpus " + words[3] + " must be 1 to " +
-                       std::to_string(kMostRanksOfAProcess) + " ranks of a process; fix the line";
+                       std::to_string(kMaxRanksPerProcess) + " ranks of a process; fix the line";
     } else if (words[0] == "Rank" && words.size() > 4) {
       read_rank(words, line);
     } else if (words[0] == "size" || words[0] == "bytes") {
@@ -185,7 +185,7 @@ class TaskReader {
     if (!run_.points.empty()) begin_run(line);
     const std::int64_t number =
         std::clamp<std::int64_t>(number_of<std::int64_t>(words[1]).value_or(next_rank()), 0,
-                                 kMostUnlistedRanks * kMostRanksOfAProcess);
+                                 kMaxUnlistedRanks * kMaxRanksPerProcess);
     list_ranks_up_to(number);
     follows_rank_ = true;
     run_.ranks_end_with_ellipsis = false;

@@ -199,7 +199,7 @@ void add_model(const Record& record, const Degrees& degrees, StepFacts& facts) {
 }
 
 void warn_of_unknown_kernels(const Record& record, StepFacts& facts) {
-  constexpr std::size_t kMostNames = 4;
+  constexpr std::size_t kMaxNames = 4;
   std::set<std::string> names;
   for (const RankRecord& rank : record.ranks) {
     std::set<std::uint32_t> seen;
@@ -210,10 +210,10 @@ void warn_of_unknown_kernels(const Record& record, StepFacts& facts) {
   }
   std::string list;
   for (std::size_t count = 0; const std::string& name : names)
-    if (count++ < kMostNames) list += (list.empty() ? "" : ", ") + name;
+    if (count++ < kMaxNames) list += (list.empty() ? "" : ", ") + name;
   if (!names.empty())
     facts.warnings.push_back("the arithmetic of " + list +
-                             (names.size() > kMostNames ? " and others" : "") +
+                             (names.size() > kMaxNames ? " and others" : "") +
                              " is not known, so the step may take longer than their bytes do");
 }
 

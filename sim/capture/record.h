@@ -14,8 +14,8 @@
 
 namespace stepcast {
 
-inline constexpr std::size_t kMostRecordBytes = std::size_t{512} << 20;  ///< after decompression
-inline constexpr std::size_t kMostCapturedRanks = 32;
+inline constexpr std::size_t kMaxRecordBytes = std::size_t{512} << 20;  ///< after decompression
+inline constexpr std::size_t kMaxCapturedRanks = 32;
 
 enum class TensorLayout : std::uint8_t { kContiguous, kChannelsLast, kTransposed, kStrided };
 

@@ -12,11 +12,11 @@ namespace stepcast {
 namespace {
 
 constexpr std::string_view kFormatWord = "stepcast-capture";
-constexpr std::int64_t kMostRanks = 1'000'000, kMostStreams = 256, kMostNumber = kNone - 1;
+constexpr std::int64_t kMaxRanks = 1'000'000, kMaxRecordedStreams = 256, kMaxNumber = kNone - 1;
 /// These keep all sums of sizes within 64 bits.
-constexpr std::int64_t kMostTensorBytes = std::int64_t{1} << 44;
-constexpr std::int64_t kMostAllocatedBytes = std::int64_t{1} << 60;
-constexpr std::size_t kMostTensorDims = 64, kLongestText = 1000, kLongestQuote = 40;
+constexpr std::int64_t kMaxTensorBytes = std::int64_t{1} << 44;
+constexpr std::int64_t kMaxAllocatedBytes = std::int64_t{1} << 60;
+constexpr std::size_t kMaxTensorDims = 64, kLongestText = 1000, kLongestQuote = 40;
 
 constexpr std::string_view kCategoryWords[] = {"parameters",  "gradients", "optimizer_state",
                                                "activations", "workspace", "communication"};
@@ -53,7 +53,7 @@ class RecordReader {
       reject(
           "is not a record, which begins with \"stepcast-capture 1\"; name a file that "
           "`stepcast capture` has written");
-    if (const std::int64_t format = number("the format", 1, kMostNumber); format != 1)
+    if (const std::int64_t format = number("the format", 1, kMaxNumber); format != 1)
       throw Error(ErrorKind::kUnsupported, record_.file + " has format " + std::to_string(format) +
                                                ", but this stepcast reads format 1; upgrade it");
     while (!text_.empty()) {
@@ -101,7 +101,7 @@ class RecordReader {
   std::uint32_t index(const char* what, std::int64_t count) {
     return static_cast<std::uint32_t>(number(what, 0, count - 1));
   }
-  std::uint32_t stream() { return index("a stream", kMostStreams); }
+  std::uint32_t stream() { return index("a stream", kMaxRecordedStreams); }
   std::uint32_t text_index() { return index("a text", std::ssize(rank().memory.texts)); }
 
   std::size_t choice_in(std::string_view text, const char* what,
@@ -188,8 +188,8 @@ class RecordReader {
 
   void read_header() {
     if (!record_.ranks.empty()) finish_rank();
-    if (record_.ranks.size() == kMostCapturedRanks)
-      reject_damaged("it has more than " + std::to_string(kMostCapturedRanks) + " ranks");
+    if (record_.ranks.size() == kMaxCapturedRanks)
+      reject_damaged("it has more than " + std::to_string(kMaxCapturedRanks) + " ranks");
     RankRecord next;
     try {
       read_header_fields(parse_json(std::string(std::exchange(rest_, {})), "").root(), next);
@@ -216,8 +216,8 @@ class RecordReader {
     Fields fields(root, problems);
     const auto count = [&](const char* key) { return fields.integer(key, {.max = 1LL << 44}); };
     const auto text = [&](const char* key) { return checked(fields.text(key, "")); };
-    into.header = {.rank = static_cast<Rank>(fields.integer("rank", {.max = kMostRanks})),
-                   .ranks = fields.integer("ranks", {.min = 1, .max = kMostRanks}),
+    into.header = {.rank = static_cast<Rank>(fields.integer("rank", {.max = kMaxRanks})),
+                   .ranks = fields.integer("ranks", {.min = 1, .max = kMaxRanks}),
                    .gpu = text("gpu"),
                    .generation = text("generation"),
                    .torch = text("torch"),
@@ -290,14 +290,14 @@ class RecordReader {
     const std::int64_t next = std::ssize(is_alive_) + 1;
     number("the next storage", next, next);
     rank().memory.allocations.push_back(
-        {.size = Bytes(number("a size", 1, kMostTensorBytes)),
+        {.size = Bytes(number("a size", 1, kMaxTensorBytes)),
          .stream = stream(),
          .category = static_cast<BufferCategory>(choice_in(word(), "a category", kCategoryWords)),
          .op = text_index(),
          .module = text_index(),
          .source = text_index()});
     allocated_ += rank().memory.allocations.back().size.value();
-    if (allocated_ > kMostAllocatedBytes) reject_damaged("the rank allocates over 2^60 bytes");
+    if (allocated_ > kMaxAllocatedBytes) reject_damaged("the rank allocates over 2^60 bytes");
     is_alive_.push_back(true);
     add_call({AllocatorCall::Kind::kAllocate, static_cast<std::uint32_t>(next - 1)});
   }
@@ -316,11 +316,11 @@ class RecordReader {
     tensor.dtype = dtype_of_word(dtype);
     tensor.is_floating = dtype.find("float") != std::string_view::npos;
     for (std::string_view shape = take_until(':', text); !shape.empty();)
-      tensor.shape.push_back(number_in(take_until('x', shape), "a dimension", 0, kMostTensorBytes));
-    if (tensor.shape.size() > kMostTensorDims || !(tensor.elements() <= 1e15))
+      tensor.shape.push_back(number_in(take_until('x', shape), "a dimension", 0, kMaxTensorBytes));
+    if (tensor.shape.size() > kMaxTensorDims || !(tensor.elements() <= 1e15))
       reject_damaged("a tensor has over 64 dimensions or 10^15 elements");
     tensor.bytes =
-        static_cast<double>(number_in(take_until(':', text), "a size", 0, kMostTensorBytes));
+        static_cast<double>(number_in(take_until(':', text), "a size", 0, kMaxTensorBytes));
     tensor.layout = static_cast<TensorLayout>(choice_in(text, "a layout", kLayoutWords));
     return tensor;
   }
@@ -360,7 +360,7 @@ class RecordReader {
   RecordedTransfer read_transfer() {
     RecordedTransfer transfer;
     transfer.source = next_source();
-    transfer.number = index("a collective", kMostNumber);
+    transfer.number = index("a collective", kMaxNumber);
     const std::string_view kind = word();
     transfer.kind = static_cast<CollectiveKind>(
         std::min<std::size_t>(choice_in(kind, "a collective", kTransferWords),
@@ -369,7 +369,7 @@ class RecordReader {
                    : kind == "recv" ? ChannelKind::kReceive
                                     : ChannelKind::kGroup;
     transfer.group = index("a group", std::ssize(rank().groups));
-    transfer.size = Bytes(number("a size", 0, kMostTensorBytes));
+    transfer.size = Bytes(number("a size", 0, kMaxTensorBytes));
     transfer.dtype = dtype_of_word(word());
     transfer.stream = stream();
     const bool has_peer = transfer.way != ChannelKind::kGroup;
@@ -381,7 +381,7 @@ class RecordReader {
 
   StreamCall read_stream_call(std::string_view kind) {
     using enum StreamCall::Kind;
-    const auto mark = [&] { return index("an event or a collective", kMostNumber); };
+    const auto mark = [&] { return index("an event or a collective", kMaxNumber); };
     if (kind == "wait" || kind == "join") return {kind == "wait" ? kWait : kJoin, stream(), mark()};
     if (kind == "sync") return {kSyncStream, stream(), 0};
     if (kind == "sync_event") return {kSyncEvent, 0, mark()};

@@ -8,7 +8,7 @@ namespace stepcast {
 namespace {
 
 /// Each channel has a stream, and so have the kernels, the CPU's waits and a few side streams.
-constexpr std::size_t kMostRecordedChannels = 24;
+constexpr std::size_t kMaxRecordedChannels = 24;
 
 constexpr std::string_view kLinesOfRoles[] = {
     "data-parallel communication", "tensor-parallel communication", "expert-parallel communication",
@@ -48,11 +48,11 @@ Channel RecordedChannels::of(std::size_t program, const RecordedTransfer& transf
 }
 
 Channel RecordedChannels::add_row(ChannelRow row, std::vector<std::int64_t> distances) {
-  if (rows_.size() == kMostRecordedChannels)
+  if (rows_.size() == kMaxRecordedChannels)
     throw Error(
         ErrorKind::kUnsupported,
         {{.file = record_.file,
-          .message = "the step uses more than " + std::to_string(kMostRecordedChannels) +
+          .message = "the step uses more than " + std::to_string(kMaxRecordedChannels) +
                      " process groups and directions of messages, which is not supported"}});
   rows_.push_back(std::move(row));
   distances_.push_back(std::move(distances));

@@ -13,7 +13,7 @@ namespace {
 /// and GB200 [gpu-benches; aiconfigurator].
 constexpr double kMemoryBoundPower = 0.7;
 /// The boost clock takes no GEMM beyond this share of the peak [estimate-train-time, A100].
-constexpr double kMostBoostedEfficiency = 0.96;
+constexpr double kMaxBoostedEfficiency = 0.96;
 constexpr std::int64_t kAttentionTile = 128;
 
 /// Returns how much faster than sustained a GEMM runs. The power limit acts on the mean over many
@@ -23,7 +23,7 @@ double boost_of(const GemmModel& model, double load) {
   const double burst = 1 + model.burst_gain;
   const double power = load * burst * burst + (1 - load) * kMemoryBoundPower;
   return std::max(1.0, std::min(burst / std::sqrt(std::max(power, 1.0)),
-                                kMostBoostedEfficiency / model.efficiency));
+                                kMaxBoostedEfficiency / model.efficiency));
 }
 
 /// Before Ampere, SDPA runs its memory-efficient kernel, of which no profile has a measurement.

@@ -21,8 +21,8 @@ namespace {
 constexpr double kNoLimit = std::numeric_limits<double>::infinity();
 
 // These amounts of work (job_timer.h) are for each job, at an effort of 1. The designs get what the
-// first search of plans leaves of kAllWork, but between kLeastWork and kMostWork.
-constexpr double kAllWork = 13.5, kLeastWork = 5.5, kMostWork = 11;
+// first search of plans leaves of kAllWork, but between kLeastWork and kMaxWork.
+constexpr double kAllWork = 13.5, kLeastWork = 5.5, kMaxWork = 11;
 constexpr double kWorkOfOneStep = 1;
 
 /// A design is simulated if it promises to lower the cost by this fraction.
@@ -33,12 +33,12 @@ constexpr double kSureShareOfDelay = 0.5;
 constexpr double kSlowEnoughToReplan = 0.005;
 /// Designs that are oversubscribed more than this seldom win.
 constexpr double kOftenSlow = 4;
-constexpr std::size_t kMostRows = 7;
+constexpr std::size_t kMaxRows = 7;
 
 double end_of_work(const DesignQuestion& question, double spent) {
   if (question.exhaustive) return kNoLimit;
   const double scale = question.effort * static_cast<double>(question.jobs.size());
-  return spent + scale * std::clamp(kAllWork - spent / scale, kLeastWork, kMostWork);
+  return spent + scale * std::clamp(kAllWork - spent / scale, kLeastWork, kMaxWork);
 }
 
 class DesignSearch {
@@ -83,7 +83,7 @@ class DesignSearch {
     std::vector<DesignTrial*> rows;
     std::set<std::string> labels;
     const auto add = [&](DesignTrial* trial) {
-      if (trial != nullptr && rows.size() < kMostRows && !is_like_own(*trial) &&
+      if (trial != nullptr && rows.size() < kMaxRows && !is_like_own(*trial) &&
           labels.insert(trial->design ? design_label(*trial->design) : "").second)
         rows.push_back(trial);
     };
@@ -409,7 +409,7 @@ std::string note_on_own_switch(const DesignResult& result, const SwitchOffers& o
 
 /// Returns the fewest planes with which a switch on offer has a design, or 0 if none has.
 std::int64_t fewest_planes(const DesignSite& site, std::int64_t nodes, const SwitchOffers& offers) {
-  for (std::int64_t planes = 1; planes <= kMostDesignedPlanes; planes *= 2)
+  for (std::int64_t planes = 1; planes <= kMaxDesignedPlanes; planes *= 2)
     for (const SwitchOffer& offer : offers.all)
       if (!list_designs(site, nodes, offer, {.planes = planes}).empty()) return planes;
   return 0;
@@ -423,7 +423,7 @@ void require_designs(DesignTrials& trials, const DesignSite& site, const SwitchO
       ErrorKind::kInfeasible,
       "no network for " + counted(trials.num_nodes(), "node") + " of " + site.own().name +
           " can be built from the parts on offer; offer a switch with ports for their NICs, " +
-          (planes > limits.most_planes(site.own().fabric)
+          (planes > limits.max_planes(site.own().fabric)
                ? "or add --max-planes " + std::to_string(planes) +
                      " if these can split their port into that many"
                : "and check that the lengths in network_hardware.cables are within reach"));

@@ -110,7 +110,7 @@ class DesignList {
   /// largest that copper reaches.
   std::set<std::int64_t, std::greater<>> leaf_sizes(const FabricSpec& fabric) const {
     const std::int64_t on_rail = nics_on_rail(fabric.rails);
-    const std::int64_t full = std::min(on_rail, most_nics_per_leaf(fabric, nics_, switches_));
+    const std::int64_t full = std::min(on_rail, max_nics_per_leaf(fabric, nics_, switches_));
     const std::int64_t by_copper = site_.copper_leaf_nodes() * nics_.count / fabric.rails;
     std::set<std::int64_t, std::greater<>> sizes = {full, largest(full, [&](std::int64_t size) {
                                                       return on_rail % size == 0 &&
@@ -282,8 +282,8 @@ std::vector<NetworkDesign> list_designs(const DesignSite& site, std::int64_t nod
     base.fabric.uplink_efficiency = own.fabric.uplink_efficiency;
   std::vector<NetworkDesign> designs;
   for (const std::int64_t planes :
-       std::set<std::int64_t>{1, 2, 4, kMostDesignedPlanes, own.fabric.planes}) {
-    if (planes > limits.most_planes(own.fabric)) break;
+       std::set<std::int64_t>{1, 2, 4, kMaxDesignedPlanes, own.fabric.planes}) {
+    if (planes > limits.max_planes(own.fabric)) break;
     base.fabric.planes = planes;
     FabricSwitches switches = switches_of(with_offer(own, offer), base.fabric);
     if (!suits_planes(own, offer, base.fabric, switches)) continue;

@@ -154,14 +154,14 @@ bool DesignTrials::has_untried_plans(const DesignTrial& trial) const {
   return false;
 }
 
-void DesignTrials::simulate(DesignTrial& trial, double most_work) {
+void DesignTrials::simulate(DesignTrial& trial, double max_work) {
   tell("simulating " + trial_label(trial, site_.own()));
   const std::string topology = topology_text(trial);
   std::vector<JobStep> steps = trial.steps;
   trial.tried_plans.resize(timers_.size());
   for (std::size_t job = 0; job < timers_.size(); ++job) {
     for (std::size_t& plan = trial.tried_plans[job]; plan < timers_[job].num_plans(); ++plan) {
-      std::optional<JobStep> step = timers_[job].time(topology, plan, most_work);
+      std::optional<JobStep> step = timers_[job].time(topology, plan, max_work);
       if (step && steps.size() == job)
         steps.push_back(std::move(*step));
       else if (step && step->report.expected_step_time < steps[job].report.expected_step_time)
@@ -203,12 +203,12 @@ void DesignTrials::search_plans(const DesignTrial& trial, double effort) {
   ++searched_networks_;
 }
 
-std::optional<double> DesignTrials::failed_uplink(const DesignTrial& trial, double most_work) {
+std::optional<double> DesignTrials::failed_uplink(const DesignTrial& trial, double max_work) {
   if (trial.design && !trial.design->has_uplinks) return std::nullopt;
   tell("simulating a failed link of " + trial_label(trial, site_.own()));
   Seconds mean;
   for (std::size_t job = 0; job < timers_.size(); ++job) {
-    const auto time = timers_[job].time_with_failed_uplink(trial.steps[job], most_work);
+    const auto time = timers_[job].time_with_failed_uplink(trial.steps[job], max_work);
     if (!time) return std::nullopt;
     mean += *time * weights_[job];
   }

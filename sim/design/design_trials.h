@@ -49,13 +49,13 @@ class DesignTrials {
   double work_of_first_search() const { return work_of_first_search_; }
 
   /// Simulates each job with the plans that the trial has not tried, and keeps the fastest. The
-  /// estimates of the others follow. Each simulation may take `most_work`.
-  void simulate(DesignTrial& trial, double most_work);
+  /// estimates of the others follow. Each simulation may take `max_work`.
+  void simulate(DesignTrial& trial, double max_work);
   bool has_untried_plans(const DesignTrial& trial) const;
   /// Searches the plans of all jobs on the trial's network.
   void search_plans(const DesignTrial& trial, double effort);
   /// Returns the factor by which a failed uplink lengthens the mean step, if it has one to spare.
-  std::optional<double> failed_uplink(const DesignTrial& trial, double most_work);
+  std::optional<double> failed_uplink(const DesignTrial& trial, double max_work);
 
   std::string topology_text(const DesignTrial& trial) const;
   /// Returns a simulated trial for compare_fabrics().

@@ -91,7 +91,7 @@ ClusterAnswer JobTimer::search(const std::string& topology, double effort) {
   return answer;
 }
 
-std::optional<JobStep> JobTimer::simulate(Scenario scenario, std::size_t plan, double most_work) {
+std::optional<JobStep> JobTimer::simulate(Scenario scenario, std::size_t plan, double max_work) {
   KnownPlan& known = plans_[plan];
   if (!known.job) {
     known.job = write_programs(scenario);
@@ -103,7 +103,7 @@ std::optional<JobStep> JobTimer::simulate(Scenario scenario, std::size_t plan, d
   const double running = work_of_running(*known.job, ranks, scenario.topology.fabric);
   work_ += preparing;
   // A job with few ranks for each program is no quicker to simulate on another network.
-  if (running > most_work && ranks > 2 * known.job->programs.size()) return std::nullopt;
+  if (running > max_work && ranks > 2 * known.job->programs.size()) return std::nullopt;
   Report report = timer.report(scenario, *known.job, known.memory);
   const double all_runs = running * static_cast<double>(timer.simulations());
   work_ += all_runs;
@@ -116,21 +116,21 @@ std::optional<JobStep> JobTimer::simulate(Scenario scenario, std::size_t plan, d
 }
 
 std::optional<JobStep> JobTimer::time(const std::string& topology, std::size_t plan,
-                                      double most_work) {
+                                      double max_work) {
   std::vector<std::string> changes = plans_[plan].settings;
   changes.push_back("topology=" + topology);
-  return simulate(load_changed_scenario(scenario_, library_, changes), plan, most_work);
+  return simulate(load_changed_scenario(scenario_, library_, changes), plan, max_work);
 }
 
-std::optional<Seconds> JobTimer::time_with_failed_uplink(const JobStep& step, double most_work) {
+std::optional<Seconds> JobTimer::time_with_failed_uplink(const JobStep& step, double max_work) {
   constexpr std::size_t kUsualSplit = 4;  // of each class of equivalent ranks by one fault
   Scenario scenario = *step.scenario;
   Topology& topology = scenario.topology;
   if (!add_fault({.index = 0, .uplinks = 1}, topology.all_groups(), topology.fabric).empty())
     return std::nullopt;
   if (work_of_running(*plans_[step.plan].job, kUsualSplit * step.simulated_ranks,
-                      topology.fabric) <= most_work)
-    if (const auto failed = simulate(scenario, step.plan, most_work))
+                      topology.fabric) <= max_work)
+    if (const auto failed = simulate(scenario, step.plan, max_work))
       return failed->report.step_time;
   fail_one_uplink_of_other_leaves(scenario);
   return simulate(std::move(scenario), step.plan, kUnlimitedWork)->report.step_time;

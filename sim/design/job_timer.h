@@ -41,12 +41,12 @@ class JobTimer {
   std::size_t num_plans() const { return plans_.size(); }
 
   /// Predicts a step with a known plan. Returns nothing if the ranks differ so much on this network
-  /// that the simulation would take more than `most_work`.
-  std::optional<JobStep> time(const std::string& topology, std::size_t plan, double most_work);
+  /// that the simulation would take more than `max_work`.
+  std::optional<JobStep> time(const std::string& topology, std::size_t plan, double max_work);
   /// Returns the simulated time of `step` with one failed uplink of the first leaf. If that would
-  /// take more than `most_work`, every leaf loses one, which keeps the ranks equivalent. Returns
+  /// take more than `max_work`, every leaf loses one, which keeps the ranks equivalent. Returns
   /// nothing if the network has no uplink to spare.
-  std::optional<Seconds> time_with_failed_uplink(const JobStep& step, double most_work);
+  std::optional<Seconds> time_with_failed_uplink(const JobStep& step, double max_work);
 
   double work() const { return work_; }
   /// Returns whether a search has left out plans that its bounds did not rule out.
@@ -60,7 +60,7 @@ class JobTimer {
     Report memory{};
   };
 
-  std::optional<JobStep> simulate(Scenario scenario, std::size_t plan, double most_work);
+  std::optional<JobStep> simulate(Scenario scenario, std::size_t plan, double max_work);
 
   std::string scenario_;
   std::int64_t num_gpus_;

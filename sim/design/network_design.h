@@ -13,13 +13,13 @@ namespace stepcast {
 inline constexpr double kUsualMaxOversubscription = 7;
 /// Few NICs split their port into more planes than the first of these, and none into more than the
 /// second.
-inline constexpr std::int64_t kUsualMaxPlanes = 2, kMostDesignedPlanes = 8;
+inline constexpr std::int64_t kUsualMaxPlanes = 2, kMaxDesignedPlanes = 8;
 
 struct DesignLimits {
   double oversubscription = kUsualMaxOversubscription;
   std::int64_t planes = 0;  ///< 0 means kUsualMaxPlanes, or the topology's if it has more
 
-  std::int64_t most_planes(const FabricSpec& own) const {
+  std::int64_t max_planes(const FabricSpec& own) const {
     return planes > 0 ? planes : std::max(kUsualMaxPlanes, own.planes);
   }
 };

@@ -25,7 +25,7 @@ struct Cause {
 /// twice the error of the network and device profiles.
 inline constexpr double kSlowFactor = 1.25;
 /// The limit on the items that a cause lists as evidence.
-inline constexpr std::size_t kMostEvidence = 3;
+inline constexpr std::size_t kMaxEvidence = 3;
 
 /// The time per step, by the name of a kernel or of an event on the CPU.
 using TimeByName = std::map<std::string_view, Micros>;

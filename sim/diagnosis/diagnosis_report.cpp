@@ -13,7 +13,7 @@ namespace stepcast {
 namespace {
 
 /// Of more ranks, the text lists those with the most and the least compute.
-constexpr std::size_t kMostRanksListed = 16;
+constexpr std::size_t kMaxRanksListed = 16;
 
 std::string percent_text(Seconds part, Seconds whole) {
   return printed("%.0f %%", whole > Seconds(0) ? 100 * (part / whole) : 0.0);
@@ -31,11 +31,11 @@ std::string aligned(const TextTable& table) {
 }
 
 std::string listed_ranks(std::vector<StepSplit> ranks) {
-  if (ranks.size() <= kMostRanksListed) return aligned(ranks_table(ranks));
+  if (ranks.size() <= kMaxRanksListed) return aligned(ranks_table(ranks));
   const std::string note = "  (the least and the most compute of " + std::to_string(ranks.size()) +
                            " ranks; --json has all)\n";
   std::ranges::stable_sort(ranks, {}, &StepSplit::compute);
-  ranks.erase(ranks.begin() + kMostRanksListed / 2, ranks.end() - kMostRanksListed / 2);
+  ranks.erase(ranks.begin() + kMaxRanksListed / 2, ranks.end() - kMaxRanksListed / 2);
   return aligned(ranks_table(ranks)) + note;
 }
 

@@ -74,7 +74,7 @@ std::string largest_text(const TimeByName& times) {
   std::vector<std::pair<std::string_view, Micros>> largest(times.begin(), times.end());
   std::ranges::stable_sort(largest, std::greater(), [](const auto& entry) { return entry.second; });
   std::string text;
-  for (std::size_t i = 0; i < std::min(largest.size(), kMostEvidence); ++i) {
+  for (std::size_t i = 0; i < std::min(largest.size(), kMaxEvidence); ++i) {
     const auto& [name, time] = largest[i];
     if (time < largest[0].second / 20) break;
     text.append(i > 0 ? ", " : "").append(name.substr(0, kLongestName));

@@ -15,7 +15,7 @@ namespace {
 constexpr double kSigmasPerDeviation = 1.4826;
 constexpr double kLeastPointSigma = 0.02;
 /// The range of a stack's efficiencies.
-constexpr double kLeastEfficiency = 0.01, kMostEfficiency = 2;
+constexpr double kLeastEfficiency = 0.01, kMaxEfficiency = 2;
 
 MeasuredKernel point_of(const Kernel& kernel, std::vector<double> times) {
   const double middle = median(times);
@@ -58,7 +58,7 @@ class StackOverrides {
   void scale_efficiency(const char* key, double efficiency, Seconds predicted, Seconds measured) {
     if (predicted <= Seconds(0) || measured <= Seconds(0)) return;
     const double scaled = efficiency * (predicted / measured);
-    if (scaled < kLeastEfficiency || scaled > kMostEfficiency)
+    if (scaled < kLeastEfficiency || scaled > kMaxEfficiency)
       throw Error(ErrorKind::kInput,
                   std::string("the stack's ") + key + " would be " + number_text(scaled, 3) +
                       ", outside of 0.01 to 2: the trace has " + to_text(measured) +

@@ -13,7 +13,7 @@ namespace {
 /// Sends and receives of different ranks that end within this time belong together. Gloo's end only
 /// when the operating system wakes their threads.
 constexpr Micros kMessageTolerance = 100, kCpuMessageTolerance = 10'000;
-constexpr std::size_t kMostOpenMessages = 256;
+constexpr std::size_t kMaxOpenMessages = 256;
 
 /// Returns what to add to each trace's times to get those of the first. A collective ends on all
 /// its ranks at about the same time; ranks that share none keep their hosts' clocks.
@@ -93,7 +93,7 @@ class MessageMatcher {
     for (const TracedMessage& next : messages_) {
       if (next.is_matched) continue;
       while (oldest < sets.size() && (!end_together(*sets[oldest].front(), next) ||
-                                      sets.size() - oldest > kMostOpenMessages))
+                                      sets.size() - oldest > kMaxOpenMessages))
         ++oldest;
       const auto is_partner = [&](const TracedMessage* other) { return may_meet(next, *other); };
       std::size_t set = oldest;
@@ -129,7 +129,7 @@ class MessageMatcher {
   void for_later_partners(std::size_t index, const Visitor& visit) {
     const TracedMessage& own = messages_[index];
     if (own.is_matched || own.what->direction == 0) return;
-    const std::size_t last = std::min(index + kMostOpenMessages, messages_.size() - 1);
+    const std::size_t last = std::min(index + kMaxOpenMessages, messages_.size() - 1);
     for (std::size_t i = index + 1; i <= last && end_together(own, messages_[i]); ++i)
       if (TracedMessage& other = messages_[i];
           !other.is_matched && other.what->direction != 0 && may_meet(own, other))

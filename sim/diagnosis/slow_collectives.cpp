@@ -141,7 +141,7 @@ void price_series(const TracedRun& run, const std::vector<CollectiveSeries>& all
       saved[m] = std::max(run.meetings[m].transfer() - std::max(expected[m], 0.0), 0.0);
   }
   cause.ranks.assign(ranks.begin(), ranks.end());
-  cause.evidence.resize(std::min(cause.evidence.size(), kMostEvidence));
+  cause.evidence.resize(std::min(cause.evidence.size(), kMaxEvidence));
   if (!all.front().is_complete)
     cause.evidence.emplace_back("These times may include waiting for ranks without a trace.");
   // A collective that ends sooner also holds its SMs and memory bandwidth for less time.

@@ -52,7 +52,7 @@ Cause slow_gemms(const TracedRun& run, const Hardware& hardware) {
   for (const auto& [name, gemm] : gemms)
     by_loss.emplace((gemm.measured - gemm.expected) * gemm.calls, &gemm);
   for (const auto& [loss, gemm] : by_loss)
-    if (cause.evidence.size() < kMostEvidence)
+    if (cause.evidence.size() < kMaxEvidence)
       cause.evidence.push_back(evidence_of(*gemm, hardware));
 
   std::vector<std::vector<double>> shares;  // by trace and kernel

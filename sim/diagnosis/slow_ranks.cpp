@@ -137,7 +137,7 @@ class SlowRankFinder {
     if (peers_.size() > 1) compare_stages();
     excess_.cause.ranks.assign(ranks_.begin(), ranks_.end());
     for (const auto& [time, text] : evidence_)
-      if (excess_.cause.evidence.size() < kMostEvidence) excess_.cause.evidence.push_back(text);
+      if (excess_.cause.evidence.size() < kMaxEvidence) excess_.cause.evidence.push_back(text);
   }
 
  private:

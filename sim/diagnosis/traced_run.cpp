@@ -149,12 +149,12 @@ TracedRun join_traces(std::vector<RankTimeline> traces, std::int64_t steps) {
 }
 
 std::string ranks_text(std::vector<std::int64_t> ranks) {
-  constexpr int kMostRanges = 4;
+  constexpr int kMaxRanges = 4;
   std::ranges::sort(ranks);
   std::string text = ranks.size() == 1 ? "rank " : "ranks ";
   int ranges = 0;
   for (std::size_t first = 0, last = 0; first < ranks.size(); first = ++last) {
-    if (++ranges > kMostRanges)
+    if (++ranges > kMaxRanges)
       return text + " and " + std::to_string(ranks.size() - first) + " more";
     while (last + 1 < ranks.size() && ranks[last + 1] == ranks[last] + 1) ++last;
     text += (first > 0 ? ", " : "") + std::to_string(ranks[first]);

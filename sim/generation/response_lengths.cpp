@@ -12,7 +12,7 @@ namespace {
 
 // These describe the responses of 13 GRPO runs on mathematics (Rabenda/verl_customize), whose
 // logarithms have standard deviations of 0.57 to 1.05.
-constexpr double kUsualSigma = 0.7, kLeastSigma = 0.05, kMostSigma = 1;
+constexpr double kUsualSigma = 0.7, kLeastSigma = 0.05, kMaxSigma = 1;
 constexpr double kUsualClipRatio = 0.001;
 constexpr double kCorrelationInPrompt = 0.8;
 
@@ -60,7 +60,7 @@ ClippedLogNormal with_mean(double mean, double sigma, double clip_ratio) {
 
 /// A wider distribution clips more, so the clip ratio gives sigma.
 ClippedLogNormal with_clip_ratio(double mean, double clip_ratio) {
-  const double sigma = turning_point(kLeastSigma, kMostSigma, [&](double tried) {
+  const double sigma = turning_point(kLeastSigma, kMaxSigma, [&](double tried) {
     return with_mean(mean, tried, 0).natural_clip_ratio() < clip_ratio;
   });
   return with_mean(mean, sigma, clip_ratio);

@@ -250,7 +250,7 @@ class CompositionReader {
       throw Error(ErrorKind::kInput,
                   "the model needs at least one layer between its first layer and its loss");
     for (const Tensor& tensor : whole.tensors)
-      composition_.most_elements = std::max(composition_.most_elements, tensor.elements);
+      composition_.max_elements = std::max(composition_.max_elements, tensor.elements);
     composition_.sample = notes.sample;
     composition_.classes = notes.classes;
     composition_.max_seq_len = notes.max_seq_len;

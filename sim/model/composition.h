@@ -72,7 +72,7 @@ struct Composition {
   /// Whether some component of the model is replicated on all tensor-parallel ranks instead of
   /// being sharded.
   bool has_whole_parts = false;
-  std::int64_t most_elements = 0;  ///< size of the largest tensor, for one sample
+  std::int64_t max_elements = 0;  ///< size of the largest tensor, for one sample
   /// The reason why a model component can only be simulated, not executed on real devices; see
   /// Program::timing_only.
   std::string timing_only = {};

@@ -97,9 +97,8 @@ class TowerComposer {
   /// Only the number of tokens affects the cost, so the image is one row of them, or as few rows
   /// as the limit of its width allows.
   void write_image(const JsonValue& channels, std::int64_t pixels) {
-    const std::int64_t side = tower_.token_side, most_columns = kMaxImageSide / side;
-    const std::int64_t rows = pixels / (side * side * most_columns) + 1,
-                       column = rows * side * side;
+    const std::int64_t side = tower_.token_side, max_columns = kMaxImageSide / side;
+    const std::int64_t rows = pixels / (side * side * max_columns) + 1, column = rows * side * side;
     json_.begin_array();
     copy_json(json_, channels);
     json_.value(side * rows);

@@ -11,7 +11,7 @@ namespace {
 /// NCCL doubles the rings that it finds, of which there is one for each NIC (nccl_channels.h).
 constexpr int kRingChannelsPerNic = 2;
 /// In a double binary tree, a node has a parent in both trees and two children in one.
-constexpr int kMostTreePeers = 4;
+constexpr int kMaxTreePeers = 4;
 
 enum Pattern : std::uint8_t { kRings, kDoubleTrees, kAllToAll, kShift, kServers, kFirstSchedule };
 
@@ -41,7 +41,7 @@ CollisionModel::Traffic traffic_of(const Fabric& fabric, const GroupGeometry& gr
     case kRings:
       return {&group.ring_links(), 1, kRingChannelsPerNic};
     case kDoubleTrees:
-      return {&group.tree_links(), static_cast<double>(std::min(far_nodes, kMostTreePeers)),
+      return {&group.tree_links(), static_cast<double>(std::min(far_nodes, kMaxTreePeers)),
               kRingChannelsPerNic};
     case kAllToAll: {
       // With PXN, a NIC sends only to the NICs of its own rail.

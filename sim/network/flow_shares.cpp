@@ -13,7 +13,7 @@ namespace {
 /// Larger components hardly ever recur.
 constexpr std::size_t kLargestCachedComponent = 64;
 /// The cache starts again when it holds this many rates (16 MB).
-constexpr std::size_t kMostCachedRates = std::size_t{1} << 20;
+constexpr std::size_t kMaxCachedRates = std::size_t{1} << 20;
 
 std::uint64_t hash_with(std::uint64_t hash, std::uint64_t value) {
   return (std::rotl(hash, 23) ^ value) * 0x9e3779b97f4a7c15ULL;
@@ -136,7 +136,7 @@ void FlowShares::find_rates(std::span<Member> component) {
     return;
   }
   back_end_->solve(component);
-  if (cached_rates_.size() > kMostCachedRates) clear_cache();
+  if (cached_rates_.size() > kMaxCachedRates) clear_cache();
   cache_by_hash_.add(hash, static_cast<std::uint32_t>(cache_.size()));
   cache_.push_back({cached_rates_.size(), component.size()});
   for (const Member& member : component) cached_rates_.push_back({route_of(member), member.rate});

@@ -12,7 +12,7 @@ namespace stepcast {
 namespace {
 
 /// Nodes that serve meet in pairs.
-constexpr std::int64_t kMostServingNodes = 512;
+constexpr std::int64_t kMaxServingNodes = 512;
 
 /// The group's GPUs by node.
 std::vector<std::vector<std::uint32_t>> nodes_of(const GroupGeometry& group) {
@@ -55,10 +55,10 @@ ServerLoads find_server_loads(const Fabric& fabric, const GroupGeometry& group,
     std::ranges::fill(apart, best.machine);
     on_node = best.node;
   }
-  if (shares.on_nodes && group.num_nodes() > kMostServingNodes)
+  if (shares.on_nodes && group.num_nodes() > kMaxServingNodes)
     throw Error(ErrorKind::kUnsupported, "parameter servers on " + std::to_string(nodes.size()) +
                                              " worker nodes are not supported: the limit is " +
-                                             std::to_string(kMostServingNodes) +
+                                             std::to_string(kMaxServingNodes) +
                                              "; use dedicated machines (plan.servers.count)");
   PartLoads loads(fabric);
   Seconds there{};

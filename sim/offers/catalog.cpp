@@ -23,7 +23,7 @@ std::optional<Listing> listing_of(const std::string& name, const Library& librar
   if (!topology.is_current && (!limit || topology.price_per_gpu_hour == DollarsPerHour{}))
     return std::nullopt;
   // This checks its profiles, which a search would otherwise reject with the whole question.
-  if (listing.most_gpus() > 0) load_cluster(name, library);
+  if (listing.max_gpus() > 0) load_cluster(name, library);
   listing.offer = offer_of_topology(topology);
   listing.offer.topology = name;
   listing.offer.max_gpus = limit.value_or(0);
@@ -32,7 +32,7 @@ std::optional<Listing> listing_of(const std::string& name, const Library& librar
 
 }  // namespace
 
-std::int64_t Listing::most_gpus() const {
+std::int64_t Listing::max_gpus() const {
   return std::min(topology.num_gpus(),
                   topology.price_facts.rented_up_to.value_or(topology.num_gpus()));
 }
@@ -56,8 +56,8 @@ bool outclasses(const Listing& other, const Listing& listing) {
   // The link to the host matters only for offload, which does not make up for this much rent.
   constexpr double kClearlyCheaper = 0.8;
   const Node &theirs = other.topology.node, &ours = listing.topology.node;
-  const std::int64_t gpus = listing.most_gpus();
-  if (other.topology.device.name != listing.topology.device.name || other.most_gpus() < gpus ||
+  const std::int64_t gpus = listing.max_gpus();
+  if (other.topology.device.name != listing.topology.device.name || other.max_gpus() < gpus ||
       other.offer.price > listing.offer.price || theirs.gpus < std::min(gpus, ours.gpus))
     return false;
   if (gpus > 1 && theirs.intra_bandwidth < ours.intra_bandwidth) return false;

@@ -16,7 +16,7 @@ struct Listing {
   Offer offer;  ///< on demand at the list price, and limited to the size that is rented out
 
   /// Returns the most GPUs that can be rented, which is 0 if providers do not have this cluster.
-  std::int64_t most_gpus() const;
+  std::int64_t max_gpus() const;
 };
 
 /// Returns the topologies that have a rent, and are `current` or state `rented_up_to`. The current

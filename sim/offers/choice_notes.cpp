@@ -184,7 +184,7 @@ std::string rental_text(const OfferComparison& comparison) {
 }
 
 std::string left_out_text(const OfferComparison& comparison) {
-  constexpr std::size_t kMostNames = 2;
+  constexpr std::size_t kMaxNames = 2;
   std::vector<std::string> gpus;
   for (const LeftOut& cluster : comparison.left_out)
     if (cluster.reason == LeftOut::Reason::kTooFewRented &&
@@ -192,9 +192,9 @@ std::string left_out_text(const OfferComparison& comparison) {
       gpus.push_back(cluster.gpu);
   if (gpus.empty()) return "";
   std::string names = gpus.front();
-  for (std::size_t i = 1; i < std::min(gpus.size(), kMostNames); ++i) names += ", " + gpus[i];
-  if (gpus.size() > kMostNames)
-    names += " and " + counted(std::ssize(gpus) - std::int64_t{kMostNames}, "other GPU");
+  for (std::size_t i = 1; i < std::min(gpus.size(), kMaxNames); ++i) names += ", " + gpus[i];
+  if (gpus.size() > kMaxNames)
+    names += " and " + counted(std::ssize(gpus) - std::int64_t{kMaxNames}, "other GPU");
   return "Left out: clusters of " + names + ", since providers rent only single machines of them.";
 }
 

@@ -19,7 +19,7 @@ constexpr double kMostFavorableCorrection = 0.9;
 /// The floors of one job miss much the same on every cluster, such as the waits for long samples or
 /// the reference model of DPO. So they are raised by the least factor that a search has shown, but
 /// at most by this one.
-constexpr double kMostExcess = 1.6;
+constexpr double kMaxExcess = 1.6;
 /// The size up to which a cluster that is not rented out is worth a mention.
 constexpr std::int64_t kLargestImaginedCluster = 4096;
 /// A job on more GPUs than one machine has is not tried on smaller ones for a saving.
@@ -56,7 +56,7 @@ class CatalogSearch {
     for (const Listing& listing : question.catalog) {
       Entry& entry = entries_.emplace_back(Entry{.listing = &listing});
       entry.is_open =
-          listing.most_gpus() > 0 && !is_outclassed(listing) &&
+          listing.max_gpus() > 0 && !is_outclassed(listing) &&
           std::ranges::count(comparison.offers, listing.offer.topology, &Offer::topology) == 0;
     }
   }
@@ -69,7 +69,7 @@ class CatalogSearch {
     keep_useful_rows();
     // The sentence about them names the first: whole servers, and those cheapest for their FLOPs.
     std::ranges::stable_sort(entries_, {}, [](const Entry& entry) {
-      return std::pair(entry.listing->most_gpus() < kGpusOfMachine, entry.rent_of_flops());
+      return std::pair(entry.listing->max_gpus() < kGpusOfMachine, entry.rent_of_flops());
     });
     for (Entry& entry : entries_) add_left_out(entry);
     std::ranges::stable_sort(comparison_.left_out, {}, &LeftOut::reason);
@@ -77,7 +77,7 @@ class CatalogSearch {
 
   /// Searches the most promising single machine, if it might beat the best choice.
   void search_machine() {
-    for (Entry& entry : entries_) entry.is_open &= entry.listing->most_gpus() <= kGpusOfMachine;
+    for (Entry& entry : entries_) entry.is_open &= entry.listing->max_gpus() <= kGpusOfMachine;
     search_round(1);
   }
 
@@ -162,7 +162,7 @@ class CatalogSearch {
     Offer offer = entry.listing->offer;
     if (at_lowest_price && entry.is_current() && offer.market_low > DollarsPerHour{})
       offer.price = offer.market_low;
-    return hope(entry, offer, known, 0, entry.listing->most_gpus());
+    return hope(entry, offer, known, 0, entry.listing->max_gpus());
   }
 
   /// Finds the next floor of a cluster whose hope rests on `gpus` GPUs, and returns false if it has
@@ -188,7 +188,7 @@ class CatalogSearch {
       if (plan.offer != entry.offer || !answer.best || floor == entry.step_times.end() ||
           floor->second == Seconds(0))
         continue;
-      least_excess_ = std::min(least_excess_.value_or(kMostExcess),
+      least_excess_ = std::min(least_excess_.value_or(kMaxExcess),
                                answer.best->expected_step_time / floor->second);
     }
   }
@@ -293,9 +293,9 @@ class CatalogSearch {
   RankingKey hope_if_larger(Entry& entry) const {
     const ClusterAnswer* const known = surest_answer();
     const Listing& listing = *entry.listing;
-    if (!known || entry.is_current() || listing.most_gpus() > kGpusOfMachine) return {};
+    if (!known || entry.is_current() || listing.max_gpus() > kGpusOfMachine) return {};
     tighten(entry, 0);
-    return hope(entry, listing.offer, *known, listing.most_gpus(), kLargestImaginedCluster).key;
+    return hope(entry, listing.offer, *known, listing.max_gpus(), kLargestImaginedCluster).key;
   }
 
   void add_left_out(Entry& entry) {
@@ -303,8 +303,8 @@ class CatalogSearch {
     LeftOut cluster{.topology = listing.offer.topology,
                     .gpu = gpu_label(listing.topology.device.name),
                     .reason = LeftOut::Reason::kCannotWin,
-                    .rented_up_to = listing.most_gpus()};
-    if (listing.most_gpus() == 0)
+                    .rented_up_to = listing.max_gpus()};
+    if (listing.max_gpus() == 0)
       cluster.reason = LeftOut::Reason::kNotRented;
     else if (!is_outclassed(listing) &&
              hope_if_larger(entry) < ranking_key(comparison_, best_choice_of(comparison_)))

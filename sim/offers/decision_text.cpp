@@ -50,7 +50,7 @@ std::string miss_text(const OfferComparison& comparison, const PricedPlan& plan)
     text = plan.bill.run.time > *limits.deadline ? "misses the deadline" : "risks the deadline";
     if (plan.larger_batch)
       text += ", limited by the batch size";
-    else if (plan.most_gpus > 0 && 2 * comparison.answers[plan.answer].num_gpus > plan.most_gpus)
+    else if (plan.max_gpus > 0 && 2 * comparison.answers[plan.answer].num_gpus > plan.max_gpus)
       text += ", limited by the GPUs on offer";
   }
   if (plan.overspending > 1)

@@ -143,14 +143,14 @@ class OffersAnswer {
   /// Names the offers without any choice and the impossible counts that were asked for, or says
   /// that only one cluster was considered.
   std::string rejected_text() const {
-    constexpr std::size_t kMostNames = 2;
+    constexpr std::size_t kMaxNames = 2;
     std::map<std::size_t, bool> has_choice;  // by offer; the rejected plans are the last
     std::string text;
     std::size_t count = 0;
     for (const PricedPlan& plan : comparison_.plans) {
       const auto [known, is_new] = has_choice.try_emplace(plan.offer, plan.refused.empty());
       const bool is_asked_count = known->second && !comparison_.sizes_are_searched;
-      if (plan.refused.empty() || !(is_new || is_asked_count) || ++count > kMostNames) continue;
+      if (plan.refused.empty() || !(is_new || is_asked_count) || ++count > kMaxNames) continue;
       text += (count == 1 ? "Not possible: " : "; ") + comparison_.offers[plan.offer].name +
               (is_new ? "" : " with " + counted(answer_of(plan).num_gpus, "GPU")) + " (" +
               plan.refused.substr(0, plan.refused.find(';')) + ")";
@@ -158,7 +158,7 @@ class OffersAnswer {
     if (count == 0 && comparison_.offers.size() == 1 && comparison_.left_out.empty())
       return "Only " + comparison_.offers.front().name +
              " was considered; --topologies compares others.";
-    if (count > kMostNames) text += " and " + std::to_string(count - kMostNames) + " more";
+    if (count > kMaxNames) text += " and " + std::to_string(count - kMaxNames) + " more";
     return text.empty() ? text : text + ".";
   }
 

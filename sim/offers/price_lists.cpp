@@ -41,7 +41,7 @@ struct SheetPrice {
   }
 
   bool fits_one_node(std::int64_t gpus) const {
-    return gpus <= std::clamp<std::int64_t>(gpu.node_gpus, 8, kMostInstanceGpus);
+    return gpus <= std::clamp<std::int64_t>(gpu.node_gpus, 8, kMaxInstanceGpus);
   }
 
   /// Returns the GPUs that the price may be for if it is not for one, or 0 if the row has no count.
@@ -115,12 +115,12 @@ class SheetReader {
   }
 
   std::string place_of(const std::set<int>& lines) const {
-    constexpr std::size_t kMostLines = 8;
+    constexpr std::size_t kMaxLines = 8;
     std::string place = sheet_.table.file;
     if (lines.size() == sheet_.table.records.size()) return place;
     std::size_t shown = 0;
     for (const int line : lines) {
-      if (shown == kMostLines) return place + ",...";
+      if (shown == kMaxLines) return place + ",...";
       place += (shown++ == 0 ? ":" : ",") + std::to_string(line);
     }
     return place;
@@ -238,7 +238,7 @@ class SheetReader {
 
   std::int64_t node_size(const SheetPrice& price) {
     if (const std::int64_t gpus = price.instance_gpus(); gpus > 0) return gpus;
-    if (price.gpu.node_gpus > kMostInstanceGpus)
+    if (price.gpu.node_gpus > kMaxInstanceGpus)
       throw price.row.error(
           price.gpu.cell, "is sold in instances of several sizes; add a column \"GPUs per node\"");
     state(price.row, "a node is taken to have " + counted(price.gpu.node_gpus, "GPU") +
@@ -338,7 +338,7 @@ class SheetReader {
       offer.numbers["rented_in"] = static_cast<double>(unit);
     // Instances that are a part of a node have no fast network between them.
     const bool is_part =
-        instance > 0 && instance < price.gpu.node_gpus && price.gpu.node_gpus <= kMostInstanceGpus;
+        instance > 0 && instance < price.gpu.node_gpus && price.gpu.node_gpus <= kMaxInstanceGpus;
     if (is_part && !offer.numbers.contains("gpus") && !offer.numbers.contains("max_gpus") &&
         price.row.field("max_gpus").empty()) {
       offer.numbers["max_gpus"] = static_cast<double>(instance);

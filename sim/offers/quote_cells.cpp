@@ -273,7 +273,7 @@ QuotedPrice read_price(const std::string& text, DecimalMark mark) {
 }
 
 std::optional<QuotedCount> read_count(const std::string& text) {
-  constexpr double kMostGpus = 1e7;
+  constexpr double kMaxGpus = 1e7;
   QuotedCount count;
   QuoteWords words = quote_words(text);
   if (is_blank_cell(text) || (words.size() == 1 && has_word(words, "any flexible unlimited")))
@@ -287,7 +287,7 @@ std::optional<QuotedCount> read_count(const std::string& text) {
     if (auto number = number_in_term(word)) {
       if (i + 1 < words.size() && words[i + 1] == "k")
         number = suffixed_number("gpus", word + words[++i]);
-      if (!number || *number != std::floor(*number) || *number > kMostGpus ||
+      if (!number || *number != std::floor(*number) || *number > kMaxGpus ||
           !ambiguous_point(word).empty())
         return std::nullopt;
       numbers.push_back(static_cast<std::int64_t>(*number));

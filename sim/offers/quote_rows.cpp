@@ -174,7 +174,7 @@ QuotedGpu gpu_of_row(const QuoteRow& row, const Library& library) {
 
 QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu) {
   const bool names_cluster =
-      gpu.count > kMostInstanceGpus || (gpu.count > 8 && gpu.count > gpu.node_gpus);
+      gpu.count > kMaxInstanceGpus || (gpu.count > 8 && gpu.count > gpu.node_gpus);
   QuotedSize size{.instance_gpus = names_cluster ? 0 : gpu.count};
   for (const QuoteCell& cell : row.cells(ColumnRole::kInstanceSize)) {
     const std::int64_t gpus = count_in(row, cell).number;

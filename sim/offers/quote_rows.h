@@ -12,7 +12,7 @@
 namespace stepcast {
 
 /// An instance has at most this many GPUs, even where NVLink joins a whole rack.
-inline constexpr std::int64_t kMostInstanceGpus = 16;
+inline constexpr std::int64_t kMaxInstanceGpus = 16;
 
 struct QuoteCell {
   const QuoteColumn* column = nullptr;

@@ -13,7 +13,7 @@ constexpr double kMinute = 60, kHour = 3600;
 /// starts from an image and is billed by the minute, a cluster has to be checked before it trains,
 /// and a large one is reserved by the day.
 struct RentalSize {
-  std::int64_t most_gpus;
+  std::int64_t max_gpus;
   Seconds start, least_billed;
 };
 constexpr RentalSize kRentalSizes[] = {
@@ -33,8 +33,7 @@ Seconds time_to_load_and_save(const WorkloadFacts& facts) {
 }  // namespace
 
 RunSettings as_rented(RunSettings run, const WorkloadFacts& facts, std::int64_t gpus) {
-  const RentalSize& size =
-      *std::ranges::lower_bound(kRentalSizes, gpus, {}, &RentalSize::most_gpus);
+  const RentalSize& size = *std::ranges::lower_bound(kRentalSizes, gpus, {}, &RentalSize::max_gpus);
   if (!run.setup) run.setup = size.start + time_to_load_and_save(facts);
   if (!run.min_rental) run.min_rental = size.least_billed;
   return run;

@@ -18,13 +18,13 @@ class SavingSearch {
       : question_(question), library_(library), comparison_(comparison) {}
 
   /// Doubles the batch of a choice, and its GPUs too if it is late, while that clearly helps.
-  std::optional<LargerBatch> larger_batch(const PricedPlan& plan, std::int64_t most_growth) {
+  std::optional<LargerBatch> larger_batch(const PricedPlan& plan, std::int64_t max_growth) {
     const ClusterAnswer& known = comparison_.answers[plan.answer];
     std::int64_t gpus = known.num_gpus;
     std::optional<LargerBatch> found;
-    for (std::int64_t growth = 2; growth <= most_growth && !(found && found->meets_limits);
+    for (std::int64_t growth = 2; growth <= max_growth && !(found && found->meets_limits);
          growth *= 2) {
-      if (plan.lateness > 1 && 2 * gpus <= plan.most_gpus) gpus *= 2;
+      if (plan.lateness > 1 && 2 * gpus <= plan.max_gpus) gpus *= 2;
       const std::int64_t batch = known.best->report->facts->global_batch_size * growth;
       const auto larger = priced(plan, gpus, "training.global_batch_size=" + std::to_string(batch));
       if (!larger ||
@@ -101,7 +101,7 @@ void add_savings(const OfferQuestion& question, const Library& library,
   if (!first) return;
   SavingSearch search(question, library, comparison);
   for (PricedPlan& plan : comparison.plans)
-    if (plan.refused.empty() && plan.most_gpus > 0 && (&plan == first || plan.lateness > 1))
+    if (plan.refused.empty() && plan.max_gpus > 0 && (&plan == first || plan.lateness > 1))
       plan.larger_batch = search.larger_batch(plan, &plan == first ? 16 : 2);
   search.add_savings_of(*first);
   std::erase_if(comparison.savings, [&](const Saving& saving) {

@@ -46,7 +46,7 @@ std::string search_cluster(const OfferQuestion& question, const Library& library
   for (const auto& [offer, found] : findings) {
     json.begin_object();
     json.member("offer", static_cast<std::int64_t>(offer));
-    json.member("most_gpus", found.most_gpus);
+    json.member("most_gpus", found.max_gpus);
     json.key("best");
     write_found(json, comparison.answers[found.answer]);
     json.end_object();
@@ -111,7 +111,7 @@ void SizeChoice::add_best(const OfferQuestion& question, OfferComparison& compar
       const std::size_t answer = clusters.load(topologies[cluster], integer_of(best, "gpus"));
       adopt(question, library_, best, comparison.answers[answer]);
       PricedPlan& choice = comparison.plans[offer] = priced_plan(comparison, offer, answer);
-      choice.most_gpus = integer_of(found, "most_gpus");
+      choice.max_gpus = integer_of(found, "most_gpus");
       if (question.found && choice.refused.empty())
         question.found(counted(comparison.answers[answer].num_gpus, "GPU") + " of " +
                        question.offers[offer].name + ": " + bill_text(choice.bill));
@@ -157,7 +157,7 @@ void SizeChoice::add_neighbors(const OfferQuestion& question, OfferComparison& c
   // Only an offer's best choice knows the most GPUs that it allows.
   for (PricedPlan& plan : comparison.plans)
     if (plan.offer == best.offer)
-      plan.most_gpus = &plan == &best_choice_of(comparison) ? best.most_gpus : 0;
+      plan.max_gpus = &plan == &best_choice_of(comparison) ? best.max_gpus : 0;
   add_neighbors(question, comparison);
 }
 

@@ -98,7 +98,7 @@ class SizeSearch {
     }
     const Choice best = best_choice();
     if (best.gpus == 0) return {.answer = failed_answer()};
-    return {.answer = visit_of(best.gpus)->answer, .most_gpus = counts_.back()};
+    return {.answer = visit_of(best.gpus)->answer, .max_gpus = counts_.back()};
   }
 
  private:

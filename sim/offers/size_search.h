@@ -21,7 +21,7 @@ std::vector<std::int64_t> neighboring_counts(const OfferComparison& comparison, 
 struct SizeFindings {
   /// The index of the answer with the best count. If no count has a plan, that answer says why.
   std::size_t answer = 0;
-  std::int64_t most_gpus = 0;  ///< the largest count that the offer allows
+  std::int64_t max_gpus = 0;  ///< the largest count that the offer allows
 };
 
 /// Searches the offer number `offer`. `clusters` must store its answers in `comparison`.

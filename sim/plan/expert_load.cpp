@@ -20,7 +20,7 @@ constexpr NumberRange kTokenCounts = {.min = 0, .max = 1e15};
 /// one microbatch prefer some experts, and the tokens of an untrained model all look alike. These
 /// two figures are chosen on published runs (tools/manual/moe.md).
 constexpr double kSkewOfFewExperts = 0.074, kSkewOfManyExperts = 0.7, kSkewOfRandomWeights = 0.8;
-constexpr std::int64_t kMostOfFewExperts = 16;
+constexpr std::int64_t kMaxOfFewExperts = 16;
 constexpr std::int64_t kSampledLayers = 8;
 
 /// Returns the skew at which one expert gets every token.
@@ -30,7 +30,7 @@ double largest_skew(const Experts& experts) {
 
 double skew_of(ExpertLoad::Router router, const Experts& experts) {
   const double fraction = router == ExpertLoad::Router::kUntrained ? kSkewOfRandomWeights
-                          : experts.count > kMostOfFewExperts      ? kSkewOfManyExperts
+                          : experts.count > kMaxOfFewExperts       ? kSkewOfManyExperts
                                                                    : kSkewOfFewExperts;
   return fraction * largest_skew(experts);
 }

@@ -8,7 +8,7 @@
 namespace stepcast {
 namespace {
 
-constexpr std::int64_t kMostLayers = 100'000;
+constexpr std::int64_t kMaxLayers = 100'000;
 
 /// The words of `text`, of which there are two at the most.
 struct Words {
@@ -24,7 +24,7 @@ std::optional<std::int64_t> read_count(std::string_view text) {
   std::int64_t count = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), count);
   const bool whole = error == std::errc() && end == text.data() + text.size();
-  if (!whole || count < 1 || count > kMostLayers) return {};
+  if (!whole || count < 1 || count > kMaxLayers) return {};
   return count;
 }
 

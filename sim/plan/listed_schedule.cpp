@@ -15,9 +15,9 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kMostBytes = std::size_t{16} << 20;
+constexpr std::size_t kMaxBytes = std::size_t{16} << 20;
 /// As plans have at the most (feasibility.h); a larger number is a slip.
-constexpr std::uint32_t kMostMicrobatches = 100'000, kMostParts = 100'000;
+constexpr std::uint32_t kMaxListedMicrobatches = 100'000, kMaxParts = 100'000;
 
 std::string_view trimmed(std::string_view text) {
   while (!text.empty() && (text.front() == ' ' || text.front() == '\t')) text.remove_prefix(1);
@@ -47,7 +47,7 @@ std::optional<ListedPass> read_pass(std::string_view text) {
   pass.what = text[0];
   text.remove_prefix(1);
   const std::optional<std::uint32_t> microbatch = take_number(text);
-  if (!microbatch || !text.empty() || *part >= kMostParts || *microbatch >= kMostMicrobatches)
+  if (!microbatch || !text.empty() || *part >= kMaxParts || *microbatch >= kMaxListedMicrobatches)
     return std::nullopt;
   pass.part = *part;
   pass.microbatch = *microbatch;
@@ -310,7 +310,7 @@ ListedSchedule read_schedule(const std::string& file, const std::string& text) {
 }
 
 ListedSchedule read_schedule_file(const std::string& file) {
-  return read_schedule(file, read_text_file(file, kMostBytes));
+  return read_schedule(file, read_text_file(file, kMaxBytes));
 }
 
 std::vector<Problem> check_listed(const ListedSchedule& listed, const Plan& plan,

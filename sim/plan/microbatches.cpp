@@ -18,7 +18,7 @@ namespace {
 
 /// These limit the number of drawn microbatches, and of the samples in them.
 constexpr std::int64_t kDrawnMicrobatches = 4096, kDrawnSamples = 1 << 17;
-constexpr std::int64_t kLeastDrawnMicrobatches = 16, kMostSamplesOfMicrobatch = 1 << 16;
+constexpr std::int64_t kLeastDrawnMicrobatches = 16, kMaxSamplesOfMicrobatch = 1 << 16;
 
 /// The means over the sequences of a microbatch.
 struct SequenceMeans {
@@ -69,7 +69,7 @@ std::vector<SequenceMeans> packed_sequences(const LengthDistribution& distributi
                                             std::int64_t seq_len, RandomDraws& random) {
   const double of_sequence = static_cast<double>(seq_len) / distribution.mean();
   const auto at_once = static_cast<std::int64_t>(
-      std::max(1000.0, std::min(200 * of_sequence, 16.0 * kMostSamplesOfMicrobatch)));
+      std::max(1000.0, std::min(200 * of_sequence, 16.0 * kMaxSamplesOfMicrobatch)));
   const auto wanted =
       std::min(static_cast<std::int64_t>(of_sequence * kDrawnMicrobatches), kDrawnSamples / 4);
   const std::int64_t count = (wanted + at_once - 1) / at_once * at_once;
@@ -253,12 +253,11 @@ std::vector<Problem> check_lengths(const Plan& plan, const Training& training) {
   double samples = static_cast<double>(plan.micro_batch_size);
   if (training.lengths->batching == Batching::kPacked)
     samples *= static_cast<double>(training.seq_len) / distribution->mean();
-  if (samples <= kMostSamplesOfMicrobatch) return {};
+  if (samples <= kMaxSamplesOfMicrobatch) return {};
   return {{.path = "training.lengths",
            .message = ": a microbatch holds " + with_thousands(samples) +
                       " samples (micro_batch_size = " + std::to_string(plan.micro_batch_size) +
-                      ", " + seq_len + "), and at most " +
-                      with_thousands(kMostSamplesOfMicrobatch) +
+                      ", " + seq_len + "), and at most " + with_thousands(kMaxSamplesOfMicrobatch) +
                       " are supported; use a smaller microbatch",
            .unsupported = true}};
 }

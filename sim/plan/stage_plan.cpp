@@ -9,7 +9,7 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kMostLetters = 1'000'000;
+constexpr std::size_t kMaxLetters = 1'000'000;
 
 std::string spelled(std::int64_t number) { return std::to_string(number); }
 
@@ -36,7 +36,7 @@ class Unroller {
     std::string all;
     while (at_ < text_.size() && text_[at_] != ')') {
       const std::string item = repeated(one());
-      if (all.size() + item.size() > kMostLetters) refuse("is too long");
+      if (all.size() + item.size() > kMaxLetters) refuse("is too long");
       all += item;
     }
     return all;
@@ -62,9 +62,9 @@ class Unroller {
     if (at_ == text_.size() || text_[at_] != '*') return item;
     std::size_t times = 0, digits = 0;
     for (++at_; at_ < text_.size() && text_[at_] >= '0' && text_[at_] <= '9'; ++at_, ++digits)
-      times = std::min(times * 10 + static_cast<std::size_t>(text_[at_] - '0'), kMostLetters + 1);
+      times = std::min(times * 10 + static_cast<std::size_t>(text_[at_] - '0'), kMaxLetters + 1);
     if (digits == 0) refuse("has a \"*\" without a number after it");
-    if (times * item.size() > kMostLetters) refuse("is too long");
+    if (times * item.size() > kMaxLetters) refuse("is too long");
     std::string all;
     for (std::size_t i = 0; i < times; ++i) all += item;
     return all;

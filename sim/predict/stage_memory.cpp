@@ -34,9 +34,9 @@ std::int64_t num_communicators(const Plan& plan) {
 /// NVLink domain, and 2 if the network limits them (ncclTopoComputeP2pChannels, NCCL 2.30). A large
 /// domain is assumed to need no more than a node of eight.
 Bytes all_to_all_buffers(std::int64_t ranks, std::int64_t stride, std::int64_t nvlink_gpus) {
-  constexpr std::int64_t kPerChannel = 12 << 20, kMostPeers = 7;
+  constexpr std::int64_t kPerChannel = 12 << 20, kMaxPeers = 7;
   const std::int64_t local = std::clamp<std::int64_t>(nvlink_gpus / stride, 1, ranks);
-  return Bytes(std::min(local - 1, kMostPeers) * (local == ranks ? 32 : 2) * kPerChannel);
+  return Bytes(std::min(local - 1, kMaxPeers) * (local == ranks ? 32 : 2) * kPerChannel);
 }
 
 /// Returns the memory outside the allocator: the CUDA context and NCCL's buffers.

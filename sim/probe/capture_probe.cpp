@@ -84,7 +84,7 @@ std::vector<JobFile> capture_probe_files(const Scenario& target, const std::stri
   JsonWriter topology(JsonWriter::Layout::kOneLine);
   copy_json(topology, *root.member("topology"));
   return {{std::string(kProbeTargetFile), moved},
-          {std::string(kTargetRecord), read_file_bytes(record, kMostRecordBytes)},
+          {std::string(kTargetRecord), read_file_bytes(record, kMaxRecordBytes)},
           {std::string(kProbeRunScript),
            run_script(load_record(record).ranks.front(), context,
                       root.member("topology")->as_string().value_or(topology.text()), gpus)}};

@@ -20,10 +20,10 @@ namespace stepcast {
 namespace {
 
 /// Three probes leave two if one fails.
-constexpr std::size_t kFewestProbes = 3, kMostProbes = 6;
+constexpr std::size_t kFewestProbes = 3, kMaxProbes = 6;
 /// The median of a log leaves out up to ten steps. A probe also runs for a least time, so that
 /// clocks settle and a short disturbance does not move the median.
-constexpr double kFewestProbeSteps = 20, kMostProbeSteps = 200;
+constexpr double kFewestProbeSteps = 20, kMaxProbeSteps = 200;
 constexpr Seconds kShortestProbe(15);
 /// A further probe must remove at least this share of the sigma that is left.
 constexpr double kLeastProbeGain = 0.01;
@@ -99,7 +99,7 @@ class ProbeCandidates {
                   printed("training needs %.0f %% of the GPU's memory; give more GPUs with --gpus",
                           100 * probe.report.memory[probe.report.fullest_stage].share()));
     const double steps = std::clamp(std::ceil(kShortestProbe / probe.report.expected_step_time),
-                                    kFewestProbeSteps, kMostProbeSteps);
+                                    kFewestProbeSteps, kMaxProbeSteps);
     probe.script = launch_script(probe.scenario, {.steps = static_cast<std::int64_t>(steps)});
     probe.duration = (runs_on_cpus(probe.scenario) ? kCpuJobStart : kGpuJobStart) +
                      probe.report.step_time_high * steps;
@@ -120,7 +120,7 @@ struct ProbeChoice {
 ProbeChoice choose_probes(const ProbePlan& plan, std::vector<const Probe*> left) {
   ProbeChoice choice{.probes = {}, .evidence = plan.before.evidence};
   std::vector<Regime> planned;
-  while (choice.probes.size() < kMostProbes && !left.empty()) {
+  while (choice.probes.size() < kMaxProbes && !left.empty()) {
     std::vector<Evidence> outcomes;
     for (const Probe* probe : left) {
       planned.push_back(probe->report.regime);

@@ -12,7 +12,7 @@ namespace stepcast {
 namespace {
 
 /// More layers or microbatches only repeat the same work.
-constexpr std::int64_t kMostProbeLayers = 8, kMostProbeMicrobatches = 8;
+constexpr std::int64_t kMaxProbeLayers = 8, kMaxProbeMicrobatches = 8;
 constexpr std::int64_t kShortestProbeSequence = 64;
 
 std::int64_t largest_divisor(std::int64_t number, std::int64_t at_most) {
@@ -51,12 +51,11 @@ ProbeShape probe_layout(const Scenario& target, std::int64_t gpus, std::int64_t 
   shape.ep = std::gcd(plan.experts.ranks, ranks / shape.etp);
   shape.virtual_stages = stages > 1 ? std::min<std::int64_t>(plan.virtual_stages, 2) : 1;
   const std::int64_t multiple = layer_multiple(shape, target);
-  const std::int64_t most = std::min(target.model.num_layers / 3, kMostProbeLayers);
+  const std::int64_t most = std::min(target.model.num_layers / 3, kMaxProbeLayers);
   shape.layers = std::max(most / multiple * multiple, multiple);
   shape.seq_len = target.training.seq_len / plan.cp * shape.cp;
-  const std::int64_t microbatches =
-      std::min(target.training.global_batch_size / (plan.dp * plan.micro_batch_size),
-               kMostProbeMicrobatches);
+  const std::int64_t microbatches = std::min(
+      target.training.global_batch_size / (plan.dp * plan.micro_batch_size), kMaxProbeMicrobatches);
   shape.microbatches = (microbatches + stages - 1) / stages * stages;
   return shape;
 }

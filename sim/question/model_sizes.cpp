@@ -31,9 +31,9 @@ std::ptrdiff_t rank_of_family(const std::string& model) {
 }
 
 std::string model_list(const std::vector<std::string>& models) {
-  constexpr std::size_t kMostModels = 5;
+  constexpr std::size_t kMaxModels = 5;
   std::string list;
-  for (std::size_t i = 0; i < std::min(models.size(), kMostModels); ++i)
+  for (std::size_t i = 0; i < std::min(models.size(), kMaxModels); ++i)
     list += (i == 0 ? "" : ", ") + models[i];
   return list;
 }
@@ -124,7 +124,7 @@ std::string dense_model_json(double size, const DenseShape& shape) {
 }  // namespace
 
 std::string model_of_size(const std::string& name, const Library& library, Notes& notes) {
-  constexpr double kLeastSize = 5e7, kMostSize = 1e13;
+  constexpr double kLeastSize = 5e7, kMaxSize = 1e13;
   if (name.find_first_of("0123456789") != 0) return "";
   // Elsewhere a lower-case m could mean minutes.
   const std::string text = name.ends_with('m') ? name.substr(0, name.size() - 1) + "M" : name;
@@ -139,7 +139,7 @@ std::string model_of_size(const std::string& name, const Library& library, Notes
     return models.front();
   }
   if (!size) return "";
-  if (*size < kLeastSize || *size > kMostSize)
+  if (*size < kLeastSize || *size > kMaxSize)
     throw Error(ErrorKind::kInput, "--model " + name +
                                        ": a size must be from 50M to 10T parameters; give a model "
                                        "file, or see `stepcast list models`");

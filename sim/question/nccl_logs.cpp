@@ -27,9 +27,9 @@ void require_generation(const NcclTestsRun& run, const Topology& topology, const
 }  // namespace
 
 bool is_nccl_tests_log(const std::string& file) {
-  constexpr std::size_t kMostBytes = std::size_t{1} << 20;
+  constexpr std::size_t kMaxBytes = std::size_t{1} << 20;
   try {
-    const std::string text = read_text_file(file, kMostBytes);
+    const std::string text = read_text_file(file, kMaxBytes);
     return text.find("algbw") != std::string::npos && text.find("busbw") != std::string::npos &&
            text.find("iteration") == std::string::npos;
   } catch (const Error&) {

@@ -109,10 +109,10 @@ std::optional<std::vector<std::string>> measured_profiles(const std::string& fol
 }
 
 bool exhausted_gpu_memory(const std::string& file) {
-  constexpr std::size_t kMostOutputBytes = std::size_t{64} << 20;
+  constexpr std::size_t kMaxOutputBytes = std::size_t{64} << 20;
   const std::string output = std::filesystem::path(file).replace_extension(kOutOfMemoryExtension);
   if (!std::filesystem::exists(output)) return false;
-  const std::string text = read_text_file(output, kMostOutputBytes);
+  const std::string text = read_text_file(output, kMaxOutputBytes);
   return text.find("CUDA out of memory") != std::string::npos ||
          text.find("HIP out of memory") != std::string::npos;
 }

@@ -19,7 +19,7 @@ namespace stepcast {
 namespace {
 
 /// So many winners in a row are captured on their own GPU count, if each loses by that.
-constexpr int kMostConfirmations = 3;
+constexpr int kMaxConfirmations = 3;
 
 class ReplicaSearch {
  public:
@@ -45,7 +45,7 @@ class ReplicaSearch {
       for (const std::int64_t gpus : question_.gpus) visit(offer, gpus);
       if (tried_[offer].empty()) visit(offer, base_.num_gpus);
     }
-    for (int round = 0; round < kMostConfirmations && options_.capture; ++round) {
+    for (int round = 0; round < kMaxConfirmations && options_.capture; ++round) {
       const auto winner = std::ranges::min(all, {}, [&](std::size_t o) { return key(o, best(o)); });
       const std::int64_t gpus = best(winner);
       ClusterAnswer& answer = comparison_.answers[tried_[winner].at(gpus)];
@@ -190,7 +190,7 @@ class ReplicaSearch {
         if (!question_.searches_sizes || gpus == chosen || gpus == 2 * chosen ||
             2 * gpus == chosen) {
           plans.push_back(priced_plan(comparison_, offer, answer));
-          plans.back().most_gpus = topologies_[offer].num_gpus();
+          plans.back().max_gpus = topologies_[offer].num_gpus();
         }
     }
     return plans;

@@ -178,11 +178,11 @@ std::set<std::string> rl_files_in(const std::string& path, Notes& notes) {
 /// Returns why the measured phases cannot be those of the step, or "". They are medians of their
 /// own, so their sum may exceed the step by a little.
 std::string wrong_phases_text(const RlSettings& rl, const ByPhase<Seconds>& simulated) {
-  constexpr double kMostOfStep = 1.5;
+  constexpr double kMaxRatioToStep = 1.5;
   const MeasuredPhases& measured = rl.measured;
   const Seconds training = measured.log_probs + measured.reference + measured.update;
   const Seconds phases = rl.staleness > 0 ? training : training + measured.generation;
-  if (phases > measured.step_time * kMostOfStep)
+  if (phases > measured.step_time * kMaxRatioToStep)
     return "its phases take " + to_text(phases) + " of a step of " + to_text(measured.step_time) +
            "; check the units";
   // In asynchronous RL, the log times only the wait for generation.

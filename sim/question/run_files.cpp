@@ -137,14 +137,14 @@ std::vector<RunFiles> probes_among(std::vector<SortedFile> files, const std::str
 
 void note_unread_files(const std::vector<SortedFile>& files, const std::vector<RunFiles>& runs,
                        Notes& notes) {
-  constexpr std::int64_t kMostNames = 5;
+  constexpr std::int64_t kMaxNames = 5;
   std::string names;
   std::int64_t count = 0;
   for (const SortedFile& file : files)
     if ((file.kind == RunFileKind::kOther || file.kind == RunFileKind::kConfiguration) &&
-        std::ranges::count(runs, file.path, &RunFiles::file) == 0 && ++count <= kMostNames)
+        std::ranges::count(runs, file.path, &RunFiles::file) == 0 && ++count <= kMaxNames)
       names += (names.empty() ? "" : ", ") + file.path;
-  if (count > kMostNames) names += " and " + counted(count - kMostNames, "other file");
+  if (count > kMaxNames) names += " and " + counted(count - kMaxNames, "other file");
   if (count > 0)
     notes.warn("left out: " + names +
                ": by name or content neither a scenario nor a log; --measured reads a log of any "

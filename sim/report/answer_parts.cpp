@@ -110,11 +110,11 @@ void add_assumed_memory(Document& document, const WorkloadFacts& facts) {
 }
 
 void add_warnings(Document& document, const std::vector<std::string>& warnings) {
-  constexpr std::size_t kMostLines = 6;
+  constexpr std::size_t kMaxLines = 6;
   std::size_t shown = 0, lines = 0;
   for (; shown < warnings.size(); ++shown) {
     lines += screen_lines_of(wrap_text(warnings[shown], document.margin()));
-    if (shown > 0 && lines > kMostLines && !document.shows(Detail::kVerbose)) break;
+    if (shown > 0 && lines > kMaxLines && !document.shows(Detail::kVerbose)) break;
     document.line("warning", warnings[shown]);
   }
   if (shown < warnings.size())
@@ -123,7 +123,7 @@ void add_warnings(Document& document, const std::vector<std::string>& warnings) 
 }
 
 void add_share_bars(Document& document, std::vector<Share> shares) {
-  constexpr std::size_t kMostBars = 5;
+  constexpr std::size_t kMaxBars = 5;
   Seconds all;
   for (const Share& share : shares) all += share.time;
   std::ranges::stable_sort(shares, std::ranges::greater(), &Share::time);
@@ -135,7 +135,7 @@ void add_share_bars(Document& document, std::vector<Share> shares) {
   };
   for (const Share& share : shares) {
     const long percent = std::min(std::lround(100 * (share.time / all)), rest);
-    if (percent == 0 || table.rows.size() + 1 == kMostBars) break;
+    if (percent == 0 || table.rows.size() + 1 == kMaxBars) break;
     add(share.name == "gemm" ? "GEMMs" : share.name, percent);
   }
   if (rest > 0) add("other", rest);

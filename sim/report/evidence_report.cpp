@@ -32,7 +32,7 @@ const UnknownWords& words_of(Unknown unknown) {
 /// Returns "; unlike this one, it has FP8 or FP4 GEMMs, 4,096 tokens per sequence", with the
 /// differences that change the throughput of a GPU most, or "" if there are none.
 std::string differences_text(const Regime& run, const Regime& own) {
-  constexpr std::size_t kMostDifferences = 3;
+  constexpr std::size_t kMaxDifferences = 3;
   std::vector<std::string> all;
   const auto flag = [&](double Regime::*figure, const char* with, const char* without) {
     if (run.*figure != own.*figure) all.emplace_back(run.*figure > 0 ? with : without);
@@ -51,7 +51,7 @@ std::string differences_text(const Regime& run, const Regime& own) {
   count(&Regime::ep, "EP ");
   count(&Regime::micro_batch_size, "microbatch size ");
   std::string text;
-  for (std::size_t i = 0; i < std::min(all.size(), kMostDifferences); ++i)
+  for (std::size_t i = 0; i < std::min(all.size(), kMaxDifferences); ++i)
     text += (i == 0 ? "; unlike this one, it has " : ", ") + all[i];
   return text;
 }
@@ -66,11 +66,11 @@ std::string run_summary(const Observation& run) {
 
 /// Returns "2 timed runs; the step is 6 % longer due to CPU time", without effects below 1 %.
 std::string own_runs_text(const Evidence& evidence) {
-  constexpr double kMostFromPublishedRuns = 1.5;
+  constexpr double kMaxFromPublishedRuns = 1.5;
   std::string effects;
   double rest = evidence.time.factor;
   for (const UnknownPart& part : evidence.unknowns) rest /= part.factor;
-  if (rest > kMostFromPublishedRuns)
+  if (rest > kMaxFromPublishedRuns)
     effects = printed("; the step is %.1f times as long for an unknown reason", rest);
   for (const UnknownPart& part : evidence.unknowns)
     if (std::abs(part.factor - 1) >= 0.01)
@@ -90,14 +90,14 @@ const char* next_run_text(Unknown unknown, const Evidence& evidence) {
 
 /// Returns "a (+12 %), b (+9 %)" for the runs that have the figure `ratio`.
 std::string run_names_text(const Scenario& scenario, double Observation::*ratio) {
-  constexpr std::int64_t kMostNames = 12;
+  constexpr std::int64_t kMaxNames = 12;
   std::string text;
   std::int64_t count = 0;
   for (const Observation& run : scenario.software.measured_runs)
-    if (run.*ratio > 0 && ++count <= kMostNames)
+    if (run.*ratio > 0 && ++count <= kMaxNames)
       text +=
           (text.empty() ? "" : ", ") + run.name + printed(" (%+.0f %%)", 100 * (run.*ratio - 1));
-  if (count > kMostNames) text += " and " + std::to_string(count - kMostNames) + " more";
+  if (count > kMaxNames) text += " and " + std::to_string(count - kMaxNames) + " more";
   return text;
 }
 

@@ -19,7 +19,7 @@ namespace stepcast {
 namespace {
 
 /// Longer microbatches than this many tokens for each GPU gain nothing.
-constexpr std::int64_t kMostTokensPerGpu = 32768;
+constexpr std::int64_t kMaxTokensPerGpu = 32768;
 
 /// If the stages cannot be equal, the two with the embedding and the head get fewer layers.
 std::shared_ptr<const StagePlan> uneven_stages(std::int64_t layers, std::int64_t pp) {
@@ -128,7 +128,7 @@ class RlSearch {
       chosen = rl.token_budget;
       // A pipeline needs many microbatches.
       if (plan.pp > 1 || static_cast<double>(chosen) >= needed ||
-          2 * chosen > kMostTokensPerGpu * plan.cp)
+          2 * chosen > kMaxTokensPerGpu * plan.cp)
         break;
     }
     rl.token_budget = chosen;
@@ -138,10 +138,10 @@ class RlSearch {
   void try_engines(const TrainerMemory& memory, const TrainerTimes& times,
                    std::optional<RlChoice>& best) {
     RlSettings& rl = tried_.rl;
-    const std::int64_t most_tp = kept_tp_ > 0 ? kept_tp_ : tried_.engine_gpus();
+    const std::int64_t max_tp = kept_tp_ > 0 ? kept_tp_ : tried_.engine_gpus();
     for (const bool offload : {false, true})
       for (std::int64_t tp = std::max<std::int64_t>(kept_tp_, 1), fitting = 0;
-           fitting < 3 && tp <= most_tp; tp *= 2) {
+           fitting < 3 && tp <= max_tp; tp *= 2) {
         if (!why_not_engine_tp(tried_, tp).empty()) break;
         rl.offload = offload;
         rl.engine.tp = tp;

@@ -10,27 +10,27 @@
 namespace stepcast {
 namespace {
 
-constexpr double kMostTokens = 1 << 20;
-constexpr std::int64_t kMostResponses = 1 << 20;
+constexpr double kMaxTokens = 1 << 20;
+constexpr std::int64_t kMaxResponses = 1 << 20;
 /// These algorithms differ only in their advantages and losses, which take no time.
 constexpr std::string_view kCriticFreeAlgorithms = "grpo rloo gspo dr_grpo reinforce++ gpg";
 
 using Rl = RlSettings;
 
 constexpr FieldRow<Rl> kPromptFields[] = {
-    field<&Rl::prompt_mean>("mean", "Mean tokens of a prompt").range(1, kMostTokens).required(),
+    field<&Rl::prompt_mean>("mean", "Mean tokens of a prompt").range(1, kMaxTokens).required(),
     field<&Rl::prompt_max>("max", "Their limit, to which the batch is padded between phases")
-        .range(1, kMostTokens)
+        .range(1, kMaxTokens)
         .by_default("`mean`", [](const Rl& rl) {
           return FieldValue(static_cast<std::int64_t>(std::ceil(rl.prompt_mean)));
         })};
 
 constexpr FieldRow<Rl> kResponseFields[] = {
     field<&Rl::responses, &ResponseLengths::mean>("mean", "Mean tokens of a response")
-        .range(1, kMostTokens)
+        .range(1, kMaxTokens)
         .required(),
     field<&Rl::responses, &ResponseLengths::max>("max", "Their limit")
-        .range(1, kMostTokens)
+        .range(1, kMaxTokens)
         .required(),
     field<&Rl::responses, &ResponseLengths::clip_ratio>(
         "clip_ratio", "Share of the responses that reach the limit")
@@ -38,7 +38,7 @@ constexpr FieldRow<Rl> kResponseFields[] = {
         .by_default("at least 0.001"),
     field<&Rl::responses, &ResponseLengths::longest>("longest",
                                                      "The longest response of a usual step")
-        .range(0, kMostTokens)
+        .range(0, kMaxTokens)
         .by_default("the limit")};
 
 constexpr FieldRow<Rl> kEngineFields[] = {
@@ -93,13 +93,13 @@ constexpr FieldRow<Rl> kRlFields[] = {
     field<&Rl::algorithm>(
         "algorithm",
         "`grpo`, `rloo`, `gspo`, `dr_grpo`, `reinforce++` or `gpg`, which all cost the same"),
-    field<&Rl::prompts>("prompts", "Prompts of a step").range(1, kMostResponses).required(),
+    field<&Rl::prompts>("prompts", "Prompts of a step").range(1, kMaxResponses).required(),
     field<&Rl::samples_per_prompt>("samples_per_prompt",
                                    "Responses to each; a step has at most 1,048,576")
         .range(1, 4096)
         .required(),
     field<&Rl::minibatches>("minibatches", "Optimizer steps into which the responses are split")
-        .range(1, kMostResponses),
+        .range(1, kMaxResponses),
     field<&Rl::epochs>("epochs", "Passes of the update over the responses").range(1, 100),
     field<&Rl::steps>("steps",
                       "Steps of the whole run, instead of `run.samples`, which counts prompts")
@@ -168,7 +168,7 @@ void check_sizes(Fields& fields, const Rl& rl) {
           key, ": " + what + number_text(value) + " must be at most " + name + number_text(limit));
   };
   const auto sequences = static_cast<double>(rl.sequences());
-  at_most("prompts", "prompts x samples_per_prompt = ", sequences, kMostResponses, "");
+  at_most("prompts", "prompts x samples_per_prompt = ", sequences, kMaxResponses, "");
   at_most("minibatches", "", static_cast<double>(rl.minibatches), sequences,
           "the number of responses, ");
   at_most("prompt_lengths", "mean = ", rl.prompt_mean, static_cast<double>(rl.prompt_max),

@@ -36,7 +36,7 @@ std::int64_t rounded_up(double count, std::int64_t unit) {
 /// One replica's share of some sequences.
 struct Microbatches {
   std::int64_t count = 1;
-  double mean_tokens = 0, most_tokens = 0;
+  double mean_tokens = 0, max_tokens = 0;
 };
 
 Microbatches microbatches_of(const RlScenario& scenario, const SequenceMoments& lengths,
@@ -59,7 +59,7 @@ Microbatches microbatches_of(const RlScenario& scenario, const SequenceMoments& 
       longest + std::min(others * lengths.mean + 3 * sd * std::sqrt(others), others * longest);
   return {.count = count,
           .mean_tokens = tokens / static_cast<double>(count),
-          .most_tokens = rule.tokens > 0 ? std::min(most, static_cast<double>(rule.tokens)) : most};
+          .max_tokens = rule.tokens > 0 ? std::min(most, static_cast<double>(rule.tokens)) : most};
 }
 
 /// Sequences of the length E[L^2] / E[L] have the attention work of the real ones.
@@ -127,7 +127,7 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
   const Microbatches all =
       microbatches_of(scenario, lengths, scenario.rl.minibatches, update_rule(scenario));
   // Further microbatches do not raise the peak.
-  const Scenario largest = with_microbatches(scenario.trainer, lengths, all.most_tokens,
+  const Scenario largest = with_microbatches(scenario.trainer, lengths, all.max_tokens,
                                              std::min(all.count, 2 * plan.pp));
   const Report report = predict_memory(largest, write_programs(largest));
   const StageMemory& stage = report.memory[report.fullest_stage];
@@ -147,7 +147,7 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
       .weights = weights,
       .state = stage.peak.resident_total,
       .forward = Bytes(std::llround(
-          token_bytes * microbatches_of(scenario, lengths, 1, forward_rule(scenario)).most_tokens)),
+          token_bytes * microbatches_of(scenario, lengths, 1, forward_rule(scenario)).max_tokens)),
       .update = stage.reserved,
       .reference = reference,
       .on_host =

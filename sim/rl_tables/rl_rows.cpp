@@ -165,7 +165,7 @@ std::int64_t required_count(const CsvCells& cells, const char* column, std::int6
 }
 
 void read_decode_row(const CsvCells& cells, const Library& library, RlRow& row) {
-  constexpr std::int64_t kMostCount = 1 << 20;
+  constexpr std::int64_t kMaxCount = 1 << 20;
   const Cluster cluster = load_cluster(cells.text("topology"), library);
   const Model model = load_model(cells.text("model"), library);
   if (const std::string why = why_not_decodable(model); !why.empty())
@@ -176,13 +176,13 @@ void read_decode_row(const CsvCells& cells, const Library& library, RlRow& row) 
                          .cuda_graphs = cells.flag("cuda_graphs").value_or(true),
                          .fp8 = cells.keyword("precision") == "fp8"});
   const std::string load = cells.keyword("load");
-  const std::int64_t input = required_count(cells, "input_len", kMostCount),
-                     output = required_count(cells, "output_len", kMostCount);
+  const std::int64_t input = required_count(cells, "input_len", kMaxCount),
+                     output = required_count(cells, "output_len", kMaxCount);
   RlTiming timing{"decoding", cells.number("tpot_ms").value_or(0) / 1000, {}};
   if (load == "batch" || load == "offline") {
     const std::vector<std::int64_t> responses(
         static_cast<std::size_t>(
-            required_count(cells, cells.integer("requests") ? "requests" : "batch", kMostCount)),
+            required_count(cells, cells.integer("requests") ? "requests" : "batch", kMaxCount)),
         output);
     const auto tokens = static_cast<double>(std::ssize(responses) * output);
     timing.measured_s = cells.number("latency_s")
@@ -194,7 +194,7 @@ void read_decode_row(const CsvCells& cells, const Library& library, RlRow& row) 
     timing.simulated = [rollout](const RlCosts& costs) {
       return rollout.times(costs).slowest_engine;
     };
-  } else if (const auto asked = static_cast<double>(required_count(cells, "batch", kMostCount));
+  } else if (const auto asked = static_cast<double>(required_count(cells, "batch", kMaxCount));
              load == "iteration") {
     const Iteration work = decoder.iteration(asked, asked * static_cast<double>(input));
     timing.simulated = [decoder, work](const RlCosts& costs) {

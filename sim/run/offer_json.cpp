@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::array kTerms = {Term::kOnDemand, Term::kSpot, Term::kReserved, Term::kBlock,
                                Term::kOwned};
-constexpr double kMostHours = 24 * 366 * 50;
+constexpr double kMaxHours = 24 * 366 * 50;
 
 /// Fields that say something of some terms only.
 struct OfTerm {
@@ -97,7 +97,7 @@ void read_ownership(Fields& fields, Offer& offer) {
 /// Reads the commitment, which is in hours or in months.
 double read_min_hours(Fields& fields, bool is_required) {
   constexpr double kHoursPerMonth = 365.0 * 24 / 12;
-  const double hours = fields.number("min_hours", {.min = 0, .max = kMostHours}, 0);
+  const double hours = fields.number("min_hours", {.min = 0, .max = kMaxHours}, 0);
   const double months = fields.number("months", {.min = 0, .max = 600}, 0);
   if (fields.has("min_hours") && fields.has("months"))
     fields.reject("months", ": the commitment is given in min_hours too; remove one of them");
@@ -141,7 +141,7 @@ void read_conditions(Fields& fields, Offer& offer) {
   read_rent(fields, offer);
   offer.data_prices = {.stored_gb_month = price_of_data(fields, "storage_price", "/GB/month"),
                        .egress_gb = price_of_data(fields, "egress_price", "/GB")};
-  offer.max_hours = fields.number("max_hours", {.min = 0, .max = kMostHours}, 0);
+  offer.max_hours = fields.number("max_hours", {.min = 0, .max = kMaxHours}, 0);
   read_size(fields, offer);
 }
 

@@ -137,8 +137,8 @@ std::map<std::string, std::string> models_by_bare_name(const Library& library) {
 
 /// Returns the model that the longest run of `words` names, if the others do not hint at sizes.
 std::string model_among(NameWords words, const std::map<std::string, std::string>& models) {
-  constexpr std::size_t kMostWords = 8;
-  for (std::size_t count = std::min(words.size(), kMostWords); count > 0; --count)
+  constexpr std::size_t kMaxWords = 8;
+  for (std::size_t count = std::min(words.size(), kMaxWords); count > 0; --count)
     for (std::size_t first = 0; first + count <= words.size(); ++first) {
       const NameWords run = words.subspan(first, count);
       const auto found = models.find(bare_name(run));

@@ -11,7 +11,7 @@
 namespace stepcast {
 namespace {
 
-constexpr std::int64_t kMostCards = 8;
+constexpr std::int64_t kMaxCards = 8;
 
 struct ShippedCard {
   std::string_view model;
@@ -52,7 +52,7 @@ GeforceCard geforce_card(const std::string& name) {
 std::string machine_of_cards(const GeforceCard& card, std::int64_t gpus) {
   if (gpus <= 1) return card.single;
   if (!card.server.empty()) return card.server;
-  return card.single.substr(0, card.single.size() - 1) + std::to_string(std::min(gpus, kMostCards));
+  return card.single.substr(0, card.single.size() - 1) + std::to_string(std::min(gpus, kMaxCards));
 }
 
 std::optional<JsonDocument> find_desktop_of_cards(const std::string& name, const Library& library) {

@@ -53,8 +53,8 @@ class LengthsFile {
       reject(line, "\"" + std::string(cell.substr(0, 40)) +
                        "\" must be a whole number of tokens from 1 to " +
                        with_thousands(kLongestSample));
-    if (lengths_.size() == kMostListedLengths)
-      reject(line, "has more than " + with_thousands(kMostListedLengths) +
+    if (lengths_.size() == kMaxListedLengths)
+      reject(line, "has more than " + with_thousands(kMaxListedLengths) +
                        " lengths; a random sample of the data set is enough");
     lengths_.push_back(static_cast<std::int64_t>(number.value));
   }

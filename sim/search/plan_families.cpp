@@ -36,8 +36,8 @@ void add_value(AxisValues& values, Value value) {
 AxisValues sizes_up_to(std::int64_t number, std::int64_t most, std::int64_t own) {
   AxisValues sizes = divisors(number);
   std::erase_if(sizes, [&](std::int64_t size) { return size > 1 && size > most && size != own; });
-  constexpr std::size_t kMostValues = 255;  // PlanFamily holds bytes.
-  sizes.resize(std::min(sizes.size(), kMostValues));
+  constexpr std::size_t kMaxValues = 255;  // PlanFamily holds bytes.
+  sizes.resize(std::min(sizes.size(), kMaxValues));
   return sizes;
 }
 
@@ -80,9 +80,9 @@ void PlanSpace::choose_degrees() {
   values_[kCpAxis] = sizes_up_to(axes_.context_parallel ? gpus : 1,
                                  limited(usual_seq_len(training) / kLeastTokensPerCpRank), own.cp);
   values_[kEpAxis] = sizes_up_to(experts.are_used() ? std::gcd(gpus, experts.count) : 1, gpus, 1);
-  values_[kMicrobatchAxis] = sizes_up_to(
-      training.global_batch_size, limited(kMostTokensPerMicrobatch / usual_seq_len(training)),
-      own.micro_batch_size);
+  values_[kMicrobatchAxis] =
+      sizes_up_to(training.global_batch_size,
+                  limited(kMaxTokensPerMicrobatch / usual_seq_len(training)), own.micro_batch_size);
   if (pins("tp")) values_[kTpAxis] = {pinned.tp};
   if (pins("cp")) values_[kCpAxis] = {pinned.cp};
   if (pins("ep")) values_[kEpAxis] = {pinned.experts.ranks};

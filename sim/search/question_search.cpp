@@ -20,21 +20,21 @@ constexpr double kRounding = 1 + 1e-9;
 
 // Work is counted in lowered ops. Each phase is thorough within its first budget, and follows its
 // estimates up to the second.
-constexpr std::int64_t kThoroughBounding = 250'000, kMostBounding = 3'000'000;
-constexpr std::int64_t kMostWithoutFit = 600'000;
+constexpr std::int64_t kThoroughBounding = 250'000, kMaxBoundingWork = 3'000'000;
+constexpr std::int64_t kMaxWorkWithoutFit = 600'000;
 /// Bounding is also thorough for this many families, which takes longer for large MoE layers.
 constexpr double kThoroughFamilies = 300;
-constexpr std::int64_t kThoroughSimulation = 400'000, kMostSimulation = 2'500'000;
+constexpr std::int64_t kThoroughSimulation = 400'000, kMaxSimulationWork = 2'500'000;
 /// Estimates end the simulations only after they have learned from this many plans.
 constexpr std::size_t kThoroughTrials = 6;
-constexpr std::int64_t kMostForSwitches = 400'000, kMostForShardGroups = 100'000;
+constexpr std::int64_t kMaxSwitchWork = 400'000, kMaxShardGroupWork = 100'000;
 constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
 
 /// Families whose expected score is within this factor of the best one are bounded.
 constexpr double kFamilySlack = 1.1;
 /// After the thorough budget, a plan is simulated if its estimate exceeds the best plan by at most
 /// this share of what the best plan's bound has missed, and by at most the second figure.
-constexpr double kErrorOfEstimates = 0.25, kMostEstimateSlack = 0.02;
+constexpr double kErrorOfEstimates = 0.25, kMaxEstimateSlack = 0.02;
 /// From half of that budget on, a variant of simulated plans must promise this gain.
 constexpr double kLeastGainOfVariant = 0.005;
 /// Memory bounds are about this much of the capacity too low.
@@ -203,7 +203,8 @@ void QuestionSearch::try_offload() {
 void QuestionSearch::bound_families() {
   if (!has_precision(question_.topology, question_.num_gpus, question_.training)) return;
   FamilyWalk walk(space_);
-  for (double families = 0; !has_spent(queue_.size() == 0 ? kMostWithoutFit : kMostBounding);) {
+  for (double families = 0;
+       !has_spent(queue_.size() == 0 ? kMaxWorkWithoutFit : kMaxBoundingWork);) {
     // Half of the time limit is left for simulations. Without any plan there would be no answer.
     if (deadline_.has_passed(0.5) && result_.counts.plans > 0) {
       result_.complete = false;
@@ -316,7 +317,7 @@ bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
 double QuestionSearch::highest_promising_estimate() {
   const FoundPlan& best = result_.plans[*best_];
   const double missed = simulated_figure(best) / candidate_of(best.plan, best.bound, 0).likely - 1;
-  const double slack = std::min(kErrorOfEstimates * std::abs(missed), kMostEstimateSlack);
+  const double slack = std::min(kErrorOfEstimates * std::abs(missed), kMaxEstimateSlack);
   return best.figure / least_correction_ * (1 + slack);
 }
 
@@ -345,7 +346,7 @@ void QuestionSearch::simulate_candidates() {
   for (std::size_t done = 0;
        const std::optional<double> estimate = queue_.best_estimate(limit());) {
     const bool is_late = deadline_.has_passed();
-    const bool is_over = is_late || has_spent(kMostSimulation, begin);
+    const bool is_over = is_late || has_spent(kMaxSimulationWork, begin);
     result_.complete &= !is_late;
     if (is_over ? best_ || last_tries == kLastTries : has_enough(*estimate, done, begin)) break;
     Candidate candidate = queue_.pop();
@@ -386,7 +387,7 @@ void QuestionSearch::try_switches() {
     for (const Plan& plan : space_.with_one_switch_changed(result_.plans[*from].plan)) {
       if (tried_.contains(to_text(plan))) continue;
       result_.complete &= !deadline_.has_passed();
-      if (!result_.complete || has_spent(kMostForSwitches, begin)) return;
+      if (!result_.complete || has_spent(kMaxSwitchWork, begin)) return;
       try_variant(plan);
       if (best_ != from) break;
     }
@@ -412,7 +413,7 @@ void QuestionSearch::try_larger_shard_groups(double to_beat) {
   };
   const std::optional<std::size_t> before = best_;
   const std::int64_t begin = work();
-  while (!has_spent(kMostForShardGroups, begin) && !deadline_.has_passed()) {
+  while (!has_spent(kMaxShardGroupWork, begin) && !deadline_.has_passed()) {
     std::optional<Candidate> candidate = queue_.pop_lowest_bound(suits);
     if (!candidate) break;
     if (candidate->is_sharp)

@@ -54,12 +54,12 @@ Strategy strategy_of(const Plan& plan) {
 /// Returns the first plans beyond `most` that add a strategy on the GPUs of the best of the sorted
 /// `plans`.
 FoundPlans alternatives_among(const FoundPlans& plans, double most) {
-  constexpr std::size_t kMostAlternatives = 3;
+  constexpr std::size_t kMaxAlternatives = 3;
   std::set<Strategy> seen;
   FoundPlans alternatives;
   for (const FoundPlan& found : plans)
     if (found.question == plans.front().question && seen.insert(strategy_of(found.plan)).second &&
-        found.figure > most && alternatives.size() < kMostAlternatives)
+        found.figure > most && alternatives.size() < kMaxAlternatives)
       alternatives.push_back(found);
   return alternatives;
 }

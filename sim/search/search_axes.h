@@ -24,7 +24,7 @@ struct OptionalSearchAxes {
   bool varies_offload = false;
   /// Whether the search tries sequence parallelism, ZeRO-1 and the overlap of data-parallel
   /// communication both on and off. If false, they are on wherever possible, and plans stay within
-  /// kLeastTokensPerCpRank and kMostTokensPerMicrobatch.
+  /// kLeastTokensPerCpRank and kMaxTokensPerMicrobatch.
   bool every_switch = true;
   Framework framework = Framework::kAny;  ///< Only plans that it can run are tried.
 
@@ -44,7 +44,7 @@ bool can_offload_optimizer(const Scenario& scenario, const OptionalSearchAxes& a
 /// tokens per context-parallel rank, and the most per microbatch. Such a search also keeps tensor
 /// parallelism inside a node.
 inline constexpr std::int64_t kLeastTokensPerCpRank = 2048;
-inline constexpr std::int64_t kMostTokensPerMicrobatch = 131072;
+inline constexpr std::int64_t kMaxTokensPerMicrobatch = 131072;
 
 /// Returns the plan fields that apply to the scenario but that the search does not vary: all plans
 /// have the scenario's values for them.

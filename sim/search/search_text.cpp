@@ -174,7 +174,7 @@ std::string left_out(const OptionalSearchAxes& axes) {
            (axes.every_switch
                 ? "."
                 : ", with TP inside a node, at least " + count(kLeastTokensPerCpRank) +
-                      " tokens per CP rank and at most " + count(kMostTokensPerMicrobatch) +
+                      " tokens per CP rank and at most " + count(kMaxTokensPerMicrobatch) +
                       " per microbatch. Sequence parallelism, ZeRO-1 and data-parallel overlap "
                       "are on where possible, and only the best plan is also tried without them. "
                       "ZeRO-1 shards "

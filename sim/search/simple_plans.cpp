@@ -36,12 +36,12 @@ std::vector<Plan> with_expert_sizes(Plan plan, const Scenario& question) {
 
 /// Returns the variants of `usual` with the common ways to save memory, by their complexity.
 std::map<int, std::vector<Plan>> simple_variants(const Scenario& question, const Plan& usual) {
-  constexpr std::int64_t kMostTp = 8, kMostPp = 16;
+  constexpr std::int64_t kMaxTp = 8, kMaxPp = 16;
   std::map<int, std::vector<Plan>> variants;
   Plan plan = usual;
   plan.micro_batch_size = 1;
-  for (plan.tp = 1; plan.tp <= std::min(kMostTp, question.topology.node.gpus); plan.tp *= 2)
-    for (plan.pp = 1; plan.pp <= kMostPp && question.num_gpus % (plan.tp * plan.pp) == 0;
+  for (plan.tp = 1; plan.tp <= std::min(kMaxTp, question.topology.node.gpus); plan.tp *= 2)
+    for (plan.pp = 1; plan.pp <= kMaxPp && question.num_gpus % (plan.tp * plan.pp) == 0;
          plan.pp *= 2)
       for (const std::int64_t zero_stage : std::set<std::int64_t>{usual.zero_stage, 3})
         for (const Recompute recompute : std::set{usual.recompute, Recompute::kFull}) {

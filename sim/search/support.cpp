@@ -49,7 +49,7 @@ Seconds measured_own_step(const SearchResult& result) {
 
 std::vector<PlanPattern> measured_layouts(const Regime& regime, std::span<const Observation> own,
                                           const PlanPattern& fixed) {
-  constexpr std::size_t kMostLayouts = 4;
+  constexpr std::size_t kMaxLayouts = 4;
   const RegimePoint point(regime);
   std::set<std::pair<double, std::string>> near;
   for (const std::span<const Observation> runs : {own, shipped_runs()})
@@ -64,7 +64,7 @@ std::vector<PlanPattern> measured_layouts(const Regime& regime, std::span<const 
   std::set<std::string> seen;
   std::vector<PlanPattern> layouts;
   for (const auto& [distance, text] : near) {
-    if (layouts.size() == kMostLayouts || !seen.insert(text).second) continue;
+    if (layouts.size() == kMaxLayouts || !seen.insert(text).second) continue;
     PlanPattern& layout = layouts.emplace_back(read_plan_pattern(text));
     layout.values = fixed.applied_to(layout.values);
     for (const FieldRow<Plan>* const field : fixed.fields) layout.pin(field->spec.key);

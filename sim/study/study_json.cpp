@@ -9,16 +9,16 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kMostQuestions = 1'000'000;
-constexpr std::size_t kMostVariedFields = 100;
+constexpr std::size_t kMaxQuestions = 1'000'000;
+constexpr std::size_t kMaxVariedFields = 100;
 
 /// A value as a change has it.
 std::string text_of(const JsonValue& value) { return value.as_string().value_or(value.excerpt()); }
 
 void read_vary(const JsonValue& vary, Study& study, Problems& problems) {
-  if (vary.keys().size() > kMostVariedFields)
+  if (vary.keys().size() > kMaxVariedFields)
     return problems.add(
-        vary.problem("has more than " + std::to_string(kMostVariedFields) + " fields"));
+        vary.problem("has more than " + std::to_string(kMaxVariedFields) + " fields"));
   for (const std::string& field : vary.keys()) {
     if (field == "comment") continue;
     const JsonValue values = *vary.member(field);
@@ -71,7 +71,7 @@ Study load_study(const std::string& path) {
   problems.raise_if_any();
   double questions = 1;
   for (const auto& [field, values] : study.vary) questions *= static_cast<double>(values.size());
-  if (questions > static_cast<double>(kMostQuestions))
+  if (questions > static_cast<double>(kMaxQuestions))
     fields.reject("vary", "makes more than a million configurations; split the study");
   problems.raise_if_any();
   return study;

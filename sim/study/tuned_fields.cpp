@@ -15,7 +15,7 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kMostCombinations = 100'000;
+constexpr std::size_t kMaxCombinations = 100'000;
 
 Error usage(const std::string& text, const std::string& why) {
   return {ErrorKind::kUsage, "--vary \"" + text + "\": " + why +
@@ -89,8 +89,8 @@ std::vector<TunedValues> all_combinations(const std::vector<TunedField>& fields)
   std::size_t count = 1;
   for (const TunedField& field : fields) {
     count *= field.values.size();
-    if (count > kMostCombinations)
-      throw Error(ErrorKind::kUsage, "--vary: more than " + std::to_string(kMostCombinations) +
+    if (count > kMaxCombinations)
+      throw Error(ErrorKind::kUsage, "--vary: more than " + std::to_string(kMaxCombinations) +
                                          " combinations; vary fewer fields at once");
   }
   std::vector<TunedValues> all(count, TunedValues(fields.size()));

@@ -19,7 +19,7 @@ bool describes_leaves(const Fields& fields) {
 
 void fill_leaves(Fields& fields, const Topology& topology, FabricSpec& fabric) {
   const FabricSwitches switches = switches_of(topology, fabric);
-  fabric.nics_per_leaf = most_nics_per_leaf(fabric, nics_of(topology), switches);
+  fabric.nics_per_leaf = max_nics_per_leaf(fabric, nics_of(topology), switches);
   if (fabric.nics_per_leaf == 0)
     fields.reject("nodes_per_leaf",
                   "missing, and switch " + switches.leaf.name + " with " +
@@ -35,12 +35,12 @@ void complete_fabric(Fields& fields, const Topology& topology, FabricSpec& fabri
   const NodeNics nics = nics_of(topology);
   if (nics.count == 0) return;
   const auto uplinks_for = [](BytesPerSec bandwidth, BytesPerSec speed) {
-    return bundle_for(std::min(bandwidth, speed * static_cast<double>(kMostUplinks)), speed).count;
+    return bundle_for(std::min(bandwidth, speed * static_cast<double>(kMaxUplinks)), speed).count;
   };
   if (fabric.kind == FabricKind::kDragonfly) {
     const BytesPerSec port = switches_of(topology, fabric).port;
     fabric.uplinks = std::min(
-        kMostUplinks, (fabric.routers_per_group - 1) * uplinks_for(fabric.local_bandwidth, port));
+        kMaxUplinks, (fabric.routers_per_group - 1) * uplinks_for(fabric.local_bandwidth, port));
     return;
   }
   if (fabric.kind == FabricKind::kRailOnly ? !describes_leaves(fields)

@@ -13,7 +13,7 @@ namespace {
 
 std::int64_t working_nics(const Node& node) { return node.nics + node.idle_nics; }
 
-std::int64_t most_nics(std::span<const NodeGroup> groups) {
+std::int64_t max_nics(std::span<const NodeGroup> groups) {
   std::int64_t nics = 0;
   for (const NodeGroup& group : groups) nics = std::max(nics, working_nics(group.node));
   return nics;
@@ -64,7 +64,7 @@ NicSpeeds nic_speeds_in(const FabricSpec& fabric, std::int64_t nics) {
 
 /// Returns the speeds of the NICs that faults affect, by node of the cluster.
 NicSpeeds nic_speeds(const Topology& topology) {
-  const std::int64_t nics = most_nics(topology.all_groups());
+  const std::int64_t nics = max_nics(topology.all_groups());
   if (topology.data_centers.empty()) return nic_speeds_in(topology.fabric, nics);
   NicSpeeds speeds;
   std::int64_t first = 0;
@@ -83,7 +83,7 @@ std::int64_t count_nodes(std::span<const NodeGroup> groups) {
 }
 
 std::int64_t count_leaves(const FabricSpec& fabric, std::span<const NodeGroup> groups) {
-  return LeafMap(fabric, most_nics(groups)).count_leaves(count_nodes(groups));
+  return LeafMap(fabric, max_nics(groups)).count_leaves(count_nodes(groups));
 }
 
 /// Returns why the fabric has no such part, or an empty string.
@@ -105,9 +105,9 @@ std::string missing_part(const Fault& fault, std::span<const NodeGroup> groups,
            std::string(fabric_shape(fabric.kind).name) + " fabric has " +
            (has_uplinks(fabric) ? "no spines" : "only NICs that can have faults");
   const std::int64_t leaves = count_leaves(fabric, groups);
-  const std::int64_t uplinks = uplinks_per_leaf(fabric, most_nics(groups));
+  const std::int64_t uplinks = uplinks_per_leaf(fabric, max_nics(groups));
   if (fault.part == Fault::Part::kSpine) {
-    const std::int64_t pods = pod_of_leaf(fabric, most_nics(groups), leaves - 1) + 1;
+    const std::int64_t pods = pod_of_leaf(fabric, max_nics(groups), leaves - 1) + 1;
     return beyond("spine", fault.index, pods * uplinks);
   }
   std::int64_t affected = fault.uplinks;
@@ -122,7 +122,7 @@ std::string missing_part(const Fault& fault, std::span<const NodeGroup> groups,
 
 /// Returns which node or leaf the fabric's faults disconnect, or an empty string.
 std::string disconnected_part(std::span<const NodeGroup> groups, const FabricSpec& fabric) {
-  const std::int64_t nics = most_nics(groups);
+  const std::int64_t nics = max_nics(groups);
   const std::int64_t leaves = has_uplinks(fabric) ? count_leaves(fabric, groups) : 0;
   for (std::int64_t leaf = 0; leaf < leaves; ++leaf) {
     double fastest = 0;

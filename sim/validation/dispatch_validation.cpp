@@ -13,7 +13,7 @@ namespace {
 
 /// An FP8 token with an fp32 scale for every 128 elements, relative to one in BF16.
 constexpr double kFp8TokenShare = (1 + 4.0 / 128) / 2;
-constexpr std::int64_t kMostDispatchNodes = 128;
+constexpr std::int64_t kMaxDispatchNodes = 128;
 
 /// Returns the time of a dispatch or combine whose messages have `share` of their BF16 size. The
 /// all-to-alls within and between nodes run concurrently.
@@ -47,9 +47,9 @@ void predict_dispatch(const CsvCells& cells, RowLibrary& library, RowAnswer& ans
   if (microseconds("dispatch_us") <= 0 || microseconds("combine_us") <= 0)
     throw Error(ErrorKind::kInput, "dispatch_us or combine_us was not published");
   const std::int64_t nodes = cells.integer("nodes").value_or(0);
-  if (nodes < 1 || nodes > kMostDispatchNodes)
+  if (nodes < 1 || nodes > kMaxDispatchNodes)
     throw Error(ErrorKind::kInput,
-                "nodes must be between 1 and " + std::to_string(kMostDispatchNodes));
+                "nodes must be between 1 and " + std::to_string(kMaxDispatchNodes));
 
   const Topology& topology = cluster->topology;
   ExpertShape place{.ranks = nodes * known->integer("gpus_per_host").value()};

@@ -77,7 +77,7 @@ bool runs_on_cpus(const Scenario& scenario) { return scenario.topology.device.ge
 
 // Three commands accept larger scenarios, too, but take from seconds to a minute for each:
 // `explain` and `search` simulate many steps, and `export chakra` writes a file for every rank.
-constexpr std::int64_t kMostRanksToExplain = 16, kMostRanksToSearch = 512, kMostRanksForChakra = 4;
+constexpr std::int64_t kMaxRanksToExplain = 16, kMaxRanksToSearch = 512, kMaxRanksForChakra = 4;
 
 // ---- Tests -------------------------------------------------------------------------------------
 
@@ -149,12 +149,12 @@ TEST_P(EveryScenario, IsAcceptedByTheCommandsThatSimulate) {
        runs_under(Framework::kAccelerate, scenario)}};
   const std::int64_t ranks = scenario.plan.world_size();
   // Each prediction of unequal lengths simulates several steps.
-  if (ranks <= (microbatches_differ(scenario.training) ? 1 : kMostRanksToExplain))
+  if (ranks <= (microbatches_differ(scenario.training) ? 1 : kMaxRanksToExplain))
     commands.push_back({{"explain", file_}});
-  if (ranks <= kMostRanksToSearch)
+  if (ranks <= kMaxRanksToSearch)
     commands.push_back({{"search", file_, "--top", "1", "--within", "0", "--fix", fixed},
                         can_be_searched(scenario)});
-  if (ranks <= kMostRanksForChakra)
+  if (ranks <= kMaxRanksForChakra)
     commands.push_back(
         {{"export", "chakra", file_, "-o", folder_.path("trace")}, has_chakra_trace(scenario)});
   expect_exit_codes(commands);

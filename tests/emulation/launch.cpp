@@ -14,7 +14,7 @@ void launch_on_fibers(const Index& grid, const Index& block, std::size_t shared,
     // hold.
     const KernelAttributes attributes{
         .name = "a kernel",
-        .launch_bound = kMostThreads,
+        .launch_bound = kMaxThreads,
         .opted_in_shared_bytes = static_cast<std::size_t>(shared_memory_per_block())};
     launch_kernel(attributes, {grid, block, shared}, stream, [=](WorkMemory& memory) {
       memory.open_unobserved();

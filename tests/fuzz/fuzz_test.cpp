@@ -19,7 +19,7 @@ Target fuzz_json, fuzz_quantity, fuzz_table, fuzz_log, fuzz_matrix, fuzz_xml, fu
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kMostBytes = 8192;
+constexpr std::size_t kMaxBytes = 8192;
 
 struct Parser {
   std::string name;  ///< also of its seeds, tests/fuzz/seeds/NAME
@@ -34,7 +34,7 @@ std::vector<std::string> seeds_of(const std::string& parser) {
     files.push_back(entry.path());
   std::ranges::sort(files);
   std::vector<std::string> seeds;
-  for (const auto& file : files) seeds.push_back(read_file_bytes(file.string(), kMostBytes));
+  for (const auto& file : files) seeds.push_back(read_file_bytes(file.string(), kMaxBytes));
   return seeds;
 }
 
@@ -46,7 +46,7 @@ class Changes {
   std::string next() {
     std::string text = any_seed();
     for (std::size_t left = 1 + below(4); left > 0; --left) change(text);
-    text.resize(std::min(text.size(), kMostBytes));
+    text.resize(std::min(text.size(), kMaxBytes));
     return text;
   }
 

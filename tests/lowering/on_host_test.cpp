@@ -93,7 +93,7 @@ TEST(OnHost, HoldsWeights) {
 }
 
 /// Most bytes of tensors that come and go, on the host or the device.
-std::int64_t most_alive(const Program& program, bool host) {
+std::int64_t max_alive(const Program& program, bool host) {
   std::int64_t alive = 0, most = 0;
   const auto size = [&](BufferId id) {
     return program.buffers[id].on_host == host ? program.buffers[id].size.value() : 0;
@@ -124,8 +124,8 @@ TEST(OnHost, HoldsWhatLayersKeepUntilTheirBackwardPass) {
   tiny.plan.replicas.offload_activations = false;
   const Program plain = tiny.job(2).programs.front();
   // All but what the last layer keeps, which the head's backward pass follows at once.
-  const std::int64_t without = most_alive(plain, false), with = most_alive(program, false);
-  const std::int64_t on_host = most_alive(program, true);
+  const std::int64_t without = max_alive(plain, false), with = max_alive(program, false);
+  const std::int64_t on_host = max_alive(program, true);
   EXPECT_EQ(on_host, copied.down / 2);
   EXPECT_LT(with, without);
   EXPECT_GE(with, without - on_host);

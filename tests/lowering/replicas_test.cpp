@@ -182,7 +182,7 @@ TEST(KeptByReplicas, ShardGroupsDivideByTheirOwnSize) {
 }
 
 /// Most bytes of gathered weights that are alive at once in a pass.
-std::int64_t most_gathered(Llama8B llama, const char* block) {
+std::int64_t max_gathered(Llama8B llama, const char* block) {
   llama.plan.zero_stage = 3;
   const Program program = llama.job().programs.front();
   std::int64_t live = 0, most = 0;
@@ -202,14 +202,14 @@ TEST(KeptByReplicas, GathersAheadTakeMemory) {
   constexpr std::int64_t kLayer = 436'224'000, kWords = 2 * 128256 * 4096,
                          kHead = kWords + 2 * 4096;
   Llama8B llama;
-  EXPECT_EQ(most_gathered(llama, "forward.chunk0"), kLayer + kHead);
+  EXPECT_EQ(max_gathered(llama, "forward.chunk0"), kLayer + kHead);
   llama.plan.replicas.prefetch = 0;
-  EXPECT_EQ(most_gathered(llama, "forward.chunk0"), kHead);
+  EXPECT_EQ(max_gathered(llama, "forward.chunk0"), kHead);
   llama.plan.replicas.prefetch = 2;
-  EXPECT_EQ(most_gathered(llama, "forward.chunk0"), 2 * kLayer + kHead);
+  EXPECT_EQ(max_gathered(llama, "forward.chunk0"), 2 * kLayer + kHead);
   llama.plan.replicas = {.limit_all_gathers = false};
-  EXPECT_EQ(most_gathered(llama, "forward.chunk0"), 2 * kWeights);
-  EXPECT_EQ(most_gathered(llama, "backward.chunk0"), 2 * kWeights);
+  EXPECT_EQ(max_gathered(llama, "forward.chunk0"), 2 * kWeights);
+  EXPECT_EQ(max_gathered(llama, "backward.chunk0"), 2 * kWeights);
 }
 
 // ---- buckets ----

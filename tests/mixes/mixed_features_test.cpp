@@ -66,9 +66,9 @@ bool is_predicted(const std::string& text, bool also_without_folding) {
 
 TEST(MixedFeatures, EveryFieldIsPredictedInRandomMixesWithoutAnInternalError) {
   // By default, draws go on until every field has been predicted.
-  constexpr std::uint64_t kLeastDraws = 200, kMostDraws = 3000;
+  constexpr std::uint64_t kLeastDraws = 200, kMaxDraws = 3000;
   const std::uint64_t least = from_environment("STEPCAST_MIXES", kLeastDraws);
-  const std::uint64_t most = from_environment("STEPCAST_MIXES", kMostDraws);
+  const std::uint64_t most = from_environment("STEPCAST_MIXES", kMaxDraws);
   ScenarioMixer mixer(from_environment("STEPCAST_MIX_SEED", 1));
   std::uint64_t draws = 0, predicted = 0;
   for (; draws < least || (draws < most && mixer.has_missing_goals()); ++draws) {

@@ -9,7 +9,7 @@ from trl.trainer.sft_trainer import DataCollatorForVisionLanguageModeling
 
 from pytorch.pytorch_scenario import Json
 
-MOST_PIXELS = 2**24  # The processors must not shrink an image.
+MAX_PIXELS = 2**24  # The processors must not shrink an image.
 
 
 def make_tokenizer(special: dict[str, tuple[str, int]]) -> transformers.PreTrainedTokenizerFast:
@@ -33,7 +33,7 @@ def make_processor(config: transformers.PreTrainedConfig) -> tuple[transformers.
     tokenizer = make_tokenizer({"image_token": image, "video_token": ("<video>", config.video_token_id),
                                 "vision_start_token": ("<begin>", config.vision_start_token_id),
                                 "vision_end_token": ("<end>", config.vision_end_token_id)})
-    images = transformers.Qwen2VLImageProcessor(patch_size=config.vision_config.patch_size, max_pixels=MOST_PIXELS)
+    images = transformers.Qwen2VLImageProcessor(patch_size=config.vision_config.patch_size, max_pixels=MAX_PIXELS)
     family = transformers.Qwen2_5_VLProcessor if config.model_type == "qwen2_5_vl" else transformers.Qwen3VLProcessor
     return family(images, tokenizer, transformers.Qwen2VLVideoProcessor()), "<begin><image><end>"
 

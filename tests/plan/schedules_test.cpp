@@ -135,7 +135,7 @@ double bubble(const char* schedule, const StagePosition& at, const PassTimes& ti
 }
 
 /// Chunks whose activations a stage holds at once, in its worst moment.
-int most_alive(const char* name, StagePosition at, std::uint32_t stage) {
+int max_alive(const char* name, StagePosition at, std::uint32_t stage) {
   at.stage = stage;
   const Schedule& schedule = find_schedule(name);
   const Pass last = schedule.splits_backward ? Pass::kWeights : Pass::kBackward;
@@ -187,13 +187,13 @@ TEST(Schedules, InterleavingDividesTheBubbleByTheChunks) {
 // Stage s of p holds at most p - s microbatches (Narayanan et al. 2021a, section 3.2).
 TEST(Schedules, OneFOneBHoldsAtMostTheStagesBehind) {
   for (std::uint32_t stage = 0; stage < 5; ++stage)
-    EXPECT_EQ(most_alive("one_f_one_b", shape(5, 1, 20), stage), 5 - static_cast<int>(stage));
+    EXPECT_EQ(max_alive("one_f_one_b", shape(5, 1, 20), stage), 5 - static_cast<int>(stage));
 }
 
 // In units of 1/v of a stage, the first stage holds p v + p - 1 (accuracy of the papers' factor
 // 1 + (p - 1) / (p v)).
 TEST(Schedules, InterleavedHoldsALittleMore) {
-  EXPECT_EQ(most_alive("interleaved", shape(4, 3, 16), 0), 4 * 3 + 4 - 1);
+  EXPECT_EQ(max_alive("interleaved", shape(4, 3, 16), 0), 4 * 3 + 4 - 1);
 }
 
 // Qi et al. 2023, table 2: idle (p - 1) (F + I - W), and as many microbatches as 1F1B's first stage
@@ -205,7 +205,7 @@ TEST(Schedules, WeightGradientsFillTheBubbleOfOneFOneB) {
       const double work = m * (times.forward + times.inputs + times.weights);
       EXPECT_NEAR(bubble("zb_h1", shape(p, 1, m), times), idle / work, 1e-12);
       for (std::uint32_t stage = 0; stage < p; ++stage)
-        EXPECT_EQ(most_alive("zb_h1", shape(p, 1, m), stage), static_cast<int>(p));
+        EXPECT_EQ(max_alive("zb_h1", shape(p, 1, m), stage), static_cast<int>(p));
     }
 }
 
@@ -216,7 +216,7 @@ TEST(Schedules, AVLeavesTheLateStartAlone) {
     // A pass of a chunk takes 1/2.
     EXPECT_NEAR(bubble("zb_v", shape(p, 2, m)), (p - 1) * 0.5 / (3 * m), 1e-12);
     for (std::uint32_t stage = 0; stage < p; ++stage)
-      EXPECT_EQ(most_alive("zb_v", shape(p, 2, m), stage), static_cast<int>(2 * p));
+      EXPECT_EQ(max_alive("zb_v", shape(p, 2, m), stage), static_cast<int>(2 * p));
   }
 }
 
@@ -226,7 +226,7 @@ struct WorkedStep {
   std::uint32_t stages, chunks, microbatches;
   double step_time, idle;           ///< idle: the step less the work of a stage
   std::vector<double> idle_within;  ///< by stage, between its first pass and its last
-  std::vector<int> most_alive;      ///< chunks, by stage
+  std::vector<int> max_alive;       ///< chunks, by stage
 };
 
 std::vector<double> falling(double from, double step) {
@@ -262,7 +262,7 @@ TEST(Schedules, TakeAsLongAsWorkedOut) {
       EXPECT_EQ(walk.idle_within(), want.idle_within) << want.schedule << want.stages;
     }
     for (std::uint32_t stage = 0; stage < want.stages; ++stage)
-      EXPECT_EQ(most_alive(want.schedule, at, stage), want.most_alive[stage])
+      EXPECT_EQ(max_alive(want.schedule, at, stage), want.max_alive[stage])
           << want.schedule << want.stages << " stage " << stage;
   }
 }

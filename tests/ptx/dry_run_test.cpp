@@ -24,7 +24,7 @@ namespace {
 
 /// The host's instructions per launch, without those of NVIDIA's libraries. At a few instructions
 /// per cycle this is about a microsecond, a fraction of what the driver takes for a launch.
-constexpr std::int64_t kMostInstructions = 5000;
+constexpr std::int64_t kMaxInstructions = 5000;
 
 struct GpuKind {
   const char* name;
@@ -50,14 +50,14 @@ struct DryMachine {
   Setting capability, sms, dry{"DRY", 1}, gpus{"GPUS", 8}, memory{"MEMORY", 400'000'000'000};
 };
 
-/// Returns the host's instructions per launch that `issue` makes, or more than kMostInstructions.
+/// Returns the host's instructions per launch that `issue` makes, or more than kMaxInstructions.
 /// `issue` has run before, so that tables and plans exist.
 std::int64_t instructions_per_launch(const std::function<void()>& issue) {
   const std::uint64_t before = Machine::instance().launches();
   issue();
   const auto launches = static_cast<std::int64_t>(Machine::instance().launches() - before);
   const std::int64_t per_launch = std::max<std::int64_t>(launches, 1);
-  return count_instructions((kMostInstructions + 1) * per_launch, issue) / per_launch;
+  return count_instructions((kMaxInstructions + 1) * per_launch, issue) / per_launch;
 }
 
 /// Collects the counts of kernels, and checks them against the bound.
@@ -73,7 +73,7 @@ class HostWork {
     const std::string name = to_text(kernel);
     if (!can_count_instructions() || counts_.contains(name)) return;
     const std::int64_t count = counts_[name] = instructions_per_launch(issue);
-    EXPECT_LE(count, kMostInstructions) << name;
+    EXPECT_LE(count, kMaxInstructions) << name;
     most_ = std::max(most_, count);
   }
 
@@ -232,7 +232,7 @@ TEST(HostWorkPerLaunch, ATableThatIsRebuiltAtEveryLaunchExceedsTheBound) {
     for (std::size_t i = 0; i < sines.size(); ++i) sines[i] = std::sin(static_cast<float>(i));
     copy_bytes(sines.data(), table.data(), table.size(), nullptr);
   };
-  EXPECT_GT(instructions_per_launch(upload_new_table), kMostInstructions);
+  EXPECT_GT(instructions_per_launch(upload_new_table), kMaxInstructions);
 }
 
 }  // namespace

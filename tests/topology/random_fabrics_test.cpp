@@ -17,11 +17,11 @@ class FabricDraws {
  public:
   explicit FabricDraws(std::uint32_t seed) : generator_(seed) {}
 
-  DescribedNetwork next(std::int64_t most_nodes) {
+  DescribedNetwork next(std::int64_t max_nodes) {
     DescribedNetwork network;
     network.nics = one_of({1, 4, 8, 8, 8, 72});
     network.nic_gbps = one_of({100, 200, 400, 400, 800});
-    network.nodes = 2 + below(1 + below(most_nodes * 8 / std::max<std::int64_t>(network.nics, 8)));
+    network.nodes = 2 + below(1 + below(max_nodes * 8 / std::max<std::int64_t>(network.nics, 8)));
     network.profile = below(2) == 0 ? "nccl-ib" : "nccl-roce";
     network.fabric = fabric(network);
     network.hardware = R"("twin_port_nics": true)" + maybe(R"("copper_to_nics": true)") +

@@ -33,7 +33,7 @@ struct ProbeArguments {
 void require_no_other_plan(const std::filesystem::path& folder, const std::vector<JobFile>& files) {
   for (const JobFile& file : files) {
     const std::string path = (folder / file.name).string();
-    if (!std::filesystem::exists(path) || read_file_bytes(path, kMostRecordBytes) == file.text)
+    if (!std::filesystem::exists(path) || read_file_bytes(path, kMaxRecordBytes) == file.text)
       continue;
     throw Error(ErrorKind::kUsage, "-o " + folder.string() + " already has another " + file.name +
                                        "; choose a new folder, or remove this one");
@@ -78,8 +78,8 @@ CaptureContext context_of_capture(const Scenario& target) {
   for (const std::filesystem::path stand_in : recipe->stand_ins)
     context.options.push_back("--with=" +
                               stand_in.lexically_proximate(recipe->command.folder).string());
-  if (recipe->most_steps != CaptureRecipe().most_steps)
-    context.options.push_back("--steps=" + std::to_string(recipe->most_steps));
+  if (recipe->max_steps != CaptureRecipe().max_steps)
+    context.options.push_back("--steps=" + std::to_string(recipe->max_steps));
   if (recipe->force) context.options.emplace_back("--force");
   if (recipe->command.closes_network) context.options.emplace_back("--no-network");
   return context;

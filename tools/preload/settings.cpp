@@ -13,8 +13,8 @@ namespace {
 /// Returns the environment with which the process started, as texts that an empty one ends.
 /// `environ` is not yet set when an allocator starts, and setproctitle() overwrites its texts.
 const char* copy_of_environment() {
-  constexpr std::size_t kMostBytes = std::size_t{8} << 20;  // execve() allows at most 6 MiB.
-  const long address = syscall(SYS_mmap, nullptr, kMostBytes, PROT_READ | PROT_WRITE,
+  constexpr std::size_t kMaxBytes = std::size_t{8} << 20;  // execve() allows at most 6 MiB.
+  const long address = syscall(SYS_mmap, nullptr, kMaxBytes, PROT_READ | PROT_WRITE,
                                MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0L);
   if (address == -1) _exit(126);  // Without its settings, the library would protect nothing.
   char* const copy = reinterpret_cast<char*>(address);  // NOLINT(performance-no-int-to-ptr)
@@ -26,7 +26,7 @@ const char* copy_of_environment() {
   }
   const kernel::File file("/proc/self/environ", O_RDONLY);
   for (int size = 1; size > 0; end += size)
-    size = kernel::call(SYS_read, file.number(), end, copy + kMostBytes - 2 - end);
+    size = kernel::call(SYS_read, file.number(), end, copy + kMaxBytes - 2 - end);
   return copy;
 }
 

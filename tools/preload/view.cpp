@@ -11,7 +11,7 @@
 namespace stepcast::preload {
 namespace {
 
-constexpr int kMostLinks = 40;  // as in the kernel
+constexpr int kMaxLinks = 40;  // as in the kernel
 constexpr const char* kUnfinished = ".stepcast-unfinished";
 
 bool has_shared_memory_changes() { return settings().shared_memory_changes[0] != 0; }
@@ -56,7 +56,7 @@ class Walk {
       }
       if (!enter(name, size)) return false;
       if (place_.type != S_IFLNK || (*rest_ == 0 && !follows_link)) continue;
-      if (++links > kMostLinks) return fail(ELOOP);
+      if (++links > kMaxLinks) return fail(ELOOP);
       if (!follow_link()) return false;
     }
   }

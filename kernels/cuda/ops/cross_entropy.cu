@@ -34,7 +34,7 @@ __device__ float largest_of_row(std::int64_t words, const T* row, const T* bias)
 }
 
 template <int N, typename T>
-__global__ void __launch_bounds__(kMostRowThreads)
+__global__ void __launch_bounds__(kMaxRowThreads)
     maxima_kernel(std::int64_t words, std::int64_t stride, const T* logits, const T* bias,
                   float* maxima) {
   const float largest = largest_of_row<N>(words, logits + blockIdx.x * stride, bias);
@@ -54,7 +54,7 @@ struct ExpArguments {
 };
 
 template <int N, typename T, typename E>
-__global__ void __launch_bounds__(kMostRowThreads) exp_kernel(ExpArguments<T, E> a) {
+__global__ void __launch_bounds__(kMaxRowThreads) exp_kernel(ExpArguments<T, E> a) {
   const std::int64_t t = blockIdx.x, columns = a.shape.last - a.shape.first;
   const T* const row = a.logits + t * columns;
   const float largest = a.maxima != nullptr ? a.maxima[t] : largest_of_row<N>(a.words, row, a.bias);

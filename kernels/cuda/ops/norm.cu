@@ -38,7 +38,7 @@ __device__ RowStatistics statistics(const NormShape& shape, const Row<N, kHeld, 
 }
 
 template <int N, int kHeld, bool kCentred, typename T>
-__global__ void __launch_bounds__(kMostRowThreads)
+__global__ void __launch_bounds__(kMaxRowThreads)
     forward_kernel(NormShape shape, const T* x, const T* gain, const T* bias, T* y) {
   const std::int64_t row = static_cast<std::int64_t>(blockIdx.x) * shape.cols;
   const Row<N, kHeld, T> of_x(x + row, shape.cols);
@@ -142,7 +142,7 @@ class ColumnSums {
 /// Rows blockIdx.x, blockIdx.x + gridDim.x, ... The next row is asked for before this one is
 /// treated: what a row waits for, from memory and from the other threads, hides behind the other.
 template <int N, int kHeld, bool kCentred, typename T>
-__global__ void __launch_bounds__(kMostRowThreads)
+__global__ void __launch_bounds__(kMaxRowThreads)
     backward_kernel(NormShape shape, const T* x, const T* gain, const T* dy, T* dx, bool add_dx,
                     float* partial) {
   const std::int64_t cols = shape.cols;

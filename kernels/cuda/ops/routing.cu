@@ -10,7 +10,7 @@ namespace stepcast::cuda {
 namespace {
 
 constexpr int kWarps = kThreads / kWarp;
-constexpr std::int64_t kMostGroups = 64;
+constexpr std::int64_t kMaxGroups = 64;
 /// Tokens whose experts are counted together, by a block with a thread for each expert.
 constexpr std::int64_t kChunk = 256;
 
@@ -91,7 +91,7 @@ __device__ void find_scores(const RouteShape& shape, const T* logits, float* sco
 __device__ void hide_other_groups(const RouteShape& shape, Choice& choice, const float* bias) {
   const int size = static_cast<int>(shape.experts / shape.groups);
   // Every lane finds the same groups: a bit for each.
-  float sums[kMostGroups];
+  float sums[kMaxGroups];
   for (int g = 0; g < shape.groups; ++g) {
     sums[g] = 0;
     for (std::int64_t i = 0; i < shape.counted(); ++i)
@@ -404,7 +404,7 @@ std::size_t chunk_bytes_of(const RouteShape& shape) {
 
 /// The routing kernels have no static shared memory.
 void check(const RouteShape& shape, const DeviceFacts& device) {
-  STEPCAST_CHECK(shape.groups <= kMostGroups, "experts fall into more than 64 groups");
+  STEPCAST_CHECK(shape.groups <= kMaxGroups, "experts fall into more than 64 groups");
   const std::size_t bytes = std::max(kWarps * Choice::bytes(shape), chunk_bytes_of(shape));
   if (bytes > device.shared_per_block)
     throw Error(ErrorKind::kUnsupported,

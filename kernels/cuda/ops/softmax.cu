@@ -29,7 +29,7 @@ struct SeenRow {
 
 /// Scores that a thread holds become weights; a query that sees nothing has zeros.
 template <int N, int kHeld, typename T>
-__global__ void __launch_bounds__(kMostRowThreads)
+__global__ void __launch_bounds__(kMaxRowThreads)
     forward_kernel(SoftmaxShape shape, Divider by_queries, const T* scores, T* p) {
   const SeenRow row(shape, by_queries);
   const Row<N, kHeld, T> of_scores(scores + row.first, row.seen);
@@ -64,7 +64,7 @@ __global__ void __launch_bounds__(kMostRowThreads)
 /// Of rows that no block holds: the sum follows the largest score as that grows [Milakov and
 /// Gimelshein 2018, Online normalizer calculation for softmax], so a row is read twice, not thrice.
 template <int N, typename T>
-__global__ void __launch_bounds__(kMostRowThreads)
+__global__ void __launch_bounds__(kMaxRowThreads)
     long_forward_kernel(SoftmaxShape shape, Divider by_queries, const T* scores, T* p) {
   const SeenRow row(shape, by_queries);
   const float scale = shape.scale * kLog2E;
@@ -101,7 +101,7 @@ __global__ void __launch_bounds__(kMostRowThreads)
 }
 
 template <int N, int kHeld, typename T>
-__global__ void __launch_bounds__(kMostRowThreads)
+__global__ void __launch_bounds__(kMaxRowThreads)
     backward_kernel(SoftmaxShape shape, Divider by_queries, const T* p, const T* dp, T* dscores) {
   const SeenRow row(shape, by_queries);
   const Row<N, kHeld, T> of_p(p + row.first, row.seen), of_dp(dp + row.first, row.seen);

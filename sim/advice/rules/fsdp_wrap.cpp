@@ -8,7 +8,7 @@ namespace stepcast::advice {
 namespace {
 
 std::optional<Finding> find_fsdp_wrap(const EditableStep& step, const Report&) {
-  constexpr double kMostWeights = 0.8, kSmallModel = 1e8;
+  constexpr double kMaxWeights = 0.8, kSmallModel = 1e8;
   const auto parameters = static_cast<double>(step.header().parameters);
   if (parameters < kSmallModel || !shards_state(step.rank()) || runs_code_in(step, "deepspeed/"))
     return {};
@@ -19,7 +19,7 @@ std::optional<Finding> find_fsdp_wrap(const EditableStep& step, const Report&) {
     if (!gather || !is_in_model || gather->kind != CollectiveKind::kAllGather ||
         step.rank().groups[gather->group].role != GroupRole::kData ||
         static_cast<double>(gather->size.value()) <
-            kMostWeights * parameters * static_cast<double>(size_of(gather->dtype)))
+            kMaxWeights * parameters * static_cast<double>(size_of(gather->dtype)))
       continue;
     return Finding{
         {.sources = placement_sources(step),

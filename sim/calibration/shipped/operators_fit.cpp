@@ -116,7 +116,7 @@ class OneCudaClass : public RowModel {
 /// The rows of a source have related errors, so together they count as a few. The calls of a trace
 /// divide that weight by their time.
 FitData weighted_times(const std::vector<const OperatorTerms*>& rows) {
-  constexpr double kMostRowsOfSource = 6, kNoise = 0.1;
+  constexpr double kMaxRowsOfSource = 6, kNoise = 0.1;
   FitData data{.measured = {}, .weights = {}, .noise = kNoise};
   std::map<std::string, double> sums, counts;
   for (const OperatorTerms* terms : rows) {
@@ -127,7 +127,7 @@ FitData weighted_times(const std::vector<const OperatorTerms*>& rows) {
   }
   for (std::size_t i = 0; i < rows.size(); ++i) {
     const std::string& source = rows[i]->row.source;
-    data.weights[i] *= std::min(counts[source], kMostRowsOfSource) / sums[source];
+    data.weights[i] *= std::min(counts[source], kMaxRowsOfSource) / sums[source];
   }
   return data;
 }

@@ -95,10 +95,10 @@ void launch_scatter(Launches& l) {
 }
 
 void launch_embedding_backward(Launches& l) {
-  constexpr double kMostUnsortedIndices = 3072;
+  constexpr double kMaxUnsortedIndices = 3072;
   fill_result(l);
   KernelWork work = passes_over(l.input(), 3);
-  if (l.input(1).elements() > kMostUnsortedIndices) work.launches = kSortLaunches;
+  if (l.input(1).elements() > kMaxUnsortedIndices) work.launches = kSortLaunches;
   l.add(CudaKernel::kScatter, work);
 }
 

@@ -12,7 +12,7 @@ namespace {
 constexpr std::int64_t kAllNodes = 4;
 constexpr std::int64_t kGridSide = 8;
 constexpr std::size_t kAllInNode = 16, kSomeInNode = 8;
-constexpr std::size_t kMostSwitches = 16;
+constexpr std::size_t kMaxSwitches = 16;
 // An abridged cluster shows a whole level of up to this many switches, and of a larger one those
 // that the drawn parts lead to. Above an abridged level, the smaller number applies.
 constexpr std::size_t kWholeLevel = 10, kWholeUpperLevel = 4;
@@ -73,7 +73,7 @@ Row drawn_level(const NetworkSurvey& survey, int level, std::size_t whole,
     row.left_out = static_cast<std::int64_t>(row.vertices.size() - reached.size());
     row.vertices.assign(reached.begin(), reached.end());
   }
-  cut(row, kMostSwitches, kMostSwitches);
+  cut(row, kMaxSwitches, kMaxSwitches);
   return row;
 }
 
@@ -86,7 +86,7 @@ void select_switches(const NetworkSurvey& survey, std::set<std::uint32_t> drawn,
                            survey.fabric.first_gpu_of(selection.nodes.back().node)))
     on_route.insert(arc.from);
   const int highest = *std::ranges::max_element(survey.level_of_vertex);
-  std::size_t whole = selection.nodes_left_out > 0 ? kWholeLevel : kMostSwitches;
+  std::size_t whole = selection.nodes_left_out > 0 ? kWholeLevel : kMaxSwitches;
   for (int level = 1; level <= highest; ++level) {
     const Row& row =
         selection.levels.emplace_back(drawn_level(survey, level, whole, drawn, on_route));

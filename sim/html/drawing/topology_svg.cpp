@@ -251,7 +251,7 @@ class TopologyDrawing {
   /// Explains the styles of lines and lists the faults, and returns where it ends.
   int draw_load_legend() {
     constexpr int kSampleWidth = 34;
-    constexpr std::size_t kMostFaults = 8;
+    constexpr std::size_t kMaxFaults = 8;
     int y = layout_.bottom + 34;
     const auto entry = [&](const std::string& css, const std::string& text) {
       svg_.line({kMargin, y}, {kMargin + 46, y}, kSampleWidth, css, "");
@@ -262,11 +262,11 @@ class TopologyDrawing {
     if (faint_drawn_)
       entry("idle faint", "faint: within its capacity, unlike other links of its level");
     const std::vector<std::string> faults = fault_texts(topology_);
-    for (std::size_t i = 0; i < std::min(faults.size(), kMostFaults); ++i)
+    for (std::size_t i = 0; i < std::min(faults.size(), kMaxFaults); ++i)
       entry("idle faulty", faults[i]);
-    if (faults.size() > kMostFaults)
+    if (faults.size() > kMaxFaults)
       entry("idle faulty",
-            counted(static_cast<std::int64_t>(faults.size() - kMostFaults), "more fault"));
+            counted(static_cast<std::int64_t>(faults.size() - kMaxFaults), "more fault"));
     return y - kLegendStep;
   }
 

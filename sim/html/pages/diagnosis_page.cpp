@@ -10,7 +10,7 @@ namespace stepcast {
 namespace {
 
 /// More ranks are only listed in the table.
-constexpr std::size_t kMostRankBars = 32;
+constexpr std::size_t kMaxRankBars = 32;
 
 using NamedSplits = std::vector<std::pair<std::string, StepSplit>>;
 
@@ -87,7 +87,7 @@ std::string diagnosis_page(const Diagnosis& diagnosis) {
     NamedSplits ranks;
     for (const StepSplit& split : diagnosis.ranks)
       ranks.emplace_back(ranks_text({split.rank}), split);
-    if (ranks.size() <= kMostRankBars) add_split_bars(page, ranks);
+    if (ranks.size() <= kMaxRankBars) add_split_bars(page, ranks);
     add_text_table(page, ranks_table(diagnosis.ranks));
   }
   page.paragraph("stepcast " + std::string(stepcast_version()));

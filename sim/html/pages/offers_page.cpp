@@ -168,12 +168,12 @@ class DecisionWriter {
 
   /// Returns the leading choices, without those so far behind that they would squeeze the others.
   std::vector<const PricedPlan*> charted_choices() const {
-    constexpr std::size_t kMostCharted = 10, kAlwaysCharted = 3;
+    constexpr std::size_t kMaxCharted = 10, kAlwaysCharted = 3;
     constexpr double kFarBehind = 6;
     std::vector<const PricedPlan*> charted;
     for (const PricedPlan* plan : choices_)
       if (charted.size() < kAlwaysCharted ||
-          (charted.size() < kMostCharted && plan->bill.money < first_.bill.money * kFarBehind))
+          (charted.size() < kMaxCharted && plan->bill.money < first_.bill.money * kFarBehind))
         charted.push_back(plan);
     return charted;
   }
@@ -242,12 +242,11 @@ class DecisionWriter {
 
   /// Names the first offers without any choice. The details have all.
   std::vector<std::string> refusals() const {
-    constexpr std::size_t kMostNamed = 2;
+    constexpr std::size_t kMaxNamed = 2;
     std::set<std::size_t> offers;
     std::vector<std::string> sentences;
     for (const PricedPlan& plan : comparison_.plans)  // The rejected plans are the last.
-      if (offers.insert(plan.offer).second && !plan.refused.empty() &&
-          sentences.size() < kMostNamed)
+      if (offers.insert(plan.offer).second && !plan.refused.empty() && sentences.size() < kMaxNamed)
         sentences.push_back("Not possible: " + comparison_.offers[plan.offer].name + " (" +
                             plan.refused.substr(0, plan.refused.find(';')) + ").");
     return sentences;

@@ -13,7 +13,7 @@ namespace stepcast {
 namespace {
 
 /// More of them in one row are too narrow to be told apart.
-constexpr std::size_t kMostPasses = 140;
+constexpr std::size_t kMaxPasses = 140;
 constexpr int kStageWidth = 120, kStageHeight = 22;
 
 /// What a stage does between two moments: the kernels of one call.
@@ -114,10 +114,10 @@ void add_timeline(Page& page, const Job& job, const Simulation& simulation) {
   for (std::uint32_t program = 0; program < job.programs.size(); ++program) {
     stages.push_back(passes_of(job.programs[program], simulation, one_with(simulation, program)));
     const std::vector<DrawnPass>& passes = stages.back();
-    if (passes.size() <= kMostPasses) continue;
+    if (passes.size() <= kMaxPasses) continue;
     whole = false;
-    first_end = std::min(first_end, passes[kMostPasses].begin);
-    last_begin = std::max(last_begin, passes[passes.size() - kMostPasses / 2].begin);
+    first_end = std::min(first_end, passes[kMaxPasses].begin);
+    last_begin = std::max(last_begin, passes[passes.size() - kMaxPasses / 2].begin);
   }
   std::vector<Window> windows;
   if (whole) windows.emplace_back(Seconds(0), simulation.step_time);

@@ -165,10 +165,10 @@ void export_chakra(const Scenario& scenario, const std::string& prefix,
   Job job = build_programs(scenario);
   const std::int64_t step = kinds_of_steps(job).front().first;
   job = job_of_step(std::move(job), step);
-  if (const std::int64_t nodes = count_nodes(job); nodes > kMostChakraNodes)
+  if (const std::int64_t nodes = count_nodes(job); nodes > kMaxChakraNodes)
     throw Error(ErrorKind::kUnsupported, scenario.file + ": the traces would have " +
                                              std::to_string(nodes) + " nodes, and at most " +
-                                             std::to_string(kMostChakraNodes) +
+                                             std::to_string(kMaxChakraNodes) +
                                              " are written; lower training.global_batch_size");
   const std::string next = chakra_file_name(prefix, job.ranks.size());
   if (std::error_code failed; std::filesystem::exists(next, failed))

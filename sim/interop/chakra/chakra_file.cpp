@@ -231,7 +231,7 @@ std::vector<ChakraNode> read_chakra_file(const std::string& file, std::int64_t m
   for_each_node(file, [&](const std::string& /*message*/) {
     if (++count > most)
       throw Error(ErrorKind::kUnsupported,
-                  file + ": the ranks have more than " + std::to_string(kMostChakraNodes) +
+                  file + ": the ranks have more than " + std::to_string(kMaxChakraNodes) +
                       " nodes together; trace a single step, or fewer microbatches");
   });
   std::vector<ChakraNode> nodes;

@@ -11,7 +11,7 @@
 namespace stepcast {
 
 /// Maximum number of graph nodes (operations) in the Chakra traces of all ranks together.
-inline constexpr std::int64_t kMostChakraNodes = 10'000'000;
+inline constexpr std::int64_t kMaxChakraNodes = 10'000'000;
 
 struct ChakraNode {
   /// Node types, numbered as in Chakra's et_def.proto; a file may contain others.
@@ -70,6 +70,6 @@ std::string chakra_bytes(const std::vector<ChakraNode>& nodes);
 /// trace, and kUnsupported in a build without protozero or for more than `most` nodes, which is
 /// detected before any node is stored.
 std::vector<ChakraNode> read_chakra_file(const std::string& file,
-                                         std::int64_t most = kMostChakraNodes);
+                                         std::int64_t most = kMaxChakraNodes);
 
 }  // namespace stepcast

@@ -131,7 +131,7 @@ TracedJob read_chakra(const std::string& prefix, std::string groups_file,
   std::vector<const TracedGraph*> graphs;
   for (Rank rank = 0; rank < job.ranks.size(); ++rank) {
     const std::string file = chakra_file_name(prefix, rank);
-    const std::vector<ChakraNode> nodes = read_chakra_file(file, kMostChakraNodes - traced.nodes);
+    const std::vector<ChakraNode> nodes = read_chakra_file(file, kMaxChakraNodes - traced.nodes);
     traced.nodes += std::ssize(nodes);
     traced.cpu_nodes += std::ranges::count(nodes, 1, &ChakraNode::is_cpu_op);
     for (const ChakraNode& node : nodes) channels.add_pytorch_groups(node.process_groups);

@@ -22,8 +22,8 @@ struct JobHosts {
   std::vector<std::int64_t> gpus;   ///< by node rank
   std::int64_t trays_per_rack = 0;  ///< 0: every node of the topology is one host
 
-  std::int64_t most_gpus() const { return std::ranges::max(gpus); }
-  bool are_equal() const { return std::ranges::min(gpus) == most_gpus(); }
+  std::int64_t max_gpus() const { return std::ranges::max(gpus); }
+  bool are_equal() const { return std::ranges::min(gpus) == max_gpus(); }
 };
 
 JobHosts hosts_of_job(const Scenario& scenario) {
@@ -104,7 +104,7 @@ std::string torchrun_command(const TrainingJob& job, const JobHosts& hosts, Laun
   if (slurm)
     text = "srun " + std::string(kSrunContainerOptions) + " \\\n  bash -c '" + text +
            " \"$@\"' torchrun";
-  if (hosts.are_equal()) text += " --nproc-per-node " + std::to_string(hosts.most_gpus());
+  if (hosts.are_equal()) text += " --nproc-per-node " + std::to_string(hosts.max_gpus());
   text += " --nnodes " + std::to_string(hosts.gpus.size());
   text += " \\\n  --master-addr ${MASTER_ADDR:-localhost} --master-port ${MASTER_PORT:-29500}";
   for (const std::string& line : job.arguments) text += " \\\n  " + line;
@@ -114,7 +114,7 @@ std::string torchrun_command(const TrainingJob& job, const JobHosts& hosts, Laun
 std::string sbatch_options(const JobHosts& hosts) {
   return "#SBATCH --job-name=stepcast\n#SBATCH --nodes=" + std::to_string(hosts.gpus.size()) +
          "\n#SBATCH --ntasks-per-node=1\n#SBATCH --gpus-per-node=" +
-         std::to_string(hosts.most_gpus()) + "\n#SBATCH --exclusive\n";
+         std::to_string(hosts.max_gpus()) + "\n#SBATCH --exclusive\n";
 }
 
 }  // namespace

@@ -6,11 +6,11 @@
 namespace stepcast {
 
 std::int64_t warmup_steps(const Scenario& scenario, const LaunchOptions& options) {
-  constexpr std::int64_t kMostWarmupSteps = 2000;  // as in Llama 2 and DeepSeek-V3
+  constexpr std::int64_t kMaxWarmupSteps = 2000;  // as in Llama 2 and DeepSeek-V3
   const std::int64_t steps = exported_steps(scenario, options);
   const std::int64_t share = std::llround(std::ceil(kWarmupFraction * static_cast<double>(steps)));
   // Megatron-LM needs a step after the warm-up.
-  return std::min({share, kMostWarmupSteps, steps - 1});
+  return std::min({share, kMaxWarmupSteps, steps - 1});
 }
 
 std::int64_t save_interval(const Scenario& scenario, const LaunchOptions& options) {

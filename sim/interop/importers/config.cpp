@@ -125,14 +125,14 @@ std::int64_t Config::count(std::string_view key, std::int64_t otherwise) {
 }
 
 std::int64_t Config::gpus_of(std::initializer_list<std::int64_t> degrees) const {
-  constexpr std::int64_t kMostGpus = std::int64_t{1} << 24;
+  constexpr std::int64_t kMaxGpus = std::int64_t{1} << 24;
   std::int64_t gpus = 1;
   for (const std::int64_t degree : degrees) {
     gpus *= degree;
-    if (gpus > kMostGpus)
+    if (gpus > kMaxGpus)
       throw Error(ErrorKind::kInput, {{.file = file(),
                                        .message = "has parallel degrees for more than " +
-                                                  std::to_string(kMostGpus) + " GPUs"}});
+                                                  std::to_string(kMaxGpus) + " GPUs"}});
   }
   return gpus;
 }

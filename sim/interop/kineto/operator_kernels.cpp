@@ -10,7 +10,7 @@ namespace {
 using Shape = std::vector<std::int64_t>;
 
 /// The limit on the product of a kernel's dimensions, which keeps its counts within 64 bits.
-constexpr double kMostWork = 1e17;
+constexpr double kMaxWork = 1e17;
 
 /// Returns the text of the element `index` of a JSON list, without quotes; empty if there is none.
 std::string_view element_of(std::string_view list, std::size_t index) {
@@ -73,7 +73,7 @@ OperatorKernels traced_layer_norm(const OperatorInputs& inputs) {
   if (x.size() < 2) return {};
   double tokens = 1;
   for (std::size_t i = 0; i + 1 < x.size(); ++i)
-    tokens = std::min(tokens * static_cast<double>(x[i]), 2 * kMostWork);
+    tokens = std::min(tokens * static_cast<double>(x[i]), 2 * kMaxWork);
   return one_kernel(KernelKind::kLayerNormForward, {static_cast<std::int64_t>(tokens), x.back()});
 }
 
@@ -177,7 +177,7 @@ bool has_plausible_dims(const Kernel& kernel) {
   double work = 1;
   for (std::size_t i = 0; i < kMostDims; ++i)
     work *= static_cast<double>(std::max<std::int64_t>(kernel.dims[i], i < required ? 0 : 1));
-  return work > 0 && work <= kMostWork;
+  return work > 0 && work <= kMaxWork;
 }
 
 }  // namespace

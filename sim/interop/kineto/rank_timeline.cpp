@@ -218,15 +218,15 @@ class TimelineBuilder {
     return std::max(timeline_.host_end, std::ranges::max_element(ops_, {}, &DeviceOp::end)->end);
   }
 
-  /// Cuts the graph to kMostGraphOps, at the end of a step if one fits.
+  /// Cuts the graph to kMaxGraphOps, at the end of a step if one fits.
   void limit_graph() {
-    if (ops_.size() <= kMostGraphOps) return;
+    if (ops_.size() <= kMaxGraphOps) return;
     const std::vector<TracedStep>& steps = timeline_.steps;
     const auto cut_step = std::ranges::partition_point(
-        steps, [&](const TracedStep& step) { return step.end <= ops_[kMostGraphOps].launch; });
+        steps, [&](const TracedStep& step) { return step.end <= ops_[kMaxGraphOps].launch; });
     const auto whole_steps = static_cast<double>(cut_step - steps.begin());
-    timeline_.host_end = whole_steps > 0 ? std::prev(cut_step)->end : ops_[kMostGraphOps].launch;
-    while (ops_.size() > kMostGraphOps ||
+    timeline_.host_end = whole_steps > 0 ? std::prev(cut_step)->end : ops_[kMaxGraphOps].launch;
+    while (ops_.size() > kMaxGraphOps ||
            (ops_.size() > 1 && ops_.back().launch > timeline_.host_end))
       ops_.pop_back();
     timeline_.end = last_end();

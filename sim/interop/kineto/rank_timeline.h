@@ -20,7 +20,7 @@ namespace stepcast {
 inline constexpr Micros kLaunchDelay = 10, kKernelDelay = 1;
 
 /// The limit on the ops of a graph. Of a longer trace, it holds the first steps.
-inline constexpr std::size_t kMostGraphOps = 500'000;
+inline constexpr std::size_t kMaxGraphOps = 500'000;
 
 /// A kernel, collective or memory copy.
 struct DeviceOp {
@@ -115,7 +115,7 @@ struct RankTimeline {
   /// The time that the steps take together. It excludes kernels that were launched before them.
   Micros begin = 0, steps_end = 0;
 
-  /// The share of the steps that the graph below covers, which kMostGraphOps may limit.
+  /// The share of the steps that the graph below covers, which kMaxGraphOps may limit.
   double graph_share = 1;
   Micros end = 0;                       ///< of the graph
   Micros host_begin = 0, host_end = 0;  ///< its window on the CPU, which may run ahead

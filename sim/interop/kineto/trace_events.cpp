@@ -14,7 +14,7 @@ namespace stepcast {
 namespace {
 
 /// The limit on the memory for distinct names and arguments.
-constexpr std::size_t kMostTextBytes = std::size_t{192} << 20;
+constexpr std::size_t kMaxTextBytes = std::size_t{192} << 20;
 constexpr std::size_t kLongestName = 1024;
 constexpr Micros kLatestTime = 1e17;
 /// Shorter Python functions explain no stall, and are most of a trace with stacks.
@@ -224,16 +224,16 @@ class EventReader {
         name.role == EventRole::kCollective || name.role == EventRole::kCpuTransfer)
       event.arguments = arguments_id();
     (on_device ? trace_.device : trace_.host).push_back(event);
-    if (trace_.device.size() + trace_.host.size() > kMostTraceEvents)
-      json_.fail("has more than the " + std::to_string(kMostTraceEvents) +
+    if (trace_.device.size() + trace_.host.size() > kMaxTraceEvents)
+      json_.fail("has more than the " + std::to_string(kMaxTraceEvents) +
                  " events that are allowed; profile fewer steps");
   }
 
   /// Counts the memory of a new table entry with `bytes` of text.
   void charge(std::size_t bytes) {
     text_bytes_ += bytes + 160;
-    if (text_bytes_ > kMostTextBytes)
-      json_.fail("has more than the " + std::to_string(kMostTextBytes >> 20) +
+    if (text_bytes_ > kMaxTextBytes)
+      json_.fail("has more than the " + std::to_string(kMaxTextBytes >> 20) +
                  " MiB of distinct names and shapes that are allowed; profile fewer steps");
   }
 

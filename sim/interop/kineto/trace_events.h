@@ -20,7 +20,7 @@ using Micros = double;
 inline constexpr std::uint32_t kNoIndex = 0xffffffffU;
 
 /// The limit on the events that are kept of one trace, which fill about 10 GB of JSON.
-inline constexpr std::size_t kMostTraceEvents = 30'000'000;
+inline constexpr std::size_t kMaxTraceEvents = 30'000'000;
 
 enum class EventKind : std::uint8_t { kOperator, kAnnotation, kRuntimeCall, kKernel, kMemoryCopy };
 

@@ -203,9 +203,9 @@ void name_short_leaves(FabricSketch& sketch) {
 
 std::size_t divide_into_nics(std::size_t nics, FabricSketch& sketch) {
   const std::size_t each = std::max<std::size_t>(sketch.hosts.front().ports.size() / nics, 1);
-  constexpr std::size_t kMostPlanes = 16;  // the limit of the format
+  constexpr std::size_t kMaxPlanes = 16;  // the limit of the format
   const bool has_planes =
-      sketch.has_speeds && each > 1 && each <= kMostPlanes && join_planes(each, sketch);
+      sketch.has_speeds && each > 1 && each <= kMaxPlanes && join_planes(each, sketch);
   for (HostSketch& host : sketch.hosts) {
     const std::vector<HostPort> ports = std::exchange(host.ports, {});
     for (std::size_t nic = 0; nic < nics; ++nic) {

@@ -14,7 +14,7 @@ namespace stepcast {
 namespace {
 
 /// The limits of a graph: that of its format, and one that keeps the file below a few megabytes.
-constexpr std::size_t kMostGraphSwitches = 2048, kMostGraphNics = 131'072;
+constexpr std::size_t kMaxGraphSwitches = 2048, kMaxGraphNics = 131'072;
 
 constexpr double kFastestGraphLink = 1e15;  ///< in bytes per second, the limit of the format
 
@@ -30,14 +30,14 @@ class FabricWriter {
                   sketch_.file +
                       " has separate networks with different wiring, which is not supported; "
                       "select hosts that are cabled alike with --hosts, or import one subnet");
-    if (!regular && (levels_.groups.size() > kMostGraphSwitches || count_nics() > kMostGraphNics)) {
+    if (!regular && (levels_.groups.size() > kMaxGraphSwitches || count_nics() > kMaxGraphNics)) {
       sketch_.warnings.emplace_back(
           "the fabric is irregular and too large for a graph, so it is approximated by two levels "
           "of equal leaves; --hosts selects a smaller part");
       regular = approximate_fabric(nodes_);
     }
     rails_ = rails_in_one_leaf(nodes_);
-    if (!regular && rails_ * levels_.groups.size() > kMostGraphSwitches) rails_ = 1;
+    if (!regular && rails_ * levels_.groups.size() > kMaxGraphSwitches) rails_ = 1;
     if (rails_ > 1)
       sketch_.notes.push_back(
           "no switch has the ports for a leaf of the file, so each is assumed to be " +

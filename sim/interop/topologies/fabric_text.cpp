@@ -192,14 +192,14 @@ class FabricDescriber {
   }
 
   /// Returns the NICs that a leaf has ports for, if the leaves of the file may be units of rails.
-  std::size_t most_nics_of_rail_leaf(std::size_t nics, BytesPerSec nic) const {
+  std::size_t max_nics_of_rail_leaf(std::size_t nics, BytesPerSec nic) const {
     if (sketch_.has_speeds || base_.fabric.kind != FabricKind::kRailOptimized ||
         base_.node.nics < 2)
       return 0;
     Topology cluster = base_;
     cluster.node.nic_bandwidth = nic;
     const FabricSpec fabric{.nodes_per_leaf = 0, .oversubscription = oversubscription()};
-    return static_cast<std::size_t>(most_nics_per_leaf(
+    return static_cast<std::size_t>(max_nics_per_leaf(
         fabric, {static_cast<std::int64_t>(nics), nic}, switches_of(cluster, fabric)));
   }
 
@@ -225,7 +225,7 @@ class FabricDescriber {
       assume_speeds(nic * static_cast<double>(nics), levels);
     if (spans_hosts(base_.node))
       join_into_domains(static_cast<std::size_t>(hosts_of_domain()), sketch_);
-    return write_network({sketch_, levels, nic.value(), planes, most_nics_of_rail_leaf(nics, nic)},
+    return write_network({sketch_, levels, nic.value(), planes, max_nics_of_rail_leaf(nics, nic)},
                          static_cast<std::int64_t>(nics), port);
   }
 

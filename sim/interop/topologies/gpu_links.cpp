@@ -107,14 +107,14 @@ void join_by_pairs(NodeSketch& sketch) {
 
 void group_by_pcie(const std::vector<std::size_t>& switches,
                    const std::vector<std::size_t>& sockets, NodeSketch& sketch) {
-  constexpr std::int64_t kMostSockets = 8;
+  constexpr std::int64_t kMaxSockets = 8;
   sketch.gpus_per_pcie_switch = std::max<std::int64_t>(size_of_even_groups(switches), 1);
   if (size_of_even_groups(switches) == 0)
     sketch.notes.emplace_back(
         "the PCIe switches hold different numbers of GPUs, or GPUs out of order, so they are left "
         "out and no GPUs share an uplink");
   const std::int64_t each = size_of_even_groups(sockets);
-  if (each > 0 && sketch.gpus / each <= kMostSockets)
+  if (each > 0 && sketch.gpus / each <= kMaxSockets)
     sketch.sockets = sketch.gpus / each;
   else
     sketch.notes.emplace_back(

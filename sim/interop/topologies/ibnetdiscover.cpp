@@ -32,11 +32,11 @@ std::string managed_switch_name(const std::string& description) {
 /// from one image. Linux gives every adapter of a host another name, but a site's format may leave
 /// that name out, or have the same word in its place.
 bool is_shared_host_name(const std::vector<HostPort>& ports) {
-  constexpr std::size_t kMostPortsOfHost = 32;
+  constexpr std::size_t kMaxPortsOfHost = 32;
   std::set<std::string> names;
   for (const HostPort& port : ports) names.insert(port.name);
   if (names.size() == ports.size()) return false;
-  return ports.size() > kMostPortsOfHost || names.begin()->starts_with("mlx") ||
+  return ports.size() > kMaxPortsOfHost || names.begin()->starts_with("mlx") ||
          (names.size() > 1 && !names.begin()->empty() && names.begin()->front() != ':');
 }
 

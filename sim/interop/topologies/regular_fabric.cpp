@@ -17,7 +17,7 @@ constexpr double kSumRoundoff = 1e-9;
 
 bool is_same_bandwidth(double a, double b) { return std::abs(a - b) <= kSumRoundoff * b; }
 
-std::size_t most_nics_of_node(const FabricSketch& sketch) {
+std::size_t max_nics_of_node(const FabricSketch& sketch) {
   std::size_t nics = 0;
   for (const HostSketch& host : sketch.hosts) nics = std::max(nics, host.ports.size());
   return nics;
@@ -47,7 +47,7 @@ class RegularityTest {
       : nodes_(nodes),
         hosts_(nodes.sketch.hosts),
         groups_(nodes.levels.groups),
-        nics_(most_nics_of_node(nodes.sketch)),
+        nics_(max_nics_of_node(nodes.sketch)),
         parents_(groups_.size(), kUnusedSwitch),
         uplinks_(groups_.size()) {
     for (const auto& [ends, speed] : nodes.levels.links) {
@@ -177,7 +177,7 @@ class RegularityTest {
     const double cable = nodes_.levels.cable_speeds.at(0);
     const bool has_cables = nodes_.sketch.has_speeds &&
                             is_same_bandwidth(std::round(most / cable) * cable, most) &&
-                            most / cable <= kMostUplinks;
+                            most / cable <= kMaxUplinks;
     if (has_cables && cable != nodes_.nic / static_cast<double>(nodes_.planes))
       fabric.fields.emplace_back("uplink_bandwidth", gigabits_text(cable));
     for (std::size_t leaf = 0; leaf < layout.groups.size(); ++leaf) {
@@ -253,9 +253,9 @@ std::size_t rails_in_one_leaf(const WiredNodes& nodes) {
       if (port.leaf != host.ports.front().leaf) return 1;
       fullest = std::max(fullest, ++nics_on[port.leaf]);
     }
-  const std::size_t nics = most_nics_of_node(nodes.sketch);
+  const std::size_t nics = max_nics_of_node(nodes.sketch);
   for (std::size_t rails = 1; rails <= nics && nics_on.size() > 1; ++rails)
-    if (nics % rails == 0 && fullest <= rails * nodes.most_nics_per_leaf) return rails;
+    if (nics % rails == 0 && fullest <= rails * nodes.max_nics_per_leaf) return rails;
   return 1;
 }
 
@@ -264,7 +264,7 @@ std::optional<RegularFabric> regular_fabric(const WiredNodes& nodes) {
 }
 
 RegularFabric approximate_fabric(const WiredNodes& nodes) {
-  const std::size_t nics = most_nics_of_node(nodes.sketch);
+  const std::size_t nics = max_nics_of_node(nodes.sketch);
   std::map<std::size_t, std::size_t> nics_on, nodes_with, leaves_with;
   double down = 0, up = 0;
   for (const HostSketch& host : nodes.sketch.hosts) {

@@ -20,7 +20,7 @@ struct WiredNodes {
   double nic = 0;              ///< the usual bandwidth of a NIC, in bytes per second
   std::size_t planes = 1;
   /// The NICs that one leaf has ports for, if a leaf of the sketch may stand for several; else 0.
-  std::size_t most_nics_per_leaf = 0;
+  std::size_t max_nics_per_leaf = 0;
 };
 
 /// Uplinks of one leaf that have failed or are slow.

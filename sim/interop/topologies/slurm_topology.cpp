@@ -93,14 +93,14 @@ class SlurmReader {
   }
 
   std::vector<std::string> names_of(const std::string& key, const std::string& list, int line) {
-    constexpr std::size_t kMostNames = 32 * kMaxFabricHosts;
+    constexpr std::size_t kMaxNames = 32 * kMaxFabricHosts;
     std::vector<std::string> names;
     try {
       names = expand_hostlist(list, kMaxFabricHosts);
     } catch (const Error& error) {
       reject(line, key + ": " + error.what());
     }
-    if ((listed_names_ += names.size()) > kMostNames)
+    if ((listed_names_ += names.size()) > kMaxNames)
       reject(line, "brings the file to more than 2,097,152 names, the limit");
     return names;
   }
@@ -181,10 +181,10 @@ class SlurmReader {
   }
 
   int find_height(std::size_t index, int depth) {
-    constexpr int kMostLevels = 16;
+    constexpr int kMaxLevels = 16;
     SlurmSwitch& entry = switches_[index];
     if (entry.height >= 0) return entry.height;
-    if (depth > kMostLevels)
+    if (depth > kMaxLevels)
       reject(entry.line, "puts " + sketch_.switches[index].name +
                              " below itself, or below more than 16 levels; correct its Switches");
     int height = 0;

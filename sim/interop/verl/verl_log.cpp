@@ -150,7 +150,7 @@ class StepLines {
 }  // namespace
 
 bool is_verl_log(const std::string& file) {
-  constexpr std::uint64_t kMostBytes = 16 << 20;
+  constexpr std::uint64_t kMaxBytes = 16 << 20;
   std::error_code failed;
   if (!std::filesystem::is_regular_file(file, failed)) return false;
   const InputFile input(file);
@@ -159,7 +159,7 @@ bool is_verl_log(const std::string& file) {
     for_each_log_line(
         utf8_stream(input.contents()),
         [&](const PlainLine& line) { is_log |= line.has(kConfigStart) || line.has(kStepTime); },
-        [&](std::uint64_t bytes) { return !is_log && bytes < kMostBytes; });
+        [&](std::uint64_t bytes) { return !is_log && bytes < kMaxBytes; });
   return is_log;
 }
 

@@ -49,19 +49,19 @@ std::vector<const shell::Invocation*> runs_of(const shell::EvaluatedScript& scri
 /// Returns the first runs with their lines, each with the first overrides that not all runs have.
 std::string listed_runs(const std::vector<const shell::Invocation*>& runs,
                         const shell::Unknowns& unknowns) {
-  constexpr std::size_t kMostRuns = 8, kMostOverrides = 3;
+  constexpr std::size_t kMaxRuns = 8, kMaxOverrides = 3;
   std::map<std::string, std::size_t> counts;
   for (const shell::Invocation* run : runs)
     for (const shell::Field& word : run->words) ++counts[word.text];
   std::string text;
-  for (std::size_t i = 0; i < std::min(runs.size(), kMostRuns); ++i) {
+  for (std::size_t i = 0; i < std::min(runs.size(), kMaxRuns); ++i) {
     text += "\n  --run " + std::to_string(i + 1) + "  line " +
             std::to_string(runs[i]->caller_line > 0 ? runs[i]->caller_line : runs[i]->line) + ":";
     std::size_t shown = 0;
     for (const shell::Field& word : runs[i]->words)
       if (counts[word.text] < runs.size() &&
           !is_listed(word.text.substr(0, word.text.find('=')), "*_name *_dir") &&
-          ++shown <= kMostOverrides)
+          ++shown <= kMaxOverrides)
         text += " " + unknowns.shown(word.text);
   }
   return text;

@@ -192,18 +192,18 @@ void HuggingFaceConfig::name_unread_keys(std::string_view harmless,
                           .message = "= " + count->excerpt() +
                                      " is left out, since Transformers builds no multi-token "
                                      "prediction; to train it, set the model's mtp_num_layers"});
-  constexpr std::int64_t kMostNames = 20;
+  constexpr std::int64_t kMaxNames = 20;
   std::string names;
   std::int64_t count = 0;
   for (const std::string& key : unknown_keys()) {
     const JsonValue value = *object.member(key);
     const std::string setting = key + "=" + value.excerpt();
     if (is_listed(key, kKeysOfKnownFamilies) || is_listed(key, harmless) ||
-        is_listed(setting, harmless) || ++count > kMostNames)
+        is_listed(setting, harmless) || ++count > kMaxNames)
       continue;
     names += (names.empty() ? "" : ", ") + value.path() + " = " + value.excerpt();
   }
-  if (count > kMostNames) names += " and " + counted(count - kMostNames, "other key");
+  if (count > kMaxNames) names += " and " + counted(count - kMaxNames, "other key");
   if (count > 0)
     warnings.push_back({.path = "config.json",
                         .message = "has keys that are not modeled: " + names +

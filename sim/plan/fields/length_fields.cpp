@@ -16,10 +16,9 @@ constexpr FieldRow<SequenceLengths> kLogNormalFields[] = {
 /// Reports the first mistake only, since a list can be long.
 std::vector<std::int64_t> read_length_list(const JsonValue& value, Problems& problems) {
   const std::vector<JsonValue> elements = value.elements();
-  if (elements.empty() || elements.size() > kMostListedLengths) {
+  if (elements.empty() || elements.size() > kMaxListedLengths) {
     problems.add(value.problem(": lists " + with_thousands(static_cast<double>(elements.size())) +
-                               " lengths, and must list 1 to " +
-                               with_thousands(kMostListedLengths) +
+                               " lengths, and must list 1 to " + with_thousands(kMaxListedLengths) +
                                "; a random sample of the data set is enough"));
     return {};
   }

@@ -7,7 +7,7 @@
 namespace stepcast {
 
 /// A longer list would not fit into a scenario file, into which files of lengths are inlined.
-inline constexpr std::size_t kMostListedLengths = 1'000'000;
+inline constexpr std::size_t kMaxListedLengths = 1'000'000;
 inline constexpr std::int64_t kLongestSample = 100'000'000;
 
 inline constexpr std::string_view kBatchings[] = {"padded", "padded_to_max", "padding_free",

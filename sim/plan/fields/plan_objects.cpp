@@ -29,9 +29,9 @@ void check_gossip(Fields& fields, const BetweenSites& rule) {
 
 void check_means(Fields& fields, const BetweenSites& rule) {
   // Each step that a fragment travels beside is simulated by itself.
-  constexpr std::int64_t kMostStepsBeside = 1000;
+  constexpr std::int64_t kMaxStepsBeside = 1000;
   const bool has_outer_step = rule.exchange == BetweenSites::Exchange::kWeightChanges;
-  const std::int64_t most = std::min(rule.period, kMostStepsBeside) / rule.fragments;
+  const std::int64_t most = std::min(rule.period, kMaxStepsBeside) / rule.fragments;
   if (rule.exchange == BetweenSites::Exchange::kGradients)
     fields.reject(
         "exchange",

@@ -27,7 +27,7 @@ std::vector<Problem> check_composition(const Model& model, const Plan& plan,
                         .message =
                             "shards tokens, but a component in model.parts needs all tokens on "
                             "every rank; turn it off"});
-  if (static_cast<double>(plan.micro_batch_size) * static_cast<double>(composition.most_elements) >
+  if (static_cast<double>(plan.micro_batch_size) * static_cast<double>(composition.max_elements) >
       0x1p56)
     add("plan.micro_batch_size", plan.micro_batch_size,
         "samples make tensors larger than 2^56 elements; use fewer");

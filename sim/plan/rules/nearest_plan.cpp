@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::int64_t kMaxStages = 1024;
 /// Each costs a lowering: some milliseconds.
-constexpr int kMostAskedForMemory = 60;
+constexpr int kMaxMemoryChecks = 60;
 
 /// How far a plan is from another; smaller is nearer. The degrees break ties, so that the order in
 /// which candidates are tried does not matter.
@@ -169,7 +169,7 @@ class Search {
   bool fits(const Plan& plan) {
     if (!fits_) return true;
     const auto is_hopeless = [&](const Plan& other) { return needs_no_less(plan, other); };
-    if (asked_ == kMostAskedForMemory || std::ranges::any_of(too_large_, is_hopeless)) return false;
+    if (asked_ == kMaxMemoryChecks || std::ranges::any_of(too_large_, is_hopeless)) return false;
     ++asked_;
     if (fits_(plan)) return true;
     too_large_.push_back(plan);

@@ -19,7 +19,7 @@ namespace stepcast {
 namespace {
 
 /// Names round: models called "7B" have 6.7 to 8.5 billion parameters, and one called "1B" 1.32.
-constexpr double kFewestOfName = 0.8, kMostOfName = 1.4;
+constexpr double kFewestOfName = 0.8, kMaxRatioToName = 1.4;
 /// Rates are rounded, too.
 constexpr double kRounding = 1.05;
 
@@ -211,7 +211,7 @@ std::vector<Problem> doubts(const Model& model) {
   const std::int64_t total = count_parameters(model).total;
   const auto suits_name = [&](std::int64_t parameters) {
     const double share = said ? static_cast<double>(parameters) / *said : 1;
-    return share >= kFewestOfName && share <= kMostOfName;
+    return share >= kFewestOfName && share <= kMaxRatioToName;
   };
   std::vector<Problem> all = model.warnings;
   if (suits_name(total)) return all;

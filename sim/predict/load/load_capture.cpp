@@ -92,7 +92,7 @@ bool can_capture_for(const Device& device) {
 }
 
 Record load_record(const std::string& file) {
-  Record record = parse_record(read_text_file(file, kMostRecordBytes), file);
+  Record record = parse_record(read_text_file(file, kMaxRecordBytes), file);
   complete_record(record);
   return record;
 }

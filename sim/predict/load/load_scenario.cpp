@@ -44,8 +44,8 @@ std::string nearest_plan_text(const Scenario& scenario) {
                                 : "; with num_gpus = " + std::to_string(plan.world_size()));
   };
   // Memory is found by lowering dozens of plans, which takes minutes for a mistyped num_layers.
-  constexpr std::int64_t kMostLoweredLayers = 1000;
-  if (scenario.model.num_layers > kMostLoweredLayers) {
+  constexpr std::int64_t kMaxLoweredLayers = 1000;
+  if (scenario.model.num_layers > kMaxLoweredLayers) {
     const std::optional<Plan> plan = nearest({});
     return plan ? ": nearest plan that could run, if it fits in memory: " + text(*plan) : "";
   }

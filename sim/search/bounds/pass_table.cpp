@@ -359,7 +359,7 @@ ModelPasses PassTable::timed(const SmallPasses& small) {
 }
 
 const ModelPasses& PassTable::of(const Plan& plan) {
-  constexpr std::size_t kMostShared = 2000;  // Each has about 40 kB.
+  constexpr std::size_t kMaxShared = 2000;  // Each has about 40 kB.
   const auto [at, is_new] = entries_.try_emplace(key_of(plan));
   if (!is_new) return at->second;
   const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);
@@ -367,7 +367,7 @@ const ModelPasses& PassTable::of(const Plan& plan) {
   std::pair key(std::get<PlanKey>(at->first), plan_setting(small));
   auto known = shared_->find(key);
   if (known == shared_->end()) {
-    if (shared_->size() == kMostShared) shared_->clear();
+    if (shared_->size() == kMaxShared) shared_->clear();
     known = shared_->emplace(std::move(key), small_passes(small, plan)).first;
   }
   return at->second = timed(known->second);

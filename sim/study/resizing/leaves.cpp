@@ -19,7 +19,7 @@ struct SizedFabric {
 
   LeafMap leaf_map() const { return {fabric, nics.count}; }
   std::int64_t leaf_size() const { return leaf_map().nics_per_leaf(); }
-  std::int64_t most_leaf_size() const { return most_nics_per_leaf(fabric, nics, switches); }
+  std::int64_t max_leaf_size() const { return max_nics_per_leaf(fabric, nics, switches); }
   CableBundle uplinks() const { return leaf_uplinks(fabric, nics, switches); }
 
   /// Returns the bandwidth of all uplinks of a leaf in one plane.
@@ -36,7 +36,7 @@ struct SizedFabric {
   }
 
   /// Returns the leaves of a pod whose spines are full, with one cable from each leaf.
-  std::int64_t most_pod_size() const {
+  std::int64_t max_pod_size() const {
     const auto ports = static_cast<double>(ports_at(switches.spine, uplinks().speed));
     return in_whole_rails(ports / (1 + 1 / fabric.spine_oversubscription));
   }
@@ -79,13 +79,13 @@ bool size_uplinks_by_speed(const NetworkEdit& edit, SizedFabric& before, SizedFa
 void resize_leaf(NetworkEdit& edit, const SizedFabric& before, SizedFabric& after,
                  std::int64_t nodes) {
   if (edit.is_given("fabric.nodes_per_leaf") || edit.is_given("fabric.nics_per_leaf")) return;
-  const std::int64_t most_before = before.most_leaf_size(), most = after.most_leaf_size();
+  const std::int64_t max_before = before.max_leaf_size(), most = after.max_leaf_size();
   // A leaf that never fitted is the user's to correct, and the parts list warns about it.
-  if (before.leaf_size() > most_before || most == 0) return;
+  if (before.leaf_size() > max_before || most == 0) return;
   // Larger leaves have more uplinks, which is a waste unless there are fewer of them. Faults name
   // leaves by numbers that fewer leaves may not have.
   const std::int64_t per_node = after.leaf_map().nics_per_rail(), on_rail = nodes * per_node;
-  const bool grows = before.leaf_size() == most_before && before.fabric.faults.empty() &&
+  const bool grows = before.leaf_size() == max_before && before.fabric.faults.empty() &&
                      divided_up(on_rail, most) < divided_up(on_rail, after.leaf_size());
   const std::int64_t size = grows ? most : std::min(after.leaf_size(), most);
   if (size != before.leaf_size())
@@ -112,9 +112,9 @@ void resize_pod(NetworkEdit& edit, const SizedFabric& before, const SizedFabric&
     leaves = after.in_whole_rails(static_cast<double>(old * before.leaf_size()) /
                                   static_cast<double>(after.leaf_size()));
   // The ports that a group's spines need depend on the number of groups.
-  if (!has_groups && old <= before.most_pod_size()) {
-    const std::int64_t most = after.most_pod_size(), all = after.leaf_map().count_leaves(nodes);
-    const bool is_full = old == before.most_pod_size() && before.fabric.faults.empty();
+  if (!has_groups && old <= before.max_pod_size()) {
+    const std::int64_t most = after.max_pod_size(), all = after.leaf_map().count_leaves(nodes);
+    const bool is_full = old == before.max_pod_size() && before.fabric.faults.empty();
     if (is_full) leaves = divided_up(all, most) < divided_up(all, old) ? most : old;
     leaves = std::min(leaves, most);
   }
@@ -173,7 +173,7 @@ void follow_leaves(NetworkEdit& edit, std::int64_t nodes) {
   resize_leaf(edit, before, after, nodes);
   if (counts_uplinks) {
     const std::int64_t uplinks = std::min(
-        bundle_for(after.uplink_capacity(), after.fabric.uplink_bandwidth).count, kMostUplinks);
+        bundle_for(after.uplink_capacity(), after.fabric.uplink_bandwidth).count, kMaxUplinks);
     if (uplinks != after.fabric.uplinks) edit.set("fabric.uplinks", uplinks);
   }
   resize_pod(edit, before, after, nodes);

@@ -26,7 +26,7 @@ constexpr std::array<std::string_view, 3> kSwitchNetworks = {"infiniband", "ethe
                                                              "adaptive-ethernet"};
 constexpr IntegerRange kRadix{.min = 4, .max = 65'536};
 constexpr BytesPerSec kFastestPort{200e9};
-constexpr std::size_t kMostOwnParts = 256;
+constexpr std::size_t kMaxOwnParts = 256;
 
 std::string read_line(Fields& fields, std::string_view key) {
   std::string text = fields.text(key, "");
@@ -53,8 +53,8 @@ std::vector<JsonValue> read_elements(Fields& fields, std::string_view key,
                                      const std::string& example) {
   const auto list = fields.child(key);
   if (!list) return {};
-  if (list->is_array() && list->elements().size() <= kMostOwnParts) return list->elements();
-  fields.reject(key, "must be a list of at most " + std::to_string(kMostOwnParts) +
+  if (list->is_array() && list->elements().size() <= kMaxOwnParts) return list->elements();
+  fields.reject(key, "must be a list of at most " + std::to_string(kMaxOwnParts) +
                          " entries, such as " + example);
   return {};
 }

@@ -63,7 +63,7 @@ std::string shortage_text(const PortShortage& shortage, const NetworkHardware& h
 }
 
 std::string fitting_leaf_text(const FabricSite& site) {
-  const std::int64_t nics = most_nics_per_leaf(site.fabric, site.nics, site.switches);
+  const std::int64_t nics = max_nics_per_leaf(site.fabric, site.nics, site.switches);
   const std::int64_t per_node = LeafMap(site.fabric, site.nics.count).nics_per_rail();
   if (nics == 0) return "";
   return nics < per_node || (site.fabric.nics_per_leaf > 0 && per_node > 1)

@@ -12,7 +12,7 @@ namespace stepcast {
 namespace {
 
 constexpr double kRoundoff = 1e-9;
-constexpr double kMostCablesOfBundle = 1e6;
+constexpr double kMaxCablesOfBundle = 1e6;
 /// A switch that is not in the catalog joins its ports into links of up to this speed.
 constexpr BytesPerSec kFastestJoinedPort{100e9};
 
@@ -96,10 +96,10 @@ bool fits_at_any_size(const FabricSpec& fabric, NodeNics nics, const FabricSwitc
 
 CableBundle bundle_for(BytesPerSec bandwidth, BytesPerSec speed) {
   const double exact = std::ceil(bandwidth / speed * (1 - kRoundoff));
-  if (exact > kMostCablesOfBundle)
+  if (exact > kMaxCablesOfBundle)
     throw Error(ErrorKind::kUnsupported,
                 "a link of " + link_speed_text(bandwidth) + " needs more than " +
-                    with_thousands(kMostCablesOfBundle) + " cables of " + link_speed_text(speed) +
+                    with_thousands(kMaxCablesOfBundle) + " cables of " + link_speed_text(speed) +
                     ", which the parts list does not support; lower the fabric's bandwidth, or "
                     "raise network_hardware.port_bandwidth");
   return {speed, static_cast<std::int64_t>(std::max(exact, 1.0))};
@@ -173,8 +173,8 @@ CableBundle leaf_uplinks(const FabricSpec& fabric, NodeNics nics, const FabricSw
   return cables;
 }
 
-std::int64_t most_nics_per_leaf(const FabricSpec& fabric, NodeNics nics,
-                                const FabricSwitches& switches) {
+std::int64_t max_nics_per_leaf(const FabricSpec& fabric, NodeNics nics,
+                               const FabricSwitches& switches) {
   const std::int64_t per_node = LeafMap(fabric, nics.count).nics_per_rail();
   const std::int64_t down_ports = ports_at(switches.leaf, switches.port);
   const std::int64_t per_nic = nic_cables(fabric, nics.bandwidth, switches).count;

@@ -56,7 +56,7 @@ CableBundle leaf_uplinks(const FabricSpec& fabric, NodeNics nics, const FabricSw
 /// Returns the most NICs that a leaf has ports for besides its uplinks, or 0 if there is no port
 /// for one. The number is a multiple or a divisor of the NICs that a node has on a rail. The
 /// fabric's own leaf size is ignored.
-std::int64_t most_nics_per_leaf(const FabricSpec& fabric, NodeNics nics,
-                                const FabricSwitches& switches);
+std::int64_t max_nics_per_leaf(const FabricSpec& fabric, NodeNics nics,
+                               const FabricSwitches& switches);
 
 }  // namespace stepcast

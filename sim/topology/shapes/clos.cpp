@@ -12,9 +12,9 @@ namespace {
 
 /// Seeded hashing knows one flow for each pair of NICs, on healthy cables in one plane.
 bool supports_seeds(const FabricSpec& fabric) {
-  constexpr std::int64_t kMostSeededUplinks = 256;
+  constexpr std::int64_t kMaxSeededUplinks = 256;
   return fabric.kind == FabricKind::kFatTree && fabric.hashed && fabric.uplinks > 1 &&
-         fabric.uplinks <= kMostSeededUplinks && fabric.queue_pairs == 1 &&
+         fabric.uplinks <= kMaxSeededUplinks && fabric.queue_pairs == 1 &&
          fabric.channels_per_peer <= 1 && fabric.planes == 1 && fabric.uplink_efficiency == 1 &&
          fabric.faults.empty() && fabric.spine_link_ratio == 1;
 }

@@ -30,7 +30,7 @@ double exact_uplinks(const FabricSpec& fabric, std::int64_t nics) {
 /// each keeps its speed. Fewer cables would otherwise be faster ones, with fewer collisions. A
 /// single cable is as slow as it must be, and the sum of too many as fast.
 double rounding_of(double exact, std::int64_t count) {
-  return exact < 1 || exact > kMostUplinks ? 1 : static_cast<double>(count) / exact;
+  return exact < 1 || exact > kMaxUplinks ? 1 : static_cast<double>(count) / exact;
 }
 
 /// `speeds_of(plane)` returns the speeds of a plane's cables, each of which stands for `times`.
@@ -112,7 +112,7 @@ void read_leaves(Fields& fields, FabricSpec& fabric) {
   read_leaf_size(fields, "nodes_per_leaf", "nics_per_leaf", fabric.nodes_per_leaf,
                  fabric.nics_per_leaf);
   fabric.oversubscription = fields.number("oversubscription", kOversubscription, 1.0);
-  fabric.uplinks = fields.integer("uplinks", {.min = 1, .max = kMostUplinks}, 0);
+  fabric.uplinks = fields.integer("uplinks", {.min = 1, .max = kMaxUplinks}, 0);
   fabric.uplink_bandwidth = read_optional_rate(fields, "uplink_bandwidth");
   if (fields.has("uplinks") && fields.has("uplink_bandwidth"))
     fields.reject("uplink_bandwidth",
@@ -142,7 +142,7 @@ std::int64_t pod_of_leaf(const FabricSpec& fabric, std::int64_t nics, std::int64
 }
 
 std::int64_t uplinks_per_leaf(const FabricSpec& fabric, std::int64_t nics) {
-  return std::clamp<std::int64_t>(std::llround(exact_uplinks(fabric, nics)), 1, kMostUplinks);
+  return std::clamp<std::int64_t>(std::llround(exact_uplinks(fabric, nics)), 1, kMaxUplinks);
 }
 
 std::vector<double> uplink_speeds(const FabricSpec& fabric, std::int64_t nics, std::int64_t leaf,
@@ -174,7 +174,7 @@ void add_pod_uplinks(const FabricSpec& fabric, std::int64_t nics, std::int64_t p
   const std::int64_t spines = uplinks_per_leaf(fabric, nics);
   const double exact = static_cast<double>(fabric.leaves_per_pod) /
                        (fabric.spine_oversubscription * fabric.spine_link_ratio);
-  const std::int64_t uplinks = std::clamp<std::int64_t>(std::llround(exact), 1, kMostUplinks);
+  const std::int64_t uplinks = std::clamp<std::int64_t>(std::llround(exact), 1, kMaxUplinks);
   add_uplinks(
       fabric, {low, high, Link{LinkKind::kSpineUp, nominal}}, LinkKind::kSpineDown, uplinks,
       rounding_of(exact_uplinks(fabric, nics), spines) * rounding_of(exact, uplinks),

@@ -49,7 +49,7 @@ void read_leaves(Fields& fields, FabricSpec& fabric);
 void read_leaf_spine(Fields& fields, FabricSpec& fabric);
 void read_rails(Fields& fields, FabricSpec& fabric);
 inline constexpr NumberRange kOversubscription{.min = 0.01, .max = 1000};
-inline constexpr std::int64_t kMostUplinks = 4096;
+inline constexpr std::int64_t kMaxUplinks = 4096;
 
 /// Returns the pod whose spines a leaf is connected to. The rails of a rail-only fabric are pods.
 std::int64_t pod_of_leaf(const FabricSpec& fabric, std::int64_t nics, std::int64_t leaf);

@@ -3,7 +3,7 @@
 // two groups are joined by one bundle. What goes to another group takes the direct bundle; or
 // spreads over it and the ways over groups where no node of the job stands; or over those of all
 // groups: whichever gets most through (UGAL; Kim, Dally, Scott and Abts 2008, section 4). Valiant's
-// routing always spreads, over third groups alone. Of very many groups a flow takes kMostWays.
+// routing always spreads, over third groups alone. Of very many groups a flow takes kMaxWays.
 // In a dragonfly+ [Shpiner et al. 2017] the routers are leaves, and the hub is the group's spines.
 #include <algorithm>
 
@@ -12,7 +12,7 @@
 namespace stepcast {
 namespace {
 
-constexpr std::int64_t kMostWays = 32;
+constexpr std::int64_t kMaxWays = 32;
 
 // Router r of group g has link 2 (g routers + r) to its hub, the next one back. Then the bundles,
 // from every group to every other. A bundle counts in parts, of which a flow that spreads loads
@@ -32,11 +32,10 @@ class SpreadDragonflyWiring final : public SwitchWiring {
       return (router_map_.count_leaves(std::max<std::int64_t>(nodes, 1)) - 1) / routers_ + 1;
     };
     with_nodes_ = groups_of(ports.nodes);
-    groups_ =
-        std::min(std::max(groups_of(ports.built_nodes), with_nodes_), with_nodes_ + kMostWays);
+    groups_ = std::min(std::max(groups_of(ports.built_nodes), with_nodes_), with_nodes_ + kMaxWays);
     detours_ = groups_ > 2 ? Detours::kAll : Detours::kNone;
     straight_on_ = fabric.routing == FabricRouting::kAdaptive || groups_ == 2;
-    parts_ = std::min(groups_ - 2 + (straight_on_ ? 1 : 0), kMostWays);
+    parts_ = std::min(groups_ - 2 + (straight_on_ ? 1 : 0), kMaxWays);
     parts_ = std::max<std::int64_t>(parts_, 1);
     if (fabric.routing == FabricRouting::kMinimal) {
       groups_ = with_nodes_;

@@ -8,9 +8,9 @@
 namespace stepcast {
 namespace {
 
-constexpr std::int64_t kMostMoeTokens = 1 << 24;
+constexpr std::int64_t kMaxMoeTokens = 1 << 24;
 /// DeepEP's benchmark, like DeepSeek-V3, routes a token to at most four nodes.
-constexpr std::int64_t kMostGroupsOfToken = 4;
+constexpr std::int64_t kMaxGroupsOfToken = 4;
 
 /// Returns a one-layer model. Its attention and vocabulary are placeholders, which no row times.
 Model moe_model_of(const CsvCells& cells) {
@@ -40,14 +40,14 @@ Model moe_model_of(const CsvCells& cells) {
 OperatorGraph moe_layer_of(const CsvCells& cells, std::int64_t tokens, Dtype dtype,
                            const ExpertShape& place, std::int64_t router_groups) {
   Model model = moe_model_of(cells);
-  if (tokens < 1 || tokens > kMostMoeTokens)
+  if (tokens < 1 || tokens > kMaxMoeTokens)
     throw Error(ErrorKind::kInput,
-                "the tokens of a GPU must be between 1 and " + std::to_string(kMostMoeTokens));
+                "the tokens of a GPU must be between 1 and " + std::to_string(kMaxMoeTokens));
   if (!model.experts.are_used() || model.experts.count % place.ranks != 0)
     throw Error(ErrorKind::kInput, "num_experts must be a positive multiple of the " +
                                        std::to_string(place.ranks) + " expert-parallel GPUs");
   model.experts.groups = router_groups;
-  model.experts.groups_per_token = std::min(router_groups, kMostGroupsOfToken);
+  model.experts.groups_per_token = std::min(router_groups, kMaxGroupsOfToken);
   LocalShape shape;
   shape.seq_len = tokens;
   shape.dtype = dtype;

@@ -10,7 +10,7 @@ namespace stepcast::emulation {
 namespace {
 
 /// Without launch bounds, ptxas may give a thread 255 registers, and a block has 65,536.
-constexpr std::uint64_t kMostThreadsWithoutBound = 256;
+constexpr std::uint64_t kMaxThreadsWithoutBound = 256;
 
 void check_launch(const KernelAttributes& kernel, const LaunchShape& shape) {
   const auto check = [&](const char* what, std::uint64_t value, std::uint64_t least,
@@ -26,12 +26,12 @@ void check_launch(const KernelAttributes& kernel, const LaunchShape& shape) {
   check("gridDim.z", shape.grid.z, 1, 65535);
   check("blockDim.z", shape.block.z, 1, 64);
   check("threads per block", shape.threads(), 1,
-        std::min(kMostThreads, kernel.launch_bound.value_or(kMostThreadsWithoutBound)));
-  const std::size_t most_shared = kernel.opted_in_shared_bytes
-                                      ? kernel.static_shared_bytes + *kernel.opted_in_shared_bytes
-                                      : kDefaultSharedBytes;
+        std::min(kMaxThreads, kernel.launch_bound.value_or(kMaxThreadsWithoutBound)));
+  const std::size_t max_shared = kernel.opted_in_shared_bytes
+                                     ? kernel.static_shared_bytes + *kernel.opted_in_shared_bytes
+                                     : kDefaultSharedBytes;
   check("static plus dynamic shared memory",
-        kernel.static_shared_bytes + shape.dynamic_shared_bytes, 0, most_shared);
+        kernel.static_shared_bytes + shape.dynamic_shared_bytes, 0, max_shared);
 }
 
 }  // namespace

@@ -16,7 +16,7 @@ namespace stepcast::emulation {
 /// A block may use this many bytes of shared memory, static and dynamic together, without opting
 /// in.
 inline constexpr std::size_t kDefaultSharedBytes = 48 << 10;
-inline constexpr std::uint64_t kMostThreads = 1024;
+inline constexpr std::uint64_t kMaxThreads = 1024;
 
 struct LaunchShape {
   Index grid, block;

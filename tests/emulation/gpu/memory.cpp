@@ -21,7 +21,7 @@ namespace {
 
 constexpr std::size_t kAlignment = 256;
 /// Larger allocations, such as cuBLASLt's workspace, are mostly unused. They stay zero pages.
-constexpr std::size_t kMostFilledBytes = std::size_t{16} << 20;
+constexpr std::size_t kMaxFilledBytes = std::size_t{16} << 20;
 
 std::size_t page_size() { return static_cast<std::size_t>(::sysconf(_SC_PAGESIZE)); }
 
@@ -51,7 +51,7 @@ void* Memory::allocate(std::size_t bytes, int owner) {
   ASAN_POISON_MEMORY_REGION(pages, page_bytes);
   ASAN_UNPOISON_MEMORY_REGION(begin, bytes);
   if (owner == kHost) protect(allocation, PROT_READ | PROT_WRITE);
-  if (!is_dry_run() && bytes <= kMostFilledBytes) {
+  if (!is_dry_run() && bytes <= kMaxFilledBytes) {
     open(allocation);
     std::memset(begin, 0xff, bytes);
     close_all();

@@ -167,7 +167,7 @@ cudaError_t cudaFuncGetAttributes(cudaFuncAttributes* attr, const void* func) {
     const KernelAttributes attributes = attributes_of(kernel);
     *attr = {};
     attr->sharedSizeBytes = attributes.static_shared_bytes;
-    attr->maxThreadsPerBlock = static_cast<int>(attributes.launch_bound.value_or(kMostThreads));
+    attr->maxThreadsPerBlock = static_cast<int>(attributes.launch_bound.value_or(kMaxThreads));
     attr->maxDynamicSharedSizeBytes = static_cast<int>(attributes.opted_in_shared_bytes.value_or(
         kDefaultSharedBytes - attributes.static_shared_bytes));
   });

@@ -88,7 +88,7 @@ CaptureRecipe recipe_of(const CaptureArguments& arguments, const Library& librar
     recipe.stand_ins.insert(recipe.stand_ins.begin(), known->stand_ins.begin(),
                             known->stand_ins.end());
     recipe.force |= known->force;
-    if (recipe.most_steps == CaptureRecipe().most_steps) recipe.most_steps = known->most_steps;
+    if (recipe.max_steps == CaptureRecipe().max_steps) recipe.max_steps = known->max_steps;
   }
   recipe.command.closes_network |= arguments.closes_network;
   return recipe;
@@ -197,7 +197,7 @@ void add_capture(Options& options, std::function<int()>& run) {
       .writes_file()
       .required();
   options
-      .add("--steps", arguments->recipe.most_steps,
+      .add("--steps", arguments->recipe.max_steps,
            "optimizer steps to run. Up to 6, the capture ends as soon as two are alike; more find "
            "work that recurs every few steps")
       .between(3, 1000)

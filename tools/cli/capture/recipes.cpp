@@ -51,7 +51,7 @@ std::optional<CaptureRecipe> read_recipe(const fs::path& file) {
   CaptureRecipe recipe{.command = {texts_of(root, "variables"), texts_of(root, "words"),
                                    fields.text("folder"), fields.boolean("no_network", false)},
                        .stand_ins = texts_of(root, "stand_ins"),
-                       .most_steps = fields.integer("most_steps"),
+                       .max_steps = fields.integer("most_steps"),
                        .force = fields.boolean("force"),
                        .python = fields.text("python")};
   if (root.member("inputs")) recipe.inputs.emplace();
@@ -82,7 +82,7 @@ void require_utf8(const UserCommand& command) {
 
 std::uint64_t fingerprint_of_record(const std::string& file) {
   const InputGuard not_an_input;  // `capture` has just written it.
-  return fingerprint(read_file_bytes(file, kMostRecordBytes));
+  return fingerprint(read_file_bytes(file, kMaxRecordBytes));
 }
 
 std::string recipe_json(const CaptureRecipe& recipe) {
@@ -93,7 +93,7 @@ std::string recipe_json(const CaptureRecipe& recipe) {
   write_list(json, "words", recipe.command.words);
   json.member("no_network", recipe.command.closes_network);
   write_list(json, "stand_ins", recipe.stand_ins);
-  json.member("most_steps", recipe.most_steps);
+  json.member("most_steps", recipe.max_steps);
   json.member("force", recipe.force);
   json.member("python", recipe.python);
   if (recipe.inputs) {

@@ -56,7 +56,7 @@ std::string settings_of(const Run& run, const IsolatedRun& isolated) {
   json.member("num_sms", device.num_sms);
   json.member("null_driver", program_part("libstepcast_null_driver.so").string());
   write_list(json, "stand_ins", run.recipe.stand_ins);
-  json.member("most_steps", run.recipe.most_steps);
+  json.member("max_steps", run.recipe.max_steps);
   json.member("force", run.recipe.force);
   json.member("measured_steps", run.measured_steps);
   json.member("record", run.record);
@@ -101,7 +101,7 @@ Recording run_recorder(const Run& run, const std::string& introduction, const Li
   run.recipe.inputs = inputs_among(files, start,
                                    {recorder.parent_path(), isolated.cache_folder(),
                                     std::filesystem::path(isolated.shared_folder()).parent_path()});
-  return {read_file_bytes(isolated.shared_folder() + "/output", kMostRecordBytes),
+  return {read_file_bytes(isolated.shared_folder() + "/output", kMaxRecordBytes),
           *outcome.member("gpus")->as_integer(), std::move(files)};
 }
 

@@ -16,7 +16,7 @@ namespace stepcast::cli {
 struct CaptureRecipe {
   UserCommand command;
   std::vector<std::string> stand_ins = {};
-  std::int64_t most_steps = 6;
+  std::int64_t max_steps = 6;
   bool force = false;
   /// These two are known after the capture. Recipes of d5d8a3f8 have no inputs.
   std::string python = {};  ///< the interpreter that trained

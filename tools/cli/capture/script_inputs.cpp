@@ -14,7 +14,7 @@ namespace stepcast::cli {
 namespace {
 
 /// Larger files are data or checkpoints, which a training that runs meanwhile may rewrite.
-constexpr off_t kMostTextBytes = 1 << 20;
+constexpr off_t kMaxTextBytes = 1 << 20;
 constexpr std::string_view kSystemFiles =
     "/dev/* /proc/* /sys/* /run/* /etc/* /lib/* /usr/lib/* /usr/share/* /usr/include/*";
 
@@ -28,7 +28,7 @@ std::string signature_of(const std::string& path) {
                ? std::to_string(facts.st_size) + "@" + std::to_string(facts.st_mtim.tv_sec)
                : "";
   const bool is_system = is_listed(path, kSystemFiles) && !path.starts_with("/dev/shm/");
-  if (is_system || (facts.st_size > kMostTextBytes && !path.ends_with(".py"))) return "";
+  if (is_system || (facts.st_size > kMaxTextBytes && !path.ends_with(".py"))) return "";
   std::string text(static_cast<std::size_t>(facts.st_size), '\0');
   std::ifstream(path, std::ios::binary).read(text.data(), facts.st_size);
   return text.find('\0') == std::string::npos ? std::to_string(fingerprint(text)) : "";

@@ -106,7 +106,7 @@ class RangeSearch {
   /// close to linear in a batch or a length, so the line through the two nearest values guesses the
   /// result. Its neighbor confirms it.
   std::int64_t find_largest(std::int64_t least, std::int64_t most, double limit) {
-    constexpr std::size_t kMostGuesses = 8;
+    constexpr std::size_t kMaxGuesses = 8;
     std::int64_t largest = 0;
     std::pair<double, double> last{}, before{};  // a value and its share of memory
     for (std::int64_t next = least; least <= most;) {
@@ -118,7 +118,7 @@ class RangeSearch {
       double guess = static_cast<double>(least + most + 1) / 2;
       if (shares_.size() == 1)
         guess = 2 * last.first;
-      else if (slope > 0 && shares_.size() < kMostGuesses)
+      else if (slope > 0 && shares_.size() < kMaxGuesses)
         guess = last.first + (limit - last.second) / slope;
       next = std::max(least, static_cast<std::int64_t>(std::min(guess, static_cast<double>(most))));
     }

@@ -44,14 +44,14 @@ bool has_only(std::string_view text, std::initializer_list<std::string_view> alp
 
 /// Accepts 8, -1, 3e-4, 10_000, 8k and lists such as [0.9,0.95]. More digits may be an account.
 bool is_numeric(std::string_view text) {
-  constexpr std::size_t kMostDigits = 12;
+  constexpr std::size_t kMaxDigits = 12;
   const auto is_number = [](std::string number) {
     if (number.size() > 1 && has_only(number.substr(number.size() - 1), {"kKmMbBgGtT%"}))
       number.pop_back();
     std::erase(number, '_');
     char* end = nullptr;
     std::strtod(number.c_str(), &end);
-    return *end == 0 && has_only(number, {kDigits, "+-.eE"}) && number.size() <= kMostDigits;
+    return *end == 0 && has_only(number, {kDigits, "+-.eE"}) && number.size() <= kMaxDigits;
   };
   const std::vector<std::string> numbers = split_at(text, "[](), ");
   return !numbers.empty() && std::ranges::all_of(numbers, is_number);

@@ -83,9 +83,9 @@ std::string answer_text(const Document& document, const Notes& notes) {
 
 std::string answer_text(const Document& document, std::size_t used_lines) {
   // Many notes, such as those about a folder of logs, must not crowd out the answer.
-  constexpr std::size_t kMostUsedLines = 8;
+  constexpr std::size_t kMaxUsedLines = 8;
   if (document.shows(Detail::kVerbose)) return to_text(document);
-  return to_screen(document, kScreenLines - std::min(used_lines, kMostUsedLines));
+  return to_screen(document, kScreenLines - std::min(used_lines, kMaxUsedLines));
 }
 
 }  // namespace stepcast::cli

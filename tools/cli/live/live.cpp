@@ -32,7 +32,7 @@ namespace stepcast::cli {
 namespace {
 
 /// Ranks per core; beyond it a run measures the system's scheduler.
-constexpr std::size_t kMostSharing = 8;
+constexpr std::size_t kMaxSharing = 8;
 
 struct LiveArguments {
   std::string scenario;
@@ -58,16 +58,16 @@ std::string choices_of(const LiveArguments& arguments, const TrainingConfig& cou
     return text + ", images with fingerprint " + std::to_string(images->print());
   if (arguments.text.empty()) return text;
   return text + ", a text with fingerprint " +
-         std::to_string(fingerprint(read_file_bytes(arguments.text, kMostTextBytes)));
+         std::to_string(fingerprint(read_file_bytes(arguments.text, kMaxTextBytes)));
 }
 
 void check_cores(const Job& job) {
   const std::size_t cores = usable_cores().size();
-  if (job.ranks.size() > kMostSharing * cores)
+  if (job.ranks.size() > kMaxSharing * cores)
     throw Error(ErrorKind::kUnsupported,
                 std::to_string(job.ranks.size()) + " ranks on the " + std::to_string(cores) +
                     " cores of this machine would mostly wait for each other; at most " +
-                    std::to_string(kMostSharing * cores) + " are supported");
+                    std::to_string(kMaxSharing * cores) + " are supported");
 }
 
 /// When each op of the last step ran, from the step's begin.

@@ -29,8 +29,8 @@ std::unique_ptr<BatchSource> live_batches(const std::string& text, bool holds_ou
         ErrorKind::kUnsupported,
         "--text needs a model.vocab_size of 256 or more, one token ID per byte value; it is " +
             std::to_string(scenario.model.vocab_size));
-  return std::make_unique<TextTask>(read_file_bytes(text, kMostTextBytes),
-                                    scenario.training.seq_len, seed, text, holds_out);
+  return std::make_unique<TextTask>(read_file_bytes(text, kMaxTextBytes), scenario.training.seq_len,
+                                    seed, text, holds_out);
 }
 
 std::unique_ptr<BatchSource> live_images(const std::string& folder, bool holds_out,

@@ -12,7 +12,7 @@
 namespace stepcast::cli {
 
 /// Maximum size, in bytes, of a text file of training data.
-inline constexpr std::size_t kMostTextBytes = std::size_t{1} << 30;
+inline constexpr std::size_t kMaxTextBytes = std::size_t{1} << 30;
 
 /// Returns a source of training batches: the text file at path `text`, or synthetic data if the
 /// path is empty. `holds_out` reserves the file's last tenth for evaluation. Throws

@@ -7,7 +7,7 @@
 namespace stepcast::cli {
 namespace {
 
-constexpr std::int64_t kMostSteps = 1'000'000'000;
+constexpr std::int64_t kMaxSteps = 1'000'000'000;
 
 std::vector<std::string> schedule_names() {
   std::vector<std::string> names;
@@ -21,7 +21,7 @@ void add_model_files(Options& options, CourseArguments& arguments, const Option&
                              "optimizer state (safetensors), for any plan");
   save.excludes(compare);
   options.add("--save-every", arguments.save_every, "with --save: also save every N steps")
-      .between(1, kMostSteps)
+      .between(1, kMaxSteps)
       .needs(save);
   options
       .add("--resume", arguments.resume,
@@ -39,12 +39,12 @@ void add_rates(Options& options, CourseArguments& arguments, const Option& compa
   options
       .add("--warm-up", rate.warm_up,
            "warmup steps, in which the learning rate rises from 0 (default: 0)")
-      .between(0, kMostSteps)
+      .between(0, kMaxSteps)
       .excludes(compare);
   options
       .add("--schedule-steps", rate.steps,
            "step at which the learning rate reaches its minimum (default: the last step)")
-      .between(1, kMostSteps)
+      .between(1, kMaxSteps)
       .excludes(compare);
   options
       .add("--lowest-rate", rate.lowest,
@@ -54,7 +54,7 @@ void add_rates(Options& options, CourseArguments& arguments, const Option& compa
   options
       .add("--lower-every", rate.every,
            "steps between decays of the \"step\" schedule (default: 1000)")
-      .between(1, kMostSteps)
+      .between(1, kMaxSteps)
       .excludes(compare);
   options
       .add("--lower-by", rate.factor,
@@ -67,7 +67,7 @@ void add_evaluations(Options& options, CourseArguments& arguments, const Option&
   Option& every = options.add(
       "--evaluate-every", arguments.evaluate_every,
       "measure the loss on held-out data every N steps; with --text, the last tenth is held out");
-  every.between(1, kMostSteps).excludes(compare);
+  every.between(1, kMaxSteps).excludes(compare);
   options
       .add("--evaluation-steps", arguments.evaluation_steps, "batches per evaluation (default: 1)")
       .between(1, 10'000)
@@ -75,7 +75,7 @@ void add_evaluations(Options& options, CourseArguments& arguments, const Option&
   options
       .add("--patience", arguments.patience,
            "lower the learning rate after this many evaluations without improvement")
-      .between(1, kMostSteps)
+      .between(1, kMaxSteps)
       .needs(every);
 }
 

@@ -190,7 +190,7 @@ std::vector<std::int64_t> SearchArguments::gpu_counts() const {
   return counts;
 }
 
-std::int64_t SearchArguments::most_gpus() const {
+std::int64_t SearchArguments::max_gpus() const {
   return gpus.empty() ? 0 : std::ranges::max(gpu_counts());
 }
 

@@ -42,7 +42,7 @@ struct SearchArguments : OutputArguments {
   bool prices_a_run() const { return !offers.empty() || !deadline.empty() || budget || confidence; }
   std::vector<std::int64_t> gpu_counts() const;
   /// Returns the largest of --gpus, or 0.
-  std::int64_t most_gpus() const;
+  std::int64_t max_gpus() const;
 
   SearchOptions search_options(const Scenario& question) const;
   WorkloadOptions workload_options() const;

@@ -46,7 +46,7 @@ std::chrono::year_month_day date_of(const SearchArguments& arguments) {
 
 /// Reads a duration of at most 100 years, such as "60d" or "2 weeks".
 std::optional<Seconds> duration_of(const std::string& text) {
-  constexpr double kSecondsPerDay = 86400, kMostDays = 36500;
+  constexpr double kSecondsPerDay = 86400, kMaxDays = 36500;
   constexpr std::pair<std::string_view, double> kDaysPerUnit[] = {
       {"s sec second seconds", 1 / kSecondsPerDay},
       {"min minute minutes", 1.0 / 1440},
@@ -60,7 +60,7 @@ std::optional<Seconds> duration_of(const std::string& text) {
   if (unit.starts_with(' ')) unit.remove_prefix(1);
   if (number == 0 && unit.empty()) return Seconds(0);
   for (const auto& [names, days] : kDaysPerUnit)
-    if (is_listed(unit, names) && number >= 0 && number * days <= kMostDays)
+    if (is_listed(unit, names) && number >= 0 && number * days <= kMaxDays)
       return Seconds(number * days * kSecondsPerDay);
   return std::nullopt;
 }
@@ -260,7 +260,7 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
   }
   if (question.searches_sizes || question.limits.any())
     scenario.leave_size_open({question.tokens.value_or(0)});
-  const std::int64_t gpus = question.searches_sizes ? 1 : arguments.most_gpus();
+  const std::int64_t gpus = question.searches_sizes ? 1 : arguments.max_gpus();
   ScenarioSource source =
       (question.keeps_topology ? scenario : scenario.with_default_topology(topologies.usual()))
           .source(library, gpus);

@@ -29,7 +29,7 @@ std::vector<Workload> workloads_to_design_for(const SearchArguments& arguments,
                   (name.empty() ? "" : name + ": ") +
                       "--design-network is not supported for a capture, RL or a study; describe "
                       "the training job by its model and batch");
-    workloads.push_back(job.workload(library, arguments.most_gpus()));
+    workloads.push_back(job.workload(library, arguments.max_gpus()));
   }
   return workloads;
 }
@@ -60,7 +60,7 @@ std::int64_t gpus_to_connect(const SearchArguments& arguments,
   if (arguments.gpus.size() > 1)
     throw Error(ErrorKind::kUsage,
                 "a network is designed for one number of GPUs; give one value of --gpus");
-  if (!arguments.gpus.empty()) return arguments.most_gpus();
+  if (!arguments.gpus.empty()) return arguments.max_gpus();
   std::vector<std::int64_t> counts;
   for (const Workload& workload : workloads)
     counts.push_back(workload.source().load_open(workload.library()).scenario.num_gpus);

@@ -58,11 +58,11 @@ bool have_one_gpu(const std::vector<Topology>& topologies) {
 /// Returns the job on the first of the compared topologies, or on its own.
 Workload compared_workload(const SearchArguments& arguments, const Library& library) {
   const std::vector<std::string>& names = arguments.topologies;
-  if (names.empty()) return arguments.scenario.workload(library, arguments.most_gpus());
+  if (names.empty()) return arguments.scenario.workload(library, arguments.max_gpus());
   ScenarioArguments scenario = arguments.scenario.with_default_topology(names.front());
   const bool has_one_gpu = have_one_gpu(named_topologies(arguments, library));
   if (!has_one_gpu) scenario.compare_several_clusters();
-  Workload workload = scenario.workload(library, arguments.most_gpus());
+  Workload workload = scenario.workload(library, arguments.max_gpus());
   // This rejects a scenario with profiles that hold only for its own GPU.
   if (!has_one_gpu)
     load_open_scenario_on(names.front(), workload.source().as_argument(library), library, 1);
@@ -81,7 +81,7 @@ bool names_networks_alone(const SearchArguments& arguments, const Library& libra
   const std::vector<Topology> topologies = named_topologies(arguments, library);
   const auto has_price = [](const Topology& one) { return server_price(one) > Dollars(0); };
   const auto needs_network = [&](const Topology& one) {
-    return arguments.gpus.empty() || arguments.most_gpus() > one.node.gpus;
+    return arguments.gpus.empty() || arguments.max_gpus() > one.node.gpus;
   };
   // Without the length of a run, different GPUs can only be compared by their owned cost.
   return have_one_gpu(topologies) || (std::ranges::all_of(topologies, has_price) &&

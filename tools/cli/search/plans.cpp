@@ -63,7 +63,7 @@ std::optional<FittingRun> fitting_plan(const SearchArguments& arguments,
                                        const ScenarioArguments& changed) {
   const Library library = find_library();
   const std::vector<OpenScenario> questions =
-      questions_of(arguments, changed.source(library, arguments.most_gpus()), library);
+      questions_of(arguments, changed.source(library, arguments.max_gpus()), library);
   SearchOptions options = arguments.search_options(questions.front().scenario);
   options.top = 1;
   options.within = 0;
@@ -127,7 +127,7 @@ std::string answer_why(const std::string& pattern, const std::vector<OpenScenari
 
 int search_plans(const SearchArguments& arguments, const Library& library) {
   ScenarioSource source =
-      arguments.scenario.with_stated_run().source(library, arguments.most_gpus());
+      arguments.scenario.with_stated_run().source(library, arguments.max_gpus());
   if (arguments.scenario.tokens() && arguments.gpus.empty() &&
       arguments.scenario.leaves_open("num_gpus"))
     assume_aloud(source, "to find the number of GPUs instead, add --deadline or --budget");

@@ -14,9 +14,9 @@ namespace {
 
 Workload rl_workload(const SearchArguments& arguments, const ScenarioArguments& scenario,
                      const Library& library) {
-  Workload workload = scenario.workload(library, arguments.most_gpus());
+  Workload workload = scenario.workload(library, arguments.max_gpus());
   if (!arguments.gpus.empty())
-    workload = workload.with({"num_gpus=" + std::to_string(arguments.most_gpus())});
+    workload = workload.with({"num_gpus=" + std::to_string(arguments.max_gpus())});
   if (scenario.tokens())
     workload = workload.with({"run.tokens=" + number_text(*scenario.tokens(), 17)});
   return workload;

@@ -16,7 +16,7 @@ Tensor = Any
 BATCH_NAMES = ("input_ids", "tokens", "idx", "pixel_values", "input_features", "input_values", "sample", "x")
 ATTENTION = re.compile(r"attention|flex|attn")
 LOOKUPS = ("aten.embedding", "aten.index_select", "aten.index")
-MOST_LEVELS = 4  # of lists and dicts around an input
+MAX_LEVELS = 4  # of lists and dicts around an input
 
 
 @dataclasses.dataclass
@@ -70,7 +70,7 @@ def _named_inputs(value: Any, name: str = "", level: int = 0) -> Iterator[tuple[
     if isinstance(value, torch.Tensor):
         yield from ((name, tensor) for tensor in local_tensors(value)
                     if tensor.dim() and tensor.layout == torch.strided)
-    elif level < MOST_LEVELS and isinstance(value, (Mapping, list, tuple)):
+    elif level < MAX_LEVELS and isinstance(value, (Mapping, list, tuple)):
         for key, item in value.items() if isinstance(value, Mapping) else ((name, item) for item in value):
             yield from _named_inputs(item, str(key), level + 1)
 

@@ -13,7 +13,7 @@ from stepcast_capture.patching import Call, replaces
 from stepcast_capture.settings import printable
 from stepcast_capture.values import KnownValues
 
-MOST_MODEL_CALLS = 8
+MAX_MODEL_CALLS = 8
 
 
 @dataclasses.dataclass
@@ -69,7 +69,7 @@ class EditSites:
         # A call without gradients in a single step is an evaluation.
         calls = {line: (not call.has_gradients, -call.trained_elements) for line, call in self._model_calls.items()
                  if call.has_gradients or len(call.steps) > 1}
-        lines = sorted(calls, key=calls.__getitem__)[:MOST_MODEL_CALLS]
+        lines = sorted(calls, key=calls.__getitem__)[:MAX_MODEL_CALLS]
         header: dict[str, Any] = {"model_calls": list(map(printable, lines))}
         if self._lacks_sdpa:
             header["lacks_sdpa"] = True

@@ -12,7 +12,7 @@ from stepcast_capture.settings import printable
 class Findings:
     """The warnings of a capture, each with the first source lines at which it applies."""
 
-    MOST_LINES = 3
+    MAX_LINES = 3
 
     def __init__(self) -> None:
         self._lines: dict[str, list[str]] = {}
@@ -21,7 +21,7 @@ class Findings:
     def warn(self, text: str, source: str | None = None) -> None:
         lines = self._lines.setdefault(text, [])
         source = source_line() if source is None else source
-        if source and source not in lines and len(lines) < self.MOST_LINES:
+        if source and source not in lines and len(lines) < self.MAX_LINES:
             lines.append(source)
 
     def guessed(self, use: str, value: str = "1") -> None:

@@ -56,7 +56,7 @@ RESULTS: dict[Any, Callable[..., Any]] = {
     **{getattr(getattr(aten, name), overload): lambda *arguments: False for overload in ("default", "Tensor")
        for name in ("_use_cudnn_ctc_loss", "_use_miopen_ctc_loss") if hasattr(aten, name)},
 }
-MOST_BYTES_ON_THE_CPU = 1 << 30
+MAX_BYTES_ON_THE_CPU = 1 << 30
 
 
 def changes_only_its_arguments(func: Any) -> bool:
@@ -67,4 +67,4 @@ def changes_only_its_arguments(func: Any) -> bool:
 def runs_on_the_cpu(func: Any, inputs: list[Tensor]) -> bool:
     """Returns whether the CPU's kernel can show the shapes of the results."""
     return bool(torch._C._dispatch_has_kernel_for_dispatch_key(func.name(), "CPU") and
-                sum(tensor.numel() * tensor.element_size() for tensor in inputs) <= MOST_BYTES_ON_THE_CPU)
+                sum(tensor.numel() * tensor.element_size() for tensor in inputs) <= MAX_BYTES_ON_THE_CPU)

@@ -17,7 +17,7 @@ from stepcast_capture.command import reads_standard_input
 from stepcast_capture.settings import UNSUPPORTED, Settings, conclude, fail, say, write_at_once
 
 FORMAT_LINE = b"stepcast-capture 1\n"
-MOST_PROCESSES = 32
+MAX_PROCESSES = 32
 
 
 def _start_rank(settings: Settings, rank: int) -> subprocess.Popen[bytes]:
@@ -62,8 +62,8 @@ def _results(settings: Settings) -> list[bytes]:
                     say("the steps are timed, but the script has stopped before further ones were traced")
                     return [settings.file("0.untraced").read_bytes()]
                 _on_exit(settings, rank, process.returncode)
-        if len(ranks) + len(wanted) > MOST_PROCESSES:
-            fail(f"this needs more than {MOST_PROCESSES} processes, which is not supported", UNSUPPORTED)
+        if len(ranks) + len(wanted) > MAX_PROCESSES:
+            fail(f"this needs more than {MAX_PROCESSES} processes, which is not supported", UNSUPPORTED)
         ranks.update({rank: _start_rank(settings, rank) for rank in sorted(wanted)})
         time.sleep(0.05)
 

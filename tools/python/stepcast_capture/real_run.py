@@ -26,7 +26,7 @@ WARM_UP_STEPS = 4
 TRACED_STEPS = 3
 OPERATORS_IN_A_TRACE = 30_000  # A step with more is traced only once.
 SECONDS_TO_START_TRACING = 120
-MOST_PASSES_IN_A_STEP = 4096
+MAX_PASSES_IN_A_STEP = 4096
 
 
 @contextlib.contextmanager
@@ -59,7 +59,7 @@ class RealRun:
             if not self.has_begun:
                 self._begin()
             self._backward_passes += 1
-            if self._backward_passes > MOST_PASSES_IN_A_STEP:
+            if self._backward_passes > MAX_PASSES_IN_A_STEP:
                 fail("--measure: no torch.optim.Optimizer ends the script's steps, which it needs", UNSUPPORTED)
             call()
 

@@ -27,12 +27,12 @@ from stepcast_capture.record import rank_text
 from stepcast_capture.recorder import RealCpu, Recorder, is_plain_cpu_tensor
 from stepcast_capture.settings import (SECONDS_BETWEEN_REPORTS, UNSUPPORTED, Settings, fail, printable, say,
                                        wait_for_the_end, write_at_once)
-from stepcast_capture.steps import FEWEST_STEPS, MOST_OPERATORS, MOST_UPDATES_WITHOUT_BACKWARD, Step, Steps
+from stepcast_capture.steps import FEWEST_STEPS, MAX_OPERATORS, MAX_UPDATES_WITHOUT_BACKWARD, Step, Steps
 from stepcast_capture.values import is_fake
 from stepcast_capture.workspaces import Workspaces
 
 USUAL_STEPS = 6  # This is the default of --steps, which ends early if two steps agree.
-MOST_STEPS_FOR_AN_OPTIMIZER = 21  # Two periods of ten steps have ended by then.
+MAX_STEPS_FOR_AN_OPTIMIZER = 21  # Two periods of ten steps have ended by then.
 LONGEST_RUN_THAT_FAILS = 1000  # steps; slower growth may be a pool of samples, or be emptied after each epoch
 ALLOCATOR_OPTIONS_NOT_MODELED = ("max_split_size_mb", "max_non_split_rounding_mb", "roundup_power2_divisions",
                                  "garbage_collection_threshold", "backend:cudaMallocAsync")
@@ -120,8 +120,8 @@ class Session:
         self._operators += 1
         if self._operators % 256:
             return
-        if self._operators > MOST_OPERATORS:
-            fail(f"{source_line()}: the script has run {MOST_OPERATORS:,} operators and {self.steps.progress()}; skip "
+        if self._operators > MAX_OPERATORS:
+            fail(f"{source_line()}: the script has run {MAX_OPERATORS:,} operators and {self.steps.progress()}; skip "
                  "its evaluation, and accumulate fewer microbatches", UNSUPPORTED)
         if time.monotonic() - self._reported_at > SECONDS_BETWEEN_REPORTS:
             self._reported_at = time.monotonic()
@@ -154,7 +154,7 @@ class Session:
             self._first_optimizer = self._first_optimizer or id(optimizer)
         elif not self._first_optimizer:
             self._idle_updates += 1
-            if self._idle_updates == MOST_UPDATES_WITHOUT_BACKWARD:
+            if self._idle_updates == MAX_UPDATES_WITHOUT_BACKWARD:
                 fail(f"{source_line()}: {self._why_no_step()}")
         if self.steps.finished:
             self._check_reduction(optimizer)
@@ -190,11 +190,11 @@ class Session:
         return self._optimizers.awaited(set(map(id, self._models.trained_weights())))
 
     def _has_seen_enough(self) -> bool:
-        done, most = len(self.steps.finished), self._settings.most_steps
+        done, most = len(self.steps.finished), self._settings.max_steps
         if done < FEWEST_STEPS or self._collectives.mailbox.peers:  # The ranks of a pipeline end with the same step.
             return done >= FEWEST_STEPS
         if self._awaited_optimizers():
-            return done >= max(most, MOST_STEPS_FOR_AN_OPTIMIZER)
+            return done >= max(most, MAX_STEPS_FOR_AN_OPTIMIZER)
         if self._optimizers.period() == 1 and 0 < self._leaks.growing_steps() < GROWING_STEPS and done < USUAL_STEPS:
             return False
         return done >= most or most <= USUAL_STEPS and (self._optimizers.period() > 1 or self.steps.last_two_agree())

@@ -32,7 +32,7 @@ class Settings:
     num_sms: int
     null_driver: str  # the library that stands in for the CUDA runtime
     stand_ins: list[str]  # the names or files of those that are used although their package may be missing
-    most_steps: int
+    max_steps: int
     force: bool
     measured_steps: int  # If it is positive, the script really trains, and so many steps are timed.
     record: str = ""  # the file with the capture of the script that really trains

@@ -9,8 +9,8 @@ from stepcast_capture.batches import Batch
 from stepcast_capture.log import Entry, Log, Operator
 
 FEWEST_STEPS = 3  # The first allocates optimizer state, and the next two are compared.
-MOST_OPERATORS = 2_000_000
-MOST_UPDATES_WITHOUT_BACKWARD = 20
+MAX_OPERATORS = 2_000_000
+MAX_UPDATES_WITHOUT_BACKWARD = 20
 TOLERANCE = 0.01
 NOTABLE_EXCESS = 1.1
 FEWEST_ROLLOUT_CALLS = 8  # Fewer calls before the training only check the model, or find its shapes.

@@ -16,7 +16,7 @@ import torch
 from stepcast_capture.patching import Call, replaces
 
 Tensor = Any
-MOST_WAITING = 4096  # operators of one thread; older ones had results that the training never used
+MAX_WAITING = 4096  # operators of one thread; older ones had results that the training never used
 
 
 @dataclasses.dataclass
@@ -35,7 +35,7 @@ class OtherThreads:
 
     def defer(self, outputs: list[Tensor], record: Callable[[], None]) -> None:
         """`record` must keep `outputs` alive."""
-        queue = self._waiting.setdefault(threading.get_ident(), collections.deque(maxlen=MOST_WAITING))
+        queue = self._waiting.setdefault(threading.get_ident(), collections.deque(maxlen=MAX_WAITING))
         queue.append(_Waiting(_storages(outputs), record))
 
     def catch_up(self, inputs: list[Tensor]) -> None:

@@ -14,7 +14,7 @@ from torch._subclasses.fake_tensor import FakeTensor
 from torch.utils._pytree import tree_map_only
 
 Tensor = Any
-MOST_INTEGERS, MOST_FLOATS = 1 << 21, 1 << 10
+MAX_INTEGERS, MAX_FLOATS = 1 << 21, 1 << 10
 OVERWRITES = ("copy_", "fill_", "zero_")
 # The loss scaler finds no infinite gradient, so its flags stay as they are.
 KEEPS_VALUES = ("_amp_foreach_non_finite_check_and_unscale_", "_amp_update_scale_")
@@ -44,7 +44,7 @@ def _key(tensor: Tensor) -> int:
 
 def _is_small(tensor: Tensor) -> bool:
     is_real = tensor.dtype.is_floating_point or tensor.dtype.is_complex
-    most = MOST_FLOATS if is_real else MOST_INTEGERS
+    most = MAX_FLOATS if is_real else MAX_INTEGERS
     return bool(tensor.untyped_storage().nbytes() <= tensor.element_size() * most)
 
 

@@ -9,7 +9,7 @@ namespace {
 
 /// Each block sums one token's row.
 template <int N, typename T>
-__global__ void __launch_bounds__(kMostRowThreads)
+__global__ void __launch_bounds__(kMaxRowThreads)
     divergence_sums_kernel(DivergenceInputs<T> x, float* sums) {
   const std::int64_t token = blockIdx.x, row = token * x.shape.columns;
   const float inverse = 1 / x.shape.temperature;

@@ -7,16 +7,16 @@
 
 namespace stepcast::cuda {
 
-inline constexpr int kMostRowThreads = 512;
+inline constexpr int kMaxRowThreads = 512;
 
 /// Returns the thread block size for a matrix row of `cols` elements that is read in vectors of
-/// `width`: one thread per vector, rounded up to whole warps, and at most kMostRowThreads.
+/// `width`: one thread per vector, rounded up to whole warps, and at most kMaxRowThreads.
 inline dim3 row_threads(std::int64_t cols, int width) {
   const std::int64_t packs = (cols + width - 1) / width;
   const std::int64_t whole = (packs + kWarp - 1) / kWarp * kWarp;
-  return dim3(static_cast<unsigned>(whole < kWarp             ? kWarp
-                                    : whole < kMostRowThreads ? whole
-                                                              : kMostRowThreads));
+  return dim3(static_cast<unsigned>(whole < kWarp            ? kWarp
+                                    : whole < kMaxRowThreads ? whole
+                                                             : kMaxRowThreads));
 }
 
 /// Calls visit(col) with the first column of each N-element vector that this thread handles in a
@@ -41,11 +41,11 @@ __device__ __forceinline__ void hide_from(Column end, Column col, float hidden,
 }
 
 /// Returns the thread block size at which a matrix row of `cols` elements fits in registers, with
-/// `held` vectors of `width` elements per thread. Returns 0 if that exceeds kMostRowThreads.
+/// `held` vectors of `width` elements per thread. Returns 0 if that exceeds kMaxRowThreads.
 inline unsigned holding_threads(std::int64_t cols, int width, int held) {
   const std::int64_t packs = (cols + width - 1) / width;
   const std::int64_t threads = ((packs + held - 1) / held + kWarp - 1) / kWarp * kWarp;
-  return threads <= kMostRowThreads ? static_cast<unsigned>(threads) : 0;
+  return threads <= kMaxRowThreads ? static_cast<unsigned>(threads) : 0;
 }
 
 /// Calls visit(i, col) for each N-element vector that this thread handles in a matrix row: i = 0,

@@ -75,7 +75,7 @@ class DataSetReader {
     has_other_media_ |= sample.has_other_media;
     weights_ += weight;
     images_ += weight * static_cast<double>(sample.images);
-    most_images_ = std::max(most_images_, sample.images);
+    max_images_ = std::max(max_images_, sample.images);
   }
 
   void describe_files() {
@@ -153,11 +153,11 @@ class DataSetReader {
 
   void describe_media() {
     const double mean = images_ / weights_;
-    if (most_images_ > 0) {
+    if (max_images_ > 0) {
       data_.images = std::max<std::int64_t>(std::llround(mean), 1);
       data_.method += "; these lengths are without images, of which a sample has " +
                       number_text(mean, 3) + " on average and at most " +
-                      std::to_string(most_images_);
+                      std::to_string(max_images_);
     } else if (has_text_ && !has_other_media_) {
       data_.images = 0;
     }
@@ -179,7 +179,7 @@ class DataSetReader {
   FieldUse fields_;
   std::vector<SampleText> sequences_;
   std::vector<WeightedLength> lengths_;  ///< one for each sequence
-  std::int64_t conversations_ = 0, most_images_ = 0;
+  std::int64_t conversations_ = 0, max_images_ = 0;
   double weights_ = 0, images_ = 0;  ///< sums over the records
   bool has_text_ = false, has_pairs_ = false, has_other_media_ = false;
   DataSet data_;

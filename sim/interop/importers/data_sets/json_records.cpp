@@ -106,10 +106,10 @@ class RecordSplitter {
 
   /// Remembers the answers, since every record repeats the keys.
   bool is_text_key(const std::string& key) {
-    constexpr std::size_t kMostKeys = 1000;
+    constexpr std::size_t kMaxKeys = 1000;
     if (const auto known = text_keys_.find(key); known != text_keys_.end()) return known->second;
     const bool is_text = may_hold_text(key);
-    if (text_keys_.size() < kMostKeys) text_keys_.emplace(key, is_text);
+    if (text_keys_.size() < kMaxKeys) text_keys_.emplace(key, is_text);
     return is_text;
   }
 

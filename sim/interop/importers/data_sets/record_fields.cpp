@@ -34,13 +34,13 @@ std::int64_t bytes_of_strings(const JsonValue& value) {
 }
 
 std::string field_list(const std::vector<std::string>& names) {
-  constexpr std::size_t kMostNames = 8, kLongestName = 40;
+  constexpr std::size_t kMaxNames = 8, kLongestName = 40;
   std::string list;
-  for (std::size_t i = 0; i < std::min(names.size(), kMostNames); ++i)
+  for (std::size_t i = 0; i < std::min(names.size(), kMaxNames); ++i)
     list += (i == 0 ? "" : ", ") +
             (has_control_characters(names[i]) ? "?" : names[i].substr(0, kLongestName));
-  if (names.size() > kMostNames)
-    list += " and " + std::to_string(names.size() - kMostNames) + " more";
+  if (names.size() > kMaxNames)
+    list += " and " + std::to_string(names.size() - kMaxNames) + " more";
   return list;
 }
 

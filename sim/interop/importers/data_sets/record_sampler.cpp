@@ -4,11 +4,11 @@ namespace stepcast {
 
 void RecordSampler::Stratum::add(std::uint64_t key, std::int64_t number, const JsonRecord& record) {
   // Long records are sampled more sparsely, which bounds the time of the tokenizer.
-  constexpr std::size_t kMostBytes = std::size_t{32} << 20;
+  constexpr std::size_t kMaxBytes = std::size_t{32} << 20;
   if (key >= limit) return;
   kept.emplace(key, Numbered{number, record});
   bytes += record.text.size();
-  while (kept.size() > most || (bytes > kMostBytes && kept.size() > least)) {
+  while (kept.size() > most || (bytes > kMaxBytes && kept.size() > least)) {
     const auto last = std::prev(kept.end());
     limit = last->first;
     bytes -= last->second.second.text.size();

@@ -116,8 +116,8 @@ std::string line_for_tokenizer(const SampleText& sequence) {
 
 /// Returns what the counting program printed, or no counts if that is incomplete.
 TokenCounts printed_counts(std::FILE* output, std::size_t sequences) {
-  constexpr std::size_t kMostBytesPerCount = 24, kMostBytesOfNotes = 512;
-  std::string printed(sequences * kMostBytesPerCount + kMostBytesOfNotes, '\0');
+  constexpr std::size_t kMaxBytesPerCount = 24, kMaxBytesOfNotes = 512;
+  std::string printed(sequences * kMaxBytesPerCount + kMaxBytesOfNotes, '\0');
   const ssize_t size = pread(fileno(output), printed.data(), printed.size(), 0);
   printed.resize(static_cast<std::size_t>(std::max<ssize_t>(size, 0)));
   const std::vector<std::string> lines = split_at(printed, "\n");

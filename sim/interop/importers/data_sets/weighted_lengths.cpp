@@ -17,7 +17,7 @@ std::size_t number_of_quantiles(const std::vector<WeightedLength>& sample, doubl
     mean += static_cast<double>(tokens) * weight / sequences;
   const double needed = static_cast<double>(sample.back().tokens) / (kShareOfLongest * mean);
   const double most = std::min(std::max(sequences, static_cast<double>(sample.size())),
-                               static_cast<double>(kMostListedLengths));
+                               static_cast<double>(kMaxListedLengths));
   return static_cast<std::size_t>(std::llround(std::min(std::max(needed, kLeastQuantiles), most)));
 }
 

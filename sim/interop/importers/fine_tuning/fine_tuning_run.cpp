@@ -123,7 +123,7 @@ std::vector<std::int64_t> take_sample_counts(FineTune& tune) {
 
 /// Returns the system prompt of samples that have none. ms-swift also takes it from a text file.
 std::string system_prompt_of(Config& config, FineTune& tune) {
-  constexpr std::size_t kMostBytes = std::size_t{1} << 20;
+  constexpr std::size_t kMaxBytes = std::size_t{1} << 20;
   std::string text;
   if (const Flag* flag =
           config.find(config.first_of("system default_system default_system_message")))
@@ -132,7 +132,7 @@ std::string system_prompt_of(Config& config, FineTune& tune) {
   const std::string file = find_named_path(text, config.file());
   if (file.empty())
     tune.leave_out("the tokens of the system prompt, because " + text + " is not here");
-  return file.empty() ? "" : read_text_file(file, kMostBytes);
+  return file.empty() ? "" : read_text_file(file, kMaxBytes);
 }
 
 /// Returns the data set of --lengths, or else the one that `config` names if that is at hand.

@@ -67,8 +67,8 @@ std::int64_t logged_gpus(const FineTune& tune) {
                           static_cast<double>(run.plan.micro_batch_size) /
                           static_cast<double>(run.microbatches);
   // The last batch of an epoch may be smaller, and an epoch's last samples may be dropped.
-  constexpr double kTolerance = 0.03, kMostReplicas = 1 << 16;
-  if (replicas > kMostReplicas || std::abs(replicas - std::round(replicas)) > kTolerance * replicas)
+  constexpr double kTolerance = 0.03, kMaxReplicas = 1 << 16;
+  if (replicas > kMaxReplicas || std::abs(replicas - std::round(replicas)) > kTolerance * replicas)
     return 0;
   return std::llround(replicas) * run.plan.tp * run.plan.cp;
 }

@@ -29,12 +29,12 @@ void for_each_log_line(ByteStream text, const std::function<void(const PlainLine
 /// Returns what follows the first `label` in `text`, or nothing if there is no such label.
 std::optional<std::string_view> text_after(std::string_view text, std::string_view label);
 
-inline constexpr double kMostLoggedNumber = 1e15, kMostFlops = 1e30;
+inline constexpr double kMaxLoggedNumber = 1e15, kMaxFlops = 1e30;
 
 /// Removes a number such as "12.5", "1e-3" or "4,376" from the start of `text`, after any spaces,
 /// quotes, colons and equals signs, and returns it. Returns nothing for a number that is negative,
 /// above `most`, or at the very end of `text`, where it may be incomplete.
-std::optional<double> take_number(std::string_view& text, double most = kMostLoggedNumber);
+std::optional<double> take_number(std::string_view& text, double most = kMaxLoggedNumber);
 
 /// Returns the number that follows the first `label` in `text`, as take_number() reads it, if
 /// `ending` follows the number. A line can be cut or interrupted anywhere, so only what follows a

@@ -65,14 +65,14 @@ void PrintedModel::begin_object(const PlainLine& line, bool is_titan) {
 }
 
 void PrintedModel::add_to_object(const PlainLine& line) {
-  constexpr std::size_t kMostBytes = std::size_t{4} << 20;
+  constexpr std::size_t kMaxBytes = std::size_t{4} << 20;
   const std::string row = with_finite_numbers(bare_line(line.text));
   if (launcher_labels(line.text) != *labels_ || !is_row_of_json(row)) return;
   object_ += row;
   if (row.ends_with('{') || row.ends_with('[')) ++depth_;
   if (row.starts_with('}') || row.starts_with(']')) --depth_;
   if (depth_ == 0) end_object();
-  if (depth_ == 0 || object_.size() > kMostBytes) labels_.reset();
+  if (depth_ == 0 || object_.size() > kMaxBytes) labels_.reset();
 }
 
 void PrintedModel::end_object() {

@@ -11,7 +11,7 @@ namespace stepcast {
 namespace {
 
 /// Damage to a log is assumed to destroy at most this many drawings in a row.
-constexpr std::int64_t kMostLostDrawings = 4;
+constexpr std::int64_t kMaxLostDrawings = 4;
 
 bool describes_training(std::string_view before_percent) {
   before_percent.remove_prefix(launcher_labels(before_percent).size());
@@ -58,9 +58,9 @@ std::optional<BarDrawing> parse_bar(std::string_view line) {
 void ProgressBar::add(const BarDrawing& drawing) {
   const BarDrawing &last = current_.last, &earlier = interrupted_.last;
   // The drawing of step 1 counts as a start too, in case that of step 0 is damaged.
-  if (drawing.step == 0 || (drawing.step == 1 && last.step > kMostLostDrawings)) {
+  if (drawing.step == 0 || (drawing.step == 1 && last.step > kMaxLostDrawings)) {
     if (last.step > 0) interrupted_ = std::exchange(current_, {});
-  } else if (earlier.step > last.step + kMostLostDrawings && drawing.step > earlier.step &&
+  } else if (earlier.step > last.step + kMaxLostDrawings && drawing.step > earlier.step &&
              drawing.elapsed >= earlier.elapsed) {
     current_ = std::exchange(interrupted_, {});
   }
@@ -74,7 +74,7 @@ void ProgressBar::Count::add(const BarDrawing& drawing) {
   constexpr double kSmoothing = 0.3, kMinInterval = 0.1;  // tqdm's defaults
   const auto count = static_cast<double>(drawing.step - last.step);
   // A bar that was drawn after every step has lost drawings, for which tqdm updated its averages.
-  const bool has_lost_drawings = (last.step > 0 || drawing.step <= kMostLostDrawings) &&
+  const bool has_lost_drawings = (last.step > 0 || drawing.step <= kMaxLostDrawings) &&
                                  smoothed_steps < 1.001 && drawing.seconds_per_step > kMinInterval;
   const double updates = has_lost_drawings ? count : 1;
   double kept = 1;

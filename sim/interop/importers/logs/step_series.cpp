@@ -23,7 +23,7 @@ bool StepSeries::restarts_at(const LoggedStep& report) const {
 }
 
 void StepSeries::add(const LoggedStep& report) {
-  constexpr std::size_t kRecentReports = 4, kMostIntervals = std::size_t{1} << 18;
+  constexpr std::size_t kRecentReports = 4, kMaxIntervals = std::size_t{1} << 18;
   if (!(report.value > 0) || (!empty() && report.step <= last().step)) return;
   const Interval interval{.report = report,
                           .steps = report.step - (empty() ? 0 : last().step),
@@ -33,9 +33,9 @@ void StepSeries::add(const LoggedStep& report) {
   recent_.push_back(report);
   if (count_++ % stride_ != 0) return;
   intervals_.push_back(interval);
-  if (intervals_.size() < kMostIntervals) return;
-  for (std::size_t i = 0; i < kMostIntervals / 2; ++i) intervals_[i] = intervals_[2 * i];
-  intervals_.resize(kMostIntervals / 2);
+  if (intervals_.size() < kMaxIntervals) return;
+  for (std::size_t i = 0; i < kMaxIntervals / 2; ++i) intervals_[i] = intervals_[2 * i];
+  intervals_.resize(kMaxIntervals / 2);
   stride_ *= 2;
 }
 

@@ -90,8 +90,8 @@ void TrainerArguments::add(const PlainLine& line) {
   const bool has_row = read_rows(text, number) || read_rows(joined, number);
   const bool is_plain_row =
       pieces_.empty() && name.find_first_not_of(kNameLetters) == std::string_view::npos;
-  constexpr std::size_t kMostPieces = 32;
-  if (pieces_.size() == kMostPieces) pieces_.erase(pieces_.begin(), pieces_.begin() + 2);
+  constexpr std::size_t kMaxPieces = 32;
+  if (pieces_.size() == kMaxPieces) pieces_.erase(pieces_.begin(), pieces_.begin() + 2);
   pieces_.insert(pieces_.end(), {joined, std::string(text)});
   const std::string_view rest(joined.data(), joined.size() - (text.size() - name.size()));
   for (const std::string_view known : kStepArguments)

@@ -147,8 +147,8 @@ class TrainerLogReader final : public LogReader {
   }
 
   void read_bar(const BarDrawing& drawing) {
-    constexpr std::size_t kMostBars = 8;
-    if (run_.bars.size() == kMostBars && !run_.bars.contains(drawing.total))
+    constexpr std::size_t kMaxBars = 8;
+    if (run_.bars.size() == kMaxBars && !run_.bars.contains(drawing.total))
       run_.bars.erase(training_bar() == run_.bars.begin() ? std::next(run_.bars.begin())
                                                           : run_.bars.begin());
     run_.bars[drawing.total].add(drawing);

@@ -104,7 +104,7 @@ class TrainerStateReader final : public LogReader {
     key.remove_prefix(key.rfind('"') + 1);
     if (key.starts_with("train/")) key.remove_prefix(key.find('/') + 1);
     const std::optional<double> number =
-        take_number(rest, key == "total_flos" ? kMostFlops : kMostLoggedNumber);
+        take_number(rest, key == "total_flos" ? kMaxFlops : kMaxLoggedNumber);
     if (!number) return;
     if (is_listed(key, kStateKeys)) numbers_.emplace(key, Number{*number, line});
     if (is_listed(key, kTotalKeys)) numbers_[std::string(key)] = {*number, line};
@@ -116,8 +116,8 @@ class TrainerStateReader final : public LogReader {
   }
 
   void end_entry() {
-    constexpr std::size_t kMostEntries = std::size_t{1} << 21;
-    if (entry_.step > 0 && history_.size() < kMostEntries) history_.push_back(entry_);
+    constexpr std::size_t kMaxEntries = std::size_t{1} << 21;
+    if (entry_.step > 0 && history_.size() < kMaxEntries) history_.push_back(entry_);
     entry_ = {};
   }
 

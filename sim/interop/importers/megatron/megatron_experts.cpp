@@ -14,7 +14,7 @@ namespace {
 /// The value that turns a flag for dense layers off in MindSpeed.
 constexpr std::string_view kMindSpeedOff = "-1";
 
-constexpr std::int64_t kMostListedLayers = 100'000;
+constexpr std::int64_t kMaxListedLayers = 100'000;
 
 /// Which layers have experts, as "([0]*3+[1]*58)" says it; empty where it is no such list.
 std::vector<bool> listed_layers(std::string_view text) {
@@ -31,7 +31,7 @@ std::vector<bool> listed_layers(std::string_view text) {
       if (error != std::errc{} || times < 0 || times > 10'000) return {};
       text.remove_prefix(static_cast<std::size_t>(end - text.data()));
     }
-    if (std::ssize(layers) + times * std::ssize(part) > kMostListedLayers) return {};
+    if (std::ssize(layers) + times * std::ssize(part) > kMaxListedLayers) return {};
     for (; times > 0; --times) layers.insert(layers.end(), part.begin(), part.end());
     part.clear();
   }
@@ -91,7 +91,7 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
                                    " layers has experts, not the first");
     }
     // The incomplete period at the end has an MoE layer too.
-    for (std::int64_t layer = 0; layer < std::min(model.num_layers, kMostListedLayers); ++layer)
+    for (std::int64_t layer = 0; layer < std::min(model.num_layers, kMaxListedLayers); ++layer)
       moe_layers.push_back(layer % every == 0);
   }
   if (std::ssize(moe_layers) != model.num_layers || std::ranges::count(moe_layers, true) == 0)

@@ -38,10 +38,10 @@ std::string referenced_value(FlagList& settings, const std::string& from, std::s
 
 /// Resolves the references of one setting, the innermost first.
 Flag resolved_setting(FlagList& settings, Flag setting) {
-  constexpr int kMostReferences = 16;
+  constexpr int kMaxReferences = 16;
   if (setting.values.size() != 1) return setting;
   std::string text = setting.values.front();
-  for (int i = 0; i < kMostReferences; ++i) {
+  for (int i = 0; i < kMaxReferences; ++i) {
     const std::size_t begin = text.rfind("${"), end = text.find('}', begin);
     if (end == std::string::npos) {
       setting.values.front() = text;

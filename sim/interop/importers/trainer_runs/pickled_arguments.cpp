@@ -176,9 +176,9 @@ class Unpickler {
 
   /// Returns `text`, which is about to be copied. Shared values could make copies without end.
   const std::string& charged(const std::string& text) {
-    constexpr std::size_t kMostCopiedBytes = std::size_t{16} << 20, kBytesOfEntry = 64;
+    constexpr std::size_t kMaxCopiedBytes = std::size_t{16} << 20, kBytesOfEntry = 64;
     copied_bytes_ += text.size() + kBytesOfEntry;
-    if (copied_bytes_ > kMostCopiedBytes) reject();
+    if (copied_bytes_ > kMaxCopiedBytes) reject();
     return text;
   }
 

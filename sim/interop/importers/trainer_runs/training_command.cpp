@@ -423,7 +423,7 @@ TrainingCommand find_training_command(const std::string& text, const std::string
     std::string identity;
     std::vector<Problem> problems;
   };
-  constexpr std::size_t kMostCandidates = 100;
+  constexpr std::size_t kMaxCandidates = 100;
   std::vector<Candidate> runs;
   for (const shell::Invocation& call : training_calls(script)) {
     Candidate run;
@@ -431,7 +431,7 @@ TrainingCommand find_training_command(const std::string& text, const std::string
     run.identity = identity_of(run.command);
     if (std::ranges::find(runs, run.identity, &Candidate::identity) != runs.end()) continue;
     runs.push_back(std::move(run));
-    if (runs.size() == kMostCandidates) break;
+    if (runs.size() == kMaxCandidates) break;
   }
   if (runs.empty())
     reject_script(file,

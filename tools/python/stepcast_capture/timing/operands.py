@@ -19,7 +19,7 @@ HAS_COMPUTED_INDICES = re.compile(r"(pool|embedding_bag).*backward")
 MULTIPLIES_MATRICES = re.compile(r"mm(_|$)|convolution|attention")
 FACTORS = ("self mat1 mat2 batch1 batch2 input weight grad_output query key value grad_out grad_out_ "
            "arg_Q arg_K arg_V arg_DO").split()
-MOST_ZEROS = 0.9  # ReLU, dropout and causal masks leave fewer.
+MAX_ZEROS = 0.9  # ReLU, dropout and causal masks leave fewer.
 
 
 def _distinct(tensor: Tensor) -> Tensor:
@@ -110,7 +110,7 @@ def make_valid(name: str, named: Named, result_size: int) -> None:
 def _is_degenerate(tensor: Tensor) -> bool:
     per_dimension = 64 if tensor.dim() <= 2 else 16
     sample = tensor[tuple(slice(None, None, size // per_dimension | 1) for size in tensor.shape)].float()
-    return bool((sample == 0).float().mean() > MOST_ZEROS or not sample.isfinite().all())
+    return bool((sample == 0).float().mean() > MAX_ZEROS or not sample.isfinite().all())
 
 
 def degenerate_factors(name: str, named: Named) -> set[str]:

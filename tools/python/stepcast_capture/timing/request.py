@@ -15,7 +15,7 @@ from stepcast_capture.devices import require_cores
 from stepcast_capture.settings import UNSUPPORTED
 
 DEVICE_FAULT = 70  # the exit code of a worker whose GPU accepts no more work
-MOST_RESTARTS = 12
+MAX_RESTARTS = 12
 SECONDS_OF_A_SLOW_CALL = 30
 
 
@@ -101,7 +101,7 @@ def run(request: Request) -> int:
         return UNSUPPORTED
     _select_device(request.gpu)
     faulty_names: set[str] = set()
-    for _attempt in range(1 + MOST_RESTARTS):
+    for _attempt in range(1 + MAX_RESTARTS):
         code, journal = _run_workers(request)
         if code >= 0 and code != DEVICE_FAULT:
             return code
@@ -123,5 +123,5 @@ def run(request: Request) -> int:
         else:
             say(f"{fault} ended the replay outside any recorded call; check that PyTorch trains on this machine")
             return 1
-    say(f"the replay has failed {1 + MOST_RESTARTS} times; check that PyTorch trains on this machine")
+    say(f"the replay has failed {1 + MAX_RESTARTS} times; check that PyTorch trains on this machine")
     return 1
