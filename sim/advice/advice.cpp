@@ -20,7 +20,7 @@ namespace {
 constexpr double kLeastSpeedup = 1.03, kLeastMemorySaving = 0.02;
 /// The CPUs of GPU servers differ by about this factor in the time of a launch.
 constexpr double kSlowerCpu = 1.5;
-constexpr double kNotableDoubt = 1.15;
+constexpr double kNotableUncertainty = 1.15;
 
 /// The script with one more edit.
 struct Trial {
@@ -261,7 +261,7 @@ class Advisor {
     };
     const double on_slower_cpu = speedup * slowdown(report_) / slowdown(after);
     if (capability_of(script_.first_rank().header()) > 0 &&
-        (on_slower_cpu * kNotableDoubt < speedup || (on_slower_cpu < 1 && speedup > 1)))
+        (on_slower_cpu * kNotableUncertainty < speedup || (on_slower_cpu < 1 && speedup > 1)))
       edit.least_speedup = std::min(least, on_slower_cpu);
     return edit;
   }

@@ -69,7 +69,7 @@ class DesignSearch {
     explore(&NetworkDesign::is_non_blocking, 0.3);
     for (const NetworkKind& kind : network_kinds())
       if (best_of(is_of(kind)) != nullptr) explore(is_of(kind), 0.3);
-    explore_doubtful();
+    explore_uncertain();
     find_single_plane();  // The best design may have changed.
     // No row may lose for want of a plan that another one has.
     for (DesignTrial* trial : rows())
@@ -279,7 +279,7 @@ class DesignSearch {
   }
 
   /// Spends the work that is left on the designs that only an uncertain estimate has ruled out.
-  void explore_doubtful() {
+  void explore_uncertain() {
     while (work_left() > 0) {
       const double best = best_figure(is_any);
       DesignTrial* const next = lowest(

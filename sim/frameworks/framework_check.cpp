@@ -10,8 +10,8 @@
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/microbatches.h"
 #include "sim/plan/objective.h"
-#include "sim/plan/smaller_weights.h"
 #include "sim/plan/stage_plan.h"
+#include "sim/plan/weight_options.h"
 
 namespace stepcast {
 namespace {
@@ -35,7 +35,7 @@ void FrameworkCheck::reject(std::string_view path, std::string_view reason) {
 bool FrameworkCheck::check_common_features(bool under_deepspeed) {
   const Training& training = scenario_.training;
   reject_if(training.teacher != nullptr, "teacher", kNotExported);
-  if (const SmallerWeights* const weights = training.smaller_weights.get()) {
+  if (const WeightOptions* const weights = training.smaller_weights.get()) {
     reject_if(weights->frozen_embedding || weights->frozen_layers > 0, "training.frozen",
               kNotExported);
     reject_if(weights->rounding.is_used(), "training.fake_quantization", kNotExported);

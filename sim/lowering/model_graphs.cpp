@@ -12,7 +12,7 @@
 #include "sim/model/cut_graph.h"
 #include "sim/model/tasks.h"
 #include "sim/model/vision_tower.h"
-#include "sim/plan/smaller_weights.h"
+#include "sim/plan/weight_options.h"
 
 namespace stepcast {
 
@@ -65,8 +65,8 @@ void ModelGraphs::build(const Step& step, const ModelParts& parts,
 /// behind them that is not.
 void ModelGraphs::leave_out_frozen(const Step& step, const std::vector<StepEdit>& edits) {
   const auto is_frozen = [&](std::size_t part) {
-    const SmallerWeights none;
-    const SmallerWeights& smaller = step.smaller_weights ? *step.smaller_weights : none;
+    const WeightOptions none;
+    const WeightOptions& smaller = step.smaller_weights ? *step.smaller_weights : none;
     if (step.teaches || kinds_[order()[part]].graph.frozen) return true;
     if (part == 0) return smaller.frozen_embedding;
     return part + 1 < order().size() && static_cast<std::int64_t>(part) <= smaller.frozen_layers;

@@ -45,7 +45,7 @@ struct Step {
   const Teacher* teacher = nullptr;       ///< where it runs in the step
   bool reads_stored_logits = false;       ///< where it has run before
   std::optional<std::uint32_t> own_task;  ///< of a site that trains no other
-  const SmallerWeights* smaller_weights = nullptr;
+  const WeightOptions* smaller_weights = nullptr;
   std::optional<DpoReference> reference;  ///< empty without DPO
   const Adapters* adapters = nullptr;
   const SequenceLengths* lengths = nullptr;

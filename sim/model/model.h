@@ -106,7 +106,7 @@ struct Model {
   bool moe_branch_norms = false;
   /// A vision tower, which only the functions of vision_tower.h make a part of the model.
   std::optional<JsonValue> vision = {};
-  /// What the reader of a Hugging Face config assumed or left out; doubts() reports it.
+  /// What the reader of a Hugging Face config assumed or left out; input_warnings() reports it.
   std::vector<Problem> warnings = {};
   std::int64_t more_predictions = 0;  ///< modules behind the last layer that predict further tokens
   /// A model made of other parts than embedding, layers and head: all else but `name` is unused.

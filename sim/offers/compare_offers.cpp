@@ -172,8 +172,8 @@ void rank_by_money(OfferComparison& comparison) {
           chance_of_cheaper(comparison.answers[best.answer], comparison.answers[plan.answer],
                             cost(plan) / cost(best)) >= kTiedFrom;
     const Dollars other = least_of_others(comparison, priced, plan.offer);
-    const DollarsPerHour even = price_for(
-        plan.bill, without_days(comparison, other, plan.bill) / exponential(plan.speed_doubt));
+    const DollarsPerHour even = price_for(plan.bill, without_days(comparison, other, plan.bill) /
+                                                         exponential(plan.speed_uncertainty));
     if (!comparison.limits.ranks_by_time() && !std::isinf(other.value()) &&
         even > DollarsPerHour(0))
       plan.even_at = even;

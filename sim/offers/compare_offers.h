@@ -77,7 +77,7 @@ struct PricedPlan {
   double lateness = 0, overspending = 0;  ///< the ratios of time and money to their limits
   /// The logarithm of the factor by which the cost at the upper quartile of the duration exceeds
   /// the expected cost. For a GPU with few measured runs, the upper decile counts.
-  double speed_doubt = 0;
+  double speed_uncertainty = 0;
   std::int64_t max_gpus = 0;  ///< that the offer allows; set for its best count in a search
   std::optional<LargerBatch> larger_batch{};  ///< set if the batch size limits this choice
   std::string refused{};                      ///< why the offer can't serve this run

@@ -110,11 +110,11 @@ class CatalogSearch {
   /// borrow its interval, so that they stay optimistic.
   const ClusterAnswer* surest_answer() const {
     const ClusterAnswer* surest = nullptr;
-    const auto doubt = [](const ClusterAnswer& answer) {
+    const auto uncertainty = [](const ClusterAnswer& answer) {
       return std::pair(answer.best->report->idle_gpus, answer.best->report->relative_sigma);
     };
     for (const ClusterAnswer& answer : comparison_.answers)
-      if (answer.best && (!surest || doubt(answer) < doubt(*surest))) surest = &answer;
+      if (answer.best && (!surest || uncertainty(answer) < uncertainty(*surest))) surest = &answer;
     return surest;
   }
 

@@ -85,7 +85,7 @@ std::string bought_text(const OfferComparison& comparison) {
 }
 
 /// Lists the offers that lost by their doubts alone, with what would settle each.
-Lines doubted_lines(const OfferComparison& comparison) {
+Lines uncertain_offer_lines(const OfferComparison& comparison) {
   Lines lines;
   std::set<std::size_t> offers;
   for (const PricedPlan& plan : comparison.plans) {
@@ -386,7 +386,7 @@ std::vector<DecisionSection> decision_sections(const OfferComparison& comparison
   if (!first) return {};
   std::vector<DecisionSection> sections = {
       {"What would save most", saving_lines(comparison)},
-      {"May be cheaper", doubted_lines(comparison)},
+      {"May be cheaper", uncertain_offer_lines(comparison)},
       {"Rent or buy", purchase_lines(comparison, *first)},
       {"What the answer rests on", basis_lines(comparison, *first, today)},
       {"Before you sign", signing_lines(comparison, *first)},

@@ -359,13 +359,13 @@ class SheetReader {
     const double ratio = price.gpu.list_price > 0 ? per_gpu / price.gpu.list_price : 1;
     const bool has_whole_unit = price.unit.basis != PriceBasis::kUnstated && price.unit.hours > 0;
     if (has_whole_unit || (ratio <= kHighestPriceRatio && ratio >= kLowestPriceRatio / 4)) return;
-    const std::string doubt = number_text(per_gpu, 4) + " USD per GPU hour, which is " +
-                              number_text(ratio, 3) +
-                              " times the shipped price; state its unit, as in \"per GPU hour\" "
-                              "or \"per node per month\"";
+    const std::string caveat = number_text(per_gpu, 4) + " USD per GPU hour, which is " +
+                               number_text(ratio, 3) +
+                               " times the shipped price; state its unit, as in \"per GPU hour\" "
+                               "or \"per node per month\"";
     if (!price.has_plain_heading() && ratio > 2 * kHighestPriceRatio)
-      throw price.row.error(price.cell, "would be " + doubt);
-    state(price.row, "\"" + price.cell.text + "\" is taken as " + doubt);
+      throw price.row.error(price.cell, "would be " + caveat);
+    state(price.row, "\"" + price.cell.text + "\" is taken as " + caveat);
   }
 
   std::string name_of_offer(const SheetPrice& price, const QuotedOffer& offer) const {

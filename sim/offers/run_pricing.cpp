@@ -71,9 +71,9 @@ class BillOdds {
     if (offer_.max_hours > 0)
       plan.lateness =
           std::max(plan.lateness, expected_.run.time / Seconds(3600 * offer_.max_hours));
-    const Bill doubted = at(few_runs_on_gpu(report_) ? kUpperDecile : kUpperQuartile);
-    const double ratio = doubted.money / expected_.money;
-    if (ratio > 1 && std::isfinite(ratio)) plan.speed_doubt = natural_log(ratio);
+    const Bill pessimistic = at(few_runs_on_gpu(report_) ? kUpperDecile : kUpperQuartile);
+    const double ratio = pessimistic.money / expected_.money;
+    if (ratio > 1 && std::isfinite(ratio)) plan.speed_uncertainty = natural_log(ratio);
     return plan;
   }
 
@@ -162,7 +162,7 @@ Dollars without_days(const OfferComparison& comparison, Dollars score, const Bil
 }
 
 Dollars budget_for(const PricedPlan& plan) {
-  return plan.bill.money * (plan.speed_doubt > 0 ? exponential(plan.speed_doubt) : 1);
+  return plan.bill.money * (plan.speed_uncertainty > 0 ? exponential(plan.speed_uncertainty) : 1);
 }
 
 double expected_objective(const OfferComparison& comparison, const PricedPlan& plan) {

@@ -34,7 +34,7 @@ Dollars with_days(const OfferComparison& comparison, Dollars money, const Bill& 
 /// Returns the money for which with_days() gives `score`.
 Dollars without_days(const OfferComparison& comparison, Dollars score, const Bill& bill);
 
-/// Returns the expected cost raised by PricedPlan::speed_doubt.
+/// Returns the expected cost raised by PricedPlan::speed_uncertainty.
 Dollars budget_for(const PricedPlan& plan);
 
 /// Returns the expected cost in USD with_days(), or multiplied by the duration in seconds if

@@ -9,7 +9,7 @@
 #include "sim/model/composition.h"
 #include "sim/model/optimizers.h"
 #include "sim/model/parts.h"
-#include "sim/plan/smaller_weights.h"
+#include "sim/plan/weight_options.h"
 
 namespace stepcast {
 namespace {

@@ -24,7 +24,8 @@ struct Adapters;
 struct Images;
 struct Objective;
 struct SequenceLengths;
-struct SmallerWeights;
+struct WeightOptions;
+using SmallerWeights = WeightOptions;  ///< the name that releases up to 0.6 use
 struct StagePlan;
 struct Teacher;
 
@@ -94,7 +95,7 @@ struct Training {
   std::shared_ptr<const ExpertLoad> expert_load = {};  ///< null: all experts get as much
   std::shared_ptr<const Teacher> teacher = {};         ///< null: the model learns from data alone
   /// Weights that are frozen, sparse or rounded while they are trained. Null: none.
-  std::shared_ptr<const SmallerWeights> smaller_weights = {};
+  std::shared_ptr<const WeightOptions> smaller_weights = {};
   std::optional<Loss> loss = {};                  ///< empty: the stack's
   std::shared_ptr<const Adapters> adapters = {};  ///< null: the model's own weights are trained
   std::shared_ptr<const SequenceLengths> lengths = {};  ///< null: every sequence has seq_len tokens

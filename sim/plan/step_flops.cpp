@@ -8,8 +8,8 @@
 #include "sim/plan/adapted_model.h"
 #include "sim/plan/microbatches.h"
 #include "sim/plan/objective.h"
-#include "sim/plan/smaller_weights.h"
 #include "sim/plan/teacher.h"
+#include "sim/plan/weight_options.h"
 
 namespace stepcast {
 namespace {

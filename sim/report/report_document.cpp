@@ -162,7 +162,7 @@ void add_speed(Document& document, const Scenario& scenario, const Report& repor
             to_text(report.draws_from) + " to " + to_text(report.draws_to));
   for (const std::string& note : report.network_notes) document.line("network", note);
   if (!report.warning.empty()) document.line("warning", report.warning);
-  for (const Problem& doubt : report.facts->doubts) document.line("warning", doubt.text());
+  for (const Problem& caveat : report.facts->doubts) document.line("warning", caveat.text());
   if (report.num_nodes > 1 || report.idle_gpus > 0)
     document.line("placement", placement_text(scenario));
   if (report.facts->tokens > 0)

@@ -90,7 +90,7 @@ void add_step_answer(Document& document, const Scenario& scenario, const Report&
     document.optional(note == kLosslessNote ? Need::kLow : Need::kHigh).line("network", note);
   document.lines(more);
   std::vector<std::string> warnings;
-  for (const Problem& doubt : facts.doubts) warnings.push_back(doubt.text());
+  for (const Problem& caveat : facts.doubts) warnings.push_back(caveat.text());
   warnings.insert(warnings.end(), report.limits.begin(), report.limits.end());
   add_warnings(document, with_texts(std::move(warnings), further_weak_grounds(scenario, report)));
   document.gap();

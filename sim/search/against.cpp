@@ -151,29 +151,29 @@ std::string contender_text(const std::string& who, const Scenario& scenario, Sec
 
 }  // namespace
 
-Duel duel(const Scenario& scenario, const Scenario& other) {
+BreakEven find_break_even(const Scenario& scenario, const Scenario& other) {
   const Side first(scenario), second(other);
   const Seconds first_time = first.time(), second_time = second.time();
   const bool other_is_faster = second_time < first_time;
   const Side& faster = other_is_faster ? second : first;
   const Side& slower = other_is_faster ? first : second;
-  Duel duel{.faster_time = std::min(first_time, second_time),
-            .slower_time = std::max(first_time, second_time),
-            .other_is_faster = other_is_faster,
-            .points = {}};
+  BreakEven break_even{.faster_time = std::min(first_time, second_time),
+                       .slower_time = std::max(first_time, second_time),
+                       .other_is_faster = other_is_faster,
+                       .points = {}};
   for (const Rate& rate : rates_of(slower.scenario)) {
     if (!rate.part_of.empty()) continue;
-    const Gap gap(slower, faster, duel.faster_time, rate);
+    const Gap gap(slower, faster, break_even.faster_time, rate);
     TurningPoint point{.rate = rate.name, .of_both = gap.is_shared_by_both()};
-    point.factor = turning_point(gap, natural_log(duel.slower_time / duel.faster_time));
+    point.factor = turning_point(gap, natural_log(break_even.slower_time / break_even.faster_time));
     point.sigmas = std::numeric_limits<double>::infinity();
     const double sigma = sigma_of_rates(rate.of, slower.report.regime, slower.report.evidence);
     if (point.factor && sigma > 0) point.sigmas = std::abs(natural_log(*point.factor)) / sigma;
-    duel.points.push_back(point);
+    break_even.points.push_back(point);
   }
-  std::ranges::stable_sort(duel.points, {}, &TurningPoint::sigmas);
-  duel.even_at = even_price(slower, duel.slower_time, faster, duel.faster_time);
-  return duel;
+  std::ranges::stable_sort(break_even.points, {}, &TurningPoint::sigmas);
+  break_even.even_at = even_price(slower, break_even.slower_time, faster, break_even.faster_time);
+  return break_even;
 }
 
 Scenario opponent(const Scenario& scenario, const std::string& other, const Library& library) {
@@ -188,23 +188,25 @@ Scenario opponent(const Scenario& scenario, const std::string& other, const Libr
   return changed;
 }
 
-std::string duel_table(const Scenario& scenario, const Scenario& other, const Duel& duel) {
-  const Scenario& faster = duel.other_is_faster ? other : scenario;
-  const Scenario& slower = duel.other_is_faster ? scenario : other;
+std::string break_even_table(const Scenario& scenario, const Scenario& other,
+                             const BreakEven& break_even) {
+  const Scenario& faster = break_even.other_is_faster ? other : scenario;
+  const Scenario& slower = break_even.other_is_faster ? scenario : other;
   std::string text =
-      wrap_text("\"" + slower.name + "\" takes " +
-                    printed("%.1f %%", 100 * (duel.slower_time / duel.faster_time - 1)) +
-                    " longer than \"" + faster.name + "\".",
-                0) +
-      "\n" + contender_text("faster", faster, duel.faster_time) +
-      contender_text("slower", slower, duel.slower_time) + "\n";
+      wrap_text(
+          "\"" + slower.name + "\" takes " +
+              printed("%.1f %%", 100 * (break_even.slower_time / break_even.faster_time - 1)) +
+              " longer than \"" + faster.name + "\".",
+          0) +
+      "\n" + contender_text("faster", faster, break_even.faster_time) +
+      contender_text("slower", slower, break_even.slower_time) + "\n";
   std::string never;
-  for (const TurningPoint& point : duel.points) {
+  for (const TurningPoint& point : break_even.points) {
     if (!point.factor) {
       never += (never.empty() ? "" : ", ") + rate_label(point.rate);
       continue;
     }
-    if (&point == &duel.points.front())
+    if (&point == &break_even.points.front())
       text += "  Any one of these changes would make both equally fast:\n";
     text +=
         "    " + wrap_text(rate_label(point.rate) + " " + meaning(slower, point) +
@@ -212,18 +214,19 @@ std::string duel_table(const Scenario& scenario, const Scenario& other, const Du
                                printed(", which is %.1f standard deviations away", point.sigmas),
                            6);
   }
-  if (!duel.points.front().factor)
+  if (!break_even.points.front().factor)
     text += "  No single factor, scaled by 1/8 to 8, makes the slower one as fast.\n";
   else if (!never.empty())
     text += "  " + wrap_text("No break-even point when scaled by 1/8 to 8: " + never + ".", 2);
-  if (duel.even_at)
+  if (break_even.even_at)
     text += printed(
         "  The slower one breaks even in cost per token at %.2f USD per GPU hour (%.2f now).\n",
-        duel.even_at->value(), slower.topology.price_per_gpu_hour.value());
+        break_even.even_at->value(), slower.topology.price_per_gpu_hour.value());
   return text;
 }
 
-std::string duel_json(const Scenario& scenario, const Scenario& other, const Duel& duel) {
+std::string break_even_json(const Scenario& scenario, const Scenario& other,
+                            const BreakEven& break_even) {
   const auto write = [](JsonWriter& json, const Scenario& one, Seconds time) {
     json.begin_object();
     json.member("scenario", one.name);
@@ -238,12 +241,12 @@ std::string duel_json(const Scenario& scenario, const Scenario& other, const Due
   json.begin_object();
   json.member("schema", "stepcast.duel/1");
   json.key("faster");
-  write(json, duel.other_is_faster ? other : scenario, duel.faster_time);
+  write(json, break_even.other_is_faster ? other : scenario, break_even.faster_time);
   json.key("slower");
-  write(json, duel.other_is_faster ? scenario : other, duel.slower_time);
+  write(json, break_even.other_is_faster ? scenario : other, break_even.slower_time);
   json.key("turning_points");
   json.begin_array();
-  for (const TurningPoint& point : duel.points) {
+  for (const TurningPoint& point : break_even.points) {
     json.begin_object(JsonWriter::Layout::kOneLine);
     json.member("name", point.rate);
     json.member("of_both", point.of_both);
@@ -253,7 +256,7 @@ std::string duel_json(const Scenario& scenario, const Scenario& other, const Due
     json.end_object();
   }
   json.end_array();
-  if (duel.even_at) json.member("even_at_usd_per_gpu_hour", duel.even_at->value());
+  if (break_even.even_at) json.member("even_at_usd_per_gpu_hour", break_even.even_at->value());
   json.end_object();
   return json.text();
 }

@@ -23,7 +23,7 @@ struct TurningPoint {
 };
 
 /// The result of a break-even comparison of two scenarios.
-struct Duel {
+struct BreakEven {
   /// Time that each scenario needs to train on 10^12 tokens; their batch sizes may differ.
   Seconds faster_time, slower_time;
   bool other_is_faster = false;
@@ -35,13 +35,15 @@ struct Duel {
 
 /// Predicts both scenarios, and finds by how much each throughput, bandwidth or latency must change
 /// for them to be equally fast. Throws the errors of predict().
-Duel duel(const Scenario& scenario, const Scenario& other);
+BreakEven find_break_even(const Scenario& scenario, const Scenario& other);
 
 /// Returns the scenario to compare `scenario` with. Loads `other` as a scenario name or file, or
 /// applies it as plan overrides to `scenario`: "tp 4, pp 2". Throws what load_scenario() throws.
 Scenario opponent(const Scenario& scenario, const std::string& other, const Library& library);
 
-std::string duel_table(const Scenario& scenario, const Scenario& other, const Duel& duel);
-std::string duel_json(const Scenario& scenario, const Scenario& other, const Duel& duel);
+std::string break_even_table(const Scenario& scenario, const Scenario& other,
+                             const BreakEven& break_even);
+std::string break_even_json(const Scenario& scenario, const Scenario& other,
+                            const BreakEven& break_even);
 
 }  // namespace stepcast

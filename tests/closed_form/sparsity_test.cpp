@@ -1,7 +1,7 @@
 // Linear layers with two of each four weights left out, against those that torchao published.
 #include <gtest/gtest.h>
 
-#include "sim/plan/smaller_weights.h"
+#include "sim/plan/weight_options.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {

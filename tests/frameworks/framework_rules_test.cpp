@@ -10,7 +10,7 @@
 #include "sim/interop/exporters/launch.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/plan/rules/replica_rules.h"
-#include "sim/predict/described/doubts.h"
+#include "sim/predict/described/input_warnings.h"
 #include "tests/frameworks/exported_scenario.h"
 
 namespace stepcast {
@@ -167,11 +167,11 @@ TEST(FrameworkRules, OfTheTrainer) {
 
 TEST(FrameworkRules, AreWarningsOfCheckIfTheyConcernThePlan) {
   const ExportCase example{"llama2-7b", R"("dp": 64, "zero_stage": 1)"};
-  const std::vector<Problem> warnings = doubts(example.under("torchtitan"));
+  const std::vector<Problem> warnings = input_warnings(example.under("torchtitan"));
   ASSERT_EQ(warnings.size(), 1U);
   EXPECT_EQ(warnings[0].text(),
             "plan.zero_stage = 1: torchtitan 0.2.2 has no ZeRO-1 or ZeRO-2; use 3 (FSDP)");
-  EXPECT_TRUE(doubts(example.under("pytorch")).empty());
+  EXPECT_TRUE(input_warnings(example.under("pytorch")).empty());
 }
 
 /// Returns a plan with random values in the fields that a search varies. It may be infeasible.

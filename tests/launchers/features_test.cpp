@@ -8,8 +8,8 @@
 #include "sim/plan/adapters.h"
 #include "sim/plan/objective.h"
 #include "sim/plan/sequence_lengths.h"
-#include "sim/plan/smaller_weights.h"
 #include "sim/plan/teacher.h"
+#include "sim/plan/weight_options.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {
@@ -154,9 +154,9 @@ TEST_F(FeaturesOnGpus, SlidingWindowsAndLatentAttention) {
 }
 
 TEST_F(FeaturesOnGpus, SparseAndFakeQuantizedWeights) {
-  const auto weights = [](const SmallerWeights& options) {
+  const auto weights = [](const WeightOptions& options) {
     return [=](TinyTraining& tiny) {
-      tiny.training.smaller_weights = std::make_shared<const SmallerWeights>(options);
+      tiny.training.smaller_weights = std::make_shared<const WeightOptions>(options);
     };
   };
   expect_as_on_cpus(plain_gpt(), plan("2:4", 1, 1, 1, weights({.sparse = true})));

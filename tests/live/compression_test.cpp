@@ -4,7 +4,7 @@
 
 #include <cmath>
 
-#include "sim/plan/smaller_weights.h"
+#include "sim/plan/weight_options.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {
@@ -45,7 +45,7 @@ TEST(Compression, LeavesFrozenWeightsOut) {
   TinyTraining tiny = long_enough();
   tiny.training.optimizer = "sgd";
   tiny.training.smaller_weights =
-      std::make_shared<const SmallerWeights>(SmallerWeights{.frozen_layers = 2});
+      std::make_shared<const WeightOptions>(WeightOptions{.frozen_layers = 2});
   const GradientCompression full{.method = "power_sgd", .rank = 1024};
   EXPECT_LE(loss_distance(tiny, plan("power_sgd", 2, 1, 1, compressed(full))), 3e-6);
 }

@@ -1,7 +1,7 @@
 // Training with numbers that are rounded to few bits and back.
 #include <gtest/gtest.h>
 
-#include "sim/plan/smaller_weights.h"
+#include "sim/plan/weight_options.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {
@@ -9,7 +9,7 @@ namespace {
 
 TinyTraining rounded(TinyTraining tiny, const FakeQuantization& how) {
   tiny.training.smaller_weights =
-      std::make_shared<const SmallerWeights>(SmallerWeights{.rounding = how});
+      std::make_shared<const WeightOptions>(WeightOptions{.rounding = how});
   return tiny;
 }
 

@@ -2,20 +2,20 @@
 // plan.
 #include <gtest/gtest.h>
 
-#include "sim/plan/smaller_weights.h"
+#include "sim/plan/weight_options.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {
 namespace {
 
-TinyTraining frozen(TinyTraining tiny, const SmallerWeights& weights) {
-  tiny.training.smaller_weights = std::make_shared<const SmallerWeights>(weights);
+TinyTraining frozen(TinyTraining tiny, const WeightOptions& weights) {
+  tiny.training.smaller_weights = std::make_shared<const WeightOptions>(weights);
   return tiny;
 }
 
 /// Of a training in which nothing is frozen, the gradients of weights that the other one trains are
 /// the same in the first step.
-void expect_same_gradients_of_the_rest(const TinyTraining& tiny, const SmallerWeights& weights,
+void expect_same_gradients_of_the_rest(const TinyTraining& tiny, const WeightOptions& weights,
                                        std::size_t fewer) {
   const Outcome all = train(tiny), rest = train(frozen(tiny, weights));
   EXPECT_EQ(rest.losses.front(), all.losses.front());

@@ -1,7 +1,7 @@
 // Training with two of each four weights left out.
 #include <gtest/gtest.h>
 
-#include "sim/plan/smaller_weights.h"
+#include "sim/plan/weight_options.h"
 #include "tests/live/plans.h"
 
 namespace stepcast::live_test {
@@ -9,7 +9,7 @@ namespace {
 
 TinyTraining sparse(TinyTraining tiny) {
   tiny.training.smaller_weights =
-      std::make_shared<const SmallerWeights>(SmallerWeights{.sparse = true});
+      std::make_shared<const WeightOptions>(WeightOptions{.sparse = true});
   return tiny;
 }
 

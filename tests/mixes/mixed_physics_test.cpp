@@ -4,7 +4,7 @@
 #include <iostream>
 
 #include "sim/base/numerics/random_draws.h"
-#include "sim/predict/described/doubts.h"
+#include "sim/predict/described/input_warnings.h"
 #include "sim/stepcast.h"
 #include "tests/support/environment.h"
 
@@ -51,7 +51,7 @@ Seconds step_of(const Scenario& scenario) {
 }
 
 bool has_a_warning_about_offload(const Scenario& scenario) {
-  return std::ranges::count(doubts(scenario), "plan.offload", &Problem::path) > 0;
+  return std::ranges::count(input_warnings(scenario), "plan.offload", &Problem::path) > 0;
 }
 
 /// Returns the number of changes of the draw that are feasible.

@@ -119,8 +119,8 @@ TEST(CompareOffers, AThinlyKnownChoiceWinsOnlyByAMarginThatCoversItsDoubts) {
   OfferComparison comparison;
   comparison.answers = {answer("a", 64), answer("b", 64)};
   comparison.plans = {priced(0, 64, 30, 2), priced(1, 64, 30, 1.8)};
-  comparison.plans[0].speed_doubt = std::log(1.1);
-  comparison.plans[1].speed_doubt = std::log(1.3);
+  comparison.plans[0].speed_uncertainty = std::log(1.1);
+  comparison.plans[1].speed_uncertainty = std::log(1.3);
   rank_by_money(comparison);
   ASSERT_EQ(comparison.plans[0].offer, 0u);
   EXPECT_TRUE(comparison.plans[1].may_be_cheaper);

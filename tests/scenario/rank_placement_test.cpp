@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "sim/predict/described/doubts.h"
+#include "sim/predict/described/input_warnings.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/shared_cluster.h"
 #include "sim/topology/fabric.h"
@@ -79,8 +79,9 @@ TEST(RankPlacement, NodesOfEightAreFilledUnlessAGroupWouldStraddle) {
 TEST(RankPlacement, FillsNodesAndWarnsWhereTooFewAreAllowed) {
   const Scenario scenario = dense_on("gb200-nvl72", R"("tp": 16, "dp": 9)", R"({"nodes": [0, 1]})");
   EXPECT_EQ(idle_gpus(scenario), 0);
-  ASSERT_EQ(doubts(scenario).size(), 1U);
-  EXPECT_NE(doubts(scenario)[0].text().find("1 of 9 tensor-parallel groups"), std::string::npos);
+  ASSERT_EQ(input_warnings(scenario).size(), 1U);
+  EXPECT_NE(input_warnings(scenario)[0].text().find("1 of 9 tensor-parallel groups"),
+            std::string::npos);
 }
 
 // Racks begin at ranks 72, 144 and 216, which are inside the last three groups of 64.

@@ -24,7 +24,7 @@ double ratio_at(const Scenario& slower, const Scenario& faster, const TurningPoi
 
 TEST(Against, EqualScenariosAreAtEveryTurningPoint) {
   const Scenario full = load_scenario("gpt-22b-8xa100-full", kShipped);
-  const Duel even = duel(full, full);
+  const BreakEven even = find_break_even(full, full);
   ASSERT_FALSE(even.points.empty());
   for (const TurningPoint& point : even.points) EXPECT_EQ(point.factor, 1) << point.rate;
 }
@@ -33,21 +33,21 @@ TEST(Against, EqualScenariosAreAtEveryTurningPoint) {
 TEST(Against, AtEachTurningPointBothTakeAsLong) {
   const Scenario selective = load_scenario("gpt-22b-8xa100-selective", kShipped);
   const Scenario full = load_scenario("gpt-22b-8xa100-full", kShipped);
-  const Duel duel = stepcast::duel(full, selective);
-  EXPECT_TRUE(duel.other_is_faster);
+  const BreakEven break_even = stepcast::find_break_even(full, selective);
+  EXPECT_TRUE(break_even.other_is_faster);
   int found = 0;
-  for (const TurningPoint& point : duel.points) {
+  for (const TurningPoint& point : break_even.points) {
     EXPECT_TRUE(point.of_both) << point.rate;
     if (!point.factor) continue;
     ++found;
     EXPECT_NEAR(ratio_at(full, selective, point), 1, 2e-4) << point.rate;
   }
-  EXPECT_TRUE(std::ranges::is_sorted(duel.points, {}, &TurningPoint::sigmas));
+  EXPECT_TRUE(std::ranges::is_sorted(break_even.points, {}, &TurningPoint::sigmas));
   // More money for fewer tokens: the price has to fall by what it is slower.
-  EXPECT_NEAR(duel.even_at->value() / full.topology.price_per_gpu_hour.value(),
-              duel.faster_time / duel.slower_time, 1e-9);
-  EXPECT_EQ(found > 0,
-            duel_table(full, selective, duel).find("Any one of these") != std::string::npos);
+  EXPECT_NEAR(break_even.even_at->value() / full.topology.price_per_gpu_hour.value(),
+              break_even.faster_time / break_even.slower_time, 1e-9);
+  EXPECT_EQ(found > 0, break_even_table(full, selective, break_even).find("Any one of these") !=
+                           std::string::npos);
 }
 
 // Products of the other GPU are 20 % faster, and nothing else is: so these would have to be here.
@@ -59,9 +59,10 @@ TEST(Against, RatesOfAnotherGpuAreItsOwn) {
   Scenario other = scenario;
   other.topology.device.name = "another GPU";
   other.stack.gemm_efficiency *= 1.2;
-  const Duel duel = stepcast::duel(scenario, other);
-  EXPECT_TRUE(duel.other_is_faster);
-  const auto products = std::ranges::find(duel.points, "matrix products", &TurningPoint::rate);
+  const BreakEven break_even = stepcast::find_break_even(scenario, other);
+  EXPECT_TRUE(break_even.other_is_faster);
+  const auto products =
+      std::ranges::find(break_even.points, "matrix products", &TurningPoint::rate);
   EXPECT_FALSE(products->of_both);
   ASSERT_TRUE(products->factor);
   EXPECT_NEAR(*products->factor, 1.2, 1e-3);

@@ -195,7 +195,7 @@ class Switches(Comparisons):
         for kind, millions in ("ethernet", 2), ("adaptive-ethernet", 3):
             self.assertEqual([price // 1e6 for price in prices(self.rows(f"network=infiniband,{kind}"))], [1, millions])
 
-    def test_a_switch_price_that_the_user_sets_is_kept_aloud(self) -> None:
+    def test_a_switch_price_that_the_user_sets_is_kept_with_progress(self) -> None:
         self.describe(64)
         _, other = self.rows("network=infiniband,ethernet", "--set", "topology.network_hardware.switch_price=1e6 USD")
         self.assertGreater(other["network_price_usd"], 1e6 * other["switches"])

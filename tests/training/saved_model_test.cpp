@@ -8,7 +8,7 @@
 
 #include "kernels/runtime/live/live_run.h"
 #include "kernels/runtime/live/weights.h"
-#include "kernels/runtime/training/course.h"
+#include "kernels/runtime/training/training_config.h"
 #include "sim/plan/adapters.h"
 #include "sim/plan/objective.h"
 #include "tests/live/reader.h"
@@ -34,22 +34,22 @@ std::vector<double> losses(const TinyTraining& tiny, std::int64_t steps, const s
                            const std::string& to, std::optional<double> rate = {}) {
   const Job job = lower(tiny.model, tiny.plan, tiny.training, tiny.traits);
   const Scenario scenario = scenario_of(tiny);
-  TrainingConfig course{.last_step = steps, .layout = layout_of(scenario, job), .save = to};
-  course.rate.rate = rate.value_or(find_optimizer(tiny.training.optimizer).learning_rate);
+  TrainingConfig config{.last_step = steps, .layout = layout_of(scenario, job), .save = to};
+  config.rate.rate = rate.value_or(find_optimizer(tiny.training.optimizer).learning_rate);
   if (!from.empty()) {
     Safetensors file(from);
-    const SavedProgress progress = check_saved(file, from, course.layout, scenario);
-    course.last_step += progress.position.steps;
-    course.resumed = TrainingConfig::Resumed{.file = std::move(file), .progress = progress};
+    const SavedProgress progress = check_saved(file, from, config.layout, scenario);
+    config.last_step += progress.position.steps;
+    config.resumed = TrainingConfig::Resumed{.file = std::move(file), .progress = progress};
   }
-  course.metadata["seed"] = "7";
+  config.metadata["seed"] = "7";
   const CountingTask task(tiny.model.vocab_size, 7);
   const LiveOutcome outcome =
       run_live(job, {.platform = &kPlainLoops,
                      .batches = &task,
                      .steps = steps,
-                     .companion = companion_of(course),
-                     .num_status_records = num_status_records(course, steps)});
+                     .make_hook = training_hook(config),
+                     .num_status_records = num_status_records(config, steps)});
   EXPECT_EQ(outcome.failure, "");
   for (const RankRecords& rank : outcome.ranks)
     for (const std::string& why : rank.not_written) ADD_FAILURE() << why;
@@ -166,15 +166,15 @@ TEST(SavedModel, HoldsTheWholeModelWithoutPadding) {
   tiny.training.optimizer = "sgd";
   const Job job = lower(tiny.model, tiny.plan, tiny.training, tiny.traits);
   const Scenario scenario = scenario_of(tiny);
-  TrainingConfig course{
+  TrainingConfig config{
       .last_step = 1, .layout = layout_of(scenario, job), .save = folder.path("model")};
-  course.rate.rate = 0;
+  config.rate.rate = 0;
   const CountingTask task(tiny.model.vocab_size, 7);
   run_live(job, {.platform = &kPlainLoops,
                  .batches = &task,
                  .seed = 5,
                  .steps = 1,
-                 .companion = companion_of(course),
+                 .make_hook = training_hook(config),
                  .num_status_records = 2});
   const Safetensors file(folder.path("model"));
   EXPECT_EQ(file.tensors().at("word_embedding.weight").shape, (std::vector<std::int64_t>{20, 16}));

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <string>
 
-#include "sim/predict/described/doubts.h"
+#include "sim/predict/described/input_warnings.h"
 #include "sim/stepcast.h"
 
 namespace stepcast {
@@ -49,8 +49,9 @@ TEST(ReportedEffects, UnalignedHeadSizeGetsAWarning) {
   const auto paths = [](const std::string& head_dim) {
     const std::string model = R"("num_layers": 1, "hidden_size": 1024, "num_heads": 8,
                                  "vocab_size": 1024, "max_positions": 64, "head_dim": )";
-    return std::ranges::count(doubts(scenario_of(model + head_dim, "megatron-core", "{}", 1, 64)),
-                              "model.head_dim", &Problem::path);
+    return std::ranges::count(
+        input_warnings(scenario_of(model + head_dim, "megatron-core", "{}", 1, 64)),
+        "model.head_dim", &Problem::path);
   };
   EXPECT_EQ(paths("132"), 1);
   EXPECT_EQ(paths("128"), 0);

@@ -8,7 +8,7 @@
 #include "sim/base/json_writer.h"
 #include "sim/model/vision_tower.h"
 #include "sim/offers/offer_files.h"
-#include "sim/predict/described/doubts.h"
+#include "sim/predict/described/input_warnings.h"
 #include "sim/predict/facts.h"
 #include "sim/scenario/cluster.h"
 #include "sim/scenario/references.h"
@@ -54,7 +54,7 @@ Sound check_model(const std::string& file, const Library& library) {
   Problems problems;
   const Model model = with_vision_tower(load_model(file, library), problems);
   problems.raise_if_any();
-  return {.parameters = count_parameters(model).total, .doubts = doubts(model)};
+  return {.parameters = count_parameters(model).total, .doubts = input_warnings(model)};
 }
 
 /// Appends what cannot be built as described in the network of the first `num_gpus` GPUs.
@@ -72,7 +72,7 @@ std::vector<Problem> with_parts_warnings(std::vector<Problem> warnings, const To
 }
 
 Sound check_whole_topology(const Topology& topology) {
-  return {.doubts = with_parts_warnings(doubts(topology), topology, topology.num_gpus())};
+  return {.doubts = with_parts_warnings(input_warnings(topology), topology, topology.num_gpus())};
 }
 
 Sound check_topology(const std::string& file, const Library& library) {
@@ -87,7 +87,7 @@ Sound check_device(const std::string& file, const Library& library) {
   for (const auto& [name, shipped] : shipped_files(library, &Library::network_profile_file))
     for (const InterconnectGeneration& row : load_network_profile(shipped, library).generations)
       known.insert(row.generation);
-  if (known.contains(device.generation)) return {.doubts = doubts(device)};
+  if (known.contains(device.generation)) return {.doubts = input_warnings(device)};
   std::string names;
   for (const std::string& name : known) names += " " + name;
   return {.doubts = {
@@ -104,7 +104,7 @@ Sound check_rl(const RlScenario& scenario) {
     require_fit(scenario, rl_memory(scenario, work.rollout.decoder(), work.memory));
   }
   return {.parameters = count_parameters(scenario.trainer.model).total,
-          .doubts = doubts(scenario.trainer.model)};
+          .doubts = input_warnings(scenario.trainer.model)};
 }
 
 /// All that `predict` does before its clocks start.
@@ -147,7 +147,7 @@ Sound check_offers(const std::string& file, const Library& library) {
   Sound sound;
   for (const Offer& offer : load_offers(file, library)) {
     require_topology_of(offer, library);
-    for (Problem& doubt : doubts(load_cluster(offer.topology, library).topology))
+    for (Problem& doubt : input_warnings(load_cluster(offer.topology, library).topology))
       sound.doubts.push_back(std::move(doubt));
   }
   return sound;

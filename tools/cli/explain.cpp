@@ -26,12 +26,13 @@ struct ExplainArguments : FormatArguments {
 
 int compare_with(const Scenario& scenario, const ExplainArguments& arguments) {
   const Scenario other = opponent(scenario, arguments.against, find_library());
-  Duel result;
+  BreakEven result;
   {
     Activity activity("searching for break-even points");
-    result = duel(scenario, other);
+    result = find_break_even(scenario, other);
   }
-  print(arguments.json ? duel_json(scenario, other, result) : duel_table(scenario, other, result));
+  print(arguments.json ? break_even_json(scenario, other, result)
+                       : break_even_table(scenario, other, result));
   return 0;
 }
 
@@ -46,7 +47,7 @@ constexpr Mode kTwoScenarios = {.name = "a comparison of two scenarios",
                                 .ignores = {"--samples --epochs --tokens --verbose"},
                                 .advice = "remove --against"};
 
-Explanation explain_aloud(const Scenario& scenario, bool checks, const Library& library) {
+Explanation explain_with_progress(const Scenario& scenario, bool checks, const Library& library) {
   // A capture shows its own progress.
   if (checks) return explain(scenario, {.capture = capture_with_edits(scenario, library)});
   Activity activity("simulating with scaled rates");
@@ -82,7 +83,7 @@ int explain_command(const ExplainArguments& arguments, const Options& options) {
   warn_if_outdated(scenario);
   if (scenario.recorded)
     scenario.run.tokens = arguments.scenario.tokens().value_or(scenario.run.tokens);
-  const Explanation explanation = explain_aloud(scenario, arguments.checks, library);
+  const Explanation explanation = explain_with_progress(scenario, arguments.checks, library);
   if (!arguments.page.empty()) write_output(arguments.page, explain_page(scenario, explanation));
   if (arguments.json) return print(explanation_json(scenario, explanation)), 0;
   Document document = explanation_document(scenario, explanation, arguments.detail());

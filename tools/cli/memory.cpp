@@ -41,7 +41,7 @@ int memory_command(const MemoryArguments& arguments, const Options& options) {
   const Workload workload = arguments.scenario.workload(library);
   if (workload.kind() == WorkloadKind::kRl) {  // Its report has the memory of each phase.
     const RlScenario scenario = with_tokens(workload, arguments.scenario.tokens()).rl();
-    const RlPrediction prediction = predict_rl_aloud(scenario);
+    const RlPrediction prediction = predict_rl_with_progress(scenario);
     arguments.json ? print(rl_json(scenario, prediction))
                    : print_memory(rl_memory_document(scenario, prediction, arguments.detail()),
                                   workload, true, options);

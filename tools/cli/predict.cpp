@@ -199,7 +199,7 @@ void predict_rl_step(const PredictArguments& arguments, const Workload& workload
   check_flags(kRlStep, flags);
   scenario.trainer.run.tokens = arguments.scenario.tokens().value_or(scenario.trainer.run.tokens);
   const LaunchOptions launch = arguments.launch_options(workload, 0);
-  const RlPrediction prediction = predict_rl_aloud(scenario);
+  const RlPrediction prediction = predict_rl_with_progress(scenario);
   if (!arguments.ignore_memory) require_fit(scenario, prediction.memory);
   if (!arguments.page.empty())
     write_output(arguments.page,

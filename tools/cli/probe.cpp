@@ -97,7 +97,7 @@ int probe_command(const ProbeArguments& arguments) {
   std::string text = changed_scenario_text(source.scenario, library, source.changes);
   const Question question{
       .scenario = arguments.scenario, .sets = arguments.changes, .measured = arguments.measured};
-  Scenario target = resolve_aloud(question, library).load(library);
+  Scenario target = resolve_and_print_notes(question, library).load(library);
   const std::int64_t gpus =
       std::min(arguments.gpus > 0 ? arguments.gpus : target.topology.node.gpus, target.num_gpus);
   if (kind == WorkloadKind::kCaptured) {

@@ -19,8 +19,8 @@ struct ReplayArguments {
   bool json = false;
 };
 
-TracedJob read_traces_aloud(const std::string& prefix, const ReplayArguments& arguments,
-                            const Device& device) {
+TracedJob read_traces_with_progress(const std::string& prefix, const ReplayArguments& arguments,
+                                    const Device& device) {
   Progress progress("ranks");
   return read_chakra(
       prefix, arguments.groups,
@@ -28,7 +28,7 @@ TracedJob read_traces_aloud(const std::string& prefix, const ReplayArguments& ar
       roofline_of(device));
 }
 
-Prediction predict_aloud(const Scenario& scenario, bool with_spans) {
+Prediction predict_with_progress(const Scenario& scenario, bool with_spans) {
   const Activity activity("simulating");
   SimulateOptions options;
   options.spans = with_spans;
@@ -40,12 +40,12 @@ int replay_command(const ReplayArguments& arguments) {
   std::string prefix = arguments.prefix;
   if (constexpr std::string_view kFirst = ".0.et"; prefix.ends_with(kFirst))
     prefix.resize(prefix.size() - kFirst.size());
-  TracedJob traced = read_traces_aloud(prefix, arguments,
-                                       load_cluster(arguments.topology, library).topology.device);
+  TracedJob traced = read_traces_with_progress(
+      prefix, arguments, load_cluster(arguments.topology, library).topology.device);
   const std::int64_t nodes = traced.nodes, cpu_nodes = traced.cpu_nodes;
   const Scenario scenario = replayed_scenario(
       std::move(traced), std::filesystem::path(prefix).filename(), arguments.topology, library);
-  const Prediction prediction = predict_aloud(scenario, !arguments.page.empty());
+  const Prediction prediction = predict_with_progress(scenario, !arguments.page.empty());
   const Report& report = prediction.report;
   if (!arguments.page.empty()) write_output(arguments.page, report_page(scenario, prediction));
   const auto write_trace_figures = [&](JsonWriter& json) {

@@ -44,7 +44,7 @@ int tune_command(const TuneArguments& arguments, const Options& flags) {
   LiveTuning live = arguments.live;
   const Question question{
       .scenario = live.scenario, .sets = arguments.changes, .measured = arguments.measured};
-  const Workload workload(resolve_aloud(question, library), library);
+  const Workload workload(resolve_and_print_notes(question, library), library);
   if (workload.kind() == WorkloadKind::kRl)
     throw Error(ErrorKind::kUnsupported,
                 "tune is not supported for RL; `stepcast search` chooses its settings");

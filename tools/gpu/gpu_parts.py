@@ -265,7 +265,7 @@ def last_line(log: Path) -> str:
     return lines[-1] if lines else ""
 
 
-def wait_aloud(process: subprocess.Popen[bytes], seconds: float, out: Path, log: Path) -> int:
+def wait_with_progress(process: subprocess.Popen[bytes], seconds: float, out: Path, log: Path) -> int:
     """Returns the exit code, and prints the command's latest line meanwhile. Raises subprocess.TimeoutExpired."""
     begin = time.monotonic()
     while (left := begin + seconds - time.monotonic()) > PROGRESS_SECONDS:
@@ -282,7 +282,7 @@ def run_command(command: list[str], out: Path, log: Path, seconds: float, variab
         try:
             process = subprocess.Popen(command, stdout=output, stderr=errors, stdin=subprocess.DEVNULL, cwd=ROOT,
                                        env=variables, start_new_session=True)
-            return wait_aloud(process, max(seconds, 0.1), out, log), ""
+            return wait_with_progress(process, max(seconds, 0.1), out, log), ""
         except OSError as error:
             return 127, f"{command[0]}: {error.strerror}"
         except subprocess.TimeoutExpired:

@@ -48,15 +48,15 @@ class RankRun {
                             .on_gpu = on_gpu()};
     keep_record(context_, RecordKind::kBegin, std::as_bytes(std::span(&start, 1)));
     try {
-      if (options_.companion) companion_ = options_.companion({job_, context_, rank_, executor_});
+      if (options_.make_hook) hook_ = options_.make_hook({job_, context_, rank_, executor_});
       for (std::int64_t i = 0; i < options_.steps; ++i) {
-        if (companion_) companion_->before_step();
+        if (hook_) hook_->before_step();
         // Stamps take time of a device that would run on, so only the step that is shown has them.
         recorder_.record_times(!rank_.device->asynchronous() || i + 1 == options_.steps);
         step(-1, i >= kWarmUpSteps);
         if (options_.keeps_channels) keep_channels();
         recorder_.record_times(false);
-        if (companion_) companion_->after_step();
+        if (hook_) hook_->after_step();
       }
       if (options_.rounds > 0) {
         recorder_.record_times(true);
@@ -193,7 +193,7 @@ class RankRun {
   LostTime lost_;
   std::array<double, kMaxChannels> waited_before_{};  ///< by Channel, before the step
   std::set<std::vector<bool>> kinds_of_steps_;        ///< that have run, as blocks_of_step()
-  std::unique_ptr<StepHook> companion_;
+  std::unique_ptr<StepHook> hook_;
 };
 
 /// A neighbour may be a whole batch of messages behind.

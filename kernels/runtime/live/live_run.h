@@ -36,7 +36,7 @@ struct LiveOptions {
   std::int64_t repeated_step = 0;
   /// What each rank does beside its training steps; null: nothing. It tells of itself at most so
   /// many times (EvaluationRecord and the like).
-  MakeCompanion companion = {};
+  MakeStepHook make_hook = {};
   std::int64_t num_status_records = 0;
   bool keeps_channels = false;  ///< RankRecords::channels
   double stand_still_s = 10;    ///< as ProcessGroupOptions

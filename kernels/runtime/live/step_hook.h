@@ -33,6 +33,6 @@ class StepHook {
 
 /// A factory for a rank's StepHook. Every rank calls it before its first training step, after the
 /// weights are initialized.
-using MakeCompanion = std::function<std::unique_ptr<StepHook>(const RankAtWork&)>;
+using MakeStepHook = std::function<std::unique_ptr<StepHook>(const RankAtWork&)>;
 
 }  // namespace stepcast

@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "sim/plan/smaller_weights.h"
+#include "sim/plan/weight_options.h"
 
 namespace stepcast {
 namespace {

@@ -3,9 +3,9 @@
 #include <string>
 #include <vector>
 
+#include "sim/model/layers/audio.h"
 #include "sim/model/layers/layers.h"
 #include "sim/model/layers/sequences.h"
-#include "sim/model/layers/sounds.h"
 
 namespace stepcast {
 namespace {
@@ -90,9 +90,9 @@ TensorId add_conformer_layer(GraphBuilder& graph, TensorId stream, std::int64_t 
   return add_norm(graph, "norm", stream);
 }
 
-Flow add_fewer_frames(GraphBuilder& graph, const Flow& sound, std::int64_t channels,
+Flow add_fewer_frames(GraphBuilder& graph, const Flow& audio, std::int64_t channels,
                       std::int64_t times) {
-  Flow flow = sound;
+  Flow flow = audio;
   for (std::int64_t i = 1; i <= times; ++i) {
     const std::string name = "conv" + std::to_string(i);
     flow = add_convolution(

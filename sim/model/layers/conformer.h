@@ -13,8 +13,8 @@ namespace stepcast {
 TensorId add_conformer_layer(GraphBuilder& graph, TensorId stream, std::int64_t window);
 
 /// Appends the subsampling of audio frames: `times` 3 x 3 convolutions with stride 2 over time and
-/// frequency, and a linear layer to the graph's hidden size. `sound` is (1, frames, frequencies).
-Flow add_fewer_frames(GraphBuilder& graph, const Flow& sound, std::int64_t channels,
+/// frequency, and a linear layer to the graph's hidden size. `audio` is (1, frames, frequencies).
+Flow add_fewer_frames(GraphBuilder& graph, const Flow& audio, std::int64_t channels,
                       std::int64_t times);
 
 }  // namespace stepcast

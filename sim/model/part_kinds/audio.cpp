@@ -1,8 +1,9 @@
 // Tokens from the spectrum of sound, by a few convolutions along time: Whisper's way in [Radford et
 // al. 2022, section 2.2].
+#include "sim/model/layers/audio.h"
+
 #include <array>
 
-#include "sim/model/layers/sounds.h"
 #include "sim/model/part_kinds/text.h"
 
 namespace stepcast {
@@ -11,23 +12,23 @@ PartBuild read_audio(Fields& fields, Problems& problems) {
   struct Layer {
     std::int64_t channels = 0, window = 3, stride = 1;
   };
-  constexpr IntegerRange kSoundChannels = {.min = 1, .max = 1'000'000};
-  constexpr IntegerRange kSoundWindow = {.min = 1, .max = 1'000};
+  constexpr IntegerRange kAudioChannels = {.min = 1, .max = 1'000'000};
+  constexpr IntegerRange kAudioWindow = {.min = 1, .max = 1'000};
   constexpr std::array<std::string_view, 3> kFunctions = {"gelu", "relu", "silu"};
-  const std::optional<Flow> sound = read_sound(fields);
+  const std::optional<Flow> audio = read_audio_shape(fields);
   const auto function =
       static_cast<KernelArguments::Function>(fields.choice("activation", kFunctions, 0));
   std::vector<Layer> layers;
   if (const auto list = fields.required_child("layers", "a list of layers [{\"channels\", ...}]"))
     for (const JsonValue& value : list->elements()) {
       Fields of(value, problems);
-      layers.push_back({.channels = of.integer("channels", kSoundChannels),
-                        .window = of.integer("window", kSoundWindow, 3),
-                        .stride = of.integer("stride", kSoundWindow, 1)});
+      layers.push_back({.channels = of.integer("channels", kAudioChannels),
+                        .window = of.integer("window", kAudioWindow, 3),
+                        .stride = of.integer("stride", kAudioWindow, 1)});
       of.finish();
     }
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
-    Flow flow = begin_with_sound(graph, inputs, sound);
+    Flow flow = begin_with_audio(graph, inputs, audio);
     keep_whole(graph);
     for (std::size_t i = 0; i < layers.size(); ++i) {
       const auto& [channels, window, stride] = layers[i];

@@ -1,14 +1,14 @@
 // A Conformer encoder, from the spectrum of sound on.
 #include "sim/model/layers/conformer.h"
 
-#include "sim/model/layers/sounds.h"
+#include "sim/model/layers/audio.h"
 #include "sim/model/part_kinds/text.h"
 
 namespace stepcast {
 
 PartBuild read_conformer(Fields& fields, Problems&) {
   constexpr IntegerRange kWidthOfConformer = {.min = 1, .max = 10'000'000};
-  const std::optional<Flow> sound = read_sound(fields);
+  const std::optional<Flow> audio = read_audio_shape(fields);
   Model model;
   model.num_layers = fields.integer("num_layers", {.min = 1, .max = 100'000});
   model.hidden_size = fields.integer("hidden_size", kWidthOfConformer);
@@ -29,7 +29,7 @@ PartBuild read_conformer(Fields& fields, Problems&) {
     fields.reject("window", "= " + std::to_string(window) +
                                 " must be odd, so that it is centered on a frame");
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
-    const Flow clip = begin_with_sound(graph, inputs, sound);
+    const Flow clip = begin_with_audio(graph, inputs, audio);
     if (!clip.is_data()) throw Error(ErrorKind::kInput, "reads \"audio\"; remove \"from\"");
     share_out(graph, 1);
     graph.notes().timing_only =

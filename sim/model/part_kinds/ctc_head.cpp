@@ -1,7 +1,7 @@
 // Classes of every frame, and the loss over all ways to align them with a text [Graves et al.
 // 2006].
+#include "sim/model/layers/audio.h"
 #include "sim/model/layers/layers.h"
-#include "sim/model/layers/sounds.h"
 #include "sim/model/part_kinds/text.h"
 
 namespace stepcast {

@@ -3,8 +3,8 @@
 #include <memory>
 
 #include "sim/model/layers/adaptive_softmax.h"
+#include "sim/model/layers/audio.h"
 #include "sim/model/layers/layers.h"
-#include "sim/model/layers/sounds.h"
 #include "sim/model/part_kinds/part_kinds.h"
 #include "sim/model/part_kinds/text.h"
 

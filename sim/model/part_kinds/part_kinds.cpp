@@ -17,7 +17,7 @@ constexpr PartKind kKinds[] = {
     {"lm_head", read_lm_head, "language-model head with a cross-entropy loss"},
     {"dense", read_dense, "linear layers on every token: a projector"},
     {"audio", read_audio, "tokens from an audio spectrogram"},
-    {"sound_convolutions", read_sound_convolutions, "blocks of convolutions along time"},
+    {"sound_convolutions", read_audio_convolutions, "blocks of convolutions along time"},
     {"conformer", read_conformer, "a Conformer: attention and convolutions along time"},
     {"ctc_head", read_ctc_head, "per-frame classification head with a CTC loss"},
 };

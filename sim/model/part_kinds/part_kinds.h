@@ -48,7 +48,7 @@ PartBuild read_embedding(Fields& fields, Problems& problems);
 PartBuild read_transformer(Fields& fields, Problems& problems);
 PartBuild read_lm_head(Fields& fields, Problems& problems);
 PartBuild read_dense(Fields& fields, Problems& problems);
-PartBuild read_sound_convolutions(Fields& fields, Problems& problems);
+PartBuild read_audio_convolutions(Fields& fields, Problems& problems);
 PartBuild read_audio(Fields& fields, Problems& problems);
 PartBuild read_conformer(Fields& fields, Problems& problems);
 PartBuild read_ctc_head(Fields& fields, Problems& problems);

@@ -30,11 +30,11 @@ inline void keep_whole(GraphBuilder& graph) { graph.notes().has_whole_parts = tr
 
 /// Reads the input shape "audio" (alias "sound"): [frequencies, frames] of a model component that
 /// takes audio clips.
-std::optional<Flow> read_sound(Fields& fields);
+std::optional<Flow> read_audio_shape(Fields& fields);
 /// Returns the single input of a model component: the output of another component, or else the raw
-/// audio clips of shape `sound`.
-Flow begin_with_sound(GraphBuilder& graph, const std::vector<Flow>& inputs,
-                      const std::optional<Flow>& sound);
+/// audio clips of shape `audio`.
+Flow begin_with_audio(GraphBuilder& graph, const std::vector<Flow>& inputs,
+                      const std::optional<Flow>& audio);
 
 /// Concatenates the tokens of all inputs within each sample. Throws Error(kInput) if a width
 /// differs from `hidden_size`.

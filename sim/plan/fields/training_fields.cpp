@@ -9,8 +9,8 @@
 #include "sim/plan/fields/image_fields.h"
 #include "sim/plan/fields/length_fields.h"
 #include "sim/plan/fields/objective_fields.h"
-#include "sim/plan/smaller_weights.h"
 #include "sim/plan/teacher.h"
+#include "sim/plan/weight_options.h"
 
 namespace stepcast {
 namespace {
@@ -53,9 +53,9 @@ constexpr FieldRow<Training> integer_format(std::string_view key, std::string_vi
 }
 
 constexpr FieldRow<Training> kFrozenFields[] = {
-    field<&Training::smaller_weights, &SmallerWeights::frozen_embedding>(
+    field<&Training::smaller_weights, &WeightOptions::frozen_embedding>(
         "embedding", "The embedding is frozen, and with it a tied output matrix"),
-    field<&Training::smaller_weights, &SmallerWeights::frozen_layers>(
+    field<&Training::smaller_weights, &WeightOptions::frozen_layers>(
         "layers", "The number of frozen layers, from the first one")
         .range(0, 1e6),
 };
@@ -64,7 +64,7 @@ constexpr FieldRow<Training> kFakeQuantizationFields[] = {
     integer_format<&FakeQuantization::weight_bits>("weights", "Format of the weights"),
     integer_format<&FakeQuantization::activation_bits>(
         "activations", "Format of the activations, with a scale per token"),
-    field<&Training::smaller_weights, &SmallerWeights::rounding, &FakeQuantization::group>(
+    field<&Training::smaller_weights, &WeightOptions::rounding, &FakeQuantization::group>(
         "group", "Consecutive weights that share a scale")
         .range(1, 1e6),
 };
@@ -177,7 +177,7 @@ constexpr FieldRow<Training> kTrainingFields[] = {
         "`{\"tokens\": [...]}`, or the path of a file with such an object",
         R"({"type": ["object", "string"]})", read_load, load_json)
         .by_default("balanced"),
-    field<&Training::smaller_weights, &SmallerWeights::sparse>(
+    field<&Training::smaller_weights, &WeightOptions::sparse>(
         "sparsity",
         "With `2:4`, two of every four weights of a layer's GEMMs are pruned in each forward pass")
         .one_of(choices_in<kSparsities>),

@@ -8,8 +8,8 @@
 #include "sim/plan/microbatches.h"
 #include "sim/plan/objective.h"
 #include "sim/plan/rules/schedule_rules.h"
-#include "sim/plan/smaller_weights.h"
 #include "sim/plan/stage_plan.h"
+#include "sim/plan/weight_options.h"
 
 namespace stepcast::exclusions {
 namespace {
@@ -124,7 +124,7 @@ constexpr Feature kFrozen{"freezing", "training.frozen",
                           [](const Usage& u) { return has_frozen_weights(u.model, u.training); }};
 constexpr Feature kFrozenLayers{
     "freezing by layer", "training.frozen", [](const Usage& u) {
-      const SmallerWeights* const weights = u.training.smaller_weights.get();
+      const WeightOptions* const weights = u.training.smaller_weights.get();
       return weights && (weights->frozen_embedding || weights->frozen_layers > 0);
     }};
 constexpr Feature kLora{"LoRA", "training.adapters",

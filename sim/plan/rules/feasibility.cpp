@@ -17,8 +17,8 @@
 #include "sim/plan/rules/server_rules.h"
 #include "sim/plan/rules/site_rules.h"
 #include "sim/plan/rules/task_rules.h"
-#include "sim/plan/smaller_weights.h"
 #include "sim/plan/teacher.h"
+#include "sim/plan/weight_options.h"
 
 namespace stepcast {
 namespace {
@@ -65,7 +65,7 @@ class PlanCheck {
     check_training();
     add_all(check_lengths(plan_, training_));
     check_teacher();
-    add_all(check_smaller_weights(model_, plan_, training_));
+    add_all(check_weight_options(model_, plan_, training_));
     check_sparse_products();
     check_sharding();
     check_compression();

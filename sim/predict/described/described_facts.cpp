@@ -15,8 +15,8 @@
 #include "sim/plan/rules/composition_rules.h"
 #include "sim/plan/step_flops.h"
 #include "sim/predict/described/assumptions.h"
-#include "sim/predict/described/doubts.h"
 #include "sim/predict/described/feature_facts.h"
+#include "sim/predict/described/input_warnings.h"
 #include "sim/predict/described/workload_regime.h"
 #include "sim/scenario/rank_placement.h"
 #include "sim/scenario/stack_domain.h"
@@ -82,7 +82,8 @@ std::vector<std::string> plan_warnings(const Scenario& scenario) {
         method +
         " is modeled with fused kernels. In plain PyTorch it was measured slower than no "
         "compression (Vogels et al. 2019): benchmark your implementation first");
-  // doubts() reports the groups that would fit into a node, since `check` can point them out.
+  // input_warnings() reports the groups that would fit into a node, since `check` can point them
+  // out.
   for (const CrossingGroups& groups : crossing_groups(scenario))
     if (!groups.fits_a_node)
       warnings.push_back(groups.name + "s (" + groups.field + " = " +
@@ -133,7 +134,7 @@ StepFacts described_step(const Scenario& scenario) {
     facts.stack_sigma =
         std::sqrt(facts.stack_sigma * facts.stack_sigma + kSigmaOfRouting * kSigmaOfRouting);
   facts.warnings = plan_warnings(scenario);
-  facts.doubts = doubts(scenario);
+  facts.doubts = input_warnings(scenario);
   facts.is_fine_tuning = scenario.training.adapters || scenario.run.counts_epochs();
   facts.microbatches_differ = microbatches_differ(scenario.training);
   facts.overlaps_expert_dispatch = scenario.plan.experts.overlap;

@@ -112,9 +112,9 @@ void load_capture(const JsonValue& root, const Library& library, Scenario& scena
   if (captured != scenario.num_gpus)
     if (const std::string reason = change_replicas(record, scenario.num_gpus); !reason.empty())
       reject_count(root, scenario, captured, reason);
-  const std::string doubt = capture.tokens_per_step + capture.samples_per_step > 0
-                                ? ""
-                                : record.ranks.front().header.batch_doubt;
+  const std::string caveat = capture.tokens_per_step + capture.samples_per_step > 0
+                                 ? ""
+                                 : record.ranks.front().header.batch_doubt;
   RecordOrigin origin{record.file, captured, is_sharded};
   RecordedStep step = step_in_scenario(std::move(record), std::move(origin), scenario);
   if (captured != scenario.num_gpus)
@@ -122,11 +122,11 @@ void load_capture(const JsonValue& root, const Library& library, Scenario& scena
         "the script was captured on " + counted(captured, "GPU") +
         ", and each replica is taken to keep its batch" +
         (is_sharded ? "; memory is that of the capture, and more shards need less" : ""));
-  if ((step.facts.tokens == 0 || !doubt.empty()) && scenario.run.has_length())
+  if ((step.facts.tokens == 0 || !caveat.empty()) && scenario.run.has_length())
     throw Error(ErrorKind::kInput,
                 {root.member("capture")->problem(
                     "does not show the batch size, which the length of a run needs" +
-                    (doubt.empty() ? "" : ": " + doubt) +
+                    (caveat.empty() ? "" : ": " + caveat) +
                     "; set "
                     "capture.samples_per_step or capture.tokens_per_step")});
   scenario.recorded = std::make_shared<const RecordedStep>(std::move(step));

@@ -196,7 +196,7 @@ void collect_warnings(const Scenario& scenario, Report& report) {
     report.warning += (report.warning.empty() ? "" : "; ") + limit;
     report.warnings.push_back(limit);
   }
-  for (const Problem& doubt : report.facts->doubts) report.warnings.push_back(doubt.text());
+  for (const Problem& caveat : report.facts->doubts) report.warnings.push_back(caveat.text());
 }
 
 }  // namespace

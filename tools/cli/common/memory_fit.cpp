@@ -16,7 +16,7 @@ namespace stepcast::cli {
 
 namespace {
 
-MemoryRemedies remedies_aloud(const Scenario& scenario, Activity* activity) {
+MemoryRemedies remedies_with_progress(const Scenario& scenario, Activity* activity) {
   return find_memory_remedies(scenario, [&](const std::string& setting) {
     if (activity) activity->now("trying " + setting);
   });
@@ -31,7 +31,7 @@ std::optional<FittingRun> fitting_run(const ScenarioArguments& arguments, Activi
       !reasons.empty())
     throw Error(ErrorKind::kUnsupported, std::move(reasons));
   if (fits_in_memory(scenario, scenario.plan)) return FittingRun{"", predict(scenario).report};
-  const MemoryRemedies remedies = remedies_aloud(scenario, activity);
+  const MemoryRemedies remedies = remedies_with_progress(scenario, activity);
   if (remedies.found.empty()) return std::nullopt;
   const std::vector<std::string>& settings = remedies.found.front().settings;
   source.changes.insert(source.changes.end(), settings.begin(), settings.end());
@@ -50,7 +50,7 @@ std::string script_remedies_text(const Scenario& scenario) {
 std::string remedies_text(const Scenario& scenario, Activity* activity,
                           const ScenarioArguments* arguments) {
   if (scenario.recorded) return script_remedies_text(scenario);
-  const MemoryRemedies remedies = remedies_aloud(scenario, activity);
+  const MemoryRemedies remedies = remedies_with_progress(scenario, activity);
   std::string text = "It fits with any one of these, fastest first:" + to_text(remedies);
   if (remedies.found.empty())
     text = remedies.untimed.empty()

@@ -15,7 +15,7 @@ void require_fit(const RlScenario& scenario, const RlMemory& memory) {
                    "predict --ignore-memory times the step anyway"}});
 }
 
-RlPrediction predict_rl_aloud(const RlScenario& scenario) {
+RlPrediction predict_rl_with_progress(const RlScenario& scenario) {
   const Activity activity("simulating");
   return predict_rl(scenario);
 }

@@ -9,6 +9,6 @@ namespace stepcast::cli {
 void require_fit(const RlScenario& scenario, const RlMemory& memory);
 
 /// Calls predict_rl(), and shows its progress.
-RlPrediction predict_rl_aloud(const RlScenario& scenario);
+RlPrediction predict_rl_with_progress(const RlScenario& scenario);
 
 }  // namespace stepcast::cli

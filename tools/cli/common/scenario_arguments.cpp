@@ -207,7 +207,7 @@ std::string note_text(const Note& note) {
 
 void print_note(const Note& note) { std::fputs(note_text(note).c_str(), stderr); }
 
-void assume_aloud(ScenarioSource& source, std::string text) {
+void assume_and_print(ScenarioSource& source, std::string text) {
   source.notes.assume(std::move(text));
   print_note(source.notes.all().back());
 }
@@ -466,14 +466,15 @@ Changes ScenarioArguments::changes_of_cluster_flags(const Library& library,
 ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t num_gpus) const {
   ScenarioSource source = resolved(library, num_gpus);
   if (std::string network = resized(library).assumption; !network.empty() && !is_quiet_)
-    assume_aloud(source, std::move(network));
+    assume_and_print(source, std::move(network));
   if (!is_quiet_)
     for (const std::string& note : chosen_network(library, num_gpus).notes)
-      assume_aloud(source, "with --network " + network_ + ", " + note.substr(0, note.size() - 1));
+      assume_and_print(source,
+                       "with --network " + network_ + ", " + note.substr(0, note.size() - 1));
   if (!batch_size_.empty() && !is_quiet_)
-    assume_aloud(source, std::string("taking --batch-size as ") +
-                             (is_fine_tuning(changes_of_flags()) ? "--mbs, the batch of one GPU"
-                                                                 : "--global-batch-size"));
+    assume_and_print(source, std::string("taking --batch-size as ") +
+                                 (is_fine_tuning(changes_of_flags()) ? "--mbs, the batch of one GPU"
+                                                                     : "--global-batch-size"));
   return source;
 }
 
@@ -484,12 +485,12 @@ ScenarioSource ScenarioArguments::resolved(const Library& library, std::int64_t 
                     std::back_inserter(question.flags));
   question.num_gpus = num_gpus;
   question.tokens = tokens_.value_or(0);
-  if (!fixes_plan_) return resolve_aloud(std::move(question), library, is_quiet_);
+  if (!fixes_plan_) return resolve_and_print_notes(std::move(question), library, is_quiet_);
   // The fixed fields shape the defaults, but are no plan of the user's.
   Changes fixed = spelled_out(question.flags);
   std::erase_if(fixed, std::not_fn(is_plan_change));
   if (!question.scenario.empty()) std::erase_if(question.flags, is_plan_change);
-  ScenarioSource source = resolve_aloud(std::move(question), library, is_quiet_);
+  ScenarioSource source = resolve_and_print_notes(std::move(question), library, is_quiet_);
   for (const std::string& change : fixed) std::erase(source.changes, change);
   return source;
 }
@@ -500,7 +501,7 @@ WorkloadKind ScenarioArguments::kind(const Library& library) const {
   return kind_of(question_.scenario, given, library);
 }
 
-ScenarioSource resolve_aloud(Question question, const Library& library, bool is_quiet) {
+ScenarioSource resolve_and_print_notes(Question question, const Library& library, bool is_quiet) {
   std::optional<Activity> activity;
   question.on_work = [&](const std::string& work) { activity.emplace(work); };
   question.on_note = [&](const Note& note) {

@@ -37,9 +37,10 @@ std::string note_text(const Note& note);
 /// Prints `note` on standard error.
 void print_note(const Note& note);
 /// Prints an assumption, and adds it to the notes of `source`.
-void assume_aloud(ScenarioSource& source, std::string text);
+void assume_and_print(ScenarioSource& source, std::string text);
 /// Calls resolve(), shows its progress, and prints its notes unless `is_quiet` is set.
-ScenarioSource resolve_aloud(Question question, const Library& library, bool is_quiet = false);
+ScenarioSource resolve_and_print_notes(Question question, const Library& library,
+                                       bool is_quiet = false);
 
 class ScenarioArguments {
  public:

@@ -21,10 +21,10 @@
 #include "tools/cli/common/memory_fit.h"
 #include "tools/cli/common/trace_file.h"
 #include "tools/cli/live/live_batches.h"
-#include "tools/cli/live/live_course.h"
 #include "tools/cli/live/live_device.h"
 #include "tools/cli/live/live_losses.h"
 #include "tools/cli/live/live_ranks.h"
+#include "tools/cli/live/live_training.h"
 #include "tools/cli/results/live_page.h"
 #include "tools/cli/results/live_report.h"
 
@@ -42,15 +42,15 @@ struct LiveArguments {
   std::optional<double> learning_rate;
   double stand_still_s = 10;
   std::string device = "auto", text, images, trace, loss_csv, tensorboard, page;
-  CourseArguments course;
+  TrainingOptions training;
   const Option* seed_option = nullptr;  ///< says whether it was given
   bool reference = false, through_host = false, json = false, compare = false, local = false;
 };
 
 /// What ranks are to have in common beside LiveOptions.
-std::string choices_of(const LiveArguments& arguments, const TrainingConfig& course,
+std::string choices_of(const LiveArguments& arguments, const TrainingConfig& config,
                        const BatchSource& batches, const LiveRanks& ranks) {
-  std::string text = "device " + arguments.device + course_text(course);
+  std::string text = "device " + arguments.device + training_config_text(config);
   if (arguments.through_host) text += ", through the host";
   if (arguments.reference) text += ", plain loops";
   if (ranks.on_this_machine()) return text;
@@ -157,11 +157,11 @@ LiveOptions options_of(const LiveArguments& arguments, const Scenario& scenario,
 }
 
 /// `course` outlives the run.
-void follow(TrainingConfig& course, LiveOptions& options) {
-  course.rate.rate = options.adam.learning_rate;
-  course.batches = options.batches;
-  options.companion = companion_of(course);
-  options.num_status_records = num_status_records(course, options.steps);
+void follow(TrainingConfig& config, LiveOptions& options) {
+  config.rate.rate = options.adam.learning_rate;
+  config.batches = options.batches;
+  options.make_hook = training_hook(config);
+  options.num_status_records = num_status_records(config, options.steps);
 }
 
 /// Of who speaks. Returns what went wrong: the others wait for a word before they end.
@@ -247,9 +247,9 @@ void check_fit(const LocalScenario& local, const Job& job) {
 /// An hour of training is not to end at a folder that is not there. (Under mpirun the folder may be
 /// on another machine.)
 void check_outputs(const LiveArguments& arguments, const LiveRanks& ranks) {
-  if (is_same_file(arguments.course.resume, arguments.course.save))
-    allow_update(arguments.course.save);
-  const std::array outputs = {arguments.trace, arguments.loss_csv, arguments.course.save,
+  if (is_same_file(arguments.training.resume, arguments.training.save))
+    allow_update(arguments.training.save);
+  const std::array outputs = {arguments.trace, arguments.loss_csv, arguments.training.save,
                               arguments.page};
   for (auto file = outputs.begin(); file != outputs.end(); ++file) {
     if (file->empty()) continue;
@@ -278,15 +278,15 @@ int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
   check_ranks(ranks, run.job);
   check_outputs(arguments, ranks);
   std::uint64_t seed = arguments.seed;
-  TrainingConfig course = course_of(arguments.course, scenario, run.job, arguments.steps, seed,
-                                    arguments.seed_option->given);
-  if (!arguments.tensorboard.empty()) course.compared_sites = scenario.plan.sites;
-  const bool holds_out = arguments.course.evaluate_every > 0;
+  TrainingConfig config = training_config_of(arguments.training, scenario, run.job, arguments.steps,
+                                             seed, arguments.seed_option->given);
+  if (!arguments.tensorboard.empty()) config.compared_sites = scenario.plan.sites;
+  const bool holds_out = arguments.training.evaluate_every > 0;
   const auto batches = arguments.images.empty()
                            ? live_batches(arguments.text, holds_out, scenario, seed)
                            : live_images(arguments.images, holds_out, scenario, seed);
   LiveOptions options = options_of(arguments, scenario, seed, *batches);
-  if (!arguments.compare) follow(course, options);
+  if (!arguments.compare) follow(config, options);
   const auto last_words = [&](const LiveOutcome& outcome, const std::string& device) {
     run.outcome = outcome;
     run.device = device;
@@ -295,14 +295,14 @@ int live_on(LiveRanks& ranks, const LiveArguments& arguments) {
     conclude(arguments, run);
   };
   if (const auto code = ranks.look_after(run.job, options, last_words)) return *code;
-  ranks.check_agreement(run.job, options, choices_of(arguments, course, *batches, ranks));
+  ranks.check_agreement(run.job, options, choices_of(arguments, config, *batches, ranks));
   const ChosenDevice device = choose_device(choice, ranks, scenario, run.job, library);
   ranks.computes_on(run.device = device.name);
   run.peak = device.peak;
   run.exchange = device.exchange;
   options.platform = device.platform.get();
   LossFile losses(arguments.loss_csv);
-  if (course.resumed) losses.begin_at(course.resumed->progress.position.steps + 1);
+  if (config.resumed) losses.begin_at(config.resumed->progress.position.steps + 1);
   if (!arguments.loss_csv.empty())
     options.losses = [&](const std::vector<double>& so_far) { losses.update(so_far); };
   const std::unique_ptr<RunEvents> events = events_of(arguments, ranks, run);
@@ -387,7 +387,7 @@ void add_live(Options& options, std::function<int()>& run) {
            "with --compare: number of rounds, each timing the kernels and 4 steps (default: 8)")
       .between(2, 10'000)
       .needs(compare);
-  add_course_options(options, arguments->course, compare);
+  add_training_options(options, arguments->training, compare);
   options.introduce(
       "How does real training compare with the prediction?\n"
       "  stepcast live live-tiny-dp2 --compare\n",

@@ -3,7 +3,7 @@
 #include <memory>
 
 #include "kernels/runtime/live/batch_source.h"
-#include "kernels/runtime/training/course.h"
+#include "kernels/runtime/training/training_config.h"
 #include "sim/model/optimizers.h"
 #include "sim/predict/load/methods.h"
 #include "sim/stepcast.h"

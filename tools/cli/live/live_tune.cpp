@@ -4,7 +4,7 @@
 #include <cmath>
 #include <memory>
 
-#include "kernels/runtime/training/course.h"
+#include "kernels/runtime/training/training_config.h"
 #include "sim/stepcast.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/memory_fit.h"
@@ -38,21 +38,21 @@ int tune_live(const LiveTuning& tuning) {
         choose_device({.device = tuning.device}, *ranks, scenario, job, library);
     device = chosen.name;
     const auto batches = live_batches(tuning.text, true, scenario, tuning.seed);
-    TrainingConfig course{.rate = {.rate = trial.rate},
+    TrainingConfig config{.rate = {.rate = trial.rate},
                           .last_step = steps,
                           .save = {},
                           .evaluate_every = steps,
                           .evaluation_steps = held_out_batches,
                           .batches = batches.get()};
-    course.rate.steps = course.last_step;
+    config.rate.steps = config.last_step;
     const LiveOutcome outcome =
         ranks->run(job, {.platform = chosen.platform.get(),
                          .batches = batches.get(),
                          .adam = {.learning_rate = trial.rate},
                          .seed = tuning.seed,
-                         .steps = course.last_step,
-                         .companion = companion_of(course),
-                         .num_status_records = num_status_records(course, course.last_step)});
+                         .steps = config.last_step,
+                         .make_hook = training_hook(config),
+                         .num_status_records = num_status_records(config, config.last_step)});
     if (outcome.failure.empty()) return outcome.ranks.front().evaluations.back().loss;
     if (diverged(outcome)) return INFINITY;
     throw Error(ErrorKind::kLiveRank,

@@ -272,7 +272,8 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
           "--set " + change +
               ": the compared clusters would ignore it; use --topology, or compare topology files");
   if (question.limits.is_assumed)
-    assume_aloud(source, std::string("assuming --deadline ") + assumed_deadline(question.limits));
+    assume_and_print(source,
+                     std::string("assuming --deadline ") + assumed_deadline(question.limits));
   const auto workload_of = [&](ScenarioSource of_defaults) {
     const Workload workload = Workload(std::move(of_defaults), library).with(rental);
     return gpus > 0 && scenario.name().empty() ? workload.loadable_on(gpus) : workload;
@@ -295,8 +296,8 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
   return workloads;
 }
 
-OfferComparison compare_aloud(const Workload& workload, OfferQuestion question,
-                              const WorkloadOptions& options) {
+OfferComparison compare_with_progress(const Workload& workload, OfferQuestion question,
+                                      const WorkloadOptions& options) {
   Activity activity("searching", Activity::Start::kEarly);
   question.now = [&](const std::string& cluster) {
     // The topology of an offer with its own network is JSON text.
@@ -348,7 +349,7 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
       complete_question(question, arguments, names_cluster, listings, library);
   const Workload& workload = workloads.usual;
   const LaunchOptions launch = arguments.launch_options(workload, 1);
-  OfferComparison comparison = compare_aloud(workload, question, options);
+  OfferComparison comparison = compare_with_progress(workload, question, options);
   comparison.warnings = workload.source().notes.warnings();
   const PricedPlan* const first = comparison.first();
   const auto rows = std::ranges::count(comparison.plans, "", &PricedPlan::refused);

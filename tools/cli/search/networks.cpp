@@ -28,8 +28,9 @@ bool states_run_or_rent(const ScenarioArguments& scenario, const Library& librar
       .has_value();
 }
 
-NetworkSearch search_networks_aloud(OfferQuestion question, const SearchArguments& arguments,
-                                    const Library& library) {
+NetworkSearch search_networks_with_progress(OfferQuestion question,
+                                            const SearchArguments& arguments,
+                                            const Library& library) {
   std::vector<TunedField> fields;
   if (!arguments.topologies.empty())
     fields.push_back({.name = "topology", .values = arguments.topologies});
@@ -103,7 +104,7 @@ int search_networks(const SearchArguments& arguments, const Library& library) {
   OfferQuestion question = arguments.offer_question();
   question.scenario = workload.source().as_argument(library);
   const LaunchOptions launch = arguments.launch_options(workload, 1);
-  const NetworkSearch result = search_networks_aloud(question, arguments, library);
+  const NetworkSearch result = search_networks_with_progress(question, arguments, library);
   const FabricComparison& networks = result.comparison;
   const std::size_t row = arguments.selected_row(0, networks.ranking.size());
   if (arguments.json)

@@ -48,7 +48,8 @@ std::vector<OpenScenario> questions_of(const SearchArguments& arguments,
   return questions;
 }
 
-SearchResult search_aloud(const std::vector<OpenScenario>& questions, SearchOptions options) {
+SearchResult search_with_progress(const std::vector<OpenScenario>& questions,
+                                  SearchOptions options) {
   Activity activity("bounding plans", Activity::Start::kEarly);
   options.progress = [&](std::size_t done, std::size_t total) {
     activity.now(total == 0 ? "bounding plans: " + std::to_string(done)
@@ -112,13 +113,13 @@ std::string answer_why(const std::string& pattern, const std::vector<OpenScenari
   options.top = 1;
   options.within = 0;
   try {
-    return why_text(result, search_aloud(questions, options));
+    return why_text(result, search_with_progress(questions, options));
   } catch (const Error& error) {
     const Framework framework = std::exchange(options.techniques.framework, Framework::kAny);
     if (framework == Framework::kAny ||
         (error.kind() != ErrorKind::kInfeasible && error.kind() != ErrorKind::kUnsupported))
       throw;
-    return why_text(result, search_aloud(questions, options)) + " " +
+    return why_text(result, search_with_progress(questions, options)) + " " +
            std::string(name_of(framework)) + " cannot run such a plan.";
   }
 }
@@ -130,7 +131,7 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
       arguments.scenario.with_stated_run().source(library, arguments.max_gpus());
   if (arguments.scenario.tokens() && arguments.gpus.empty() &&
       arguments.scenario.leaves_open("num_gpus"))
-    assume_aloud(source, "to find the number of GPUs instead, add --deadline or --budget");
+    assume_and_print(source, "to find the number of GPUs instead, add --deadline or --budget");
   const Workload workload(std::move(source), library);
   if (arguments.value_per_day && arguments.goal != "rent")
     throw Error(ErrorKind::kUsage,
@@ -142,7 +143,7 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
   const SearchOptions options = arguments.search_options(first);
   SearchOptions with_safer_plan = options;
   with_safer_plan.finds_supported = true;
-  const SearchResult result = search_aloud(questions, with_safer_plan);
+  const SearchResult result = search_with_progress(questions, with_safer_plan);
   if (result.plans.empty()) refuse_all(arguments, result, options);
   const std::vector<PlanRow> rows = shown_plans(result);
   const std::size_t row =

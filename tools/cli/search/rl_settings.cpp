@@ -40,8 +40,9 @@ std::string flags_that_fit(const SearchArguments& arguments, const Library& libr
   return "";
 }
 
-std::vector<RlChoice> search_rl_aloud(const RlScenario& question, const SearchArguments& arguments,
-                                      const Library& library) {
+std::vector<RlChoice> search_rl_with_progress(const RlScenario& question,
+                                              const SearchArguments& arguments,
+                                              const Library& library) {
   const Activity activity("searching", Activity::Start::kEarly);
   const RlSearchOptions options = arguments.workload_options().rl;
   std::vector<RlChoice> choices = search_rl(question, options);
@@ -68,7 +69,7 @@ int search_rl_settings(const SearchArguments& arguments, const Library& library)
   const Workload workload = rl_workload(arguments, arguments.scenario, library);
   const LaunchOptions launch = arguments.launch_options(workload, 0);
   const RlScenario asked = workload.rl();
-  std::vector<RlChoice> choices = search_rl_aloud(asked, arguments, library);
+  std::vector<RlChoice> choices = search_rl_with_progress(asked, arguments, library);
   choices.erase(choices.begin() + std::min(std::ssize(choices), arguments.top), choices.end());
   const std::size_t recommended = recommended_choice(choices);
   const std::size_t row = arguments.selected_row(recommended, choices.size());

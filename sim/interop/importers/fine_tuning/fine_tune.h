@@ -10,7 +10,7 @@
 #include "sim/plan/adapters.h"
 #include "sim/plan/objective.h"
 #include "sim/plan/sequence_lengths.h"
-#include "sim/plan/smaller_weights.h"
+#include "sim/plan/weight_options.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -32,7 +32,7 @@ struct FineTune {
   Images images = {};               ///< Its count is 1 if a key shows that the run has images.
   bool adapts_only_text = false;    ///< The adapters' targets exclude a vision tower.
   bool uses_flash_package = false;  ///< Attention is FlashAttention's own, not SDPA.
-  SmallerWeights smaller_weights = {};
+  WeightOptions smaller_weights = {};
   /// The tables of the keys that the readers of the training configuration do not convert.
   std::vector<const KeyTables*> known_keys = {};
   /// What the files lack and an option must supply, one sentence each.

@@ -319,9 +319,9 @@ FrameworkRun finished_run(Config& config, FineTune& tune) {
   if (tune.has_adapters()) training.adapters = std::make_shared<const Adapters>(tune.adapters);
   if (tune.objective.kind == ObjectiveKind::kDpo)
     training.objective = std::make_shared<const Objective>(tune.objective);
-  if (const SmallerWeights& smaller = tune.smaller_weights;
+  if (const WeightOptions& smaller = tune.smaller_weights;
       smaller.frozen_embedding || smaller.frozen_layers > 0 || smaller.rounding.is_used())
-    training.smaller_weights = std::make_shared<const SmallerWeights>(smaller);
+    training.smaller_weights = std::make_shared<const WeightOptions>(smaller);
   config.report_unread_keys(tune.known_keys, run);
   return std::move(run);
 }

@@ -1,4 +1,4 @@
-#include "kernels/runtime/training/course.h"
+#include "kernels/runtime/training/training_config.h"
 
 #include <cmath>
 #include <cstdlib>
@@ -15,29 +15,29 @@ constexpr const char* kBest = "best_evaluation";
 constexpr const char* kWaited = "evaluations_since";
 constexpr const char* kFactor = "learning_rate_factor";
 
-class Companion final : public StepHook {
+class TrainingHook final : public StepHook {
  public:
-  Companion(const TrainingConfig& course, const RankAtWork& work)
-      : course_(course), work_(work), plateau_(course.before) {
-    if (course_.resumed)
-      load_model(course_.resumed->file, course_.layout, course_.resumed->progress, work_);
+  TrainingHook(const TrainingConfig& config, const RankAtWork& work)
+      : config_(config), work_(work), plateau_(config.before) {
+    if (config_.resumed)
+      load_model(config_.resumed->file, config_.layout, config_.resumed->progress, work_);
   }
 
   void before_step() override {
     const std::int64_t step = work_.executor.steps() + 1;
-    work_.executor.set_learning_rate(plateau_.factor * learning_rate_at(step, course_.rate));
+    work_.executor.set_learning_rate(plateau_.factor * learning_rate_at(step, config_.rate));
   }
 
   void after_step() override {
     const std::int64_t step = work_.executor.steps();
-    const bool last = step == course_.last_step;
-    if (course_.compared_sites > 1) {
-      const double apart = disagreement(work_, course_.compared_sites);
+    const bool last = step == config_.last_step;
+    if (config_.compared_sites > 1) {
+      const double apart = disagreement(work_, config_.compared_sites);
       keep_record(work_.context, RecordKind::kDisagreement, std::as_bytes(std::span(&apart, 1)));
     }
-    if (course_.evaluate_every > 0 && (last || step % course_.evaluate_every == 0)) evaluate();
-    if (!course_.save.empty() &&
-        (last || (course_.save_every > 0 && step % course_.save_every == 0)))
+    if (config_.evaluate_every > 0 && (last || step % config_.evaluate_every == 0)) evaluate();
+    if (!config_.save.empty() &&
+        (last || (config_.save_every > 0 && step % config_.save_every == 0)))
       save();
   }
 
@@ -52,15 +52,15 @@ class Companion final : public StepHook {
     kept_->take();
     work_.executor.go_to({.steps = position.steps, .sequences = kHeldOut});
     double loss = 0;
-    for (std::int64_t i = 0; i < course_.evaluation_steps; ++i) {
+    for (std::int64_t i = 0; i < config_.evaluation_steps; ++i) {
       if (i > 0) kept_->restore();
       work_.context.begin_operation("evaluating on held-out data");
-      work_.executor.run_step(*course_.batches);
-      loss += shared_loss() / static_cast<double>(course_.evaluation_steps);
+      work_.executor.run_step(*config_.batches);
+      loss += shared_loss() / static_cast<double>(config_.evaluation_steps);
     }
     kept_->restore();
     work_.executor.go_to(position);
-    const bool lowered = plateau_.add(loss, course_.plateau);
+    const bool lowered = plateau_.add(loss, config_.plateau);
     const EvaluationRecord record{.step = position.steps, .loss = loss, .lowered = lowered};
     keep_record(work_.context, RecordKind::kEvaluation, std::as_bytes(std::span(&record, 1)));
   }
@@ -75,7 +75,7 @@ class Companion final : public StepHook {
 
   void save() {
     const Executor::Position position = work_.executor.position();
-    Metadata metadata = course_.metadata;
+    Metadata metadata = config_.metadata;
     metadata["steps"] = std::to_string(position.steps);
     metadata["sequences"] = std::to_string(position.sequences);
     if (std::isfinite(plateau_.best)) {
@@ -83,13 +83,13 @@ class Companion final : public StepHook {
       metadata[kWaited] = std::to_string(plateau_.waited);
       metadata[kFactor] = printed("%.17g", plateau_.factor);
     }
-    const std::string wrong = save_model(course_.save, course_.layout, metadata, work_);
+    const std::string wrong = save_model(config_.save, config_.layout, metadata, work_);
     if (!wrong.empty())
       keep_record(work_.context, RecordKind::kNotWritten,
                   std::as_bytes(std::span(wrong).first(std::min(wrong.size(), kMostWords))));
   }
 
-  const TrainingConfig& course_;
+  const TrainingConfig& config_;
   RankAtWork work_;
   Plateau plateau_;
   std::optional<KeptState> kept_;
@@ -105,13 +105,13 @@ double number_in(const Metadata& metadata, const char* key, double otherwise) {
 
 }  // namespace
 
-MakeCompanion companion_of(const TrainingConfig& course) {
-  return [&course](const RankAtWork& work) { return std::make_unique<Companion>(course, work); };
+MakeStepHook training_hook(const TrainingConfig& config) {
+  return [&config](const RankAtWork& work) { return std::make_unique<TrainingHook>(config, work); };
 }
 
-std::int64_t num_status_records(const TrainingConfig& course, std::int64_t steps) {
+std::int64_t num_status_records(const TrainingConfig& config, std::int64_t steps) {
   std::int64_t count = 2;
-  for (const std::int64_t every : {course.save_every, course.evaluate_every})
+  for (const std::int64_t every : {config.save_every, config.evaluate_every})
     if (every > 0) count += steps / every + 1;
   return count;
 }

@@ -10,11 +10,11 @@ namespace stepcast {
 
 /// These overloads return warnings about implausible values in a model, device or topology, each
 /// with the path of the value ("node.nic_bandwidth") and without a file.
-std::vector<Problem> doubts(const Model& model);
-std::vector<Problem> doubts(const Device& device);
-std::vector<Problem> doubts(const Topology& topology);
+std::vector<Problem> input_warnings(const Model& model);
+std::vector<Problem> input_warnings(const Device& device);
+std::vector<Problem> input_warnings(const Topology& topology);
 /// Returns the warnings about the scenario's model and topology, and about how its plan maps to
 /// nodes. Assumes that rank r runs on GPU r.
-std::vector<Problem> doubts(const Scenario& scenario);
+std::vector<Problem> input_warnings(const Scenario& scenario);
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-#include "sim/model/layers/sounds.h"
+#include "sim/model/layers/audio.h"
 
 #include <algorithm>
 #include <utility>

@@ -23,7 +23,7 @@ struct FakeQuantization {
   bool is_used() const { return weight_bits > 0 || activation_bits > 0; }
 };
 
-struct SmallerWeights {
+struct WeightOptions {
   /// Freezes the word and position embeddings, and a tied output matrix.
   bool frozen_embedding = false;
   std::int64_t frozen_layers = 0;  ///< number of frozen layers, from the first
@@ -42,7 +42,7 @@ std::vector<bool> frozen_parts(const Model& model, const Training& training);
 
 /// Returns every reason why the training's freezing, fake quantization or 2:4 sparsity cannot be
 /// used with the model and the plan.
-std::vector<Problem> check_smaller_weights(const Model& model, const Plan& plan,
-                                           const Training& training);
+std::vector<Problem> check_weight_options(const Model& model, const Plan& plan,
+                                          const Training& training);
 
 }  // namespace stepcast

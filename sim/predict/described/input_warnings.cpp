@@ -1,4 +1,4 @@
-#include "sim/predict/described/doubts.h"
+#include "sim/predict/described/input_warnings.h"
 
 #include <algorithm>
 #include <cctype>
@@ -66,9 +66,9 @@ std::int64_t largest_node(const std::vector<NodeGroup>& groups) {
   return most;
 }
 
-class TopologyDoubts {
+class TopologyWarnings {
  public:
-  explicit TopologyDoubts(const Topology& topology) : ranks_per_gpu_(topology.ranks_per_gpu) {
+  explicit TopologyWarnings(const Topology& topology) : ranks_per_gpu_(topology.ranks_per_gpu) {
     const std::vector<NodeGroup> groups = topology.all_groups();
     const std::int64_t largest = largest_node(groups);
     std::int64_t gpus = 0;
@@ -78,18 +78,18 @@ class TopologyDoubts {
       const std::string path = within + "node";
       look_at_links(groups[g], path);
       if (g == 0 || groups[g].device.name != groups[g - 1].device.name)
-        for (const Problem& doubt : doubts(groups[g].device))
-          add(within + "device." + doubt.path, doubt.message);
+        for (const Problem& warning : input_warnings(groups[g].device))
+          add(within + "device." + warning.path, warning.message);
       if (groups[g].node.gpus == largest) look_at_place(groups[g], path, gpus);
       gpus += groups[g].num_nodes * groups[g].node.gpus;
     }
   }
 
-  std::vector<Problem> take() { return std::move(doubts_); }
+  std::vector<Problem> take() { return std::move(warnings_); }
 
  private:
   void add(std::string path, std::string message) {
-    doubts_.push_back({.path = std::move(path), .message = std::move(message)});
+    warnings_.push_back({.path = std::move(path), .message = std::move(message)});
   }
 
   void look_at_links(const NodeGroup& group, const std::string& path) {
@@ -131,14 +131,14 @@ class TopologyDoubts {
   }
 
   std::int64_t ranks_per_gpu_;
-  std::vector<Problem> doubts_;
+  std::vector<Problem> warnings_;
 };
 
 /// Groups that would fit into a node and lie in two.
-void look_at_straddling_groups(const Scenario& scenario, std::vector<Problem>& doubts) {
+void look_at_straddling_groups(const Scenario& scenario, std::vector<Problem>& warnings) {
   for (const CrossingGroups& groups : crossing_groups(scenario))
     if (groups.fits_a_node)
-      doubts.push_back(
+      warnings.push_back(
           {.path = "plan." + groups.field,
            .message = "= " + std::to_string(groups.degree) + ": " +
                       std::to_string(groups.crossing) + " of " + counted(groups.all, groups.name) +
@@ -150,24 +150,24 @@ void look_at_straddling_groups(const Scenario& scenario, std::vector<Problem>& d
 }
 
 /// A partial offload replaces PyTorch's fp32 weights, which can save more time than it costs.
-void look_at_offload(const Scenario& scenario, std::vector<Problem>& doubts) {
+void look_at_offload(const Scenario& scenario, std::vector<Problem>& warnings) {
   const Offload offload = scenario.plan.replicas.offload;
   if (!scenario.traits.fp32_weights || offload == Offload::kNone || offload == Offload::kWeights)
     return;
-  doubts.push_back({.path = "plan.offload",
-                    .message = "is predicted as DeepSpeed runs it, with 16-bit weights, because "
-                               "FSDP offloads only everything (\"weights\"); to compare with no "
-                               "offload, set stack.sharding to \"deepspeed\""});
+  warnings.push_back({.path = "plan.offload",
+                      .message = "is predicted as DeepSpeed runs it, with 16-bit weights, because "
+                                 "FSDP offloads only everything (\"weights\"); to compare with no "
+                                 "offload, set stack.sharding to \"deepspeed\""});
 }
 
 /// Compressed gradients of which a rank receives more than of plain ones.
-void look_at_compression(const Scenario& scenario, std::vector<Problem>& doubts) {
+void look_at_compression(const Scenario& scenario, std::vector<Problem>& warnings) {
   const GradientCompression& compression = scenario.plan.gradient_compression;
   const std::int64_t ranks = scenario.plan.replicas_of_site() * scenario.plan.cp;
   const double traffic = traffic_beside_a_ring(compression, ranks);
   if (!compression.is_used() || ranks == 1 || traffic <= 1) return;
   const bool largest = compression.method == "top_k";
-  doubts.push_back(
+  warnings.push_back(
       {.path = largest ? "plan.gradient_compression.density" : "plan.gradient_compression.method",
        .message =
            "= " +
@@ -179,10 +179,10 @@ void look_at_compression(const Scenario& scenario, std::vector<Problem>& doubts)
 }
 
 /// Tensor cores load 16 bytes at a time. Heads as small as those of test models are not reported.
-void look_at_head_size(const Model& model, std::vector<Problem>& doubts) {
+void look_at_head_size(const Model& model, std::vector<Problem>& warnings) {
   constexpr std::int64_t kAlignment = 8, kSmallestRealHead = 64;
   if (model.head_dim % kAlignment == 0 || model.head_dim < kSmallestRealHead) return;
-  doubts.push_back(
+  warnings.push_back(
       {.path = "model.head_dim",
        .message = "= " + std::to_string(model.head_dim) +
                   " is not a multiple of 8: fused attention pads it or falls back to slow kernels, "
@@ -192,21 +192,21 @@ void look_at_head_size(const Model& model, std::vector<Problem>& doubts) {
 
 /// Adds the plan fields that the stack's framework cannot run. The prediction still holds for
 /// software that can.
-void look_at_framework(const Scenario& scenario, std::vector<Problem>& doubts) {
+void look_at_framework(const Scenario& scenario, std::vector<Problem>& warnings) {
   for (Problem& problem : reasons_not_to_run(scenario.software.framework, scenario, scenario.plan))
-    doubts.push_back({.path = std::move(problem.path), .message = std::move(problem.message)});
+    warnings.push_back({.path = std::move(problem.path), .message = std::move(problem.message)});
 }
 
-void append(std::vector<Problem>& doubts, std::vector<Problem> more, const std::string& path) {
-  for (Problem& doubt : more) {
-    doubt.path = path + "." + doubt.path;
-    doubts.push_back(std::move(doubt));
+void append(std::vector<Problem>& warnings, std::vector<Problem> more, const std::string& path) {
+  for (Problem& warning : more) {
+    warning.path = path + "." + warning.path;
+    warnings.push_back(std::move(warning));
   }
 }
 
 }  // namespace
 
-std::vector<Problem> doubts(const Model& model) {
+std::vector<Problem> input_warnings(const Model& model) {
   const std::optional<double> said = parameters_in(model.name);
   const std::int64_t total = count_parameters(model).total;
   const auto suits_name = [&](std::int64_t parameters) {
@@ -228,7 +228,7 @@ std::vector<Problem> doubts(const Model& model) {
   return all;
 }
 
-std::vector<Problem> doubts(const Device& device) {
+std::vector<Problem> input_warnings(const Device& device) {
   const double flops_per_clock = device.capabilities().flops_per_clock;
   if (flops_per_clock == 0) return {};
   const FlopsPerSec most(flops_per_clock * kFastestClock * static_cast<double>(device.num_sms));
@@ -248,16 +248,18 @@ std::vector<Problem> doubts(const Device& device) {
   return all;
 }
 
-std::vector<Problem> doubts(const Topology& topology) { return TopologyDoubts(topology).take(); }
+std::vector<Problem> input_warnings(const Topology& topology) {
+  return TopologyWarnings(topology).take();
+}
 
-std::vector<Problem> doubts(const Scenario& scenario) {
+std::vector<Problem> input_warnings(const Scenario& scenario) {
   std::vector<Problem> all;
-  append(all, doubts(scenario.model), "model");
+  append(all, input_warnings(scenario.model), "model");
   if (scenario.model.vision)
     all.push_back({.path = "model.vision",
                    .message = "is left out, so that only the text model is trained and stored; to "
                               "train on images, add --images 1 or training.images"});
-  append(all, doubts(scenario.topology), "topology");
+  append(all, input_warnings(scenario.topology), "topology");
   look_at_straddling_groups(scenario, all);
   look_at_compression(scenario, all);
   look_at_offload(scenario, all);

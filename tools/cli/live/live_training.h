@@ -4,13 +4,13 @@
 #include <cstdint>
 #include <string>
 
-#include "kernels/runtime/training/course.h"
+#include "kernels/runtime/training/training_config.h"
 #include "sim/stepcast.h"
 #include "tools/cli/common/options.h"
 
 namespace stepcast::cli {
 
-struct CourseArguments {
+struct TrainingOptions {
   std::string resume, save;
   std::int64_t save_every = 0;
   RateSettings rate = {};
@@ -19,16 +19,17 @@ struct CourseArguments {
 
 /// Adds the options for checkpoints, the learning rate schedule and evaluation to `options`. They
 /// cannot be combined with the option `compare`, which must already be in `options`.
-void add_course_options(Options& options, CourseArguments& arguments, const Option& compare);
+void add_training_options(Options& options, TrainingOptions& arguments, const Option& compare);
 
 /// Builds the configuration for training `steps` steps from the command-line arguments. When
 /// resuming, sets the data seed `seed` to the checkpoint's unless the user specified one (`given`).
 /// Propagates the errors of Safetensors and check_saved() for a bad checkpoint.
-TrainingConfig course_of(const CourseArguments& arguments, const Scenario& scenario, const Job& job,
-                         std::int64_t steps, std::uint64_t& seed, bool given);
+TrainingConfig training_config_of(const TrainingOptions& arguments, const Scenario& scenario,
+                                  const Job& job, std::int64_t steps, std::uint64_t& seed,
+                                  bool given);
 
 /// Returns, as text, the learning rate, checkpoint and evaluation settings on which all ranks must
 /// agree.
-std::string course_text(const TrainingConfig& course);
+std::string training_config_text(const TrainingConfig& config);
 
 }  // namespace stepcast::cli

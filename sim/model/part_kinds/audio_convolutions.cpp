@@ -2,8 +2,8 @@
 // Kriman et al. 2019, QuartzNet, figure 1].
 #include <array>
 
+#include "sim/model/layers/audio.h"
 #include "sim/model/layers/layers.h"
-#include "sim/model/layers/sounds.h"
 #include "sim/model/part_kinds/text.h"
 
 namespace stepcast {
@@ -51,9 +51,9 @@ Block read_block(const JsonValue& value, Problems& problems) {
   return block;
 }
 
-class SoundBlocks {
+class AudioBlocks {
  public:
-  SoundBlocks(GraphBuilder& graph, bool masked) : graph_(graph), masked_(masked) {}
+  AudioBlocks(GraphBuilder& graph, bool masked) : graph_(graph), masked_(masked) {}
 
   Flow add(const Block& block, const Flow& input) {
     if (block.residual != Residual::kAllInputs) before_.clear();
@@ -108,7 +108,7 @@ class SoundBlocks {
 
 }  // namespace
 
-std::optional<Flow> read_sound(Fields& fields) {
+std::optional<Flow> read_audio_shape(Fields& fields) {
   const char* const key = fields.value().member("audio") ? "audio" : "sound";
   const auto value = fields.child(key);
   if (!value) return {};
@@ -124,9 +124,9 @@ std::optional<Flow> read_sound(Fields& fields) {
   return Flow{.features = 1};
 }
 
-Flow begin_with_sound(GraphBuilder& graph, const std::vector<Flow>& inputs,
-                      const std::optional<Flow>& sound) {
-  if (!sound) return only_input(graph, inputs);
+Flow begin_with_audio(GraphBuilder& graph, const std::vector<Flow>& inputs,
+                      const std::optional<Flow>& audio) {
+  if (!audio) return only_input(graph, inputs);
   GraphNotes& notes = graph.notes();
   if (!inputs.empty())
     throw Error(ErrorKind::kInput,
@@ -136,20 +136,20 @@ Flow begin_with_sound(GraphBuilder& graph, const std::vector<Flow>& inputs,
                 "only one entry of model.parts may read images or audio, and it must precede all "
                 "entries that read text; move this audio entry to the front");
   notes.samples = "clips";
-  notes.sample = {.features = 1, .height = sound->width, .width = sound->features};
-  return *sound;
+  notes.sample = {.features = 1, .height = audio->width, .width = audio->features};
+  return *audio;
 }
 
-PartBuild read_sound_convolutions(Fields& fields, Problems& problems) {
-  const std::optional<Flow> sound = read_sound(fields);
+PartBuild read_audio_convolutions(Fields& fields, Problems& problems) {
+  const std::optional<Flow> audio = read_audio_shape(fields);
   const bool masked = fields.boolean("masked", false);
   std::vector<Block> blocks;
   if (const auto list = fields.required_child("blocks", "a list of blocks [{\"channels\", ...}]"))
     for (const JsonValue& block : list->elements()) blocks.push_back(read_block(block, problems));
   return [=](GraphBuilder& graph, const std::vector<Flow>& inputs) {
-    Flow flow = begin_with_sound(graph, inputs, sound);
+    Flow flow = begin_with_audio(graph, inputs, audio);
     share_out(graph, 1);
-    SoundBlocks add(graph, masked);
+    AudioBlocks add(graph, masked);
     for (const Block& block : blocks)
       for (std::int64_t i = 0; i < block.count; ++i) flow = add.add(block, flow);
     return std::vector{flow};

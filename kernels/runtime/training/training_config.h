@@ -1,7 +1,7 @@
 // Training configuration around the steps: resuming, the learning rate schedule, evaluation and
 // checkpointing.
 //
-//   options.companion = companion_of(course);       // course outlives the run
+//   options.make_hook = training_hook(config);  // config outlives the run
 #pragma once
 
 #include <cstdint>
@@ -43,11 +43,11 @@ struct TrainingConfig {
   std::int64_t compared_sites = 1;
 };
 
-MakeCompanion companion_of(const TrainingConfig& course);
+MakeStepHook training_hook(const TrainingConfig& config);
 
 /// Returns an upper bound on the number of checkpoints and evaluations in `steps` training steps.
 /// The caller uses it to size the buffer in which a rank reports their results.
-std::int64_t num_status_records(const TrainingConfig& course, std::int64_t steps);
+std::int64_t num_status_records(const TrainingConfig& config, std::int64_t steps);
 
 /// Returns the state of the ReduceLROnPlateau scheduler that a checkpoint's metadata stores.
 Plateau plateau_in(const Metadata& metadata);

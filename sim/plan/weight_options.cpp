@@ -1,4 +1,4 @@
-#include "sim/plan/smaller_weights.h"
+#include "sim/plan/weight_options.h"
 
 #include <algorithm>
 #include <string>
@@ -10,9 +10,9 @@
 namespace stepcast {
 namespace {
 
-class SmallerWeightsCheck {
+class WeightOptionsCheck {
  public:
-  SmallerWeightsCheck(const Model& model, const Plan& plan, const Training& training)
+  WeightOptionsCheck(const Model& model, const Plan& plan, const Training& training)
       : model_(model), plan_(plan), training_(training) {}
 
   std::vector<Problem> run() && {
@@ -54,7 +54,7 @@ class SmallerWeightsCheck {
                                                      " weights per row on each rank");
   }
 
-  void check_frozen_layers(const SmallerWeights& smaller) {
+  void check_frozen_layers(const WeightOptions& smaller) {
     if (smaller.frozen_layers > model_.num_layers)
       add("training.frozen.layers",
           "= " + std::to_string(smaller.frozen_layers) +
@@ -71,13 +71,13 @@ class SmallerWeightsCheck {
 
 bool has_frozen_weights(const Model& model, const Training& training) {
   if (std::ranges::any_of(composition_of(model).parts, &Part::frozen)) return true;
-  const SmallerWeights* const smaller = training.smaller_weights.get();
+  const WeightOptions* const smaller = training.smaller_weights.get();
   return smaller && (smaller->frozen_embedding || smaller->frozen_layers > 0);
 }
 
 std::vector<bool> frozen_parts(const Model& model, const Training& training) {
-  const SmallerWeights none;
-  const SmallerWeights& smaller = training.smaller_weights ? *training.smaller_weights : none;
+  const WeightOptions none;
+  const WeightOptions& smaller = training.smaller_weights ? *training.smaller_weights : none;
   std::vector<bool> frozen(static_cast<std::size_t>(model.num_layers) + 2);
   frozen.front() = smaller.frozen_embedding;
   std::fill_n(frozen.begin() + 1, std::min(smaller.frozen_layers, model.num_layers), true);
@@ -88,9 +88,9 @@ std::vector<bool> frozen_parts(const Model& model, const Training& training) {
   return frozen;
 }
 
-std::vector<Problem> check_smaller_weights(const Model& model, const Plan& plan,
-                                           const Training& training) {
-  return SmallerWeightsCheck(model, plan, training).run();
+std::vector<Problem> check_weight_options(const Model& model, const Plan& plan,
+                                          const Training& training) {
+  return WeightOptionsCheck(model, plan, training).run();
 }
 
 }  // namespace stepcast

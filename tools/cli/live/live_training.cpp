@@ -1,4 +1,4 @@
-#include "tools/cli/live/live_course.h"
+#include "tools/cli/live/live_training.h"
 
 #include <utility>
 
@@ -15,7 +15,7 @@ std::vector<std::string> schedule_names() {
   return names;
 }
 
-void add_model_files(Options& options, CourseArguments& arguments, const Option& compare) {
+void add_model_files(Options& options, TrainingOptions& arguments, const Option& compare) {
   Option& save = options.add("--save", arguments.save,
                              "after the last step, save a checkpoint of the unsharded model and "
                              "optimizer state (safetensors), for any plan");
@@ -29,7 +29,7 @@ void add_model_files(Options& options, CourseArguments& arguments, const Option&
       .excludes(compare);
 }
 
-void add_rates(Options& options, CourseArguments& arguments, const Option& compare) {
+void add_rates(Options& options, TrainingOptions& arguments, const Option& compare) {
   RateSettings& rate = arguments.rate;
   options
       .add("--rate-schedule", rate.schedule,
@@ -63,7 +63,7 @@ void add_rates(Options& options, CourseArguments& arguments, const Option& compa
       .excludes(compare);
 }
 
-void add_evaluations(Options& options, CourseArguments& arguments, const Option& compare) {
+void add_evaluations(Options& options, TrainingOptions& arguments, const Option& compare) {
   Option& every = options.add(
       "--evaluate-every", arguments.evaluate_every,
       "measure the loss on held-out data every N steps; with --text, the last tenth is held out");
@@ -81,15 +81,16 @@ void add_evaluations(Options& options, CourseArguments& arguments, const Option&
 
 }  // namespace
 
-void add_course_options(Options& options, CourseArguments& arguments, const Option& compare) {
+void add_training_options(Options& options, TrainingOptions& arguments, const Option& compare) {
   add_model_files(options, arguments, compare);
   add_rates(options, arguments, compare);
   add_evaluations(options, arguments, compare);
 }
 
-TrainingConfig course_of(const CourseArguments& arguments, const Scenario& scenario, const Job& job,
-                         std::int64_t steps, std::uint64_t& seed, bool given) {
-  TrainingConfig course{
+TrainingConfig training_config_of(const TrainingOptions& arguments, const Scenario& scenario,
+                                  const Job& job, std::int64_t steps, std::uint64_t& seed,
+                                  bool given) {
+  TrainingConfig config{
       .rate = arguments.rate,
       .last_step = steps,
       .save = arguments.save,
@@ -98,43 +99,43 @@ TrainingConfig course_of(const CourseArguments& arguments, const Scenario& scena
       .evaluation_steps = arguments.evaluation_steps,
       .plateau = {.patience = arguments.patience, .factor = arguments.rate.factor}};
   if (!arguments.resume.empty() || !arguments.save.empty())
-    course.layout = layout_of(scenario, job);
+    config.layout = layout_of(scenario, job);
   if (!arguments.resume.empty()) {
     Safetensors file(arguments.resume);
-    const SavedProgress progress = check_saved(file, arguments.resume, course.layout, scenario);
-    course.before = plateau_in(file.metadata());
-    course.last_step += progress.position.steps;
+    const SavedProgress progress = check_saved(file, arguments.resume, config.layout, scenario);
+    config.before = plateau_in(file.metadata());
+    config.last_step += progress.position.steps;
     if (!given) seed = progress.seed;
-    course.resumed = TrainingConfig::Resumed{.file = std::move(file), .progress = progress};
+    config.resumed = TrainingConfig::Resumed{.file = std::move(file), .progress = progress};
   }
-  if (course.rate.steps == 0) course.rate.steps = course.last_step;
-  course.metadata = {{"format", "stepcast.model/1"},
+  if (config.rate.steps == 0) config.rate.steps = config.last_step;
+  config.metadata = {{"format", "stepcast.model/1"},
                      {"model", scenario.model.name},
                      {"optimizer", scenario.training.optimizer},
                      {"seed", std::to_string(seed)}};
-  return course;
+  return config;
 }
 
-std::string course_text(const TrainingConfig& course) {
-  const RateSettings& rate = course.rate;
+std::string training_config_text(const TrainingConfig& config) {
+  const RateSettings& rate = config.rate;
   std::string text;
   if (rate.schedule != RateSettings{}.schedule || rate.warm_up > 0)
     text += printed(", %s rate over %lld steps, warm-up %lld, lowest %g, every %lld by %g",
                     rate.schedule.c_str(), static_cast<long long>(rate.steps),
                     static_cast<long long>(rate.warm_up), rate.lowest,
                     static_cast<long long>(rate.every), rate.factor);
-  if (course.compared_sites > 1) text += ", sites compared";
-  if (course.resumed)
+  if (config.compared_sites > 1) text += ", sites compared";
+  if (config.resumed)
     text += printed(", resumed at step %lld",
-                    static_cast<long long>(course.resumed->progress.position.steps));
-  if (!course.save.empty())
-    text += printed(", saved every %lld steps to ", static_cast<long long>(course.save_every)) +
-            course.save;
-  if (course.evaluate_every > 0)
+                    static_cast<long long>(config.resumed->progress.position.steps));
+  if (!config.save.empty())
+    text += printed(", saved every %lld steps to ", static_cast<long long>(config.save_every)) +
+            config.save;
+  if (config.evaluate_every > 0)
     text += printed(", evaluated every %lld steps by %lld, patience %lld",
-                    static_cast<long long>(course.evaluate_every),
-                    static_cast<long long>(course.evaluation_steps),
-                    static_cast<long long>(course.plateau.patience));
+                    static_cast<long long>(config.evaluate_every),
+                    static_cast<long long>(config.evaluation_steps),
+                    static_cast<long long>(config.plateau.patience));
   return text;
 }
 

@@ -45,7 +45,7 @@ bool is_whole(const std::string& file) {
   return end > 0 && sizeof length + length + static_cast<std::uint64_t>(end) == text.size();
 }
 
-TEST(LiveCourse, AnotherPlanGoesOnWithASavedModel) {
+TEST(LiveTraining, AnotherPlanGoesOnWithASavedModel) {
   const ScratchFolder folder;
   const std::string model = folder.path("model.safetensors"), csv = folder.path("losses");
   const ProgramRun first = live("live-tiny-tp2", {"--steps", "2", "--save", model, "--seed", "3"});
@@ -65,7 +65,7 @@ TEST(LiveCourse, AnotherPlanGoesOnWithASavedModel) {
   for (std::size_t i = 0; i < 2; ++i) EXPECT_NEAR(found[i], expected[2 + i], 1e-5);
 }
 
-TEST(LiveCourse, AFullDiskIsSaidBehindTheResults) {
+TEST(LiveTraining, AFullDiskIsSaidBehindTheResults) {
   const ProgramRun run = live("live-tiny-1", {"--steps", "1", "--save", "/dev/full"});
   EXPECT_EQ(run.exit_code, 5);
   EXPECT_NE(run.out.find("step      1   loss 5."), std::string::npos) << run.out;
@@ -73,7 +73,7 @@ TEST(LiveCourse, AFullDiskIsSaidBehindTheResults) {
 }
 
 /// It is killed while it saves again and again.
-TEST(LiveCourse, AKillLeavesAWholeModel) {
+TEST(LiveTraining, AKillLeavesAWholeModel) {
   const ScratchFolder folder;
   const std::string model = folder.path("model.safetensors");
   std::atomic<bool> over = false;
@@ -94,7 +94,7 @@ TEST(LiveCourse, AKillLeavesAWholeModel) {
   expect_none_left(model);
 }
 
-TEST(LiveCourse, EvaluationsLeaveTheTrainingAsItIs) {
+TEST(LiveTraining, EvaluationsLeaveTheTrainingAsItIs) {
   const ProgramRun without = live("live-tiny-dp2", {"--steps", "4", "--json"});
   const ProgramRun with = live("live-tiny-dp2", {"--steps", "4", "--json", "--evaluate-every", "2",
                                                  "--evaluation-steps", "2"});
@@ -108,7 +108,7 @@ TEST(LiveCourse, EvaluationsLeaveTheTrainingAsItIs) {
 }
 
 /// Both lie in one chart.
-TEST(LiveCourse, CurvesOfARunHaveTheTagsOfItsPrediction) {
+TEST(LiveTraining, CurvesOfARunHaveTheTagsOfItsPrediction) {
   const ScratchFolder folder;
   const std::string scenario = std::string(STEPCAST_SOURCE_DIR) + "/scenarios/live-tiny-dp2.json";
   const ProgramRun run =
@@ -130,7 +130,7 @@ TEST(LiveCourse, CurvesOfARunHaveTheTagsOfItsPrediction) {
   }
 }
 
-TEST(LiveCourse, MethodsTrainOnTheSameDataAndArePredictedForTheCluster) {
+TEST(LiveTraining, MethodsTrainOnTheSameDataAndArePredictedForTheCluster) {
   const ScratchFolder folder;
   const std::string methods = folder.write("methods.json", R"({
     "train": "live-tiny-dp2", "predict": "mpt-13b-64xh100-fsdp",
@@ -162,7 +162,7 @@ TEST(LiveCourse, MethodsTrainOnTheSameDataAndArePredictedForTheCluster) {
   EXPECT_NE(unlike.err.find("zero_stage"), std::string::npos) << unlike.err;
 }
 
-TEST(LiveCourse, SitesDisagreeUntilTheyMeet) {
+TEST(LiveTraining, SitesDisagreeUntilTheyMeet) {
   const ScratchFolder folder;
   const std::string scenario = folder.write("sites.json", R"({
     "model": "tiny-gpt", "topology": "cpu-2", "stack": "stepcast-live",
