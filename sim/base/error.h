@@ -4,7 +4,10 @@
 
 #include <stdexcept>
 #include <string>
+#include <string_view>
 #include <vector>
+
+#include "sim/base/message_fields.h"
 
 namespace stepcast {
 
@@ -31,6 +34,13 @@ struct Problem {
   std::string message = {};
   /// Well said, but of what stepcast cannot express: no mistake in the file.
   bool unsupported = false;
+  /// What is wrong, for programs, which must not parse `message`: a constant of
+  /// sim/base/problem_codes.h, or a literal. An Error gives problems without a code that of its
+  /// kind.
+  std::string_view code = {};
+  /// The paths of other fields, and the flags, through which the user can solve the problem.
+  std::vector<std::string> related = {};
+  MessageFields fields = {};
 
   /// "file:line:column: path message"
   std::string text() const;

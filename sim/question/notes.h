@@ -1,23 +1,14 @@
 // What stepcast tells the user while it reads a question.
 #pragma once
 
-#include <cstdint>
 #include <functional>
 #include <string>
 #include <utility>
 #include <vector>
 
-namespace stepcast {
+#include "sim/base/note.h"
 
-struct Note {
-  enum class Kind : std::uint8_t {
-    kAssumption,  ///< a default, or a reading of a file, that the user can replace
-    kSource,      ///< a file that was used
-    kWarning,     ///< a reason to doubt the result, such as a file that was left out
-  };
-  Kind kind{};
-  std::string text;  ///< without a final line break
-};
+namespace stepcast {
 
 /// Receives each note as it arises, so that the notes before an error are not lost.
 using NoteListener = std::function<void(const Note&)>;
@@ -46,7 +37,7 @@ class Notes {
 
  private:
   void add(Note::Kind kind, std::string text) {
-    notes_.push_back({kind, std::move(text)});
+    notes_.push_back({.kind = kind, .text = std::move(text)});
     if (listener_) listener_(notes_.back());
   }
 

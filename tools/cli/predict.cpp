@@ -119,7 +119,7 @@ void warn_if_measurement_is_dropped(const ScenarioSource& source, const Library&
     return;
   scenario.input_warnings.emplace_back(
       "left out: the measured figures, because the options describe another run");
-  print_note({Note::Kind::kWarning, scenario.input_warnings.back()});
+  print_note({.text = scenario.input_warnings.back()});
 }
 
 /// Freeing a job's programs takes time, so that is left to a worker's next prediction or to the

@@ -1,0 +1,21 @@
+// The values that a message names, for programs that must not parse its sentence.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace stepcast {
+
+struct MessageField {
+  std::string name;   ///< in snake_case: "num_gpus"
+  std::string value;  ///< as a user would type it: "64"
+
+  bool operator==(const MessageField&) const = default;
+};
+using MessageFields = std::vector<MessageField>;
+
+/// Returns the value of the field `name`, or an empty string if there is no such field.
+std::string field_value(const MessageFields& fields, std::string_view name);
+
+}  // namespace stepcast

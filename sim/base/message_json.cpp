@@ -1,0 +1,57 @@
+#include "sim/base/message_json.h"
+
+namespace stepcast {
+namespace {
+
+void write_message_fields(JsonWriter& json, const MessageFields& fields) {
+  json.key("fields");
+  json.begin_object();
+  for (const MessageField& field : fields) json.member(field.name, field.value);
+  json.end_object();
+}
+
+}  // namespace
+
+void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes) {
+  constexpr std::string_view kKindNames[] = {"assumption", "source", "warning"};
+  json.key(key);
+  json.begin_array();
+  for (const Note& note : notes) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("kind", kKindNames[static_cast<std::size_t>(note.kind)]);
+    json.member("code", note.code);
+    json.member("text", note.text);
+    write_message_fields(json, note.fields);
+    json.member("option", note.option);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+void write_problem_values(JsonWriter& json, const Problem& problem) {
+  json.member("code", problem.code);
+  json.key("related");
+  json.begin_array();
+  for (const std::string& path : problem.related) json.value(path);
+  json.end_array();
+  write_message_fields(json, problem.fields);
+}
+
+void write_coded_problems(JsonWriter& json, std::string_view key,
+                          std::span<const Problem> problems) {
+  json.key(key);
+  json.begin_array();
+  for (const Problem& problem : problems) {
+    json.begin_object(JsonWriter::Layout::kOneLine);
+    json.member("file", problem.file);
+    json.member("line", problem.line);
+    json.member("column", problem.column);
+    json.member("path", problem.path);
+    json.member("text", problem.text());
+    write_problem_values(json, problem);
+    json.end_object();
+  }
+  json.end_array();
+}
+
+}  // namespace stepcast

@@ -1,0 +1,24 @@
+// Notes and problems as JSON, with their codes (tools/manual/json-output.md).
+#pragma once
+
+#include <span>
+#include <string_view>
+
+#include "sim/base/error.h"
+#include "sim/base/json_writer.h"
+#include "sim/base/note.h"
+
+namespace stepcast {
+
+/// Writes the member `key`, a list of objects with "kind", "code", "text", "fields" and "option".
+void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes);
+
+/// Writes the members "code", "related" and "fields" into the open object of a problem.
+void write_problem_values(JsonWriter& json, const Problem& problem);
+
+/// Writes the member `key`, a list of objects with "file", "line", "column", "path", "text" and the
+/// members of write_problem_values().
+void write_coded_problems(JsonWriter& json, std::string_view key,
+                          std::span<const Problem> problems);
+
+}  // namespace stepcast
