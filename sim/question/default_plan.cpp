@@ -57,15 +57,19 @@ void choose_default_plan(ScenarioSource& source, const Question& question, const
       if (!best) return;
       replace_plan(source, best->plan);
       return notes.assume(
-          "assuming the plan that a short search finds; flags such as --tp and --mbs set yours");
+          "searched_plan",
+          "assuming the plan that a short search finds; flags such as --tp and --mbs set yours",
+          {{"plan", plan_summary(best->plan)}});
     }
     const std::string fault = fault_of_plan(usual);
     if (fault.empty()) return;
     const std::optional<Plan> plan = simplest_fitting_plan(open_scenario(), usual.plan);
     if (!plan) return;
     replace_plan(source, *plan);
-    notes.assume("assuming the simplest plan that fits, since the default (" +
-                 plan_summary(usual.plan) + ") " + fault);
+    notes.assume("simplest_fitting_plan",
+                 "assuming the simplest plan that fits, since the default (" +
+                     plan_summary(usual.plan) + ") " + fault,
+                 {{"plan", plan_summary(*plan)}, {"default_plan", plan_summary(usual.plan)}});
   } catch (const Error& error) {
     if (error.kind() != ErrorKind::kInfeasible && error.kind() != ErrorKind::kUnsupported) throw;
   }

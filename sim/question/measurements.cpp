@@ -27,12 +27,16 @@ using ProbeUses = std::map<std::string, ProbeUse>;
 ProbeUse add_probe_profiles(const std::string& folder, const MeasurementContext& context,
                             Changes& profiles) {
   if (const std::string other = other_gpu_of_probes(folder, context.library); !other.empty()) {
-    context.notes.warn("left out: " + folder + ": " + other +
-                       "; run stepcast probe with the topology of that machine");
+    context.notes.leave_out(
+        "probes_of_other_gpu",
+        folder + ": " + other + "; run stepcast probe with the topology of that machine",
+        {{"folder", folder}});
     return ProbeUse::kNotAtAll;
   }
   if (context.topology.empty()) {
-    context.notes.warn(folder + ": only its training runs count in a comparison of clusters");
+    context.notes.warn("probe_profiles_unused",
+                       folder + ": only its training runs count in a comparison of clusters",
+                       {{"folder", folder}});
     return ProbeUse::kOnlyRuns;
   }
   const std::optional<Changes> measured =
@@ -52,7 +56,8 @@ void add_plausible_run(RunScenario run, const MeasurementContext& context,
   Observation observation = observation_of("", run.scenario, report);
   drop_partial_memory(run, observation, context.notes);
   if (const std::string reason = implausibility(run, report, observation); !reason.empty())
-    return context.notes.warn("left out: " + run.file + ": " + reason);
+    return context.notes.leave_out("implausible_run", run.file + ": " + reason,
+                                   {{"file", run.file}});
   runs.push_back(
       {.file = run.file, .observation = std::move(observation), .is_probe = run.is_probe});
 }
@@ -68,12 +73,14 @@ void add_run_of(const RunFiles& files, const Changes& profiles, const Measuremen
   try {
     add_plausible_run(read_run_scenario(files, profiles, context), context, runs);
   } catch (const OtherGpuError& error) {
-    context.notes.warn("left out: " + short_text(error));
+    context.notes.leave_out("run_of_other_gpu", short_text(error), {{"file", files.file}});
   } catch (const Error& error) {
     if (files.is_named) throw;
     const std::string& file = files.log.empty() ? files.file : files.log;
     const std::string text = short_text(error);
-    context.notes.warn("left out: " + (text.starts_with(file) ? text : file + ": " + text));
+    const bool names_file = error.problems().front().file.starts_with(file);
+    context.notes.leave_out("unreadable_run", names_file ? text : file + ": " + text,
+                            {{"file", file}});
   }
 }
 
@@ -157,7 +164,8 @@ void UserMeasurements::add_run_stated_by(const ScenarioSource& source,
     return;
   run.name = run_name(stated.front(), stated);
   runs.push_back(std::move(run));
-  context.notes.name_source(file + ": its measured step time corrects the predictions");
+  context.notes.name_source(
+      "stated_run", file + ": its measured step time corrects the predictions", {{"file", file}});
 }
 
 void UserMeasurements::drop_runs_held_by(const ScenarioSource& source, const Library& library) {
@@ -190,7 +198,7 @@ UserMeasurements read_user_measurements(std::span<const std::string> paths,
     reject_without_runs(paths, std::span(context.notes.all()).subspan(earlier_notes));
   for (const CheckedRun& run : runs) {
     if (const std::string text = surprise_text(run.observation); !text.empty())
-      context.notes.warn(run.file + ": " + text);
+      context.notes.warn("surprising_run", run.file + ": " + text, {{"file", run.file}});
     all.runs.push_back(run.observation);
     all.runs.back().name = run_name(run, runs);
   }

@@ -134,8 +134,11 @@ std::string model_of_size(const std::string& name, const Library& library, Notes
       (size ? rank_of_family(models.front()) < std::ssize(split_at(kCommonFamilies, " "))
             : is_listed(lower_case(name), "*b"))) {
     const std::string others = model_list({models.begin() + 1, models.end()});
-    notes.assume("assumed: " + name + " is the shipped model " + models.front() +
-                 (others.empty() ? "" : "; others of that size: " + others));
+    const std::string description = name + " is the shipped model " + models.front() +
+                                    (others.empty() ? "" : "; others of that size: " + others);
+    notes.assume("model_of_size", "assumed: " + description,
+                 {{"size", name}, {"model", models.front()}, {"description", description}},
+                 "--model");
     return models.front();
   }
   if (!size) return "";
@@ -144,10 +147,16 @@ std::string model_of_size(const std::string& name, const Library& library, Notes
                                        ": a size must be from 50M to 10T parameters; give a model "
                                        "file, or see `stepcast list models`");
   const DenseShape shape = dense_shape_of(*size);
-  notes.assume("assumed: " + name + " is dense, like Llama 3: " + std::to_string(shape.layers) +
-               " layers, hidden size " + std::to_string(shape.hidden) + ", FFN " +
-               std::to_string(shape.ffn) + ", " + std::to_string(shape.heads()) + " heads (" +
-               std::to_string(DenseShape::kKvHeads) + " KV)");
+  const std::string description =
+      name + " is dense, like Llama 3: " + std::to_string(shape.layers) + " layers, hidden size " +
+      std::to_string(shape.hidden) + ", FFN " + std::to_string(shape.ffn) + ", " +
+      std::to_string(shape.heads()) + " heads (" + std::to_string(DenseShape::kKvHeads) + " KV)";
+  notes.assume("model_of_size", "assumed: " + description,
+               {{"size", name},
+                {"num_layers", std::to_string(shape.layers)},
+                {"hidden_size", std::to_string(shape.hidden)},
+                {"description", description}},
+               "--model");
   return dense_model_json(*size, shape);
 }
 

@@ -40,14 +40,20 @@ bool is_nccl_tests_log(const std::string& file) {
 void add_nccl_log(const std::string& file, const NcclTestsHints& hints, const Topology& topology,
                   const Library& library, CollectiveSamples& set, Notes& notes) {
   const NcclTestsLog log = read_nccl_tests(file, hints);
-  for (const Problem& problem : log.left_out) notes.warn("left out: " + problem.text());
+  for (const Problem& problem : log.left_out)
+    notes.leave_out("unusable_nccl_run", problem.text(), {{"file", file}});
   for (const NcclTestsRun& run : log.runs) {
     std::string groups;
     if (!run.groups.empty())
       groups = " in " + counted(std::ssize(run.groups), "group") + " at once";
-    notes.name_source(file + ": " + std::string(name_of(run.op)) + ", " +
-                      counted(run.ranks, "rank") + " on " + counted(run.hosts, "node") + groups +
-                      ", " + counted(std::ssize(run.points), "time"));
+    notes.name_source("nccl_log",
+                      file + ": " + std::string(name_of(run.op)) + ", " +
+                          counted(run.ranks, "rank") + " on " + counted(run.hosts, "node") +
+                          groups + ", " + counted(std::ssize(run.points), "time"),
+                      {{"file", file},
+                       {"collective", std::string(name_of(run.op))},
+                       {"ranks", std::to_string(run.ranks)},
+                       {"nodes", std::to_string(run.hosts)}});
     require_generation(run, topology, library);
     add_run(run, topology, set);
   }

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -17,9 +18,25 @@ class Notes {
  public:
   explicit Notes(NoteListener listener = {}) : listener_(std::move(listener)) {}
 
-  void assume(std::string text) { add(Note::Kind::kAssumption, std::move(text)); }
-  void name_source(std::string text) { add(Note::Kind::kSource, std::move(text)); }
-  void warn(std::string text) { add(Note::Kind::kWarning, std::move(text)); }
+  void add(Note note) {
+    notes_.push_back(std::move(note));
+    if (listener_) listener_(notes_.back());
+  }
+  /// `option` is the flag that replaces the assumption, if there is one.
+  void assume(std::string_view code, std::string text, MessageFields fields = {},
+              std::string option = {}) {
+    add(assumption_note(code, std::move(text), std::move(fields), std::move(option)));
+  }
+  void name_source(std::string_view code, std::string text, MessageFields fields = {}) {
+    add(source_note(code, std::move(text), std::move(fields)));
+  }
+  void warn(std::string_view code, std::string text, MessageFields fields = {}) {
+    add(warning_note(code, std::move(text), std::move(fields)));
+  }
+  /// Warns that an input was not used. `what` names the input and the reason.
+  void leave_out(std::string_view code, const std::string& what, MessageFields fields = {}) {
+    add(omission_note(code, what, std::move(fields)));
+  }
 
   /// Returns the notes for a result, which may outlive what the listener refers to.
   Notes without_listener() && {
@@ -36,11 +53,6 @@ class Notes {
   }
 
  private:
-  void add(Note::Kind kind, std::string text) {
-    notes_.push_back({.kind = kind, .text = std::move(text)});
-    if (listener_) listener_(notes_.back());
-  }
-
   NoteListener listener_;
   std::vector<Note> notes_;
 };

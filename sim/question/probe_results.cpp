@@ -28,7 +28,7 @@ void add_usable_nccl_log(const std::string& log, const Topology& topology, const
     add_nccl_log(log, {}, topology, library, set, notes);
   } catch (const Error& error) {
     while (set.samples.size() > before) set.samples.pop_back();
-    notes.warn("left out: " + error.problems().front().text());
+    notes.leave_out("unusable_nccl_log", error.problems().front().text(), {{"file", log}});
   }
 }
 
@@ -45,14 +45,16 @@ std::string profile_of_nccl_logs(const std::string& folder, const Scenario& targ
   if (set.samples.empty()) return "";
   Calibration calibration =
       calibrate_to_all(set, target.network_profile, target.topology.name + "-network");
-  for (const std::string& warning : calibration.warnings) notes.warn(folder + ": " + warning);
+  for (const std::string& warning : calibration.warnings)
+    notes.warn("network_calibration", folder + ": " + warning, {{"folder", folder}});
   // Corrections hold only at the measured number of ranks. They would hide from the probes what
   // the fitted constants miss, and the larger target would not get it.
   calibration.profile.corrections.clear();
   try {
     return checked_profile_text(calibration.profile, "nccl-tests of stepcast probe");
   } catch (const Error& error) {
-    notes.warn("left out: the nccl-tests logs in " + folder + ": " + error.what());
+    notes.leave_out("unusable_nccl_logs", "the nccl-tests logs in " + folder + ": " + error.what(),
+                    {{"folder", folder}});
     return "";
   }
 }
@@ -89,15 +91,18 @@ std::optional<std::vector<std::string>> measured_profiles(const std::string& fol
                                                           const Library& library, Notes& notes) {
   const Scenario target = load_scenario(result_file(folder, kProbeTargetFile, ""), library);
   if (target.topology.name != cluster) {
-    notes.warn(folder + ": measured on " + target.topology.name +
-               ", so only its training runs count for " + cluster);
+    notes.warn("probes_of_other_cluster",
+               folder + ": measured on " + target.topology.name +
+                   ", so only its training runs count for " + cluster,
+               {{"folder", folder}, {"measured_on", target.topology.name}, {"topology", cluster}});
     return std::nullopt;
   }
   std::vector<std::string> changes;
   const auto add_profile = [&](std::string_view name, const std::string& field) {
     if (!std::filesystem::exists(result_file(folder, name, ".log"))) return;
     const std::string file = result_file(folder, name, ".json");
-    notes.name_source(file + ": used as the " + field);
+    notes.name_source("measured_profile", file + ": used as the " + field,
+                      {{"file", file}, {"path", field}});
     changes.push_back(field + "=" + file);
   };
   add_profile(kDeviceProfileName, "device_profile");

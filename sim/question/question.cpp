@@ -53,8 +53,10 @@ void drop_rent_of_other_gpu(ScenarioSource& source, const Library& library, Note
   const std::string quoted = gpu_of({source.scenario, {}});
   if (quoted == gpu_of(source)) return;
   source.changes.insert(source.changes.end(), dropped.begin(), dropped.end());
-  notes.warn("left out: the scenario's rent and terms, which are those of " + quoted +
-             "; --price gives a rent");
+  notes.leave_out(
+      "prices_of_other_gpu",
+      "the scenario's rent and terms, which are those of " + quoted + "; --price gives a rent",
+      {{"device", quoted}});
 }
 
 ScenarioSource source_without_runs(const Question& question, const Library& library, Notes& notes) {
@@ -75,7 +77,7 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
                     question.accumulation_steps, question.open_size, question.tokens,
                     number_set(files.defaults, "run.samples", 0)},
                    library);
-  if (!note.empty()) notes.assume(std::move(note));
+  if (!note.empty()) notes.assume("default_values", std::move(note));
   all.insert(all.end(), files.defaults.begin(), files.defaults.end());
   all.insert(all.end(), files.changes.begin(), files.changes.end());
   ScenarioSource source = question.scenario.empty()

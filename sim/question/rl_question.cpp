@@ -141,7 +141,8 @@ RlScenario measured_rl_run(const std::string& path, const MeasurementContext& co
     if (context.topology.empty())
       refuse("does not name its cluster; run `stepcast import auto " + path +
              " --topology NAME -o run.json`, and give run.json to --measured");
-    context.notes.assume(path + " is taken to be from the question's cluster");
+    context.notes.assume("cluster_of_run", path + " is taken to be from the question's cluster",
+                         {{"file", path}});
     scenario = import_verl({.file = file,
                             .log = plus == std::string::npos ? "" : path.substr(plus + 1),
                             .options = {.topology = context.topology},
@@ -210,9 +211,9 @@ class RlRuns {
     step.regime = prediction.report.regime;
     step.time_ratio = measured / simulated;
     if (const std::string reason = wrong_unit_text(measured, simulated, step); !reason.empty())
-      return context_.notes.warn("left out: " + file + ": " + reason);
+      return context_.notes.leave_out("implausible_run", file + ": " + reason, {{"file", file}});
     if (const std::string reason = wrong_phases_text(run.rl, prediction.simulated); !reason.empty())
-      return context_.notes.warn("left out: " + file + ": " + reason);
+      return context_.notes.leave_out("implausible_run", file + ": " + reason, {{"file", file}});
     runs_.push_back({.file = file, .observation = std::move(step)});
     details_[file] = {observation_of(run, prediction.simulated),
                       file + ": " + to_text(measured) + " per step, simulated " +
@@ -226,9 +227,9 @@ class RlRuns {
     std::vector<RlObservation> observations;
     for (const CheckedRun& run : runs_) {
       const auto& [observation, summary] = details_.at(run.file);
-      context_.notes.name_source(summary);
+      context_.notes.name_source("measured_rl_run", summary, {{"file", run.file}});
       if (const std::string text = surprise_text(run.observation); !text.empty())
-        context_.notes.warn(run.file + ": " + text);
+        context_.notes.warn("surprising_run", run.file + ": " + text, {{"file", run.file}});
       observations.push_back(observation);
     }
     return observations;
@@ -256,7 +257,8 @@ std::string rl_observations(std::span<const std::string> paths, const Measuremen
         runs.add(file);
       } catch (const Error& error) {
         if (file == path) throw;
-        context.notes.warn("left out: " + error.problems().front().text());
+        context.notes.leave_out("unreadable_run", error.problems().front().text(),
+                                {{"file", file}});
       }
   const std::vector<RlObservation> observations = runs.checked();
   if (observations.empty())

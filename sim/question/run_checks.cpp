@@ -113,8 +113,10 @@ void drop_repeated_runs(std::vector<CheckedRun>& runs, Notes& notes) {
     if (figures.time_ratio > 0) figures.memory_ratio = 0;
     const auto [first, is_new] = first_files.emplace(to_json(std::vector{figures}), run.file);
     if (!is_new)
-      notes.warn("left out: " + run.file + ": has the same run and measurement as " +
-                 first->second + ", which counts once");
+      notes.leave_out("repeated_run",
+                      run.file + ": has the same run and measurement as " + first->second +
+                          ", which counts once",
+                      {{"file", run.file}, {"same_as", first->second}});
     return !is_new;
   });
 }
@@ -187,10 +189,12 @@ void drop_partial_memory(const RunScenario& run, Observation& observation, Notes
   if (observation.memory_ratio == 0 || !(is_first_step || has_mark(run, kUnknownLongestMark)))
     return;
   observation.memory_ratio = 0;
-  notes.warn("left out: the peak memory of " + run.file + ": " +
-             (is_first_step
-                  ? "it is that of the first step, which runs without the optimizer's state"
-                  : "the longest samples decide it; import the run with --lengths"));
+  notes.leave_out(
+      "partial_peak_memory",
+      "the peak memory of " + run.file + ": " +
+          (is_first_step ? "it is that of the first step, which runs without the optimizer's state"
+                         : "the longest samples decide it; import the run with --lengths"),
+      {{"file", run.file}});
 }
 
 void drop_repeated_and_outlying_runs(std::vector<CheckedRun>& runs, Notes& notes) {
@@ -202,7 +206,7 @@ void drop_repeated_and_outlying_runs(std::vector<CheckedRun>& runs, Notes& notes
     if (reason.empty())
       kept.push_back(run);
     else
-      notes.warn("left out: " + run.file + ": " + reason);
+      notes.leave_out("outlying_run", run.file + ": " + reason, {{"file", run.file}});
   }
   runs = std::move(kept);
 }

@@ -146,9 +146,12 @@ void note_unread_files(const std::vector<SortedFile>& files, const std::vector<R
       names += (names.empty() ? "" : ", ") + file.path;
   if (count > kMaxNames) names += " and " + counted(count - kMaxNames, "other file");
   if (count > 0)
-    notes.warn("left out: " + names +
-               ": by name or content neither a scenario nor a log; --measured reads a log of any "
-               "name that you give it directly");
+    notes.leave_out(
+        "unrecognized_files",
+        names +
+            ": by name or content neither a scenario nor a log; --measured reads a log of any "
+            "name that you give it directly",
+        {{"count", std::to_string(count)}});
 }
 
 /// Returns whether a subfolder of a run's folder has only that run's weights or logs.

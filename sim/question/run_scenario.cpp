@@ -103,11 +103,16 @@ RunScenario imported_run_scenario(const RunFiles& files, const MeasurementContex
                     "has no measurement" +
                         (reason.starts_with("measured:") ? reason.substr(reason.find(':')) : ""));
   }
-  if (!files.log.empty()) context.notes.name_source(file + ": read as the log of " + files.file);
-  context.notes.assume(file + ": assumed: it ran on " + scenario.topology.name +
-                       ", the cluster of the question" +
-                       (gpu.empty() ? "; the log names no GPU" : ""));
-  for (const std::string& note : run.notes) context.notes.name_source(file + ": " + note);
+  if (!files.log.empty())
+    context.notes.name_source("log_of_run", file + ": read as the log of " + files.file,
+                              {{"file", file}, {"configuration", files.file}});
+  context.notes.assume("cluster_of_run",
+                       file + ": assumed: it ran on " + scenario.topology.name +
+                           ", the cluster of the question" +
+                           (gpu.empty() ? "; the log names no GPU" : ""),
+                       {{"file", file}, {"topology", scenario.topology.name}});
+  for (const std::string& note : run.notes)
+    context.notes.name_source("imported_run", file + ": " + note, {{"file", file}});
   return {.file = file, .scenario = std::move(scenario), .import_command = command};
 }
 
@@ -128,10 +133,12 @@ void add_logged_figures(const std::string& file, Scenario& scenario) {
 void add_exhausted_memory(const std::string& file, Scenario& scenario, Notes& notes) {
   scenario.published.reserved_memory = scenario.topology.device.memory_capacity;
   notes.warn(
+      "probe_out_of_memory",
       file +
-      ": ran out of memory although it was predicted to fit, so it counts as having used all "
-      "memory of its GPUs; the target may need even more than now predicted. If another "
-      "process held the memory, delete the .oom file and start run.sh again");
+          ": ran out of memory although it was predicted to fit, so it counts as having used all "
+          "memory of its GPUs; the target may need even more than now predicted. If another "
+          "process held the memory, delete the .oom file and start run.sh again",
+      {{"file", file}});
 }
 
 /// Returns whether `run` is from the question's cluster, but names only a shipped network profile.

@@ -82,9 +82,11 @@ void resolve_image_count(std::int64_t images, const std::string& file, Changes& 
       "the samples of " + file + " have " + (images == 0 ? "no images" : counted(images, "image"));
   if (!model->vision) {
     if (images > 0)
-      notes.warn(found + ", but " + model->name +
-                 " has no vision tower, so only their text counts; pass the config.json of a "
-                 "vision-language model with --model");
+      notes.warn("images_without_tower",
+                 found + ", but " + model->name +
+                     " has no vision tower, so only their text counts; pass the config.json of a "
+                     "vision-language model with --model",
+                 {{"file", file}, {"images", std::to_string(images)}, {"model", model->name}});
     return;
   }
   const bool describes_images = std::ranges::any_of(
@@ -93,7 +95,9 @@ void resolve_image_count(std::int64_t images, const std::string& file, Changes& 
       (images > 0 || !describes_images)) {
     if (images == 0 && usual_images(*model) == 0) return;
     changes.push_back(std::string(kImageCountPath) + "=" + std::to_string(images));
-    return notes.assume("assumed: --images " + std::to_string(images) + ", because " + found);
+    return notes.assume("images_of_data_set",
+                        "assumed: --images " + std::to_string(images) + ", because " + found,
+                        {{"file", file}, {"images", std::to_string(images)}}, "--images");
   }
   const auto written = field_of_scenario(question, library, kImageCountPath);
   const std::int64_t used = value_set(changes, kImageCountPath)
@@ -101,8 +105,12 @@ void resolve_image_count(std::int64_t images, const std::string& file, Changes& 
                             : written ? written->as_integer().value_or(0)
                                       : static_cast<std::int64_t>(describes_images);
   if (used != images)
-    notes.warn(found + ", but the prediction is for " + std::to_string(used) + "; --images " +
-               std::to_string(images) + " follows the data");
+    notes.warn("other_image_count",
+               found + ", but the prediction is for " + std::to_string(used) + "; --images " +
+                   std::to_string(images) + " follows the data",
+               {{"file", file},
+                {"images", std::to_string(images)},
+                {"predicted_images", std::to_string(used)}});
 }
 
 }  // namespace stepcast

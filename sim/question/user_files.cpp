@@ -49,7 +49,9 @@ std::string resolve_model(UserFiles& files, const Library& library, Notes& notes
     replace_change(files.changes, "model", folder + "/config.json");
     if (is_local) return folder;
     files.checkpoint = name;
-    notes.assume("assumed: " + name + " is the model in the Hugging Face cache, " + folder);
+    notes.assume("cached_model",
+                 "assumed: " + name + " is the model in the Hugging Face cache, " + folder,
+                 {{"name", name}, {"folder", folder}}, "--model");
     return folder;
   }
   if (const std::string sized = model_of_size(name, library, notes); !sized.empty()) {
@@ -72,7 +74,8 @@ std::string resolve_model(UserFiles& files, const Library& library, Notes& notes
                                        "--set training.base_weights=FORMAT");
   replace_change(files.changes, "model", model);
   if (is_path(name)) files.checkpoint = name;
-  notes.assume("assumed: " + assumption);
+  notes.assume("shipped_model", "assumed: " + assumption, {{"name", name}, {"model", model}},
+               "--model");
   return "";
 }
 
@@ -122,8 +125,8 @@ void resolve_lengths(UserFiles& files, const std::string& file, const DataSet& d
     files.data_set = file;
     if (!has_length) files.changes.push_back(samples);
   }
-  notes.assume("assumed: " + data.method);
-  if (!data.warning.empty()) notes.warn(data.warning);
+  notes.assume("lengths_of_data_set", "assumed: " + data.method, {{"file", file}});
+  if (!data.warning.empty()) notes.warn("uncertain_lengths", data.warning, {{"file", file}});
 }
 
 }  // namespace

@@ -99,7 +99,7 @@ int calibrate_machine(const CalibrateArguments& arguments) {
   const NetworkProfile base =
       for_generation(load_network_profile(start, library), topology.device.generation);
   CollectiveSamples set;
-  Notes notes(print_note);
+  Notes notes([](const Note& note) { print_note(note); });
   for (const std::string& file : arguments.inputs) {
     if (is_table(file))
       add_table(file, topology, set);
@@ -111,7 +111,8 @@ int calibrate_machine(const CalibrateArguments& arguments) {
                                : std::filesystem::path(arguments.output).stem().string();
   const Calibration calibration = calibrate_to_all(set, base, name);
   print(arguments.json ? to_json(calibration) : to_table(calibration));
-  for (const std::string& warning : calibration.warnings) notes.warn(warning);
+  for (const std::string& warning : calibration.warnings)
+    notes.warn("network_calibration", warning);
   if (arguments.output.empty()) return 0;
   std::string source =
       "stepcast calibrate-network on topology " + topology.name + ", from " + base.name + ", by";

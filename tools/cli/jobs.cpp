@@ -104,7 +104,7 @@ SharedPrediction predict_aloud(const SharedCluster& cluster, bool ignore_memory,
 int jobs_command(const JobsArguments& arguments) {
   const Library library = find_library();
   SharedCluster cluster = load_shared_cluster(arguments.file, library);
-  Notes notes(print_note);
+  Notes notes([](const Note& note) { print_note(note); });
   const UserMeasurements measured =
       read_user_measurements(arguments.measured, {"", library, notes});
   if (!measured.runs.empty())

@@ -117,9 +117,10 @@ void warn_if_measurement_is_dropped(const ScenarioSource& source, const Library&
            .root()
            .member("measured"))
     return;
-  scenario.input_warnings.emplace_back(
-      "left out: the measured figures, because the options describe another run");
-  print_note({.text = scenario.input_warnings.back()});
+  const Note note = omission_note("figures_of_other_run",
+                                  "the measured figures, because the options describe another run");
+  scenario.input_warnings.push_back(note.text);
+  print_note(note);
 }
 
 /// Freeing a job's programs takes time, so that is left to a worker's next prediction or to the
@@ -174,7 +175,7 @@ void predict_step(const PredictArguments& arguments, const Workload& workload,
   const std::string remark =
       quote_remark(source.scenario, library, source.changes, report.step_time);
   if (arguments.json) {
-    if (!remark.empty()) std::fprintf(stderr, "%s\n", remark.c_str());
+    if (!remark.empty()) print_note(source_note("snapshot", remark, {{"file", source.scenario}}));
     arguments.print_result(report_json(scenario, prediction.job, prediction.simulation,
                                        as_simulated, [&](JsonWriter& json) {
                                          write_uneven_steps(json, asked, uneven);

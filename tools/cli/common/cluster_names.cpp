@@ -11,6 +11,7 @@
 #include "sim/question/measurements.h"
 #include "sim/scenario/box_sizes.h"
 #include "sim/scenario/spellings.h"
+#include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
 namespace {
@@ -129,7 +130,9 @@ std::string with_gpus_per_node(const std::string& topology, std::int64_t gpus_pe
   if (gpus_per_node == 0) return topology;
   auto [changes, assumption] =
       named_by("--topology", [&] { return resized_nodes(topology, gpus_per_node, library); });
-  if (!assumption.empty()) std::fputs(wrap_text(assumption, 0).c_str(), stderr);
+  if (!assumption.empty())
+    print_note(assumption_note("network_of_resized_nodes", assumption,
+                               {{"gpus_per_node", std::to_string(gpus_per_node)}}));
   changes.insert(changes.begin(), "topology=" + topology);
   return topology_argument({"{}", changes}, library);
 }

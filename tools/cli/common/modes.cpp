@@ -1,9 +1,10 @@
 #include "tools/cli/common/modes.h"
 
 #include <algorithm>
-#include <cstdio>
+#include <vector>
 
 #include "sim/base/plain_text.h"
+#include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
 
@@ -15,12 +16,15 @@ void check_flags(const Mode& mode, const Options& options) {
   const bool has_file = std::ranges::any_of(
       options.all(), [](const Option& option) { return option.given && option.has_place(); });
   const std::string_view always_read = has_file ? "" : "--samples --epochs --tokens";
-  std::string ignored, rejected;
+  std::vector<Note> ignored;
+  std::string rejected;
   for (const Option& option : options.all()) {
     if (!option.given || option.has_place()) continue;
     const std::string name = option.long_name();
     if (has(mode.ignores, name) && !is_listed(name, always_read))
-      ignored += "warning: " + name + " has no effect on " + std::string(mode.name) + "\n";
+      ignored.push_back(warning_note("ignored_option",
+                                     name + " has no effect on " + std::string(mode.name),
+                                     {{"option", name}}));
     else if (!has(mode.reads, option.sets_scenario ? kScenarioFlags : name))
       rejected += (rejected.empty() ? "" : ", ") + name;
   }
@@ -32,7 +36,7 @@ void check_flags(const Mode& mode, const Options& options) {
                                                                : " are not supported") +
                     " for " + std::string(mode.name) + "; " +
                     (mode.advice.empty() ? "remove it" : std::string(mode.advice)));
-  std::fputs(ignored.c_str(), stderr);
+  for (const Note& note : ignored) print_note(note);
 }
 
 }  // namespace stepcast::cli

@@ -198,17 +198,22 @@ std::string field_of_flag(std::string_view name) {
   return "";
 }
 
-std::string note_text(const Note& note) {
-  const bool needs_label = note.kind == Note::Kind::kWarning && !note.text.starts_with("left out");
+std::string note_text(const Note& note, NoteLayout layout) {
+  if (layout == NoteLayout::kOneLine) return note.text + "\n";
+  if (layout == NoteLayout::kWrapped) return wrap_text(note.text, 0);
+  const bool needs_label = note.kind == Note::Kind::kWarning && !note.is_omission;
   const bool wraps =
       note.kind == Note::Kind::kAssumption && note.text.find('\n') == std::string::npos;
   return wraps ? wrap_text(note.text, 0) : (needs_label ? "warning: " : "") + note.text + "\n";
 }
 
-void print_note(const Note& note) { std::fputs(note_text(note).c_str(), stderr); }
+void print_note(const Note& note, NoteLayout layout) {
+  std::fputs(note_text(note, layout).c_str(), stderr);
+}
 
-void assume_and_print(ScenarioSource& source, std::string text) {
-  source.notes.assume(std::move(text));
+void assume_and_print(ScenarioSource& source, std::string_view code, std::string text,
+                      MessageFields fields, std::string option) {
+  source.notes.assume(code, std::move(text), std::move(fields), std::move(option));
   print_note(source.notes.all().back());
 }
 
@@ -466,15 +471,19 @@ Changes ScenarioArguments::changes_of_cluster_flags(const Library& library,
 ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t num_gpus) const {
   ScenarioSource source = resolved(library, num_gpus);
   if (std::string network = resized(library).assumption; !network.empty() && !is_quiet_)
-    assume_and_print(source, std::move(network));
+    assume_and_print(source, "network_of_resized_nodes", std::move(network),
+                     {{"gpus_per_node", std::to_string(gpus_per_node_)}});
   if (!is_quiet_)
     for (const std::string& note : chosen_network(library, num_gpus).notes)
-      assume_and_print(source,
-                       "with --network " + network_ + ", " + note.substr(0, note.size() - 1));
+      assume_and_print(source, "network_variant",
+                       "with --network " + network_ + ", " + note.substr(0, note.size() - 1),
+                       {{"network", network_}});
   if (!batch_size_.empty() && !is_quiet_)
-    assume_and_print(source, std::string("taking --batch-size as ") +
-                                 (is_fine_tuning(changes_of_flags()) ? "--mbs, the batch of one GPU"
-                                                                     : "--global-batch-size"));
+    assume_and_print(source, "batch_size_meaning",
+                     std::string("taking --batch-size as ") + (is_fine_tuning(changes_of_flags())
+                                                                   ? "--mbs, the batch of one GPU"
+                                                                   : "--global-batch-size"),
+                     {{"batch_size", batch_size_}});
   return source;
 }
 

@@ -32,12 +32,19 @@ void declare_measured(Options& options, std::vector<std::string>& paths);
 /// Returns the path of the scenario field that the flag `name` sets, or "".
 std::string field_of_flag(std::string_view name);
 
+enum class NoteLayout : std::uint8_t {
+  kByKind,   ///< Assumptions are wrapped, and warnings other than omissions get "warning: ".
+  kOneLine,  ///< the text alone
+  kWrapped,  ///< the text alone, wrapped to the width of the screen
+};
+
 /// Returns `note` as lines of text.
-std::string note_text(const Note& note);
-/// Prints `note` on standard error.
-void print_note(const Note& note);
+std::string note_text(const Note& note, NoteLayout layout = NoteLayout::kByKind);
+/// Prints `note` on standard error. Commands print all their assumptions and warnings with it.
+void print_note(const Note& note, NoteLayout layout = NoteLayout::kByKind);
 /// Prints an assumption, and adds it to the notes of `source`.
-void assume_and_print(ScenarioSource& source, std::string text);
+void assume_and_print(ScenarioSource& source, std::string_view code, std::string text,
+                      MessageFields fields = {}, std::string option = {});
 /// Calls resolve(), shows its progress, and prints its notes unless `is_quiet` is set.
 ScenarioSource resolve_and_print_notes(Question question, const Library& library,
                                        bool is_quiet = false);

@@ -264,7 +264,7 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
   ScenarioSource source =
       (question.keeps_topology ? scenario : scenario.with_default_topology(topologies.usual()))
           .source(library, gpus);
-  for (std::string& warning : warnings) source.notes.warn(std::move(warning));
+  for (std::string& warning : warnings) source.notes.warn("offer", std::move(warning));
   for (const std::string& change : source.changes)
     if (!question.keeps_topology && change.starts_with("topology."))
       throw Error(
@@ -272,8 +272,9 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
           "--set " + change +
               ": the compared clusters would ignore it; use --topology, or compare topology files");
   if (question.limits.is_assumed)
-    assume_and_print(source,
-                     std::string("assuming --deadline ") + assumed_deadline(question.limits));
+    assume_and_print(source, "default_deadline",
+                     std::string("assuming --deadline ") + assumed_deadline(question.limits),
+                     {{"deadline", assumed_deadline(question.limits)}}, "--deadline");
   const auto workload_of = [&](ScenarioSource of_defaults) {
     const Workload workload = Workload(std::move(of_defaults), library).with(rental);
     return gpus > 0 && scenario.name().empty() ? workload.loadable_on(gpus) : workload;

@@ -116,9 +116,10 @@ int search_networks(const SearchArguments& arguments, const Library& library) {
   const std::size_t selected = networks.ranking[row];
   const Plan& plan = networks.fabrics[selected].candidate.plan;
   if (networks.fabrics[selected].candidate.quoted_price && !arguments.output.empty())
-    print_note({.kind = Note::Kind::kWarning,
-                .text = "a scenario has no field for the price of a whole network, so your quote "
-                        "is not saved; put the prices of its parts in network_hardware.prices"});
+    print_note(
+        warning_note("network_quote_not_saved",
+                     "a scenario has no field for the price of a whole network, so your quote "
+                     "is not saved; put the prices of its parts in network_hardware.prices"));
   arguments.write_selected(workload.with(changes_to_plan(plan)).with(result.changes[selected]),
                            launch);
   return 0;

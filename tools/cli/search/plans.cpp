@@ -131,7 +131,9 @@ int search_plans(const SearchArguments& arguments, const Library& library) {
       arguments.scenario.with_stated_run().source(library, arguments.max_gpus());
   if (arguments.scenario.tokens() && arguments.gpus.empty() &&
       arguments.scenario.leaves_open("num_gpus"))
-    assume_and_print(source, "to find the number of GPUs instead, add --deadline or --budget");
+    assume_and_print(source, "fixed_gpu_count",
+                     "to find the number of GPUs instead, add --deadline or --budget", {},
+                     "--deadline");
   const Workload workload(std::move(source), library);
   if (arguments.value_per_day && arguments.goal != "rent")
     throw Error(ErrorKind::kUsage,

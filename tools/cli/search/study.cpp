@@ -8,6 +8,7 @@
 #include "sim/study/sqlite_store.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/search/arguments.h"
 
 namespace stepcast::cli {
@@ -28,12 +29,14 @@ void merge_stores(const std::string& path, AnswerStore& store) {
 void report(const Study& study, const std::vector<StudyAnswer>& answers, bool json,
             const std::string& csv) {
   const auto is_old = [](const StudyAnswer& answer) { return !answer.earlier_version.empty(); };
-  if (const auto old = std::ranges::find_if(answers, is_old); old != answers.end())
-    std::fprintf(
-        stderr,
-        "warning: reusing %s of stepcast %s; for current predictions, give --store a new file\n",
-        counted(std::ranges::count_if(answers, is_old), "result").c_str(),
-        std::string(old->earlier_version).c_str());
+  if (const auto old = std::ranges::find_if(answers, is_old); old != answers.end()) {
+    const std::string version(old->earlier_version);
+    const auto count = std::ranges::count_if(answers, is_old);
+    print_note(warning_note("results_of_earlier_release",
+                            "reusing " + counted(count, "result") + " of stepcast " + version +
+                                "; for current predictions, give --store a new file",
+                            {{"count", std::to_string(count)}, {"version", version}}));
+  }
   print(json ? study_json(study, answers) : study_table(study, answers));
   if (!csv.empty()) write_output(csv, study_csv(study, answers));
   const auto failed = std::ranges::count_if(

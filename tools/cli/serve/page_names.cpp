@@ -26,10 +26,8 @@ NamedModel named_model(const std::string& name, const Library& library) {
     return {};
   try {
     Notes notes;
-    if (std::string model = model_of_size(name, library, notes); !model.empty()) {
-      const std::string& note = notes.all().back().text;
-      return {std::move(model), note.substr(note.find(name))};
-    }
+    if (std::string model = model_of_size(name, library, notes); !model.empty())
+      return {std::move(model), field_value(notes.all().back().fields, "description")};
   } catch (const Error&) {
     return {};  // No model has this size.
   }
