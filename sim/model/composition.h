@@ -31,7 +31,8 @@ struct Part {
   std::vector<std::size_t> from = {};  ///< indices of the components whose outputs it reads
   bool frozen = false;
   std::int64_t repeat = 1;  ///< number of consecutive copies, each with separate weights
-  /// The number of a sequence's images, which it processes one by one; 0: it processes sequences.
+  /// The number of images per sequence, which this component processes as separate samples; 0 if
+  /// the component processes whole sequences.
   std::int64_t images = 0;
   ModuleNames modules = {};
   PartBuild build = {};
@@ -79,9 +80,11 @@ struct Composition {
   bool compares_replicas = false;  ///< a loss reads the samples of all replicas
   std::vector<LayerType> layers = {};
   std::optional<LanguageHead> head = {};
-  /// The tokens of a sequence that the embedding takes from a vision tower instead of its table.
+  /// The number of tokens per sequence whose embeddings come from a vision tower instead of the
+  /// embedding table.
   std::int64_t image_tokens = 0;
-  /// The transformer with a Model::vision from which with_images() composed the model, or null.
+  /// The original transformer (with its Model::vision) if with_images() built this model from one;
+  /// otherwise null.
   std::shared_ptr<const Model> text_model = {};
 
   /// The model's subgraphs in forward order, run-length encoded so that consecutive identical
@@ -117,8 +120,8 @@ inline bool ends_in_text_decoder(const Model& model) {
   return is_text_decoder(model) || embeds_images(model);
 }
 
-/// Returns `model` with texts of Training::seq_len tokens instead of the length that its embeddings
-/// give. Errors are added to `problems`.
+/// Returns a copy of `model` whose text length is Training::seq_len, instead of the fixed length
+/// that its embedding components specify. Errors are added to `problems`.
 Model with_text_of_training(const Model& model, Problems& problems);
 
 /// Returns the name of the model component that an operator belongs to.

@@ -9,7 +9,8 @@
 
 namespace stepcast {
 
-/// Appends `layer`, whose count is 1, to `runs`. It lengthens the last run if that is like it.
+/// Appends `layer`, whose count is 1, to the run-length encoded list `runs`. If the last entry has
+/// the same configuration, its count is incremented instead.
 inline void append_layer(std::vector<LayerRun>& runs, const LayerRun& layer) {
   if (!runs.empty() && runs.back().is_like(layer))
     ++runs.back().count;
@@ -34,7 +35,8 @@ inline std::vector<LayerRun> single_layers(const Model& model) {
   return layers;
 }
 
-/// Returns whether the dense layers and the interval of `experts` make `layer` an MoE layer.
+/// Returns whether layer number `layer` is an MoE layer, according to Experts::dense_layers and
+/// Experts::every.
 inline bool has_experts(const Experts& experts, std::int64_t layer) {
   return layer >= experts.dense_layers && (layer - experts.dense_layers + 1) % experts.every == 0;
 }

@@ -9,17 +9,19 @@
 
 namespace stepcast {
 
-/// FLOPs with attention counted in both ways of AttentionFlops.
+/// A FLOP count under both conventions of AttentionFlops: with the full attention matrix, and with
+/// only its causal part.
 struct FlopsByMask {
   Flops full{}, causal{};
 };
 
-/// Returns forward_flops_per_sequence() for both ways, from one set of operator graphs.
+/// Returns forward_flops_per_sequence() with both full and causal attention FLOPs, from one set of
+/// operator graphs.
 FlopsByMask forward_flops_by_mask(const Model& model, std::int64_t seq_len);
 
 struct PartWork {
   Flops forward{};         ///< FLOPs per sequence, as in forward_flops_per_sequence()
-  Flops causal_forward{};  ///< the same with AttentionFlops::kCausal
+  Flops causal_forward{};  ///< FLOPs per sequence with AttentionFlops::kCausal
   bool frozen = false;     ///< frozen by the model (OperatorGraph::frozen)
   bool has_weights = false;
 };

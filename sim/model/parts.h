@@ -56,7 +56,8 @@ bool is_layer_stack(const Model& model);
 /// Returns the distinct layer configurations of a layer stack, such as dense and MoE.
 std::vector<LayerKind> layer_kinds(const Model& model);
 
-/// The tokens of a sample at some place in the model.
+/// The number of tokens per sample that a layer or head processes, as a function of the sequence
+/// length.
 struct TokenCount {
   std::int64_t texts = 1;  ///< sequences of Training::seq_len tokens
   std::int64_t fixed = 0;  ///< further tokens, such as those of an image

@@ -12,7 +12,7 @@ namespace stepcast {
 /// The names of a part's linear modules in PyTorch, such as "qkv" and "proj".
 using ModuleNames = std::shared_ptr<const std::vector<std::string>>;
 
-/// What a linear operator computes. Its matrix is the first of its weights.
+/// The role of a linear operator in the model. The operator's first weight is its matrix.
 struct Projection {
   enum class Kind : std::uint8_t {
     kNone,
@@ -24,7 +24,7 @@ struct Projection {
     kKeyValueDown,
     kKeyValueUp,
     kGateUp,  ///< The first half of the outputs is the gate.
-    kUp,      ///< of an MLP without a gate
+    kUp,      ///< the up-projection of an MLP without a gate
     kDown,
     kRouter,
     kSharedGate,
@@ -33,7 +33,7 @@ struct Projection {
     kDeltaNetInput,  ///< q, k, v, the gate z, beta and the decay, in the sections of `joined`
     kKdaInput,       ///< q, k, v, beta and a full-rank output gate
     kMambaInput,
-    kRecurrentOutput,  ///< of DeltaNet and Mamba-2
+    kRecurrentOutput,  ///< the output projection of DeltaNet and Mamba-2
     kDecayDown,        ///< This and the next three are the low-rank gates of KDA.
     kDecayUp,
     kOutputGateDown,

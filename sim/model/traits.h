@@ -8,51 +8,59 @@
 
 namespace stepcast {
 
-/// How the layers go to the stages.
+/// How layers are assigned to pipeline stages.
 enum class StageBalance : std::uint8_t {
   kUniform,        ///< num_layers / (pp * virtual_stages) each (Megatron-LM)
   kEndsMinusOne,   ///< first and last stage hold one layer less (zero-bubble papers)
-  kBalanced,       ///< lengths differ by one layer at most, the longer ones first (DeepSpeed)
-  kByComputeCost,  ///< nanotron: blocks in order until the running cost reaches (k + 1) / pp
+  kBalanced,       ///< stage sizes differ by at most one layer, larger stages first (DeepSpeed)
+  kByComputeCost,  ///< stage k ends when the cumulative cost share reaches (k + 1) / pp (nanotron)
 };
 
 /// Structural traits of a training framework: facts that change the program. Its times are in
 /// cost/stack_profile.h; scenarios/stacks/*.json holds both.
 struct Traits {
   bool flash_attention = true;     ///< fused; otherwise scores are written to memory
-  bool attention_dropout = false;  ///< unfused: a mask is kept for each score
+  bool attention_dropout = false;  ///< unfused attention saves a dropout mask for the scores
   StageBalance stage_balance = StageBalance::kUniform;
-  bool scatter_gather_p2p = false;  ///< boundary tensor sent in tp parts, gathered on arrival
-  bool p2p_overlap = false;         ///< compute does not wait for its own sends
-  /// Interleaved schedules have p2p_overlap, as Megatron-LM's --overlap-p2p-communication gives it.
+  /// Pipeline messages are split among the tensor-parallel ranks and all-gathered by the receiving
+  /// stage.
+  bool scatter_gather_p2p = false;
+  bool p2p_overlap = false;  ///< compute does not wait for pipeline sends to finish
+  /// Enables p2p_overlap for interleaved schedules, like Megatron-LM's --overlap-p2p-communication.
   bool interleaved_p2p_overlap = false;
-  /// Megatron-LM of today: `interleaved` takes microbatches in groups, of which the last may be
-  /// smaller, and has no order of its own for a single group.
+  /// The `interleaved` schedule follows recent Megatron-LM: it processes microbatches in groups,
+  /// the last of which may be smaller, and has no special order for the case of a single group.
   bool interleaves_groups = false;
   bool p2p_host_wait = false;         ///< the CPU waits for each message (torch.cuda.synchronize)
   bool gathered_inputs_kept = false;  ///< sequence parallel: all-gathered inputs are saved
-  /// Sequence parallel: other gathered tensors, inputs and gradients, lie in two buffers that are
-  /// never given back (the GlobalMemoryBuffer of Megatron-LM, and of nanotron after it).
+  /// With sequence parallelism, all-gathered inputs and gradients that are not saved use two
+  /// buffers that are never freed (GlobalMemoryBuffer in Megatron-LM, and its counterpart in
+  /// nanotron).
   bool gather_buffers_resident = false;
-  bool tensor_overlap = false;          ///< tp collectives run beside the GEMMs they feed
+  bool tensor_overlap = false;          ///< tensor-parallel collectives overlap with their GEMMs
   bool fp32_gradients = true;           ///< gradients accumulate in fp32 (else in the weight type)
   bool fp32_accumulation_copy = false;  ///< 16-bit gradients and fp32 accumulation both exist
-  /// A weight gradient is made apart and added to the sum by a kernel (autograd); else the GEMM
-  /// that makes it accumulates (Megatron-LM's gradient accumulation fusion of 2022).
+  /// Each weight gradient is written to a temporary and accumulated by a separate kernel, as
+  /// autograd does. If false, the wgrad GEMM accumulates in place (Megatron-LM's gradient
+  /// accumulation fusion of 2022).
   bool autograd_accumulation = false;
-  bool fp32_grad_reduce = true;  ///< bytes on the wire of the gradient reduction
-  /// ZeRO shares out every weight tensor by itself, in Python, when backward is over (nanotron).
+  bool fp32_grad_reduce = true;  ///< gradients are reduced across ranks in fp32
+  /// ZeRO shards each weight tensor separately, in Python code that runs after the backward pass
+  /// (nanotron).
   bool zero_by_tensor = false;
-  bool grad_norm_clip = true;  ///< global norm over the model group, read by the host
+  /// Gradients are clipped by their global norm, which is reduced over the model-parallel group and
+  /// read by the host.
+  bool grad_norm_clip = true;
   bool fused_bias_gelu = true, fused_norm = true;
-  bool fused_loss = true;          ///< else logits are cast to fp32 by a kernel of its own
-  bool fp32_probabilities = true;  ///< else the loss keeps them in the type of the logits
-  /// Products add up weight gradients themselves, and hand autograd a tensor that nobody reads.
-  /// Transformer Engine keeps one for each shape of matrix (get_dummy_wgrad).
+  bool fused_loss = true;  ///< if false, a separate kernel casts the logits to fp32
+  /// The loss saves its probabilities in fp32 instead of the dtype of the logits.
+  bool fp32_probabilities = true;
+  /// The wgrad GEMMs accumulate in place and return an unused dummy gradient to autograd.
+  /// Transformer Engine keeps one dummy tensor per weight shape (get_dummy_wgrad).
   bool stand_in_gradients = false;
   bool layer_graphs = false;         ///< each pass of a layer is launched as one CUDA graph
-  std::int64_t vocab_divisor = 128;  ///< vocabulary is padded to this times tp
-  Bytes gemm_workspace{0};  ///< of cuBLAS, when the framework's allocator holds it (PyTorch)
+  std::int64_t vocab_divisor = 128;  ///< the vocabulary is padded to a multiple of this times tp
+  Bytes gemm_workspace{0};           ///< cuBLAS workspace in the framework's allocator (PyTorch)
   // trait_fields.cpp describes the following traits.
   bool fp32_weights = false;
   bool fsdp2 = false;

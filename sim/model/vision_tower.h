@@ -13,9 +13,9 @@ inline constexpr std::int64_t kMaxPixels = 1'000'000'000, kMaxImages = 100'000;
 /// The images of a sample, and the parts of the tower that are not trained (training.images).
 struct Images {
   std::int64_t count = 0;
-  std::int64_t pixels = 0;        ///< of each image; 0: those of the tower's first part
-  bool freeze_tower = false;      ///< the encoder
-  bool freeze_projector = false;  ///< the parts of the kind "dense"
+  std::int64_t pixels = 0;    ///< pixels per image; 0: the size set by the tower's first component
+  bool freeze_tower = false;  ///< freezes the vision encoder
+  bool freeze_projector = false;  ///< freezes the tower's components of kind "dense"
 };
 
 /// Returns the composed model in which every sequence of Training::seq_len tokens includes those of
@@ -25,14 +25,14 @@ Model with_images(const Model& model, const Images& images, Problems& problems);
 /// One image as the tower processes it.
 struct ImageSize {
   std::int64_t pixels = 0;
-  std::int64_t tokens = 0;  ///< that it adds to the sequence
-  bool is_fixed = true;     ///< Every image is resized to it.
+  std::int64_t tokens = 0;  ///< tokens that the image adds to the sequence
+  bool is_fixed = true;     ///< whether every image is resized to this size
 };
 /// Returns the size of an image in a model for which embeds_images() holds.
 ImageSize image_size_of(const Model& model);
 
-/// Returns whether `model` has a tower whose patch embedding is an input embedding to Transformers,
-/// so that Traits::tower_input_gradients applies to it.
+/// Returns whether `model` has a vision tower whose patch embedding the Transformers library treats
+/// as an input embedding. Traits::tower_input_gradients applies only to such towers.
 bool tower_has_input_embedding(const Model& model);
 
 /// Returns whether `model` has a tower to which Traits::tower_window_loop applies.

@@ -24,7 +24,8 @@ std::int64_t size_named(Fields& fields, std::initializer_list<std::string_view> 
 /// "layers". An omitted key has its default, whereas null turns a setting off.
 class HuggingFaceConfig {
  public:
-  /// `defaults` holds "name=integer" words, of which the first for a name counts.
+  /// `defaults` is a space-separated list of "name=integer" entries. If a name occurs twice, its
+  /// first entry applies.
   HuggingFaceConfig(Fields& fields, std::string_view defaults);
 
   /// Returns the key under which the file has `name`, or else the usual key.
@@ -50,9 +51,9 @@ class HuggingFaceConfig {
   void mark_read(std::string_view key);
   /// Returns the keys that were never looked up and may affect the architecture.
   std::vector<std::string> unknown_keys() const;
-  /// Adds warnings that name those keys, for a known family. `harmless` is a list for is_listed()
-  /// of further keys without effect, and of settings such as "rmsnorm=true" that are modeled
-  /// anyway.
+  /// Adds warnings that name the unknown_keys() of a config whose family is known. `harmless` lists
+  /// exceptions in the format of is_listed(): keys without effect, and settings such as
+  /// "rmsnorm=true" that are modeled anyway.
   void name_unread_keys(std::string_view harmless, std::vector<Problem>& warnings) const;
 
  private:

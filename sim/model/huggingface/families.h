@@ -9,7 +9,8 @@
 
 namespace stepcast {
 
-/// What the modeling code of a family fixes [Transformers, models/<model_type>/].
+/// The architecture of a model family: properties that its code in Transformers
+/// (models/<model_type>/) determines, rather than its config.json.
 struct Family {
   /// Differences from Llama.
   enum Trait : std::uint32_t {
@@ -30,7 +31,8 @@ struct Family {
     kNormsOfAllHeads = 1U << 14,
     kSinks = 1U << 15,
     kLatentAttention = 1U << 16,
-    kNoRopeIfFull = 1U << 17,  ///< Among windowed layers, those with full attention have no RoPE.
+    /// In a model with sliding-window layers, the full-attention layers have no RoPE.
+    kNoRopeIfFull = 1U << 17,
     kExperts = 1U << 18,
     kSigmoidRouter = 1U << 19,
     kExpertBias = 1U << 20,
@@ -40,7 +42,7 @@ struct Family {
 
   std::string_view model_types;  ///< separated by spaces
   std::uint32_t traits = 0;
-  /// The defaults of the configuration class as "key=integer" words; 0 and 1 stand for booleans.
+  /// The defaults of the configuration class as "key=integer" entries; 0 and 1 stand for booleans.
   /// Keys without a default here have Llama's.
   std::string_view defaults = {};
 

@@ -11,7 +11,7 @@ namespace stepcast {
 
 /// A checkpoint whose matrices are stored in a format that cannot be trained.
 struct QuantizedCheckpoint {
-  JsonValue config;    ///< the quantization_config, for the place of a message
+  JsonValue config;    ///< the quantization_config; locates error messages in the file
   std::string format;  ///< for messages: "4-bit bitsandbytes"
   /// The value of training.base_weights for this format; empty if the format is not modeled.
   std::string base_weights = {};

@@ -24,7 +24,8 @@ struct Heads {
         document_share(static_cast<double>(graph.shape().document) / static_cast<double>(tokens)) {
     const std::int64_t chunk = graph.run().chunk;
     if (chunk == 0 || chunk >= tokens) return;
-    if (tokens % chunk != 0) {  // The windows at the edge of an image are smaller.
+    // Unequal chunks (the windows at an image's edge are smaller) are modeled as a document mask.
+    if (tokens % chunk != 0) {
       document_share = static_cast<double>(chunk) / static_cast<double>(tokens);
       return;
     }
@@ -37,10 +38,10 @@ struct Heads {
   std::int64_t dim, value_dim;  ///< head size of queries and keys, and of values and outputs
   std::int64_t batch, tokens;   ///< number of sequences, and their unsharded length
   std::int64_t window;          ///< sliding window in tokens; 0: no window
-  double document_share;  ///< length of a document over that of a sequence; 0: no document mask
+  double document_share;        ///< document length / sequence length; 0: no document mask
 
-  /// Returns AttentionDims::document of a kernel with so many keys. Context parallelism shards
-  /// every document as it would a sequence, as Transformer Engine does.
+  /// Returns the document length (AttentionDims::document) for an attention kernel with `keys`
+  /// keys. As in Transformer Engine, context parallelism shards each document like a sequence.
   std::int64_t document(std::int64_t keys) const {
     if (document_share == 0) return 0;
     return std::max<std::int64_t>(1, std::llround(document_share * static_cast<double>(keys)));

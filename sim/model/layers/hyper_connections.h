@@ -12,8 +12,8 @@ namespace stepcast {
 /// The residual streams around one block.
 struct Branch {
   TensorId streams = kNoTensor;
-  TensorId input = kNoTensor;  ///< of the block: (local_tokens, H)
-  TensorId mix = kNoTensor;    ///< the weights of each token; none with one stream
+  TensorId input = kNoTensor;  ///< the block's input, (local_tokens, H)
+  TensorId mix = kNoTensor;    ///< per-token weights that mix the streams; none with one stream
 };
 
 Branch begin_branch(GraphBuilder& graph, const std::string& name, TensorId streams);

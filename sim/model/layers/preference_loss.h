@@ -9,12 +9,13 @@ namespace stepcast {
 
 class PreferenceLoss {
  public:
-  /// Adds the tensors of the loss to the cross entropy `op`, which works on `tokens` at a time: one
-  /// or more whole pairs. Keeps the references.
+  /// Adds the tensors of the DPO loss to the cross-entropy operator `op`, which processes `tokens`
+  /// tokens at a time: one or more complete (chosen, rejected) pairs. `graph` and `op` must outlive
+  /// this object.
   PreferenceLoss(GraphBuilder& graph, Operator& op, std::int64_t tokens);
 
-  /// Turns the last backward kernel of the operator, the cross entropy of the tokens from `first`
-  /// on, into DPO's loss and its gradient.
+  /// Replaces the operator's last backward kernel with DPO's loss and gradient. That kernel must be
+  /// the cross-entropy of the tokens that start at index `first`.
   void replace_cross_entropy(std::int64_t first);
 
  private:
@@ -23,7 +24,8 @@ class PreferenceLoss {
   const LocalShape& shape_;
   Operator& op_;
   std::int64_t sequences_;
-  TensorId reference_sums_, reference_targets_;  ///< kNoTensor if they are precomputed
+  /// The reference model's outputs; kNoTensor if its log-probabilities are precomputed.
+  TensorId reference_sums_, reference_targets_;
   TensorId weights_;
 };
 

@@ -1,4 +1,5 @@
-// The operators that sparse and compressed attention share. They are timed only.
+// The operators that sparse and compressed attention share. They can be simulated, but not
+// executed.
 #pragma once
 
 #include <cstdint>
@@ -20,29 +21,32 @@ struct HeadLinear {
   std::string name;
   TensorId input = kNoTensor;
   std::int64_t heads = 0;
-  std::int64_t inputs = 0, outputs = 0;  ///< of each head
-  std::int64_t passed = 0;               ///< further elements of each head, which are copied
-  std::int64_t columns = 0;              ///< of the stored matrix: `inputs` or `outputs`
+  std::int64_t inputs = 0, outputs = 0;  ///< input and output features per head
+  std::int64_t passed = 0;               ///< additional features per head that are copied unchanged
+  std::int64_t columns = 0;  ///< columns of the stored weight matrix: `inputs` or `outputs`
 };
 
 TensorId add_head_linear(GraphBuilder& graph, const HeadLinear& layer);
 
-/// The inputs of an indexer, which learns from the attention probabilities.
+/// The inputs of sparse attention's indexer, which selects each query's keys and is trained to
+/// match the attention probabilities.
 struct IndexInputs {
   TensorId queries = kNoTensor, keys = kNoTensor, weights = kNoTensor;
 };
 
-/// Attention of all heads to one shared key for each token, whose first elements are the value.
+/// Sparse multi-query attention: all heads share one key vector per token, and the first
+/// `value_width` elements of that vector are also the value.
 struct SparseCore {
   TensorId queries = kNoTensor, keys = kNoTensor;
   std::int64_t key_width = 0, value_width = 0;
   std::optional<IndexInputs> index = {};  ///< empty: the layer has no indexer of its own
-  std::int64_t tokens_per_key = 1;        ///< of the keys that are chosen from
-  std::int64_t most_chosen = 0;           ///< of those keys
-  std::int64_t window = 0;                ///< latest tokens that are seen besides
+  std::int64_t tokens_per_key = 1;        ///< tokens that are compressed into each candidate key
+  std::int64_t most_chosen = 0;           ///< maximum number of candidate keys selected per query
+  std::int64_t window = 0;  ///< number of recent tokens that each query also attends to
 };
 
-/// Adds the indexer's choice and attention. The result is (tokens, local heads x value_width).
+/// Appends the indexer's key selection and the attention to the selected keys. The result is
+/// (tokens, local heads x value_width).
 TensorId add_sparse_core(GraphBuilder& graph, const Heads& heads, const SparseCore& core);
 
 }  // namespace stepcast
