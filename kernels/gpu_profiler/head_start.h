@@ -14,18 +14,21 @@ class HeadStart {
   /// Keeps references to the device and to the host's clock.
   HeadStart(GpuDevice& device, const Clock& clock) : device_(device), clock_(clock) {}
 
-  /// Measures the speed of the delay at the first call, which forgets the device's marks. Returns
-  /// false if the host cannot run ahead of the device, because launches block or take no time.
+  /// On the first call, measures how fast the delay kernel runs, and discards the device's recorded
+  /// events. Returns false if the host cannot run ahead of the device, because launches block or
+  /// take no time.
   bool calibrate();
   /// Returns whether calibrate() has returned false.
   bool is_impossible() const { return memory_ != nullptr && seconds_per_pass_ == 0; }
 
-  /// Enqueues one launch of about `seconds` in the main lane. calibrate() must have returned true.
+  /// Enqueues a delay kernel of about `seconds` on the main stream. calibrate() must have returned
+  /// true.
   void issue(double seconds);
 
  private:
   void issue_passes(int passes);
-  /// Returns the seconds that a delay of `passes` outlasts its launch.
+  /// Returns how many seconds a delay kernel of `passes` iterations keeps running after its launch
+  /// call has returned.
   double lead_of(int passes);
 
   GpuDevice& device_;

@@ -1,5 +1,6 @@
-// A kernel's dimensions give only the total work of experts and of documents. These functions
-// choose individual sizes with that work, the same on every machine.
+// Chooses the tokens per expert and the document lengths for kernel benchmarks. A kernel's
+// dimensions specify only the total work, so these functions deterministically pick individual
+// sizes that add up to it.
 #pragma once
 
 #include <cstdint>
@@ -19,8 +20,9 @@ struct DocumentSizes {
   std::vector<std::int64_t> keys, queries;
 };
 
-/// Returns the fewest documents that fill a sequence and have the work of `dims.document`: one long
-/// document and equally long others. Returns none if `dims` has no document mask.
+/// Returns the lengths of the fewest documents that fill a sequence and need as much attention work
+/// as documents of `dims.document` tokens. One document is long, and the others have equal lengths.
+/// The result is empty if `dims` has no document mask.
 DocumentSizes document_sizes(const AttentionDims& dims);
 
 }  // namespace stepcast

@@ -11,8 +11,8 @@
 
 namespace stepcast {
 
-/// Returns the models of `base` with those fitted to `run`, and the points of `run`. The name and
-/// provenance are the caller's to set. Throws as fit_profile() does.
+/// Returns `base` with its kernel time models replaced by those fitted to `run`, plus the measured
+/// points of `run`. The caller sets the name and provenance. Throws as fit_profile() does.
 FittedProfile overlay_profile(const DeviceProfile& base, const Device& device,
                               const ProfileRun& run, double points_within);
 

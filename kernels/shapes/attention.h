@@ -43,7 +43,7 @@ struct HeadsView {
   }
 };
 
-/// The widest head of fused attention on a GPU.
+/// The largest head size that the GPU's fused attention supports.
 inline constexpr std::int64_t kWidestGpuHead = 256;
 
 }  // namespace stepcast

@@ -1,4 +1,4 @@
-// NF4 weights to 16 or 32 bits [Dettmers et al. 2023, QLoRA, section 3].
+// Dequantizes NF4 weights to 16 or 32 bits [Dettmers et al. 2023, QLoRA, section 3].
 #pragma once
 
 #include <array>

@@ -31,9 +31,9 @@ namespace stepcast {
 
 class NcclExchange final : public Exchange {
  public:
-  /// Called by all ranks of the job together; they talk over the communicators of `rank` to find
-  /// each other. Its device is a CudaDevice, and outlives this. Throws Error(kLiveRank) with NCCL's
-  /// reason.
+  /// Creates this rank's NCCL communicators. All ranks of the job must call it together, and use
+  /// the host communicators of `rank` for the rendezvous. `rank.device` must be a CudaDevice that
+  /// outlives this object. Throws Error(kLiveRank) with NCCL's error message.
   NcclExchange(const Job& job, Rank own, const LiveRank& rank);
 
   void collective(Stream stream, Channel channel, CollectiveKind kind,
@@ -61,10 +61,10 @@ class NcclExchange final : public Exchange {
 
   CudaDevice& device_;
   std::vector<PostponedSend> postponed_sends_;
-  /// In the order of creation. Creating and destroying a communicator both wait for its other
-  /// members, so all ranks do either in one order.
+  /// The communicators in creation order. Creating or destroying one blocks until its other members
+  /// do so too, so all ranks must use the same order.
   std::vector<std::unique_ptr<ncclComm, Destroy>> communicators_;
-  std::array<Member, kMaxChannels> members_;  ///< by Channel
+  std::array<Member, kMaxChannels> members_;  ///< indexed by Channel
 };
 
 }  // namespace stepcast

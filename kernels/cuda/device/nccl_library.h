@@ -1,4 +1,4 @@
-// What the rest of the GPU module uses of NCCL, without NCCL's header. CMake compiles either
+// The GPU module's interface to NCCL, which does not need NCCL's header. CMake compiles either
 // nccl_exchange.cpp or, in a build without NCCL, nccl_absent.cpp.
 #pragma once
 

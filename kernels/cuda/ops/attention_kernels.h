@@ -1,4 +1,4 @@
-// Between the files of fused attention (attention.h is what others use).
+// Internal declarations shared by the fused attention kernels. The public header is attention.h.
 #pragma once
 
 #include "kernels/cuda/ops/attention.h"
@@ -11,7 +11,7 @@
 
 namespace stepcast::cuda {
 
-/// All operands of a backward pass; a forward pass fills what it has.
+/// The operands of attention's backward pass. The forward pass sets only the fields that it uses.
 template <typename T>
 struct AttentionOperands {
   HeadsView<const T> q = {}, k = {}, v = {}, out = {}, dout = {};
@@ -20,8 +20,8 @@ struct AttentionOperands {
   const float* deltas = nullptr;  ///< (batch, heads, queries): sums of out * dout over the head
 };
 
-/// On fp32 units; head_dim up to 256. Throws Error(kUnsupported) if even the smaller tiles exceed
-/// the device's shared memory.
+/// Attention kernels that use fp32 arithmetic instead of tensor cores, for a head_dim up to 256.
+/// Throws Error(kUnsupported) if even the smaller tiles exceed the device's shared memory.
 template <typename T>
 void attention_forward_fp32(const AttentionShape& shape, const AttentionOperands<T>& operands,
                             const DeviceContext& context);
@@ -29,8 +29,9 @@ template <typename T>
 void attention_backward_fp32(const AttentionShape& shape, const AttentionOperands<T>& operands,
                              const DeviceContext& context);
 
-/// On tensor cores; T is Bf16 or Fp16, head_dim a multiple of 8 up to 128, all views at multiples
-/// of 16 bytes. Values are as wide as keys, and a window requires a causal mask.
+/// Attention kernels that use tensor cores. T is Bf16 or Fp16, head_dim must be a multiple of 8 up
+/// to 128, and all views must be 16-byte aligned. Values and keys must have the same head size, and
+/// a sliding window requires a causal mask.
 template <typename T>
 void attention_forward_mma(const AttentionShape& shape, const AttentionOperands<T>& operands,
                            StreamHandle stream);
@@ -43,14 +44,15 @@ void attention_backward_mma(const AttentionShape& shape, const AttentionOperands
 std::int64_t attention_backward_mma_workspace(const AttentionShape& shape,
                                               const DeviceFacts& device);
 
-/// Keys that query i sees are 0 .. i + keys - queries in a causal mask, all otherwise.
+/// Returns the number of keys that a query attends to: keys 0 .. query + keys - queries with a
+/// causal mask, and all keys otherwise.
 STEPCAST_ATTENTION_SHARED inline std::int64_t keys_seen(const AttentionShape& shape,
                                                         std::int64_t query) {
   const std::int64_t count = shape.causal ? query + 1 + shape.keys - shape.queries : shape.keys;
   return count < 0 ? 0 : count < shape.keys ? count : shape.keys;
 }
 
-/// The first query that sees a key.
+/// Returns the index of the first query that attends to `key`.
 STEPCAST_ATTENTION_SHARED inline std::int64_t first_query(const AttentionShape& shape,
                                                           std::int64_t key) {
   const std::int64_t first = shape.causal ? key + shape.queries - shape.keys : 0;

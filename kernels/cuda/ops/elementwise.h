@@ -1,6 +1,6 @@
-// Kernels that only move, add or blend, on a GPU. Shapes are those of kernels/cpu/elementwise.h; T
-// is float, Bf16 or Fp16; sums are fp32. All pointers are device memory; calls are issued to the
-// context's stream and return at once.
+// GPU kernels that copy, add or linearly combine tensors. Shapes are those of
+// kernels/cpu/elementwise.h; T is float, Bf16 or Fp16; sums are fp32. All pointers are device
+// memory; calls are issued to the context's stream and return at once.
 #pragma once
 
 #include <cstdint>
@@ -10,9 +10,9 @@
 
 namespace stepcast::cuda {
 
-/// The places of a batch of matrices, such as the heads of several sequences: matrix (i, j) starts
-/// i * outer_stride + j / repeat * inner_stride elements after the first. A batch has fewer than
-/// 2^31 rows in all.
+/// The memory layout of a batch of matrices, such as the heads of several sequences: matrix (i, j)
+/// starts i * outer_stride + j / repeat * inner_stride elements after the first. A batch has fewer
+/// than 2^31 rows in all.
 struct MatrixBatch {
   std::int64_t outer = 1, inner = 1;
   std::int64_t outer_stride = 0, inner_stride = 0;
@@ -28,7 +28,7 @@ template <typename To, typename From>
 void copy(const CopyShape& shape, const From* from, To* to, bool add, DeviceContext& context,
           const MatrixBatch& from_batch = {}, const MatrixBatch& to_batch = {});
 
-/// z = a x + b y; z may be either.
+/// Computes z = a x + b y. z may alias x or y.
 template <typename T>
 void blend(std::int64_t n, float a, const T* x, float b, const T* y, T* z, DeviceContext& context);
 
@@ -43,7 +43,7 @@ template <typename T>
 void clear(std::int64_t rows, std::int64_t cols, std::int64_t stride, T* x, DeviceContext& context,
            const MatrixBatch& batch = {});
 
-/// The same byte everywhere.
+/// Sets `n` bytes of device memory to `value`.
 void fill_bytes(std::int64_t n, std::uint8_t value, std::uint8_t* to, DeviceContext& context);
 
 }  // namespace stepcast::cuda

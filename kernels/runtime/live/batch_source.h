@@ -1,4 +1,4 @@
-// Where token ids come from.
+// Sources of token IDs for live training.
 #pragma once
 
 #include <cstdint>
@@ -7,20 +7,21 @@
 
 namespace stepcast {
 
-/// Sequences are numbered over the whole training: sequence s of step n is number
-/// n * global_batch_size + s, whichever rank it falls to.
-/// From here on they are never trained on, but evaluated.
+/// The first sequence number that is reserved for evaluation. Sequences are numbered over the
+/// entire training run: sequence s of step n has number n * global_batch_size + s, regardless of
+/// the rank that processes it.
 inline constexpr std::int64_t kHeldOut = std::int64_t{1} << 40;
 
 class BatchSource {
  public:
   virtual ~BatchSource() = default;
-  /// Of positions 0 .. seq_len; the label of a token is the one behind it.
+  /// Returns the token ID at `position` (0 .. seq_len) of a sequence. A token's label is the next
+  /// token.
   virtual std::int32_t token(std::int64_t sequence, std::int64_t position) const = 0;
 };
 
-/// Counts up from a start and with a stride that the number of the sequence gives, a fifth of the
-/// tokens off by one: learnable, though not wholly.
+/// A synthetic data set of arithmetic progressions, whose start and stride depend on the sequence
+/// number. A fifth of the tokens are off by one, so a model can learn the task, but not perfectly.
 class CountingTask final : public BatchSource {
  public:
   CountingTask(std::int64_t words, std::uint64_t seed) : words_(words), seed_(seed) {}
@@ -31,9 +32,9 @@ class CountingTask final : public BatchSource {
   std::uint64_t seed_;
 };
 
-/// Makes DPO's pairs from sequences of `seq_len` tokens. The first half of an even sequence is the
-/// prompt, and the rest is the chosen answer. The next sequence has that prompt, and the answer
-/// backwards. Keeps a reference to `texts`.
+/// Makes DPO's pairs from sequences of `seq_len` tokens. The first half of an even-numbered
+/// sequence is the prompt, and the rest is the chosen answer. The next sequence has the same
+/// prompt, and the reversed answer as the rejected one. Keeps a reference to `texts`.
 class PreferencePairs final : public BatchSource {
  public:
   PreferencePairs(const BatchSource& texts, std::int64_t seq_len)

@@ -11,7 +11,7 @@ namespace stepcast {
 inline constexpr const char* kBuildRecord = "components.tsv";
 
 /// Returns the reason why `component` ("CUDA", "cuDNN" or "NCCL") is missing and the fix, from the
-/// record `file`. Without such an entry, returns how to obtain them.
+/// record `file`. If the file has no entry for it, returns instructions for finding the reason.
 std::string why_left_out(std::string_view component, const std::filesystem::path& file);
 
 }  // namespace stepcast

@@ -8,8 +8,8 @@ namespace stepcast {
 
 class ChildProcess {
  public:
-  /// `pid` is a child of this process that no other code reaps. Its number then cannot pass to
-  /// another process before reap().
+  /// `pid` is a child of this process that no other code reaps. Its process ID then cannot be
+  /// reused by another process before reap().
   explicit ChildProcess(pid_t pid);
   ~ChildProcess();
   ChildProcess(const ChildProcess&) = delete;

@@ -18,9 +18,9 @@ inline double stall_limit(double stand_still_s, bool is_starting) {
   return is_starting ? kStartUpFactor * stand_still_s : stand_still_s;
 }
 
-/// Counts the seconds in which the monitor was running. Of a longer absence it counts only the
-/// beginning: a suspension then neither looks like a stall nor delays the detection of one, and the
-/// clock still advances on a machine so busy that every check is late.
+/// Counts the seconds during which the monitor was running. A gap between two checks counts for at
+/// most `longest_absence_s`. A suspension then neither looks like a stall nor delays the detection
+/// of one, and the clock still advances on a machine so busy that every check is late.
 class WatchClock {
  public:
   explicit WatchClock(double longest_absence_s = kLongestAbsenceS)

@@ -13,7 +13,7 @@
 namespace stepcast::cuda {
 
 /// Packed documents (the THD layout), in device memory. Each sequence of the AttentionShape is then
-/// one document, and its queries and keys are those of the longest.
+/// one document, and the shape's query and key counts are those of the longest document.
 struct PackedDocuments {
   const void *query_lengths = nullptr, *key_lengths = nullptr;  ///< int32, one per document
   /// Returns int64 offsets, in elements, of each document and of the end, for a tensor of keys or

@@ -1,5 +1,5 @@
 // cuDNN's attention in both passes, as frameworks run it. Only the profiler uses it, so the
-// log-sum-exp stays inside and is not passed from a forward to a backward pass.
+// log-sum-exp is internal and is not passed from a forward to a backward pass.
 #pragma once
 
 #include <memory>
@@ -13,11 +13,11 @@ namespace stepcast::cuda {
 
 struct FrameworkAttentionCall {
   AttentionShape shape;
-  Dtype dtype = Dtype::kBf16;  ///< or kFp16
+  Dtype dtype = Dtype::kBf16;  ///< kBf16 or kFp16
   bool backward = false;
   /// q, k, v and out, then dout, dq, dk and dv in the backward pass; aligned to 16 bytes.
   std::vector<HeadsView<const void>> tensors{};
-  /// The keys and the queries of each document in a sequence; empty without a document mask.
+  /// The numbers of keys and queries of each document in a sequence; empty without a document mask.
   std::vector<std::int64_t> document_keys{}, document_queries{};
 };
 
