@@ -35,8 +35,8 @@ struct ChakraNode {
   // The remaining fields are Chakra node attributes, named as in the file.
   std::int64_t duration_ns = 0, is_cpu_op = 0, num_ops = 0, tensor_size = 0;
   std::int64_t comm_type = 0, comm_size = 0, comm_src = 0, comm_dst = 0, comm_tag = 0;
-  /// Only stepcast writes this. Messages between two ranks with the same value share a connection,
-  /// and their sends wait for the receives, as in NCCL.
+  /// A connection ID, an attribute that only stepcast writes. Messages between two ranks with the
+  /// same ID share a connection, and their sends wait for the receives, as in NCCL.
   std::int64_t comm_way = 0;
   std::string pg_name = {};
   bool skips_dimensions = false;    ///< an entry of involved_dim is false
