@@ -30,6 +30,26 @@ std::string_view last_two_parts(std::string_view path) {
   return folder == std::string_view::npos ? path : path.substr(folder + 1);
 }
 
+std::string_view general_code(ErrorKind kind) {
+  switch (kind) {
+    case ErrorKind::kUsage:
+      return "usage";
+    case ErrorKind::kInput:
+      return "invalid";
+    case ErrorKind::kInfeasible:
+      return "infeasible";
+    case ErrorKind::kIo:
+      return "io";
+    case ErrorKind::kUnsupported:
+      return "unsupported";
+    case ErrorKind::kLiveRank:
+      return "rank_failed";
+    case ErrorKind::kInternal:
+      break;
+  }
+  return "internal";
+}
+
 }  // namespace
 
 std::string Problem::text() const {
@@ -43,10 +63,20 @@ std::string Problem::text() const {
 }
 
 Error::Error(ErrorKind kind, std::vector<Problem> problems)
-    : std::runtime_error(text_of(problems)), kind_(kind), problems_(std::move(problems)) {}
+    : std::runtime_error(text_of(problems)), kind_(kind), problems_(std::move(problems)) {
+  for (Problem& problem : problems_)
+    if (problem.code.empty())
+      problem.code = general_code(problem.unsupported ? ErrorKind::kUnsupported : kind);
+}
 
 Error::Error(ErrorKind kind, std::string message)
     : Error(kind, std::vector<Problem>{{.message = std::move(message)}}) {}
+
+Error::Error(ErrorKind kind, std::string message, std::vector<std::string> related)
+    : Error(kind,
+            std::vector<Problem>{{.message = std::move(message), .related = std::move(related)}}) {}
+
+std::string without_fix(const std::string& text) { return text.substr(0, text.find(';')); }
 
 void check_failed(const char* condition, const char* file, int line, const std::string& message) {
   throw InternalError(std::string(last_two_parts(file)) + ":" + std::to_string(line) + ": " +

@@ -23,6 +23,12 @@ enum class ErrorKind {
   kInternal = 70,    ///< our bug
 };
 
+/// A change of the scenario that solves a problem.
+struct ProblemRemedy {
+  std::string text;                   ///< the line of the problem's message that offers it
+  std::vector<std::string> settings;  ///< as --set takes them: "plan.recompute=full"
+};
+
 /// One mistake, on one line. Empty parts are left out of the text.
 struct Problem {
   std::string file = {};
@@ -41,6 +47,7 @@ struct Problem {
   /// The paths of other fields, and the flags, through which the user can solve the problem.
   std::vector<std::string> related = {};
   MessageFields fields = {};
+  std::vector<ProblemRemedy> remedies = {};
 
   /// "file:line:column: path message"
   std::string text() const;
@@ -52,6 +59,7 @@ class Error : public std::runtime_error {
  public:
   Error(ErrorKind kind, std::vector<Problem> problems);
   Error(ErrorKind kind, std::string message);
+  Error(ErrorKind kind, std::string message, std::vector<std::string> related);
 
   ErrorKind kind() const { return kind_; }
   const std::vector<Problem>& problems() const { return problems_; }
@@ -60,6 +68,9 @@ class Error : public std::runtime_error {
   ErrorKind kind_;
   std::vector<Problem> problems_;
 };
+
+/// Shortens the text of a problem for a table or a list: the fix follows its first semicolon.
+std::string without_fix(const std::string& text);
 
 /// Thrown by STEPCAST_CHECK: a broken promise of our own code.
 class InternalError : public std::logic_error {

@@ -5,6 +5,7 @@
 
 #include "sim/base/field_watch.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/number_suffix.h"
 
@@ -100,8 +101,7 @@ void Problems::raise_if_any(ErrorKind kind) const {
 
 Fields::Fields(JsonValue value, Problems& problems)
     : value_(std::move(value)), problems_(problems) {
-  if (!value_.is_object())
-    problems_.add(value_.problem("= " + value_.excerpt() + " must be an object {...}"));
+  if (!value_.is_object()) reject_value(value_, "must be an object {...}");
 }
 
 bool Fields::has(std::string_view key) const {
@@ -113,7 +113,8 @@ std::optional<JsonValue> Fields::find(std::string_view key, std::string_view exp
   FieldWatch::report(value_, {.key = key});
   if (std::find(asked_.begin(), asked_.end(), key) == asked_.end()) asked_.emplace_back(key);
   std::optional<JsonValue> found = value_.member(key);
-  if (!found && !expected.empty()) reject(key, ": missing; expected " + std::string(expected));
+  if (!found && !expected.empty())
+    add(key, ": missing; expected " + std::string(expected), false, problem_code::kMissing);
   return found;
 }
 
@@ -125,7 +126,8 @@ void Fields::reject_as_unsupported(std::string_view key, std::string message) {
   add(key, std::move(message), true);
 }
 
-void Fields::add(std::string_view key, std::string message, bool unsupported) {
+void Fields::add(std::string_view key, std::string message, bool unsupported,
+                 std::string_view code) {
   if (!value_.is_object()) return;  // that is the mistake to mend first, and it is reported
   const std::optional<JsonValue> found = value_.member(key);
   Problem problem = (found ? *found : value_).problem(std::move(message));
@@ -133,6 +135,14 @@ void Fields::add(std::string_view key, std::string message, bool unsupported) {
     problem.path =
         value_.path().empty() ? std::string(key) : value_.path() + "." + std::string(key);
   problem.unsupported = unsupported;
+  problem.code = code;
+  problems_.add(std::move(problem));
+}
+
+void Fields::reject_value(const JsonValue& found, const std::string& rule) {
+  Problem problem = found.problem("= " + found.excerpt() + " " + rule);
+  problem.code = problem_code::kBadValue;
+  problem.fields = {{"value", found.excerpt()}};
   problems_.add(std::move(problem));
 }
 
@@ -151,7 +161,7 @@ std::optional<std::int64_t> Fields::read_integer(std::string_view key, IntegerRa
   const std::optional<std::int64_t> value = without_suffix(key, *found).as_integer();
   const std::string rule = value ? broken_rule(*value, range) : "a whole number";
   if (rule.empty()) return value;
-  problems_.add(found->problem("= " + found->excerpt() + " must be " + rule));
+  reject_value(*found, "must be " + rule);
   return std::nullopt;
 }
 
@@ -162,7 +172,7 @@ std::optional<double> Fields::read_number(std::string_view key, NumberRange rang
   const std::optional<double> value = without_suffix(key, *found).as_number();
   const std::string rule = value ? broken_rule(*value, range) : "a number";
   if (rule.empty()) return value;
-  problems_.add(found->problem("= " + found->excerpt() + " must be " + rule));
+  reject_value(*found, "must be " + rule);
   return std::nullopt;
 }
 
@@ -171,7 +181,7 @@ std::optional<bool> Fields::read_boolean(std::string_view key, bool required) {
   const std::optional<JsonValue> found = find(key, required ? "true or false" : "");
   if (!found) return std::nullopt;
   const std::optional<bool> value = found->as_boolean();
-  if (!value) problems_.add(found->problem("= " + found->excerpt() + " must be true or false"));
+  if (!value) reject_value(*found, "must be true or false");
   return value;
 }
 
@@ -181,7 +191,7 @@ std::optional<std::string> Fields::read_text(std::string_view key, bool required
   if (!found) return std::nullopt;
   std::optional<std::string> value = found->as_string();
   if (!value)
-    problems_.add(found->problem("= " + found->excerpt() + " must be text in double quotes"));
+    reject_value(*found, "must be text in double quotes");
   else if (key == "name" && has_control_characters(*value))
     problems_.add(found->problem(
         ": holds a line break or another control character; a name is printed on one line"));
@@ -199,11 +209,11 @@ std::optional<std::size_t> Fields::read_choice(std::string_view key,
   const auto place = std::find(names.begin(), names.end(), word);
   if (found->is_string() && place != names.end())
     return static_cast<std::size_t>(place - names.begin());
-  std::string message = "= " + found->excerpt() + " must be " + rule;
+  std::string message = "must be " + rule;
   const std::vector<std::string> owned(names.begin(), names.end());
   if (const auto nearest = nearest_name(word, owned))
     message += "; did you mean \"" + *nearest + "\"?";
-  problems_.add(found->problem(std::move(message)));
+  reject_value(*found, message);
   return std::nullopt;
 }
 
@@ -218,7 +228,7 @@ std::optional<Q> Fields::read_quantity(std::string_view key, bool required, bool
   const std::optional<Q> value = text ? parse_quantity<Q>(*text, why) : std::nullopt;
   if (value && (allow_zero || value->value() > 0)) return value;
   if (value) why = "must be more than zero";
-  problems_.add(found->problem("= " + found->excerpt() + " " + why));
+  reject_value(*found, why);
   return std::nullopt;
 }
 
@@ -283,8 +293,10 @@ void Fields::finish() {
     if (std::ranges::find(kAlwaysAllowed, key) != std::end(kAlwaysAllowed)) continue;
     if (++unknown > kShownUnknownKeys) continue;
     const std::optional<std::string> nearest = nearest_name(key, asked_);
-    reject(key, nearest ? ": unknown key, did you mean \"" + *nearest + "\"?"
-                        : ": unknown key; known here: " + joined(asked_));
+    add(key,
+        nearest ? ": unknown key, did you mean \"" + *nearest + "\"?"
+                : ": unknown key; known here: " + joined(asked_),
+        false, problem_code::kUnknownKey);
   }
   if (unknown > kShownUnknownKeys)
     problems_.add(

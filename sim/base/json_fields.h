@@ -106,7 +106,9 @@ class Fields {
   /// Marks `key` as asked for. When it is absent and `expected` is not empty, that is reported:
   /// "plan.tp: missing; expected ...".
   std::optional<JsonValue> find(std::string_view key, std::string_view expected);
-  void add(std::string_view key, std::string message, bool unsupported);
+  void add(std::string_view key, std::string message, bool unsupported, std::string_view code = {});
+  /// Reports that `found` breaks a rule, such as "must be true or false".
+  void reject_value(const JsonValue& found, const std::string& rule);
   std::optional<std::int64_t> read_integer(std::string_view key, IntegerRange range, bool required);
   std::optional<double> read_number(std::string_view key, NumberRange range, bool required);
   std::optional<bool> read_boolean(std::string_view key, bool required);

@@ -1,5 +1,7 @@
 #include "sim/base/message_json.h"
 
+#include "sim/base/json_list.h"
+
 namespace stepcast {
 namespace {
 
@@ -30,11 +32,17 @@ void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const N
 
 void write_problem_values(JsonWriter& json, const Problem& problem) {
   json.member("code", problem.code);
-  json.key("related");
-  json.begin_array();
-  for (const std::string& path : problem.related) json.value(path);
-  json.end_array();
+  write_list(json, "related", problem.related);
   write_message_fields(json, problem.fields);
+  json.key("remedies");
+  json.begin_array();
+  for (const ProblemRemedy& remedy : problem.remedies) {
+    json.begin_object();
+    json.member("text", remedy.text);
+    write_list(json, "settings", remedy.settings);
+    json.end_object();
+  }
+  json.end_array();
 }
 
 void write_coded_problems(JsonWriter& json, std::string_view key,

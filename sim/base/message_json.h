@@ -13,7 +13,7 @@ namespace stepcast {
 /// Writes the member `key`, a list of objects with "kind", "code", "text", "fields" and "option".
 void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes);
 
-/// Writes the members "code", "related" and "fields" into the open object of a problem.
+/// Writes the members "code", "related", "fields" and "remedies" into the open object of a problem.
 void write_problem_values(JsonWriter& json, const Problem& problem);
 
 /// Writes the member `key`, a list of objects with "file", "line", "column", "path", "text" and the

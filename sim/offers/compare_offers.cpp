@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/base/numerics/portable_math.h"
+#include "sim/base/problem_codes.h"
 #include "sim/offers/cluster_plans.h"
 #include "sim/offers/contenders.h"
 #include "sim/offers/run_pricing.h"
@@ -194,7 +195,8 @@ RunSettings run_of(const OfferQuestion& question, const Library& library) {
                 {{.file = file_of(root),
                   .path = "run.tokens",
                   .message = ": missing, but the cost of an offer depends on the length of the "
-                             "run; set it or run.samples, or pass --tokens"}});
+                             "run; set it or run.samples, or pass --tokens",
+                  .code = problem_code::kMissing}});
   return run;
 }
 

@@ -153,7 +153,7 @@ class OffersAnswer {
       if (plan.refused.empty() || !(is_new || is_asked_count) || ++count > kMaxNames) continue;
       text += (count == 1 ? "Not possible: " : "; ") + comparison_.offers[plan.offer].name +
               (is_new ? "" : " with " + counted(answer_of(plan).num_gpus, "GPU")) + " (" +
-              plan.refused.substr(0, plan.refused.find(';')) + ")";
+              without_fix(plan.refused) + ")";
     }
     if (count == 0 && comparison_.offers.size() == 1 && comparison_.left_out.empty())
       return "Only " + comparison_.offers.front().name +

@@ -7,6 +7,7 @@
 
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/numerics/random_draws.h"
+#include "sim/base/problem_codes.h"
 #include "sim/base/quantity_text.h"
 
 namespace stepcast {
@@ -160,10 +161,13 @@ std::vector<Problem> check_expert_load(const ExpertLoad* load, const Experts& ex
   if (!experts.are_used())
     return refuse("requires an MoE model, but the model has no experts; remove it");
   if (plan.has_static_shapes())
-    return refuse(
-        "has no effect with plan.capacity_factor = " + number_text(plan.capacity_factor, 6) +
-        ", which pads all experts to the same size; remove one of them, or set "
-        "plan.pad_to_capacity to false");
+    return {{.path = "training.expert_load",
+             .message = "has no effect with plan.capacity_factor = " +
+                        number_text(plan.capacity_factor, 6) +
+                        ", which pads all experts to the same size; remove one of them, or set "
+                        "plan.pad_to_capacity to false",
+             .code = problem_code::kIncompatible,
+             .related = {"plan.capacity_factor", "plan.pad_to_capacity"}}};
   const auto counted = static_cast<std::int64_t>(load->tokens.size());
   if (counted > 0 && counted != experts.count)
     return refuse("has " + std::to_string(counted) +

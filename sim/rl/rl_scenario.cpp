@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/base/plain_text.h"
+#include "sim/base/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/plan/expert_load.h"
 #include "sim/plan/plan_summary.h"
@@ -165,7 +166,11 @@ void require_runnable(const RlScenario& scenario) {
   };
   const Topology& topology = scenario.trainer.topology;
   if (!scenario.has_plan)
-    add("plan", ": missing; `stepcast search FILE -o OUTPUT` finds and saves the best plan");
+    problems.add(
+        {.file = scenario.trainer.file,
+         .path = "plan",
+         .message = ": missing; `stepcast search FILE -o OUTPUT` finds and saves the best plan",
+         .code = problem_code::kMissing});
   problems.raise_if_any();
   if (const std::string why = why_not_engine_tp(scenario, scenario.rl.engine.tp); !why.empty())
     add("rl.generation.tp", "= " + std::to_string(scenario.rl.engine.tp) + " " + why);

@@ -293,15 +293,15 @@ MemoryRemedies find_memory_remedies(const Scenario& scenario,
   return RemedySearch(scenario, progress).run();
 }
 
-std::string to_text(const MemoryRemedies& remedies) {
-  std::string text;
+std::vector<ProblemRemedy> remedy_lines(const MemoryRemedies& remedies) {
+  std::vector<ProblemRemedy> lines;
   for (const MemoryRemedy& remedy : remedies.found) {
-    text += printed(
-        "\n  %+4.0f %% step time (%s), %s:", 100 * (remedy.step_time / remedies.step_time - 1),
+    const std::string figures = printed(
+        "  %+4.0f %% step time (%s), %s:", 100 * (remedy.step_time / remedies.step_time - 1),
         to_text(remedy.step_time).c_str(), to_text(remedy.reserved).c_str());
-    text += set_options(remedy.settings);
+    lines.push_back({figures + set_options(remedy.settings), remedy.settings});
   }
-  return text;
+  return lines;
 }
 
 }  // namespace stepcast

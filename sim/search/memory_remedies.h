@@ -31,6 +31,6 @@ MemoryRemedies find_memory_remedies(const Scenario& scenario,
                                     const std::function<void(const std::string&)>& progress = {});
 
 /// Returns one indented line for each remedy, with its --set options, step time and memory.
-std::string to_text(const MemoryRemedies& remedies);
+std::vector<ProblemRemedy> remedy_lines(const MemoryRemedies& remedies);
 
 }  // namespace stepcast

@@ -8,6 +8,7 @@
 #include <memory>
 #include <utility>
 
+#include "sim/base/problem_codes.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/model/parts.h"
 #include "sim/plan/rules/feasibility.h"
@@ -45,8 +46,8 @@ void require_prices(const Scenario& scenario, Goal goal) {
         ErrorKind::kInput,
         {{.file = scenario.file,
           .path = "prices.price_per_gpu_hour",
-          .message =
-              ": missing, but the search goal is rent; set it, or search with --goal time"}});
+          .message = ": missing, but the search goal is rent; set it, or search with --goal time",
+          .code = problem_code::kMissing}});
 }
 
 /// Bounds are of steps that are all alike, and of gradients that are summed as they are.

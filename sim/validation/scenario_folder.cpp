@@ -6,6 +6,7 @@
 #include <map>
 #include <utility>
 
+#include "sim/base/problem_codes.h"
 #include "sim/base/text/file_extension.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/written_out.h"
@@ -43,7 +44,8 @@ PublishedRun scenario_run(const std::filesystem::path& file, const std::string& 
       throw Error(ErrorKind::kInput, {{.file = file.string(),
                                        .path = "published",
                                        .message = ": missing; add the measured step_time and its "
-                                                  "source, or import the run with its log"}});
+                                                  "source, or import the run with its log",
+                                       .code = problem_code::kMissing}});
     add_labels(scenario, relative.parent_path().string(), run.answer);
     run.scenario = std::move(scenario);
   } catch (const Error& error) {

@@ -31,7 +31,10 @@ TEST(MemoryRemedies, FitAndComeFastestFirst) {
 
 TEST(MemoryRemedies, AreOnlyThoseOfTheStack) {
   const std::string plan = R"({"dp": 8, "zero_stage": 3, "micro_batch_size": 2})";
-  const std::string text = to_text(find_memory_remedies(llama_on_eight("transformers", plan)));
+  std::string text;
+  for (const ProblemRemedy& line :
+       remedy_lines(find_memory_remedies(llama_on_eight("transformers", plan))))
+    text += line.text;
   EXPECT_NE(text.find("plan.recompute=full"), std::string::npos) << text;
   for (const char* other : {"plan.tp", "plan.pp", "by_operator"})
     EXPECT_EQ(text.find(other), std::string::npos) << text;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/base/json_writer.h"
+#include "sim/base/message_json.h"
 #include "sim/model/vision_tower.h"
 #include "sim/offers/offer_files.h"
 #include "sim/predict/described/input_warnings.h"
@@ -245,6 +246,7 @@ void write(JsonWriter& json, const Problem& problem) {
   json.member("column", problem.column);
   json.member("path", problem.path);
   json.member("message", problem.message);
+  write_problem_values(json, problem);
   json.end_object();
 }
 

@@ -11,8 +11,10 @@
 
 #include "sim/base/json_fields.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/message_json.h"
 #include "tools/cli/commands.h"
 #include "tools/cli/common/output.h"
+#include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/isolation/interrupts.h"
 #include "tools/cli/typed_flags.h"
 
@@ -54,6 +56,8 @@ std::vector<std::string> words_of(std::string line) {
 struct Answer {
   int exit_code = 0;
   std::string output, message;
+  std::vector<Note> notes;
+  std::vector<Problem> problems = {};
 };
 
 Answer answer(std::string line, const std::filesystem::path& first_folder) {
@@ -67,13 +71,25 @@ Answer answer(std::string line, const std::filesystem::path& first_folder) {
     for (std::string& word : words) pointers.push_back(word.data());
     pointers.push_back(nullptr);
     const int exit_code = run_naming_flags(static_cast<int>(words.size()), pointers.data());
-    return {.exit_code = exit_code, .output = printed.text(), .message = ""};
+    return {
+        .exit_code = exit_code, .output = printed.text(), .message = "", .notes = printed.notes()};
   } catch (...) {
-    const Failure failure = failure_of(std::current_exception());
+    Failure failure = failure_of(std::current_exception());
+    if (failure.problems.empty()) failure.problems = Error(failure.kind, failure.text).problems();
     return {.exit_code = static_cast<int>(failure.kind),
             .output = printed.text(),
-            .message = failure.text};
+            .message = failure.text,
+            .notes = printed.notes(),
+            .problems = std::move(failure.problems)};
   }
+}
+
+/// Returns the assumptions among `notes` as a terminal shows them.
+std::string assumptions_text(const std::vector<Note>& notes) {
+  std::string text;
+  for (const Note& note : notes)
+    if (note.kind == Note::Kind::kAssumption) text += note_text(note);
+  return text;
 }
 
 int worker_command() {
@@ -86,6 +102,9 @@ int worker_command() {
     json.member("exit_code", given.exit_code);
     json.member("output", given.output);
     json.member("message", given.message);
+    json.member("assumed", assumptions_text(given.notes));
+    write_coded_notes(json, "notes", given.notes);
+    write_coded_problems(json, "problems", given.problems);
     json.end_object();
     print(json.text());
     abort_if_interrupted();

@@ -248,7 +248,7 @@ class DecisionWriter {
     for (const PricedPlan& plan : comparison_.plans)  // The rejected plans are the last.
       if (offers.insert(plan.offer).second && !plan.refused.empty() && sentences.size() < kMaxNamed)
         sentences.push_back("Not possible: " + comparison_.offers[plan.offer].name + " (" +
-                            plan.refused.substr(0, plan.refused.find(';')) + ").");
+                            without_fix(plan.refused) + ").");
     return sentences;
   }
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "sim/base/plain_text.h"
+#include "sim/base/problem_codes.h"
 
 namespace stepcast {
 
@@ -25,9 +26,11 @@ Error in_terms_of_settings(const Error& error, const std::string& scenario, cons
     problem.file = file;
     problem.line = problem.column = 0;
     // An import has no option for plan.stage_balance.
-    if (problem.path == "plan.pp" && problem.message.ends_with("\"balanced\""))
-      problem.message = problem.message.substr(0, problem.message.rfind("; or ")) +
+    if (problem.code == problem_code::kUnevenStages) {
+      problem.message = field_value(problem.fields, "rule") +
                         "; change the number of stages or layers, in the file or with --set";
+      problem.related = {"--set"};
+    }
     const auto source = std::ranges::find(sources, problem.path.substr(0, problem.path.find('[')),
                                           &FieldSource::field);
     if (source == sources.end()) continue;

@@ -1,6 +1,7 @@
 #include "sim/plan/rules/compatibility.h"
 
 #include "sim/base/fields/assignment_text.h"
+#include "sim/base/problem_codes.h"
 #include "sim/model/model_fields.h"
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/exclusions.h"
@@ -33,7 +34,9 @@ Problem problem_of(const Exclusion& exclusion, const Feature& feature, const Fea
                      std::string(other.name) + " (" + std::string(other.path) +
                      (others_value.empty() ? "" : " ") + others_value + "), since " +
                      std::string(exclusion.reason) + "; " + std::string(exclusion.fix),
-          .unsupported = unsupported};
+          .unsupported = unsupported,
+          .code = problem_code::kIncompatible,
+          .related = {std::string(other.path)}};
 }
 
 }  // namespace

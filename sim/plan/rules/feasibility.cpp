@@ -191,7 +191,9 @@ class PlanCheck {
     if (plan_.cp > 1 && !composition_of(model).parts.back().splits_context)
       add("plan.cp", "= " + text(plan_.cp) + " cannot shard the tokens of the teacher; use cp 1");
     for (Problem& problem : teacher.problems_)
-      add(problem.path, problem.message + "; this applies to the teacher model");
+      problems_.push_back({.path = problem.path,
+                           .message = problem.message + "; this applies to the teacher model",
+                           .related = problem.related});
   }
 
   void check_sparse_products() {

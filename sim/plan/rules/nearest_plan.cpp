@@ -209,9 +209,8 @@ bool reset_rejected_switches(Plan& plan, const ProblemsOf& problems_of) {
       const std::string path = "plan." + std::string(row.spec.key);
       const bool is_switch =
           row.spec.type == FieldType::kChoice || row.spec.type == FieldType::kBoolean;
-      if (!is_switch ||
-          (problem.path != path && problem.message.find(path + " ") == std::string::npos))
-        continue;
+      const bool is_named = problem.path == path || std::ranges::count(problem.related, path) > 0;
+      if (!is_switch || !is_named) continue;
       Plan reset = plan;
       row.set(reset, row.get(Plan{}));
       if (problems_of(reset).size() >= problems_of(plan).size()) continue;

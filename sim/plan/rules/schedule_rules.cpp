@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "sim/base/problem_codes.h"
 #include "sim/plan/listed_schedule.h"
 #include "sim/plan/rules/divisors.h"
 #include "sim/plan/stage_plan.h"
@@ -51,6 +52,14 @@ class ScheduleCheck {
   }
 
  private:
+  void add_uneven_stages(const std::string& rule, const std::string& fix) {
+    problems_.push_back({.path = "plan.pp",
+                         .message = rule + "; or " + fix,
+                         .code = problem_code::kUnevenStages,
+                         .related = {"plan.stage_balance"},
+                         .fields = {{"rule", rule}}});
+  }
+
   void add(std::string path, std::string message) {
     problems_.push_back({.path = std::move(path), .message = std::move(message)});
   }
@@ -80,15 +89,15 @@ class ScheduleCheck {
     if (model_.num_layers < chunks && !bare_ends)
       add("plan.pp", product + " must be at most " + layers + ", so that each stage has a layer");
     else if (traits_.stage_balance == StageBalance::kUniform && model_.num_layers % chunks != 0)
-      add("plan.pp", product + " must divide " + layers + " (" +
-                         divisors_text(model_.num_layers, chunks) +
-                         "); or set plan.stage_balance to \"balanced\"");
+      add_uneven_stages(product + " must divide " + layers + " (" +
+                            divisors_text(model_.num_layers, chunks) + ")",
+                        "set plan.stage_balance to \"balanced\"");
     else if (traits_.stage_balance == StageBalance::kEndsMinusOne && chunks > 1 &&
              (model_.num_layers + 2) % chunks != 0)
-      add("plan.pp", product + " must divide num_layers + 2 = " + digits(model_.num_layers + 2) +
-                         " with stage_balance \"ends_minus_one\" (" +
-                         divisors_text(model_.num_layers + 2, chunks, model_.num_layers) +
-                         "); or use \"balanced\"");
+      add_uneven_stages(product + " must divide num_layers + 2 = " + digits(model_.num_layers + 2) +
+                            " with stage_balance \"ends_minus_one\" (" +
+                            divisors_text(model_.num_layers + 2, chunks, model_.num_layers) + ")",
+                        "use \"balanced\"");
   }
 
   /// Whether the parts of the model lie in a V.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/base/problem_codes.h"
 #include "sim/plan/rules/compatibility.h"
 #include "sim/plan/rules/feasibility.h"
 #include "sim/predict/load/load_capture.h"
@@ -32,8 +33,11 @@ void add_line(Problem& problem, JsonValue around) {
   problem.column = place.column;
 }
 
-/// Returns an empty string if there is no advice.
-std::string nearest_plan_text(const Scenario& scenario) {
+/// Returns the advice that follows the problems of the scenario's plan, if there is any.
+std::optional<Problem> nearest_plan_advice(const Scenario& scenario) {
+  const auto advice = [](std::string message, std::string_view code = problem_code::kNearestPlan) {
+    return Problem{.path = "plan", .message = std::move(message), .code = code};
+  };
   const auto nearest = [&](const FitsInMemory& fits) {
     return nearest_feasible_plan(scenario.model, scenario.plan, scenario.training,
                                  scenario.topology, scenario.num_gpus, scenario.traits, fits);
@@ -47,16 +51,18 @@ std::string nearest_plan_text(const Scenario& scenario) {
   constexpr std::int64_t kMaxLoweredLayers = 1000;
   if (scenario.model.num_layers > kMaxLoweredLayers) {
     const std::optional<Plan> plan = nearest({});
-    return plan ? ": nearest plan that could run, if it fits in memory: " + text(*plan) : "";
+    if (!plan) return std::nullopt;
+    return advice(": nearest plan that could run, if it fits in memory: " + text(*plan));
   }
   if (const auto plan = nearest([&](const Plan& p) { return fits_in_memory(scenario, p); }))
-    return ": nearest plan that works: " + text(*plan);
+    return advice(": nearest plan that works: " + text(*plan));
   if (const auto plan = nearest({}))
-    return ": the nearest plan that could run does not fit in memory (" + text(*plan) +
-           "); use more GPUs or more recompute";
-  return check_compatibility(scenario.model, Plan{}, scenario.training, scenario.traits).empty()
-             ? ""
-             : ": no other plan helps, since the conflict is outside the plan";
+    return advice(": the nearest plan that could run does not fit in memory (" + text(*plan) +
+                      "); use more GPUs or more recompute",
+                  problem_code::kOutOfMemory);
+  if (check_compatibility(scenario.model, Plan{}, scenario.training, scenario.traits).empty())
+    return std::nullopt;
+  return advice(": no other plan helps, since the conflict is outside the plan");
 }
 
 void check_feasible(const Scenario& scenario, const JsonValue& root) {
@@ -67,10 +73,10 @@ void check_feasible(const Scenario& scenario, const JsonValue& root) {
   };
   for (const Problem& problem : plan_problems(scenario, scenario.plan)) add(problem);
   if (problems.empty()) return;
-  if (const std::string text = nearest_plan_text(scenario); !text.empty())
-    add({.path = "plan",
-         .message = text,
-         .unsupported = std::ranges::all_of(problems.all(), &Problem::unsupported)});
+  if (std::optional<Problem> advice = nearest_plan_advice(scenario)) {
+    advice->unsupported = std::ranges::all_of(problems.all(), &Problem::unsupported);
+    add(std::move(*advice));
+  }
   problems.raise_if_any(ErrorKind::kInfeasible);
 }
 

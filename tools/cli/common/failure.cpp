@@ -12,7 +12,7 @@ Failure failure_of(const std::exception_ptr& thrown) {
   try {
     std::rethrow_exception(thrown);
   } catch (const Error& error) {
-    return {.text = error.what(), .kind = error.kind()};
+    return {.text = error.what(), .kind = error.kind(), .problems = error.problems()};
   } catch (const Abort& error) {
     return {.text = error.what(), .kind = error.kind()};
   } catch (const OutputIsInput& error) {

@@ -3,6 +3,7 @@
 
 #include <exception>
 #include <string>
+#include <vector>
 
 #include "sim/base/error.h"
 
@@ -12,6 +13,7 @@ namespace stepcast::cli {
 struct Failure {
   std::string text;
   ErrorKind kind;
+  std::vector<Problem> problems = {};  ///< empty unless an Error was thrown
 };
 
 Failure failure_of(const std::exception_ptr& thrown);

@@ -3,6 +3,7 @@
 #include <cmath>
 
 #include "sim/advice/advice_report.h"
+#include "sim/base/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/plan/sequence_lengths.h"
@@ -47,11 +48,11 @@ std::string script_remedies_text(const Scenario& scenario) {
          "--vary batch-size=1..64` finds the largest value of an argument that fits";
 }
 
-std::string remedies_text(const Scenario& scenario, Activity* activity,
-                          const ScenarioArguments* arguments) {
+std::string remedies_text(const Scenario& scenario, const MemoryRemedies& remedies,
+                          Activity* activity, const ScenarioArguments* arguments) {
   if (scenario.recorded) return script_remedies_text(scenario);
-  const MemoryRemedies remedies = remedies_with_progress(scenario, activity);
-  std::string text = "It fits with any one of these, fastest first:" + to_text(remedies);
+  std::string text = "It fits with any one of these, fastest first:";
+  for (const ProblemRemedy& line : remedy_lines(remedies)) text += "\n" + line.text;
   if (remedies.found.empty())
     text = remedies.untimed.empty()
                ? "No change of the plan that this stack supports makes it fit; use more GPUs, or "
@@ -96,6 +97,11 @@ std::string shared_host_text(const Scenario& scenario) {
                                              : "raise topology.node.host_memory in proportion");
 }
 
+MessageFields memory_fields(Bytes needed, Bytes capacity) {
+  return {{"needed_bytes", std::to_string(needed.value())},
+          {"capacity_bytes", std::to_string(capacity.value())}};
+}
+
 }  // namespace
 
 FittingJob fitting_job(const Scenario& scenario, Activity& activity, bool ignore_memory,
@@ -120,7 +126,11 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
             .message = "does not fit on the host: a rank of " + stage.name + " stores " +
                        to_text(stage.on_host) + " there, and has " + to_text(stage.host_capacity) +
                        " of the node's host_memory; try a larger shard group, or remove " +
-                       "offload; --ignore-memory predicts anyway" + shared_host_text(scenario)}});
+                       "offload; --ignore-memory predicts anyway" + shared_host_text(scenario),
+            .code = problem_code::kOutOfHostMemory,
+            .fields = memory_fields(stage.on_host, stage.host_capacity)}});
+  const MemoryRemedies remedies =
+      scenario.recorded ? MemoryRemedies{} : remedies_with_progress(scenario, activity);
   const StageMemory& fullest = report.memory[report.fullest_stage];
   throw Error(
       ErrorKind::kInfeasible,
@@ -133,7 +143,10 @@ void require_fit(const Scenario& scenario, const Report& report, Activity* activ
                    (scenario.recorded ? "" : "`stepcast search` looks for a plan, ") +
                    "--ignore-memory predicts anyway. " +
                    (fullest.peaks_without_activations() ? "" : assumed_lengths_text(scenario)) +
-                   remedies_text(scenario, activity, arguments)}});
+                   remedies_text(scenario, remedies, activity, arguments),
+        .code = problem_code::kOutOfMemory,
+        .fields = memory_fields(fullest.reserved, report.memory_capacity),
+        .remedies = remedy_lines(remedies)}});
 }
 
 }  // namespace stepcast::cli

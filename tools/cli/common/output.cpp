@@ -29,6 +29,10 @@ PrintedText::PrintedText() {
 
 PrintedText::~PrintedText() { kept = nullptr; }
 
+void PrintedText::record(const Note& note) {
+  if (kept != nullptr) kept->notes_.push_back(note);
+}
+
 void print(const std::string& text) {
   if (kept != nullptr) {
     kept->text_ += text;

@@ -2,6 +2,9 @@
 #pragma once
 
 #include <string>
+#include <vector>
+
+#include "sim/base/note.h"
 
 namespace stepcast::cli {
 
@@ -15,10 +18,16 @@ class PrintedText {
   PrintedText& operator=(const PrintedText&) = delete;
 
   const std::string& text() const { return text_; }
+  /// Returns the notes that were printed on standard error in the meantime.
+  const std::vector<Note>& notes() const { return notes_; }
+
+  /// Adds `note` to the existing instance, if there is one.
+  static void record(const Note& note);
 
  private:
   friend void print(const std::string& text);
   std::string text_;
+  std::vector<Note> notes_;
 };
 
 }  // namespace stepcast::cli

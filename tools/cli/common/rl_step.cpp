@@ -1,5 +1,6 @@
 #include "tools/cli/common/rl_step.h"
 
+#include "sim/base/problem_codes.h"
 #include "sim/rl/rl_report.h"
 #include "tools/cli/common/progress.h"
 
@@ -12,7 +13,8 @@ void require_fit(const RlScenario& scenario, const RlMemory& memory) {
       {{.file = scenario.trainer.file,
         .message = rl_memory_text(memory) +
                    ". `stepcast search` finds settings that fit. RL memory is not validated, and "
-                   "predict --ignore-memory times the step anyway"}});
+                   "predict --ignore-memory times the step anyway",
+        .code = problem_code::kOutOfMemory}});
 }
 
 RlPrediction predict_rl_with_progress(const RlScenario& scenario) {

@@ -20,6 +20,7 @@
 #include "sim/study/resizing/resizing.h"
 #include "sim/topology/network_kinds.h"
 #include "tools/cli/common/cluster_names.h"
+#include "tools/cli/common/output.h"
 #include "tools/cli/common/progress.h"
 
 namespace stepcast::cli {
@@ -208,6 +209,7 @@ std::string note_text(const Note& note, NoteLayout layout) {
 }
 
 void print_note(const Note& note, NoteLayout layout) {
+  PrintedText::record(note);
   std::fputs(note_text(note, layout).c_str(), stderr);
 }
 

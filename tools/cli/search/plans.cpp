@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "sim/base/plain_text.h"
+#include "sim/base/problem_codes.h"
 #include "sim/frameworks/framework_rules.h"
 #include "sim/html/pages/search_page.h"
 #include "sim/search/plan_table.h"
@@ -102,7 +103,10 @@ std::optional<FittingRun> fitting_plan(const SearchArguments& arguments,
     text += adapter_advice(arguments.scenario, scenario, [&](const ScenarioArguments& changed) {
       return fitting_plan(arguments, changed);
     });
-  throw Error(ErrorKind::kInfeasible, {{.file = scenario.file, .path = "plan", .message = text}});
+  throw Error(ErrorKind::kInfeasible, {{.file = scenario.file,
+                                        .path = "plan",
+                                        .message = text,
+                                        .code = problem_code::kOutOfMemory}});
 }
 
 /// Compares the best plan like `pattern` with the winner, even if the framework has no such plan.

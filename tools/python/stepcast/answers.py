@@ -11,6 +11,7 @@ class Answer(dict[str, Any]):
     """A JSON object. answer.step_time_s is answer["step_time_s"]."""
 
     assumed = ""  # the defaults that the program chose for this result
+    assumed_notes: Sequence[Answer] = ()  # the same defaults, each with its `code`, `fields` and `option`
 
     def __getattr__(self, key: str) -> Any:
         try:

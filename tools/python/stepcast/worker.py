@@ -27,16 +27,36 @@ Kind = TypeVar("Kind", bound=Answer)
 class StepcastError(Exception):
     """The command line's error message, with its exit code: 2 usage, 3 bad input, 4 infeasible plan,
     5 I/O, 6 unsupported, 70 internal error. The code is None if the process ended unexpectedly.
-    If no cluster meets the limits of a search, `answer` is its result, with what comes closest."""
+    If no cluster meets the limits of a search, `answer` is its result, with what comes closest.
+    `problems` has the `code`, `path` and `fields` of each error, which do not depend on the message's wording."""
 
-    def __init__(self, message: str, exit_code: int | None = None, answer: Answer | None = None) -> None:
+    def __init__(self, message: str, exit_code: int | None = None, answer: Answer | None = None,
+                 problems: Sequence[Answer] = ()) -> None:
         super().__init__(message)
         self.exit_code = exit_code
         self.answer = answer
+        self.problems = list(problems)
 
 
 class StepcastWarning(UserWarning):
-    """A reason to doubt a result, as the command line prints it. The result lists all in `warnings`."""
+    """A reason to doubt a result, as the command line prints it. The result lists all in `warnings`.
+    `code` and `fields` identify it in every release; the code is empty if the program states none."""
+
+    code = ""
+    fields: Mapping[str, str] = {}
+
+
+def _issue_warnings(answer: Answer) -> None:
+    notes = {note.text: note for note in answer.get("coded_notes", ())}
+    for text in answer.get("warnings", ()):
+        warning = StepcastWarning(text)
+        if text in notes:
+            warning.code, warning.fields = notes[text].code, notes[text].fields
+        warnings.warn(warning, stacklevel=3)
+
+
+def _error_of(response: Answer) -> StepcastError:
+    return StepcastError(response.message, response.exit_code, problems=response.get("problems", ()))
 
 
 def find_program() -> str:
@@ -102,15 +122,13 @@ class Worker:
         """Returns the output of `stepcast WORDS`. Paths are relative to `folder` (default: the current one)."""
         response = self._response(words, folder)
         if response.exit_code != 0:
-            raise StepcastError(response.message, response.exit_code)
+            raise _error_of(response)
         return str(response.output)
 
     def _response(self, words: Sequence[str], folder: str | None) -> Answer:
         question = json.dumps({"arguments": list(words), "folder": os.path.abspath(folder or os.getcwd())})
         with self._turn:
-            response = Answer(json.loads(self._exchange(question)))
-            response.assumed = "\n".join(re.findall(r"^assum.*(?:\n  .*)*", self._standard_error(), re.M))
-        return response
+            return cast(Answer, json.loads(self._exchange(question), object_hook=Answer))
 
     def _standard_error(self) -> str:
         self._messages.seek(0)
@@ -146,12 +164,12 @@ class Worker:
     def _run(self, kind: type[Kind], words: Sequence[str], folder: str | None = None) -> Kind:
         response = self._response(words, folder)
         if response.message or not response.output:
-            raise StepcastError(response.message, response.exit_code)
+            raise _error_of(response)
         document = json.loads(response.output, object_hook=Answer)
         answer = cast(Kind, Offers(document)) if "offers" in document else kind(document)
-        answer.assumed = response.assumed
-        for warning in answer.get("warnings", ()):
-            warnings.warn(warning, StepcastWarning, stacklevel=2)
+        answer.assumed = response.get("assumed", "").rstrip()
+        answer.assumed_notes = [note for note in response.get("notes", ()) if note.kind == "assumption"]
+        _issue_warnings(answer)
         if response.exit_code != 0:
             raise StepcastError(repr(answer), response.exit_code, answer)
         return answer
@@ -178,7 +196,7 @@ class Worker:
             try:
                 return self._run(kind, [*words(assignments), "--", text], folder)
             except StepcastError as error:
-                if scenario is not None or ": missing" not in str(error):
+                if scenario is not None or all(problem.code != "missing" for problem in error.problems):
                     raise
         for key, value in list(fields.items()):
             if flag_of(key) in known and (isinstance(value, str) or not isinstance(value, (Iterable, bool))):
