@@ -151,9 +151,6 @@ Calibration calibrate(const std::vector<const CollectiveSample*>& samples,
   const FitResult fit = fit_logs(model, priors_of(parameters), data);
 
   result.profile.name = name;
-  for (const std::string& warning : result.warnings)
-    result.profile.note +=
-        (result.profile.note.empty() ? "" : "; ") + warning.substr(0, warning.find(". Usual"));
   result.profile.grade = Grade::kFitted;
   result.profile.generations.clear();
   result.profile.corrections.clear();

@@ -4,6 +4,7 @@
 #include "sim/base/document/table.h"
 #include "sim/base/json_list.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/message_json.h"
 #include "sim/base/numerics/statistics.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/text_wrap.h"
@@ -102,7 +103,8 @@ std::string to_json(const Calibration& calibration) {
   json.begin_array();
   for (const std::string& note : calibration.notes) json.value(note);
   json.end_array();
-  write_list(json, "warnings", calibration.warnings);
+  write_list(json, "warnings", note_texts(calibration.warnings));
+  write_coded_notes(json, "coded_notes", calibration.warnings);
   json.end_object();
   return json.text();
 }

@@ -66,22 +66,31 @@ double delivered_share(const Samples& samples, const NetworkProfile& profile, bo
   return high;
 }
 
-/// Warns of each collective that is slow although the others are not.
-void warn_of_single_collectives(const Samples& samples, const NetworkProfile& profile,
-                                std::vector<std::string>& warnings) {
+/// Returns "4.2 times slower". Every finding has these words, since they mark the stored profile.
+std::string marked_slowdown(double slowdown) {
+  return printed("%.1f ", slowdown) + kSlowFabricMark;
+}
+
+MessageField slowdown_field(double slowdown) { return {"slowdown", printed("%.1f", slowdown)}; }
+
+/// Returns a warning for each collective that is slow although the others are not.
+std::vector<Note> slow_collectives(const Samples& samples, const NetworkProfile& profile) {
+  std::vector<Note> warnings;
   std::map<BenchOp, Samples> by_op;
   for (const CollectiveSample* sample : samples) by_op[sample->row.op].push_back(sample);
   for (const auto& [op, own] : by_op)
     if (const double slowdown = slowdown_of(own, profile); slowdown > kSickFrom)
-      warnings.push_back(std::string(name_of(op)) +
-                         printed(" is %.1f times slower than the other collectives imply; check "
-                                 "NCCL_ALGO, NCCL_PROTO and the number of channels",
-                                 slowdown));
+      warnings.push_back({.code = "slow_collective",
+                          .text = std::string(name_of(op)) + " is " + marked_slowdown(slowdown) +
+                                  " than the other collectives imply; check NCCL_ALGO, NCCL_PROTO "
+                                  "and the number of channels",
+                          .fields = {{"op", std::string(name_of(op))}, slowdown_field(slowdown)}});
+  return warnings;
 }
 
-/// Warns of each log that is slow although another log of the same collective is not.
-void warn_of_single_logs(const Samples& samples, const NetworkProfile& profile,
-                         std::vector<std::string>& warnings) {
+/// Returns a warning for each log that is slow although another log of its collective is not.
+std::vector<Note> slow_logs(const Samples& samples, const NetworkProfile& profile) {
+  std::vector<Note> warnings;
   std::map<BenchOp, std::map<std::string, Samples>> logs;
   for (const CollectiveSample* sample : samples)
     logs[sample->row.op][sample->sweep].push_back(sample);
@@ -91,35 +100,45 @@ void warn_of_single_logs(const Samples& samples, const NetworkProfile& profile,
     };
     const auto healthy = std::ranges::find_if(by_log, is_healthy);
     if (healthy == by_log.end()) continue;
-    for (const auto& log : by_log)
-      if (!is_healthy(log))
-        warnings.push_back(
-            log.first +
-            printed(" is %.1f times slower than the topology describes, but ",
-                    slowdown_of(log.second, profile)) +
-            healthy->first +
-            " is not; compare their nodes and settings, because one profile cannot describe both");
+    for (const auto& [file, own] : by_log)
+      if (const double slowdown = slowdown_of(own, profile); slowdown > kSickFrom)
+        warnings.push_back({.code = "slow_log",
+                            .text = file + " is " + marked_slowdown(slowdown) +
+                                    " than the topology describes, but " + healthy->first +
+                                    " is not; compare their nodes and settings, because one "
+                                    "profile cannot describe both",
+                            .fields = {{"file", file}, slowdown_field(slowdown)}});
   }
+  return warnings;
 }
 
 }  // namespace
 
-std::vector<std::string> learn_shortfalls(const Samples& samples, NetworkProfile& profile) {
-  std::vector<std::string> warnings;
+std::vector<Note> learn_shortfalls(const Samples& samples, NetworkProfile& profile) {
+  std::vector<Note> warnings;
+  const auto report = [&](Note finding, std::string_view causes = {}) {
+    profile.note += (profile.note.empty() ? "" : "; ") + finding.text;
+    profile.has_slow_fabric = true;
+    if (!causes.empty()) finding.text += ". " + std::string(causes);
+    warnings.push_back(std::move(finding));
+  };
   // Collectives between nodes use the links inside them too, so those come first.
   for (const bool between_nodes : {false, true}) {
     const Samples large = largest_messages(samples, between_nodes);
-    warn_of_single_logs(large, profile, warnings);
+    for (const Note& finding : slow_logs(large, profile)) report(finding);
     if (const double slowdown = slowdown_of(large, profile); slowdown > kSickFrom) {
       const double share = delivered_share(large, profile, between_nodes);
       profile = with_bandwidth(profile, between_nodes, share);
-      warnings.push_back(
-          printed("large collectives %s are %.1f times slower than the topology describes, as if "
-                  "the links had %.2g %% of their bandwidth. ",
-                  between_nodes ? "between nodes" : "inside a node", slowdown, 100 * share) +
-          std::string(between_nodes ? kSlowNetworkCauses : kSlowNodeCauses));
+      report({.code = "slow_fabric",
+              .text = printed("large collectives %s are %s than the topology describes, as if the "
+                              "links had %.2g %% of their bandwidth",
+                              between_nodes ? "between nodes" : "inside a node",
+                              marked_slowdown(slowdown).c_str(), 100 * share),
+              .fields = {{"links", between_nodes ? "inter_node" : "intra_node"},
+                         slowdown_field(slowdown)}},
+             between_nodes ? kSlowNetworkCauses : kSlowNodeCauses);
     }
-    warn_of_single_collectives(large, profile, warnings);
+    for (const Note& finding : slow_collectives(large, profile)) report(finding);
   }
   return warnings;
 }

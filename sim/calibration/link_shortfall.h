@@ -2,10 +2,10 @@
 // only a little, so the bandwidth that all collectives share is scaled first.
 #pragma once
 
-#include <string>
 #include <string_view>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/validation/collective_samples.h"
 
 namespace stepcast {
@@ -15,8 +15,9 @@ inline constexpr std::string_view kSlowNetworkCauses =
     "RDMA is off, or a link runs below its rate (ibstat)";
 
 /// Scales the bandwidths of `profile` inside nodes and between them to the large messages of
-/// `samples`, where those are slower than on any healthy machine. Returns a warning for each.
-std::vector<std::string> learn_shortfalls(const std::vector<const CollectiveSample*>& samples,
-                                          NetworkProfile& profile);
+/// `samples`, where those are slower than on any healthy machine. Returns a warning for each
+/// shortfall, and appends the finding to the profile's note.
+std::vector<Note> learn_shortfalls(const std::vector<const CollectiveSample*>& samples,
+                                   NetworkProfile& profile);
 
 }  // namespace stepcast

@@ -256,6 +256,7 @@ NetworkProfile read_network_profile(JsonValue value, Problems& problems) {
   fields.text("source");  // for the reader of the file
   profile.grade = fields.grade("grade", Grade::kAssumed);
   profile.note = fields.text("note", "");
+  profile.has_slow_fabric = profile.note.find(kSlowFabricMark) != std::string::npos;
   read_domain(fields, problems, profile);
   read_sigmas(fields, problems, profile);
   for (const NetworkField& field : network_fields())

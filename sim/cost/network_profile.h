@@ -65,6 +65,10 @@ struct OperationSigma {
   std::array<double, 3> by_size{};
 };
 
+/// Part of the file format: a `note` with these words describes a fabric that calibration found to
+/// be too slow.
+inline constexpr const char* kSlowFabricMark = "times slower";
+
 /// All efficiencies are relative to the nominal capacities of the Fabric (datasheet link rates).
 struct NetworkProfile {
   std::string name;
@@ -166,8 +170,9 @@ struct NetworkProfile {
 
   std::vector<InterconnectGeneration> generations;  ///< as in the file; see for_generation()
 
-  std::string generation{};     ///< that it was made for_generation(); not in the file
-  CollectiveChoices choices{};  ///< what a scenario prescribes; not in the file
+  std::string generation{};      ///< that it was made for_generation(); not in the file
+  CollectiveChoices choices{};   ///< what a scenario prescribes; not in the file
+  bool has_slow_fabric = false;  ///< stored as kSlowFabricMark in `note`
 };
 
 /// Reads a profile. What stands in its table `generations` stays unset until for_generation().

@@ -45,7 +45,7 @@ std::string profile_of_nccl_logs(const std::string& folder, const Scenario& targ
   if (set.samples.empty()) return "";
   Calibration calibration =
       calibrate_to_all(set, target.network_profile, target.topology.name + "-network");
-  for (const std::string& warning : calibration.warnings)
+  for (const std::string& warning : note_texts(calibration.warnings))
     notes.warn("network_calibration", folder + ": " + warning, {{"folder", folder}});
   // Corrections hold only at the measured number of ranks. They would hide from the probes what
   // the fitted constants miss, and the larger target would not get it.

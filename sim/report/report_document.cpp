@@ -9,6 +9,7 @@
 #include "sim/base/text/human_text.h"
 #include "sim/base/text/shown_unit.h"
 #include "sim/base/version.h"
+#include "sim/predict/result/network_notes.h"
 #include "sim/report/evidence_report.h"
 #include "sim/report/facts_report.h"
 #include "sim/report/measured_report.h"
@@ -161,6 +162,8 @@ void add_speed(Document& document, const Scenario& scenario, const Report& repor
                                 : "mean collisions; most hash seeds simulate to ") +
             to_text(report.draws_from) + " to " + to_text(report.draws_to));
   for (const std::string& note : report.network_notes) document.line("network", note);
+  if (!report.network_profile_note.empty() && !warns_of_slow_fabric(scenario, report))
+    document.line("network", report.network_profile_note);
   if (!report.warning.empty()) document.line("warning", report.warning);
   for (const Problem& caveat : report.facts->doubts) document.line("warning", caveat.text());
   if (report.num_nodes > 1 || report.idle_gpus > 0)

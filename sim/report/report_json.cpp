@@ -105,6 +105,8 @@ void write_speed(JsonWriter& json, const Scenario& scenario, const Report& repor
     for (const std::string& note : report.network_notes) json.value(note);
     json.end_array();
   }
+  if (!report.network_profile_note.empty())
+    json.member("network_profile_note", report.network_profile_note);
   if (report.draws_to > Seconds(0)) {
     json.key("route_draws");
     json.begin_object(JsonWriter::Layout::kOneLine);

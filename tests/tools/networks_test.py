@@ -100,8 +100,9 @@ class Networks(unittest.TestCase):
     def test_a_slow_log_beside_a_healthy_one_is_named(self) -> None:
         self.write_timings("good.csv")
         self.write_timings("bad.csv", "--set", "topology.node.nics=1")
-        warnings = self.answer("calibrate-network", "good.csv", "bad.csv", "--topology", "h100")["warnings"]
-        self.assertRegex(warnings[0], r"bad.csv is [45]\.\d times slower .* but good.csv is not")
+        warnings = self.answer("calibrate-network", "good.csv", "bad.csv", "--topology", "h100")["coded_notes"]
+        self.assertRegex(warnings[0]["text"], r"bad.csv is [45]\.\d times slower .* but good.csv is not")
+        self.assertEqual((warnings[0]["code"], warnings[0]["fields"]["file"]), ("slow_log", "bad.csv"))
 
     def test_a_slow_fabric_that_is_calibrated_and_measured_counts_once(self) -> None:
         self.write_timings("bad.csv", "--set", "topology.node.nics=1")

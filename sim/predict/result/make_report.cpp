@@ -267,6 +267,7 @@ Report finished(const Scenario& scenario, const Job& job, Flops executed, Report
   for (const NodeGroup& group : scenario.topology.groups_for(std::ssize(job.ranks)))
     report.num_nodes += group.num_nodes;
   report.network_notes = network_notes(scenario, report);
+  if (scenario.num_gpus > 1) report.network_profile_note = scenario.network_profile.note;
   report.busy_time = report.step_time;
   add_evidence(scenario, report);
   report.loader_time = data_loading_time(scenario, report.facts->samples);

@@ -38,13 +38,15 @@ bool assumes_lossless_ethernet(const Topology& topology) {
          });
 }
 
+bool warns_of_slow_fabric(const Scenario& scenario, const Report& report) {
+  return scenario.network_profile.has_slow_fabric && report.num_nodes > 1;
+}
+
 std::vector<std::string> network_notes(const Scenario& scenario, const Report& report) {
   std::vector<std::string> notes;
   if (report.num_nodes == 1) return notes;
   if (assumes_lossless_ethernet(scenario.topology)) notes.emplace_back(kLosslessNote);
-  // calibrate-network leaves this remark in the profile of a fabric that is too slow.
-  if (scenario.network_profile.note.find("times slower") != std::string::npos)
-    notes.push_back(scenario.network_profile.note);
+  if (warns_of_slow_fabric(scenario, report)) notes.push_back(scenario.network_profile.note);
   std::string faults;
   for (const std::string& fault : fault_texts(scenario.topology))
     faults += (faults.empty() ? "faults: " : "; ") + fault;

@@ -15,6 +15,10 @@ inline constexpr const char* kLosslessNote =
 /// Returns whether a topology's network is Ethernet, as far as its routing and profile tell.
 bool assumes_lossless_ethernet(const Topology& topology);
 
+/// Returns whether network_notes() includes the note of the network profile, so that even a short
+/// answer shows it.
+bool warns_of_slow_fabric(const Scenario& scenario, const Report& report);
+
 /// Returns the notes for a report whose `num_nodes` and `hot_links` are set.
 std::vector<std::string> network_notes(const Scenario& scenario, const Report& report);
 

@@ -111,6 +111,7 @@ struct Report {
   double causal_flops_share = 1;
   /// The index into `memory` of the rank whose memory was measured, if the scenario names one.
   std::optional<std::size_t> measured_stage = {};
+  std::string network_profile_note = {};  ///< NetworkProfile::note; empty for a job on one GPU
 
   /// Returns the step time that a real run stays below with the probability normal_below(score).
   /// All ranges and chances come from this distribution.
