@@ -94,11 +94,14 @@ class Advisor {
       advice_.not_checked.emplace_back("padding tokens");
     advice_.not_checked.emplace_back("evaluation and saving");
     if (captured_.facts->profiled_share > 0)
-      advice_.warnings.emplace_back(
-          "the profile has not timed the operators that the edits add, so the gains are modeled");
+      advice_.warnings.push_back({.code = "edits_not_profiled",
+                                  .text = "the profile has not timed the operators that the edits "
+                                          "add, so the gains are modeled"});
     if (step.excess() / advice_.captured.tensors > 0.1)
-      advice_.warnings.push_back("another step needs " + to_text(step.excess()) +
-                                 " more than the predicted one, which every row includes");
+      advice_.warnings.push_back(
+          {.code = "other_step_needs_more_memory",
+           .text = "another step needs " + to_text(step.excess()) +
+                   " more than the predicted one, which every row includes"});
   }
 
   Trial timed(const Rule& rule, Finding finding, EditedScript script) const {
@@ -125,7 +128,10 @@ class Advisor {
       trial.is_checked = true;
       return trial;
     } catch (const Error& error) {
-      advice_.warnings.push_back(finding.edit.change + " could not be checked: " + error.what());
+      advice_.warnings.push_back(
+          {.code = "edit_not_checked",
+           .text = finding.edit.change + " could not be checked: " + error.what(),
+           .fields = {{"rule", std::string(rule.name)}}});
       unforceable_.insert(&rule);
       return {};
     }
@@ -144,7 +150,10 @@ class Advisor {
       script.apply(rule, report_);
       return timed(rule, *finding, std::move(script));
     } catch (const Error& error) {
-      advice_.warnings.push_back(finding->edit.change + " could not be predicted: " + error.what());
+      advice_.warnings.push_back(
+          {.code = "edit_not_predicted",
+           .text = finding->edit.change + " could not be predicted: " + error.what(),
+           .fields = {{"rule", std::string(rule.name)}}});
       closed_.insert(&rule);
       return {};
     }

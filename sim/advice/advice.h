@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "sim/advice/edit.h"
+#include "sim/base/note.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/scenario/scenario.h"
 
@@ -44,7 +45,7 @@ struct Advice {
   std::vector<Edit> unpriced = {};
   std::vector<MinorEdit> minor = {};
   std::vector<std::string> not_checked = {};
-  std::vector<std::string> warnings = {};
+  std::vector<Note> warnings = {};
 
   const ScriptOutcome& edited() const { return edits.empty() ? captured : edits.back().after; }
   double speedup() const { return captured.step_time / edited().step_time; }

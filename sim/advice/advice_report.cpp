@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/base/json_list.h"
+#include "sim/base/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/human_text.h"
@@ -17,26 +18,15 @@ namespace {
 
 constexpr std::string_view kChangeTitle = "change (each row includes those above)";
 
-/// The user's part of a source such as "train.py:43 (in timm/layers.py:7)".
-struct UserLine {
-  std::string file, line;
-};
-
-UserLine user_line(const std::string& source) {
-  const std::string own = source.substr(0, source.find(" (in "));
-  const std::size_t colon = own.rfind(':');
-  return {own.substr(0, colon), colon == std::string::npos ? "" : own.substr(colon + 1)};
-}
-
 /// Returns "train.py:12, 16, model.py:3" for the most important lines.
 std::string lines_text(const Edit& edit) {
   constexpr std::size_t kMaxLines = 6;
   std::set<std::tuple<std::string, std::size_t, std::string>> sorted;
   bool has_others = false;
-  for (const std::string& source : edit.sources) {
-    const auto [file, line] = user_line(source);
-    if (sorted.size() < kMaxLines) sorted.emplace(file, line.size(), line);
-    has_others |= !sorted.contains({file, line.size(), line});
+  for (const SourceLocation& source : edit.sources) {
+    const std::tuple key(source.file, source.line.size(), source.line);
+    if (sorted.size() < kMaxLines) sorted.insert(key);
+    has_others |= !sorted.contains(key);
   }
   std::string text, last_file;
   for (const auto& [file, digits, line] : sorted)
@@ -56,8 +46,8 @@ std::string line_cell(const Edit& edit, const Advice& advice) {
   for (const PricedEdit& row : advice.edits)
     used = std::max(used, kOtherColumns + row.edit.change.size());
   if (edit.sources.empty()) return "";
-  const auto [file, line] = user_line(edit.sources.front());
-  const std::string cell = file.substr(file.rfind('/') + 1) + ":" + line;
+  const SourceLocation& first = edit.sources.front();
+  const std::string cell = first.file.substr(first.file.rfind('/') + 1) + ":" + first.line;
   const std::size_t width = std::max(kTextWidth, used + kShortestCell) - used;
   return cell.size() <= width ? cell : "*" + cell.substr(cell.size() + 1 - width);
 }
@@ -149,11 +139,13 @@ void write_outcome(JsonWriter& json, const ScriptOutcome& outcome) {
 void write_members(JsonWriter& json, const Edit& edit) {
   json.member("rule", edit.rule);
   if (!edit.sources.empty()) {
-    const UserLine first = user_line(edit.sources.front());
+    const SourceLocation& first = edit.sources.front();
     json.member("file", first.file);
     if (const auto line = number_of<std::int64_t>(first.line)) json.member("line", *line);
   }
-  write_list(json, "sources", edit.sources);
+  std::vector<std::string> sources(edit.sources.size());
+  std::ranges::transform(edit.sources, sources.begin(), &SourceLocation::text);
+  write_list(json, "sources", sources);
   json.member("change", edit.change);
   json.member("how", edit.how);
   json.member("numerics", kNumericsNames[static_cast<std::size_t>(edit.numerics)]);
@@ -238,8 +230,7 @@ void add_advice(Document& document, const Advice& advice) {
                       : Need::kHigh)
         .paragraph(text);
   }
-  for (const std::string& warning : advice.warnings)
-    document.paragraph("Warning: " + warning + ".");
+  for (const Note& warning : advice.warnings) document.paragraph("Warning: " + warning.text + ".");
   std::string minor, slower, not_checked;
   for (const MinorEdit& each : advice.minor)
     append_item(each.speedup < 0.98 ? slower : minor, "; ", change_with_lines(each.edit));
@@ -264,7 +255,8 @@ void write_advice(JsonWriter& json, const Advice& advice) {
   write_edits(json, "unpriced", advice.unpriced);
   write_edits(json, "minor", advice.minor);
   write_list(json, "not_checked", advice.not_checked);
-  write_list(json, "warnings", advice.warnings);
+  write_list(json, "warnings", note_texts(advice.warnings));
+  write_coded_notes(json, "coded_notes", advice.warnings);
   json.end_object();
 }
 

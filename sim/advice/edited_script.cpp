@@ -23,7 +23,8 @@ std::optional<Finding> EditedScript::find(const Rule& rule, const Report& report
   for (const EditableStep& rank : ranks_)
     if (std::optional<Finding> finding = rule.find(rank, report)) {
       finding->edit.rule = rule.name;
-      std::erase(finding->edit.sources, "");
+      std::erase_if(finding->edit.sources,
+                    [](const SourceLocation& source) { return source.text.empty(); });
       return finding;
     }
   return {};

@@ -26,11 +26,11 @@ bool runs_code_in(const EditableStep& step, std::string_view part) {
     return text.find(part) != std::string::npos;
   };
   return std::ranges::any_of(step.rank().memory.texts, has_part) ||
-         std::ranges::any_of(step.rank().sites.model_calls, has_part);
+         std::ranges::any_of(step.rank().sites.model_calls, has_part, &SourceLocation::text);
 }
 
 bool is_in_library(const EditableStep& step, std::uint32_t source) {
-  return step.rank().text(source).ends_with(')');
+  return step.rank().location(source).is_in_library();
 }
 
 bool has_double_backward(const EditableStep& step) {
@@ -52,23 +52,23 @@ std::string worded_for(const EditableStep& step, const Wording& wording) {
   return own.empty() ? wording.plain : own;
 }
 
-std::vector<std::string> heaviest_first(const EditableStep& step, const SourceWeights& weights) {
+std::vector<SourceLocation> heaviest_first(const EditableStep& step, const SourceWeights& weights) {
   std::vector<std::pair<std::uint32_t, double>> sorted(weights.begin(), weights.end());
   std::ranges::stable_sort(sorted, std::greater<>(), &std::pair<std::uint32_t, double>::second);
-  std::vector<std::string> sources;
+  std::vector<SourceLocation> sources;
   for (const auto& [source, weight] : sorted)
-    if (source != 0) sources.push_back(step.rank().text(source));
+    if (source != 0) sources.push_back(step.rank().location(source));
   return sources;
 }
 
-std::vector<std::string> optimizer_sources(const EditableStep& step) {
-  std::vector<std::string> sources;
+std::vector<SourceLocation> optimizer_sources(const EditableStep& step) {
+  std::vector<SourceLocation> sources;
   for (const RecordedOptimizer& optimizer : step.rank().sites.optimizers)
     sources.push_back(optimizer.source);
   return sources;
 }
 
-std::vector<std::string> placement_sources(const EditableStep& step) {
+std::vector<SourceLocation> placement_sources(const EditableStep& step) {
   SourceWeights bytes;
   for (std::uint32_t id = 0; id < step.num_allocations(); ++id)
     if (const Allocation& weight = step.allocation(id);

@@ -67,10 +67,10 @@ bool has_double_backward(const EditableStep& step);
 
 /// Counts or weights, by the text of a source.
 using SourceWeights = std::map<std::uint32_t, double>;
-std::vector<std::string> heaviest_first(const EditableStep& step, const SourceWeights& weights);
-std::vector<std::string> optimizer_sources(const EditableStep& step);
+std::vector<SourceLocation> heaviest_first(const EditableStep& step, const SourceWeights& weights);
+std::vector<SourceLocation> optimizer_sources(const EditableStep& step);
 /// Returns the lines that have allocated many weights, by moving a model or by wrapping it.
-std::vector<std::string> placement_sources(const EditableStep& step);
+std::vector<SourceLocation> placement_sources(const EditableStep& step);
 
 /// Returns the share of the forward pass's FLOPs in the operators that `counts` accepts.
 double share_of_flops(const EditableStep& step,

@@ -224,7 +224,7 @@ StepFacts captured_facts(const Record& record, StatedBatch stated, Regime regime
   facts.regime = std::move(regime);
   facts.is_captured = true;
   for (const RankRecord& rank : record.ranks)
-    for (const std::string& warning : rank.header.warnings)
+    for (const std::string& warning : note_texts(rank.header.warnings))
       if (std::ranges::find(facts.warnings, warning) == facts.warnings.end())
         facts.warnings.push_back(warning);
   warn_of_unknown_kernels(record, facts);

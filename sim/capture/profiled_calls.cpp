@@ -100,9 +100,11 @@ void check_kernel_settings(const Record& record, const DistinctCalls& calls,
                       profile.name + " has timed " + affected->second.name + " with it " + found +
                       ", which selects another kernel; run `stepcast profile --for` on this "
                       "capture, with another output file");
-    result.warnings.push_back("the device profile " + profile.name + " does not say whether " +
-                              key + " was " + wanted +
-                              " as in this capture; if in doubt, profile it with --again");
+    result.warnings.push_back({.code = "profile_setting_unknown",
+                               .text = "the device profile " + profile.name +
+                                       " does not say whether " + key + " was " + wanted +
+                                       " as in this capture; if in doubt, profile it with --again",
+                               .fields = {{"setting", key}}});
   }
 }
 
@@ -116,10 +118,12 @@ void drop_impossible_times(DistinctCalls& calls, const DeviceProfile& profile,
     return true;
   });
   if (dropped > 0)
-    result.warnings.push_back("the device profile " + profile.name + " times " +
-                              counted(static_cast<std::int64_t>(dropped), "call") + ", such as " +
-                              example + ", faster than the peak rates of " + profile.device +
-                              " allow, so the models apply instead; profile it with --again");
+    result.warnings.push_back(
+        {.code = "profile_beats_peak",
+         .text = "the device profile " + profile.name + " times " +
+                 counted(static_cast<std::int64_t>(dropped), "call") + ", such as " + example +
+                 ", faster than the peak rates of " + profile.device +
+                 " allow, so the models apply instead; profile it with --again"});
 }
 
 void weigh_replay_checks(const DistinctCalls& calls, const Device& device,
@@ -147,17 +151,20 @@ void weigh_replay_checks(const DistinctCalls& calls, const Device& device,
   result.contradicted_share = contradicted / all;
   if (contradicted > 0) result.contradiction /= contradicted;
   if (result.contradicted_share > kShareWorthAWarning)
-    result.warnings.push_back("in the device profile " + profile.name + ", " +
-                              replay_ratio_text(std::exp(log_ratio / contradicted)) +
-                              ", so they do not narrow the interval; add the real run with "
-                              "--measured");
+    result.warnings.push_back(
+        {.code = "profile_contradicted",
+         .text = "in the device profile " + profile.name + ", " +
+                 replay_ratio_text(std::exp(log_ratio / contradicted)) +
+                 ", so they do not narrow the interval; add the real run with "
+                 "--measured"});
   if (unchecked / all > kShareWorthAWarning)
     result.warnings.push_back(
-        (unchecked < all ? printed("%.0f %% of ", 100 * unchecked / all) : "") +
-        "the kernel time from the device profile " + profile.name +
-        " was not checked against a real step" +
-        (is_cpu_core(device) ? "" : ", and does not narrow the interval") +
-        "; run `stepcast capture --measure` before `stepcast profile --for`");
+        {.code = "profile_unchecked",
+         .text = (unchecked < all ? printed("%.0f %% of ", 100 * unchecked / all) : "") +
+                 "the kernel time from the device profile " + profile.name +
+                 " was not checked against a real step" +
+                 (is_cpu_core(device) ? "" : ", and does not narrow the interval") +
+                 "; run `stepcast capture --measure` before `stepcast profile --for`"});
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/capture/record.h"
 #include "sim/cost/device_profile.h"
 #include "sim/topology/topology.h"
@@ -51,7 +52,7 @@ std::string replay_ratio_text(double ratio);
 
 struct ProfiledCalls {
   TimedOperators timed = {};  ///< the profile's operators, without impossible times
-  std::vector<std::string> warnings = {};
+  std::vector<Note> warnings = {};
   /// The shares of the record's timed kernel time that a real step has confirmed, that one has
   /// contradicted, and that were timed on a CPU without a real step.
   double agreed_share = 0, contradicted_share = 0, unchecked_cpu_share = 0;

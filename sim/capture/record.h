@@ -9,6 +9,8 @@
 #include <variant>
 #include <vector>
 
+#include "sim/base/note.h"
+#include "sim/capture/source_location.h"
 #include "sim/memory/caching_allocator.h"
 #include "sim/program/job.h"
 
@@ -80,6 +82,10 @@ struct RecordedGroup {
   std::vector<Rank> ranks;
 };
 
+/// The codes of the recorder's warnings that the advice depends on.
+inline constexpr const char* kCudaGraphsCode = "cuda_graphs_not_captured";
+inline constexpr const char* kMemoryGrowthCode = "memory_growth";
+
 /// The counts of the batch are those of this rank in the predicted step, and 0 if unknown.
 struct RankHeader {
   Rank rank = 0;
@@ -88,25 +94,27 @@ struct RankHeader {
   std::int64_t parameters = 0, trainable_parameters = 0;
   std::int64_t samples = 0, tokens = 0, seq_len = 0;
   bool tf32_matmul = false, tf32_convolution = false, cudnn_benchmark = false;
-  std::vector<std::string> warnings;
+  std::vector<Note> warnings;
   std::string batch_source = {}, batch_doubt = {};  ///< how it was counted; why it may be wrong
   std::int64_t steps = 0;   ///< optimizer steps that the capture saw; 0 if the record does not say
   std::int64_t period = 1;  ///< The predicted step consists of this many of them.
   bool parameters_are_per_rank = false;
   bool has_double_backward = false;  ///< A backward pass has create_graph=True.
+
+  bool has_warning(std::string_view code) const;
 };
 
 struct RecordedOptimizer {
-  std::string name;    ///< "torch.optim.AdamW", or the bare name of any other class
-  std::string source;  ///< the line that constructs it
+  std::string name;       ///< "torch.optim.AdamW", or the bare name of any other class
+  SourceLocation source;  ///< the line that constructs it
 };
 
 /// The lines at which a script would be edited. Earlier records have none.
 struct EditSites {
-  std::vector<std::string> model_calls;  ///< the largest trained model first
+  std::vector<SourceLocation> model_calls;  ///< the largest trained model first
   std::vector<RecordedOptimizer> optimizers;
   std::string loader_without_workers;
-  std::string empty_cache;        ///< its last call in the predicted step
+  SourceLocation empty_cache;     ///< its last call in the predicted step
   std::optional<double> padding;  ///< the share of zeros in the models' `attention_mask`
   bool lacks_sdpa = false;        ///< A model of Transformers rejects attn_implementation="sdpa".
 };
@@ -121,6 +129,10 @@ struct RankRecord {
   double update_share = 1;  ///< the factor on the optimizer's work, if the job has other shards
 
   const std::string& text(std::uint32_t index) const { return memory.texts[index]; }
+  /// Returns the location that the `source` of an operator, a wait or an allocation refers to.
+  SourceLocation location(std::uint32_t source) const {
+    return parse_source_location(text(source));
+  }
 };
 
 struct Record {

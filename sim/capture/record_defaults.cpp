@@ -38,9 +38,11 @@ void replace_cudnn_attention(RankRecord& rank) {
     op->name = known->second;
   }
   if (!added.empty())
-    rank.header.warnings.emplace_back(
-        "an earlier stepcast recorded cuDNN's attention, and it is timed as PyTorch 2.10's default "
-        "kernel; if the script asks for cuDNN, capture it again");
+    rank.header.warnings.push_back({.code = "cudnn_attention_replaced",
+                                    .text =
+                                        "an earlier stepcast recorded cuDNN's attention, and it is "
+                                        "timed as PyTorch 2.10's default "
+                                        "kernel; if the script asks for cuDNN, capture it again"});
 }
 
 }  // namespace

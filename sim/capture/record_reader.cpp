@@ -155,7 +155,8 @@ class RecordReader {
 
   void read_empty_cache() {
     add_call({AllocatorCall::Kind::kEmptyCache});
-    if (const std::uint32_t source = next_source()) rank().sites.empty_cache = rank().text(source);
+    if (const std::uint32_t source = next_source())
+      rank().sites.empty_cache = rank().location(source);
   }
 
   void add_to_step(StepEntry entry) {
@@ -232,7 +233,7 @@ class RecordReader {
                    .tf32_matmul = fields.boolean("tf32_matmul"),
                    .tf32_convolution = fields.boolean("tf32_convolution"),
                    .cudnn_benchmark = fields.boolean("cudnn_benchmark", false),
-                   .warnings = {},
+                   .warnings = warnings_in(fields),
                    .batch_source = text("batch_source"),
                    .batch_doubt = text("batch_doubt"),
                    .steps = fields.integer("steps", {.max = 1LL << 44}, 0),
@@ -240,24 +241,48 @@ class RecordReader {
                    .parameters_are_per_rank = fields.boolean("parameters_are_per_rank", false),
                    .has_double_backward = fields.boolean("double_backward", false)};
     into.memory.has_expandable_segments = fields.boolean("expandable_segments");
-    if (const auto warnings = fields.child("warnings"); warnings && warnings->is_array())
-      for (const JsonValue& warning : warnings->elements())
-        into.header.warnings.push_back(checked(warning.as_string().value_or(warning.excerpt())));
     into.sites = edit_sites_in(fields, problems);
     unread_sources_ = sources_ = fields.text("sources", "");
     problems.raise_if_any();
+  }
+
+  std::vector<Note> warnings_in(Fields& fields) const {
+    const auto texts_of = [&](const char* key) {
+      std::vector<std::string> texts;
+      if (const auto list = fields.child(key); list && list->is_array())
+        for (const JsonValue& element : list->elements())
+          texts.push_back(checked(element.as_string().value_or(element.excerpt())));
+      return texts;
+    };
+    const std::vector<std::string> texts = texts_of("warnings"), codes = texts_of("warning_codes");
+    const bool has_codes = codes.size() == texts.size();
+    std::vector<Note> warnings;
+    warnings.reserve(texts.size());
+    for (std::size_t i = 0; i < texts.size(); ++i)
+      warnings.push_back({.code = has_codes ? codes[i] : derived_code(texts[i]), .text = texts[i]});
+    return warnings;
+  }
+
+  /// Returns the code of a warning in a record without `warning_codes`. The marks are words of the
+  /// recorders that wrote such records, and thus part of the format.
+  static std::string derived_code(const std::string& warning) {
+    constexpr std::string_view kCudaGraphsMark = "CUDA graphs";
+    constexpr std::string_view kMemoryGrowthMark = "each step keeps";
+    if (warning.find(kCudaGraphsMark) != std::string::npos) return kCudaGraphsCode;
+    if (warning.find(kMemoryGrowthMark) != std::string::npos) return kMemoryGrowthCode;
+    return "capture_warning";
   }
 
   EditSites edit_sites_in(Fields& fields, Problems& problems) const {
     EditSites sites;
     if (const auto calls = fields.child("model_calls"); calls && calls->is_array())
       for (const JsonValue& call : calls->elements())
-        sites.model_calls.push_back(checked(call.as_string().value_or("")));
+        sites.model_calls.push_back(parse_source_location(checked(call.as_string().value_or(""))));
     if (const auto optimizers = fields.child("optimizers"); optimizers && optimizers->is_array())
       for (const JsonValue& optimizer : optimizers->elements()) {
         Fields own(optimizer, problems);
-        sites.optimizers.push_back(
-            {checked(own.text("class", "")), checked(own.text("source", ""))});
+        sites.optimizers.push_back({checked(own.text("class", "")),
+                                    parse_source_location(checked(own.text("source", "")))});
       }
     sites.loader_without_workers = checked(fields.text("loader_without_workers", ""));
     if (fields.child("padding")) sites.padding = fields.number("padding", {.min = 0, .max = 1});
@@ -409,6 +434,10 @@ std::int64_t RecordedOperator::argument(std::string_view key, std::int64_t other
   for (const auto& [argument_name, values] : arguments)
     if (argument_name == key) return values[std::min(index, values.size() - 1)];
   return otherwise;
+}
+
+bool RankHeader::has_warning(std::string_view code) const {
+  return std::ranges::find(warnings, code, &Note::code) != warnings.end();
 }
 
 Record parse_record(std::string_view text, const std::string& file) {

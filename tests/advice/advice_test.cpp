@@ -68,7 +68,7 @@ TEST(Advice, LargerChangesAreNamedIfNoEditMakesItFit) {
 TEST(Advice, UnwrappedBlocksAreNamedAtTheCallOfFsdp) {
   const Edit edit = advice_for("fsdp-none").unpriced.at(0);
   EXPECT_EQ(edit.change, "fully_shard(block) for each block first");
-  EXPECT_EQ(edit.sources.at(0), marked_line("fsdp_wrap"));
+  EXPECT_EQ(edit.sources.at(0).text, marked_line("fsdp_wrap"));
 }
 
 TEST(Advice, ACheckReplacesTheEstimateOrSaysWhyNot) {
@@ -81,11 +81,11 @@ TEST(Advice, ACheckReplacesTheEstimateOrSaysWhyNot) {
   EXPECT_TRUE(advice.edits.at(0).is_checked);
   EXPECT_NEAR(advice.edited().step_time / predict(edited).report.expected_step_time, 1, 1e-9);
   const Advice unchanged = checked([&](const auto&) { return same.recorded->origin.file; });
-  EXPECT_TRUE(unchanged.warnings.at(0).ends_with("no effect on this script"));
+  EXPECT_TRUE(unchanged.warnings.at(0).text.ends_with("no effect on this script"));
   const Advice failed =
       checked([](const auto&) -> std::string { throw Error(ErrorKind::kInput, "it raised"); });
   EXPECT_FALSE(failed.edits.at(0).is_checked);
-  EXPECT_TRUE(failed.warnings.at(0).ends_with("could not be checked: it raised"));
+  EXPECT_TRUE(failed.warnings.at(0).text.ends_with("could not be checked: it raised"));
 }
 
 }  // namespace

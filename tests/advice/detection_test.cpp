@@ -33,11 +33,12 @@ Plant in_each(const std::string& name, const std::function<void(RecordedOperator
 
 TEST(Detection, AutocastHasTheWordsOfTheFrameworkAndTheTypeOfTheGpu) {
   const auto change = [](const std::string& library, const std::string& generation) {
-    return found("autocast", "decoder-none",
-                 [&](RankRecord& rank) {
-                   rank.sites.model_calls = {"a.py:1 (in " + library + ":2)"};
-                   rank.header.generation = generation;
-                 })
+    return found(
+               "autocast", "decoder-none",
+               [&](RankRecord& rank) {
+                 rank.sites.model_calls = {parse_source_location("a.py:1 (in " + library + ":2)")};
+                 rank.header.generation = generation;
+               })
         .value()
         .edit.change;
   };
@@ -93,7 +94,7 @@ TEST(Detection, CodeThatTheUserCannotChangeIsLeftAlone) {
 
 TEST(Detection, CopiesToTheGpuMayBlockOrBePageable) {
   const Plant copies = replacing("aten.max", "host_to_device");
-  EXPECT_EQ(found("blocking_copies", "decoder-none", copies).value().edit.sources.at(0),
+  EXPECT_EQ(found("blocking_copies", "decoder-none", copies).value().edit.sources.at(0).text,
             marked_line("host_reads"));
   EXPECT_FALSE(found("host_reads", "decoder-none", copies));
   for (const std::int64_t pinned : {0, 1}) {
@@ -122,7 +123,7 @@ TEST(Detection, PaddingAnEmptiedCacheAndAKeptGraphAreNamed) {
           rank.text(rank.memory.allocations[call.allocation].source) == line)
         call.kind = AllocatorCall::Kind::kSynchronize;
   };
-  EXPECT_EQ(found("kept_graph", "decoder-none", keeps_scores).value().edit.sources.at(0),
+  EXPECT_EQ(found("kept_graph", "decoder-none", keeps_scores).value().edit.sources.at(0).text,
             marked_line("sdpa"));
 }
 

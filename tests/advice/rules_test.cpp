@@ -28,7 +28,7 @@ TEST_P(Rewrite, EqualsTheCaptureOfTheEditedScript) {
   const Report original = predict(before).report, captured = predict(after).report;
   EditedScript script(before, before.recorded->origin.file);
   ASSERT_TRUE(script.find(rule, original));
-  const std::string line = script.find(rule, original)->edit.sources.at(0);
+  const std::string line = script.find(rule, original)->edit.sources.at(0).text;
   EXPECT_EQ(std::ranges::count(marked_lines(edit.rule), line), 1) << line;
   EXPECT_FALSE(EditedScript(after, after.recorded->origin.file).find(rule, captured));
   ASSERT_TRUE(script.apply(rule, original));

@@ -106,8 +106,8 @@ TEST(Record, OperatorsWaitsAndCollectivesHaveTheirSources) {
   EXPECT_EQ(rank.text(std::get<RecordedOperator>(rank.step[0]).source), "a.py:2");
   EXPECT_EQ(rank.text(std::get<StreamCall>(rank.step[1]).source), "a.py:1");
   EXPECT_EQ(rank.text(std::get<RecordedTransfer>(rank.step[2]).source), "a.py:2");
-  EXPECT_EQ(rank.sites.empty_cache, "a.py:1");
-  EXPECT_EQ(rank.sites.model_calls.at(0), "a.py:9");
+  EXPECT_EQ(rank.sites.empty_cache.text, "a.py:1");
+  EXPECT_EQ(rank.sites.model_calls.at(0).text, "a.py:9");
   EXPECT_NE(error_of(record_of("op 1 0 forward 0 > source=2\n")).find("a source from 0 to 1"),
             std::string::npos);
 }

@@ -211,8 +211,8 @@ std::optional<Finding> find_compile(const EditableStep& step, const Report&) {
   if (step.has("inductor.* sparse.*mm _thnn_fused_* _cudnn_rnn mkldnn_rnn_layer") ||
       has_double_backward(step))
     return {};
-  const std::vector<std::string>& calls = step.rank().sites.model_calls;
-  std::vector<std::string> sources = placement_sources(step);
+  const std::vector<SourceLocation>& calls = step.rank().sites.model_calls;
+  std::vector<SourceLocation> sources = placement_sources(step);
   if (calls.size() > 1) sources.insert(sources.end(), calls.begin(), calls.end());
   const std::string plain =
       step.has("fsdp.*") ? "block.compile() for each block" : "compiled = torch.compile(model)";

@@ -107,10 +107,9 @@ std::optional<Finding> find_fused_optimizer(const EditableStep& step, const Repo
   for (const RecordedOptimizer& optimizer : step.rank().sites.optimizers)
     if (is_listed(optimizer.name, "torch.optim.Adam torch.optim.AdamW torch.optim.SGD")) {
       edit.sources.push_back(optimizer.source);
-      edit.change =
-          optimizer.source.find("transformers/trainer") != std::string::npos && updates[0].is_adam
-              ? "TrainingArguments(optim=\"adamw_torch_fused\")"
-              : optimizer.name + "(..., fused=True)";
+      edit.change = optimizer.source.has_path("transformers/trainer") && updates[0].is_adam
+                        ? "TrainingArguments(optim=\"adamw_torch_fused\")"
+                        : optimizer.name + "(..., fused=True)";
     }
   if (capability_of(step.header()) > 0 && !step.is(step.op(updates[0].operators[0]), "_foreach_*"))
     edit.how = "Remove any foreach=False.";

@@ -1,7 +1,5 @@
 // Each step keeps activations, usually through a running sum that has not been detached. Capture
 // rejects such a script unless it is forced, but earlier releases did not.
-#include <algorithm>
-
 #include "sim/advice/rule.h"
 
 namespace stepcast::advice {
@@ -21,11 +19,7 @@ std::optional<Finding> find_kept_graph(const EditableStep& step, const Report& r
   for (const auto& [source, size] : bytes) growth += counts[source] != 0 ? size : 0;
   if (growth * kLongestRun < static_cast<double>(report.memory_capacity.value())) return {};
   // A recorder that counts its steps has watched the growth for longer.
-  if (step.header().steps > 0 &&
-      std::ranges::none_of(step.header().warnings, [](const std::string& text) {
-        return text.find("each step keeps") != std::string::npos;
-      }))
-    return {};
+  if (step.header().steps > 0 && !step.header().has_warning(kMemoryGrowthCode)) return {};
   std::erase_if(bytes, [&](const auto& line) { return counts[line.first] <= 0; });
   return Finding{{.sources = heaviest_first(step, bytes),
                   .change = "detach() what outlives the step",

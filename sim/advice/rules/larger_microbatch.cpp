@@ -1,6 +1,4 @@
 // The GPU waits for the CPU to launch its kernels, and has memory to spare.
-#include <algorithm>
-
 #include "sim/advice/rule.h"
 #include "sim/base/printed.h"
 
@@ -11,11 +9,8 @@ std::optional<Finding> find_larger_microbatch(const EditableStep& step, const Re
   Seconds computing;
   for (const Share& share : report.compute) computing += share.time;
   const double idle = 1 - computing / report.busy_time - report.communication_share;
-  const auto uses_graphs = [](const std::string& warning) {
-    return warning.find("CUDA graphs") != std::string::npos;
-  };
   if (idle < 0.3 || report.cpu_load < 0.5 || report.memory[report.fullest_stage].share() > 0.5 ||
-      std::ranges::any_of(step.header().warnings, uses_graphs))
+      step.header().has_warning(kCudaGraphsCode))
     return {};
   return Finding{{.sources = {},
                   .change = "a larger microbatch, or torch.compile(mode=\"reduce-overhead\")",

@@ -142,8 +142,7 @@ class AttentionMatcher {
     if (!found_.mask || found_.bias_gradient || found_.mask->shape.size() < 2) return;
     const RecordedTensor& mask = *found_.mask;
     const auto side = static_cast<double>(mask.shape.back());
-    if (step_.rank().text(step_.op(found_.scores).source).find("transformers/models/") !=
-            std::string::npos &&
+    if (step_.rank().location(step_.op(found_.scores).source).has_path("transformers/models/") &&
         !step_.rank().sites.lacks_sdpa) {
       if (step_.rank().sites.padding.value_or(0) > 0 || mask.shape[1] > 1) return;
       found_.is_causal = is_listed(step_.header().model, "*CausalLM *LMHeadModel");
@@ -296,13 +295,13 @@ Edit attention_edit(const EditableStep& step, const std::vector<Attention>& foun
   } else if (std::ranges::any_of(found, &Attention::averages_heads)) {
     edit.change = "need_weights=False for MultiheadAttention";
   } else if (!step.rank().sites.lacks_sdpa && !edit.sources.empty() &&
-             edit.sources[0].find("transformers/models/") != std::string::npos) {
+             edit.sources[0].has_path("transformers/models/")) {
     edit.change = "attn_implementation=\"sdpa\"";
     edit.how = "Pass it to from_pretrained() or from_config().";
   } else {
     edit.how = sdpa_arguments(found);
-    if (!edit.sources.empty() && edit.sources[0].ends_with(')'))
-      edit.how = "Override the library's code: " + edit.sources[0] + ". " + edit.how;
+    if (!edit.sources.empty() && edit.sources[0].is_in_library())
+      edit.how = "Override the library's code: " + edit.sources[0].text + ". " + edit.how;
   }
   return edit;
 }

@@ -81,7 +81,8 @@ RecordedStep step_in_scenario(Record record, RecordOrigin origin, Scenario& scen
         "run `stepcast profile --for` on it");
   if (!timed.empty())
     step.facts.stack_sigma = profiled.step_sigma(unprofiled_sigma, step.facts.profiled_share);
-  for (const std::string& warning : profiled.warnings) step.facts.warnings.push_back(warning);
+  for (const std::string& warning : note_texts(profiled.warnings))
+    step.facts.warnings.push_back(warning);
   return step;
 }
 

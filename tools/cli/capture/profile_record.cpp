@@ -8,6 +8,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/input_guard.h"
 #include "sim/base/json_list.h"
+#include "sim/base/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -150,7 +151,8 @@ ReplayReview reviewed_result(const JsonValue& result, const Record& record,
   ReplayReview review = review_replay(std::move(timed), record, scenario);
   review.left_out.insert(left_out.begin(), left_out.end());
   for (const JsonValue& warning : result.member("warnings")->elements())
-    review.warnings.push_back(*warning.as_string());
+    review.warnings.push_back({.code = *warning.member("code")->as_string(),
+                               .text = *warning.member("text")->as_string()});
   return review;
 }
 
@@ -168,7 +170,8 @@ std::string summary_json(const std::string& machine, const ReplayReview& review,
   json.member("relative_sigma", after.relative_sigma);
   if (review.replay_ratio > 0) json.member("replay_ratio", review.replay_ratio);
   json.member("check", review.check);
-  write_list(json, "warnings", review.warnings);
+  write_list(json, "warnings", note_texts(review.warnings));
+  write_coded_notes(json, "coded_notes", review.warnings);
   json.key("left_out");
   json.begin_object();
   for (const auto& [name, reason] : review.left_out) json.member(name, reason);
@@ -190,7 +193,7 @@ std::string summary_text(const std::string& machine, const ReplayReview& review,
   text += "  " + review.check + "\n";
   for (const auto& [name, reason] : review.left_out)
     text += "  not timed: " + name + ": " + reason + "\n";
-  for (const std::string& warning : review.warnings) text += "  warning: " + warning + "\n";
+  for (const Note& warning : review.warnings) text += "  warning: " + warning.text + "\n";
   return text;
 }
 

@@ -75,9 +75,12 @@ void warn_of_surprising_times(const TimesByName& times, ReplayReview& review) {
   for (const auto& [name, each] : times) {
     const auto [shorter, longer] = std::minmax(each.replayed, each.reference);
     if (longer > shorter * kSurprisingFactor && each.difference() > noticeable)
-      review.warnings.push_back(name + " takes " + to_text(each.replayed) + " in a step, and " +
-                                to_text(each.reference) +
-                                " by its model; check it against a real step on an idle GPU");
+      review.warnings.push_back(
+          {.code = "surprising_operator_time",
+           .text = name + " takes " + to_text(each.replayed) + " in a step, and " +
+                   to_text(each.reference) +
+                   " by its model; check it against a real step on an idle GPU",
+           .fields = {{"operator", name}}});
   }
 }
 

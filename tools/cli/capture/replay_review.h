@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/capture/record.h"
 #include "sim/scenario/scenario.h"
 
@@ -14,7 +15,7 @@ namespace stepcast::cli {
 struct ReplayReview {
   TimedOperators timed;                              ///< the accepted times, with `replay_ratio`
   std::map<std::string, std::string> left_out = {};  ///< the reason, by the name of an operator
-  std::vector<std::string> warnings = {};
+  std::vector<Note> warnings = {};
   double replay_ratio = 0;  ///< 0 if the scenario has no traced step
   std::string check = {};   ///< a sentence on the comparison with that step
 };

@@ -17,6 +17,7 @@ MODULE_CALL = torch.nn.Module._call_impl.__code__
 RUN_BACKWARD = torch.autograd.graph._engine_run_backward.__code__
 # DDP, torch.compile, FSDP1 and activation checkpointing hold a module under these names.
 WRAPPED = ("module", "_orig_mod", "_fsdp_wrapped_module", "_checkpoint_wrapped_module")
+LIBRARY_MARK = " (in "  # Part of the record format: it precedes the library's line in a source line.
 SEEN = "__seen_by_stepcast__"  # A frame keeps a key of f_locals that names no variable (PEP 667).
 
 
@@ -34,7 +35,7 @@ def source_line(start: FrameType | None = None) -> str:
     while frame:
         file, is_users = shown_file(frame.f_code.co_filename, frame.f_code.co_name)
         if is_users:
-            return f"{file}:{frame.f_lineno}" + (f" (in {library})" if library else "")
+            return f"{file}:{frame.f_lineno}" + (f"{LIBRARY_MARK}{library})" if library else "")
         if file and not library:
             library = f"{file}:{frame.f_lineno}"
         frame = frame.f_back

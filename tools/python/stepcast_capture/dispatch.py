@@ -174,7 +174,8 @@ class FakeGpu(Recorder):
         if not is_known and name == "equal" and sources[0].dtype == torch.bool and sources[0].dim() == 0:
             return False  # PyTorch's own operators, such as istft, test for an error in this way.
         if not is_known and name == "allclose":
-            self.findings.warn("allclose compares values that only real training knows, and was taken to be true")
+            self.findings.warn("guessed_value",
+                               "allclose compares values that only real training knows, and was taken to be true")
             return True
         if not is_known and (name == "equal" or not sources[0].is_floating_point()):
             self.findings.guessed("chose a branch" if name == "equal" or sources[0].dtype == torch.bool else

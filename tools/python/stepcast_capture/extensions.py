@@ -29,7 +29,8 @@ def _deepspeed_operators(builder: Any) -> None:
         launch("deepspeed.optimizer_update", tensors_in(lists), tensors_in(lists[1:]))
 
     def update_on_the_host(*arguments: Any) -> None:
-        stand_in.gpu.findings.warn("DeepSpeed updates the weights on the CPU, and that time is not predicted")
+        stand_in.gpu.findings.warn("cpu_update_not_predicted",
+                                   "DeepSpeed updates the weights on the CPU, and that time is not predicted")
 
     def load(self: Any, verbose: bool = False) -> Any:
         if self.name == "cpu_adam":

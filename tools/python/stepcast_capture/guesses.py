@@ -15,18 +15,20 @@ class Findings:
     MAX_LINES = 3
 
     def __init__(self) -> None:
-        self._lines: dict[str, list[str]] = {}
+        self._lines: dict[tuple[str, str], list[str]] = {}  # by code and text
         self._reports_guesses = True
 
-    def warn(self, text: str, source: str | None = None) -> None:
-        lines = self._lines.setdefault(text, [])
+    def warn(self, code: str, text: str, source: str | None = None) -> None:
+        """Adds a warning. Programs decide by `code`, which stays the same between releases."""
+        lines = self._lines.setdefault((code, text), [])
         source = source_line() if source is None else source
         if source and source not in lines and len(lines) < self.MAX_LINES:
             lines.append(source)
 
     def guessed(self, use: str, value: str = "1") -> None:
         if self._reports_guesses:
-            self.warn(f"a value that only real training knows {use}; it was taken to be {value}, and a real step "
+            self.warn("guessed_value",
+                      f"a value that only real training knows {use}; it was taken to be {value}, and a real step "
                       "may differ")
 
     @contextlib.contextmanager
@@ -38,8 +40,11 @@ class Findings:
         finally:
             self._reports_guesses = outer
 
-    def texts(self) -> list[str]:
-        return [printable(f"{', '.join(lines)}: {text}" if lines else text) for text, lines in self._lines.items()]
+    def header(self) -> dict[str, list[str]]:
+        """Returns the warnings as members of a record's header."""
+        return {"warnings": [printable(f"{', '.join(lines)}: {text}" if lines else text)
+                             for (_, text), lines in self._lines.items()],
+                "warning_codes": [code for code, _ in self._lines]}
 
 
 def guessed_float_type(findings: Findings) -> type:

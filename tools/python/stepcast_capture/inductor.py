@@ -36,7 +36,8 @@ class RecordedKernel:
         tensors = [(name, value) for name, value in zip(self._parameters, args) if isinstance(value, torch.Tensor)]
         outputs = [tensor for name, tensor in tensors if "out_" in name]
         if self._name == "flex_attention":
-            self._gpu.findings.warn("the mask of FlexAttention is not known, and was taken to be causal")
+            self._gpu.findings.warn("guessed_attention_mask",
+                                    "the mask of FlexAttention is not known, and was taken to be causal")
         self._gpu.record(f"inductor.{self._name}", [tensor for name, tensor in tensors if not name.startswith("out_")],
                          outputs, self._arguments, (self._code, args, {}))
         self._gpu.values.drop(outputs)
@@ -132,7 +133,8 @@ def _replace_kernels(gpu: FakeGpu) -> None:
         return f"{call()}\n{BYTES_NOTE}{self.estimate_kernel_num_bytes()}\n"
 
     def without_graph(model: Any, *args: Any, **kwargs: Any) -> Any:
-        gpu.findings.warn("CUDA graphs are not captured, so the step has the CPU time of every launch", "")
+        gpu.findings.warn("cuda_graphs_not_captured",
+                          "CUDA graphs are not captured, so the step has the CPU time of every launch", "")
         return model
 
     def reinterpreted(tensor: Any, shape: Any, strides: Any, offset: int = 0) -> Any:

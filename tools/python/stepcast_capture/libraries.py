@@ -119,7 +119,8 @@ def _diffusers_without_weights(module: Any) -> None:
 def _unfuse_recurrent_layers(gpu: FakeGpu) -> None:
     """cuDNN's RNNs cannot run on fake tensors."""
     def without_cudnn(call: Call) -> Any:
-        gpu.findings.warn("recurrent layers are captured with PyTorch's kernels for each time step; cuDNN's are faster")
+        gpu.findings.warn("recurrent_without_cudnn",
+                          "recurrent layers are captured with PyTorch's kernels for each time step; cuDNN's are faster")
         was_enabled, torch.backends.cudnn.enabled = torch.backends.cudnn.enabled, False
         result = call()
         torch.backends.cudnn.enabled = was_enabled

@@ -76,12 +76,13 @@ def _compiled_kernel(kernel_source: str, kernel_name: str, *options: Any, **keyw
 def install(settings: Settings, findings: Findings) -> None:
     def sensor(name: str) -> Callable[..., int]:
         def read(device: Any = None) -> int:
-            findings.warn("there is no GPU, so its sensors read constant values")
+            findings.warn("constant_sensors", "there is no GPU, so its sensors read constant values")
             return SENSORS[name]
         return read
 
     def without_graphs(callables: Any, *args: Any, **kwargs: Any) -> Any:
-        findings.warn("these callables are captured without CUDA graphs, so the CPU takes longer to launch them")
+        findings.warn("cuda_graphs_not_captured",
+                      "these callables are captured without CUDA graphs, so the CPU takes longer to launch them")
         return callables
 
     members = {**{name: sensor(name) for name in SENSORS}, **{name: returning(value) for name,

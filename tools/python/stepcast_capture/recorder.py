@@ -65,7 +65,7 @@ class Recorder(TorchDispatchMode):
         super().__init__()
         self.log, self.sites, self.findings = log, sites, findings
         self.values = KnownValues(lambda: findings.warn(
-            "the choices of a router are not known, so every expert was given equally many"),
+            "guessed_routing", "the choices of a router are not known, so every expert was given equally many"),
             lambda: not log.is_in_other_thread() and bool(sites.here().module))
         self.run_collective: Callable[[Any, Arguments, Keywords], Any] | None = None
         self.on_operator: Callable[[Operator, list[Tensor], list[Tensor]], None] = lambda *operator: None

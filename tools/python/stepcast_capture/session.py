@@ -50,7 +50,7 @@ class Session:
     def __init__(self, settings: Settings, release_warning: str) -> None:
         self._settings, self._findings = settings, Findings()
         if release_warning:
-            self._findings.warn(release_warning, "")
+            self._findings.warn("untested_pytorch_release", release_warning, "")
         self._log = Log(is_plain_cpu_tensor if settings.on_cpus else is_fake)
         self.steps, self._models = Steps(self._log), Models(self._log)
         self._batches, self._optimizers, self._leaks = Batches(self._models), Optimizers(), Leaks(self._log)
@@ -96,10 +96,10 @@ class Session:
     def progress(self) -> str:
         return self.steps.progress()
 
-    def _reject(self, text: str, source: str) -> None:
+    def _reject(self, code: str, text: str, source: str) -> None:
         if not self._settings.force:
             fail(f"{source}: {text}; --force captures it as it is")
-        self._findings.warn(text, source)
+        self._findings.warn(code, text, source)
 
     def _on_model_call(self, model: Any, args: tuple[Any, ...], kwargs: dict[str, Any], line: str) -> None:
         if optimizer := self._own_updates.finished():
@@ -168,14 +168,17 @@ class Session:
             return
         unreduced, count = self._models.unreduced(optimizer)
         if not self._collectives.has_joined:
-            self._reject(f"--gpus is {self._settings.gpus}, but the script starts no process group, so its ranks "
+            self._reject("no_process_group",
+                         f"--gpus is {self._settings.gpus}, but the script starts no process group, so its ranks "
                          "would not train one model; use --gpus 1, or its option for distributed training",
                          source_line())
         elif unreduced and len(unreduced) == count:
-            self._reject(f"no gradient of this optimizer is reduced over the {replicas} replicas, so they would train "
+            self._reject("unreduced_gradients",
+                         f"no gradient of this optimizer is reduced over the {replicas} replicas, so they would train "
                          "different models; wrap the model in DDP or FSDP", source_line())
         elif unreduced:
-            self._findings.warn(f"{len(unreduced)} of {count} trained weights, such as one of "
+            self._findings.warn("unreduced_gradients",
+                                f"{len(unreduced)} of {count} trained weights, such as one of "
                                 f"{unreduced[0].site.module or 'the model'}, have gradients that are not reduced over "
                                 "the replicas")
 
@@ -207,26 +210,27 @@ class Session:
                 f"buffer of fixed size fills up before, step {leak.failing_step:,} will run out of memory; detach() "
                 "what outlives a step, or take its item()")
         if leak.failing_step <= LONGEST_RUN_THAT_FAILS:
-            self._reject(text, leak.line)
+            self._reject("memory_growth", text, leak.line)
         else:
-            self._findings.warn(text, leak.line)
+            self._findings.warn("memory_growth", text, leak.line)
 
     def _representative_step(self) -> Step:
         steps = self.steps
         for line in self._awaited_optimizers():
-            self._findings.warn(f"this optimizer has not stepped twice in {steps.progress()}, so its work may be "
+            self._findings.warn("optimizer_not_stepped",
+                                f"this optimizer has not stepped twice in {steps.progress()}, so its work may be "
                                 "missing; --steps runs more", line)
         if self._collectives.mailbox.peers:
             if not steps.last_two_agree():
-                self._findings.warn(*steps.difference())
+                self._findings.warn("steps_differ", *steps.difference())
             return steps.last(1)
         if (period := max(self._optimizers.period(), steps.repeating_period())) > 1:
             return steps.last(min(period, len(steps.finished) - 1))
         if not steps.last_two_agree():
-            self._findings.warn(*steps.difference())
+            self._findings.warn("steps_differ", *steps.difference())
             return steps.typical()
         if outlier := steps.outlier():
-            self._findings.warn(outlier, "")
+            self._findings.warn("outlying_step", outlier, "")
         return steps.last(1)
 
     def _why_no_step(self) -> str:
@@ -255,9 +259,10 @@ class Session:
         self._check_growth()
         predicted = self._representative_step()
         if omitted := self.steps.omitted_inference(predicted):
-            self._findings.warn(*omitted)
+            self._findings.warn("inference_omitted", *omitted)
         if ignored := [name for name in ALLOCATOR_OPTIONS_NOT_MODELED if name in _allocator_options()]:
-            self._findings.warn(f"memory is predicted without the allocator's {' and '.join(ignored)}, so its "
+            self._findings.warn("allocator_option_ignored",
+                                f"memory is predicted without the allocator's {' and '.join(ignored)}, so its "
                                 "fragmentation may differ", "")
         entries = self._log.entries[:self.steps.finished[-1].end]
         text = rank_text(self._header(predicted), self._collectives.groups.values(), entries, predicted)
@@ -279,4 +284,4 @@ class Session:
                 "cudnn_benchmark": bool(torch.backends.cudnn.benchmark),
                 **({"double_backward": True} if self._sites.has_double_backward else {}),
                 "optimizers": self._optimizers.header(), **self._edit_sites.header(),
-                "stand_ins": " ".join(stand_in.used), "warnings": self._findings.texts()}
+                "stand_ins": " ".join(stand_in.used), **self._findings.header()}

@@ -138,7 +138,8 @@ class _Finder(importlib.abc.MetaPathFinder, importlib.abc.Loader):
             # Every module is a package, so that `from module import missing` also ends here.
             return importlib.machinery.ModuleSpec(name, self, origin=str(_main_file(source)), is_package=True)
         if gpu:
-            gpu.findings.warn(f"{name} has no stand-in, so its import failed; if your cluster's release of {package} "
+            gpu.findings.warn("missing_stand_in",
+                              f"{name} has no stand-in, so its import failed; if your cluster's release of {package} "
                               "has it, the script takes another path there")
         return None
 

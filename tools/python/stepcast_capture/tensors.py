@@ -130,7 +130,8 @@ def _read_through_the_mode(gpu: FakeGpu) -> None:
             lazy.__dict__[LAZY_TARGET] = tensor.device, tensor.dtype
             return lazy
         if cls is not torch.Tensor:
-            gpu.findings.warn(f"a tensor of class {cls.__name__} is captured as a plain tensor on the GPU, without the "
+            gpu.findings.warn("tensor_subclass",
+                              f"a tensor of class {cls.__name__} is captured as a plain tensor on the GPU, without the "
                               "methods of that class")
         return tensor.view_as(tensor)
 

@@ -58,8 +58,9 @@ def _conditions(request: Request, header: dict[str, Any]) -> dict[str, Any]:
     import torch
     conditions, warnings = {"machine": "CPU", "torch": str(torch.__version__)}, []
     if torch.__version__.split(".")[:2] != header["torch"].split(".")[:2]:
-        warnings.append(f"the script was captured with PyTorch {header['torch']}, and timed with {torch.__version__}, "
-                        "which may run other kernels; use the release with which you train for both")
+        text = (f"the script was captured with PyTorch {header['torch']}, and timed with {torch.__version__}, "
+                "which may run other kernels; use the release with which you train for both")
+        warnings.append({"code": "other_pytorch_release", "text": text})
     if request.gpu >= 0:
         devices.require_gpus(request.device, 1)
         gpu = devices.require_same_gpu(devices.Gpu(request.device, request.num_sms, request.memory_bytes))
@@ -68,8 +69,9 @@ def _conditions(request: Request, header: dict[str, Any]) -> dict[str, Any]:
         if watts := devices.power_limit():
             conditions["power_limit"] = f"{watts} W"
             if abs(watts - request.power_limit) > 0.05 * watts:
-                warnings.append(f"this GPU is limited to {watts} W, and those of the scenario to "
-                                f"{request.power_limit:.0f} W; the times hold only for this limit")
+                text = (f"this GPU is limited to {watts} W, and those of the scenario to "
+                        f"{request.power_limit:.0f} W; the times hold only for this limit")
+                warnings.append({"code": "other_power_limit", "text": text})
     return {"conditions": conditions, "warnings": warnings}
 
 

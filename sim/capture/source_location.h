@@ -1,0 +1,23 @@
+// A line of the captured script, as a record names it (tools/manual/capture-format.md).
+#pragma once
+
+#include <string>
+#include <string_view>
+
+namespace stepcast {
+
+struct SourceLocation {
+  std::string text = {};  ///< as stored: "train.py:43 (in timm/layers.py:7)"; empty if unknown
+  std::string file = {}, line = {};  ///< "train.py" and "43"
+  /// The library file that this line has called, which the user cannot edit: "timm/layers.py".
+  std::string library_file = {};
+
+  bool is_in_library() const { return !library_file.empty(); }
+  /// Returns whether the path of `file` or `library_file` contains `part`.
+  bool has_path(std::string_view part) const;
+};
+
+/// Parses "FILE:LINE" or "FILE:LINE (in FILE:LINE)". Any other text becomes the file.
+SourceLocation parse_source_location(const std::string& text);
+
+}  // namespace stepcast
