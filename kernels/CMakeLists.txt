@@ -48,7 +48,7 @@ if(STEPCAST_ONEDNN)
 else()
   stepcast_turned_off(oneDNN STEPCAST_ONEDNN)
 endif()
-# The same functions as plain loops, against which the others are tested.
+# The plain loops that the reference launchers call. Those that only tests call are in tests/support/reference.
 stepcast_module(kernels/reference base cpu)
 # Processes and threads that are ranks, and how they talk.
 stepcast_module(kernels/runtime/ranks network cpu LIBRARIES Threads::Threads)

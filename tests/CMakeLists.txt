@@ -59,6 +59,16 @@ add_library(stepcast_test_support STATIC support/run_program.cpp support/process
 target_include_directories(stepcast_test_support PUBLIC ${PROJECT_SOURCE_DIR})
 target_compile_options(stepcast_test_support PRIVATE ${test_options})
 
+# Declares stepcast_test_<name>: code that only tests use, on top of `module`. Tests spend time in it, so it is optimized.
+function(stepcast_support_library name module)
+  add_library(stepcast_test_${name} STATIC ${ARGN})
+  target_link_libraries(stepcast_test_${name} PUBLIC stepcast_${module})
+  set_target_properties(stepcast_test_${name} PROPERTIES UNITY_BUILD "${join_tests}")
+  stepcast_optimize(stepcast_test_${name} O2)
+endfunction()
+stepcast_support_library(verifier collective support/verify_collective.cpp)
+stepcast_support_library(solver network support/maxmin_solver.cpp)
+
 # Tests that run the command line as a user does.
 function(stepcast_program_tests folder)
   stepcast_tests(${folder} stepcast_calibration stepcast_test_support)
@@ -71,6 +81,9 @@ foreach(module base compute collective topology drawing topologies model plan pr
              pages study question stragglers chakra diagnosis generation rl advice)
   stepcast_tests(${module} stepcast_${module})
 endforeach()
+target_link_libraries(test_collective PRIVATE stepcast_test_verifier)
+target_link_libraries(test_network PRIVATE stepcast_test_solver)
+target_link_libraries(test_engine PRIVATE stepcast_test_solver)
 # Scenarios are loaded as users load them.
 target_link_libraries(test_scenario PRIVATE stepcast_report)
 # The manual has a table of RL's fields.
@@ -138,14 +151,19 @@ endif()
 if(NOT TARGET stepcast_live)
   return()
 endif()
-foreach(module reference ranks profiler compare training results)
-  stepcast_tests(${module} stepcast_${module})
+file(GLOB reference_kernels CONFIGURE_DEPENDS support/reference/*.cpp)
+stepcast_support_library(reference reference ${reference_kernels})
+stepcast_support_library(threads ranks support/thread_group.cpp)
+stepcast_tests(reference stepcast_test_reference)
+foreach(module ranks profiler compare training results)
+  stepcast_tests(${module} stepcast_${module} stepcast_test_threads)
 endforeach()
+target_link_libraries(test_ranks PRIVATE stepcast_test_verifier)
 # Comparisons with tables that are not in the repository are a command, not a part of the suite.
 stepcast_test_executable(check_kernel_tables kernel_tables stepcast_profiler stepcast_validation)
 set_target_properties(check_kernel_tables PROPERTIES EXCLUDE_FROM_ALL ON)
 # The memory of live runs is held against that of the walk.
-stepcast_tests(live stepcast_compare stepcast_test_support)
+stepcast_tests(live stepcast_compare stepcast_test_support stepcast_test_threads)
 # Decisions about GPUs, on a simulated one and on management libraries of our own.
 stepcast_tests(gpu_profiler stepcast_gpu_profiler)
 target_sources(test_gpu_profiler PRIVATE gpu_profiler/simulated_gpu.cpp)
@@ -163,7 +181,7 @@ add_library(simulated_gpu_module MODULE gpu_profiler/simulated_module.cpp
 target_include_directories(simulated_gpu_module PRIVATE ${PROJECT_SOURCE_DIR})
 target_compile_definitions(simulated_gpu_module PRIVATE STEPCAST_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 # Kernels are compared with their references.
-stepcast_tests(cpu stepcast_reference)
+stepcast_tests(cpu stepcast_test_reference)
 if(TARGET stepcast_onednn_module)
   add_dependencies(test_cpu stepcast_onednn_module)
   target_compile_definitions(test_cpu PRIVATE STEPCAST_HAS_ONEDNN)
@@ -183,9 +201,9 @@ endif()
 # Kernels for GPUs: always in the emulation, and the same tests on a GPU where CUDA is found.
 add_subdirectory(emulation)
 stepcast_tests(emulation stepcast_ops_emulated)
-stepcast_tests(ops stepcast_ops_emulated stepcast_cuda_profiler_emulated stepcast_reference)
+stepcast_tests(ops stepcast_ops_emulated stepcast_cuda_profiler_emulated stepcast_test_reference)
 target_sources(test_ops PRIVATE ops/device.cpp)
-stepcast_tests(launchers stepcast_launchers_emulated stepcast_reference stepcast_profiler)
+stepcast_tests(launchers stepcast_launchers_emulated stepcast_profiler stepcast_test_threads)
 stepcast_tests(cuda_profiler stepcast_cuda_profiler_emulated)
 if(TARGET test_cli)
   target_compile_definitions(test_cli PRIVATE
@@ -205,7 +223,7 @@ if(TARGET test_tools)
                STEPCAST_EMULATED_MODULE=$<TARGET_FILE:stepcast_emulated_module>)
 endif()
 if(STEPCAST_HAS_CUDA)
-  stepcast_test_executable(test_ops_gpu ops stepcast_ops stepcast_cuda_profiler stepcast_reference)
+  stepcast_test_executable(test_ops_gpu ops stepcast_ops stepcast_cuda_profiler stepcast_test_reference)
   target_sources(test_ops_gpu PRIVATE ops/device.cpp)
   # What cuDNN says of the graphs of attention: it needs no GPU.
   if(TARGET stepcast_cudnn)
@@ -224,11 +242,11 @@ if(STEPCAST_HAS_CUDA)
 endif()
 # The same objects on the strict GPU, which interprets their PTX.
 if(TARGET stepcast_ptx)
-  stepcast_tests(ptx stepcast_ptx stepcast_gpu_profiler)
+  stepcast_tests(ptx stepcast_ptx stepcast_gpu_profiler stepcast_test_threads)
   target_sources(test_ptx PRIVATE ptx/planted_kernels.cu)
   add_executable(test_ops_ptx $<TARGET_OBJECTS:test_ops_gpu> ptx/every_kernel.cpp)
   target_compile_options(test_ops_ptx PRIVATE ${test_options})
-  target_link_libraries(test_ops_ptx PRIVATE stepcast_ptx stepcast_gpu_profiler GTest::gtest_main)
+  target_link_libraries(test_ops_ptx PRIVATE stepcast_ptx stepcast_gpu_profiler stepcast_test_reference GTest::gtest_main)
   set_target_properties(test_ptx test_ops_ptx PROPERTIES LINKER_LANGUAGE CXX CUDA_RUNTIME_LIBRARY None)
   # One process, which fails at its end if a kernel has not been launched.
   add_test(NAME Ptx.Ops COMMAND test_ops_ptx)
@@ -244,8 +262,8 @@ if(TARGET stepcast_ptx)
 endif()
 if(TARGET stepcast_mpi)
   add_executable(mpi_ranks mpi/mpi_ranks.cpp)
-  target_link_libraries(mpi_ranks PRIVATE stepcast_mpi)
-  stepcast_tests(mpi stepcast_mpi stepcast_test_support)
+  target_link_libraries(mpi_ranks PRIVATE stepcast_mpi stepcast_test_threads)
+  stepcast_tests(mpi stepcast_mpi stepcast_test_support stepcast_test_threads)
   target_compile_definitions(test_mpi PRIVATE STEPCAST_MPIRUN="${MPIEXEC_EXECUTABLE}"
                              STEPCAST_MPI_RANKS="$<TARGET_FILE:mpi_ranks>"
                              STEPCAST_BINARY="$<TARGET_FILE:stepcast>"

@@ -11,7 +11,7 @@
 //
 // Three back ends, which agree to 1e-9: SimGrid (simgrid_solver.cpp), which times what is reported;
 // a quick one for small problems (quick_solver.cpp), which finds out which plans are worth it; and
-// the oracle of the tests (maxmin_solver.cpp).
+// the oracle of the tests (tests/support/maxmin_solver.cpp).
 #pragma once
 
 #include <cstdint>
@@ -66,9 +66,5 @@ FlowSolver& simgrid_solver();
 
 /// Ten times faster where few transfers are under way at a time, and slower where hundreds are.
 std::unique_ptr<FlowSolver> make_quick_solver();
-
-/// A solver of our own, in plain progressive filling: about a hundred times slower on large
-/// problems.
-std::unique_ptr<FlowSolver> make_maxmin_solver();
 
 }  // namespace stepcast

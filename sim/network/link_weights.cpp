@@ -108,10 +108,4 @@ LinkWeights scaled(const Fabric& fabric, LinkWeights weights, std::uint32_t intr
 
 LinkWeights merged(const LinkWeights& a, const LinkWeights& b) { return added_up({a, b}); }
 
-LinkWeights averaged(LinkWeights weights, std::size_t rounds) {
-  for (LinkWeight& use : weights)
-    use.weight = static_cast<std::uint32_t>((use.weight + rounds - 1) / rounds);
-  return weights;
-}
-
 }  // namespace stepcast

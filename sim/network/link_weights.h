@@ -55,7 +55,5 @@ double least_share(const Fabric& fabric, const LinkWeights& weights, bool inter_
 LinkWeights scaled(const Fabric& fabric, LinkWeights weights, std::uint32_t intra,
                    std::uint32_t inter);
 LinkWeights merged(const LinkWeights& a, const LinkWeights& b);
-/// Loads summed over `rounds` rounds -> the load of one, rounded up.
-LinkWeights averaged(LinkWeights weights, std::size_t rounds);
 
 }  // namespace stepcast

@@ -13,6 +13,7 @@
 #include "sim/predict/load/load_scenario.h"
 #include "sim/program/verify.h"
 #include "tests/bench/published_runs.h"
+#include "tests/support/maxmin_solver.h"
 
 namespace stepcast {
 namespace {

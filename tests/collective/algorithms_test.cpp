@@ -8,9 +8,9 @@
 #include <bit>
 
 #include "sim/base/error.h"
-#include "sim/collective/verify.h"
 #include "tests/collective/proved_counts.h"
 #include "tests/support/algorithm_names.h"
+#include "tests/support/verify_collective.h"
 
 namespace stepcast {
 namespace {

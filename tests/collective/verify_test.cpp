@@ -1,14 +1,13 @@
 // The verifier finds mistakes: planted by hand, one of each kind, and planted everywhere: a
 // schedule of the table with any one transfer left out, a copy sent to somebody else, a sum turned
 // into a copy or added once more is never taken for right.
-#include "sim/collective/verify.h"
-
 #include <gtest/gtest.h>
 
 #include <utility>
 
 #include "sim/collective/algorithms.h"
 #include "tests/support/algorithm_names.h"
+#include "tests/support/verify_collective.h"
 
 namespace stepcast {
 namespace {

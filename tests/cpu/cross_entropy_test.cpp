@@ -1,4 +1,4 @@
-#include "kernels/reference/cross_entropy.h"
+#include "tests/support/reference/cross_entropy.h"
 
 #include <limits>
 

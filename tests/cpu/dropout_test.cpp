@@ -1,4 +1,4 @@
-#include "kernels/reference/dropout.h"
+#include "tests/support/reference/dropout.h"
 
 #include <array>
 

@@ -1,4 +1,4 @@
-#include "kernels/reference/embedding.h"
+#include "tests/support/reference/embedding.h"
 
 #include "tests/support/tensors.h"
 

@@ -1,10 +1,10 @@
-#include "kernels/reference/gemm.h"
+#include "tests/support/reference/gemm.h"
 
 #include <array>
 #include <cmath>
 
 #include "kernels/cpu/tuned_kernels.h"
-#include "kernels/reference/activation.h"
+#include "tests/support/reference/activation.h"
 #include "tests/support/tensors.h"
 
 namespace stepcast {

@@ -1,4 +1,4 @@
-#include "kernels/reference/norm.h"
+#include "tests/support/reference/norm.h"
 
 #include "tests/support/tensors.h"
 

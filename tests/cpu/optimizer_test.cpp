@@ -1,4 +1,4 @@
-#include "kernels/reference/optimizer.h"
+#include "tests/support/reference/optimizer.h"
 
 #include "tests/support/tensors.h"
 

@@ -4,8 +4,8 @@
 #include <cmath>
 
 #include "kernels/cpu/blas.h"
-#include "kernels/reference/gemm.h"
 #include "sim/base/error.h"
+#include "tests/support/reference/gemm.h"
 #include "tests/support/tensors.h"
 
 namespace stepcast {

@@ -1,4 +1,4 @@
-#include "kernels/reference/rotary.h"
+#include "tests/support/reference/rotary.h"
 
 #include "tests/support/tensors.h"
 

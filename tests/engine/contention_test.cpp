@@ -6,6 +6,7 @@
 
 #include "sim/program/short_step.h"
 #include "tests/engine/random_jobs.h"
+#include "tests/support/maxmin_solver.h"
 
 namespace stepcast {
 namespace {

@@ -7,6 +7,7 @@
 
 #include "sim/engine/meetings.h"
 #include "tests/engine/random_jobs.h"
+#include "tests/support/maxmin_solver.h"
 
 namespace stepcast {
 namespace {

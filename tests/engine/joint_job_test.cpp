@@ -9,6 +9,7 @@
 #include "sim/program/place_together.h"
 #include "sim/program/verify.h"
 #include "tests/engine/random_jobs.h"
+#include "tests/support/maxmin_solver.h"
 
 namespace stepcast {
 namespace {

@@ -9,6 +9,7 @@
 #include <array>
 
 #include "tests/engine/random_jobs.h"
+#include "tests/support/maxmin_solver.h"
 
 namespace stepcast {
 namespace {

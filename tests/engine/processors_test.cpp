@@ -10,6 +10,7 @@
 
 #include "sim/base/error.h"
 #include "tests/engine/random_jobs.h"
+#include "tests/support/maxmin_solver.h"
 
 namespace stepcast {
 namespace {

@@ -19,13 +19,13 @@
 #include "kernels/runtime/live/executor.h"
 #include "kernels/runtime/live/weights.h"
 #include "kernels/runtime/ranks/process_group.h"
-#include "kernels/runtime/ranks/thread_group.h"
 #include "sim/lowering/lower.h"
 #include "sim/memory/memory.h"
 #include "sim/model/optimizers.h"
 #include "sim/program/verify.h"
 #include "tests/support/rounding.h"
 #include "tests/support/slowness.h"
+#include "tests/support/thread_group.h"
 
 namespace stepcast::live_test {
 

@@ -5,11 +5,11 @@
 #include <regex>
 #include <thread>
 
-#include "kernels/runtime/ranks/thread_group.h"
 #include "tests/mpi/exchange.h"
 #include "tests/mpi/run_mpi.h"
 #include "tests/support/processes.h"
 #include "tests/support/scratch_folder.h"
+#include "tests/support/thread_group.h"
 
 namespace stepcast {
 namespace {

@@ -14,6 +14,7 @@
 #include <stdexcept>
 #include <vector>
 
+#include "tests/support/maxmin_solver.h"
 #include "tests/support/parameter_names.h"
 
 namespace stepcast {

@@ -1,7 +1,7 @@
 #include "kernels/cuda/ops/activation.h"
 
-#include "kernels/reference/activation.h"
 #include "tests/ops/on_device.h"
+#include "tests/support/reference/activation.h"
 
 namespace stepcast {
 namespace {

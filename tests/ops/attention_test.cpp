@@ -4,9 +4,9 @@
 #include <limits>
 
 #include "kernels/cuda/ops/attention_kernels.h"
-#include "kernels/reference/attention.h"
 #include "sim/base/error.h"
 #include "tests/ops/on_device.h"
+#include "tests/support/reference/attention.h"
 
 namespace stepcast {
 namespace {

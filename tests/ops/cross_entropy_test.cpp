@@ -2,8 +2,8 @@
 
 #include <cmath>
 
-#include "kernels/reference/cross_entropy.h"
 #include "tests/ops/on_device.h"
+#include "tests/support/reference/cross_entropy.h"
 
 namespace stepcast {
 namespace {

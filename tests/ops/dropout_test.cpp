@@ -1,7 +1,7 @@
 #include "kernels/cuda/ops/dropout.h"
 
-#include "kernels/reference/dropout.h"
 #include "tests/ops/on_device.h"
+#include "tests/support/reference/dropout.h"
 
 namespace stepcast {
 namespace {

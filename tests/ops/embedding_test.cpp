@@ -1,7 +1,7 @@
 #include "kernels/cuda/ops/embedding.h"
 
-#include "kernels/reference/embedding.h"
 #include "tests/ops/on_device.h"
+#include "tests/support/reference/embedding.h"
 
 namespace stepcast {
 namespace {

@@ -1,14 +1,14 @@
-// What cuBLASLt is told comes to the product of kernels/reference/gemm.h: in the emulation its side
-// is plain loops over column-major matrices.
+// What cuBLASLt is told comes to the product of tests/support/reference/gemm.h: in the emulation
+// its side is plain loops over column-major matrices.
 #include "kernels/cuda/ops/gemm.h"
 
 #include <cmath>
 
 #include "kernels/cuda/ops/libraries/lt_arguments.h"
-#include "kernels/reference/gemm.h"
 #include "sim/base/error.h"
 #include "tests/ops/on_device.h"
 #include "tests/support/fp8.h"
+#include "tests/support/reference/gemm.h"
 
 namespace stepcast::cuda {
 namespace {

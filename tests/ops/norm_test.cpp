@@ -1,7 +1,7 @@
 #include "kernels/cuda/ops/norm.h"
 
-#include "kernels/reference/norm.h"
 #include "tests/ops/on_device.h"
+#include "tests/support/reference/norm.h"
 
 namespace stepcast {
 namespace {

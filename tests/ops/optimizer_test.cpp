@@ -2,8 +2,8 @@
 
 #include <cmath>
 
-#include "kernels/reference/optimizer.h"
 #include "tests/ops/on_device.h"
+#include "tests/support/reference/optimizer.h"
 
 namespace stepcast {
 namespace {

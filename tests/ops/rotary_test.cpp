@@ -1,7 +1,7 @@
 #include "kernels/cuda/ops/rotary.h"
 
-#include "kernels/reference/rotary.h"
 #include "tests/ops/on_device.h"
+#include "tests/support/reference/rotary.h"
 
 namespace stepcast {
 namespace {

@@ -1,7 +1,7 @@
 #include "kernels/cuda/ops/softmax.h"
 
-#include "kernels/reference/softmax.h"
 #include "tests/ops/on_device.h"
+#include "tests/support/reference/softmax.h"
 
 namespace stepcast {
 namespace {

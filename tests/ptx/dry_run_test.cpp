@@ -14,10 +14,10 @@
 #include "kernels/gpu_profiler/gpu_bench.h"
 #include "kernels/profiler/sweep.h"
 #include "kernels/runtime/live/executor.h"
-#include "kernels/runtime/ranks/thread_group.h"
 #include "sim/stepcast.h"
 #include "tests/emulation/planted_fault.h"
 #include "tests/support/environment.h"
+#include "tests/support/thread_group.h"
 
 namespace stepcast::emulation {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-#include "kernels/runtime/ranks/thread_group.h"
+#include "tests/support/thread_group.h"
 
 namespace stepcast {
 namespace {

@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "kernels/runtime/ranks/thread_group.h"
+#include "tests/support/thread_group.h"
 
 namespace stepcast {
 namespace {

@@ -9,11 +9,11 @@
 #include <random>
 #include <thread>
 
-#include "kernels/runtime/ranks/thread_group.h"
 #include "sim/base/error.h"
 #include "sim/collective/algorithms.h"
-#include "sim/collective/verify.h"
 #include "tests/support/algorithm_names.h"
+#include "tests/support/thread_group.h"
+#include "tests/support/verify_collective.h"
 
 namespace stepcast {
 namespace {

@@ -2,19 +2,19 @@
 // only tests that check the mathematics; kernels are then compared with the references.
 #include <cmath>
 
-#include "kernels/reference/activation.h"
-#include "kernels/reference/attention.h"
 #include "kernels/reference/batch_norm.h"
 #include "kernels/reference/convolution.h"
-#include "kernels/reference/cross_entropy.h"
-#include "kernels/reference/dropout.h"
-#include "kernels/reference/embedding.h"
-#include "kernels/reference/norm.h"
 #include "kernels/reference/pooling.h"
-#include "kernels/reference/rotary.h"
 #include "kernels/reference/routing.h"
-#include "kernels/reference/softmax.h"
 #include "tests/support/parameter_names.h"
+#include "tests/support/reference/activation.h"
+#include "tests/support/reference/attention.h"
+#include "tests/support/reference/cross_entropy.h"
+#include "tests/support/reference/dropout.h"
+#include "tests/support/reference/embedding.h"
+#include "tests/support/reference/norm.h"
+#include "tests/support/reference/rotary.h"
+#include "tests/support/reference/softmax.h"
 #include "tests/support/tensors.h"
 
 namespace stepcast {

@@ -4,9 +4,9 @@
 
 #include <cstdint>
 
-#include "kernels/reference/tolerance.h"
 #include "sim/model/model.h"
 #include "sim/plan/plan.h"
+#include "tests/support/reference/tolerance.h"
 
 namespace stepcast {
 

@@ -10,8 +10,8 @@
 #include <span>
 #include <vector>
 
-#include "kernels/reference/tolerance.h"
 #include "kernels/shapes/element.h"
+#include "tests/support/reference/tolerance.h"
 
 namespace stepcast {
 

@@ -26,7 +26,7 @@ struct MemberPlan {
   std::vector<bool> received;  ///< by chunk: whether it comes in at some step
 };
 
-/// `schedule` must be proved (sim/collective/verify.h).
+/// `schedule` must be proved (tests/support/verify_collective.h).
 MemberPlan plan_of(const CollectiveSchedule& schedule, std::uint32_t member);
 
 /// Elements of a chunk.

@@ -1,6 +1,6 @@
 // The memory over which the ranks of one machine talk and are watched: a page of state per rank, a
 // queue and a mailbox for each direction of each pair, and what each rank keeps for the caller. It
-// is made before the ranks start, as processes (process_group.h) or as threads (thread_group.h).
+// is made before the ranks start, as processes (process_group.h) or, in tests, as threads.
 #pragma once
 
 #include <atomic>

@@ -1,4 +1,4 @@
-#include "kernels/runtime/ranks/thread_group.h"
+#include "tests/support/thread_group.h"
 
 #include <string>
 #include <thread>

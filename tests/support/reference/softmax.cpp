@@ -1,4 +1,4 @@
-#include "kernels/reference/softmax.h"
+#include "tests/support/reference/softmax.h"
 
 #include <algorithm>
 #include <cmath>

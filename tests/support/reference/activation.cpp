@@ -1,4 +1,4 @@
-#include "kernels/reference/activation.h"
+#include "tests/support/reference/activation.h"
 
 #include <cmath>
 #include <numbers>

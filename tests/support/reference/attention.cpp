@@ -1,4 +1,4 @@
-#include "kernels/reference/attention.h"
+#include "tests/support/reference/attention.h"
 
 #include <cmath>
 #include <vector>

@@ -2,6 +2,8 @@
 // section 6.5.2): all rates rise together; whenever a link is full or a bound is met, the transfers
 // concerned stand still and the others go on. Everything is computed afresh at every start and end:
 // simple, slow, and independent of SimGrid. It is the oracle of the tests.
+#include "tests/support/maxmin_solver.h"
+
 #include <algorithm>
 #include <cmath>
 #include <functional>
@@ -11,7 +13,6 @@
 #include <vector>
 
 #include "sim/base/error.h"
-#include "sim/network/flow_solver.h"
 
 namespace stepcast {
 namespace {

@@ -1,4 +1,4 @@
-#include "kernels/reference/gemm.h"
+#include "tests/support/reference/gemm.h"
 
 namespace stepcast::reference {
 namespace {

@@ -1,4 +1,4 @@
-#include "sim/collective/verify.h"
+#include "tests/support/verify_collective.h"
 
 #include <algorithm>
 #include <span>
