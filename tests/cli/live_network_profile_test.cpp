@@ -2,6 +2,8 @@
 // with.
 #include <gtest/gtest.h>
 
+#include <regex>
+
 #include "sim/base/file_io.h"
 #include "sim/base/json_document.h"
 #include "sim/stepcast.h"
@@ -56,9 +58,20 @@ TEST_F(LiveNetworkProfile, ScenariosArePredictedWithIt) {
   const std::string shipped = std::string(STEPCAST_SOURCE_DIR) + "/scenarios/live-tiny-dp2.json";
   std::string text = read_text_file(shipped, 1 << 20);
   text.insert(text.rfind('}'), ", \"network_profile\": \"./machine.json\"");
-  const ProgramRun run =
-      run_program({STEPCAST_BINARY, "predict", folder_.write("scenario.json", text)});
-  EXPECT_EQ(run.exit_code, 0) << run.err;
+  const std::string scenario = folder_.write("scenario.json", text);
+  // The measured times vary, so each one is replaced by a known time.
+  const auto step_time_with = [&](const std::string& time) {
+    folder_.write("machine.json", std::regex_replace(read_text_file(file_, 1 << 20),
+                                                     std::regex(R"("time": "[^"]*")"),
+                                                     R"("time": ")" + time + '"'));
+    const ProgramRun run = run_program({STEPCAST_BINARY, "predict", scenario, "--json"});
+    EXPECT_EQ(run.exit_code, 0) << run.err;
+    return *parse_json(run.out, "").root().member("step_time_s")->as_number();
+  };
+  // The kernels take milliseconds, so the step is nearly all communication.
+  const double step = step_time_with("1 s");
+  EXPECT_GT(step, 1);
+  EXPECT_NEAR(step_time_with("2 s") / step, 2, 0.02);
 }
 
 TEST_F(LiveNetworkProfile, MistakesAreSaidBeforeAnythingIsWritten) {

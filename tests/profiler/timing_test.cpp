@@ -2,6 +2,10 @@
 
 #include <gtest/gtest.h>
 
+#include <ctime>
+#include <thread>
+#include <utility>
+
 #include "sim/base/error.h"
 
 namespace stepcast {
@@ -180,14 +184,27 @@ TEST(Timing, ADeviceThatBreaksDownEndsAllRoundsAndWhatIsDoneIsKept) {
   EXPECT_EQ(timings[1].rounds, 0);
 }
 
-TEST(Timing, TheSystemClockRunsForward) {
-  const SystemClock clock;
-  const double wall = clock.wall(), cpu = clock.cpu();
-  // However coarse they are; a clock that stands ends the test by its time limit.
-  while (clock.wall() == wall || clock.cpu() == cpu) {
-  }
-  EXPECT_GT(clock.wall(), wall);
-  EXPECT_GT(clock.cpu(), cpu);
+/// Returns the nanoseconds of a POSIX clock.
+double nanoseconds_of(clockid_t id) {
+  timespec now{};
+  EXPECT_EQ(clock_gettime(id, &now), 0);
+  return static_cast<double>(now.tv_sec * 1'000'000'000 + now.tv_nsec);
+}
+
+// However slow the machine is, a reading lies between two readings of the same clock. A new thread
+// has used less CPU time than its process, which distinguishes those two clocks.
+TEST(Timing, TheSystemClockGivesSecondsOfMonotonicTimeAndOfTheThreadsCpuTime) {
+  std::thread([] {
+    constexpr double kRounding = 100;  // nanoseconds
+    for (const auto& [id, read] : {std::pair{CLOCK_MONOTONIC, &Clock::wall},
+                                   std::pair{CLOCK_THREAD_CPUTIME_ID, &Clock::cpu}}) {
+      const double before = nanoseconds_of(id);
+      const double reading = 1e9 * (SystemClock().*read)();
+      const double after = nanoseconds_of(id);
+      EXPECT_GE(reading, before - kRounding) << "clock " << id;
+      EXPECT_LE(reading, after + kRounding) << "clock " << id;
+    }
+  }).join();
 }
 
 }  // namespace
