@@ -6,12 +6,17 @@
 #include "sim/base/file_io.h"
 #include "sim/base/json_list.h"
 #include "sim/base/plain_text.h"
+#include "sim/base/text/script_template.h"
 #include "sim/predict/load/load_capture.h"
 #include "sim/probe/probe_folder.h"
 #include "sim/workload/recorded_step.h"
 
 namespace stepcast {
 namespace {
+
+constexpr EmbeddedFile kCaptureProbeScript[] = {
+#include "capture_probe_script.inc"
+};
 
 constexpr std::string_view kTargetRecord = "target.capture.gz";
 
@@ -51,25 +56,12 @@ std::string run_script(const RankRecord& rank, const CaptureContext& context,
                        const std::string& topology, std::int64_t gpus) {
   std::string options;
   for (const std::string& word : context.options) options += " " + shell_word(word);
-  return R"script(#!/bin/bash
-# Times a captured script on this node. Start it in the environment and folder in which you train.
-# Its arguments replace the captured command. Then give this folder to --measured.
-set -euo pipefail
-here=$(cd "$(dirname "$0")" && pwd)
-)script" +
-         variable_lines(rank, context) + "(($# > 0)) || set --" +
-         captured_command(rank.header.command, context) + R"script(
-profile() {
-  stepcast profile --for "$here/$1.json" --run-compiled -o "$here/device-profile.json"
-}
-profile target > "$here/device-profile.failed"
-mv "$here/device-profile.failed" "$here/device-profile.log"
-stepcast capture --topology )script" +
-         shell_word(topology) + " --gpus " + std::to_string(gpus) + options +
-         R"script( --measure -o "$here/probe-1.json" -- "$@"
-profile probe-1 >> "$here/device-profile.log"
-echo "Done. Add --measured $here to stepcast predict or search."
-)script";
+  return script_text(kCaptureProbeScript, "run_capture",
+                     {{"__VARIABLES__\n", variable_lines(rank, context)},
+                      {" __COMMAND__", captured_command(rank.header.command, context)},
+                      {"__TOPOLOGY__", shell_word(topology)},
+                      {"__GPUS__", std::to_string(gpus)},
+                      {" __OPTIONS__", options}});
 }
 
 }  // namespace

@@ -5,14 +5,18 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
+#include "sim/base/text/script_template.h"
 #include "sim/frameworks/accelerate_rules.h"
 #include "sim/frameworks/megatron_rules.h"
 #include "sim/frameworks/torchtitan_rules.h"
 #include "sim/interop/exporters/node_setup.h"
-#include "sim/probe/run_script.h"
 
 namespace stepcast {
 namespace {
+
+constexpr EmbeddedFile kProbeScript[] = {
+#include "probe_script.inc"
+};
 
 constexpr Seconds kProfileDuration(90), kCollectiveSweepDuration(30);
 /// A probe is stopped after this multiple of its duration, since ranks wait for one that failed.
@@ -36,24 +40,6 @@ std::string setup_advice(const Scenario& target) {
   return advice;
 }
 
-/// Returns the lines that set the variables for check_nodes.
-std::string requirements(const ProbePlan& plan) {
-  const auto is_in_script = [&](std::string_view sign) {
-    return std::ranges::any_of(plan.probes, [&](const Probe& probe) {
-      return probe.script.find(sign) != std::string::npos;
-    });
-  };
-  std::string packages, checkout;
-  for (const PythonPackage& package :
-       required_packages(plan.target, plan.target.software.framework))
-    packages += (packages.empty() ? "" : " ") +
-                shell_word(std::string(package.module) + "=" + std::string(package.requirement));
-  for (const char* program : {"pretrain_gpt.py", "pretrain_hybrid.py"})
-    if (is_in_script(program)) checkout = program;
-  return "packages=(" + packages + ")\ncheckout=" + shell_word(checkout) +
-         "\nsetup=" + shell_word(setup_advice(plan.target)) + "\n";
-}
-
 /// Returns the GPUs on each host of the probe that has the most GPUs.
 std::vector<std::int64_t> widest_hosts(const ProbePlan& plan) {
   const auto gpus = [](const Probe& probe) { return probe.scenario.num_gpus; };
@@ -67,8 +53,9 @@ std::string nccl_tests_program(CollectiveKind kind) {
   return name + "_perf";
 }
 
-std::string run_script(const ProbePlan& plan) {
-  std::string text = std::string(run_script_head()) + requirements(plan) + "check_nodes";
+/// Returns the lines of run.sh that check the nodes and start each measurement.
+std::string measuring_commands(const ProbePlan& plan) {
+  std::string text = "check_nodes";
   for (const std::int64_t gpus : widest_hosts(plan))
     text += " " + std::to_string(runs_on_cpus(plan.target) ? 0 : gpus);
   text += "\n";
@@ -76,7 +63,27 @@ std::string run_script(const ProbePlan& plan) {
     text += printed("train %s %zu %.0f\n", probe.name.c_str(), gpus_of_hosts(probe.scenario).size(),
                     std::ceil(kProbeTimeLimit * probe.duration.value()));
   for (const ToolRun& tool : tool_runs(plan)) text += tool.command + "\n";
-  return text + std::string(run_script_tail());
+  return text;
+}
+
+std::string run_script(const ProbePlan& plan) {
+  const auto is_in_script = [&](std::string_view sign) {
+    return std::ranges::any_of(plan.probes, [&](const Probe& probe) {
+      return probe.script.find(sign) != std::string::npos;
+    });
+  };
+  std::string packages, checkout;
+  for (const PythonPackage& package :
+       required_packages(plan.target, plan.target.software.framework))
+    packages += (packages.empty() ? "" : " ") +
+                shell_word(std::string(package.module) + "=" + std::string(package.requirement));
+  for (const char* program : {"pretrain_gpt.py", "pretrain_hybrid.py"})
+    if (is_in_script(program)) checkout = program;
+  return script_text(kProbeScript, "run",
+                     {{"__PACKAGES__", packages},
+                      {"__CHECKOUT__", shell_word(checkout)},
+                      {"__SETUP__", shell_word(setup_advice(plan.target))},
+                      {"__COMMANDS__\n", measuring_commands(plan)}});
 }
 
 }  // namespace

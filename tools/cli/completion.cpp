@@ -3,10 +3,15 @@
 #include <algorithm>
 #include <functional>
 
+#include "sim/base/text/script_template.h"
 #include "tools/cli/manual.h"
 
 namespace stepcast::cli {
 namespace {
+
+constexpr EmbeddedFile kCompletionScripts[] = {
+#include "completions.inc"
+};
 
 using Commands = std::deque<Command>;
 
@@ -61,23 +66,10 @@ std::string bash(const Commands& commands) {
                                                    " ;; *) " + (places.empty() ? ":" : places) +
                                                    " ;; esac");
   }
-  return "# Completion of stepcast for bash: source it, or put it into "
-         "share/bash-completion/completions/.\n"
-         "_stepcast() {\n"
-         "  local word=${COMP_WORDS[COMP_CWORD]} words= category=\n"
-         "  if [ \"$COMP_CWORD\" -eq 1 ]; then\n"
-         "    words=" +
-         quoted(joined(names) + " --help --version") +
-         "\n"
-         "  else case \"${COMP_WORDS[1]} ${COMP_WORDS[COMP_CWORD-1]}\" in\n" +
-         cases +
-         "  esac fi\n"
-         "  [ -z \"$category\" ] || words=$(" +
-         list_names("\"$category\"") +
-         ")\n"
-         "  mapfile -t COMPREPLY < <(compgen -W \"$words\" -- \"$word\")\n"
-         "}\n"
-         "complete -o default -F _stepcast stepcast\n";
+  return script_text(kCompletionScripts, "bash:script",
+                     {{"__COMMANDS__", quoted(joined(names) + " --help --version")},
+                      {"    # __CASES__\n", cases},
+                      {"__LIST_NAMES__", list_names("\"$category\"")}});
 }
 
 /// ":value:(a b)", as _arguments wants it behind an option or a place.
@@ -103,30 +95,10 @@ std::string zsh(const Commands& commands) {
     }
     cases += " ;;\n";
   }
-  return "#compdef stepcast\n"
-         "# Completion of stepcast for zsh: a file called _stepcast in a folder of $fpath.\n"
-         "_stepcast_names() {\n"
-         "  compadd -- ${(f)\"$(" +
-         list_names("$1") +
-         ")\"}\n"
-         "  _files\n"
-         "}\n"
-         "_stepcast() {\n"
-         "  if (( CURRENT == 2 )); then\n"
-         "    local -a commands=(\n" +
-         descriptions +
-         "    )\n"
-         "    _describe command commands\n"
-         "    return\n"
-         "  fi\n"
-         "  shift words\n"
-         "  (( CURRENT-- ))\n"
-         "  case $words[1] in\n" +
-         cases +
-         "  esac\n"
-         "}\n"
-         "if [[ $funcstack[1] == _stepcast ]]; then _stepcast \"$@\"; else compdef _stepcast "
-         "stepcast; fi\n";
+  return script_text(kCompletionScripts, "zsh",
+                     {{"__LIST_NAMES__", list_names("$1")},
+                      {"      __COMMANDS__\n", descriptions},
+                      {"    # __CASES__\n", cases}});
 }
 
 std::string fish_values(const Option& option) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/frameworks/framework_check.h"
+#include "sim/interop/exporters/python_parts.h"
 #include "sim/interop/exporters/read_back.h"
 
 namespace stepcast {
@@ -42,28 +43,6 @@ std::string hybrid_layer_pattern(const Scenario& scenario, const std::vector<Lay
   pattern.pop_back();
   return pattern;
 }
-
-constexpr const char* kPostNormSpec = R"py(
-
-class LinearAndNorm(TERowParallelLinear):
-    def __init__(self, input_size, output_size, *, config, **options):
-        super().__init__(input_size, output_size, config=config, **options)
-        self.post_layernorm = TENorm(config, output_size, eps=config.layernorm_epsilon)
-
-    def forward(self, x):
-        output, bias = super().forward(x)
-        return self.post_layernorm(output), bias
-
-
-spec.submodules.self_attention.submodules.linear_proj = LinearAndNorm
-spec.submodules.mlp.keywords["submodules"].linear_fc2 = LinearAndNorm
-)py";
-
-constexpr const char* kSoftcappedLoss = R"py(
-CAP = 30.0  # of the logits, as in Gemma 2
-loss = GPTModel.compute_language_model_loss
-GPTModel.compute_language_model_loss = lambda self, labels, logits: loss(self, labels, CAP * (logits / CAP).tanh())
-)py";
 
 }  // namespace
 
@@ -119,14 +98,10 @@ std::vector<std::string> megatron_layer_flags(const Scenario& scenario) {
 void add_megatron_layer_spec(const Model& model, TrainingJob& job) {
   if (!model.post_norms && !model.logit_softcapping) return;
   std::string text =
-      R"py(from megatron.core.extensions.transformer_engine import TENorm, TERowParallelLinear
-from megatron.core.models.gpt import GPTModel
-from megatron.core.models.gpt.gpt_layer_specs import get_gpt_layer_with_transformer_engine_spec
-
-spec = get_gpt_layer_with_transformer_engine_spec(qk_layernorm=)py" +
-      std::string(model.qk_norm == QkNorm::kPerHead ? "True" : "False") + ")\n";
-  if (model.post_norms) text += kPostNormSpec;
-  if (model.logit_softcapping) text += kSoftcappedLoss;
+      python_part("megatron_layers:spec",
+                  {{"__QK_LAYERNORM__", model.qk_norm == QkNorm::kPerHead ? "True" : "False"}});
+  if (model.post_norms) text += python_part("megatron_layers:post_norms");
+  if (model.logit_softcapping) text += python_part("megatron_layers:softcapped_loss");
   job.files.push_back({"stepcast_layers.py", text});
   job.arguments.emplace_back("--spec stepcast_layers spec");
 }

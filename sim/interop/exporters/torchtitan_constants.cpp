@@ -2,17 +2,10 @@
 
 #include "sim/base/quantity_text.h"
 #include "sim/interop/exporters/model_constants.h"
+#include "sim/interop/exporters/python_parts.h"
 
 namespace stepcast {
 namespace {
-
-constexpr const char* kQwenBalancing = R"py(
-from torchtitan.components import optimizer
-from torchtitan.models import qwen3
-
-# Qwen3's own optimizer never updates the bias that balances the experts.
-qwen3.build_optimizers = optimizer.build_optimizers_with_moe_load_balancing
-)py";
 
 std::string flavor_assignment(std::string_view attribute, double value) {
   return "flavor." + std::string(attribute) + " = " + number_text(value) + "\n";
@@ -88,7 +81,7 @@ TitanConstants titan_constants(const Scenario& scenario, TitanVersion version,
         std::string(titan.name) + "; compare them with the model's config.json.");
   if (options.dataset.empty() || !scenario.model.experts.are_used() || titan.name != "qwen3")
     return result;
-  if (is_release) result.code += kQwenBalancing;
+  if (is_release) result.code += python_part("torchtitan_flavor:qwen_balancing");
   result.to_set.emplace_back(
       is_release ? "The conversion of the result: a bias balances the experts, and Qwen3 in "
                    "Transformers has no such bias."

@@ -5,6 +5,7 @@
 
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/framework_check.h"
+#include "sim/interop/exporters/python_parts.h"
 #include "sim/interop/exporters/trainer_images.h"
 #include "sim/model/composition.h"
 #include "sim/plan/microbatches.h"
@@ -53,78 +54,10 @@ std::string random_examples(const Scenario& scenario) {
          "] for n in lengths]\n" + (has_images ? random_images(scenario) : "");
 }
 
-constexpr const char* kTokenizing =
-    R"py(tokenizer = transformers.AutoTokenizer.from_pretrained(CHECKPOINT)
-
-
-def read_rows():
-    if Path(DATASET).suffix not in (".json", ".jsonl"):
-        import datasets
-        if Path(DATASET).is_file():
-            return datasets.load_dataset(Path(DATASET).suffix[1:], data_files=DATASET, split="train")
-        return datasets.load_dataset(DATASET, split="train")
-    text = Path(DATASET).read_text(encoding="utf-8-sig").strip()
-    return json.loads(text) if text.startswith("[") else [json.loads(line) for line in text.split("\n") if line.strip()]
-
-
-def as_messages(value, role: str) -> list[dict]:
-    """Converts a text, a message or a conversation, also in ShareGPT's form."""
-    if isinstance(value, str):
-        return [{"role": role, "content": value}] if value else []
-    roles = {"human": "user", "gpt": "assistant"}
-    return [{"role": roles.get(m["from"], m["from"]), "content": m["value"]} if "from" in m else m
-            for m in (value if isinstance(value, list) else [value])]
-
-
-def tokenized(prompt, answer) -> torch.Tensor:
-    if isinstance(prompt, str) and isinstance(answer, str):
-        start = tokenizer(prompt)["input_ids"] if prompt else []
-        ids = tokenizer(prompt + answer)["input_ids"] + [tokenizer.eos_token_id]
-    else:
-        prompt, answer = as_messages(prompt, "user"), as_messages(answer, "assistant")
-        prompt = [] if answer[:len(prompt)] == prompt or answer[0]["role"] != "assistant" else prompt
-        start = tokenizer.apply_chat_template(prompt, add_generation_prompt=True)["input_ids"] if prompt else []
-        ids = tokenizer.apply_chat_template(prompt + answer)["input_ids"]
-    sample = torch.tensor(ids).repeat(2, 1)
-    sample[1, :len(start)] = -100  # The prompt has no loss.
-    return sample
-
-
-def column(row: dict, *names: str):
-    for name in names:
-        if row.get(name) is not None:
-            return row[name]
-    raise SystemExit(f"{DATASET}: a row has the keys {list(row)}, but needs one of {list(names)}")
-
-
-def prompt_of(row: dict):
-    keys = [key for key in ("instruction", "prompt", "question", "query", "problem") if row.get(key)][:1]
-    keys += [key for key in ("input", "context") if row.get(key)]
-    if keys and (keys[0] == "prompt" or not isinstance(row[keys[0]], str)):
-        return row[keys[0]]
-    return "".join(row[key] + "\n\n" for key in keys)
-
-
-)py";
-
 std::string tokenized_examples(const Training& training, const std::string& dataset) {
-  return "DATASET = " + python_string(dataset) + "\n" + kTokenizing +
-         (is_dpo(training)
-              ? R"py(examples = [[tokenized(prompt_of(row) or row.get("conversations") or "", column(row, key))
-             for key in ("chosen", "rejected")] for row in read_rows()]
-)py"
-              : R"py(def sample_of(row: dict) -> torch.Tensor:
-    if "input_ids" in row:
-        return torch.tensor([row["input_ids"], row.get("labels", row["input_ids"])])
-    if row.get("text") and not any(row.get(key) for key in ANSWERS):
-        return tokenized("", row["text"])
-    return tokenized(prompt_of(row), column(row, *ANSWERS, "text", "content"))
-
-
-ANSWERS = ("messages", "conversations", "conversation", "dialog", "dialogue",
-           "output", "completion", "response", "solution", "answer", "target")
-examples = [[sample_of(row)] for row in read_rows()]
-)py");
+  return "DATASET = " + python_string(dataset) + "\n" + python_part("trainer_data:tokenizing") +
+         (is_dpo(training) ? python_part("trainer_data:tokenized_pairs")
+                           : python_part("trainer_data:tokenized_samples"));
 }
 
 /// Returns the statements that cut `examples` to SEQ_LEN tokens and group them into `sequences`.
@@ -142,18 +75,7 @@ std::string batched_sequences(const Training& training) {
   const std::string cut =
       kTooLong[has_lengths(training) ? static_cast<std::size_t>(training.lengths->too_long) : 0];
   if (batching != Batching::kPacked) return "sequences = [" + cut + "]\n";
-  return "examples = [" + cut + R"py(]
-sequences = []
-for first in range(0, len(examples), 1000):  # best-fit decreasing, as with TRL's packing=True
-    free = {}  # by index in `sequences`
-    for [sample] in sorted(examples[first:first + 1000], key=lambda example: -example[0].shape[1]):
-        best = min((i for i in free if free[i] >= sample.shape[1]), key=free.get, default=len(sequences))
-        if best not in free:
-            free[best] = SEQ_LEN
-            sequences.append([])
-        free[best] -= sample.shape[1]
-        sequences[best].append(sample)
-)py";
+  return "examples = [" + cut + "]\n" + python_part("trainer_data:packing");
 }
 
 std::string collate_function(const Scenario& scenario) {
@@ -168,17 +90,16 @@ std::string collate_function(const Scenario& scenario) {
   const bool is_hybrid =
       std::ranges::any_of(text_model_of(scenario.model).layer_runs, is_recurrent, &LayerRun::mixer);
   if (batching == Batching::kPacked || batching == Batching::kPaddingFree)
-    return text + "    flatten = transformers.DataCollatorWithFlattening(" +
-           (is_hybrid ? "return_seq_idx=True, return_flash_attn_kwargs=True" : "") + R"py()
-    return flatten([{"input_ids": ids.tolist(), "labels": labels.tolist()} for ids, labels in samples])
-)py";
-  return text + "    width = " +
-         (batching == Batching::kPaddedToMax ? "SEQ_LEN"
-                                             : "max(sample.shape[1] for sample in samples)") +
-         R"py(
-    ids, labels = torch.stack([torch.nn.functional.pad(s, (0, width - s.shape[1]), value=-100) for s in samples], 1)
-    return {"input_ids": ids.clamp(min=0), "attention_mask": (ids >= 0).long(), "labels": labels)py" +
-         (embeds_images(scenario.model) ? ", **image_inputs(ids)}\n" : "}\n");
+    return text +
+           python_part("trainer_data:flattened_batch",
+                       {{"__OPTIONS__",
+                         is_hybrid ? "return_seq_idx=True, return_flash_attn_kwargs=True" : ""}});
+  return text + python_part("trainer_data:padded_batch",
+                            {{"__WIDTH__", batching == Batching::kPaddedToMax
+                                               ? "SEQ_LEN"
+                                               : "max(sample.shape[1] for sample in samples)"},
+                             {", **__IMAGE_INPUTS__",
+                              embeds_images(scenario.model) ? ", **image_inputs(ids)" : ""}});
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include "sim/base/copy_json.h"
 #include "sim/base/json_writer.h"
 #include "sim/frameworks/framework_check.h"
+#include "sim/interop/exporters/python_parts.h"
 #include "sim/model/vision_tower.h"
 
 namespace stepcast {
@@ -170,23 +171,12 @@ std::string vision_language_config(const Scenario& scenario, const std::string& 
 
 std::string random_images(const Scenario& scenario) {
   const ImageSize size = image_size_of(scenario.model);
-  return "IMAGES, IMAGE_TOKENS = " + std::to_string(scenario.training.images->count) + ", " +
-         std::to_string(size.tokens) + R"py(
-placeholders = torch.tensor((([config.image_token_id] * IMAGE_TOKENS + [0]) * IMAGES)[:-1]).expand(2, -1)
-examples = [[torch.cat([placeholders, sample], 1)[:, :SEQ_LEN] for sample in example] for example in examples]
-
-
-def image_inputs(ids: torch.Tensor) -> dict[str, torch.Tensor]:
-    tower, count, is_image = config.vision_config, len(ids) * IMAGES, (ids == config.image_token_id).long()
-)py" +
-         (size.is_fixed
-              ? R"py(    return {"pixel_values": torch.randn(count, 3, tower.image_size, tower.image_size), "token_type_ids": is_image}
-)py"
-              : R"py(    rows = max(n for n in range(1, math.isqrt(IMAGE_TOKENS) + 1) if IMAGE_TOKENS % n == 0)
-    grid = [1, rows * tower.spatial_merge_size, IMAGE_TOKENS // rows * tower.spatial_merge_size]
-    pixels = torch.randn(count * math.prod(grid), 3 * tower.temporal_patch_size * tower.patch_size ** 2)
-    return {"pixel_values": pixels, "image_grid_thw": torch.tensor([grid] * count), "mm_token_type_ids": is_image}
-)py") + "\n\n";
+  return python_part("trainer_data:images",
+                     {{"__IMAGES__", std::to_string(scenario.training.images->count)},
+                      {"__IMAGE_TOKENS__", std::to_string(size.tokens)}}) +
+         (size.is_fixed ? python_part("trainer_data:fixed_size_images")
+                        : python_part("trainer_data:gridded_images")) +
+         "\n\n";
 }
 
 std::string frozen_tower_pattern(const Training& training) {

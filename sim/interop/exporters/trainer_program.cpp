@@ -6,6 +6,7 @@
 #include "sim/base/quantity_text.h"
 #include "sim/frameworks/accelerate_rules.h"
 #include "sim/frameworks/framework_check.h"
+#include "sim/interop/exporters/python_parts.h"
 #include "sim/interop/exporters/real_run.h"
 #include "sim/interop/exporters/trainer_data.h"
 #include "sim/interop/exporters/trainer_images.h"
@@ -32,14 +33,6 @@ std::string torch_dtype(Dtype precision) {
   return precision == Dtype::kBf16 ? "torch.bfloat16" : "torch.float16";
 }
 
-constexpr const char* kSingleProcess =
-    R"py(# DDP would keep a second copy of the gradients even in one process, and DataParallel would use every GPU.
-for name in ("LOCAL_RANK", "RANK", "WORLD_SIZE"):
-    os.environ.pop(name, None)
-os.environ["CUDA_VISIBLE_DEVICES"] = os.environ.get("CUDA_VISIBLE_DEVICES", "0").split(",")[0]
-
-)py";
-
 std::string program_start(const Scenario& scenario, const LaunchOptions& options) {
   const Plan& plan = scenario.plan;
   std::string text;
@@ -47,7 +40,7 @@ std::string program_start(const Scenario& scenario, const LaunchOptions& options
     text.append("import ").append(module).append("\n");
   text += "from pathlib import Path\n\n";
   if (plan.dp == 1 && scenario.traits.fsdp2 && (plan.zero_stage == 0 || runs_on_cpus(scenario)))
-    text += kSingleProcess;
+    text += python_part("trainer:single_process");
   if (trainer_uses_hsdp(scenario)) text += "import accelerate\n";
   if (scenario.training.adapters) text += "import peft\n";
   text +=
@@ -127,14 +120,7 @@ std::string program_new_model(const Scenario& scenario, const LaunchOptions& opt
     return text +
            "    torch.manual_seed(0)\n    return "
            "AutoModel.from_config(copy.deepcopy(config), **options)\n\n\n";
-  if (!has_checkpoint)
-    text +=
-        R"py(    # bitsandbytes quantizes weights while they are loaded, so random ones are saved first.
-    weights = HERE / f"weights-{os.environ.get('GROUP_RANK', 0)}"
-    with arguments.main_process_first(local=True):
-        if not weights.exists():
-            AutoModel.from_config(config, **options).save_pretrained(weights)
-)py";
+  if (!has_checkpoint) text += python_part("trainer:saved_random_weights");
   if (quantizes) text += "    options[\"quantization_config\"] = quantization\n";
   return text + "    return AutoModel.from_pretrained(" +
          (has_checkpoint ? "CHECKPOINT" : "weights") + ", config=config, **options)\n\n\n" +
@@ -162,40 +148,10 @@ std::string program_model(const Scenario& scenario) {
                                                             : ", autocast_adapter_dtype=False") +
         ")\n";
   }
-  return text + "PREDICTED = " + std::to_string(trainable_parameters(scenario.model, training)) +
-         R"py(
-trained = sum(getattr(p, "ds_numel", p.numel()) for p in model.parameters() if p.requires_grad)
-if abs(trained / PREDICTED - 1) > 0.01 and arguments.process_index == 0:
-    print(f"Warning: this run trains {trained:,} parameters, but the prediction is for {PREDICTED:,}.")
-)py";
+  return text + python_part("trainer:parameter_check",
+                            {{"__PARAMETERS__",
+                              std::to_string(trainable_parameters(scenario.model, training))}});
 }
-
-/// The head passes the hidden states on to the model's loss function. That runs inside the model's
-/// forward pass, where FSDP has gathered the head's weight.
-constexpr const char* kChunkedLoss = R"py(
-# Like TRL's SFTTrainer, this loss computes the logits of 256 labeled tokens at a time, and recomputes them.
-causal_lm = model.get_base_model() if hasattr(model, "peft_config") else model
-head, text_config = causal_lm.get_output_embeddings(), causal_lm.config.get_text_config()
-project, cap = head.forward, getattr(text_config, "final_logit_softcapping", None)
-head.forward = lambda hidden, is_chunk=False: project(hidden) if is_chunk else hidden
-text_config.final_logit_softcapping = None
-
-
-def loss_of_chunk(hidden: torch.Tensor, labels: torch.Tensor) -> torch.Tensor:
-    logits = head(hidden.to(head.weight.dtype), is_chunk=True).float()
-    return torch.nn.functional.cross_entropy(cap * torch.tanh(logits / cap) if cap else logits, labels, reduction="sum")
-
-
-def chunked_loss(logits, labels, vocab_size, num_items_in_batch=None, **_) -> torch.Tensor:
-    is_labeled = labels[:, 1:] != -100
-    hidden, labels = logits[:, :-1][is_labeled], labels[:, 1:][is_labeled]
-    total = sum(torch.utils.checkpoint.checkpoint(loss_of_chunk, *chunk, use_reentrant=False)
-                for chunk in zip(hidden.split(256), labels.split(256)))
-    return total / (max(len(labels), 1) if num_items_in_batch is None else num_items_in_batch)
-
-
-causal_lm.loss_function = chunked_loss
-)py";
 
 bool fsdp_reduces_in_fp32(const Scenario& scenario) {
   const Traits traits = traits_for(scenario.training, scenario.traits);
@@ -207,16 +163,12 @@ bool fsdp_reduces_in_fp32(const Scenario& scenario) {
 std::string program_shard(const Scenario& scenario) {
   const Training& training = scenario.training;
   const std::string dtype = torch_dtype(training.precision);
-  return R"py(
-
-def shard(model: torch.nn.Module) -> None:
-    mesh = torch.distributed.init_device_mesh(arguments.device.type, (arguments.world_size,))
-    policy = torch.distributed.fsdp.MixedPrecisionPolicy()py" +
-         dtype + ", " + (fsdp_reduces_in_fp32(scenario) ? "torch.float32" : dtype) + R"py()
-    layers = [module for module in model.modules() if type(module).__name__ in model._no_split_modules]
-    for module in [*layers, model]:
-        torch.distributed.fsdp.fully_shard(module, mesh=mesh, mp_policy=policy, reshard_after_forward=)py" +
-         (scenario.plan.replicas.reshard_after_forward ? "True" : "False") + ")\n\n\n";
+  return python_part(
+             "trainer:shard",
+             {{"__DTYPE__", dtype},
+              {"__REDUCE_DTYPE__", fsdp_reduces_in_fp32(scenario) ? "torch.float32" : dtype},
+              {"__RESHARD__", scenario.plan.replicas.reshard_after_forward ? "True" : "False"}}) +
+         "\n\n";
 }
 
 bool is_sharded(const Scenario& scenario) {
@@ -246,52 +198,10 @@ std::string program_reference(const Scenario& scenario) {
 
 /// Returns a Trainer with the loss of TRL's DPOTrainer.
 std::string program_dpo(const Scenario& scenario) {
-  return R"py(
-
-def margins(model: torch.nn.Module, inputs: dict[str, torch.Tensor]) -> torch.Tensor:
-    """Returns the log-probability of each chosen answer minus that of the rejected one."""
-    logits = model(**{name: value for name, value in inputs.items() if name != "labels"}).logits
-    labels = inputs["labels"].roll(-1, 1)
-    labels[:, -1] = -100
-    losses = torch.nn.functional.cross_entropy(logits.flatten(0, 1).float(), labels.flatten(), reduction="none")
-    chosen, rejected = losses.view_as(labels).sum(1).chunk(2)
-    return rejected - chosen
-)py" + program_reference(scenario) +
-         R"py(
-
-class DpoTrainer(Trainer):
-    def compute_loss(self, model, inputs, return_outputs=False, num_items_in_batch=None):
-        # The policy comes first, because FSDP learns in its first pass which weights are trained.
-        policy = margins(model, inputs)
-        with torch.no_grad():
-            reference = reference_margins(model, inputs)
-        return -torch.nn.functional.logsigmoid()py" +
-         number_text(scenario.training.objective->beta, 9) + " * (policy - reference)).mean()\n";
+  return python_part("trainer:margins") + program_reference(scenario) +
+         python_part("trainer:dpo_trainer",
+                     {{"__BETA__", number_text(scenario.training.objective->beta, 9)}});
 }
-
-/// The log reader (trainer_log.cpp) knows the keys that this callback prints.
-constexpr const char* kStepReport = R"py(
-
-class StepReport(transformers.TrainerCallback):
-    """Prints the time and the peak memory of each step."""
-
-    def on_train_begin(self, args, state, control, **kwargs):
-        self.end = time.perf_counter()
-
-    def on_step_end(self, args, state, control, **kwargs):
-        memory = {}
-        if args.device.type == "cuda":
-            torch.cuda.synchronize()
-            memory = {"memory/max_allocated (GiB)": round(torch.cuda.max_memory_allocated() / 2**30, 3),
-                      "memory/device_reserved (GiB)": round(torch.cuda.max_memory_reserved() / 2**30, 3)}
-        start, self.end = self.end, time.perf_counter()
-        if state.is_world_process_zero:
-            print({"step": state.global_step, "step_seconds": round(self.end - start, 6), **memory}, flush=True)
-
-
-if arguments.process_index == 0:
-    transformers.logging.get_logger("transformers.trainer").setLevel("INFO")  # It logs the batch sizes.
-)py";
 
 /// Returns the statements that complete the configuration of FSDP.
 std::string program_fsdp(const Scenario& scenario) {
@@ -305,9 +215,7 @@ std::string program_fsdp(const Scenario& scenario) {
                   "model.set_requires_gradient_sync(trainer.accelerator.sync_gradients))\n"
                 : "");
   // A text model may list layers of a vision tower, which Accelerate would not find.
-  std::string text = R"py(plugin = trainer.accelerator.state.fsdp_plugin
-plugin.transformer_cls_names_to_wrap = sorted({type(m).__name__ for m in model.modules()} & set(model._no_split_modules))
-)py";
+  std::string text = python_part("trainer:fsdp_layers");
   // Accelerate would reduce the gradients in 16 bits.
   if (size_of(training.precision) != 2 || !fsdp_reduces_in_fp32(scenario)) return text;
   return text + "plugin.mixed_precision_policy = torch.distributed.fsdp.MixedPrecisionPolicy(" +
@@ -319,36 +227,13 @@ bool chunks_loss_itself(const Scenario& scenario) {
          (scenario.training.loss == Loss::kChunked && !uses_liger(scenario));
 }
 
-constexpr const char* kBalancingLoss = R"py(if hasattr(model, "router_aux_loss_coef"):
-    # The Trainer sums the load-balancing losses of all microbatches and ranks.
-    model.router_aux_loss_coef /= arguments.gradient_accumulation_steps * arguments.world_size
-    trainer.data_collator = lambda batch: {**collate(batch), "output_router_logits": True}
-if not getattr(model, "router_aux_loss_coef", 0) and arguments.process_index == 0:
-    print("Warning: Transformers has no load-balancing loss for this model, so its experts may become unbalanced.")
-)py";
-
-constexpr const char* kResumedTraining =
-    R"py(# The Trainer writes trainer_state.json last, so a checkpoint without it is incomplete.
-saved = [int(file.parent.name.split("-")[1]) for file in Path(output).glob("checkpoint-*/trainer_state.json")]
-trainer.train(resume_from_checkpoint=f"{output}/checkpoint-{max(saved)}" if saved else None)
-)py";
-
-constexpr const char* kSavingUnconverted =
-    R"py(# On resuming, the Trainer skips weights that were saved under the Hub's names, such as those of experts.
-save_pretrained = model.save_pretrained
-model.save_pretrained = lambda *args, **kwargs: save_pretrained(*args, **kwargs, save_original_format=False)
-)py";
-
-constexpr const char* kLoadingOnCpus =
-    R"py(# The Trainer loads the optimizer's state to the device "cpu:0", which torch.load does not know.
-torch.serialization.register_package(0, lambda _: None, lambda storage, device: storage if device == "cpu:0" else None)
-)py";
-
 std::string program_training(const Scenario& scenario, const LaunchOptions& options) {
   if (!trainer_resumes(scenario, options)) return "trainer.train()\n";
-  const std::string start = runs_on_cpus(scenario) && scenario.plan.dp > 1 ? kLoadingOnCpus : "";
-  if (scenario.training.adapters) return start + kResumedTraining;
-  return start + kSavingUnconverted + kResumedTraining + "del model.save_pretrained\n";
+  const std::string start =
+      runs_on_cpus(scenario) && scenario.plan.dp > 1 ? python_part("trainer:loading_on_cpus") : "";
+  if (scenario.training.adapters) return start + python_part("trainer:resumed_training");
+  return start + python_part("trainer:saving_unconverted") +
+         python_part("trainer:resumed_training") + "del model.save_pretrained\n";
 }
 
 std::string program_saving(const Scenario& scenario) {
@@ -357,12 +242,7 @@ std::string program_saving(const Scenario& scenario) {
                                : "";
   if (!is_sharded(scenario) || !runs_on_cpus(scenario))
     return text + "trainer.processing_class = tokenizer\ntrainer.save_model()\n";
-  return text +
-         R"py(state = {name: getattr(value, "full_tensor", value.clone)() for name, value in model.state_dict().items()}
-if arguments.process_index == 0:
-    model.save_pretrained(output, state_dict=state)
-    tokenizer.save_pretrained(output)
-)py";
+  return text + python_part("trainer:saving_gathered");
 }
 
 }  // namespace
@@ -416,11 +296,11 @@ std::string trainer_program(const Scenario& scenario, const LaunchOptions& optio
   std::string text = program_start(scenario, options) + trainer_data(scenario, options) +
                      program_new_model(scenario, options);
   text += program_model(scenario);
-  if (chunks_loss_itself(scenario)) text += kChunkedLoss;
+  if (chunks_loss_itself(scenario)) text += python_part("trainer:chunked_loss");
   if (is_sharded(scenario) && (runs_on_cpus(scenario) || has_frozen_copy(training)))
     text += program_shard(scenario);
   if (is_dpo(training)) text += program_dpo(scenario);
-  text += kStepReport +
+  text += python_part("trainer:step_report") +
           std::string(is_dpo(training) ? "trainer = DpoTrainer" : "trainer = Trainer") +
           "(model=model, args=arguments, train_dataset=sequences, data_collator=collate, "
           "callbacks=[StepReport()])\n";
@@ -428,7 +308,7 @@ std::string trainer_program(const Scenario& scenario, const LaunchOptions& optio
     text += "trainer.model_accepts_loss_kwargs = False  # The loss is a mean over pairs.\n";
   if (runs_on_cpus(scenario) ? is_sharded(scenario) : trainer_uses_fsdp(scenario))
     text += program_fsdp(scenario);
-  if (trainer_balances_experts(scenario, options)) text += kBalancingLoss;
+  if (trainer_balances_experts(scenario, options)) text += python_part("trainer:balancing_loss");
   text += program_training(scenario, options);
   if (!options.dataset.empty()) text += program_saving(scenario);
   text +=

@@ -11,6 +11,7 @@
 #include <cstdlib>
 #include <memory>
 
+#include "sim/base/embedded_file.h"
 #include "sim/base/json_writer.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
@@ -18,67 +19,9 @@
 namespace stepcast {
 namespace {
 
-/// Reads a line of JSON for each sequence: its text, further tokens and conversation. Prints a line
-/// of tokens and template use for each, then what the template does not print, and its failure.
-/// It does not import from the working directory, which may be a downloaded repository, and runs
-/// the template in Jinja's sandbox with the settings of Transformers' apply_chat_template().
-constexpr const char* kCountingProgram = R"py(
-import sys
-sys.path = [folder for folder in sys.path if folder]
-import datetime, json, pathlib, re
-try:
-    from tokenizers import Tokenizer
-except ImportError:
-    sys.exit(3)
-tokenizer = Tokenizer.from_file(sys.argv[1])
-tokenizer.no_truncation()
-tokenizer.no_padding()
-
-def beside(name):
-    file = pathlib.Path(sys.argv[1]).with_name(name)
-    return file.read_text(encoding="utf-8") if file.is_file() else ""
-
-def reject(message):
-    raise ValueError(message)
-
-def load_template():
-    config = json.loads(beside("tokenizer_config.json") or "{}")
-    source = (beside("chat_template.jinja") or config.get("chat_template")
-              or json.loads(beside("chat_template.json") or "{}").get("chat_template"))
-    if not source:
-        return "", None
-    if isinstance(source, list):
-        source = {entry["name"]: entry["template"] for entry in source}["default"]
-    from jinja2.sandbox import ImmutableSandboxedEnvironment
-    jinja = ImmutableSandboxedEnvironment(trim_blocks=True, lstrip_blocks=True, extensions=["jinja2.ext.loopcontrols"])
-    jinja.filters["tojson"] = lambda value, ensure_ascii=False, **options: json.dumps(
-        value, ensure_ascii=ensure_ascii, **options)
-    jinja.globals.update({key: token["content"] if isinstance(token, dict) else token
-                          for key, token in config.items() if key.endswith("_token") and token})
-    jinja.globals.update(raise_exception=reject, strftime_now=datetime.date(2026, 1, 1).strftime)
-    source = re.sub(r"({%-?\s*)(end)?generation\b", lambda tag: tag[1] + ("endif" if tag[2] else "if true"), source)
-    return source, jinja.from_string(source)
-
-def count(text):
-    return len(tokenizer.encode(text, add_special_tokens=False))
-
-source, template, failure = "", None, "its folder has no chat template"
-try:
-    source, template = load_template()
-except Exception as error:
-    failure = f"the model's template cannot be loaded ({error})"
-for line in sys.stdin.buffer:
-    text, tokens, chat = json.loads(line)
-    printed = None
-    try:
-        printed = template.render(**chat, add_generation_prompt=False) if template and chat else None
-    except Exception as error:
-        failure = f"the model's template fails ({error})"
-    print(count(printed) if printed else count(text) + tokens, int(bool(printed)))
-signs = {"tools": "tools", "tool_calls": "tool_calls", "reasoning": "reasoning_content|thinking"}
-print("-", *(part for part, sign in signs.items() if not re.search(sign, source)))
-print(re.sub("[^ -~]", " ", failure)[:200])
-)py";
+constexpr EmbeddedFile kCountingProgram[] = {
+#include "count_tokens.inc"
+};
 constexpr int kPackageIsMissing = 3, kPythonIsMissing = 127;
 
 struct TemporaryFileCloser {
@@ -94,7 +37,7 @@ int run_counting_program(std::string python, std::string file, std::FILE* input,
   posix_spawn_file_actions_adddup2(&actions, fileno(input), STDIN_FILENO);
   posix_spawn_file_actions_adddup2(&actions, fileno(output), STDOUT_FILENO);
   posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
-  std::string option = "-c", program = kCountingProgram;
+  std::string option = "-c", program(kCountingProgram[0].text);
   const std::array<char*, 5> words = {python.data(), option.data(), program.data(), file.data(),
                                       nullptr};
   pid_t child = 0;

@@ -1,9 +1,4 @@
-#include "sim/probe/run_script.h"
-
-namespace stepcast {
-
-std::string_view run_script_head() {
-  return R"script(#!/bin/bash
+#!/bin/bash
 # Runs the measurements that `stepcast probe` chose. Start it on the first node, in the environment
 # and folder in which you train. Run it again to resume. Then give this folder to --measured.
 #   HOSTS       the names of all nodes, this one first (default: those of the Slurm job)
@@ -213,14 +208,10 @@ nccl_test() {
   fi
 }
 
-)script";
-}
+packages=(__PACKAGES__)
+checkout=__CHECKOUT__
+setup=__SETUP__
+__COMMANDS__
 
-std::string_view run_script_tail() {
-  return R"script(
 ((failures == 0)) || { echo "Probes not measured: $failures. Run this script again to retry."; exit 1; }
 echo "Done. Add --measured $here to stepcast predict or search."
-)script";
-}
-
-}  // namespace stepcast

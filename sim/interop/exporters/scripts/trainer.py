@@ -1,0 +1,153 @@
+"""Sections of the exported Trainer program that build, train and save the model.
+
+trainer_program.cpp selects the sections, and writes the statements between them.
+Lines outside the sections (sim/base/text/script_template.h) are not exported. They declare the placeholders, and the
+names that the rest of the program defines.
+"""
+# mypy: allow-untyped-defs
+# flake8: noqa: E501
+import os
+import time
+from pathlib import Path
+from typing import Any
+
+import torch
+import transformers
+from transformers import AutoModel, Trainer
+
+DEFINED_ELSEWHERE: Any = None
+__PARAMETERS__ = __DTYPE__ = __REDUCE_DTYPE__ = __RESHARD__ = __BETA__ = DEFINED_ELSEWHERE
+HERE = arguments = collate = config = model = output = reference_margins = tokenizer = trainer = DEFINED_ELSEWHERE
+
+#: single_process
+# DDP would keep a second copy of the gradients even in one process, and DataParallel would use every GPU.
+for name in ("LOCAL_RANK", "RANK", "WORLD_SIZE"):
+    os.environ.pop(name, None)
+os.environ["CUDA_VISIBLE_DEVICES"] = os.environ.get("CUDA_VISIBLE_DEVICES", "0").split(",")[0]
+
+#:
+
+
+def new_model(options: dict[str, Any]) -> None:
+    """Holds a section of the function that program_new_model() writes."""
+#: saved_random_weights
+    # bitsandbytes quantizes weights while they are loaded, so random ones are saved first.
+    weights = HERE / f"weights-{os.environ.get('GROUP_RANK', 0)}"
+    with arguments.main_process_first(local=True):
+        if not weights.exists():
+            AutoModel.from_config(config, **options).save_pretrained(weights)
+#:
+
+
+#: parameter_check
+PREDICTED = __PARAMETERS__
+trained = sum(getattr(p, "ds_numel", p.numel()) for p in model.parameters() if p.requires_grad)
+if abs(trained / PREDICTED - 1) > 0.01 and arguments.process_index == 0:
+    print(f"Warning: this run trains {trained:,} parameters, but the prediction is for {PREDICTED:,}.")
+#:
+# The head passes the hidden states on to the model's loss function. That function runs inside the model's forward pass,
+# where FSDP has gathered the head's weight.
+#: chunked_loss
+
+# Like TRL's SFTTrainer, this loss computes the logits of 256 labeled tokens at a time, and recomputes them.
+causal_lm = model.get_base_model() if hasattr(model, "peft_config") else model
+head, text_config = causal_lm.get_output_embeddings(), causal_lm.config.get_text_config()
+project, cap = head.forward, getattr(text_config, "final_logit_softcapping", None)
+head.forward = lambda hidden, is_chunk=False: project(hidden) if is_chunk else hidden
+text_config.final_logit_softcapping = None
+
+
+def loss_of_chunk(hidden: torch.Tensor, labels: torch.Tensor) -> torch.Tensor:
+    logits = head(hidden.to(head.weight.dtype), is_chunk=True).float()
+    return torch.nn.functional.cross_entropy(cap * torch.tanh(logits / cap) if cap else logits, labels, reduction="sum")
+
+
+def chunked_loss(logits, labels, vocab_size, num_items_in_batch=None, **_) -> torch.Tensor:
+    is_labeled = labels[:, 1:] != -100
+    hidden, labels = logits[:, :-1][is_labeled], labels[:, 1:][is_labeled]
+    total = sum(torch.utils.checkpoint.checkpoint(loss_of_chunk, *chunk, use_reentrant=False)
+                for chunk in zip(hidden.split(256), labels.split(256)))
+    return total / (max(len(labels), 1) if num_items_in_batch is None else num_items_in_batch)
+
+
+causal_lm.loss_function = chunked_loss
+#: shard
+
+
+def shard(model: torch.nn.Module) -> None:
+    mesh = torch.distributed.init_device_mesh(arguments.device.type, (arguments.world_size,))
+    policy = torch.distributed.fsdp.MixedPrecisionPolicy(__DTYPE__, __REDUCE_DTYPE__)
+    layers = [module for module in model.modules() if type(module).__name__ in model._no_split_modules]
+    for module in [*layers, model]:
+        torch.distributed.fsdp.fully_shard(module, mesh=mesh, mp_policy=policy, reshard_after_forward=__RESHARD__)
+#: margins
+
+
+def margins(model: torch.nn.Module, inputs: dict[str, torch.Tensor]) -> torch.Tensor:
+    """Returns the log-probability of each chosen answer minus that of the rejected one."""
+    logits = model(**{name: value for name, value in inputs.items() if name != "labels"}).logits
+    labels = inputs["labels"].roll(-1, 1)
+    labels[:, -1] = -100
+    losses = torch.nn.functional.cross_entropy(logits.flatten(0, 1).float(), labels.flatten(), reduction="none")
+    chosen, rejected = losses.view_as(labels).sum(1).chunk(2)
+    return rejected - chosen
+#: dpo_trainer
+
+
+class DpoTrainer(Trainer):
+    def compute_loss(self, model, inputs, return_outputs=False, num_items_in_batch=None):
+        # The policy comes first, because FSDP learns in its first pass which weights are trained.
+        policy = margins(model, inputs)
+        with torch.no_grad():
+            reference = reference_margins(model, inputs)
+        return -torch.nn.functional.logsigmoid(__BETA__ * (policy - reference)).mean()
+#:
+# The log reader (trainer_log.cpp) knows the keys that the next section prints.
+#: step_report
+
+
+class StepReport(transformers.TrainerCallback):
+    """Prints the time and the peak memory of each step."""
+
+    def on_train_begin(self, args, state, control, **kwargs):
+        self.end = time.perf_counter()
+
+    def on_step_end(self, args, state, control, **kwargs):
+        memory = {}
+        if args.device.type == "cuda":
+            torch.cuda.synchronize()
+            memory = {"memory/max_allocated (GiB)": round(torch.cuda.max_memory_allocated() / 2**30, 3),
+                      "memory/device_reserved (GiB)": round(torch.cuda.max_memory_reserved() / 2**30, 3)}
+        start, self.end = self.end, time.perf_counter()
+        if state.is_world_process_zero:
+            print({"step": state.global_step, "step_seconds": round(self.end - start, 6), **memory}, flush=True)
+
+
+if arguments.process_index == 0:
+    transformers.logging.get_logger("transformers.trainer").setLevel("INFO")  # It logs the batch sizes.
+#: fsdp_layers
+plugin = trainer.accelerator.state.fsdp_plugin
+plugin.transformer_cls_names_to_wrap = sorted({type(m).__name__ for m in model.modules()} & set(model._no_split_modules))
+#: balancing_loss
+if hasattr(model, "router_aux_loss_coef"):
+    # The Trainer sums the load-balancing losses of all microbatches and ranks.
+    model.router_aux_loss_coef /= arguments.gradient_accumulation_steps * arguments.world_size
+    trainer.data_collator = lambda batch: {**collate(batch), "output_router_logits": True}
+if not getattr(model, "router_aux_loss_coef", 0) and arguments.process_index == 0:
+    print("Warning: Transformers has no load-balancing loss for this model, so its experts may become unbalanced.")
+#: loading_on_cpus
+# The Trainer loads the optimizer's state to the device "cpu:0", which torch.load does not know.
+torch.serialization.register_package(0, lambda _: None, lambda storage, device: storage if device == "cpu:0" else None)
+#: saving_unconverted
+# On resuming, the Trainer skips weights that were saved under the Hub's names, such as those of experts.
+save_pretrained = model.save_pretrained
+model.save_pretrained = lambda *args, **kwargs: save_pretrained(*args, **kwargs, save_original_format=False)
+#: resumed_training
+# The Trainer writes trainer_state.json last, so a checkpoint without it is incomplete.
+saved = [int(file.parent.name.split("-")[1]) for file in Path(output).glob("checkpoint-*/trainer_state.json")]
+trainer.train(resume_from_checkpoint=f"{output}/checkpoint-{max(saved)}" if saved else None)
+#: saving_gathered
+state = {name: getattr(value, "full_tensor", value.clone)() for name, value in model.state_dict().items()}
+if arguments.process_index == 0:
+    model.save_pretrained(output, state_dict=state)
+    tokenizer.save_pretrained(output)

@@ -1,0 +1,127 @@
+"""Sections of the exported Trainer program that prepare its data.
+
+trainer_data.cpp and trainer_images.cpp select the sections, and write the statements between them.
+Lines outside the sections (sim/base/text/script_template.h) are not exported. They declare the placeholders, and the
+names that the rest of the program defines.
+"""
+# mypy: allow-untyped-defs
+import json
+import math
+from pathlib import Path
+from typing import Any
+
+import torch
+import transformers
+
+__IMAGES__ = __IMAGE_TOKENS__ = __WIDTH__ = SEQ_LEN = 0
+__OPTIONS__ = CHECKPOINT = DATASET = ""
+__IMAGE_INPUTS__: dict[str, torch.Tensor] = {}
+config: Any = None
+sequences: list[list[torch.Tensor]]
+free: Any
+
+#: tokenizing
+tokenizer = transformers.AutoTokenizer.from_pretrained(CHECKPOINT)
+
+
+def read_rows():
+    if Path(DATASET).suffix not in (".json", ".jsonl"):
+        import datasets
+        if Path(DATASET).is_file():
+            return datasets.load_dataset(Path(DATASET).suffix[1:], data_files=DATASET, split="train")
+        return datasets.load_dataset(DATASET, split="train")
+    text = Path(DATASET).read_text(encoding="utf-8-sig").strip()
+    return json.loads(text) if text.startswith("[") else [json.loads(line) for line in text.split("\n") if line.strip()]
+
+
+def as_messages(value, role: str) -> list[dict]:
+    """Converts a text, a message or a conversation, also in ShareGPT's form."""
+    if isinstance(value, str):
+        return [{"role": role, "content": value}] if value else []
+    roles = {"human": "user", "gpt": "assistant"}
+    return [{"role": roles.get(m["from"], m["from"]), "content": m["value"]} if "from" in m else m
+            for m in (value if isinstance(value, list) else [value])]
+
+
+def tokenized(prompt, answer) -> torch.Tensor:
+    if isinstance(prompt, str) and isinstance(answer, str):
+        start = tokenizer(prompt)["input_ids"] if prompt else []
+        ids = tokenizer(prompt + answer)["input_ids"] + [tokenizer.eos_token_id]
+    else:
+        prompt, answer = as_messages(prompt, "user"), as_messages(answer, "assistant")
+        prompt = [] if answer[:len(prompt)] == prompt or answer[0]["role"] != "assistant" else prompt
+        start = tokenizer.apply_chat_template(prompt, add_generation_prompt=True)["input_ids"] if prompt else []
+        ids = tokenizer.apply_chat_template(prompt + answer)["input_ids"]
+    sample = torch.tensor(ids).repeat(2, 1)
+    sample[1, :len(start)] = -100  # The prompt has no loss.
+    return sample
+
+
+def column(row: dict, *names: str):
+    for name in names:
+        if row.get(name) is not None:
+            return row[name]
+    raise SystemExit(f"{DATASET}: a row has the keys {list(row)}, but needs one of {list(names)}")
+
+
+def prompt_of(row: dict):
+    keys = [key for key in ("instruction", "prompt", "question", "query", "problem") if row.get(key)][:1]
+    keys += [key for key in ("input", "context") if row.get(key)]
+    if keys and (keys[0] == "prompt" or not isinstance(row[keys[0]], str)):
+        return row[keys[0]]
+    return "".join(row[key] + "\n\n" for key in keys)
+
+
+#: tokenized_samples
+def sample_of(row: dict) -> torch.Tensor:
+    if "input_ids" in row:
+        return torch.tensor([row["input_ids"], row.get("labels", row["input_ids"])])
+    if row.get("text") and not any(row.get(key) for key in ANSWERS):
+        return tokenized("", row["text"])
+    return tokenized(prompt_of(row), column(row, *ANSWERS, "text", "content"))
+
+
+ANSWERS = ("messages", "conversations", "conversation", "dialog", "dialogue",
+           "output", "completion", "response", "solution", "answer", "target")
+examples = [[sample_of(row)] for row in read_rows()]
+#: tokenized_pairs
+examples = [[tokenized(prompt_of(row) or row.get("conversations") or "", column(row, key))
+             for key in ("chosen", "rejected")] for row in read_rows()]
+#: packing
+sequences = []
+for first in range(0, len(examples), 1000):  # best-fit decreasing, as with TRL's packing=True
+    free = {}  # by index in `sequences`
+    for [sample] in sorted(examples[first:first + 1000], key=lambda example: -example[0].shape[1]):
+        best = min((i for i in free if free[i] >= sample.shape[1]), key=free.get, default=len(sequences))
+        if best not in free:
+            free[best] = SEQ_LEN
+            sequences.append([])
+        free[best] -= sample.shape[1]
+        sequences[best].append(sample)
+#: images
+IMAGES, IMAGE_TOKENS = __IMAGES__, __IMAGE_TOKENS__
+placeholders = torch.tensor((([config.image_token_id] * IMAGE_TOKENS + [0]) * IMAGES)[:-1]).expand(2, -1)
+examples = [[torch.cat([placeholders, sample], 1)[:, :SEQ_LEN] for sample in example] for example in examples]
+
+
+def image_inputs(ids: torch.Tensor) -> dict[str, torch.Tensor]:
+    tower, count, is_image = config.vision_config, len(ids) * IMAGES, (ids == config.image_token_id).long()
+#: fixed_size_images
+    return {"pixel_values": torch.randn(count, 3, tower.image_size, tower.image_size), "token_type_ids": is_image}
+#: gridded_images
+    rows = max(n for n in range(1, math.isqrt(IMAGE_TOKENS) + 1) if IMAGE_TOKENS % n == 0)
+    grid = [1, rows * tower.spatial_merge_size, IMAGE_TOKENS // rows * tower.spatial_merge_size]
+    pixels = torch.randn(count * math.prod(grid), 3 * tower.temporal_patch_size * tower.patch_size ** 2)
+    return {"pixel_values": pixels, "image_grid_thw": torch.tensor([grid] * count), "mm_token_type_ids": is_image}
+#:
+
+
+def collate(samples: list[torch.Tensor]) -> dict[str, torch.Tensor]:
+    """Holds the two endings of the function that collate_function() writes."""
+#: flattened_batch
+    flatten = transformers.DataCollatorWithFlattening(__OPTIONS__)
+    return flatten([{"input_ids": ids.tolist(), "labels": labels.tolist()} for ids, labels in samples])
+#: padded_batch
+    width = __WIDTH__
+    ids, labels = torch.stack([torch.nn.functional.pad(s, (0, width - s.shape[1]), value=-100) for s in samples], 1)
+    return {"input_ids": ids.clamp(min=0), "attention_mask": (ids >= 0).long(), "labels": labels, **__IMAGE_INPUTS__}
