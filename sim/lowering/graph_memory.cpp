@@ -256,7 +256,10 @@ class MemoryPlacer {
         for (const Slot& slot : own)
           if (!is_touched_after(bundle, i, slot)) give_back(slot, list);
     }
-    bundle.forward ? end_forward(bundle, list) : end_backward(bundle, list);
+    if (bundle.forward)
+      end_forward(bundle, list);
+    else
+      end_backward(bundle, list);
   }
 
   /// A backward operator takes the gradients of its inputs first of all, as autograd functions that

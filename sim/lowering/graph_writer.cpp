@@ -73,9 +73,8 @@ void GraphWriter::allocate_once() {
 }
 
 void GraphWriter::set_phase(const GraphStep& step) {
-  const Phase phase = pass_ == Pass::kForward ? Phase::kForward
-                      : step.again            ? Phase::kRecompute
-                                              : Phase::kBackward;
+  const Phase backward_phase = step.again ? Phase::kRecompute : Phase::kBackward;
+  const Phase phase = pass_ == Pass::kForward ? Phase::kForward : backward_phase;
   writer_.set_origin(phase, instance_.layer);
 }
 

@@ -124,18 +124,20 @@ void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& e
            kinds_[layer(chunk.first_layer + i) % kinds].graph.recomputes;
   };
   // Way 0 is that of a layer by itself.
-  const auto way = [&](const Chunk& chunk, std::int64_t i) -> std::uint32_t {
-    if (step.plan.recompute == Recompute::kBlock) return i < layers ? 0 : 1;
+  const auto variant_of = [&](const Chunk& chunk, std::int64_t i) -> std::uint32_t {
+    constexpr std::uint32_t kAlone = 0, kNotRecomputed = 1;
+    constexpr std::uint32_t kFirstOfGroup = 1, kInsideGroup = 2, kLastOfGroup = 3;
+    if (step.plan.recompute == Recompute::kBlock) return i < layers ? kAlone : kNotRecomputed;
     const bool last = i % layers + 1 == layers;
-    if (!groups) return last ? 0 : 1;
+    if (!groups) return last ? kAlone : kNotRecomputed;
     const bool first = i % layers == 0 || !can_join(chunk, i - 1);
-    if (last || !can_join(chunk, i + 1)) return first ? 0 : 3;
-    return first ? 1 : 2;
+    if (last || !can_join(chunk, i + 1)) return first ? kAlone : kLastOfGroup;
+    return first ? kFirstOfGroup : kInsideGroup;
   };
   for (const Chunk& chunk : chunks)
     for (std::int64_t i = 0; i < chunk.num_layers; ++i) {
       std::uint32_t& kind = orders_.front()[static_cast<std::size_t>(chunk.first_layer + i + 1)];
-      kind = kind % kinds + kinds * way(chunk, i);  // a part may lie on two stages
+      kind = kind % kinds + kinds * variant_of(chunk, i);  // a part may lie on two stages
     }
 }
 

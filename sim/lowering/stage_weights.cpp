@@ -210,10 +210,11 @@ void StageBuffers::share_weights(WeightBuffers& weights, std::string name) const
       weights.count() - (step_.uses_fsdp2() ? weights.placement->runs.back().padding : 0);
   // Norms write theirs in the backward pass, products perhaps some passes later.
   const bool by_microbatch = step_.schedule.splits_backward && !step_.defers_grad_sync();
-  weights.made = writer_.program().buffer(name + ".gradients.made",
-                                          Bytes(count * size_of(group.computed)), group.computed,
-                                          step_.defers_grad_sync() ? kGradients : kCommunication,
-                                          by_microbatch ? Scope::kMicrobatch : Scope::kStep);
+  const Scope scope = by_microbatch ? Scope::kMicrobatch : Scope::kStep;
+  const BufferCategory category = step_.defers_grad_sync() ? kGradients : kCommunication;
+  weights.made =
+      writer_.program().buffer(name + ".gradients.made", Bytes(count * size_of(group.computed)),
+                               group.computed, category, scope);
 }
 
 /// All uses of a tied embedding add to one gradient, which is reduced once, after the last of them.

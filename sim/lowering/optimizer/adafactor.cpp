@@ -129,16 +129,17 @@ class Adafactor {
   }
   void apply(std::size_t t) {
     const UpdatedTensor& tensor = tensors_[t];
-    writer_.compute({.kernel = {.kind = KernelKind::kLambApply,
-                                .dtype = update_.step.weight_dtype(),
-                                .dims = {tensor.count}},
-                     .operands = {{.view = norms(t), .access = Access::kRead},
-                                  {.view = tensor.gradients, .access = Access::kRead},
-                                  {.view = tensor.parameters, .access = Access::kReadWrite},
-                                  {.view = update_.state.master == kNone ? View{} : weights(t),
-                                   .access = Access::kReadWrite}},
-                     .arguments = {.elements = shape(tensor).rows * shape(tensor).columns *
-                                               (is_split(t) ? tensor.group->tensor.size : 1)}});
+    const View master = update_.state.master == kNone ? View{} : weights(t);
+    const std::int64_t slices = is_split(t) ? tensor.group->tensor.size : 1;
+    writer_.compute(
+        {.kernel = {.kind = KernelKind::kLambApply,
+                    .dtype = update_.step.weight_dtype(),
+                    .dims = {tensor.count}},
+         .operands = {{.view = norms(t), .access = Access::kRead},
+                      {.view = tensor.gradients, .access = Access::kRead},
+                      {.view = tensor.parameters, .access = Access::kReadWrite},
+                      {.view = master, .access = Access::kReadWrite}},
+         .arguments = {.elements = shape(tensor).rows * shape(tensor).columns * slices}});
   }
 
   const OwnUpdate& update_;

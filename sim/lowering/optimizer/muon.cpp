@@ -297,9 +297,10 @@ class Muon {
   }
 
   void copy(const View& from, const View& to) {
-    const std::int64_t count =
-        from.own_part ? to.layout.elements()
-                      : (from.buffer == kNone ? to.layout.elements() : from.layout.elements());
+    // The source's layout is not the copy's size if it spans all ranks' slices, or is absent
+    // (zeros).
+    const bool sized_by_destination = from.own_part || from.buffer == kNone;
+    const std::int64_t count = sized_by_destination ? to.layout.elements() : from.layout.elements();
     writer_.compute({.kernel = {.kind = KernelKind::kCopy, .dtype = stored_, .dims = {count}},
                      .operands = {{.view = from, .access = Access::kRead},
                                   {.view = to, .access = Access::kWrite}}});

@@ -20,10 +20,11 @@ std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& g
     // Tensors that come from another stage or go there, and which way.
     const bool comes = part > 0 && place(part - 1).stage != stage;
     const bool goes = part + 1 < count && place(part + 1).stage != stage;
+    const std::uint32_t input_direction = comes ? 1u + here.back : 0u;
+    const std::uint32_t output_direction = goes ? 1u + place(part + 1).back : 0u;
     shape.insert(shape.end(),
-                 {here.chunk, comes ? 1u + here.back : 0u, goes ? 1u + place(part + 1).back : 0u,
-                  chunk.embedding, chunk.head, chunk.copy, part == 0,
-                  static_cast<std::uint32_t>(chunk.num_layers)});
+                 {here.chunk, input_direction, output_direction, chunk.embedding, chunk.head,
+                  chunk.copy, part == 0, static_cast<std::uint32_t>(chunk.num_layers)});
     // Where the teacher has layers of several kinds, stages count as different.
     if (step.teacher)
       shape.insert(shape.end(), {static_cast<std::uint32_t>(chunk.num_taught),

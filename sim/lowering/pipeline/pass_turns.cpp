@@ -16,7 +16,10 @@ bool is_stop(const StepList& list, std::size_t i) {
 std::vector<std::uint32_t> stops_within(const StepList& list) {
   std::vector<std::uint32_t> before(list.size() + 1);
   std::uint32_t stops = 0;
-  for (std::size_t i = 0; i < list.size(); ++i) before[i] = stops += is_stop(list, i) ? 1 : 0;
+  for (std::size_t i = 0; i < list.size(); ++i) {
+    if (is_stop(list, i)) ++stops;
+    before[i] = stops;
+  }
   before.back() = stops;
   return before;
 }

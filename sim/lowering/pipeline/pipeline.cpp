@@ -499,7 +499,10 @@ void PipelineStage::call_round(std::span<const Action> round) {
     in_turn(round, parts, [&](std::size_t i, std::uint32_t part) {
       const bool is_loss = round[i].pass == Pass::kForward && part + 1 == parts[i].count &&
                            buffers_.chunks()[round[i].chunk].output == kNone;
-      is_loss ? losses.push_back(i) : call(round[i], part);
+      if (is_loss)
+        losses.push_back(i);
+      else
+        call(round[i], part);
     });
     for (const std::size_t i : losses) call(round[i], parts[i].count - 1);
     return;

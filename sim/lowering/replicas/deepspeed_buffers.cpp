@@ -55,11 +55,13 @@ std::int64_t DeepspeedBuffers::bucket_bytes() const {
   if (plan.zero_stage == 3)
     return width * (given > 0 ? given : step_.model.hidden_size * step_.model.hidden_size);
   const bool overlaps = plan.zero_stage == 1 ? plan.overlap_grad_reduce : of_plan > 0;
-  const std::int64_t one = given > 0 ? given : of_plan > 0 ? of_plan : kDefaultBucket;
+  const std::int64_t default_elements = of_plan > 0 ? of_plan : kDefaultBucket;
+  const std::int64_t bucket_elements = given > 0 ? given : default_elements;
+  const std::int64_t buckets = overlaps ? 2 : 1;
   // The gradients that wait for their reduction are in a bucket, and the program counts them.
   const std::int64_t waiting =
       step_.splits_gradients() ? std::min(of_plan, buffers_.parameters()) : 0;
-  return width * std::max<std::int64_t>((overlaps ? 2 : 1) * one - waiting, 0);
+  return width * std::max<std::int64_t>(buckets * bucket_elements - waiting, 0);
 }
 
 /// ZeRO-3 prefetches until `max_live_parameters` are gathered, however small the layers are. The
@@ -131,7 +133,10 @@ void write_deepspeed_update_peak(StageWriter& writer, const Step& step,
   // The gradients are flattened, and then cast to fp32. The foreach implementation of Adam holds
   // the square root of the second moment beside that cast.
   const bool foreach = step.traits.foreach_optimizer && step.optimizer.update == KernelKind::kAdam;
-  const std::int64_t per_element = foreach ? 8 : size_of(step.sum_dtype()) < 4 ? 6 : 4;
+  constexpr std::int64_t kFp32Bytes = 4, kHalfBytes = 2;
+  const bool has_half_gradients = size_of(step.sum_dtype()) < kFp32Bytes;
+  const std::int64_t during_cast = has_half_gradients ? kHalfBytes + kFp32Bytes : kFp32Bytes;
+  const std::int64_t per_element = foreach ? 2 * kFp32Bytes : during_cast;
   std::int64_t bytes = 0;
   if (step.plan.zero_stage == 3) {
     // A sub-group has whole tensors.

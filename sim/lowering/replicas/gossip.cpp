@@ -158,8 +158,9 @@ class Gossip {
     }
     for (std::size_t i = 0; i < peers; ++i) {
       if (casts) share_.copy(received_[i], wide);
-      share_.blend(i == 0 ? part : 1, SiteShare::kWeights, part, casts ? wide : received_[i],
-                   SiteShare::kWeights);
+      const double own_scale = i == 0 ? part : 1;  // The local weights are scaled only once.
+      const BufferId peer_weights = casts ? wide : received_[i];
+      share_.blend(own_scale, SiteShare::kWeights, part, peer_weights, SiteShare::kWeights);
     }
     if (casts) writer_.free(wide);
     share_.spread();

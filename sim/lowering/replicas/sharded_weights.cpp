@@ -144,9 +144,8 @@ CollectiveOp ShardedWeights::gather_of(Pass pass, const std::vector<const Weight
       ready = host_.fetch(weights->parameters, weights->shard);
       if (rounds) writer_.join(ready);
     }
-    const BufferId held = from_neighbours ? weights->second
-                          : fetches       ? weights->shard
-                                          : weights->parameters;
+    const BufferId primary_shard = fetches ? weights->shard : weights->parameters;
+    const BufferId held = from_neighbours ? weights->second : primary_shard;
     const Wire wire = rounds ? rounded(*weights, held, ranks) : Wire{held, output};
     size += rounds ? Bytes(weights->count()) : gathered_size(*weights->placement, step_);
     for (const WeightRun& run : weights->placement->runs)
