@@ -21,11 +21,11 @@ struct Roofline {
 
 struct TracedOp {
   ChakraNode::Type type{};
-  std::int64_t amount = 0;  ///< nanoseconds or bytes
+  std::int64_t amount = 0;  ///< a kernel's duration in nanoseconds, or a transfer's size in bytes
   Channel channel{};
   CollectiveKind kind{};
   KernelClass kernel_class = KernelClass::kOther;
-  std::int64_t flops = 0;  ///< of a kernel, if the trace has them
+  std::int64_t flops = 0;  ///< a kernel's FLOPs, if the trace records them
 
   std::uint32_t stream() const {
     return type == ChakraNode::Type::kCompute ? 0 : 1 + static_cast<std::uint32_t>(channel);
@@ -34,9 +34,9 @@ struct TracedOp {
 };
 
 struct TracedNode {
-  std::uint64_t id = 0;                   ///< in the file
+  std::uint64_t id = 0;                   ///< the node's ID in the trace file
   std::optional<TracedOp> op = {};        ///< empty if the node only passes its dependencies on
-  std::int64_t tag = 0;                   ///< of a message
+  std::int64_t tag = 0;                   ///< the tag of a send or receive
   std::vector<std::uint32_t> after = {};  ///< indices of earlier nodes that must finish first
 
   bool is(ChakraNode::Type type) const { return op && op->type == type; }

@@ -27,7 +27,8 @@ struct TracedTransfer {
 struct MatchedGraphs {
   std::vector<const TracedGraph*> graphs = {};  ///< by rank; not owned
   std::vector<TracedTransfer> transfers = {};
-  std::vector<std::vector<std::uint32_t>> transfer_of = {};  ///< by rank and node; kNone for others
+  /// Indices into `transfers`, by rank and node; kNone for nodes that do not communicate.
+  std::vector<std::vector<std::uint32_t>> transfer_of = {};
   std::uint32_t communicators = 0;
 
   const TracedNode& node(NodeRef ref) const { return (*graphs[ref.rank])[ref.index]; }
@@ -35,7 +36,7 @@ struct MatchedGraphs {
 
 /// Matches the k-th collective of a group on all its ranks, and the k-th send with the k-th receive
 /// that has the same peers and tag. An all-to-all with uneven splits gets the largest size. Throws
-/// Error(kInput) that names the nodes if one has no counterpart, or one of another kind or size.
+/// Error(kInput) that names the nodes if a counterpart is missing or differs in kind or size.
 MatchedGraphs match_transfers(std::vector<const TracedGraph*> graphs, const Job& job,
                               const std::vector<ChannelRow>& channels);
 

@@ -16,10 +16,11 @@ enum class Launcher : std::uint8_t {
   kSlurm,      ///< The user submits the script with sbatch.
 };
 
-/// What a launch script needs besides the scenario.
+/// The options of an exported launch script that the scenario does not specify.
 struct LaunchOptions {
   Launcher launcher = Launcher::kEveryNode;
-  /// The number of optimizer steps. 0: the scenario's run on `dataset`, and 20 without one.
+  /// The number of optimizer steps. If it is 0, a job with a `dataset` runs for the scenario's run
+  /// length, and a job on mock data for 20 steps.
   std::int64_t steps = 0;
   /// The weights to start from, as a path or a name on the Hugging Face Hub; empty: random ones.
   std::string checkpoint = {};
@@ -37,7 +38,7 @@ std::int64_t exported_steps(const Scenario& scenario, const LaunchOptions& optio
 /// Returns "Trains the checkpoint on mock data" or the like, the start of a script's heading.
 std::string what_is_trained(const LaunchOptions& options);
 
-/// Returns `text` as one word of a shell command.
+/// Returns `text` quoted as needed to form a single shell argument.
 std::string shell_word(const std::string& text);
 
 /// Throws Error(kUsage) if `options` have a data set, but no checkpoint with its tokenizer.
@@ -50,7 +51,7 @@ std::string python_string(const std::string& text);
 std::map<std::string, std::string> network_environment(const Topology& topology);
 
 struct JobFile {
-  std::string name;  ///< below $RUN_DIR
+  std::string name;  ///< path relative to $RUN_DIR
   std::string text;  ///< ends with a newline
 };
 
@@ -58,7 +59,7 @@ struct JobFile {
 /// variables.
 struct TrainingJob {
   Framework framework = Framework::kAny;
-  std::vector<std::string> comments = {};     ///< lines of the heading
+  std::vector<std::string> comments = {};     ///< lines of the script's header comment
   std::vector<std::string> environment = {};  ///< "NAME=value", which may refer to $RUN_DIR
   std::vector<JobFile> files = {};
   std::vector<std::string> arguments = {};  ///< lines of shell words after torchrun's own options

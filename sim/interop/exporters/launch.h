@@ -12,8 +12,8 @@ namespace stepcast {
 /// stack.
 void require_launcher(const Scenario& scenario);
 
-/// Throws the errors of launch_script() that no plan can avoid, so that a search need not run
-/// first. The scenario's plan is ignored.
+/// Throws those errors of launch_script() that do not depend on the parallelism plan, so that they
+/// can be reported before a plan search runs. The scenario's plan is ignored.
 void require_exportable(const Scenario& scenario, const LaunchOptions& options);
 
 /// Returns a self-contained bash script that trains the scenario under

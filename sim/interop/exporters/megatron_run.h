@@ -6,7 +6,8 @@
 
 namespace stepcast {
 
-/// Appends these flags to `job`, and lists the settings that the user still has to choose.
+/// Appends the flags for data, checkpoints, the learning rate and model constants to `job`, and
+/// lists the settings that the user still has to choose.
 void add_megatron_run(const Scenario& scenario, const LaunchOptions& options, TrainingJob& job);
 
 }  // namespace stepcast

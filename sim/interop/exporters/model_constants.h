@@ -19,20 +19,22 @@ struct RopeScaling {
 struct ModelConstants {
   /// The base of RoPE. It is absent if the file states none, or one for each kind of layer.
   std::optional<double> rope_theta;
-  double rotary_fraction = 1;  ///< of the dimensions of a head
+  double rotary_fraction = 1;  ///< fraction of each head's dimensions that RoPE rotates
   RopeScaling scaling;
   std::optional<double> norm_epsilon;
-  std::optional<double> aux_loss_coefficient;  ///< of the load-balancing loss; positive
-  /// The name of the model, if the constants are from a model file. Such a file also stands for the
-  /// checkpoints that are derived from the model, whose RoPE may differ.
+  std::optional<double> aux_loss_coefficient;  ///< weight of the MoE load-balancing loss; positive
+  /// The model's name if the constants come from a stepcast model file rather than a config.json. A
+  /// model file is also used for checkpoints derived from that model, whose RoPE settings may
+  /// differ.
   std::string model_name;
 };
 
-/// Returns the constants in `config`, the text of such a file. An empty text has none.
+/// Parses the constants from `config`, the text of a model file or config.json. An empty text gives
+/// the defaults.
 ModelConstants read_model_constants(const std::string& config);
 
-/// Returns a sentence that says which model RoPE's settings are those of, or "" if they are unknown
-/// or from the checkpoint's own config.json.
+/// Returns a sentence that names the model from which the RoPE settings were taken. Returns "" if
+/// they are unknown or come from the checkpoint's own config.json.
 std::string rope_origin_text(const ModelConstants& constants);
 
 /// Returns "yarn scaling of RoPE by a factor of 4" or the like.

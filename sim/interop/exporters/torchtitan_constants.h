@@ -11,11 +11,12 @@ namespace stepcast {
 
 struct TitanConstants {
   std::string code;                 ///< Python statements to run after the flavor is registered
-  std::vector<std::string> to_set;  ///< entries of TrainingJob::to_set for what the code lacks
+  std::vector<std::string> to_set;  ///< TrainingJob::to_set entries for what `code` cannot set
 };
 
-/// Returns the changes to the flavor of the scenario's model, which find_titan_model() must find.
-/// The main branch gets no code, so the user has to make all changes.
+/// Returns the changes that give torchtitan's flavor (model size variant) the constants of the
+/// scenario's model. find_titan_model() must find that model. No code is generated for torchtitan's
+/// main branch, so there the user has to make all changes.
 TitanConstants titan_constants(const Scenario& scenario, TitanVersion version,
                                const LaunchOptions& options);
 

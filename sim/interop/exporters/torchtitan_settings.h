@@ -12,9 +12,9 @@
 namespace stepcast {
 
 struct TitanSetting {
-  std::string table;  ///< "parallelism"
+  std::string table;  ///< the TOML table, such as "parallelism"
   std::string key;
-  std::string value;  ///< in TOML, which Python spells alike except for true and false
+  std::string value;  ///< a TOML literal; also valid Python, except for true and false
 };
 
 /// Returns torchtitan's config settings for a scenario that passes check_torchtitan(), grouped by

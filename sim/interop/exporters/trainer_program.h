@@ -12,8 +12,9 @@ namespace stepcast {
 /// The Trainer's default learning rate, which applies unless the user sets LR.
 inline constexpr std::string_view kTrainerLearningRate = "5e-5";
 
-/// Returns whether the program saves checkpoints and resumes from them. It does on a data set,
-/// except with FSDP on CPUs, which the Trainer does not know about.
+/// Returns whether the exported program saves checkpoints and resumes from them. This requires a
+/// real data set, and excludes FSDP on CPUs, which the program applies without the Trainer's
+/// knowledge.
 bool trainer_resumes(const Scenario& scenario, const LaunchOptions& options);
 
 /// Returns whether the program adds the model's load-balancing loss. It does if it trains the

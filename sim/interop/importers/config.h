@@ -18,11 +18,11 @@ namespace stepcast {
 /// A row of a table that gives the meaning of a key's values.
 template <typename Meaning>
 struct ValueRow {
-  std::string_view values;  ///< in lower case, as for is_listed()
+  std::string_view values;  ///< space-separated lowercase patterns; see is_listed()
   Meaning meaning;
 };
 
-/// The settings of one file. A value of the wrong type is recorded as a problem, and the function
+/// The settings of one file. A value of the wrong type is recorded as a problem, and the accessor
 /// returns its default.
 class Config : public FlagList {
  public:
@@ -35,20 +35,24 @@ class Config : public FlagList {
   bool is_null(std::string_view key) { return !has(key) && empty_settings.contains(key); }
   /// Returns whether any key begins with `prefix`.
   bool has_below(std::string_view prefix) const;
-  /// Returns the settings whose keys begin with `prefix`, without it. They count as read.
+  /// Returns the settings whose keys begin with `prefix`, with the prefix removed, and marks them
+  /// as read.
   Config below(const std::string& prefix);
   /// Returns the first of `keys` (separated by spaces) that is present, or else the first one.
   std::string first_of(std::string_view keys);
 
-  /// Adds the key `name` with the place of the setting `origin`, unless the key is there.
+  /// Adds the setting `name` with `values`, unless it is already present. Errors about it refer to
+  /// the name and line of the existing setting `origin`.
   void add_derived(const std::string& name, const std::string& origin,
                    std::vector<std::string> values);
-  /// Adds the key `what` of each row that has the value of one of the row's keys.
+  /// Translates old key names: if one of a row's keys is present, copies its value to the current
+  /// name, KeyRow::what.
   void add_current_names(std::span<const KeyRow> renamed);
 
   /// Returns whether `key` is present with a single value. A list is recorded as a problem.
   bool has_scalar(std::string_view key);
-  // These two also reject a list.
+  // Like FlagList::whole() and FlagList::size(), but these also record a problem if the value is a
+  // list.
   std::int64_t whole(std::string_view key, std::int64_t otherwise);
   std::int64_t size(std::string_view key);
   /// Returns a boolean in any spelling of YAML 1.1.
@@ -82,8 +86,8 @@ class Config : public FlagList {
 
   /// Records every used key of `rows` as unsupported.
   void reject_keys(std::span<const KeyRow> rows);
-  /// Adds the keys that nothing has read to `run`: as left out or not at all if `tables` lists
-  /// them, and otherwise as unknown.
+  /// Reports the keys that were never read. Keys that `tables` lists as left out go to
+  /// `run.left_out`, other listed keys are ignored, and the rest go to `run.unknown`.
   void report_unread_keys(const std::vector<const KeyTables*>& tables, FrameworkRun& run);
   /// Tells `run` which keys its fields come from, so that errors about a field name the key.
   void name_sources(std::span<const FieldSettings> rows, FrameworkRun& run);

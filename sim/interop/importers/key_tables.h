@@ -10,22 +10,23 @@
 
 namespace stepcast {
 
-/// Keys that share a meaning. They matter unless they have a neutral value.
+/// A group of configuration keys with the same effect. A key has that effect unless its value is in
+/// `neutral`.
 struct KeyRow {
-  std::string keys = {};  ///< as for is_listed()
+  std::string keys = {};  ///< space-separated patterns; see is_listed()
   std::string what = {};
-  std::string neutral = "false no off none";  ///< in lower case, as for is_listed()
+  std::string neutral = "false no off none";  ///< lowercase values that turn a key off
 
   bool applies_to(const Flag& flag) const;
 };
 
-/// The lists of one file.
+/// The classified keys of one framework, read from its file in keys/.
 struct KeyTables {
-  std::vector<KeyRow> rejected;  ///< They change the kind of run to `what`.
-  std::vector<KeyRow> left_out;  ///< They have an effect that the prediction lacks.
-  std::vector<KeyRow> harmless;  ///< They do not change a training step.
-  std::vector<KeyRow> renamed;   ///< Older releases and forks use them for the key `what`.
-  std::vector<KeyRow> sources;   ///< The scenario's field `what` comes from the first that is set.
+  std::vector<KeyRow> rejected;  ///< keys that enable the unsupported feature `what`
+  std::vector<KeyRow> left_out;  ///< keys whose effect the prediction ignores
+  std::vector<KeyRow> harmless;  ///< keys that do not affect a training step
+  std::vector<KeyRow> renamed;   ///< names of the key `what` in older releases and forks
+  std::vector<KeyRow> sources;   ///< keys that set the scenario field `what`; the first one wins
   std::vector<KeyRow> dependent, always_logged;  ///< See keys/megatron_lm.json.
 
   /// Returns whether `key` is rejected, left out or harmless.

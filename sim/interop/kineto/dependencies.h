@@ -1,5 +1,5 @@
-// Infers from the times in a trace what each op and each wait of the CPU waited for. The profiler
-// records that streams wait for events, but not for which.
+// Infers from a trace's timestamps which earlier ops each device op and each CPU wait depended on.
+// The profiler records that a stream waits for an event, but not for which event.
 #pragma once
 
 #include <vector>

@@ -31,7 +31,8 @@ enum class KernelClass : std::uint8_t {
   kCommunication,
   kMemoryCopy,  ///< a transfer of a copy engine, which is not a kernel
 };
-/// The names of the classes that compute. All but the last are also a KernelInfo::report_class.
+/// The names of the compute kernel classes, indexed by KernelClass. All but the last are also
+/// values of KernelInfo::report_class.
 inline constexpr std::string_view kComputeClassNames[] = {"gemm", "attention", "convolution",
                                                           "norm", "optimizer", "other"};
 inline constexpr std::size_t kNumComputeClasses = std::size(kComputeClassNames);

@@ -8,9 +8,9 @@
 
 namespace stepcast {
 
-/// The indices are those of TraceEvents::host.
+/// The CPU events that enclose a kernel launch, as indices into TraceEvents::host.
 struct CallContext {
-  std::uint32_t cataloged = kNoIndex;   ///< the innermost cataloged operator
+  std::uint32_t cataloged = kNoIndex;   ///< the innermost operator known to operator_kernels.h
   std::uint32_t collective = kNoIndex;  ///< the event with the most facts about the collective
   bool in_optimizer = false;
 };
@@ -21,22 +21,23 @@ struct HostCall {
   CallContext context;
 };
 
-/// What the analysis needs of the CPU threads. All lists of events are ordered by time.
+/// The CPU-side events that the trace analysis uses. All lists of events are ordered by time.
 struct HostCalls {
-  std::deque<HostCall> launches;  ///< with a GPU, ordered by correlation
+  std::deque<HostCall> launches;  ///< in a GPU trace, sorted by correlation ID
   std::vector<TracedStep> steps;
   std::int64_t optimizer_steps = 0;
-  /// By event, whether autograd runs it.
+  /// For each host event, whether it runs inside autograd's backward pass.
   std::vector<bool> is_backward;
-  /// These are of the threads that launch kernels.
+  /// These lists cover only the threads that launch kernels.
   std::vector<HostSpan> data_loading, long_events;
   std::vector<DeviceWait> synchronizations;
   std::vector<Micros> stream_waits;
-  /// In a CPU trace, the events of the calls of collectives and of their transfers.
+  /// For a CPU-only trace, the indices of the events that call collectives, and of the events that
+  /// perform their transfers.
   std::vector<std::uint32_t> collective_calls, transfers;
 };
 
-/// The least duration of HostCalls::long_events.
+/// The minimum duration of an event in HostCalls::long_events.
 inline constexpr Micros kLongEvent = 500;
 
 /// Sorts `trace.host` by thread and time, and collects its calls.

@@ -50,7 +50,7 @@ class OperatorTimes {
     std::uint32_t event = 0;
     std::uint32_t kernel = kNoIndex;
     float time = 0;                       ///< in microseconds
-    std::array<float, 2> gradients = {};  ///< of the kernels with "dgrad" and "wgrad" in the name
+    std::array<float, 2> gradients = {};  ///< time in kernels named "dgrad" and "wgrad"
     bool on_tensor_cores = false;
   };
   Call& call_of(std::uint32_t event);

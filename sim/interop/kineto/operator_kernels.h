@@ -16,7 +16,7 @@ bool is_cataloged_operator(std::string_view name);
 struct OperatorKernels {
   /// One kernel; the two gradients of a convolution, dgrad first; or none.
   std::vector<Kernel> kernels = {};
-  /// Why there are none. It is empty if the trace has no shapes for the operator.
+  /// The reason why `kernels` is empty; "" if the trace has no shapes for the operator.
   std::string_view left_out = {};
 };
 

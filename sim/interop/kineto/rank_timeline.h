@@ -19,30 +19,31 @@ namespace stepcast {
 /// The usual delays of a kernel's start after its launch, and after the end of another kernel.
 inline constexpr Micros kLaunchDelay = 10, kKernelDelay = 1;
 
-/// The limit on the ops of a graph. Of a longer trace, it holds the first steps.
+/// The maximum number of ops in a dependency graph. A longer trace is truncated to its first steps.
 inline constexpr std::size_t kMaxGraphOps = 500'000;
 
 /// A kernel, collective or memory copy.
 struct DeviceOp {
   Micros launch = 0, begin = 0, end = 0;
-  /// The earlier ops that it waited for: the previous one of its stream, and of other streams one
-  /// that computes and one that communicates.
+  /// The ops that this op waited for: its predecessor on the same stream, and one compute op and
+  /// one communication op on other streams.
   std::array<std::uint32_t, 3> after = {kNoIndex, kNoIndex, kNoIndex};
   std::uint32_t name = 0;  ///< index into RankTimeline::names
   /// An index into RankTimeline::collectives if it communicates, else into RankTimeline::kernels.
   std::uint32_t detail = kNoIndex;
   KernelClass kernel_class{};
-  /// It is a collective that was queued behind another, in a trace without launches. Nothing shows
-  /// when it was launched or which kernel produced its input, so only its stream holds it up.
+  /// Set for a collective that was queued after another one in a trace without launch events. Its
+  /// launch time and the kernel that produced its input are unknown, so it depends only on its own
+  /// stream.
   bool only_queued = false;
-  bool launch_bound = false;  ///< It lies in a stretch in which the device waits for launches.
+  bool launch_bound = false;  ///< the op runs in a period when the device waits for launches
 
   Micros duration() const { return end - begin; }
   bool communicates() const { return kernel_class == KernelClass::kCommunication; }
   bool computes() const { return kernel_class < KernelClass::kCommunication; }
 };
 
-/// A time in which the CPU waited for the device.
+/// An interval in which the CPU waited for the device.
 struct DeviceWait {
   Micros begin = 0, end = 0;
   std::uint32_t awaited = kNoIndex;  ///< the last op that it waited for
@@ -92,7 +93,8 @@ struct TracedStep {
   Micros begin = 0, end = 0;  ///< on the CPU
 };
 
-/// The time from a rank's first kernel to its last, with every moment counted once.
+/// A breakdown of the time from a rank's first kernel to its last. Time in which kernels overlap is
+/// counted only once.
 struct TimeSplit {
   Micros begin = 0, end = 0;
   std::array<Micros, kNumComputeClasses> by_class = {};
@@ -105,23 +107,24 @@ struct TimeSplit {
 struct RankTimeline {
   TracedProcess process;
   bool on_cpu = false;
-  /// It has the GPU's launches. In a trace without them, each op counts as launched when it begins.
+  /// Whether the trace records kernel launches. If it does not, each op's start time is used as its
+  /// launch time.
   bool has_launches = false;
   std::vector<EventName> names;
   TimeSplit split;
 
   std::vector<TracedStep> steps;  ///< the annotated steps that launch kernels; may be empty
   std::int64_t optimizer_steps = 0;
-  /// The time that the steps take together. It excludes kernels that were launched before them.
+  /// The time window that spans all steps. It excludes kernels that were launched before them.
   Micros begin = 0, steps_end = 0;
 
   /// The share of the steps that the graph below covers, which kMaxGraphOps may limit.
   double graph_share = 1;
-  Micros end = 0;                       ///< of the graph
-  Micros host_begin = 0, host_end = 0;  ///< its window on the CPU, which may run ahead
+  Micros end = 0;                       ///< end time of the graph
+  Micros host_begin = 0, host_end = 0;  ///< the graph's window on the CPU, which may run ahead
   std::deque<DeviceOp> ops;             ///< in launch order
   std::vector<DeviceWait> waits;        ///< in order, and disjoint
-  std::vector<HostSpan> spans;          ///< likewise
+  std::vector<HostSpan> spans;          ///< in order, and disjoint
   Micros launching = 0;  ///< the CPU's time apart from waits, stalls and data loading
   std::vector<TracedCollective> collectives;
   std::vector<OperatorSamples> kernels;

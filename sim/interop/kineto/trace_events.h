@@ -29,8 +29,8 @@ struct TraceEvent {
   std::uint32_t name = 0;                ///< index into TraceEvents::names
   std::uint32_t arguments = kNoIndex;    ///< index into TraceEvents::arguments
   std::uint32_t correlation = kNoIndex;  ///< shared by a kernel and the call that launched it
-  std::uint32_t external_id = kNoIndex;  ///< of an operator; newer traces repeat it in its kernels
-  std::uint32_t track = 0;               ///< numbers the CPU threads and GPU streams
+  std::uint32_t external_id = kNoIndex;  ///< an operator's ID; newer traces copy it to kernels
+  std::uint32_t track = 0;               ///< ID of the CPU thread or GPU stream
   EventKind kind{};
 
   Micros duration() const { return end - begin; }
@@ -40,7 +40,7 @@ struct EventName {
   std::string text;
   EventRole role{};
   KernelClass kernel_class{};
-  bool is_cataloged = false;  ///< It is an operator that operator_kernels.h knows.
+  bool is_cataloged = false;  ///< whether operator_kernels.h can translate this operator
 };
 
 /// The arguments of an operator or collective, as JsonScanner::value() reads them. Those that the
@@ -52,13 +52,13 @@ struct EventArguments {
   auto operator<=>(const EventArguments&) const = default;
 };
 
-/// What a trace says of the process that recorded it.
+/// Metadata about the process that recorded a trace.
 struct TracedProcess {
   std::string file;
   std::int64_t rank = -1, world_size = 0;  ///< -1 and 0 if the trace does not state them
   std::string device;                      ///< the GPU's name, if the trace states it
   std::map<std::string, std::vector<std::uint32_t>> groups;  ///< ranks by process group name
-  Micros base_time = 0;                                      ///< when the events' time is zero
+  Micros base_time = 0;  ///< the absolute time to which event times are relative
   std::vector<std::string> warnings;
 };
 

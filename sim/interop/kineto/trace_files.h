@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// Is told which trace is being read, and how many of its bytes have been, after decompression.
+/// A progress callback that receives the name of the current trace and the number of decompressed
+/// bytes read so far.
 using ReadProgress = std::function<void(const std::string& file, std::uint64_t bytes)>;
 
 /// Calls `take` with each trace at `path`: a trace, or an archive or folder of files that end in

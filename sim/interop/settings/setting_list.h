@@ -26,7 +26,7 @@ class SettingList {
   void add_element(const std::string& name, std::string value, int line);
   /// Records a setting that is null or an empty list.
   void add_empty(const std::string& name) { empty_.insert(name); }
-  /// Returns the settings, of which `replaced` overrides or adds some.
+  /// Returns the collected settings, with the entries of `replaced` overriding or added to them.
   FlagList take(const std::map<std::string, std::string>& replaced) &&;
   const std::string& file() const { return file_; }
 

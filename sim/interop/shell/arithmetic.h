@@ -21,7 +21,7 @@ struct ArithmeticVariables {
 
 struct ArithmeticResult {
   std::optional<std::int64_t> value = {};  ///< empty if an operand is unknown or bash would fail
-  std::string unknown_operand = {};        ///< text with the first marker that the expression met
+  std::string unknown_operand = {};        ///< the first operand that contains an unknown value
 };
 
 /// Evaluates `text`, whose $ expansions are done already, with bash's 64-bit wrapping arithmetic.

@@ -17,8 +17,9 @@ struct FlagRules {
   bool (*is_harmless)(std::string_view flag);
   /// Returns whether the flag needs a value, and the run is the same with any value.
   bool (*takes_any_value)(std::string_view flag);
-  /// Throws Error for a kind of run that no further value can mend. Unless the list
-  /// `has_all_flags`, an unknown word of the command may hold more of them.
+  /// Throws Error if the flags describe a kind of run that cannot be imported, whatever values the
+  /// user supplies. If `has_all_flags` is false, an unknown word of the command may expand to more
+  /// flags.
   void (*reject_other_runs)(FlagList& flags, bool has_all_flags);
 };
 
@@ -29,7 +30,7 @@ struct CommandFlags {
   /// or --world-size.
   std::vector<Flag> flags = {};
   std::vector<Problem> problems = {};      ///< the unknown words that may change the run
-  std::vector<Problem> gpu_problems = {};  ///< those that may change only the number of GPUs
+  std::vector<Problem> gpu_problems = {};  ///< unknown words that affect only the GPU count
   bool may_hide_flags = false;             ///< An unknown word may hold further flags.
   bool may_have_nodes = false;  ///< Without --nnodes, the launcher may still span several nodes.
   bool is_one_process = false;  ///< The command has no launcher, and no mpirun.

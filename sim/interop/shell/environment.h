@@ -13,14 +13,15 @@ namespace stepcast::shell {
 
 /// The array of the positional parameters.
 inline constexpr const char* kArguments = "@";
-/// While the positional parameters are the script's own arguments, of which the user may not have
-/// given all: the number of those that `shift` removed.
+/// The internal variable that counts the arguments removed by `shift`. It exists only while the
+/// positional parameters are the script's own arguments, which the user may have given
+/// incompletely.
 inline constexpr const char* kShifted = "@shifted";
 /// The name under which assumptions about the number of the script's arguments are recorded.
 inline constexpr const char* kArgumentCount = "#";
 
-/// The folder that relative paths start in after a `cd` below the script's own folder. $PWD stays
-/// unknown, since the script may have been started elsewhere.
+/// The internal variable that holds the working directory after a `cd` below the script's own
+/// folder. $PWD stays unknown, since the script may have been started elsewhere.
 inline constexpr const char* kWorkingFolder = ">folder";
 
 /// What is known about the script's caller.
@@ -40,8 +41,9 @@ class Environment {
 
   /// Returns "line N" for the current line.
   std::string here() const { return "line " + std::to_string(budget.line); }
-  /// Returns the marker of a value that stepcast cannot compute from `inputs`. If they have an
-  /// unknown piece, the marker has its reason; otherwise it has `reason`.
+  /// Returns the marker of a value that stepcast cannot compute from `inputs`. If `inputs` already
+  /// contains an unknown value, the marker inherits that value's reason; otherwise it gets
+  /// `reason`.
   std::string unknown(std::string written, std::string_view inputs, const std::string& reason);
   /// Returns a value that is `one` or `other`, depending on the unknown value `cause`.
   std::string either(const std::string& one, const std::string& other, const std::string& cause);
@@ -78,9 +80,10 @@ class Environment {
   std::map<std::string, std::string> known_exports();
   /// Makes all variables but Slurm's unknown, because code that is not read may have set them.
   void forget_variables(const std::string& reason);
-  /// Returns a copy of the state, and counts the work.
+  /// Returns a copy of the state, and charges the copy to the work budget.
   State snapshot();
-  /// Makes the state what it is if either it or `other` applies, depending on `cause`.
+  /// Merges `other` into the current state after a branch on the unknown value `cause`. Variables
+  /// that differ between the two states become unknown.
   void merge(State other, const std::string& cause);
   /// Makes the variables unknown in which the state differs from `other`, and adds them to
   /// `widened`. Returns whether any was not in `widened` yet.
@@ -94,7 +97,7 @@ class Environment {
   std::set<std::string> assumed_unset;
   std::string last_tested;  ///< the last name that a test assumed to be unset
   std::set<std::string> given_and_read;
-  std::map<std::string, int> replaced_lines;  ///< of the assignments that given values replace
+  std::map<std::string, int> replaced_lines;  ///< line of each assignment that --set overrides
 
  private:
   Variable absent(const std::string& name, const State& from);

@@ -20,8 +20,9 @@ SlurmVariables job_variables(const std::string& text);
 /// srun. Their values may be unknown.
 SlurmVariables step_variables(const Fields& words);
 
-/// Gives `flags` the number of GPUs that Slurm's variables in its environment imply, or else a
-/// problem that says why they do not. `is_one_process` says that no launcher multiplies the tasks.
+/// Sets the number of GPUs in `flags` from the Slurm variables in its environment, or records a
+/// problem if they do not determine it. `is_one_process` means that each Slurm task is a single
+/// process, without a launcher such as torchrun.
 void add_slurm_gpus(bool is_one_process, FlagList& flags);
 
 }  // namespace stepcast::shell

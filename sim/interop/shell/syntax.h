@@ -27,14 +27,14 @@ struct WordPart {
   std::shared_ptr<const Word> index = {};  ///< the subscript, if there is one
   /// The operands of the operation, or the arithmetic expression.
   std::vector<std::shared_ptr<const Word>> operands = {};
-  std::shared_ptr<const Command> body = {};  ///< of a command substitution
+  std::shared_ptr<const Command> body = {};  ///< the command inside a command substitution
 };
 
 struct Word {
   std::vector<WordPart> parts = {};
   int line = 0;
 
-  /// Returns the text of a word without quotes and expansions, and "" for any other word.
+  /// Returns the word's text if it contains no quotes or expansions, and "" otherwise.
   std::string_view literal() const {
     return parts.size() == 1 && parts[0].kind == WordPart::Kind::kText && !parts[0].is_quoted
                ? std::string_view(parts[0].text)

@@ -17,7 +17,7 @@ struct AdapterName {
 /// Splits "gpu01 mlx5_0", "gpu01/mlx5_0", "gpu01-ib0", "mlx5_0 gpu01" and the like.
 AdapterName split_adapter_name(std::string_view description);
 
-/// Returns the text before the first digit of a host's name, which hosts of one kind share.
+/// Returns the text before the first digit of a host's name, which hosts of the same type share.
 std::string_view host_name_stem(std::string_view name);
 
 /// Returns a name without its last counter: "rack1" for "rack1-tray07", "rack1-7" and "rack1b".

@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// Keeps the hosts that the hostlist `names` has, in which * matches any text. Throws Error(kUsage)
-/// if it is malformed or matches none.
+/// Keeps only the hosts that match the Slurm hostlist `names`, in which * matches any text. Throws
+/// Error(kUsage) if the list is malformed or matches no host.
 void keep_named_hosts(const std::string& names, FabricSketch& sketch);
 
 /// Keeps the largest connected part of the fabric, and warns of the hosts outside it. In a file
@@ -25,9 +25,9 @@ void warn_of_ports(FabricSketch& sketch);
 /// Warns of the leaves that have fewer hosts than most.
 void name_short_leaves(FabricSketch& sketch);
 
-/// Replaces the ports of each host by `nics` NICs. A NIC is several ports, with the sum of their
-/// speeds, or a part of one. The leaves of a NIC's ports become one if they are in separate planes.
-/// Returns the number of planes.
+/// Regroups each host's ports into `nics` NICs. A NIC either combines several ports and their
+/// bandwidths, or gets a fraction of one port. If a NIC's ports connect to separate network planes,
+/// their leaf switches are merged. Returns the number of planes.
 std::size_t divide_into_nics(std::size_t nics, FabricSketch& sketch);
 
 /// Multiplies the speeds of all links whose speed is unknown.

@@ -9,7 +9,7 @@
 namespace stepcast {
 
 /// Returns the names of a list such as "gpu[01-04,07],rack[1-2]-n[1-8]". Throws Error(kInput),
-/// without a place, if it is malformed or has more than `most` names.
+/// without a file location, if it is malformed or has more than `most` names.
 std::vector<std::string> expand_hostlist(std::string_view list, std::size_t most);
 
 /// Returns whether `a` comes before `b` if digits are compared as numbers: "n2" before "n10".

@@ -25,12 +25,12 @@ struct IbLink {
   int port_of_a = 0, port_of_b = 0;
   int lanes = 4;
   double lane_speed = 0;          ///< in bytes per second; 0 if the link's speed is unknown
-  std::size_t unknown_speed = 0;  ///< as in HostPort
+  std::size_t unknown_speed = 0;  ///< see FabricSketch::unknown_speeds
 };
 
 struct IbDump {
   std::vector<IbDevice> devices;
-  std::vector<IbLink> links;  ///< each once
+  std::vector<IbLink> links;  ///< each link is listed once
   std::vector<UnknownSpeed> unknown_speeds;
   std::vector<int> failed_queries;  ///< the lines that report a device that did not answer
 };

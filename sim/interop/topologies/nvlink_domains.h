@@ -14,8 +14,9 @@ namespace stepcast {
 /// The GPUs of one host of such a domain, as in NVL72.
 inline constexpr std::int64_t kGpusOfTray = 4;
 
-/// Replaces the hosts by domains of up to `size` hosts, with all their ports. The names of the
-/// hosts show the domains, or else their leaves, or else their order; a note says which.
+/// Merges the hosts into NVLink domains of up to `size` hosts, keeping all their ports. Membership
+/// is inferred from host names, or else from leaf switches, or else from host order; a note records
+/// which rule was used.
 void join_into_domains(std::size_t size, FabricSketch& sketch);
 
 /// The NICs of each host of a domain.
@@ -25,7 +26,7 @@ struct TrayNics {
 };
 
 /// Writes `num_nodes` and `node`, or `node_groups`, for domains with the given numbers of `hosts`.
-/// Each has its share of the host of `node`, whose JSON is `written`.
+/// Each domain gets a proportional share of the host resources of `node`, whose JSON is `written`.
 void write_domain_nodes(JsonWriter& json, const std::vector<std::int64_t>& hosts, TrayNics nics,
                         const Node& node, const JsonValue& written);
 

@@ -19,7 +19,8 @@ struct WiredNodes {
   const SwitchLevels& levels;  ///< with speeds in bytes per second
   double nic = 0;              ///< the usual bandwidth of a NIC, in bytes per second
   std::size_t planes = 1;
-  /// The NICs that one leaf has ports for, if a leaf of the sketch may stand for several; else 0.
+  /// The number of NICs that fit on one leaf switch, if a leaf in the sketch may represent several
+  /// physical switches; otherwise 0.
   std::size_t max_nics_per_leaf = 0;
 };
 
@@ -36,15 +37,17 @@ struct RegularFabric {
   std::vector<UplinkFault> faults = {};
 };
 
-/// A leaf of Slurm often stands for a unit of nodes with one leaf on each rail. Returns the fewest
-/// rails on which its NICs fit into switches, or 1 if there is no such number.
+/// Returns the number of rails that one leaf of a Slurm topology represents. Such a leaf often
+/// describes a group of nodes with one physical switch per rail. The result is the smallest rail
+/// count at which the NICs fit into the switches, or 1 if there is none.
 std::size_t rails_in_one_leaf(const WiredNodes& nodes);
 
 /// Returns the fabric if it is regular. Orders the nodes leaf by leaf in any case, and a node's
 /// NICs rail by rail if that makes it regular. Adds its assumptions to the notes of the sketch.
 std::optional<RegularFabric> regular_fabric(const WiredNodes& nodes);
 
-/// Returns two levels of equal leaves with the total bandwidth of the network's.
+/// Approximates an irregular network by a two-level fabric with identical leaves and the same total
+/// bandwidth.
 RegularFabric approximate_fabric(const WiredNodes& nodes);
 
 }  // namespace stepcast

@@ -17,14 +17,15 @@ inline constexpr std::size_t kUnusedSwitch = std::numeric_limits<std::size_t>::m
 
 struct SwitchGroup {
   std::string name;
-  std::size_t level = 0;  ///< the number of links to the nearest leaf, which is a group of its own
+  std::size_t level = 0;  ///< hops to the nearest leaf; each leaf is a separate group at level 0
   std::size_t switches = 0;
 };
 
 struct SwitchLevels {
   std::vector<SwitchGroup> groups;
   std::vector<std::size_t> group_of;  ///< for each switch of the sketch; may be kUnusedSwitch
-  /// The total speed of the cables between two groups. The first is never above the second.
+  /// The total speed of the cables between two groups. In each key, the first group's level is at
+  /// most the second's.
   std::map<std::pair<std::size_t, std::size_t>, double> links;
   std::map<std::size_t, double> cable_speeds;  ///< the usual speed of one uplink, by level
 };

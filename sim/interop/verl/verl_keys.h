@@ -6,10 +6,11 @@
 
 namespace stepcast {
 
-/// Returns whether a release of verl has `key`, which lacks "actor_rollout_ref.".
+/// Returns whether a release of verl has `key`, given without the prefix "actor_rollout_ref.".
 bool is_verl_key(const std::string& key);
 
-/// Returns the name in the group of `key` that its last part may be a misspelling of.
+/// Suggests a correction for a misspelled `key`: returns the name in the same configuration group
+/// that resembles its last component, if any.
 std::optional<std::string> nearest_verl_name(const std::string& key);
 
 }  // namespace stepcast

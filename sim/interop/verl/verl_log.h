@@ -16,9 +16,9 @@ struct VerlLog {
   /// or a checkpoint, do not count.
   std::int64_t steps = 0;
   double prompt_mean = 0;
-  ResponseLengths responses = {};  ///< without the limit
+  ResponseLengths responses = {};  ///< the maximum response length is not set here
   Seconds reward_time{};
-  MeasuredPhases measured = {};  ///< only the step, if the log has only a progress bar
+  MeasuredPhases measured = {};  ///< only the step time if the log has just a progress bar
 
   bool has_lengths() const { return responses.mean > 0 && prompt_mean > 0; }
 };

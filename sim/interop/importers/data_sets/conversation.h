@@ -39,13 +39,14 @@ void append_line(std::string& text, const std::string& more);
 /// One sequence, before it is tokenized.
 struct SampleText {
   std::string text = {};
-  /// Tokens besides those of `text`: a usual template's, the end token, or a tokenized sample's.
+  /// The number of tokens in addition to `text`: a typical chat template's overhead, the
+  /// end-of-text token, or the length of a pre-tokenized sample.
   std::int64_t tokens = 0;
   /// The arguments of the model's own chat template as a JSON object; empty for plain text.
   std::string chat = {};
 };
 
-/// Returns what a usual template, such as Qwen's, prints of `chat`.
+/// Renders `chat` as a typical chat template, such as Qwen's, would.
 SampleText printed_conversation(const Conversation& chat);
 
 }  // namespace stepcast

@@ -11,7 +11,7 @@ namespace stepcast {
 
 struct DataSetOptions {
   std::string tokenizer = {};     ///< the user's tokenizer.json or its folder; it must be usable
-  std::string model_folder = {};  ///< has the tokenizer.json to try otherwise; may be empty
+  std::string model_folder = {};  ///< searched for tokenizer.json if `tokenizer` is empty
   bool trains_on_pairs = false;   ///< Both answers of a preference pair count, as under DPO.
   std::string system = {};        ///< the system prompt of conversations that have none
   /// The number of samples that are drawn from each file. With 0 or no entry, all of them are.
@@ -20,9 +20,10 @@ struct DataSetOptions {
 
 struct DataSet {
   std::int64_t samples = 0;
-  /// The tokens of every sequence, or quantiles of them that include the longest.
+  /// The length of every sequence in tokens, or quantiles of the lengths that include the maximum.
   std::vector<std::int64_t> lengths = {};
-  bool is_list_of_lengths = false;  ///< The file has only numbers, perhaps of a part of the data.
+  /// Whether the file lists only lengths, which may cover just a subset of the data.
+  bool is_list_of_lengths = false;
   /// The mean number of images in a sample, rounded, and at least 1 if there is any. It is not
   /// known for lengths, token IDs, and data with only video or audio.
   std::optional<std::int64_t> images = {};

@@ -12,7 +12,7 @@ namespace stepcast {
 
 struct RecordSample {
   std::vector<std::int64_t> totals = {};  ///< the number of records in each file
-  std::vector<JsonRecord> records = {};   ///< as RecordSampler returns them, without embedded files
+  std::vector<JsonRecord> records = {};   ///< the sampled records, with embedded files removed
 };
 
 /// Reads files of any size in bounded memory. Throws as data_format_of() does, and Error(kInput)

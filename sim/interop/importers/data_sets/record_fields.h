@@ -27,19 +27,20 @@ inline constexpr std::string_view
 /// Returns whether the top-level field `key` can add to the length of a sample.
 bool may_hold_text(std::string_view key);
 
-/// Returns the first of `keys` that `object` has, in any case. Unless `may_be_empty`, null, "" and
-/// [] count as absent.
+/// Returns the value of the first of `keys` that `object` has, ignoring case. Unless `may_be_empty`
+/// is set, null, "" and [] count as absent.
 std::optional<JsonValue> first_field(const JsonValue& object, std::string_view keys,
                                      bool may_be_empty = false);
 
 /// The names of the fields that were read from the records, and of those that were not.
 class FieldUse {
  public:
-  /// Returns first_field(), and notes that it counts.
+  /// Returns first_field(object, keys), and records that this field contributes to the sample
+  /// length.
   std::optional<JsonValue> take(const JsonValue& object, std::string_view keys);
   /// Notes the fields of `object` that hold text, except for `ignored` ones.
   void note_texts(const JsonValue& object, std::string_view ignored);
-  /// Moves the fields among `keys` to those that do not count.
+  /// Marks the fields named in `keys` as not contributing to the sample length.
   void discount(std::string_view keys);
 
   /// Returns a clause such as "the fields question, answer count, but not id", in which the

@@ -15,8 +15,8 @@ struct JsonRecord {
   std::string text = {};  ///< JSON that has not been parsed
   std::size_t file = 0;   ///< an index into the list of files
   int line = 0;
-  std::int64_t text_bytes = 0;  ///< an estimate of the size of what is trained on
-  double weight = 1;            ///< the number of records that it represents in a sample
+  std::int64_t text_bytes = 0;  ///< estimated size of the record's training text
+  double weight = 1;            ///< number of records of the data set that this one represents
 };
 
 class RecordSampler {
@@ -39,9 +39,11 @@ class RecordSampler {
   };
 
   std::mt19937_64 keys_{0};  // NOLINT(cert-msc32-c,cert-msc51-cpp): The sample must repeat.
-  /// With lengths that deviate by half of their mean, the mean of 5,000 is off by about 0.7 %.
+  /// A uniform random sample. If the standard deviation of the lengths is half their mean, 5,000
+  /// records estimate the mean with a standard error of about 0.7 %.
   Stratum random_{.least = 16, .most = 5000};
-  /// The longest record decides the memory, and a few long ones can hold most of the tokens.
+  /// The longest records are always kept: the longest one determines peak memory, and a few long
+  /// ones can hold most of the tokens.
   Stratum longest_{.least = 1, .most = 32};
   std::int64_t total_ = 0;
 };

@@ -10,7 +10,7 @@
 namespace stepcast {
 
 struct TrainingSample {
-  SampleText text = {};                     ///< of a pair: the prompt and the chosen answer
+  SampleText text = {};  ///< for a preference pair, the prompt and the chosen answer
   std::optional<SampleText> rejected = {};  ///< the prompt and the rejected answer
   std::int64_t images = 0;
   bool has_other_media = false;

@@ -11,11 +11,11 @@
 namespace stepcast {
 
 struct TokenCounts {
-  std::vector<std::int64_t> counts = {};  ///< for each sequence
+  std::vector<std::int64_t> counts = {};  ///< the number of tokens in each sequence
   std::string failure = {};               ///< why there are no counts, as a clause
-  std::int64_t templated = 0;             ///< conversations that the model's template printed
-  std::string template_failure = {};      ///< why it did not print the others, as a clause
-  /// Those of "tools", "tool_calls" and "reasoning" that the template does not mention.
+  std::int64_t templated = 0;             ///< conversations rendered with the model's chat template
+  std::string template_failure = {};      ///< why the template failed on the others, as a clause
+  /// The features among "tools", "tool_calls" and "reasoning" that the chat template does not use.
   std::vector<std::string> unprinted = {};
 };
 

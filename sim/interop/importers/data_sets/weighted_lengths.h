@@ -12,8 +12,8 @@ struct WeightedLength {
 };
 
 /// Returns the lengths as they are if their weights are equal. Otherwise it returns evenly spaced
-/// quantiles that end with the longest, and so many that the longest adds at most 1 % to the mean.
-/// `sample` must not be empty.
+/// quantiles that end with the maximum length. There are enough quantiles that the maximum adds at
+/// most 1 % to the mean. `sample` must not be empty.
 std::vector<std::int64_t> equally_likely_lengths(std::vector<WeightedLength> sample);
 
 }  // namespace stepcast

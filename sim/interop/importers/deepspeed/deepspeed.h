@@ -7,8 +7,8 @@ namespace stepcast {
 
 FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& options);
 
-/// Reads all but the batch and the precision into `run`, and reports the keys that it does not
-/// know.
+/// Reads all DeepSpeed settings except the batch size and the precision into `run`, and reports
+/// unknown keys.
 void read_deepspeed_engine(Config& config, FrameworkRun& run);
 
 }  // namespace stepcast

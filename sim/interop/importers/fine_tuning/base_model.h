@@ -10,9 +10,8 @@ namespace stepcast {
 /// the search continues in the folder of `named_in` and in those above it.
 std::string find_named_path(const std::string& path, const std::string& named_in);
 
-/// Returns the file that `path` refers to as for find_named_path(), or else the one that the
-/// longest end of `path` refers to, since its beginning may be a folder of another machine or a
-/// variable.
+/// Finds a file like find_named_path(). If that fails, tries ever shorter suffixes of `path`, since
+/// its leading folders may belong to another machine or contain a variable.
 std::string find_moved_file(const std::string& path, const std::string& named_in);
 
 /// Sets the model of `tune`, and the base weights if the checkpoint is quantized. `name` is the

@@ -12,23 +12,26 @@
 
 namespace stepcast {
 
-/// The format of a RunFile that stands for a log of the Trainer, whose arguments are in `replaced`.
+/// The RunFile::format of a Trainer log. The logged arguments are passed in the `replaced`
+/// parameter of the functions below.
 inline constexpr std::string_view kTrainerLogFormat = "trainer-log";
 /// The format of a RunFile whose arguments are those of a user's program around the Trainer.
 inline constexpr std::string_view kCustomProgramFormat = "custom-program";
 
-/// Only a log may be larger.
+/// The size limit for imported configurations and scripts. Logs are exempt.
 inline constexpr std::size_t kMaxRunFileBytes = std::size_t{4} << 20;
 
 struct RunFile {
   std::string format;  ///< as format_of() names it
   std::string path;
   std::string text;
-  /// These replace or add to the settings in `text`. One without values is null.
+  /// Command-line arguments that override or extend the settings in `text`. An argument without
+  /// values sets its key to null.
   std::vector<Flag> arguments = {};
 };
 
-/// Returns the settings of `file` with its arguments, and with `replaced` in place of either.
+/// Returns the settings in `file.text`, overridden first by `file.arguments` and then by
+/// `replaced`.
 Config config_of(const RunFile& file, const std::map<std::string, std::string>& replaced);
 
 /// Returns the run that `files` describe together: at most one training configuration, one file of

@@ -15,7 +15,8 @@ void read_image_settings(Config& config, bool is_frozen, FineTune& tune);
 /// `in_data` is the number of images in a sample, if the data set tells it.
 std::int64_t finish_images(std::optional<std::int64_t> in_data, FineTune& tune);
 
-/// Reports that the images which `sign` shows do not count, because the model has no tower.
+/// Reports that the run's images are ignored because the model has no vision tower. `sign` names
+/// the evidence that the run uses images.
 void leave_out_images(const std::string& sign, FineTune& tune);
 
 }  // namespace stepcast

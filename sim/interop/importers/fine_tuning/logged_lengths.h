@@ -10,14 +10,15 @@ namespace stepcast {
 struct LoggedLength {
   double mean = 0;  ///< in tokens
   bool has_padding = false;
-  const char* counter = "";  ///< the key of the log that gives it
+  const char* counter = "";  ///< the logged metric from which `mean` is derived
 };
 
-/// Returns nothing if the log has no count that holds for this run. The model, the batch and the
-/// GPUs of `tune` must be set.
+/// Returns the mean sample length implied by the log's token or FLOP counts, or nothing if no count
+/// is usable for this run. The model, the batch and the GPUs of `tune` must be set.
 std::optional<LoggedLength> logged_length(const FineTune& tune);
 
-/// Returns whether the Trainer has counted so few FLOPs that ZeRO-3 must have hidden the weights.
+/// Returns whether the Trainer's FLOP count is so low that the run must have used ZeRO-3, under
+/// which the count misses the partitioned weights.
 bool shows_zero_3(const LoggedWork& work, const Model& model);
 
 /// Returns the number of GPUs that the samples of a step imply, or 0. The batch of `tune` must be

@@ -7,7 +7,7 @@
 
 namespace stepcast {
 
-/// The names are in lower case, as for is_listed().
+/// The names of RL methods, in lower case and separated by spaces for is_listed().
 inline constexpr std::string_view kRlMethods =
     "rl rlhf rlvr grpo ppo rloo gspo dapo gdpo reinforce onlinedpo online_dpo online-dpo xpo "
     "nashmd";

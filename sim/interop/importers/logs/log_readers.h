@@ -13,7 +13,7 @@ class LogReader {
   virtual ~LogReader() = default;
 
   virtual void add(const PlainLine& line) = 0;
-  /// Returns whether a line so far was one of this framework.
+  /// Returns whether any line so far was recognized as this framework's output.
   virtual bool has_begun() const = 0;
   /// Returns the last run. Its format is kUnknown if the log is not of this framework.
   virtual TrainingLog finish() = 0;

@@ -11,12 +11,12 @@
 
 namespace stepcast {
 
-/// A line of a log, or one drawing of a progress bar, without terminal codes.
+/// A line of a log, or one update of a progress bar, without terminal codes.
 struct PlainLine {
-  /// Ends in a space, unless it is the end of a file that was cut off in the middle of a line.
+  /// The line's text. It ends in a space, unless the file was truncated within this line.
   std::string_view text;
-  std::int64_t number = 0;     ///< counts line feeds, from 1
-  bool is_nested_bar = false;  ///< The cursor returns to the line above afterwards.
+  std::int64_t number = 0;     ///< line number, from 1; only line feeds start a new line
+  bool is_nested_bar = false;  ///< a nested progress bar, after which the cursor moves up
 
   bool has(std::string_view part) const { return text.find(part) != std::string_view::npos; }
 };
@@ -41,13 +41,13 @@ std::optional<double> take_number(std::string_view& text, double most = kMaxLogg
 /// number shows that it has all its digits.
 std::optional<double> number_after(std::string_view text, std::string_view label,
                                    std::string_view ending);
-/// Returns that number as an integer, or 0 if there is none.
+/// Returns the result of number_after() as an integer, or 0 if there is none.
 std::int64_t count_after(std::string_view text, std::string_view label, std::string_view ending);
 
 /// Returns the labels that launchers put at the start of `line`, such as "3: [rank0]:".
 std::string_view launcher_labels(std::string_view line);
 
-/// Returns `line` without those labels, and without the spaces at both ends.
+/// Returns `line` without its launcher_labels() and without leading or trailing spaces.
 std::string_view bare_line(std::string_view line);
 
 /// Returns whether `line` has only digits, like the rest of a number that ended an earlier line.

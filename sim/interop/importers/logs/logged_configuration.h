@@ -22,9 +22,9 @@ bool overrides_configuration(const TrainingLog& log,
                              const std::map<std::string, std::string>& settings,
                              const FrameworkOptions& options);
 
-/// Adds what the Trainer's `log` states, and neither `files` nor the user does, to `settings` and
-/// `options`: its arguments, its length and the number of GPUs. Throws Error(kInput) if the lines
-/// that state them are cut off or broken.
+/// Adds the arguments, run length and GPU count from the Trainer's `log` to `settings` and
+/// `options`, unless `files` or the user already specify them. Throws Error(kInput) if the relevant
+/// log lines are truncated or corrupted.
 void complete_from_trainer_log(const TrainingLog& log, std::span<const RunFile> files,
                                std::map<std::string, std::string>& settings,
                                FrameworkOptions& options);

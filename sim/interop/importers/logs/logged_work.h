@@ -7,7 +7,7 @@ namespace stepcast {
 struct LoggedWork {
   double flops = 0;  ///< by total_flos: 6 x padded tokens x parameters without the embedding
   double padded_tokens = 0, real_tokens = 0;
-  double samples = 0;  ///< by the Trainer's rates, so it is not exact
+  double samples = 0;  ///< approximate, since it is derived from the logged throughput
   /// Transformers before 4.34 counts a byte with two 4-bit weights as one parameter.
   bool may_halve_4_bit_weights = false;
 };

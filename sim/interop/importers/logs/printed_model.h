@@ -13,7 +13,8 @@ namespace stepcast {
 class PrintedModel {
  public:
   void add(const PlainLine& line);
-  /// Returns the last model before the last start of training. A damaged one does not count.
+  /// Returns the last model that was printed before the last start of training. Corrupted printouts
+  /// are ignored.
   LoggedModel finish() const { return trained_.config.empty() ? latest_ : trained_; }
 
  private:
@@ -22,10 +23,10 @@ class PrintedModel {
   void end_object();
 
   LoggedModel latest_, trained_;
-  std::string name_;                   ///< of the model that is printed next
-  std::string titan_name_;             ///< without the flavor
+  std::string name_;                   ///< name of the model that is printed next
+  std::string titan_name_;             ///< torchtitan's model name, without the flavor
   std::string object_;                 ///< the JSON so far
-  std::optional<std::string> labels_;  ///< of the rank that prints it, while it does
+  std::optional<std::string> labels_;  ///< the printing rank's line prefix, while it prints
   int depth_ = 0;
   bool is_titan_ = false;
 };

@@ -1,4 +1,4 @@
-// Recovers step times from the drawings of a tqdm progress bar:
+// Recovers step times from the successive updates ("drawings") of a tqdm progress bar:
 //
 //    33%|███▎      | 20/60 [00:10<00:18,  2.20it/s]
 #pragma once
@@ -17,32 +17,34 @@ struct BarDrawing {
   double seconds_per_step = 0;  ///< tqdm's moving average; 0 before the first step
 };
 
-/// Parses a drawing. Returns nothing for other text, and for a bar that is described as something
-/// other than training, such as "Loading checkpoint shards:".
+/// Parses one update of a tqdm bar. Returns nothing for other text, and for a bar that is labeled
+/// as something other than training, such as "Loading checkpoint shards:".
 std::optional<BarDrawing> parse_bar(std::string_view line);
 
-/// The drawings of one bar, which begins again when its count does. Other nodes may write copies of
-/// the drawings, delayed by any number of steps.
+/// Collects the updates of one progress bar, and starts over when its step counter restarts. Other
+/// nodes may write duplicates of the updates, delayed by any number of steps.
 class ProgressBar {
  public:
   void add(const BarDrawing& drawing);
 
-  /// Returns the seconds per step between two drawings.
+  /// Returns the seconds per step between consecutive updates of the bar.
   StepSeries& steps() { return current_.steps; }
   double elapsed() const { return current_.last.elapsed; }
 
  private:
-  /// The drawings since a count began.
+  /// The bar's updates since its step counter last restarted.
   struct Count {
     StepSeries steps = {};
     BarDrawing last = {};
-    double smoothed_steps = 0;  ///< tqdm's moving average of the steps between two drawings
+    double smoothed_steps = 0;  ///< tqdm's moving average of the steps between updates
 
     void add(const BarDrawing& drawing);
   };
 
   Count current_;
-  Count interrupted_;  ///< the count before `current_`, which goes on if that is only its copy
+  /// The state before the last restart. It is restored if the restart turns out to be another
+  /// node's delayed output.
+  Count interrupted_;
 };
 
 }  // namespace stepcast

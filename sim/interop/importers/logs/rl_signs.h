@@ -15,7 +15,8 @@ inline constexpr std::string_view kRlArguments =
 /// the whole file is JSON, such as trainer_state.json.
 std::string rl_sign_in(std::string_view line, bool is_json);
 
-/// Returns why a run with `sign` is rejected, as the continuation of a file's name.
+/// Returns the error message, to be appended to a file name, for a run that `sign` identifies as
+/// RL.
 std::string rl_run_message(const std::string& sign);
 
 }  // namespace stepcast

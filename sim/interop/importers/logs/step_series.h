@@ -17,14 +17,14 @@ struct LoggedStep {
 struct StepStatistics {
   double median = 0, p10 = 0, p90 = 0;
   std::int64_t steps = 0;
-  bool has_pauses = false;  ///< No interval was free of pauses, so those with pauses count.
+  bool has_pauses = false;  ///< every interval had a pause, so the figures include pauses
 };
 
 class StepSeries {
  public:
-  /// Returns whether `report` shows that the run has started again: it is for an earlier step, and
-  /// differs from what that step took. Otherwise it is the copy of another rank, whose output may
-  /// be delayed by any number of lines.
+  /// Returns whether `report` shows that the run has restarted: it is for an earlier step, and its
+  /// time differs from the one recorded for that step. If the time matches, the report is a
+  /// duplicate from another rank, whose output may be delayed by any number of lines.
   bool restarts_at(const LoggedStep& report) const;
   /// Adds a report, unless it repeats an earlier step. A series keeps at most 2^18 reports, evenly
   /// spaced over the run.
@@ -36,9 +36,9 @@ class StepSeries {
   /// Returns the latest report. The series must not be empty.
   const LoggedStep& last() const { return recent_.back(); }
 
-  /// Returns the statistics of the reports after the warm-up that have the global batch size
-  /// `batch` or none. The warm-up is the first `unusable` reports, and the others within ten steps
-  /// of the first one, up to half of all. Returns nothing if no report remains.
+  /// Returns the statistics of the reports after the warm-up whose global batch size is `batch` or
+  /// not logged. The warm-up consists of the first `unusable` reports, extended to cover the first
+  /// ten steps but not beyond half of all reports. Returns nothing if no report remains.
   std::optional<StepStatistics> statistics(std::int64_t batch, std::size_t unusable = 1) const;
 
  private:
@@ -52,7 +52,7 @@ class StepSeries {
   std::vector<Interval> intervals_;
   std::vector<LoggedStep> recent_;
   std::int64_t count_ = 0;
-  std::int64_t stride_ = 1;  ///< `intervals_` has every report with this distance.
+  std::int64_t stride_ = 1;  ///< `intervals_` keeps one of every `stride_` reports
   bool has_pause_ = false;
 };
 

@@ -17,10 +17,12 @@ struct PrintedFlavor {
 /// Reads "Building llama3 8B with TransformerModelArgs(...". Returns nothing for another line.
 std::optional<PrintedFlavor> titan_flavor_in(std::string_view line);
 
-// Both functions return "" unless the arguments have the sizes of a decoder. They know the
-// arguments of Llama, Qwen3 and DeepSeek-V3, so the caller has to check the number of parameters.
+// These two functions convert torchtitan's model arguments, as a Python repr() or as JSON, into the
+// text of a config.json. They return "" unless the arguments have the sizes of a decoder. They know
+// the arguments of Llama, Qwen3 and DeepSeek-V3, so the caller has to check the number of
+// parameters.
 std::string titan_config_of_repr(std::string_view arguments);
-/// Arguments that have the names of Transformers are those of the model_type `name`.
+/// If the arguments already use the key names of Transformers, `name` is taken as their model_type.
 std::string titan_config_of_json(const JsonValue& arguments, const std::string& name);
 
 }  // namespace stepcast

@@ -38,8 +38,9 @@ class TrainerArguments {
   bool read_rows(std::string_view text, int line);
 
   std::map<std::string, std::string> values_;
-  std::map<std::string, int> broken_;  ///< the line with a piece of an argument's row
-  /// The lines since the last one that ended as a row does, each also joined to the one before.
+  std::map<std::string, int> broken_;  ///< line number of each corrupted row, by argument
+  /// Possible fragments of an interrupted row: each line since the last one that ended in a comma,
+  /// both alone and appended to the preceding line.
   std::vector<std::string> pieces_;
   int first_line_ = 0;
   bool is_closed_ = false, is_in_list_ = false;

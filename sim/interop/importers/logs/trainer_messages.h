@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// This key is no argument of the Trainer: DeepSpeed keeps the optimizer on the CPU.
+/// A pseudo-argument, unknown to the Trainer, which records that DeepSpeed offloads the optimizer
+/// to the CPU.
 inline constexpr const char* kLoggedOffloadKey = "offload_optimizer";
 
 /// Adds the settings that `line` states to `settings`, as `--set` takes them.

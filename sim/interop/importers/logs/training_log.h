@@ -38,7 +38,7 @@ enum class RunFact : std::uint8_t {
   kLayers,
   kHiddenSize,
   kParameters,
-  kPipelineStages,  ///< with the virtual ones
+  kPipelineStages,  ///< including virtual stages
 };
 
 struct LoggedFact {
@@ -49,9 +49,11 @@ struct LoggedFact {
 /// The peak memory of the most loaded rank among those in the log. A size is zero if not logged.
 struct LoggedMemory {
   Bytes allocated{0}, reserved{0};
-  std::int64_t rank = -1;         ///< -1: unknown
-  bool is_rank_local = false;     ///< `rank` counts the processes of one node.
-  bool is_of_first_step = false;  ///< The optimizer allocates its state at the end of that step.
+  std::int64_t rank = -1;      ///< -1: unknown
+  bool is_rank_local = false;  ///< `rank` counts the processes of one node.
+  /// Whether the peak was logged after the first step. The optimizer allocates its state only at
+  /// the end of that step.
+  bool is_of_first_step = false;
 };
 
 struct TrainingLog {
@@ -62,14 +64,15 @@ struct TrainingLog {
 
   /// Seconds per step. For torchtitan, seconds per token and GPU.
   StepSeries steps = {};
-  /// The number of first reports that always include the start of the run.
+  /// The number of initial reports whose times include the run's start-up and must be discarded.
   std::size_t unusable_reports = 1;
   /// For torchtitan, the tokens per step and GPU that its throughput and time stamps imply.
   StepSeries tokens_per_gpu = {};
   /// The Trainer's running time divided by its steps, with the warm-up and the checkpoints; 0: not
   /// logged.
   double whole_run_seconds_per_step = 0;
-  /// The time of the last evaluation, if that mean still includes all evaluations; otherwise 0.
+  /// The duration of the last evaluation if `whole_run_seconds_per_step` still includes the time of
+  /// all evaluations; otherwise 0.
   double included_evaluation_seconds = 0;
   /// The step from which the run was resumed, as its losses show; 0: it was not, or that is
   /// unknown.
@@ -79,24 +82,24 @@ struct TrainingLog {
   LoggedMemory memory = {};
 
   std::optional<ArgumentTable> megatron_arguments = {};
-  std::vector<std::string> megatron_command = {};  ///< as a script has echoed it; empty: it has not
+  std::vector<std::string> megatron_command = {};  ///< the command that a script echoed, if any
   LoggedModel model = {};
-  std::string rl_sign = {};            ///< what shows that the run is RL; empty: nothing does
+  std::string rl_sign = {};            ///< the evidence that the run is RL; empty if there is none
   std::string torchtitan_config = {};  ///< JSON; empty if it is not logged
   /// The settings that torchtitan's messages state, by their keys in its configuration.
   std::map<std::string, std::string> torchtitan_settings = {};
   bool is_config_inferred = false;  ///< `torchtitan_config` consists of `torchtitan_settings`.
   /// The Trainer's arguments that affect a step, as `--set` takes them.
   std::map<std::string, std::string> trainer_arguments = {};
-  std::map<std::string, std::string> trainer_settings = {};  ///< those that messages state
-  bool has_stray_arguments =
-      false;  ///< Rows of arguments are outside any list that was recognized.
+  std::map<std::string, std::string> trainer_settings = {};  ///< settings stated by log messages
+  bool has_stray_arguments = false;       ///< argument rows appear outside any recognized list
   std::int64_t trainable_parameters = 0;  ///< as the Trainer logs them; 0: not logged
   /// The Trainer's data set and the length of its run. Each is 0 if it is not known. Only
   /// trainer_state.json gives `total_steps`.
   std::int64_t samples = 0, total_steps = 0;
   double epochs = 0, epochs_per_step = 0;
-  bool shows_checkpointing = false;     ///< A message shows it, whatever the arguments say.
+  /// Whether a log message shows that activation checkpointing is on, regardless of the arguments.
+  bool shows_checkpointing = false;
   bool has_preference_rewards = false;  ///< The Trainer's state has the metrics of DPO.
   /// Why `torchtitan_config` or `trainer_arguments` cannot be trusted. The problem has no file.
   std::optional<Problem> broken_configuration = {};
@@ -122,7 +125,7 @@ TrainingLog read_training_log(const std::string& file,
 /// Throws Error(kUnsupported) if `log` is that of a run of reinforcement learning.
 void reject_rl_log(const TrainingLog& log);
 
-/// Returns `log` with what only `other`, another record of the same run, states.
+/// Returns `log` with its missing facts filled in from `other`, another record of the same run.
 TrainingLog completed_log(TrainingLog log, const TrainingLog& other);
 
 }  // namespace stepcast

@@ -36,7 +36,8 @@ class ArgumentTableReader {
   std::optional<ArgumentTable> finish(bool ends_inside_line) &&;
 
  private:
-  /// A table that was pasted without its heading ends where an argument repeats.
+  /// The reader's position relative to a table. A table that was pasted without its heading
+  /// (kNoHeading) ends when an argument repeats.
   enum class Place : std::uint8_t { kNoHeading, kInTable, kAfterFooter };
 
   void add_whole_line(std::string_view line, int number);
@@ -52,16 +53,17 @@ class ArgumentTableReader {
   /// breaks lines, so a line of that task is held until the next one shows that it is complete.
   std::string label_, held_;
   int held_number_ = 0;
-  /// The latest row, and what the lines after it suggest about it and the next one.
+  /// The most recent table row, and any signs in the following lines that it or the next row was
+  /// corrupted.
   struct LastRow {
     std::string name = {}, value = {};
     int line = 0;
-    bool next_has_begun = false;  ///< A line was indented like a row, but is none.
+    bool next_has_begun = false;  ///< a later line was indented like a row, but did not parse
     int stray_line = 0;           ///< the first line that looks like the rest of a row
   } last_row_;
   std::int64_t announced_gpus_ = 0;
   ArgumentTable current_;
-  std::set<std::string, std::less<>> names_;  ///< of the current table, with or without a flag
+  std::set<std::string, std::less<>> names_;  ///< all argument names in the current table
   std::optional<ArgumentTable> last_;
 };
 

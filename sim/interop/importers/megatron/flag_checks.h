@@ -16,8 +16,8 @@ bool is_harmless_megatron_flag(std::string_view name);
 bool has_no_effect(const FlagList& flags, const Flag& flag);
 
 /// Throws Error(kUnsupported) for the flags, program or layer specification of a model or method
-/// that cannot be imported. If the list `has_all_flags` of the command, also throws Error(kInput)
-/// for a program that does not seem to be Megatron-LM's.
+/// that cannot be imported. If `has_all_flags` is set, meaning that the command is fully known,
+/// also throws Error(kInput) for a program that does not seem to be Megatron-LM's.
 void reject_other_runs(FlagList& flags, bool has_all_flags);
 
 /// Adds the flags that no reader has asked for to `run.left_out` or `run.unknown`, unless they have

@@ -8,8 +8,8 @@ namespace stepcast {
 
 /// Applies the file that --deepspeed-config names to a run whose flags have been read. DeepSpeed
 /// takes the ZeRO stage and offload from that file, whatever the flags say. If the file is not
-/// available, the flags stand for it, and `run` records that. Throws if a file is named that
-/// is not available, and no flag gives the stage.
+/// available, the flags are used instead, and `run` records that. Throws if a file is named that is
+/// not available, and no flag gives the stage.
 void read_megatron_deepspeed_file(FlagList& flags, FrameworkRun& run);
 
 }  // namespace stepcast

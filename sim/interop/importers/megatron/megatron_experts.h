@@ -10,13 +10,13 @@
 
 namespace stepcast {
 
-/// By ExpertPlan::Dispatcher.
+/// Megatron-LM's names of the MoE token dispatchers, indexed by ExpertPlan::Dispatcher.
 inline constexpr std::array<std::string_view, 3> kMegatronDispatchers = {"alltoall", "allgather",
                                                                          "flex"};
 
 struct MoeSwitch {
   const char* flag;
-  const char* key;  ///< in a stack file
+  const char* key;  ///< the option's key in a stack file
   bool StackProfile::*is_on;
 };
 inline constexpr MoeSwitch kMoeSwitches[] = {

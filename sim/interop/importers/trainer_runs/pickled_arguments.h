@@ -9,8 +9,8 @@
 namespace stepcast {
 
 /// Returns the attributes as settings, those of nested objects and dictionaries with dotted names,
-/// and the name of the object's class as "class". An enumerator is its value. Throws Error(kIo) if
-/// the file cannot be read, and Error(kInput) if it is no such pickle.
+/// and the name of the object's class as "class". Enum members are replaced by their values. Throws
+/// Error(kIo) if the file cannot be read, and Error(kInput) if it is no such pickle.
 FlagList read_pickled_arguments(const std::string& file);
 
 }  // namespace stepcast

@@ -7,11 +7,12 @@
 
 namespace stepcast {
 
-/// Adds the training configuration of `command`, in the file `script`, to `run`. It is the YAML
-/// file that the command names or that is among `run.files`, with the command's arguments, or else
-/// those alone. If the Python program is found, its trainer and its defaults count. `settings` are
-/// the user's. Throws Error(kUsage) for a missing file, or if it is unknown whether the program
-/// trains adapters, and Error(kUnsupported) for another kind of training.
+/// Adds the training configuration of `command`, a command in the file `script`, to `run`. The
+/// configuration consists of the command's arguments and, if there is one, the YAML file that the
+/// command names or that is among `run.files`. If the Python program is found, its trainer class
+/// and argument defaults are applied too. `settings` holds the user's --set values. Throws
+/// Error(kUsage) for a missing file or if it is unknown whether the program trains adapters, and
+/// Error(kUnsupported) for another kind of training.
 void add_training_file(const TrainingCommand& command, const std::string& script,
                        const std::map<std::string, std::string>& settings, DescribedRun& run);
 

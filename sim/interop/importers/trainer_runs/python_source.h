@@ -23,7 +23,7 @@ std::vector<std::string> imported_modules(std::string_view code);
 /// run: outside any condition, and outside any function but main() and train().
 bool always_runs(std::string_view code, std::string_view text);
 
-/// Returns the keyword arguments with such values in the first call of `function`.
+/// Returns the keyword arguments with literal values in the first call of `function`.
 std::vector<Flag> literal_arguments(std::string_view code, std::string_view function);
 
 /// Returns the keyword arguments of the form `key=args.option` in the first call of `function`.

@@ -11,7 +11,7 @@
 namespace stepcast {
 
 struct WandbRun {
-  std::string folder;                ///< has wandb-metadata.json
+  std::string folder;                ///< the folder that contains wandb-metadata.json
   std::vector<std::string> command;  ///< the program and its arguments
   std::string gpu;                   ///< empty: not recorded
   std::int64_t num_gpus = 0;         ///< 0: not recorded
