@@ -10,6 +10,7 @@
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/microbatches.h"
 #include "sim/plan/objective.h"
+#include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/plan/weight_options.h"
 
@@ -68,7 +69,7 @@ void FrameworkCheck::check_data_parallel_only(std::string_view reason) {
   reject_if(plan_.experts.tensor_ranks > 1, "plan.etp", reason);
   reject_if(plan_.experts.capacity_factor > 0, "plan.capacity_factor",
             "drops no tokens; remove it");
-  reject_if(plan_.pp == 1 && plan_.schedule != "one_f_one_b", "plan.schedule",
+  reject_if(plan_.pp == 1 && plan_.schedule != kDefaultSchedule, "plan.schedule",
             "has no pipeline schedules; remove it");
   reject_if(plan_.recompute != Recompute::kNone && plan_.recompute != Recompute::kFull,
             "plan.recompute", "checkpoints all layers or none; use \"full\" or \"none\"");

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/frameworks/framework_check.h"
+#include "sim/plan/schedules/schedules.h"
 
 namespace stepcast {
 namespace {
@@ -141,7 +142,7 @@ class MegatronCheck : public FrameworkCheck {
   }
 
   void check_parallelism() {
-    reject_if(plan_.schedule != "one_f_one_b" && plan_.schedule != "interleaved", "plan.schedule",
+    reject_if(!schedule_properties(plan_.schedule).frameworks.megatron, "plan.schedule",
               "does not have this schedule; use \"one_f_one_b\" or \"interleaved\"");
     if (plan_.rank_order != "tp-cp-dp-pp") {
       const ExpertPlan& experts = plan_.experts;

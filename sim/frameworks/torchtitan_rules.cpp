@@ -4,10 +4,22 @@
 
 #include "sim/frameworks/framework_check.h"
 #include "sim/plan/rules/schedule_rules.h"
+#include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
 namespace {
+
+/// Returns stepcast's names of the schedules that torchtitan has, as in "a, b or c".
+std::string titan_schedules_text() {
+  const std::vector<Schedule> rows = torchtitan_schedules();
+  std::string text;
+  for (const Schedule& row : rows) {
+    if (!text.empty()) text += &row == &rows.back() ? " or " : ", ";
+    text += row.name;
+  }
+  return text;
+}
 
 /// What all flavors of one model name have in common.
 struct TitanFamily {
@@ -259,28 +271,26 @@ class TorchtitanCheck : public FrameworkCheck {
   }
 
   void check_pipeline() {
-    const std::string& schedule = plan_.schedule;
     if (plan_.pp == 1)
-      return reject_if(schedule != "one_f_one_b", "plan.schedule",
+      return reject_if(plan_.schedule != kDefaultSchedule, "plan.schedule",
                        "has no schedules without a pipeline; remove it");
-    const bool one_chunk = schedule == "one_f_one_b" || schedule == "gpipe";
-    reject_if(
-        !one_chunk && schedule != "interleaved" && schedule != "zb_v" && schedule != "dualpipe_v",
-        "plan.schedule",
-        "does not have this schedule; use one_f_one_b, gpipe, interleaved, zb_v or dualpipe_v");
-    // Both schedules split the backward pass. PyTorch rejects that for compiled blocks
+    const Schedule& schedule = schedule_properties(plan_.schedule);
+    const bool has_schedule = !schedule.frameworks.torchtitan.empty();
+    static const std::string kNoSuchSchedule =
+        "does not have this schedule; use " + titan_schedules_text();
+    reject_if(!has_schedule, "plan.schedule", kNoSuchSchedule);
+    // PyTorch rejects a split backward pass for compiled blocks
     // (_check_torch_compile_compatibility), and torchtitan's main branch disables its tests of it,
     // since it fails on FlexAttention's BlockMask (tests/integration_tests/features.py).
-    reject_if((schedule == "zb_v" || schedule == "dualpipe_v") &&
-                  (is_main_ || scenario_.traits.fused_norm),
+    reject_if(has_schedule && schedule.splits_backward && (is_main_ || scenario_.traits.fused_norm),
               "plan.schedule",
               is_main_ ? "cannot run this schedule with FlexAttention; use interleaved"
                        : "cannot run this schedule with torch.compile; use interleaved, or turn "
                          "the stack's compile off");
     const std::int64_t count = microbatches(plan_, training_);
-    reject_if(one_chunk && count < plan_.pp, "plan.pp",
+    reject_if(has_schedule && schedule.chunks == 1 && count < plan_.pp, "plan.pp",
               "needs at least one microbatch per stage; use a smaller pp or micro_batch_size");
-    reject_if(schedule == "interleaved" && count % plan_.pp != 0, "plan.virtual_stages",
+    reject_if(schedule.groups_microbatches && count % plan_.pp != 0, "plan.virtual_stages",
               "interleaves microbatches only in full groups of pp; make the number of microbatches "
               "a multiple of pp");
     reject_if(plan_.stages && plan_.stages->microbatch_group_size > 0, "plan.microbatch_group_size",
@@ -326,7 +336,8 @@ class TorchtitanCheck : public FrameworkCheck {
     reject_if(experts.overlap && is_main_, "plan.ep_overlap",
               "has no equivalent option; remove this field from the scenario");
     reject_if(experts.overlap && !is_main_ &&
-                  (plan_.schedule != "dualpipe_v" || plan_.recompute != Recompute::kNone),
+                  (!schedule_properties(plan_.schedule).frameworks.torchtitan_ep_overlap ||
+                   plan_.recompute != Recompute::kNone),
               "plan.ep_overlap",
               "overlaps only in schedule \"dualpipe_v\" with recompute \"none\"; remove it");
     reject_if(!scenario_.stack.grouped_gemm, "stack.grouped_gemm",

@@ -67,7 +67,7 @@ struct Step {
   bool widens_frozen_weights() const;
   /// Returns whether FSDP frees a layer's gathered weights between its two passes.
   bool reshards_after_forward() const {
-    const bool alternates = plan.pp == 1 && plan.schedule == "one_f_one_b" && !plan.experts.overlap;
+    const bool alternates = is_plain_accumulation(plan) && !plan.experts.overlap;
     return plan.replicas.reshard_after_forward &&
            !(traits.unsharded_moe && model.experts.are_used() && alternates);
   }

@@ -2,6 +2,7 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/plan/fields/fields.h"
+#include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
@@ -22,8 +23,9 @@ std::string plan_settings_text(const Plan& plan, bool under_deepspeed) {
   };
   if (plan.replicas.shard_group > 0) text += " over " + std::to_string(plan.replicas.shard_group);
   add(!plan.replicas.reshard_after_forward, "no resharding");
-  add(plan.pp > 1 && plan.schedule != "interleaved",
-      plan.schedule == "one_f_one_b" ? "1F1B" : plan.schedule);
+  const std::string_view schedule =
+      schedule_properties(plan.schedule).label.value_or(plan.schedule);
+  add(plan.pp > 1 && !schedule.empty(), schedule);
   add(plan.stages && plan.stages->places_layers(), "uneven stages");
   add(plan.tp_overlap > TensorOverlap::kNone, "TP overlap");
   add(plan.cp > 1, std::string(name_of(plan.cp_exchange)) + " CP");

@@ -89,12 +89,16 @@ Plan canonical(Plan plan, const Scenario& scenario) {
   if (plan.replicas.shard_group == plan.dp * plan.cp) plan.replicas.shard_group = 0;
   if (scenario.traits.zero_by_tensor) plan.replicas.overlap_param_gather = false;
   for (const FieldRow<Plan>& row : plan_fields()) reset_idle(row, plan);
-  const bool plain = plan.schedule == "gpipe" && microbatches(plan, scenario.training) == 1;
-  if ((plan.pp == 1 && !takes_chunks(plan.schedule)) || plain) plan.schedule = "one_f_one_b";
-  // Two microbatches are too few for a longer warm-up.
-  if (plan.schedule == "zb_h2" && microbatches(plan, scenario.training) <= 2 &&
-      !host_keeps_in_step(scenario.model, plan, scenario.training, scenario.traits))
-    plan.schedule = "zb_h1";
+  const Schedule& schedule = schedule_properties(plan.schedule);
+  // With one microbatch, running all forward passes first is the same as 1F1B.
+  const bool is_1f1b = schedule.forward_passes_first && !schedule.splits_backward &&
+                       microbatches(plan, scenario.training) == 1;
+  if (schedule.chunks == 1 && (plan.pp == 1 || is_1f1b))
+    plan.schedule = kDefaultSchedule;
+  else if (!schedule.same_with_two_microbatches.empty() &&
+           microbatches(plan, scenario.training) <= 2 &&
+           !host_keeps_in_step(scenario.model, plan, scenario.training, scenario.traits))
+    plan.schedule = schedule.same_with_two_microbatches;
   return plan;
 }
 
@@ -114,7 +118,7 @@ const std::shared_ptr<const StagePlan>& PlanSpace::layout_of(std::int64_t chunks
 
 std::vector<Plan> PlanSpace::pipelines(Plan plan) const {
   plan.virtual_stages = 1;
-  plan.schedule = "one_f_one_b";
+  plan.schedule = kDefaultSchedule;
   if (plan.pp == 1) return {plan};
   const std::int64_t layers = scenario_.model.num_layers;
   const bool is_uneven = axes_.refinements && is_layer_stack(scenario_.model);
@@ -152,9 +156,9 @@ std::vector<Plan> PlanSpace::pipelines(Plan plan) const {
       }
     }
   };
-  add_schedule("one_f_one_b");
+  add_schedule(kDefaultSchedule);
   for (const Schedule& schedule : schedule_table())
-    if (schedule.name != "one_f_one_b" && (axes_.split_backward || !schedule.splits_backward))
+    if (schedule.name != kDefaultSchedule && (axes_.split_backward || !schedule.splits_backward))
       add_schedule(schedule.name);
   return plans;
 }

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/plan/rules/feasibility.h"
+#include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/scenario/rank_placement.h"
 #include "sim/search/family_walk.h"
@@ -435,7 +436,8 @@ void QuestionSearch::try_even_stages() {
   even.stages = for_any_stages(question_.plan.stages);
   int tries = 2;
   for (; even.virtual_stages > 0 && tries > 0; --even.virtual_stages) {
-    if (even.virtual_stages == 1 && even.schedule == "interleaved") even.schedule = "one_f_one_b";
+    if (even.virtual_stages == 1 && schedule_properties(even.schedule).chunks == kAnyChunks)
+      even.schedule = kDefaultSchedule;
     const std::optional<Plan> plan = space_.resized(even);
     if (!plan) continue;
     --tries;

@@ -8,6 +8,7 @@
 #include "sim/interop/importers/torchtitan/torchtitan.h"
 #include "sim/interop/settings/settings.h"
 #include "sim/plan/rules/schedule_rules.h"
+#include "sim/plan/schedules/schedules.h"
 
 namespace stepcast {
 namespace {
@@ -116,13 +117,13 @@ class TitanSettingsWriter {
   }
 
   void write_pipeline() {
-    text("pipeline_parallel_schedule",
-         std::ranges::find(kTitanSchedules, plan_.schedule, &TitanSchedule::ours)->theirs);
+    const ScheduleInFrameworks& schedule = schedule_properties(plan_.schedule).frameworks;
+    text("pipeline_parallel_schedule", schedule.torchtitan);
     if (is_main_)
       number("num_pp_microbatches", microbatches(plan_, training_));
     else
       number("pipeline_parallel_microbatch_size", plan_.micro_batch_size);
-    if (!is_main_ && plan_.schedule == "dualpipe_v")
+    if (!is_main_ && schedule.torchtitan_ep_overlap)
       boolean("pipeline_parallel_expert_parallel_overlap", plan_.experts.overlap);
     std::string stages = "[\n";
     std::int64_t layer = 0;

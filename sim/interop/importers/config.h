@@ -81,6 +81,8 @@ class Config : public FlagList {
     reject_value(key, known);
     return table[0].meaning;
   }
+  /// Records that the key's value is not among `known`, a list separated by spaces.
+  void reject_value(std::string_view key, std::string_view known);
   /// Records the key's value as unsupported unless the key is absent or the value is among `known`.
   void require_one_of(std::string_view key, std::string_view known);
 
@@ -93,8 +95,6 @@ class Config : public FlagList {
   void name_sources(std::span<const FieldSettings> rows, FrameworkRun& run);
 
  private:
-  void reject_value(std::string_view key, std::string_view known);
-
   std::string text_;
 };
 

@@ -6,6 +6,7 @@
 #include "sim/base/nearest_name.h"
 #include "sim/plan/fields/plan_objects.h"
 #include "sim/plan/rank_grid.h"
+#include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 #include "sim/plan/towers.h"
 
@@ -46,9 +47,7 @@ constexpr FieldRow<Plan> replicas(std::string_view key, std::string_view descrip
 std::string not_in_summary(const Plan&) { return ""; }
 bool has_no_tp(const Plan& plan) { return plan.tp == 1; }
 bool has_no_fsdp(const Plan& plan) { return plan.zero_stage != 3; }
-bool always_reshards(const Plan& plan) {
-  return has_no_fsdp(plan) || plan.pp > 1 || plan.schedule != "one_f_one_b";
-}
+bool always_reshards(const Plan& plan) { return has_no_fsdp(plan) || !is_plain_accumulation(plan); }
 bool has_asynchronous_servers(const Plan& plan) {
   return plan.servers.are_used() && !plan.servers.waits;
 }

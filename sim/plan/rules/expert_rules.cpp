@@ -12,6 +12,7 @@
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/divisors.h"
 #include "sim/plan/rules/schedule_rules.h"
+#include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
@@ -135,7 +136,7 @@ class ExpertCheck {
     if (!plan_.experts.overlap) return;
     const auto refuse = [&](const std::string& why) { add("ep_overlap", why); };
     if (grid_.ranks == 1) return refuse("requires expert parallelism, but ep = 1; remove it");
-    const bool alone = plan_.pp == 1 && plan_.schedule == "one_f_one_b";
+    const bool alone = is_plain_accumulation(plan_);
     const bool listed = plan_.stages && plan_.stages->schedule;
     if (!alone && !listed && !pairs_passes(plan_.schedule))
       refuse("needs forward and backward passes in pairs, which schedule \"" + plan_.schedule +

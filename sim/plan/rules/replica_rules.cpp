@@ -4,6 +4,7 @@
 
 #include "sim/plan/fields/fields.h"
 #include "sim/plan/rules/divisors.h"
+#include "sim/plan/schedules/schedules.h"
 
 namespace stepcast {
 namespace {
@@ -90,7 +91,7 @@ class ReplicaCheck {
     needs_gathers("quantized_weights", !replicas_.quantized_weights);
     if (needs_gathers("secondary_group", replicas_.secondary_group == 0)) check_second_copy();
     // Backward passes would have to follow their forward passes at once.
-    const bool alternates = plan_.pp == 1 && plan_.schedule == "one_f_one_b";
+    const bool alternates = is_plain_accumulation(plan_);
     const std::string way_out =
         "= false needs each backward pass to follow its forward pass, as with pp = 1 and "
         "\"one_f_one_b\"; with a pipeline set reshard_after_backward to false instead, or use "

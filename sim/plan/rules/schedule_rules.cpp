@@ -1,40 +1,18 @@
 #include "sim/plan/rules/schedule_rules.h"
 
-#include <algorithm>
 #include <string>
 #include <utility>
 
 #include "sim/base/problem_codes.h"
 #include "sim/plan/listed_schedule.h"
 #include "sim/plan/rules/divisors.h"
+#include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
 namespace {
 
 std::string digits(std::int64_t number) { return std::to_string(number); }
-
-/// What a schedule asks of a plan. Those without a row run one part of the model on a stage, with
-/// any number of microbatches.
-struct ScheduleRule {
-  std::string_view schedule;
-  std::int64_t chunks = 1;     ///< that it takes on a stage; 0: any number above 1
-  bool whole_rounds = false;   ///< microbatches come in groups of pp
-  bool two_copies = false;     ///< of the model: stages and microbatches are even numbers
-  std::int64_t per_stage = 0;  ///< microbatches for each stage at the least
-  bool pairs_passes = false;
-};
-constexpr ScheduleRule kScheduleRules[] = {
-    {.schedule = "interleaved", .chunks = 0, .whole_rounds = true, .pairs_passes = true},
-    {.schedule = "zb_v", .chunks = 2},
-    {.schedule = "dualpipe_v", .chunks = 2, .per_stage = 2, .pairs_passes = true},
-    {.schedule = "dualpipe", .two_copies = true, .per_stage = 2, .pairs_passes = true}};
-
-const ScheduleRule& rule_of(std::string_view schedule) {
-  static constexpr ScheduleRule kAny;
-  const auto* const rule = std::ranges::find(kScheduleRules, schedule, &ScheduleRule::schedule);
-  return rule == std::end(kScheduleRules) ? kAny : *rule;
-}
 
 class ScheduleCheck {
  public:
@@ -103,35 +81,35 @@ class ScheduleCheck {
   /// Whether the parts of the model lie in a V.
   bool turns_back() const {
     return plan_.stages->schedule ? plan_.stages->schedule->turns_back
-                                  : rule_of(plan_.schedule).chunks == 2;
+                                  : schedule_properties(plan_.schedule).place == there_and_back;
   }
 
   void check_virtual_stages() {
-    const ScheduleRule& rule = rule_of(plan_.schedule);
+    const Schedule& rule = schedule_properties(plan_.schedule);
     const std::string schedule = "= \"" + plan_.schedule + "\" ";
     if (plan_.virtual_stages == 1 && rule.chunks != 1)
       return add("plan.schedule",
                  schedule + "needs virtual_stages " +
-                     (rule.chunks > 0 ? "= " + digits(rule.chunks) : "of at least 2") +
+                     (rule.chunks != kAnyChunks ? "= " + digits(rule.chunks) : "of at least 2") +
                      "; give them, or use \"one_f_one_b\"");
     if (plan_.virtual_stages > 1) check_chunks(rule);
-    if (rule.two_copies && plan_.pp % 2 != 0)
+    if (rule.copies == 2 && plan_.pp % 2 != 0)
       add("plan.schedule", schedule + "needs an even number of stages, not pp = " +
                                digits(plan_.pp) + "; change one of them, or use \"dualpipe_v\"");
     if (!batch_divides(plan_, training_)) return;
-    if (rule.two_copies && microbatches(plan_, training_) % 2 != 0)
+    if (rule.copies == 2 && microbatches(plan_, training_) % 2 != 0)
       add("plan.schedule", schedule + "needs an even number of microbatches, not " +
                                microbatches_text(plan_, training_) + "; change one of them");
-    if (microbatches(plan_, training_) < rule.per_stage * plan_.pp)
-      add("plan.schedule", schedule + "needs at least " + digits(rule.per_stage) +
-                               " * pp = " + digits(rule.per_stage * plan_.pp) +
+    if (microbatches(plan_, training_) < rule.min_microbatches_per_stage * plan_.pp)
+      add("plan.schedule", schedule + "needs at least " + digits(rule.min_microbatches_per_stage) +
+                               " * pp = " + digits(rule.min_microbatches_per_stage * plan_.pp) +
                                " microbatches, not " + microbatches_text(plan_, training_) +
                                "; change one of them, or use \"zb_v\" or \"one_f_one_b\"");
     check_groups(rule);
   }
 
   /// Of more than one chunk.
-  void check_chunks(const ScheduleRule& rule) {
+  void check_chunks(const Schedule& rule) {
     const std::string chunks = "= " + digits(plan_.virtual_stages);
     if (plan_.pp == 1)
       add("plan.virtual_stages", chunks + " needs pp of at least 2; use virtual_stages = 1");
@@ -141,7 +119,7 @@ class ScheduleCheck {
     if (rule.chunks > 1 && plan_.virtual_stages != rule.chunks)
       add("plan.virtual_stages", chunks + " must be " + digits(rule.chunks) + " with schedule \"" +
                                      plan_.schedule + "\"; change one of them");
-    if ((rule.chunks == 1 || rule.whole_rounds) && group_size() == 0 &&
+    if ((rule.chunks == 1 || rule.groups_microbatches) && group_size() == 0 &&
         batch_divides(plan_, training_) && microbatches(plan_, training_) % plan_.pp != 0)
       add("plan.virtual_stages",
           chunks + " needs a number of microbatches that is a multiple of pp = " +
@@ -156,12 +134,12 @@ class ScheduleCheck {
   }
 
   /// A group of fewer than pp microbatches would leave stages without work between two chunks.
-  void check_groups(const ScheduleRule& rule) {
+  void check_groups(const Schedule& rule) {
     const bool said = plan_.stages && plan_.stages->microbatch_group_size > 0;
-    if (said && !rule.whole_rounds)
+    if (said && !rule.groups_microbatches)
       add("plan.microbatch_group_size", "is for schedule \"interleaved\"; leave it out");
     const std::int64_t group = group_size();
-    if (group == 0 || !rule.whole_rounds || plan_.virtual_stages == 1) return;
+    if (group == 0 || !rule.groups_microbatches || plan_.virtual_stages == 1) return;
     const std::int64_t rest = microbatches(plan_, training_) % group;
     if (group < plan_.pp || group > microbatches(plan_, training_) || (rest > 0 && rest < plan_.pp))
       add(said ? "plan.microbatch_group_size" : "plan.virtual_stages",
@@ -187,9 +165,11 @@ class ScheduleCheck {
 
 }  // namespace
 
-bool takes_chunks(std::string_view schedule) { return rule_of(schedule).chunks != 1; }
-bool holds_two_copies(std::string_view schedule) { return rule_of(schedule).two_copies; }
-bool pairs_passes(std::string_view schedule) { return rule_of(schedule).pairs_passes; }
+bool takes_chunks(std::string_view schedule) { return schedule_properties(schedule).chunks != 1; }
+bool holds_two_copies(std::string_view schedule) {
+  return schedule_properties(schedule).copies == 2;
+}
+bool pairs_passes(std::string_view schedule) { return schedule_properties(schedule).pairs_passes; }
 
 bool batch_divides(const Plan& plan, const Training& training) {
   return training.global_batch_size % (plan.dp * plan.micro_batch_size) == 0;

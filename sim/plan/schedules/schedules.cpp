@@ -1,5 +1,7 @@
 #include "sim/plan/schedules/schedules.h"
 
+#include <algorithm>
+
 #include "sim/base/named_table.h"
 #include "sim/plan/listed_schedule.h"
 #include "sim/plan/schedules/generators.h"
@@ -9,22 +11,67 @@ namespace stepcast {
 namespace {
 
 constexpr Schedule kTable[] = {
-    {"gpipe", gpipe, "all forward passes, then all backward passes"},
-    {"one_f_one_b", one_f_one_b,
-     "1F1B: alternates one forward and one backward pass after a warm-up"},
-    {"interleaved", interleaved, "1F1B over several model chunks per stage"},
-    {"zb_h1", zb_h1, "zero bubble: weight gradients fill bubbles, same memory as 1F1B", true},
-    {"zb_v", zb_v, "two chunks per stage in a V, weight gradients fill bubbles", true,
-     there_and_back, 1, true},
-    {"zb_h2", zb_h2, "zb_h1 with more microbatches in flight: no bubble after warm-up", true,
-     in_rounds, 1, true},
-    {"dualpipe_v", dualpipe_v, "two chunks per stage in a V, paired forward and backward passes",
-     true, there_and_back, 1, true},
-    {"dualpipe", dualpipe, "bidirectional: two model copies, paired forward and backward passes",
-     true, both_ways, 2, true},
+    {.name = "gpipe",
+     .actions = gpipe,
+     .description = "all forward passes, then all backward passes",
+     .forward_passes_first = true,
+     .frameworks = {.nanotron = "afab", .torchtitan = "GPipe"}},
+    {.name = "one_f_one_b",
+     .actions = one_f_one_b,
+     .description = "1F1B: alternates one forward and one backward pass after a warm-up",
+     .label = "1F1B",
+     .frameworks = {.megatron = true, .nanotron = "1f1b", .torchtitan = "1F1B"}},
+    {.name = "interleaved",
+     .actions = interleaved,
+     .description = "1F1B over several model chunks per stage",
+     .chunks = kAnyChunks,
+     .groups_microbatches = true,
+     .pairs_passes = true,
+     .label = "",
+     .frameworks = {.megatron = true, .torchtitan = "Interleaved1F1B"}},
+    {.name = "zb_h1",
+     .actions = zb_h1,
+     .description = "zero bubble: weight gradients fill bubbles, same memory as 1F1B",
+     .splits_backward = true,
+     .frameworks = {.megatron_fork = "zbh1"}},
+    {.name = "zb_v",
+     .actions = zb_v,
+     .description = "two chunks per stage in a V, weight gradients fill bubbles",
+     .splits_backward = true,
+     .place = there_and_back,
+     .sends_ahead = true,
+     .chunks = 2,
+     .frameworks = {.torchtitan = "ZBVZeroBubble"}},
+    {.name = "zb_h2",
+     .actions = zb_h2,
+     .description = "zb_h1 with more microbatches in flight: no bubble after warm-up",
+     .splits_backward = true,
+     .sends_ahead = true,
+     .same_with_two_microbatches = "zb_h1"},
+    {.name = "dualpipe_v",
+     .actions = dualpipe_v,
+     .description = "two chunks per stage in a V, paired forward and backward passes",
+     .splits_backward = true,
+     .place = there_and_back,
+     .sends_ahead = true,
+     .chunks = 2,
+     .min_microbatches_per_stage = 2,
+     .pairs_passes = true,
+     .frameworks = {.megatron_fork = "dualpipev",
+                    .torchtitan = "DualPipeV",
+                    .torchtitan_ep_overlap = true}},
+    {.name = "dualpipe",
+     .actions = dualpipe,
+     .description = "bidirectional: two model copies, paired forward and backward passes",
+     .splits_backward = true,
+     .place = both_ways,
+     .copies = 2,
+     .sends_ahead = true,
+     .min_microbatches_per_stage = 2,
+     .pairs_passes = true},
 };
 
-/// By splits_backward and turns_back of the file.
+/// The rows for schedule files, indexed by 2 * splits_backward + turns_back of the file.
 constexpr Schedule kListed[] = {
     {"file", listed, "", false, in_rounds},
     {"file", listed, "", false, there_and_back, 1, true},
@@ -61,6 +108,19 @@ const Schedule& find_schedule(const Plan& plan) {
   if (!plan.stages || !plan.stages->schedule) return find_schedule(plan.schedule);
   const ListedSchedule& file = *plan.stages->schedule;
   return kListed[(file.splits_backward ? 2 : 0) + (file.turns_back ? 1 : 0)];
+}
+
+const Schedule& schedule_properties(std::string_view name) {
+  static constexpr Schedule kUnlisted{};
+  const auto* const row = std::ranges::find(kTable, name, &Schedule::name);
+  return row == std::end(kTable) ? kUnlisted : *row;
+}
+
+std::vector<Schedule> torchtitan_schedules() {
+  std::vector<Schedule> rows = {find_schedule(kDefaultSchedule)};
+  for (const Schedule& row : kTable)
+    if (!row.frameworks.torchtitan.empty() && row.name != kDefaultSchedule) rows.push_back(row);
+  return rows;
 }
 
 StagePosition position_of(const Plan& plan, const Traits& traits, const Schedule& schedule,

@@ -1,10 +1,11 @@
 // Pipeline schedules: the placement of virtual stages ("parts") on pipeline stages, and the order
 // in which a stage runs the passes of its virtual stages ("chunks"). The messages between stages
-// follow from both (lowering/pipeline/pipeline.h). To add a schedule, add a file to this folder
-// and an entry to schedules.cpp.
+// follow from both (lowering/pipeline/pipeline.h). To add a schedule, write its generator in a file
+// of this folder, declare it in generators.h, and add a row to schedules.cpp.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -69,9 +70,26 @@ PartPlace there_and_back(std::uint32_t part, std::uint32_t stages);
 /// model's input, so mirrored stages hold identical layers.
 PartPlace both_ways(std::uint32_t part, std::uint32_t stages);
 
+/// The schedule of a plan that names none.
+inline constexpr std::string_view kDefaultSchedule = "one_f_one_b";
+/// The value of Schedule::chunks for a schedule that takes any number of chunks above 1.
+inline constexpr std::int64_t kAnyChunks = 0;
+
+/// How the training frameworks select a schedule. An empty name means that the framework lacks it.
+struct ScheduleInFrameworks {
+  /// Whether Megatron-LM runs the schedule. It needs no name there, because Megatron-LM derives the
+  /// schedule from the number of virtual stages.
+  bool megatron = false;
+  /// The value of --schedules-method in forks of Megatron-LM, which are imported but not exported.
+  std::string_view megatron_fork = {};
+  std::string_view nanotron = {};    ///< the value of parallelism.pp_engine, in lower case
+  std::string_view torchtitan = {};  ///< the value of parallelism.pipeline_parallel_schedule
+  /// Whether torchtitan's pipeline_parallel_expert_parallel_overlap applies to the schedule.
+  bool torchtitan_ep_overlap = false;
+};
+
 /// A pipeline schedule, such as 1F1B. `actions` returns every pass of a stage's training step
-/// exactly once, in order. plan/rules/feasibility.cpp checks the number of virtual stages that a
-/// schedule accepts.
+/// exactly once, in order. plan/rules/schedule_rules.cpp checks a plan against the other members.
 struct Schedule {
   std::string_view name;
   std::vector<Action> (*actions)(const StagePosition&) = nullptr;
@@ -83,6 +101,22 @@ struct Schedule {
   /// Whether the CPU waits only for receives under this schedule, even if the training framework
   /// normally waits for every message. Otherwise, neighbors that send to each other would deadlock.
   bool sends_ahead = false;
+  std::int64_t chunks = 1;  ///< the required Plan::virtual_stages, or kAnyChunks
+  /// Whether microbatches pass through a chunk in groups of pp, or of plan.microbatch_group_size.
+  bool groups_microbatches = false;
+  /// A step needs at least this many microbatches for each pipeline stage.
+  std::int64_t min_microbatches_per_stage = 0;
+  /// Whether a forward pass can be paired with a backward pass, as plan.ep_overlap requires.
+  bool pairs_passes = false;
+  /// Whether all forward passes precede the first backward pass, so that the activation memory
+  /// grows with every microbatch.
+  bool forward_passes_first = false;
+  /// Another schedule that has the same order of passes with up to two microbatches, if there is
+  /// one. The search then tries only that schedule.
+  std::string_view same_with_two_microbatches = {};
+  /// The name in a plan's one-line summary, if it differs from `name`. An empty label omits it.
+  std::optional<std::string_view> label = {};
+  ScheduleInFrameworks frameworks = {};
 };
 
 std::span<const Schedule> schedule_table();
@@ -91,6 +125,17 @@ std::span<const Schedule> schedule_table();
 const Schedule& find_schedule(std::string_view name);
 /// Returns the plan's schedule, which may come from a file.
 const Schedule& find_schedule(const Plan& plan);
+/// Returns the row called `name`. For any other name, such as the path of a schedule file, returns
+/// a row with the default properties and no generator.
+const Schedule& schedule_properties(std::string_view name);
+/// Returns the schedules that torchtitan has, the default one first.
+std::vector<Schedule> torchtitan_schedules();
+
+/// Returns whether the plan is plain gradient accumulation: it has no pipeline, and the backward
+/// pass of each microbatch directly follows its forward pass.
+inline bool is_plain_accumulation(const Plan& plan) {
+  return plan.pp == 1 && plan.schedule == kDefaultSchedule;
+}
 
 /// Returns the inputs of the schedule generator for pipeline stage `stage`: its index, and the
 /// numbers of stages, virtual stages and microbatches.

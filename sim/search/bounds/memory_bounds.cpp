@@ -47,7 +47,7 @@ const MemoryBounds::InFlight& MemoryBounds::in_flight(const Plan& plan, std::uin
                                                       std::int64_t count) {
   const Schedule& schedule = find_schedule(plan);
   const std::int64_t rounds = plan.pp * 4;
-  if (plan.schedule != "gpipe" && count > rounds)
+  if (!schedule.forward_passes_first && count > rounds)
     count = rounds + (count % plan.pp == 0 || schedule.copies > 1 ? 0 : 1);
   const auto [at, is_new] =
       in_flight_.try_emplace({plan.schedule, plan.pp, plan.virtual_stages, stage, count});

@@ -14,6 +14,7 @@
 #include "sim/interop/importers/torchtitan/torchtitan.h"
 #include "sim/interop/importers/torchtitan/torchtitan_flavors.h"
 #include "sim/plan/adapted_model.h"
+#include "sim/plan/schedules/schedules.h"
 #include "sim/scenario/measured_json.h"
 
 namespace stepcast {
@@ -115,8 +116,8 @@ void compare_titan_messages(const TrainingLog& log, const Scenario& scenario,
   const Plan& plan = scenario.plan;
   std::string schedule = lower_case(logged(kTitanScheduleKey));
   std::erase(schedule, '_');
-  const auto* const own = std::ranges::find(kTitanSchedules, plan.schedule, &TitanSchedule::ours);
-  const std::string configured(own == std::end(kTitanSchedules) ? plan.schedule : own->theirs);
+  const std::string_view titan_name = schedule_properties(plan.schedule).frameworks.torchtitan;
+  const std::string configured(titan_name.empty() ? plan.schedule : titan_name);
   if (!schedule.empty() && plan.pp > 1 && schedule != lower_case(configured))
     problems.push_back(
         log_mismatch(log, 0, "the pipeline schedule is " + logged(kTitanScheduleKey), configured));

@@ -6,6 +6,7 @@
 #include "sim/base/words.h"
 #include "sim/interop/importers/megatron/megatron_flags.h"
 #include "sim/model/operators.h"
+#include "sim/plan/schedules/schedules.h"
 #include "sim/plan/stage_plan.h"
 
 namespace stepcast {
@@ -76,14 +77,13 @@ void read_layout_flags(FlagList& flags, FrameworkRun& run, StagePlan& stages) {
 void read_schedule_flag(FlagList& flags, Plan& plan) {
   const std::string name = flags.word("--schedules-method");
   if (name.empty() || plan.pp == 1) return;
-  if (name == "dualpipev") {
-    plan.schedule = "dualpipe_v";
-    plan.virtual_stages = 2;
-  } else if (name == "zbh1") {
-    plan.schedule = "zb_h1";
-  } else {
-    flags.refuse("--schedules-method", "= " + name + " is not supported; known: dualpipev");
+  for (const Schedule& schedule : schedule_table()) {
+    if (schedule.frameworks.megatron_fork != name) continue;
+    plan.schedule = schedule.name;
+    if (schedule.chunks > 1) plan.virtual_stages = schedule.chunks;
+    return;
   }
+  flags.refuse("--schedules-method", "= " + name + " is not supported; known: dualpipev");
 }
 
 /// Reads which layers the stages have, and the order in which microbatches pass through them.
@@ -103,7 +103,8 @@ void read_stages(FlagList& flags, FrameworkRun& run) {
   if (plan.virtual_stages > 1) plan.schedule = "interleaved";
   read_schedule_flag(flags, plan);
   const auto group = count("--microbatch-group-size-per-virtual-pipeline-stage");
-  if (plan.schedule == "interleaved") stages.microbatch_group_size = group.value_or(0);
+  if (schedule_properties(plan.schedule).groups_microbatches)
+    stages.microbatch_group_size = group.value_or(0);
   if (stages.embedding_as_layer && stages.loss_as_layer) {
     plan.stage_balance = StageBalance::kEndsMinusOne;
     stages.embedding_as_layer = stages.loss_as_layer = false;

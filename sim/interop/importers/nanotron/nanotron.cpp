@@ -2,6 +2,7 @@
 #include "sim/interop/importers/nanotron/nanotron.h"
 
 #include "sim/interop/importers/config.h"
+#include "sim/plan/schedules/schedules.h"
 
 namespace stepcast {
 namespace {
@@ -25,8 +26,6 @@ constexpr ValueRow<Activation> kNanotronActivations[] = {
 constexpr ValueRow<ContextExchange> kNanotronAttention[] = {
     {"flash_attention_2 flex_attention sdpa llama3_ring_attention", ContextExchange::kAllGather},
     {"ring ring_flash_triton", ContextExchange::kRing}};
-constexpr ValueRow<std::string_view> kNanotronEngines[] = {{"afab", "gpipe"},
-                                                           {"1f1b", "one_f_one_b"}};
 constexpr ValueRow<bool> kScattersSequence[] = {{"all_reduce", false}, {"reduce_scatter", true}};
 /// Files of early 2024 have these. Selective recomputation is what FlashAttention does anyway.
 constexpr ValueRow<bool> kRecomputesLayers[] = {{"none selective", false}, {"full", true}};
@@ -63,6 +62,21 @@ void read_llama(Config& config, FrameworkRun& run) {
   config.report_unread_keys({&key_tables("nanotron_model")}, run);
 }
 
+/// Returns stepcast's name of the pipeline schedule. nanotron's default, "afab", is GPipe.
+std::string_view read_nanotron_schedule(Config& config) {
+  constexpr std::string_view kKey = "parallelism.pp_engine";
+  const std::string engine = lower_case(config.word(kKey, "afab"));
+  std::string known;
+  for (const Schedule& schedule : schedule_table()) {
+    const std::string_view name = schedule.frameworks.nanotron;
+    if (name.empty()) continue;
+    if (name == engine) return schedule.name;
+    known += (known.empty() ? "" : " ") + std::string(name);
+  }
+  config.reject_value(kKey, known);
+  return "gpipe";
+}
+
 void read_nanotron_plan(Config& config, FrameworkRun& run) {
   Plan& plan = run.plan;
   plan.tp = config.count("parallelism.tp", 1);
@@ -76,7 +90,7 @@ void read_nanotron_plan(Config& config, FrameworkRun& run) {
     run.traits.emplace_back("tensor_overlap", false);
   if (!config.on("parallelism.tp_recompute_allgather", true) && plan.sequence_parallel)
     run.traits.emplace_back("gathered_inputs_kept", true);
-  plan.schedule = config.choice("parallelism.pp_engine", kNanotronEngines, "afab");
+  plan.schedule = read_nanotron_schedule(config);
   config.require_one_of("optimizer.zero_stage", "0 1");
   plan.zero_stage = config.whole("optimizer.zero_stage", 0);
   plan.micro_batch_size = config.size("tokens.micro_batch_size");

@@ -7,6 +7,7 @@
 #include "sim/interop/importers/torchtitan/torchtitan_flavors.h"
 #include "sim/interop/importers/torchtitan/torchtitan_stages.h"
 #include "sim/plan/rules/schedule_rules.h"
+#include "sim/plan/schedules/schedules.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -292,17 +293,20 @@ void TorchtitanReader::read_schedule() {
   if (plan.pp == 1) return;
   constexpr const char* kSchedule = "parallelism.pipeline_parallel_schedule";
   const std::string name = settings_.word(kSchedule, "1F1B");
-  const auto* const known = std::ranges::find_if(kTitanSchedules, [&](const TitanSchedule& row) {
-    return lower_case(std::string(row.theirs)) == lower_case(name);
+  const std::vector<Schedule> schedules = torchtitan_schedules();
+  const auto schedule = std::ranges::find_if(schedules, [&](const Schedule& row) {
+    return lower_case(std::string(row.frameworks.torchtitan)) == lower_case(name);
   });
-  if (known == std::end(kTitanSchedules))
-    return settings_.refuse(
-        kSchedule,
-        "= \"" + name +
-            "\" is not supported; known: 1F1B, GPipe, Interleaved1F1B, ZBVZeroBubble, DualPipeV");
-  plan.schedule = known->ours;
-  if (takes_chunks(plan.schedule)) plan.virtual_stages = 2;
-  plan.experts.overlap = plan.schedule == "dualpipe_v" && plan.experts.ranks > 1 &&
+  if (schedule == schedules.end()) {
+    std::string known;
+    for (const Schedule& row : schedules)
+      known += (known.empty() ? "" : ", ") + std::string(row.frameworks.torchtitan);
+    return settings_.refuse(kSchedule, "= \"" + name + "\" is not supported; known: " + known);
+  }
+  plan.schedule = schedule->name;
+  // torchtitan's default is two chunks per rank.
+  if (schedule->chunks != 1) plan.virtual_stages = std::max<std::int64_t>(schedule->chunks, 2);
+  plan.experts.overlap = schedule->frameworks.torchtitan_ep_overlap && plan.experts.ranks > 1 &&
                          settings_.on("parallelism.pipeline_parallel_expert_parallel_overlap",
                                       !settings_.has("parallelism.num_pp_microbatches"));
   if (settings_.is_used("parallelism.pipeline_parallel_schedule_csv"))

@@ -20,15 +20,6 @@ inline constexpr TitanFlavor kTitanFlavors[] = {
     {"qwen3", "32B", "qwen3-32b"},         {"qwen3", "30B-A3B", "qwen3-30b-a3b"},
     {"deepseek_v3", "671B", "deepseek-v3"}};
 
-struct TitanSchedule {
-  std::string_view theirs, ours;
-};
-inline constexpr TitanSchedule kTitanSchedules[] = {{"1F1B", "one_f_one_b"},
-                                                    {"GPipe", "gpipe"},
-                                                    {"Interleaved1F1B", "interleaved"},
-                                                    {"ZBVZeroBubble", "zb_v"},
-                                                    {"DualPipeV", "dualpipe_v"}};
-
 /// Imports a torchtitan training job from its config. Throws Error: kInput with every value that
 /// can't be parsed, kUnsupported for unsupported settings that affect the step. The importers of
 /// the other frameworks throw these errors too.
