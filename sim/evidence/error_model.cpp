@@ -50,8 +50,11 @@ double spaced_factor(int i, int count, double largest) {
          exponential(natural_log(largest / kSmallestSlowdown) * i / (count - 1));
 }
 
-/// The result stays finite.
-double odds_of(double log_odds) { return exponential(std::clamp(log_odds, -600.0, 600.0)); }
+/// Returns exp(log_odds), clamped so that sums of odds stay finite: a double overflows at e^709.
+double odds_of(double log_odds) {
+  constexpr double kMaxLogOdds = 600;
+  return exponential(std::clamp(log_odds, -kMaxLogOdds, kMaxLogOdds));
+}
 
 /// Returns the share of an exception at `from` that a run at `to` has too.
 double reach_of_exception(const RegimePoint& from, const RegimePoint& to) {

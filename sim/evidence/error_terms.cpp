@@ -21,17 +21,23 @@ double network_weight(const Regime& regime) {
 }
 
 /// The latency of long rings and contention in the fabric do not show on two nodes. The weight is
-/// the whole wait at 512 GPUs.
+/// assumed to grow logarithmically, from 0 at 16 GPUs to the whole network wait at 512.
 double scale_weight(const Regime& regime) {
-  return regime.network_wait * natural_log(std::max(regime.gpus / 16, 1.0)) / natural_log(32);
+  constexpr double kTwoNodeGpus = 16, kFullWeightGpus = 512;
+  return regime.network_wait * natural_log(std::max(regime.gpus / kTwoNodeGpus, 1.0)) /
+         natural_log(kFullWeightGpus / kTwoNodeGpus);
 }
 
 /// The CPU matters little until it nearly limits the step.
 double cpu_weight(const Regime& regime) { return regime.cpu_load * regime.cpu_load; }
 
-/// The stacks' CPU times are fitted where GPUs hide most of them, so they may be several times too
-/// short. The weight is capped, because the overhead adds to the step and does not multiply it.
-double dispatch_weight(const Regime& regime) { return std::min(regime.dispatch, 0.25); }
+/// Returns the weight of a framework's overhead when it trains on CPUs. The stacks' launch times
+/// are fitted where GPUs hide most of them, so they may be several times too short. The weight is
+/// capped, because the overhead adds to the step and does not multiply it.
+double dispatch_weight(const Regime& regime) {
+  constexpr double kMaxWeight = 0.25;  // a tuning choice
+  return std::min(regime.dispatch, kMaxWeight);
+}
 
 using enum ErrorScope;
 using enum Unknown;

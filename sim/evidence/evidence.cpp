@@ -190,7 +190,10 @@ double chance_of_better(const Regime& best, const Regime& other, double ratio,
   const ErrorModel& model = time_model(best, own);
   const double scale = best.is_calibrated ? sigma_scale(best, model.forecast(best, {})) : 1;
   const double sigma = scale * model.sigma_between(best, other, runs_beside(best, own));
-  if (sigma == 0) return ratio < 1 ? 1 : ratio == 1 ? 0.5 : 0;
+  if (sigma == 0) {
+    if (ratio == 1) return 0.5;
+    return ratio < 1 ? 1 : 0;
+  }
   return normal_below(-natural_log(ratio) / sigma);
 }
 

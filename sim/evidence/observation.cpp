@@ -13,6 +13,22 @@
 namespace stepcast {
 namespace {
 
+// Each coordinate of a RegimePoint is a property divided by its length scale, the change that
+// counts as a distance of 1. MoE, adapters, offload and ln(hidden_size) have the scale 1. All
+// scales are tuning choices: fit_error_scales() takes them as given, so repeat that fit after a
+// change.
+
+/// The scale of the logarithms of GPUs, parameters, seq_len and cp: a factor of e^2 = 7.4.
+constexpr double kLogSizeScale = 2;
+/// The scale of the logarithms of tp, pp, ep and the microbatch size: a factor of e^3 = 20.
+constexpr double kLogDegreeScale = 3;
+/// ZeRO-0 and ZeRO-1 count as equal, and ZeRO-3 is at a distance of 1 from them.
+constexpr double kZeroStageScale = 2;
+constexpr double kLowPrecisionScale = 2, kRecomputeScale = 3;
+constexpr double kNetworkLoadScale = 0.4, kCpuLoadScale = 0.8;
+/// Another framework or GPU adds this much to the squared distance.
+constexpr double kOtherFrameworkSquared = 0.4, kOtherGpuSquared = 0.8;
+
 constexpr NumberRange kCountRange{.min = 1}, kShareRange{.max = 10}, kRatioRange{};
 
 /// Calls `text(key, member)` or `figure(key, member, range)` for each stored member of `run`.
@@ -86,6 +102,14 @@ double squared_distance(std::span<const double> a, std::span<const double> b) {
   return sum;
 }
 
+/// Formats a cell of the table: a share with three decimals, a number of four to seven digits as an
+/// integer, and any other with four significant digits.
+std::string table_figure(double figure, NumberRange range) {
+  if (range.max == kShareRange.max) return number_text(std::round(1000 * figure) / 1000);
+  if (figure >= 1000 && figure < 1e7) return number_text(std::round(figure));
+  return number_text(figure, 4);
+}
+
 std::string table_header() {
   std::string header;
   const auto add = [&](const char* key, const auto&...) { header.append(key) += '\t'; };
@@ -100,22 +124,26 @@ std::string table_header() {
 std::string_view team_of(std::string_view name) { return name.substr(0, name.find_first_of("-/")); }
 
 RegimePoint::RegimePoint(const Regime& regime)
-    : job_workload_{natural_log(regime.gpus) / 2, natural_log(regime.parameters) / 2},
-      layer_workload_{natural_log(regime.hidden_size), natural_log(regime.seq_len) / 2,
-                      regime.experts, regime.adapters, regime.low_precision / 2},
-      job_plan_{natural_log(regime.pp) / 3, std::max(regime.zero_stage - 1, 0.0) / 2,
-                regime.network_load / 0.4, regime.cpu_load / 0.8},
-      layer_plan_{natural_log(regime.micro_batch_size) / 3,
-                  natural_log(regime.tp) / 3,
-                  natural_log(regime.cp) / 2,
-                  natural_log(regime.ep) / 3,
+    : job_workload_{natural_log(regime.gpus) / kLogSizeScale,
+                    natural_log(regime.parameters) / kLogSizeScale},
+      layer_workload_{natural_log(regime.hidden_size), natural_log(regime.seq_len) / kLogSizeScale,
+                      regime.experts, regime.adapters, regime.low_precision / kLowPrecisionScale},
+      job_plan_{natural_log(regime.pp) / kLogDegreeScale,
+                std::max(regime.zero_stage - 1, 0.0) / kZeroStageScale,
+                regime.network_load / kNetworkLoadScale, regime.cpu_load / kCpuLoadScale},
+      layer_plan_{natural_log(regime.micro_batch_size) / kLogDegreeScale,
+                  natural_log(regime.tp) / kLogDegreeScale,
+                  natural_log(regime.cp) / kLogSizeScale,
+                  natural_log(regime.ep) / kLogDegreeScale,
                   regime.offload,
-                  regime.recompute / 3},
+                  regime.recompute / kRecomputeScale},
       framework_(fingerprint(regime.framework)),
       gpu_(fingerprint(regime.gpu)) {}
 
 double RegimePoint::squared_names_distance(const RegimePoint& other) const {
-  return (framework_ == other.framework_ ? 0 : 0.4) + (gpu_ == other.gpu_ ? 0 : 0.8);
+  const double framework = framework_ == other.framework_ ? 0 : kOtherFrameworkSquared;
+  const double gpu = gpu_ == other.gpu_ ? 0 : kOtherGpuSquared;
+  return framework + gpu;
 }
 
 double RegimePoint::distance_to(const RegimePoint& other) const {
@@ -199,11 +227,7 @@ std::string observation_table(std::span<const Observation> runs) {
           table += text + '\t';
         },
         [&](const char*, double figure, NumberRange range) {
-          const bool is_share = range.max == kShareRange.max;
-          table += is_share        ? number_text(std::round(1000 * figure) / 1000)
-                   : figure < 1000 ? number_text(figure, 4)
-                   : figure < 1e7  ? number_text(std::round(figure))
-                                   : number_text(figure, 4);
+          table += table_figure(figure, range);
           table += '\t';
         });
     table.back() = '\n';

@@ -72,8 +72,10 @@ class Scheduler {
       const std::size_t next = waiting_.back();
       const bool adds_prompt = sharers_[next / samples_] == 0;
       const std::int64_t generated = offsets_[next], in_window = std::min(generated, own_window_);
-      const double needed = (adds_prompt ? taken_by_prompt() : 0) + taken_by(generated, in_window) +
-                            limits_.use.state + growth() + 1;
+      const double for_prompt = adds_prompt ? taken_by_prompt() : 0;
+      // The cache must also hold the next token of every running sequence, and of this one.
+      const double needed =
+          for_prompt + taken_by(generated, in_window) + limits_.use.state + growth() + 1;
       if (batch() > 0 && needed > free_tokens()) return;
       waiting_.pop_back();
       ++sharers_[next / samples_];
@@ -101,8 +103,9 @@ class Scheduler {
   void decode_until_a_completion() {
     while (true) {
       const std::int64_t end = ends_.begin()->first;
-      const std::int64_t wanted =
-          (filling_.empty() ? end : std::min(end, filling_.begin()->first)) - now_;
+      const std::int64_t next_event =
+          filling_.empty() ? end : std::min(end, filling_.begin()->first);
+      const std::int64_t wanted = next_event - now_;
       const bool fits =
           batch() == 1 || growth() == 0 || growth() * static_cast<double>(wanted) <= free_tokens();
       decode(fits ? wanted : std::llround(std::floor(std::max(free_tokens(), 0.0) / growth())));

@@ -31,7 +31,8 @@ Seconds time_for(double tokens, const std::vector<Seconds>& times) {
 /// is not the hidden size.
 Kernel decoding_gemm(Kernel gemm, std::int64_t tokens, const Model& model, std::int64_t tp) {
   std::int64_t& split = gemm.dims[gemm.dims[1] == model.hidden_size ? 2 : 1];
-  split = std::max<std::int64_t>(split / tp / 16, 1) * 16;
+  constexpr std::int64_t kAlignment = 16;  // Shards are assumed to be aligned for tensor cores.
+  split = std::max<std::int64_t>(split / tp / kAlignment, 1) * kAlignment;
   gemm.dims[0] = tokens;
   return gemm;
 }
@@ -52,39 +53,47 @@ Kernel for_active_experts(Kernel gemm, const Experts& experts) {
 /// the key-value heads hold copies, and all hold the whole latent vector of MLA.
 double cache_bytes_of(const Model& layer, std::int64_t tp) {
   const LatentAttention& latent = layer.latent_attention;
-  return static_cast<double>(
-      latent.is_used() ? 2 * (latent.key_value_rank + latent.rotary_head_dim)
-                       : 4 * layer.head_dim * std::max<std::int64_t>(layer.num_kv_heads / tp, 1));
+  constexpr std::int64_t kElementBytes = 2;
+  if (latent.is_used())
+    return static_cast<double>(kElementBytes * (latent.key_value_rank + latent.rotary_head_dim));
+  const std::int64_t heads = std::max<std::int64_t>(layer.num_kv_heads / tp, 1);
+  return static_cast<double>(2 * kElementBytes * layer.head_dim * heads);  // a key and a value
 }
 
 /// Returns the bytes that one rank stores for a sequence in one recurrent layer: its fp32 state,
 /// and the 16-bit inputs in the window of its convolution.
 double state_bytes_of(const Model& model, Mixer mixer, std::int64_t tp) {
-  const Mamba2& mamba = model.mamba;
+  const auto bytes = [tp](std::int64_t state, std::int64_t window, std::int64_t channels) {
+    return static_cast<double>(4 * state + 2 * (window - 1) * channels) / static_cast<double>(tp);
+  };
+  if (mixer == Mixer::kMamba2) {
+    const Mamba2& mamba = model.mamba;
+    const std::int64_t width = mamba.heads * mamba.head_dim;
+    return bytes(width * mamba.state_dim, mamba.conv_window,
+                 width + 2 * mamba.groups * mamba.state_dim);
+  }
   const DeltaRule& delta = model.delta_rule;
-  const std::int64_t bytes =
-      mixer == Mixer::kMamba2
-          ? 4 * mamba.heads * mamba.head_dim * mamba.state_dim +
-                2 * (mamba.conv_window - 1) *
-                    (mamba.heads * mamba.head_dim + 2 * mamba.groups * mamba.state_dim)
-          : 4 * delta.value_heads * delta.key_head_dim * delta.value_head_dim +
-                2 * (delta.conv_window - 1) *
-                    (2 * delta.key_heads * delta.key_head_dim +
-                     delta.value_heads * delta.value_head_dim);
-  return static_cast<double>(bytes) / static_cast<double>(tp);
+  const std::int64_t values = delta.value_heads * delta.value_head_dim;
+  return bytes(values * delta.key_head_dim, delta.conv_window,
+               2 * delta.key_heads * delta.key_head_dim + values);
 }
 
 /// Returns what vLLM sets aside of its share after a trial iteration: the peak of a prefill's MLP
 /// or of the sampler, and its memory outside PyTorch. CUDA graphs are not in the share.
 double workspace_of(const Model& model, const EngineSettings& settings, double bytes_per_logit) {
   // vLLM logs 0.02 to 0.09 GiB outside PyTorch on one GPU, and 0.2 GiB or more with NCCL.
-  const double outside = (settings.tp > 1 ? 0.5 : 0.1) * 0x1p30;
+  const double outside_gib = settings.tp > 1 ? 0.5 : 0.1;
+  const double outside = outside_gib * 0x1p30;
   const std::int64_t width = model.experts.are_used()
                                  ? model.experts.per_token * model.experts.ffn_hidden_size
                                  : model.ffn_hidden_size;
+  // The assumed peak per token equals three 16-bit tensors of the MLP's width (gate, up and their
+  // product), and four of the hidden size.
+  constexpr double kBytesPerMlpElement = 6, kBytesPerHiddenElement = 8;
   const double prefill =
-      kPrefillChunk * (6 * static_cast<double>(width) / static_cast<double>(settings.tp) +
-                       8 * static_cast<double>(model.hidden_size));
+      kPrefillChunk *
+      (kBytesPerMlpElement * static_cast<double>(width) / static_cast<double>(settings.tp) +
+       kBytesPerHiddenElement * static_cast<double>(model.hidden_size));
   return outside + std::max(prefill, bytes_per_logit * static_cast<double>(settings.max_num_seqs *
                                                                            model.vocab_size));
 }
@@ -160,9 +169,8 @@ void Decoder::time_gemms(const Model& model, const Device& device, const CostMod
         if (call.kernel.kind != KernelKind::kGemmForward) continue;
         const bool is_routed = op.projection.routed;
         has_experts |= is_routed;
-        std::vector<Seconds>& times = is_head     ? head_gemms_
-                                      : is_routed ? expert_gemms_
-                                                  : layer_gemms_;
+        std::vector<Seconds>& layer_times = is_routed ? expert_gemms_ : layer_gemms_;
+        std::vector<Seconds>& times = is_head ? head_gemms_ : layer_times;
         for (std::size_t i = 0; i < kTimedSizes; ++i) {
           Kernel gemm = decoding_gemm(call.kernel, std::int64_t{1} << i, model, settings_.tp);
           if (settings_.fp8 && !is_head) gemm.dtype = Dtype::kFp8;
@@ -202,7 +210,8 @@ void Decoder::size_cache(const Model& model, const Device& device) {
   cache_use_.windowed_share = windowed_bytes / token_bytes;
   cache_use_.state = state_bytes / token_bytes;
   state_update_ = Seconds(2 * state_bytes / memory_bandwidth_.value());
-  weights_ = Bytes(count_parameters(model).total * (settings_.fp8 ? 1 : 2) / settings_.tp);
+  const std::int64_t bytes_per_weight = settings_.fp8 ? 1 : 2;
+  weights_ = Bytes(count_parameters(model).total * bytes_per_weight / settings_.tp);
   const auto tokens_with = [&](double bytes_per_logit) {
     const double cache =
         settings_.memory_utilization * static_cast<double>(device.memory_capacity.value()) -
@@ -224,17 +233,17 @@ Iteration Decoder::iteration(double sequences, double context_tokens, double pre
       .vector_pass = Seconds(elements / memory_bandwidth_.value()),
       // A layer all-reduces its 16-bit hidden states twice.
       .all_reduces = Seconds(settings_.tp > 1 ? 4 * elements / link_bandwidth_.value() : 0)};
-  for (const CacheRead& read : reads_)
-    work.attention +=
-        read.per_token *
-        (read.window > 0 ? std::min(context_tokens, sequences * read.window) : context_tokens);
+  for (const CacheRead& read : reads_) {
+    const double attended =
+        read.window > 0 ? std::min(context_tokens, sequences * read.window) : context_tokens;
+    work.attention += read.per_token * attended;
+  }
   return work;
 }
 
 Seconds Decoder::gpu_time(const Iteration& work, const EngineCosts& costs) const {
-  const double all_reduce = settings_.tp == 1 ? 0
-                            : spans_nodes_    ? costs.network_all_reduce
-                                              : costs.all_reduce;
+  double all_reduce = 0;  // the latency of each of a layer's two all-reduces
+  if (settings_.tp != 1) all_reduce = spans_nodes_ ? costs.network_all_reduce : costs.all_reduce;
   return work.gemms * costs.gemm_factor + work.experts * costs.expert_factor +
          work.attention / costs.attention_efficiency + work.vector_pass * costs.layer_bytes +
          work.all_reduces / costs.all_reduce_efficiency +
@@ -242,12 +251,13 @@ Seconds Decoder::gpu_time(const Iteration& work, const EngineCosts& costs) const
 }
 
 Seconds Decoder::time(const Iteration& work, const EngineCosts& costs) const {
-  const double launches = settings_.cuda_graphs
-                              ? 0
-                              : layers_ * costs.eager_layer *
-                                    (settings_.tp > 1 ? costs.eager_tp_factor : 1) *
-                                    (moe_layers_ > 0 ? costs.eager_moe_factor : 1) *
-                                    (settings_.has_adapters ? costs.eager_adapter_factor : 1);
+  double launches = 0;
+  if (!settings_.cuda_graphs) {
+    launches = layers_ * costs.eager_layer;
+    if (settings_.tp > 1) launches *= costs.eager_tp_factor;
+    if (moe_layers_ > 0) launches *= costs.eager_moe_factor;
+    if (settings_.has_adapters) launches *= costs.eager_adapter_factor;
+  }
   // vLLM and SGLang process the sequences' outputs while the GPU runs the next iteration.
   const Seconds beside((launches + costs.sequence * work.sequences) / cpu_speed_);
   return std::max(gpu_time(work, costs), beside) + Seconds(costs.iteration / cpu_speed_);

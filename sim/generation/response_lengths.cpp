@@ -28,7 +28,14 @@ double normal_quantile(double p) {
 /// Returns the value in [low, high] at which `is_below` turns false.
 template <typename IsBelow>
 double turning_point(double low, double high, const IsBelow& is_below) {
-  for (int i = 0; i < 40; ++i) (is_below((low + high) / 2) ? low : high) = (low + high) / 2;
+  constexpr int kBisections = 40;  // They narrow the range by a factor of 10^12.
+  for (int i = 0; i < kBisections; ++i) {
+    const double middle = (low + high) / 2;
+    if (is_below(middle))
+      low = middle;
+    else
+      high = middle;
+  }
   return (low + high) / 2;
 }
 
@@ -55,7 +62,9 @@ ClippedLogNormal with_mean(double mean, double sigma, double clip_ratio) {
     if (natural < clip_ratio) lengths.excess = (clip_ratio - natural) / (1 - natural);
     return lengths;
   };
-  return at(turning_point(-20, 5, [&](double mu) { return at(mu).mean() < mean; }));
+  // The median e^mu is sought between 2e-9 and 148 times the limit.
+  constexpr double kMinMu = -20, kMaxMu = 5;
+  return at(turning_point(kMinMu, kMaxMu, [&](double mu) { return at(mu).mean() < mean; }));
 }
 
 /// A wider distribution clips more, so the clip ratio gives sigma.
@@ -87,16 +96,17 @@ std::vector<std::int64_t> response_lengths(const ResponseLengths& lengths, std::
                                            std::int64_t samples) {
   const auto count = static_cast<double>(prompts * samples);
   // If the limit is not reached, the longest response takes its place.
-  const auto limit =
-      std::max(static_cast<double>(lengths.longest > 0 ? std::min(lengths.longest, lengths.max)
-                                                       : lengths.max),
-               lengths.mean);
+  const std::int64_t longest =
+      lengths.longest > 0 ? std::min(lengths.longest, lengths.max) : lengths.max;
+  const double limit = std::max(static_cast<double>(longest), lengths.mean);
   const double mean = lengths.mean / limit;
   const double clip_ratio =
       std::max(lengths.clip_ratio.value_or(0), lengths.longest > 0 ? 1 / count : 0);
-  const ClippedLogNormal distribution =
-      clip_ratio > 0 ? with_clip_ratio(mean, std::min(clip_ratio, mean))
-                     : with_mean(mean, kUsualSigma, lengths.clip_ratio ? 0 : kUsualClipRatio);
+  const double assumed_clip_ratio = lengths.clip_ratio ? 0 : kUsualClipRatio;
+  // Each clipped response has the length 1, so the clip ratio cannot exceed the mean.
+  const ClippedLogNormal distribution = clip_ratio > 0
+                                            ? with_clip_ratio(mean, std::min(clip_ratio, mean))
+                                            : with_mean(mean, kUsualSigma, assumed_clip_ratio);
   std::vector<std::int64_t> all(static_cast<std::size_t>(prompts * samples));
   for (double rank = 0.5; const std::size_t response : responses_by_length(prompts, samples)) {
     all[response] =

@@ -238,8 +238,8 @@ void add_memory(const Program& program, const Block& forward, bool counts_gradie
   using enum BufferCategory;
   for (const Buffer& buffer : program.buffers) {
     if (!buffer.resident) continue;  // LAMB's directions, for example, exist only in the update.
-    whole.weights +=
-        size_in(buffer, kParameters) + (counts_gradients ? size_in(buffer, kGradients) : 0);
+    whole.weights += size_in(buffer, kParameters);
+    if (counts_gradients) whole.weights += size_in(buffer, kGradients);
     whole.optimizer += size_in(buffer, kOptimizerState);
   }
   for (const Op& op : forward.ops) {
@@ -260,14 +260,17 @@ PassTable::Key PassTable::key_of(const Plan& plan) const {
   const Traits& traits = scenario_.traits;
   const auto number = [](auto value) { return static_cast<std::int64_t>(value); };
   const bool shards = plan.zero_stage > 1;
-  return {
-      plan_key(plan, kLayerPasses,
-               {number(plan.recompute), find_schedule(plan).splits_backward,
-                shards ? plan.zero_stage : 0, microbatches(plan, scenario_.training) > 1,
-                plan.experts.node_gpus, plan.dp > 1 ? small_dp(scenario_, plan) : 0,
-                shards ? 2 * number(plan.replicas.offload) + plan.replicas.offload_activations : 0,
-                pipelines_fsdp2(plan, traits), traits.fp32_weights && ignores_autocast(plan)}),
-      plan.recompute_detail.modules};
+  // Settings that do not change the small program are 0, so that more plans share an entry.
+  const std::int64_t zero_stage = shards ? plan.zero_stage : 0;
+  const std::int64_t replicas = plan.dp > 1 ? small_dp(scenario_, plan) : 0;
+  const std::int64_t offload =
+      shards ? 2 * number(plan.replicas.offload) + plan.replicas.offload_activations : 0;
+  return {plan_key(plan, kLayerPasses,
+                   {number(plan.recompute), find_schedule(plan).splits_backward, zero_stage,
+                    microbatches(plan, scenario_.training) > 1, plan.experts.node_gpus, replicas,
+                    offload, pipelines_fsdp2(plan, traits),
+                    traits.fp32_weights && ignores_autocast(plan)}),
+          plan.recompute_detail.modules};
 }
 
 std::int64_t count_block_ops(const Program& program) {

@@ -32,6 +32,15 @@ std::optional<Scenario> with_shorter_microbatches(const Scenario& scenario) {
   return shorter;
 }
 
+std::optional<PassTable> shorter_pass_table(const Scenario& scenario,
+                                            const std::optional<Scenario>& shorter,
+                                            const std::vector<CostModel>& models,
+                                            SharedPasses* shared) {
+  if (!shorter) return std::nullopt;
+  return std::make_optional<PassTable>(*shorter, models,
+                                       shared ? &shared->of(scenario, true) : nullptr);
+}
+
 }  // namespace
 
 PlanBounds::PlanBounds(const Scenario& scenario, SharedPasses* shared)
@@ -40,10 +49,7 @@ PlanBounds::PlanBounds(const Scenario& scenario, SharedPasses* shared)
       cuts_(scenario_),
       shorter_(with_shorter_microbatches(scenario_)),
       passes_(scenario_, models_, shared ? &shared->of(scenario, false) : nullptr),
-      shorter_passes_(shorter_
-                          ? std::make_optional<PassTable>(
-                                *shorter_, models_, shared ? &shared->of(scenario, true) : nullptr)
-                          : std::nullopt),
+      shorter_passes_(shorter_pass_table(scenario, shorter_, models_, shared)),
       updates_(scenario_, models_),
       times_(shorter_ ? *shorter_ : scenario_, models_, shorter_ ? *shorter_passes_ : passes_,
              updates_),
@@ -56,8 +62,10 @@ PlanBounds::PlanBounds(const Scenario& scenario, SharedPasses* shared)
 }
 
 std::int64_t PlanBounds::work() const {
-  return passes_.lowered_ops() + (shorter_passes_ ? shorter_passes_->lowered_ops() : 0) +
-         updates_.lowered_ops() + times_.work() + (text_ ? text_->work() : 0);
+  std::int64_t ops = passes_.lowered_ops() + updates_.lowered_ops() + times_.work();
+  if (shorter_passes_) ops += shorter_passes_->lowered_ops();
+  if (text_) ops += text_->work();
+  return ops;
 }
 
 PlanBound PlanBounds::of(const Plan& plan) { return bound_of(plan, false); }
@@ -85,14 +93,15 @@ PlanBound PlanBounds::of_partly_recomputed(Plan plan, bool has_update) {
   const PlanBound full = bound_of(plan, has_update);
   plan.recompute = Recompute::kNone;
   PlanBound bound = bound_of(plan, has_update);
-  const double share = mode == Recompute::kBlock   ? std::min(layers / cuts_.of(plan).longest, 1.0)
-                       : mode == Recompute::kEvery ? 1 / layers
-                                                   : 1;
+  double share = 1;  // the fraction of the layers that are recomputed
+  if (mode == Recompute::kBlock) share = std::min(layers / cuts_.of(plan).longest, 1.0);
+  if (mode == Recompute::kEvery) share = 1 / layers;
   bound.likely_delay += std::max(full.step_time - bound.step_time, Seconds(0)) * share;
   bound.likely_growth = std::max(bound.memory_share - full.memory_share, 0.0) * (1 - share);
   // On a stage of one layer, recomputation needs more memory than it saves.
-  bound.memory_share =
-      std::min(bound.memory_share, full.memory_share) / (mode == Recompute::kUniform ? layers : 1);
+  bound.memory_share = std::min(bound.memory_share, full.memory_share);
+  // "uniform N" saves one input per N layers, so it needs at least 1 / N of that memory.
+  if (mode == Recompute::kUniform) bound.memory_share /= layers;
   return bound;
 }
 

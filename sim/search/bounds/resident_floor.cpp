@@ -29,8 +29,11 @@ ResidentFloor::ResidentFloor(const Scenario& scenario) : kinds_(1) {
   const Traits traits = traits_for(training, scenario.traits);
   const NumberFormats& formats = training.formats;
   const bool is_mixed = size_of(training.precision) < 4;
-  weight_ = !is_mixed ? 4 : formats.low_precision_gather ? 0.5 : 2;
-  gradient_ = traits.set_grads_to_none ? 0 : traits.fp32_gradients ? 4 : 2;
+  constexpr double kFp32Bytes = 4, kHalfBytes = 2, kFp4Bytes = 0.5;
+  // Weights that are gathered in low precision count as FP4, the smallest such format.
+  const double mixed_weight = formats.low_precision_gather ? kFp4Bytes : kHalfBytes;
+  weight_ = is_mixed ? mixed_weight : kFp32Bytes;
+  if (!traits.set_grads_to_none) gradient_ = traits.fp32_gradients ? kFp32Bytes : kHalfBytes;
   optimizer_ =
       static_cast<double>(find_optimizer(training.optimizer)
                               .state_bytes_per_parameter(is_mixed ? formats.master_bytes() : 0,

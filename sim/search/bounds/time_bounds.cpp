@@ -56,8 +56,11 @@ TimeBound TimeBounds::of_composed_model(const Plan& plan, const WholeModel& whol
        placed_parts(scenario_.model, plan, scenario_.traits.stage_balance, schedule.copies)) {
     const std::uint32_t stage = schedule.place(number++, stages).stage;
     if (idle[stage] < 0) idle[stage] = waits ? way : 0;
-    const std::int64_t end = chunk.first_layer + chunk.num_layers + (chunk.head ? 2 : 1);
-    for (std::int64_t piece = chunk.embedding ? 0 : chunk.first_layer + 1; piece < end; ++piece) {
+    // In whole.kernels, the embedding has index 0, layer i has i + 1, and the head comes last.
+    const std::int64_t begin = chunk.embedding ? 0 : chunk.first_layer + 1;
+    const std::int64_t end_of_layers = chunk.first_layer + chunk.num_layers + 1;
+    const std::int64_t end = chunk.head ? end_of_layers + 1 : end_of_layers;
+    for (std::int64_t piece = begin; piece < end; ++piece) {
       const auto [forward, backward, weights] = whole.kernels[static_cast<std::size_t>(piece)];
       busy[stage] += count * (forward + backward + weights);
       way += forward + (schedule.splits_backward ? 0 : backward);
@@ -201,11 +204,12 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
     else
       pipeline = std::max({pipeline, until_last_backward + backward_behind[first] + update.kernels,
                            until_last_backward + count * work[s].weights});
-    data = std::max(data, (steps_overlap ? 0 : forward_before[first]) + count * work[s].dispatch);
-    // The CPU of a later stage may begin before the stage does, where steps overlap.
+    const double fill_time = steps_overlap ? 0 : forward_before[first];
+    data = std::max(data, fill_time + count * work[s].dispatch);
+    // If steps overlap, a later stage's CPU may launch ahead of the step, so it gives no bound.
+    const double update_issue = s == 0 ? update.issue : 0;
     if (s == 0 || !steps_overlap)
-      host =
-          std::max(host, count * (work[s].issue + per_microbatch_) + (s == 0 ? update.issue : 0));
+      host = std::max(host, count * (work[s].issue + per_microbatch_) + update_issue);
   }
   TimeBound bound{Seconds(pipeline), BoundLine::kPipeline};
   if (data > bound.step_time.value()) bound = {Seconds(data), BoundLine::kData};
