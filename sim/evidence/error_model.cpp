@@ -14,33 +14,38 @@ using Column = std::vector<double>;
 /// A lower triangle: row i has i + 1 elements.
 using Triangle = std::vector<Column>;
 
-/// Repeats of one run differ by about 1 %. Runs of one regime also differ in switches it omits.
+/// The noise of a measurement. Repeats of one run differ by about 1 %. The assumed value is larger,
+/// because runs with equal Regimes may differ in settings that Regime does not record.
 constexpr double kRepeatSigma = 0.025;
 /// The correlations of "nearby" and "layer" terms, and of "run" terms, fall to 1 / e at these
-/// distances.
+/// distances. Both are tuning choices.
 constexpr double kNearbyDistance = 1.5, kSameRunDistance = 0.02;
-/// A published error beyond it is mostly a setting that the source omits, and counts as this much.
+/// Published errors are clamped to this size, a factor of 1.65. Larger ones mostly come from
+/// settings that the source omits.
 constexpr double kLargestPublishedError = 0.5;
-/// The expected spread counts as much as this many of the user's runs.
+/// When the variance is rescaled to the user's runs, the prior counts as this many runs (see
+/// variance_scale()). It is a tuning choice.
 constexpr double kRunsOfPrior = 6;
-/// Each slowdown has this probability. Its factors are spaced geometrically from the smallest one.
+/// The assumed prior probability of each Slowdown. It is divided equally among kSlowdownFactors
+/// factors, which are spaced geometrically from kSmallestSlowdown.
 constexpr double kSlowdownChance = 0.02, kSmallestSlowdown = 1.25;
 constexpr int kSlowdownFactors = 48;
 
-/// The runs of a careful sweep differ from their simulations by one offset, and by the noise of
-/// repeats.
+/// A sweep is a set of runs in at least three regimes. If it is measured carefully, its errors are
+/// only noise plus one common offset. These are the assumed sigmas of the two.
 constexpr double kSweepSigma = 0.01, kSweepOffsetSigma = 0.1;
 
 /// One run can be far off for a reason that only runs like it share, such as a badly tuned plan.
 struct Exception {
+  /// `sign` is 1 for a slower run and -1 for a faster one. `weight` is the prior weight.
   double sign, largest_factor, weight;
 };
 /// The weights and the distance are chosen on the shipped runs, each source predicted from its
 /// smallest run.
 constexpr Exception kExceptions[] = {{1, 4, 0.3}, {-1, 2, 0.15}};
 constexpr double kExceptionDistance = 0.75;
-/// Different runs that agree are rarely all exceptions: each further one multiplies the weight by
-/// this.
+/// Different runs that agree are rarely all exceptions. Each further run that an exception covers
+/// multiplies its prior weight by this assumed chance.
 constexpr double kSharedExceptionChance = 0.02;
 constexpr int kExceptionFactors = 12;
 
@@ -58,7 +63,7 @@ double odds_of(double log_odds) {
 
 /// Returns the share of an exception at `from` that a run at `to` has too.
 double reach_of_exception(const RegimePoint& from, const RegimePoint& to) {
-  constexpr double kFarthest = 6;
+  constexpr double kFarthest = 6;  ///< exp(-6^2) is about the rounding error of a double.
   const double distance = from.distance_to(to) / kExceptionDistance;
   return distance > kFarthest ? 0 : exponential(-distance * distance);
 }
@@ -80,7 +85,7 @@ void factorize(Triangle& matrix) {
     }
 }
 
-/// Returns x with `factor` x = `right`.
+/// Solves `factor` x = `right` by forward substitution, which whitens `right`.
 Column solved(const Triangle& factor, Column right) {
   for (std::size_t i = 0; i < right.size(); ++i) {
     for (std::size_t k = 0; k < i; ++k) right[i] -= factor[i][k] * right[k];
@@ -89,6 +94,7 @@ Column solved(const Triangle& factor, Column right) {
   return right;
 }
 
+/// Returns ln det L for a Cholesky factor L, which is half that of the factorized matrix.
 double log_determinant(const Triangle& factor) {
   double sum = 0;
   for (const Column& row : factor) sum += natural_log(row.back());
@@ -105,7 +111,7 @@ std::string_view label_in(ErrorScope scope, const Regime& regime) {
 struct ErrorModel::Run {
   const Regime* regime;
   RegimePoint point;
-  Vector weights = {};  ///< by term, times its sigma; 0 for the terms in `shared`
+  Vector weights = {};  ///< each term's weight times its sigma; 0 for the terms in `shared`
   /// The columns and weights of the constants that published runs inform.
   std::vector<std::pair<std::size_t, double>> shared = {};
 };
@@ -119,8 +125,8 @@ class ErrorModel::OwnRuns {
     Vector whitened;
   };
 
-  /// An explanation of the measured runs: one slowdown, one exceptional run or neither, and the
-  /// terms for the rest.
+  /// A hypothesis about the user's runs: they have one slowdown, one exceptional run or neither,
+  /// and the Gaussian terms explain the remaining error. The first explanation has neither.
   struct Explanation {
     const Slowdown* slowdown = nullptr;
     const RegimePoint* exception = nullptr;
@@ -133,7 +139,8 @@ class ErrorModel::OwnRuns {
       if (exception) return natural_log(factor) * reach_of_exception(*exception, run.point);
       return slowdown ? natural_log(slowdown->step_factor(*run.regime, factor)) : 0;
     }
-    /// As in a Student-t process, runs that are further off than expected widen the result.
+    /// Returns (v + r' C^-1 r) / (v + n) for n runs and v = kRunsOfPrior. As in a Student-t
+    /// process, this factor widens the variance if the runs are further off than expected.
     double variance_scale() const {
       return (kRunsOfPrior + dot_product(surprises, surprises)) /
              (kRunsOfPrior + static_cast<double>(surprises.size()));
@@ -167,8 +174,10 @@ class ErrorModel::OwnRuns {
     return dot_product(a.whitened, b.whitened) + model_.team_covariance(a.run, b.run);
   }
 
-  /// Conditions a quantity on the runs. `with` returns its covariance with one of them, and
-  /// `shift` what the slowdown of an explanation adds to it.
+  /// Conditions a quantity with this prior mean and variance on the runs. `with` returns its
+  /// covariance with one run, and `shift` the amount that an explanation adds to it. The result has
+  /// the moments of the mixture of all explanations: by the law of total variance, the mean of
+  /// their variances plus the variance of their means.
   template <typename With, typename Shift>
   ErrorEstimate conditioned(double mean, double variance, With with, Shift shift) const {
     Vector covariances;
@@ -190,8 +199,8 @@ class ErrorModel::OwnRuns {
   }
 
  private:
-  /// An offset and a factor fit any two runs, so only three different ones can show a regular
-  /// error.
+  /// Returns whether the runs form a sweep. An offset and a slowdown factor fit any two runs
+  /// exactly, so a close fit is evidence only with three different regimes.
   bool has_three_regimes() const {
     std::vector<const RegimePoint*> distinct;
     for (std::size_t run = 0; run < surprises_.size() && distinct.size() < 3; ++run) {
@@ -209,6 +218,8 @@ class ErrorModel::OwnRuns {
   /// runs form a sweep.
   double odds_if_regular(const Vector& errors) const {
     if (!is_sweep_) return 0;
+    // For n runs, the covariance is noise * I + offset^2 * 1 1'. Its eigenvalues are `of_mean`
+    // along the mean and `noise` in the other n - 1 directions, which gives the normal log density.
     const auto count = static_cast<double>(errors.size());
     const double noise = kSweepSigma * kSweepSigma;
     const double of_mean = noise + count * kSweepOffsetSigma * kSweepOffsetSigma;
@@ -216,6 +227,7 @@ class ErrorModel::OwnRuns {
     const double squares =
         (dot_product(errors, errors) - count * mean * mean) / noise + count * mean * mean / of_mean;
     double log_odds = -((count - 1) * natural_log(noise) + natural_log(of_mean) + squares) / 2;
+    // Divide by the full model's density, det(C)^(-1/2) (1 + r' C^-1 r / v)^(-(v + n) / 2).
     for (std::size_t run = 0; run < errors.size(); ++run)
       log_odds += natural_log(factor_[run].back());
     const Vector& usual = explanations_.front().surprises;
@@ -223,6 +235,7 @@ class ErrorModel::OwnRuns {
                                   natural_log(1 + dot_product(usual, usual) / kRunsOfPrior));
   }
 
+  /// Adds an explanation for each factor by which `slowdown` may apply.
   void add_slowdowns(const Slowdown& slowdown) {
     for (int i = 0; i < kSlowdownFactors; ++i) {
       Explanation explanation{
@@ -238,6 +251,7 @@ class ErrorModel::OwnRuns {
     }
   }
 
+  /// Adds the explanations in which the run at `point` is an exception, one for each factor.
   void add_exceptions(const RegimePoint& point) {
     Vector reach;
     double others = 0;
@@ -260,8 +274,10 @@ class ErrorModel::OwnRuns {
       }
   }
 
-  /// An explanation counts only as far as it explains the runs better than the terms alone: the
-  /// published errors already cover what the runs do not exercise.
+  /// Adds `explanation` if it fits the runs better than the Gaussian terms alone. The Student-t
+  /// likelihood is proportional to variance_scale()^(-(v + n) / 2), which gives the likelihood
+  /// ratio R. The weight uses R - 1 where Bayes' rule has R, so that a slowdown that the runs do
+  /// not test gets no weight: the published errors already include that risk.
   void consider(Explanation explanation, double prior_weight, double further_odds = 0) {
     const double power = (kRunsOfPrior + static_cast<double>(surprises_.size())) / 2;
     const double log_odds =
@@ -322,10 +338,13 @@ ErrorModel::ErrorModel(std::span<const ErrorTerm> terms, std::vector<double> sig
   }
   factorize(factor_);
   means_ = solved(factor_, std::move(means_));
+  // By the Woodbury identity and the matrix determinant lemma, integrating out c adds (m' A m - ln
+  // det A) / 2 to the teams' log densities.
   log_likelihood_ += dot_product(means_, means_) / 2 - log_determinant(factor_);
 }
 
-/// The constants of different teams are independent, so each team's runs are whitened alone.
+/// Adds one team's block of K: X' K^-1 X to factor_, X' K^-1 y to means_, and -(y' K^-1 y + ln det
+/// K) / 2 to the log likelihood.
 [[gnu::flatten]] void ErrorModel::add_team(std::span<const Run> runs, const Vector& errors) {
   Triangle covariance(runs.size());
   std::map<std::size_t, Vector> weights;  // by column
@@ -378,6 +397,7 @@ double ErrorModel::team_covariance(const Run& a, const Run& b, std::optional<Unk
   const double layer = exponential(-a.point.layer_distance_to(b.point) / kNearbyDistance);
   // Beyond a distance of 1, this correlation is too small to change the sum.
   const double run = distance > 1 ? 0 : exponential(-distance / kSameRunDistance);
+  // The correlation of a term's constant between the two runs, indexed by ErrorScope.
   const double by_scope[] = {1, framework, gpu, 1, framework * gpu, cluster, nearby, layer, run};
   double sum = 0;
   for (std::size_t term = 0; term < terms_.size(); ++term)
@@ -423,6 +443,7 @@ double ErrorModel::sigma_between(const Regime& a, const Regime& b,
   const auto shift = [&](const OwnRuns::Explanation& explanation) {
     return explanation.shift(first.run) - explanation.shift(second.run);
   };
+  // Var(a - b) = Cov(a - b, a) - Cov(a - b, b), plus the noise of both runs.
   return runs
       .conditioned(0, with(first) - with(second) + 2 * kRepeatSigma * kRepeatSigma, with, shift)
       .sigma;

@@ -1,5 +1,30 @@
 // A Gaussian process on the errors of simulations, with the covariance of error_terms.h. Published
 // runs determine the constants that teams share, and the user's runs also those of the user's team.
+//
+// The error of run i is y[i] = ln(measured / simulated). The model is
+//
+//   y = X c + t,   c ~ N(0, I),   t ~ N(0, K)
+//
+// c holds the constants that all teams share, and row i of X their weights in run i, times their
+// sigmas. t is the sum of the team's own terms and of noise. K is 0 between teams, and within one
+//
+//   K[i][j] = sum over terms of sigma^2 weight(i) weight(j) correlation(i, j) + noise^2 if i = j
+//
+// 1. The constructor learns c from the published runs by Bayesian linear regression. The posterior
+//    has the precision A = I + X' K^-1 X and the mean m = A^-1 X' K^-1 y. K is block-diagonal, so
+//    the cost is cubic only in the runs of one team.
+// 2. The user is a new team. Its runs with the weights x and z have the prior means x' m and z' m,
+//    and the covariance x' A^-1 z + K(x, z).
+// 3. forecast() conditions on the user's runs. If r is their errors minus their prior means, C
+//    their covariance and k their covariance with the target, the target's mean moves by k' C^-1 r,
+//    and its variance falls by k' C^-1 k.
+//
+// These are the standard equations [Rasmussen and Williams 2006, Gaussian Processes for Machine
+// Learning, chapter 2]. To "whiten" a vector is to multiply it by L^-1, where L L' is the Cholesky
+// factorization of a matrix M. Then u' M^-1 v is the dot product of the whitened u and v.
+//
+// A normal distribution cannot explain a network that is ten times too slow. Step 3 is therefore
+// averaged over hypotheses with one large effect each (Explanation in error_model.cpp).
 #pragma once
 
 #include <array>
@@ -61,7 +86,8 @@ class ErrorModel {
   std::span<const ErrorTerm> terms_;
   std::span<const Slowdown> slowdowns_;
   Vector sigmas_;
-  double Observation::*ratio_;
+  double Observation::*ratio_;  ///< the measurement that is modeled: time or memory
+  /// The column of X for each shared term and framework or GPU name.
   std::map<std::pair<std::size_t, std::string_view>, std::size_t> columns_;
   /// The Cholesky factor L of the precision of the shared constants, and L^T times their means.
   std::vector<Vector> factor_;

@@ -17,7 +17,7 @@ namespace {
 using Terms = std::span<const ErrorTerm>;
 using Ratio = double Observation::*;
 
-/// A term's prior sigma is uncertain by this much, in its logarithm.
+/// The assumed standard deviation of ln(sigma) around a term's prior_sigma.
 constexpr double kPriorSpread = 0.5;
 
 double rounded(double figure) { return std::round(1000 * figure) / 1000; }
@@ -30,7 +30,9 @@ std::vector<const Observation*> without_team(std::span<const Observation> runs,
   return others;
 }
 
-/// Maximizes the posterior density of the sigmas by a coordinate search with shrinking steps.
+/// Returns the maximum a posteriori sigmas under log-normal priors. They maximize
+///   log likelihood - sum over terms of (ln(sigma / prior_sigma) / kPriorSpread)^2 / 2.
+/// A coordinate search with shrinking steps stops when no change of 4 % improves the result.
 std::vector<double> fitted_sigmas(Terms terms, Ratio ratio, std::span<const Observation> runs) {
   const std::vector<const Observation*> all = without_team(runs, std::nullopt);
   const auto density = [&](const std::vector<double>& sigmas) {
@@ -146,7 +148,7 @@ ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view
   scales.memory_sigmas = fitted_sigmas(memory, &Observation::memory_ratio, runs);
   const std::vector<double> errors = first_errors(scales.time_sigmas, runs, commit);
   const Percentiles ends = percentiles_of(errors);
-  // The quartiles leave out the errors' median, so that the expected time stays between them.
+  // Center the quartiles on the errors' median, so that the expected time stays between them.
   const double bias = median(errors);
   scales.time_percentiles = {std::min(ends[0], kNormalPercentiles.front()), rounded(ends[1] - bias),
                              rounded(ends[2] - bias), std::max(ends[3], kNormalPercentiles.back())};

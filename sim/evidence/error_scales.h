@@ -1,4 +1,8 @@
-// The fitted figures of the error models: the sigma of each term, and the ends of the intervals.
+// The fitted parameters of the error models: the sigma of each term, and the ends of the intervals.
+//
+// Errors on runs that were known during development are too small. Intervals of time therefore come
+// from "first errors": the error of each run's first prediction, before the model was adapted to
+// it.
 #pragma once
 
 #include <array>
@@ -21,13 +25,13 @@ struct ErrorScales {
   Percentiles time_percentiles, memory_percentiles;
 };
 
-/// Fewer errors do not determine a 95th percentile.
+/// The fewest errors from which a 95th percentile is estimated; a rule of thumb.
 inline constexpr std::size_t kFewestErrors = 30;
 
-/// Fits the sigmas to `runs`, which are ordered by team. The percentiles of time are those of all
-/// first errors, scaled to the size of those of `commit`, but the outer two are at least a normal
-/// distribution's. Those of memory come from all runs. Throws Error(kInput) if there are too few of
-/// either.
+/// Fits the sigmas to `runs`, which are ordered by team. The time percentiles come from all first
+/// errors, rescaled to the median size of the first errors of `commit`. The 90 % interval is at
+/// least as wide as a normal distribution's. The memory percentiles come from all runs. Throws
+/// Error(kInput) if either has fewer than kFewestErrors errors.
 ErrorScales fit_error_scales(std::span<const Observation> runs, std::string_view commit);
 
 std::string to_json(const ErrorScales& scales);

@@ -42,6 +42,8 @@ double dispatch_weight(const Regime& regime) {
 using enum ErrorScope;
 using enum Unknown;
 
+/// The sigmas here and in kMemoryTerms are assumed priors. Predictions use the fitted sigmas in
+/// data/scales.json.
 constexpr ErrorTerm kTimeTerms[] = {
     {"all.offset", kAll, kKernels, 0.03, whole_step},
     {"all.network", kAll, kNetwork, 0.1, network_weight},
@@ -70,6 +72,7 @@ constexpr ErrorTerm kTimeTerms[] = {
     {"run.inputs", kRun, kKernels, 0.3, weight_of<&Regime::input_sigma>},
 };
 
+/// Returns the factor on the step time if its fraction `share` takes `factor` times as long.
 template <double Regime::*share>
 double with_longer(const Regime& regime, double factor) {
   return 1 + (factor - 1) * (regime.*share);
@@ -83,6 +86,8 @@ double with_slower_cpu(const Regime& regime, double factor) {
   return std::max(1.0, factor * regime.cpu_load);
 }
 
+/// The slowdowns of the whole step, GEMMs, attention, memory-bound kernels, the CPU, and the links
+/// within and between nodes. Their largest factors are assumptions.
 constexpr Slowdown kSlowdowns[] = {
     {kKernels, 4, [](const Regime&, double factor) { return factor; }},
     {kKernels, 4, with_longer<&Regime::gemm>},

@@ -1,6 +1,9 @@
 // The terms whose sum is the error of a simulation, ln(measured / simulated). Each is an unknown
 // constant times a weight that follows from the regime, such as the share of the step that the
 // constant affects.
+//
+// This is a first-order expansion: if work that takes the fraction w of a step is slower by the
+// fraction c, the error is ln(1 + w c), or about w c.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +23,7 @@ enum class ErrorScope : std::uint8_t {
   kSetup,    ///< one team, framework and GPU
   kCluster,  ///< one team and cluster
   kNearby,   ///< One team's runs have similar values, the more so the closer their regimes are.
-  kLayer,    ///< The same holds, but only the distance between their layers counts.
+  kLayer,    ///< Like kNearby, but by RegimePoint::layer_distance_to().
   kRun,      ///< Only runs with almost the same regime have the same value.
 };
 
@@ -40,7 +43,7 @@ struct ErrorTerm {
 };
 
 /// A part of the step that may be several times as slow as simulated on a user's cluster, as when
-/// NCCL falls back to sockets. The terms are too narrow for that, and linear.
+/// NCCL falls back to sockets. The linear error terms cannot represent so large an effect.
 struct Slowdown {
   Unknown unknown;
   double largest_factor;

@@ -26,7 +26,7 @@ constexpr EmbeddedFile kScalesFile[] = {
 #include "evidence_scales.inc"
 };
 
-/// A smaller part of the uncertainty comes from rounding in the shares of the step.
+/// An UnknownPart with a sigma below this is only rounding error, and is not reported.
 constexpr double kRoundingSigma = 1e-9;
 
 /// Returns the model of step times without the teams that published `regime` or one of `own`.
@@ -52,7 +52,8 @@ const ErrorModel& time_model(const Regime& regime, std::span<const Observation> 
       .first->second;
 }
 
-/// Returns the factor on the model's sigmas. A calibrated regime is as uncertain as its inputs say.
+/// Returns the factor on the model's sigmas. For a calibrated regime, it rescales the prior sigma
+/// to the uncertainty of the inputs, since the published errors do not apply.
 double sigma_scale(const Regime& regime, const ErrorForecast& forecast) {
   return regime.is_calibrated ? regime.input_sigma / forecast.sigma_without_own_runs : 1;
 }
@@ -97,7 +98,7 @@ void find_nearest(const Regime& regime, std::span<const Observation> own, Eviden
   if (nearest) evidence.nearest = *nearest;
 }
 
-/// Returns `own` with the calibration of `regime`, which a stored run does not record.
+/// Returns `own` with `is_calibrated` copied from `regime`. Stored runs do not record that flag.
 std::vector<Observation> runs_beside(const Regime& regime, std::span<const Observation> own) {
   std::vector<Observation> runs(own.begin(), own.end());
   for (Observation& run : runs) run.regime.is_calibrated = regime.is_calibrated;
@@ -141,7 +142,8 @@ Evidence weigh_evidence(const Regime& regime, std::span<const Observation> own,
   evidence.time = correction_of(
       forecast.all.mean, scale * forecast.all.sigma,
       regime.is_calibrated ? kNormalPercentiles : shipped_error_scales().time_percentiles);
-  // A run can fix the sum of the parts better than any one of them.
+  // A measured run can determine the total error better than its parts. Scale the parts down, so
+  // that their variances add up to at most the total variance.
   double squares = 0;
   for (const ErrorEstimate& part : forecast.parts) squares += part.sigma * part.sigma;
   const double share = squares > 0 ? std::min(forecast.all.sigma / std::sqrt(squares), 1.0) : 1;
@@ -168,7 +170,7 @@ double sigma_of_rates(Unknown unknown, const Regime& regime, const Evidence& evi
   const auto part = std::ranges::find(evidence.unknowns, unknown, &UnknownPart::unknown);
   const double exposure = exposure_to(unknown, regime);
   if (part != evidence.unknowns.end() && exposure > 0) return part->sigma / exposure;
-  // The step does not depend on these rates, so their sigma is that of the terms.
+  // The step does not depend on these rates, so use the fitted sigmas of the per-cluster terms.
   double variance = 0;
   const std::span<const ErrorTerm> terms = time_error_terms();
   for (std::size_t i = 0; i < terms.size(); ++i)

@@ -13,15 +13,16 @@
 
 namespace stepcast {
 
-/// A measured run supports a prediction up to this distance (RegimePoint).
+/// A measured run supports a prediction up to this distance (RegimePoint). It is a tuning choice.
 inline constexpr double kNearRunDistance = 1.5;
-/// From these loads on, the network between nodes and the CPU are close to limiting the step.
+/// At or above these utilizations, the inter-node network and the CPU are reported as close to
+/// being the bottleneck. Both thresholds are tuning choices.
 inline constexpr double kCloseNetworkLoad = 0.5, kCloseCpuLoad = 0.8;
 
 /// The distribution of measured over simulated, for a time or a memory size.
 struct Correction {
   double factor = 1;  ///< the median
-  double sigma = 0;   ///< of the logarithm
+  double sigma = 0;   ///< the standard deviation of the ratio's logarithm
   Percentiles range = {1, 1, 1, 1};
 
   /// Returns the percentile with the standard score `score`. Between and beyond the median and the
@@ -33,12 +34,12 @@ struct Correction {
 struct UnknownPart {
   Unknown unknown;
   double sigma = 0;   ///< The squares of all parts add up to at most that of the step's sigma.
-  double factor = 1;  ///< by which the user's runs have changed the step time through it
+  double factor = 1;  ///< the correction of the step time that the user's runs attribute to it
 };
 
 struct Evidence {
   Correction time;
-  std::vector<UnknownPart> unknowns;  ///< the widest first
+  std::vector<UnknownPart> unknowns;  ///< sorted by sigma, the largest first
   std::int64_t own_runs = 0;          ///< the user's runs that have a step time
   /// The nearest timed run, published or the user's. A calibrated regime has only the user's.
   std::optional<Observation> nearest;
@@ -69,10 +70,12 @@ double sigma_of_rates(Unknown unknown, const Regime& regime, const Evidence& evi
 std::optional<Unknown> close_limit(const Regime& regime);
 
 /// A plan ties with the best one if it has at least this probability of really being better.
+/// The threshold is a convention.
 inline constexpr double kTiedFrom = 0.1;
 
 /// Returns the probability that a run in `other` is really better than one in `best`, if its
-/// expected time or cost is `ratio` times as high. Errors that both share cancel.
+/// expected time or cost is `ratio` times as high. It is Phi(-ln(ratio) / s), where Phi is the
+/// normal CDF and s the sigma of the difference of their errors. Errors that both share cancel.
 double chance_of_better(const Regime& best, const Regime& other, double ratio,
                         std::span<const Observation> own = {});
 

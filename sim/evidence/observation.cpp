@@ -80,8 +80,8 @@ std::string_view take_until(char separator, std::string_view& text) {
   return taken;
 }
 
-/// Takes a number and the tab after it, and returns false if there is no number. Most figures are
-/// one digit.
+/// Parses a number and its tab from the front of `line`, and returns false if there is no number.
+/// Single digits, which fill most cells, have a fast path.
 bool take_figure(std::string_view& line, double& figure) {
   const char* const end = line.data() + line.size();
   const char* after = line.data() + 1;

@@ -32,7 +32,7 @@ struct Regime {
   /// This is `cpu_load` if a framework runs its kernels on the launching core, and 0 otherwise. The
   /// simulation overlaps that work with the kernels, as on a GPU.
   double dispatch = 0;
-  double input_sigma = 0;  ///< Report::input_sigma
+  double input_sigma = 0;  ///< the relative uncertainty of the inputs (Report::input_sigma)
   /// The share of the reserved memory that is not resident between the passes.
   double transient_memory = 0;
 
@@ -55,7 +55,8 @@ struct Observation {
 std::string_view team_of(std::string_view name);
 
 /// A regime as a point. Its coordinates are scaled so that a distance of 1 is about as much as the
-/// step from a dense model to MoE, or seven times the GPUs.
+/// step from a dense model to MoE, or seven times the GPUs. Distances are Euclidean, with a fixed
+/// term for another framework or GPU; observation.cpp has the scales.
 class RegimePoint {
  public:
   explicit RegimePoint(const Regime& regime);
@@ -66,7 +67,8 @@ class RegimePoint {
   double layer_distance_to(const RegimePoint& other) const;
 
  private:
-  /// Each array holds coordinates of the workload or the plan, and of the job or one layer.
+  /// The coordinates are grouped in two ways, so that each distance can select its own: whether
+  /// they describe the whole job or one layer, and whether the workload or the plan sets them.
   std::array<double, 2> job_workload_;
   std::array<double, 5> layer_workload_;
   std::array<double, 4> job_plan_;

@@ -9,7 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Batch sizes up to 8 have a group each. Beyond that, a doubling has four.
+/// Returns the index of the DecodeGroup for a batch size, from its three leading bits. Sizes below
+/// 8 have a group each, and the sizes within any other group differ by less than 25 %.
 std::size_t group_of(std::int64_t batch) {
   const auto size = static_cast<std::uint64_t>(batch);
   const auto shift =
@@ -17,8 +18,8 @@ std::size_t group_of(std::int64_t batch) {
   return 4 * shift + (size >> shift);
 }
 
-/// Returns the generated tokens after which a sequence's window is full. A prompt that is still
-/// shared keeps its part of the windows of all its samples.
+/// Returns the number of generated tokens after which a sequence stops growing in sliding-window
+/// layers. The samples of a prompt share its cache, so each is charged 1 / samples of the prompt.
 std::int64_t tokens_to_fill_window(const CacheUse& use, std::int64_t prompt, std::int64_t samples) {
   return use.window - std::min(prompt, use.window) / samples;
 }
@@ -54,12 +55,14 @@ class Scheduler {
 
  private:
   std::int64_t batch() const { return std::ssize(running_); }
-  /// Returns what a sequence's generated tokens take, of which `in_window` are in its window.
+  /// Returns the cache tokens that `generated` tokens occupy, if sliding-window layers store only
+  /// `in_window` of them.
   double taken_by(std::int64_t generated, std::int64_t in_window) const {
     return static_cast<double>(generated) -
            limits_.use.windowed_share * static_cast<double>(generated - in_window);
   }
   double taken_by_prompt() const { return limits_.use.of_tokens(static_cast<double>(prompt_)); }
+  /// Returns the cache tokens that one iteration adds.
   double growth() const { return taken_by(batch(), std::ssize(filling_)); }
   double free_tokens() const {
     return static_cast<double>(limits_.cache_tokens) -
@@ -100,6 +103,7 @@ class Scheduler {
     if (--sharers_[sequence / samples_] == 0) --prompts_;
   }
 
+  /// Decodes until a sequence completes, and preempts the newest one whenever the cache is full.
   void decode_until_a_completion() {
     while (true) {
       const std::int64_t end = ends_.begin()->first;
@@ -137,13 +141,18 @@ class Scheduler {
   std::size_t samples_;
   BatchLimits limits_;
   std::int64_t own_window_;
-  /// The tokens that a sequence has generated; while it runs, less the current iteration.
+  /// A waiting sequence has generated offsets_[i] tokens, and a running one offsets_[i] + now_.
+  /// Decoding thus needs no update per sequence.
   std::vector<std::int64_t> offsets_;
   std::vector<std::int64_t> sharers_;  ///< the running samples of each prompt
-  std::vector<std::size_t> waiting_;   ///< the next one last
+  std::vector<std::size_t> waiting_;   ///< a stack of sequences; the last is admitted next
   std::set<std::size_t> running_;
-  std::set<std::pair<std::int64_t, std::size_t>> ends_;  ///< the iteration in which each completes
-  std::set<std::pair<std::int64_t, std::size_t>> filling_;  ///< and in which its window is full
+  /// The iteration in which each running sequence completes, and the sequence.
+  std::set<std::pair<std::int64_t, std::size_t>> ends_;
+  /// The iteration in which a running sequence will fill its sliding window, and the sequence.
+  std::set<std::pair<std::int64_t, std::size_t>> filling_;
+  /// The current iteration, the cached prompts, the tokens that the running sequences have
+  /// generated, and how many of those the sliding-window layers store.
   std::int64_t now_ = 0, prompts_ = 0, generated_ = 0, in_windows_ = 0;
   BatchSchedule schedule_;
 };

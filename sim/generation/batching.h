@@ -1,6 +1,11 @@
 // Continuous batching in one inference engine [Kwon et al. 2023, vLLM]. The engine admits sequences
 // while its KV cache has space. When the cache is full, it preempts the newest sequence, and
 // prefills that again later. The order of these events does not depend on times.
+//
+// Every iteration extends each running sequence by one token, so the scheduler counts iterations
+// and jumps from event to event. During n iterations, b sequences that start with C tokens of
+// context read about n (C + b n / 2) tokens. An iteration's time is nearly linear over a narrow
+// range of batch sizes, so only the means of each range are kept (DecodeGroup).
 #pragma once
 
 #include <cstdint>
@@ -12,7 +17,7 @@
 namespace stepcast {
 
 struct BatchLimits {
-  std::int64_t cache_tokens = 0;  ///< at least what the longest sequence takes
+  std::int64_t cache_tokens = 0;  ///< the KV cache's capacity; the longest sequence must fit
   std::int64_t max_sequences = 0;
   CacheUse use = {};
 };

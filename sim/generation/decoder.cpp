@@ -13,11 +13,12 @@ namespace {
 constexpr std::size_t kTimedSizes = 14;
 /// The sampler holds 16-bit logits and their fp32 copy.
 constexpr double kBytesPerLogit = 6;
-/// A sampler that sorts them for top-k and top-p needs this much: vLLM logs 1.26 GiB for 256
-/// sequences of Llama 3 (its pull request 10511), and 1.42 GiB for Qwen2.5 (its issue 13882).
+/// Bytes per logit of a sampler that sorts the logits for top-k and top-p. vLLM logs 1.26 GiB for
+/// 256 sequences of Llama 3 (its pull request 10511), and 1.42 GiB for Qwen2.5 (its issue 13882).
 constexpr double kBytesPerSortedLogit = 38;
 
-/// Interpolates between the times of powers of two, and continues in proportion.
+/// Returns the time for `tokens`, where times[i] is that of 2^i tokens. It interpolates linearly,
+/// and is proportional to the tokens beyond the last entry.
 Seconds time_for(double tokens, const std::vector<Seconds>& times) {
   if (tokens <= 0) return Seconds(0);
   double size = 1;
@@ -37,7 +38,9 @@ Kernel decoding_gemm(Kernel gemm, std::int64_t tokens, const Model& model, std::
   return gemm;
 }
 
-/// Only the experts that some token chooses are read: E (1 - (1 - k / E)^tokens) of them.
+/// Returns the batched GEMM over the experts that receive a token. If each of n tokens chooses k of
+/// E experts uniformly and independently, an expert is idle with the probability (1 - k / E)^n. So
+/// E (1 - (1 - k / E)^n) experts are active on average, and they share the n k rows.
 Kernel for_active_experts(Kernel gemm, const Experts& experts) {
   const auto count = static_cast<double>(experts.count);
   const auto tokens = static_cast<double>(gemm.dims[0]);
@@ -78,8 +81,9 @@ double state_bytes_of(const Model& model, Mixer mixer, std::int64_t tp) {
                2 * delta.key_heads * delta.key_head_dim + values);
 }
 
-/// Returns what vLLM sets aside of its share after a trial iteration: the peak of a prefill's MLP
-/// or of the sampler, and its memory outside PyTorch. CUDA graphs are not in the share.
+/// Returns the bytes that vLLM subtracts from its memory budget after a profiling iteration: the
+/// peak of a prefill's MLP or of the sampler, and its memory outside PyTorch. CUDA graphs are
+/// outside the budget.
 double workspace_of(const Model& model, const EngineSettings& settings, double bytes_per_logit) {
   // vLLM logs 0.02 to 0.09 GiB outside PyTorch on one GPU, and 0.2 GiB or more with NCCL.
   const double outside_gib = settings.tp > 1 ? 0.5 : 0.1;
@@ -98,6 +102,8 @@ double workspace_of(const Model& model, const EngineSettings& settings, double b
                                                                            model.vocab_size));
 }
 
+/// Returns one rank's FLOPs to attend to one cached token in one layer: a multiply-add per head for
+/// each element of the key and the value. MLA uses the latent vector as both.
 double attention_flops_of(const Model& layer, std::int64_t tp) {
   const LatentAttention& latent = layer.latent_attention;
   const std::int64_t width =
@@ -159,6 +165,7 @@ void Decoder::time_gemms(const Model& model, const Device& device, const CostMod
   std::vector<double> counts(parts.kinds.size());
   for (const ModelParts::Run& run : parts.runs) counts[run.kind] += static_cast<double>(run.count);
   layer_gemms_ = expert_gemms_ = head_gemms_ = std::vector<Seconds>(kTimedSizes);
+  // The sequence length is a placeholder: decoding_gemm() replaces each GEMM's number of rows.
   const LocalShape shape{
       .seq_len = 1024, .dtype = sixteen_bits_of(device), .padded_vocab = model.vocab_size};
   for (std::size_t kind = 0; kind < counts.size(); ++kind) {

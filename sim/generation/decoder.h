@@ -1,5 +1,14 @@
 // The time of one iteration of an inference engine. GEMMs are timed by the device profile,
 // attention by the bytes of the KV cache, and all else by the engine's own costs.
+//
+//   gpu  = GEMMs + attention + elementwise kernels + all-reduces + fixed latencies per layer
+//   host = kernel launches (none with CUDA graphs) + a cost per sequence
+//   time = max(gpu, host) + a cost per iteration
+//
+// The GPU terms add because each kernel needs the previous one's result. Each is an ideal time
+// (Iteration) scaled by a factor (EngineCosts), so a fit can vary the factors without timing
+// kernels again. Attention follows a roofline: a cached token takes the longer of its bytes at the
+// memory bandwidth and its FLOPs at the peak. sim/rl/data/costs.json has the factors.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +32,7 @@ struct EngineSettings {
   double memory_utilization = 0.6;  ///< the share of a GPU for the weights and the KV cache
   bool cuda_graphs = true;
   std::int64_t max_num_seqs = 1024;
-  bool fp8 = false;           ///< of the weights; the KV cache has 16 bits
+  bool fp8 = false;           ///< whether the weights are FP8; the KV cache always has 16 bits
   bool has_adapters = false;  ///< LoRA adapters are served without being merged.
 };
 
@@ -41,7 +50,8 @@ struct EngineCosts {
 struct Iteration {
   double sequences = 0;
   Seconds gemms, experts, attention;
-  Seconds vector_pass;  ///< to move one byte for each element of the hidden states in every layer
+  /// The time to move one byte for each element of the hidden states in every layer.
+  Seconds vector_pass;
   Seconds all_reduces;
 };
 
@@ -57,11 +67,12 @@ class Decoder {
   Decoder(const Model& model, const Topology& topology, const DeviceProfile& profile,
           const NetworkProfile& network, const EngineSettings& settings);
 
-  /// These describe one GPU of the engine. The cache has what remains of the engine's share.
+  /// These describe one GPU of the engine. The KV cache gets memory_utilization times the GPU's
+  /// memory, minus the weights and the workspace.
   Bytes weights() const { return weights_; }
   std::int64_t cache_tokens() const { return cache_tokens_; }
   const CacheUse& cache_use() const { return cache_use_; }
-  /// Returns what the cache has under the releases of vLLM whose sampler sorts all logits.
+  /// Returns the smaller cache capacity under the vLLM releases whose sampler sorts all logits.
   std::int64_t least_cache_tokens() const { return least_cache_tokens_; }
 
   /// Returns the work to extend `sequences` by a token each, and to prefill further tokens.
@@ -84,12 +95,13 @@ class Decoder {
   std::vector<Seconds> layer_gemms_, expert_gemms_, head_gemms_;  ///< for 1, 2, 4, ... tokens
   std::vector<Kernel> kernels_;
   struct CacheRead {
-    Seconds per_token;  ///< in all layers with this window
+    Seconds per_token;  ///< the time to attend to one cached token, summed over a run of layers
     double window = 0;  ///< 0: all tokens are read
   };
   std::vector<CacheRead> reads_;
   Bytes weights_;
-  Seconds state_update_;  ///< of one sequence in all recurrent layers
+  /// The time to read and write one sequence's state in all recurrent layers.
+  Seconds state_update_;
   CacheUse cache_use_;
   std::int64_t cache_tokens_ = 0, least_cache_tokens_ = 0;
 };

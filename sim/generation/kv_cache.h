@@ -1,4 +1,4 @@
-// What a sequence takes of an engine's cache. As in vLLM's hybrid KV cache manager, a layer with a
+// The KV cache space that a sequence occupies. As in vLLM's hybrid KV cache manager, a layer with a
 // sliding window keeps only that window, and a recurrent layer has a state of a fixed size.
 #pragma once
 
@@ -9,11 +9,11 @@ namespace stepcast {
 
 /// The unit is a cache token: the keys and values of one token in all attention layers.
 struct CacheUse {
-  double windowed_share = 0;  ///< of a token's bytes, in the layers that have a window
+  double windowed_share = 0;  ///< the fraction of a token's bytes in sliding-window layers
   std::int64_t window = 0;
-  double state = 0;  ///< of a sequence, in all recurrent layers
+  double state = 0;  ///< the size of one sequence's state in all recurrent layers
 
-  /// Returns what the keys and values of `tokens` consecutive tokens take.
+  /// Returns the cache tokens that `tokens` consecutive tokens occupy.
   double of_tokens(double tokens) const {
     return tokens - windowed_share * std::max(tokens - static_cast<double>(window), 0.0);
   }

@@ -75,7 +75,9 @@ ClippedLogNormal with_clip_ratio(double mean, double clip_ratio) {
   return with_mean(mean, sigma, clip_ratio);
 }
 
-/// Returns the responses in the order of their lengths.
+/// Returns the indices of the responses, from the shortest to the longest. They are sorted by
+/// sqrt(r) P + sqrt(1 - r) S, with standard normal P per prompt and S per sample. Two scores of one
+/// prompt then have the correlation r = kCorrelationInPrompt (a Gaussian copula).
 std::vector<std::size_t> responses_by_length(std::int64_t prompts, std::int64_t samples) {
   RandomDraws random(1);
   std::vector<double> scores;

@@ -1,4 +1,8 @@
 // The generation of all responses of a step by several engines, each with a share of the prompts.
+//
+// An engine's time is the sum over its groups of iterations (batching.h) of their number times the
+// time of the mean iteration (decoder.h). Prefills count as separate iterations of kPrefillChunk
+// tokens. Engines do not exchange requests, so the slowest one ends the phase.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +14,7 @@
 namespace stepcast {
 
 struct RolloutRequests {
-  std::span<const std::int64_t> responses;  ///< their lengths, those of one prompt together
+  std::span<const std::int64_t> responses;  ///< lengths in tokens, grouped by prompt
   std::int64_t prompt_tokens = 0;
   std::int64_t samples = 1;  ///< responses to one prompt
   std::int64_t engines = 1;

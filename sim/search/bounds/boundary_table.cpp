@@ -25,6 +25,7 @@ const BoundaryMessages& BoundaryTable::of(const Plan& plan) {
   const auto [at, is_new] = entries_.try_emplace(plan_key(plan, kStageMessages));
   BoundaryMessages& messages = at->second;
   if (!is_new) return messages;
+  // Message sizes depend on neither the pipeline's depth nor the replicas, so two stages suffice.
   Plan small = plan;
   small.pp = 2;
   small.dp = small.virtual_stages = 1;
@@ -35,7 +36,7 @@ const BoundaryMessages& BoundaryTable::of(const Plan& plan) {
   small.zero_stage = 0;
   small.overlap_grad_reduce = false;
   small.replicas = {};
-  small.experts = {};  // their rows go to other ranks of the stage
+  small.experts = {};  // Token dispatch stays within a stage, and changes no message.
   Training training = scenario_.training;
   training.global_batch_size = small.micro_batch_size;
   Traits traits = scenario_.traits;

@@ -41,6 +41,7 @@ const ModelCut& CutTable::of(const Plan& plan) {
                         .head = chunk.head,
                         .layers = std::vector<double>(static_cast<std::size_t>(order_.back()) + 1)};
     for (std::int64_t layer = 0; layer < chunk.num_layers; ++layer) {
+      // The embedding is module 0 and has kind 0, so layer i is module i + 1.
       const std::size_t kind = order_[static_cast<std::size_t>(chunk.first_layer + layer) + 1];
       if (is_in_full_precision(chunk.first_layer + layer)) continue;
       if (part.first_layer == 0) part.first_layer = kind;
@@ -48,7 +49,8 @@ const ModelCut& CutTable::of(const Plan& plan) {
       ++part.layers[kind];
     }
     cut.longest = std::max(cut.longest, static_cast<double>(chunk.num_layers));
-    // Of two copies of the model, one begins at each end.
+    // Find the virtual stage of this stage that is nearest to an embedding. DualPipe has two copies
+    // of the model, so positions are compared within a copy.
     std::uint32_t& first = cut.first_part[place.stage];
     const std::uint32_t of_copy = count / schedule.copies;
     if (first == count || number % of_copy < first % of_copy) first = number;

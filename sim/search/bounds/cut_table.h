@@ -19,7 +19,7 @@ struct ModelCut {
   struct Part {
     std::uint32_t stage = 0, chunk = 0;
     bool embedding = false, head = false;
-    std::size_t first_layer = 0, last_layer = 0;  ///< kinds of its first and last layer
+    std::size_t first_layer = 0, last_layer = 0;  ///< module kinds of its first and last layer
     std::vector<double> layers;                   ///< number of layers, by module kind
   };
 

@@ -20,7 +20,8 @@ bool IdleNetwork::set_grid(const Plan& plan) {
       grids_.try_emplace(plan_key(plan, kRankGroups, {plan.experts.node_gpus}));
   if (std::exchange(grid_, &at->second) == &at->second) return false;
   plan_ = plan;
-  // The channels are those of the small programs, which lack DualPipe's group of copies.
+  // Number the communicators as PassTable's small programs do. Those lack the process group that
+  // joins DualPipe's two copies of a stage.
   plan_.schedule = "one_f_one_b";
   if (is_new) grid_->rows = groups_of(scenario_.model, plan_, {});
   return true;
@@ -29,14 +30,14 @@ bool IdleNetwork::set_grid(const Plan& plan) {
 bool IdleNetwork::joins_replicas(Channel channel) const {
   const std::vector<GroupRow>& rows = grid_->rows;
   for (std::size_t row = 0; row < rows.size(); ++row)
-    if (channel_of_group(row) == channel)  // rows of tokens are waited for wherever they come from
+    if (channel_of_group(row) == channel)
       return (!leads_to_experts(rows[row].name) || plan_.experts.overlap) &&
              rows[row].name != "experts.tensor" &&
              std::ranges::find(rows[row].differs_in, Axis::kData) != rows[row].differs_in.end();
   return false;
 }
 
-/// Nodes that are alike have the same links inside: their groups are told apart by places alone.
+/// If all nodes are identical, groups within one node share a cache entry by their local ranks.
 IdleNetwork::Group& IdleNetwork::group_of(std::vector<std::uint32_t> ranks, bool exchanges) {
   const auto gpus = static_cast<std::uint32_t>(scenario_.topology.node.gpus);
   const auto [first, last] = std::ranges::minmax(ranks);
@@ -123,6 +124,8 @@ double IdleNetwork::message(std::int64_t from_stage, std::int64_t to_stage, Byte
   return least;
 }
 
+/// A link of capacity C that carries the fractions w1 and w2 of messages of S1 and S2 bytes needs
+/// at least (w1 S1 + w2 S2) / C for both, however it divides its bandwidth.
 double IdleNetwork::both_messages(std::int64_t stage, Bytes to_next, Bytes to_previous) const {
   if (fabric_.num_route_draws() > 1) return 0;
   const PairGeometry next = way(stage, stage + 1), previous = way(stage, stage - 1);

@@ -1,4 +1,7 @@
-// Times of collectives on an idle fabric, for the ranks of a plan.
+// Times of a plan's collectives and pipeline messages on a network without other traffic.
+//
+// They are lower bounds, because other flows can only take bandwidth away. If routes depend on an
+// ECMP hash, one seed's time does not bound another's, so transfers between nodes count as 0.
 #pragma once
 
 #include <map>
@@ -23,7 +26,9 @@ class IdleNetwork {
   /// Selects the rank grid for later queries, by tp, cp, pp, dp and shard_group. Returns whether
   /// the grid changed.
   bool set_grid(const Plan& plan);
-  /// Returns whether the communicator spans several data-parallel replicas.
+  /// Returns whether the communicator spans several data-parallel replicas, so that the bounds
+  /// assume that its collectives overlap with compute. The MoE communicators that kernels wait for
+  /// are excluded: token dispatch without EP overlap, and expert tensor parallelism.
   bool joins_replicas(Channel channel) const;
   /// Returns a lower bound on the seconds of one collective: its time without contention on the
   /// fastest process group that contains the first rank of a pipeline stage. Collectives on
@@ -50,8 +55,8 @@ class IdleNetwork {
     std::map<std::pair<Channel, bool>, std::vector<Group*>> groups;  ///< the results of groups_on()
   };
 
-  /// With `exchanges`, the group can also time all-to-alls and shifts, whose loads are slow to
-  /// find.
+  /// Returns the cached process group of `ranks`. With `exchanges`, it can also time all-to-alls
+  /// and ring shifts, whose link loads are expensive to compute.
   Group& group_of(std::vector<std::uint32_t> ranks, bool exchanges);
   const std::vector<Group*>& groups_on(Channel channel, bool exchanges);
   PairGeometry way(std::int64_t from_stage, std::int64_t to_stage) const;

@@ -51,20 +51,22 @@ class IdlePipeline {
   }
 
  private:
-  /// Passes forward and backward send, to the part behind and to the one before.
+  /// A virtual stage. Index 0 of each array is for the forward pass, which sends to the next
+  /// virtual stage, and index 1 for the backward pass, which sends to the previous one.
   struct Part {
     std::uint32_t stage = 0;
-    std::array<double, 2> sends{};
+    std::array<double, 2> sends{};  ///< seconds of the message
     std::array<std::uint32_t, 2> arrives_at{kNoPart, kNoPart};
     std::array<bool, 2> receives{};
   };
   struct Stage {
-    std::vector<std::uint32_t> parts;  ///< by chunk
+    std::vector<std::uint32_t> parts;  ///< indices in parts_, by chunk
     std::vector<Action> actions;
+    /// Positions in `actions`: the next pass to run, and the first whose output is not sent yet.
     std::size_t next = 0, first_of_round = 0;
-    double free = 0;  ///< of the last pass so far
-    double sent = 0;  ///< what later passes wait for
-    double cpu = 0;   ///< has issued all passes so far
+    double free = 0;  ///< the time at which the latest pass ends
+    double sent = 0;  ///< the time at which all blocking sends have completed
+    double cpu = 0;   ///< the time at which the CPU has launched all passes so far
   };
 
   void run(Stage& stage, std::uint32_t part, std::size_t pass) const {
@@ -77,6 +79,7 @@ class IdlePipeline {
     return arrivals_[pass][std::size_t{part} * at_.microbatches + microbatch];
   }
 
+  /// Runs the stage's passes until one lacks its input. Returns whether any pass ran.
   bool advance(Stage& stage) {
     const std::size_t before = stage.next;
     for (; stage.next < stage.actions.size(); ++stage.next) {
@@ -84,8 +87,8 @@ class IdlePipeline {
       const std::uint32_t number = stage.parts[action.chunk];
       const auto pass = static_cast<std::size_t>(action.pass);
       if (action.pass == Pass::kWeights) {
-        // It needs no message, and runs while those of the passes before it travel. Or it is one
-        // with those passes, and their messages leave behind it.
+        // A weight-gradient pass needs no message. If the schedule joins it with the passes before
+        // it, their messages are still pending, and are sent after it.
         run(stage, number, pass);
         send(stage);
         continue;
@@ -107,7 +110,7 @@ class IdlePipeline {
     return stage.next > before;
   }
 
-  /// The messages of a round leave together, behind its last pass.
+  /// Sends the outputs of all passes since the last send (a round), at the end of the latest pass.
   void send(Stage& stage) {
     int messages = 0;
     for (; stage.first_of_round <= stage.next; ++stage.first_of_round) {
@@ -131,7 +134,7 @@ class IdlePipeline {
   const PipelineTimes& times_;
   std::vector<Part> parts_;
   std::vector<Stage> stages_;
-  /// Forward and backward, by part and microbatch.
+  /// Arrival times of activations [0] and gradients [1], by virtual stage and microbatch.
   std::array<std::vector<double>, 2> arrivals_;
 };
 

@@ -2,6 +2,15 @@
 // waits for its input from another stage, and none ends before the CPU has launched it. Nothing
 // else delays a stage, so lower bounds on the pass times give lower bounds on the simulated end
 // times.
+//
+// For the i-th pass of a stage:
+//
+//   launched[i] = launched[i-1] + CPU time between the last launches of the two passes
+//   arrived[i]  = end of the pass that produces its input + message time
+//   end[i]      = max(max(end[i-1], arrived[i]) + pass time, launched[i])
+//
+// Blocking sends and a CPU that waits for messages add terms to the maxima. Sums and maxima are
+// monotone, so by induction smaller inputs cannot give a later end.
 #pragma once
 
 #include <array>

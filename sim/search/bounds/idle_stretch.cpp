@@ -30,6 +30,7 @@ IdleStretch::IdleStretch(const Block& block, std::size_t begin, std::size_t end,
     ops_.back().end_number = static_cast<std::uint32_t>(numbers_.size());
   }
   if (is_last || end == block.ops.size()) return;
+  // A no-op with the dependencies of the next stretch's first op marks when that op can start.
   Op start = block.ops[end];
   start.what = HostWait{};
   start.signals = kNone;

@@ -3,6 +3,13 @@
 // are met. The engine has the same dependencies and equal or longer durations, so it is never
 // faster from the first kernel of a stretch to its end. Consecutive stretches don't overlap on the
 // compute stream, so the sum of their times is a lower bound too.
+//
+// The ops are in topological order, so one sweep finds the critical path:
+//
+//   end(op) = max(end of the previous op on its stream, ends of the ops it waits for) + duration
+//
+// The compute stream starts at 0. Other streams and external events start at minus infinity, so a
+// transfer that depends on no kernel of the stretch, such as a prefetch, delays nothing.
 #pragma once
 
 #include <cstdint>
@@ -33,7 +40,8 @@ class IdleStretch {
   IdleStretch(const Block& block, std::size_t begin, std::size_t end, bool is_last,
               std::span<const std::uint32_t> numbers, std::vector<ChannelTransfer>& transfers);
 
-  /// Times the kernels, which take no time until then. Call it only once.
+  /// Sets the kernels' durations, which are 0 until then. `seconds` is indexed by the constructor's
+  /// `numbers`. Call it only once.
   void set_kernel_times(std::span<const double> seconds);
 
   /// Returns the seconds until the compute stream finishes these ops without contention, given the
@@ -51,7 +59,7 @@ class IdleStretch {
     std::uint32_t transfer = kNone;
     std::uint32_t signal = kNone;  ///< index in events_ of the event that the op records
     std::uint32_t first_wait = 0, end_wait = 0;
-    std::uint32_t end_number = 0;  ///< where its kernels end in numbers_
+    std::uint32_t end_number = 0;  ///< the end of this op's range of merged kernels in numbers_
   };
   struct Ends {
     double compute = 0, all = 0;

@@ -1,4 +1,15 @@
 // Lower bounds on the memory of a plan, as fractions of a GPU's capacity.
+//
+// At the start of a backward pass, a pipeline stage holds at least
+//
+//   transient = sum over its virtual stages c of n[c] * saved[c] + working
+//   reserved  = resident + fragmentation * transient + context
+//
+// n[c] is the number of microbatches in flight, saved[c] the activations that each has saved, and
+// `working` the temporary memory of the first module of the pass. `resident` is the weights,
+// gradients and optimizer state. The stack profile gives the fragmentation factor and the size of
+// the CUDA context. The peak is a maximum over all stages and times, so any one stage at any one
+// time bounds it from below.
 #pragma once
 
 #include <cstdint>
@@ -22,10 +33,12 @@ class MemoryBounds {
   /// Returns the bound from the weights and optimizer state of the middle stage. Nothing is
   /// lowered.
   double of_weights(const Plan& plan, const ModelCut& cut) const;
-  /// Returns the bound of the fullest stage, with its activations. If `has_update` is set, it
-  /// includes all buffers that persist across steps.
+  /// Returns the largest bound, with activations, of the first stage, the last stage and the stage
+  /// with the longest chunk. If `has_update` is set, it includes all buffers that persist across
+  /// steps.
   double of(const Plan& plan, const ModelPasses& passes, const ModelCut& cut, bool has_update);
-  /// Returns the mean over the stages of a composed model, with one microbatch in flight.
+  /// Returns the bound for a composed model: its mean memory per stage with one microbatch in
+  /// flight. At least one stage needs as much as the mean.
   double of_composed_model(const Plan& plan, const WholeModel& whole) const;
 
  private:

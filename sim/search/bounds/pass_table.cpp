@@ -16,10 +16,11 @@
 namespace stepcast {
 namespace {
 
+/// The small model has the fewest layers in which one layer is followed by another.
 constexpr std::int64_t kLayers = 2;
 
-/// Where the parts of the small model begin in the block of a pass, in the order of the pass: the
-/// position of their first kernel. Parts without one have the end of the block.
+/// Returns the position in `block` of the first kernel of each of the small model's four modules,
+/// in execution order, and then the block's size. A module without kernels also gets the size.
 std::vector<std::size_t> starts_of_parts(const Block& block, bool is_forward) {
   const auto kernel_of = [&](std::int64_t layer, std::size_t from) {
     for (; from < block.ops.size(); ++from)
@@ -46,7 +47,7 @@ std::size_t start_of_last_offload(const Block& block) {
   return start;
 }
 
-/// Reads a program of the small model.
+/// Splits the passes of a two-layer program into those of the embedding, a layer and the head.
 class Reader {
  public:
   /// Adds the distinct ops of `program`, and the transfers that read() finds, to `small`.
@@ -74,9 +75,10 @@ class Reader {
       starts[kLayers + 1] = std::min(starts[kLayers + 1], start_of_last_offload(block));
     PartPasses& first = is_forward ? embedding : head;
     PartPasses& last = is_forward ? head : embedding;
-    // The small model has two layers, and one of them is read: the one that another layer follows.
-    // Where gradients are shared out and added up beside the next part, it is the other one.
-    // So it is with adapters, under which the first layer computes no gradient of its input.
+    // One of the two layers represents all. Usually it is the first to run, since another layer
+    // follows it. A backward pass uses the second to run (layer 0) in two cases: with sharded
+    // gradients, whose reduction overlaps with the next module, and with adapters, where layer 0 is
+    // the cheapest because it computes no input gradient.
     const bool is_second = !is_forward && (shares_weights_ || has_adapters_);
     PartPasses* const parts[] = {&first, is_second ? nullptr : &layer, is_second ? &layer : nullptr,
                                  &last};
@@ -84,7 +86,8 @@ class Reader {
       if (!parts[i] || starts[i] >= starts[i + 1]) continue;
       PassStretches& stretches = parts[i]->passes[static_cast<std::size_t>(pass)];
       stretches.last = stretch(id, starts[i], starts[i + 1], true);
-      // The embedding waits for what no layer does.
+      // Here the embedding follows the layer. It has dependencies that a following layer would not
+      // have, so the wait for them must not be charged to every layer.
       stretches.followed = is_second && shares_weights_ && parts[i] == &layer
                                ? stretches.last
                                : stretch(id, starts[i], starts[i + 1], false);
@@ -101,7 +104,7 @@ class Reader {
 
  private:
   struct Memory {
-    std::int64_t left = 0, height = 0;
+    std::int64_t left = 0, height = 0;  ///< net bytes allocated at the end, and at the peak
   };
 
   IdleStretch stretch(BlockId id, std::size_t begin, std::size_t end, bool is_last) {
@@ -125,14 +128,15 @@ class Reader {
       if (const auto* const taken = std::get_if<Alloc>(&what))
         memory.left += size_of(taken->buffer);
       if (const auto* const freed = std::get_if<Free>(&what)) memory.left -= size_of(freed->buffer);
-      // Behind its last kernel a part takes what the next one needs.
+      // Sample the peak only at kernels: allocations after the last one belong to the next module.
       if (std::holds_alternative<Compute>(what))
         memory.height = std::max(memory.height, memory.left);
     }
     return memory;
   }
 
-  /// Gathered weights come before they are needed, and are not followed here.
+  /// Returns the transient bytes of a buffer. With ZeRO-2 or ZeRO-3 only activations count, because
+  /// weights are prefetched while another module runs.
   std::int64_t size_of(BufferId id) const {
     const Buffer& buffer = program_.buffers[id];
     const bool counts = !shares_weights_ || buffer.category == BufferCategory::kActivations;
@@ -140,22 +144,24 @@ class Reader {
   }
 
   const Program& program_;
-  std::vector<std::vector<std::uint32_t>> numbers_;  // of the ops of each block
+  // Each op's position in SmallPasses::distinct, by block.
+  std::vector<std::vector<std::uint32_t>> numbers_;
   bool shares_weights_, has_adapters_;
   std::vector<ChannelTransfer>& transfers_;
 };
 
-/// Returns the fewest replicas with which a layer has the operators that it has under `plan`. Parts
-/// of sharded weights are smallest with the most replicas.
+/// Returns the dp of the small program: the fewest replicas with which a layer has the same ops as
+/// under `plan`. ZeRO-2 and ZeRO-3 instead take the most replicas that the cluster allows, whose
+/// shards are the smallest, so that the result bounds the plans of every pipeline depth.
 std::int64_t small_dp(const Scenario& scenario, const Plan& plan) {
   // Weights that one rank holds alone need no collectives, even with ZeRO-3.
   const ExpertGrid grid(plan);
   if (plan.sharers() == 1 || (plan.zero_stage > 1 && grid.sharers == 1)) return plan.dp;
   if (scenario.traits.fsdp2 && plan.zero_stage == 3)
-    return plan.dp;  // Its padding grows with them.
+    return plan.dp;  // FSDP2's padding grows with dp, so a larger dp gives no lower bound.
   if (plan.zero_stage > 1) return std::max(scenario.num_gpus / plan.tp / plan.cp, plan.dp);
   if (plan.replicas.shard_group > 0) return plan.dp;
-  // One copy of the experts takes `copy` replicas.
+  // One set of experts spans `copy` replicas. With two sets, their gradients are reduced too.
   const std::int64_t ranks = grid.ranks * grid.tensor_ranks;
   const std::int64_t copy = ranks / std::gcd(ranks, plan.tp * plan.cp);
   return std::min(plan.dp, 2 * copy);
@@ -178,8 +184,9 @@ Plan small_plan(const Scenario& scenario, const Plan& plan, bool splits_backward
     small.replicas.defer_grad_sync = plan.replicas.defer_grad_sync.value_or(true);
     small.replicas.reshard_after_backward = plan.replicas.reshard_after_backward.value_or(false);
   }
-  small.replicas.overlap_param_gather = false;  // no pass of its own
-  small.experts.overlap = false;  // IdleNetwork::joins_replicas() leaves out what it may hide
+  // The overlap would add a variant of the forward pass.
+  small.replicas.overlap_param_gather = false;
+  small.experts.overlap = false;  // IdleNetwork::joins_replicas() accounts for EP overlap.
   small.dp = small_dp(scenario, plan);
   return small;
 }
@@ -191,9 +198,12 @@ bool ignores_autocast(const Plan& plan) {
                                  plan.replicas.offload != Offload::kNone || plan.pp > 1);
 }
 
-/// Weights that are shared out among fewer ranks have less padding than those of the small program.
+/// Subtracts the largest possible padding from the data-parallel collectives. The small program
+/// pads its weights for `copies` ranks, and the real plan may have fewer ranks and less padding.
 void allow_for_padding(std::vector<ChannelTransfer>& transfers, std::int64_t copies) {
-  constexpr std::int64_t kRuns = 3, kElement = 4;  // lowering/weight_placement.h; bytes at the most
+  // Each of up to three runs of weights (weight_placement.h) is padded by less than one element per
+  // rank, and an element has at most 4 bytes.
+  constexpr std::int64_t kRuns = 3, kElement = 4;
   for (ChannelTransfer& transfer : transfers)
     if (transfer.channel == Channel::kData)
       transfer.what.size =
@@ -214,7 +224,8 @@ std::array<BlockId, kNumPasses> blocks_of(const Program& program, const Plan& pl
   return blocks;
 }
 
-/// Kernels outside the layers are the embedding's or the head's, by their place in the pass.
+/// Adds the kernel times of one pass to the modules of `whole`. A kernel outside the layers belongs
+/// to the embedding or to the head, depending on whether it runs before or after them.
 void add_kernels(const Block& block, const std::vector<double>& seconds, std::size_t pass,
                  WholeModel& whole) {
   bool is_head = pass != static_cast<std::size_t>(Pass::kForward);
@@ -297,7 +308,8 @@ const WholeModel& PassTable::whole_model(const Plan& plan) {
   WholeModel& whole = at->second;
   if (!is_new) return whole;
   whole.kernels.resize(static_cast<std::size_t>(scenario_.model.num_layers) + 2);
-  if (!tasks_of(scenario_.model).empty()) return whole;  // Its microbatches differ.
+  // The microbatches of a multi-task model differ from each other, so its bound stays 0.
+  if (!tasks_of(scenario_.model).empty()) return whole;
   const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);
   const Program program = small_program(scenario_.model, small, plan);
   lowered_ops_ += count_block_ops(program);
@@ -331,7 +343,8 @@ SmallPasses PassTable::small_passes(const Plan& small, const Plan& plan) const {
     entry.kinds.push_back(std::move(layer));
   }
   if (plan.zero_stage > 1) {
-    // It is behind a layer whose gradients were counted with that layer.
+    // The ops of the embedding's backward pass include the gradient reduction of a layer. Each
+    // layer is already charged one reduction, so omit the embedding rather than count it twice.
     for (const Pass pass : {Pass::kBackward, Pass::kWeights}) {
       const auto of_pass = static_cast<std::size_t>(pass);
       embedding.passes[of_pass] = {};
@@ -362,7 +375,7 @@ ModelPasses PassTable::timed(const SmallPasses& small) {
 }
 
 const ModelPasses& PassTable::of(const Plan& plan) {
-  constexpr std::size_t kMaxShared = 2000;  // Each has about 40 kB.
+  constexpr std::size_t kMaxShared = 2000;  // An entry has about 40 kB, so the cache has 80 MB.
   const auto [at, is_new] = entries_.try_emplace(key_of(plan));
   if (!is_new) return at->second;
   const Plan small = small_plan(scenario_, plan, find_schedule(plan).splits_backward);

@@ -49,13 +49,13 @@ struct ModelPasses {
   std::vector<ChannelTransfer> transfers;
 };
 
-/// What the small programs of a plan tell on any GPU.
+/// The data from a plan's small programs that does not depend on the GPU.
 struct SmallPasses {
-  ModelPasses passes;  ///< without times
-  Program distinct;    ///< Its only block has one of each op.
+  ModelPasses passes;  ///< Kernel and launch times are not set yet.
+  Program distinct;    ///< Its only block lists the distinct ops, so that each is timed once.
   std::int64_t lowered_ops = 0;
 };
-/// The key spells out the input of lowering.
+/// A cache of SmallPasses. The key is PassTable's key and the text of the reduced plan.
 using UntimedPasses = std::map<std::pair<PlanKey, std::string>, SmallPasses>;
 
 /// Kernel times and memory of one microbatch with the entire model on one stage. Used for models

@@ -83,8 +83,8 @@ PlanBound PlanBounds::bound_of(const Plan& plan, bool has_update) {
           std::max(weights.memory_share, memory_.of(plan, passes_.of(plan), cut, has_update))};
 }
 
-/// The bounds are the time without recomputation and the memory with full recomputation. A group of
-/// layers saves the input of only one of them.
+/// Partial recomputation takes at least the time of none, and at least the memory of full
+/// recomputation. The estimates interpolate between the two by the fraction of recomputed layers.
 PlanBound PlanBounds::of_partly_recomputed(Plan plan, bool has_update) {
   const Recompute mode = plan.recompute;
   const auto layers = static_cast<double>(plan.recompute_detail.layers);
@@ -113,6 +113,7 @@ std::optional<Plan> PlanBounds::with_layers_recomputed(Plan plan, double memory_
   plan.recompute = Recompute::kNone;
   const double most = of(plan).memory_share, longest = cuts_.of(plan).longest;
   if (most <= memory_share) return std::nullopt;
+  // Assume that memory falls linearly with the recomputed layers, from `most` to `least`.
   const double layers = std::ceil(longest * (most - memory_share) / (most - least));
   if (layers >= longest) return std::nullopt;
   plan.recompute = Recompute::kBlock;

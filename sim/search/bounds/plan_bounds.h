@@ -1,5 +1,5 @@
-// Lower bounds on a plan's step time and memory, computed without lowering it. README.md has the
-// formulas and why the simulated step is never below them.
+// Lower bounds on a plan's step time and memory, computed without lowering it. time_bounds.h and
+// memory_bounds.h derive them, and sim/search/README.md lists where they are weak.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +16,7 @@
 namespace stepcast {
 
 struct PlanBound : TimeBound {
-  double memory_share = 0;  ///< used fraction of GPU memory on the fuller end stage
+  double memory_share = 0;  ///< a lower bound on the peak, as a fraction of GPU memory
   /// An estimate of how far a simulation exceeds `memory_share`, because of partial recomputation.
   double likely_growth = 0;
 

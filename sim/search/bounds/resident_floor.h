@@ -1,5 +1,13 @@
 // A closed-form lower bound on the weights, gradients and optimizer state of a pipeline stage. It
 // rejects most plans before anything is lowered.
+//
+// With w, g and o bytes of weight, gradient and optimizer state, a parameter that is sharded over d
+// ranks takes, on each [Rajbhandari et al. 2020, ZeRO]:
+//
+//   ZeRO-1: w + g + o / d      ZeRO-2: w + (g + o) / d      ZeRO-3: (w + g + o) / d
+//
+// Offloaded terms are 0. The sum is a lower bound because it omits the embedding, the head and all
+// padding, and assumes that tensor parallelism splits every weight, even those of norms.
 #pragma once
 
 #include <span>

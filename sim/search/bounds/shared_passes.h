@@ -14,8 +14,9 @@ namespace stepcast {
 
 class SharedPasses {
  public:
-  /// Returns the passes of the scenarios with the settings of `scenario`. All scenarios must come
-  /// from one question. `is_shorter` selects those of with_lower_bound_shapes().
+  /// Returns the cache for scenarios with the settings of `scenario`. All scenarios must be
+  /// variants of one job. `is_shorter` selects the cache for the shortened microbatches of
+  /// with_lower_bound_shapes().
   UntimedPasses& of(const Scenario& scenario, bool is_shorter);
 
  private:

@@ -10,8 +10,9 @@ namespace stepcast {
 
 /// The speed of each stage's slowest GPU, as a fraction of the job's fastest GPU.
 struct StageSpeeds {
-  std::vector<double> by_flops, by_bandwidth;  ///< A layer's speed lies between these two.
-  std::vector<double> likely;                  ///< their geometric mean
+  /// Relative peak FLOP/s and memory bandwidth. A layer's relative speed is between the two.
+  std::vector<double> by_flops, by_bandwidth;
+  std::vector<double> likely;  ///< the geometric mean of by_flops and by_bandwidth
 };
 
 /// The vectors are empty if the cluster has one kind of GPU.

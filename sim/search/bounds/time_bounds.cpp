@@ -16,8 +16,8 @@ namespace {
 /// Tracing this many passes takes as long as lowering one op.
 constexpr std::int64_t kPassesPerOp = 8;
 
-/// The fractions of overlapped communication that estimates expect to be exposed. They only decide
-/// the order in which plans are examined.
+/// The fractions of overlapped communication that estimates expect to be exposed. They are tuning
+/// choices that steer which plans are examined first, and enter no bound or prediction.
 constexpr double kExposedData = 0.1, kExposedDispatch = 0.5;
 
 double least_per_microbatch(const std::vector<CostModel>& models) {
@@ -49,8 +49,9 @@ TimeBound TimeBounds::of_composed_model(const Plan& plan, const WholeModel& whol
   const double count =
       static_cast<double>(microbatches(plan, scenario_.training)) / schedule.copies;
   const bool waits = schedule.copies == 1 && !(plan.stages && plan.stages->post_validation);
+  // `idle` is a stage's wait for the pipeline to fill and drain, or -1 until the stage is reached.
   std::vector<double> busy(stages), idle(stages, -1);
-  double way = 0;
+  double way = 0;  ///< F + B of the modules so far; only F if backward passes are split
   std::uint32_t number = 0;
   for (const Chunk& chunk :
        placed_parts(scenario_.model, plan, scenario_.traits.stage_balance, schedule.copies)) {
@@ -74,7 +75,8 @@ TimeBound TimeBounds::of_composed_model(const Plan& plan, const WholeModel& whol
   return bound;
 }
 
-/// In the passes, transfers between replicas run beside the kernels: they count on their own.
+/// Times each module's passes on the current rank grid. Data-parallel collectives may overlap with
+/// other modules' kernels, so they count as 0 in the pass times, and enter bound (3) instead.
 const TimeBounds::OfPasses& TimeBounds::times_of(const ModelPasses& passes) {
   const auto [at, is_new] = times_.try_emplace(&passes);
   OfPasses& result = at->second;
@@ -89,7 +91,7 @@ const TimeBounds::OfPasses& TimeBounds::times_of(const ModelPasses& passes) {
     for (std::size_t pass = 0; pass < kNumPasses; ++pass) {
       times.followed[pass] = kind.passes[pass].followed.compute_time(awaited);
       times.last[pass] = kind.passes[pass].last.compute_time(awaited);
-      // A part that ends a pass may have less to do.
+      // A module may have less work if it is the last of its pass, so take the smaller variant.
       times.busy += std::min(kind.passes[pass].followed.busy(Stream::kCompute, awaited),
                              kind.passes[pass].last.busy(Stream::kCompute, awaited));
       times.data += kind.passes[pass].followed.busy(Stream::kData, transfers);
@@ -125,7 +127,8 @@ TimeBounds::UpdateTime TimeBounds::time_of_update(const Plan& plan, bool last_st
   return at->second = least;
 }
 
-/// A pass ends with another part than it has inside: with what no other part of the chunk follows.
+/// Sums the pass times of a virtual stage's modules. The module that ends a pass counts with its
+/// `last` time, and all others with their `followed` time.
 TimeBounds::PartTimes TimeBounds::times_of(const ModelCut::Part& part, const OfPasses& of) {
   const std::vector<Times>& kinds = of.kinds;
   const std::size_t head = kinds.size() - 1;
@@ -138,7 +141,7 @@ TimeBounds::PartTimes TimeBounds::times_of(const ModelCut::Part& part, const OfP
   for (std::size_t kind = 1; kind < head; ++kind)
     if (part.layers[kind] > 0) add(kind, part.layers[kind]);
   if (part.head) add(head, 1);
-  // A part without layers is an embedding or a head alone.
+  // A virtual stage without layers holds only the embedding or the head.
   const Times& ends_forward = kinds[part.head ? head : part.last_layer];
   const Times& ends_backward = kinds[part.embedding ? 0 : part.first_layer];
   for (std::size_t pass = 0; pass < kNumPasses; ++pass) {
@@ -154,13 +157,14 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   auto count = static_cast<double>(microbatches(plan, scenario_.training));
   const OfPasses& times = times_of(passes);
   const auto stages = static_cast<std::size_t>(plan.pp);
+  // One stage's f, b, w, d, e and h (without per_microbatch_), as time_bounds.h defines them.
   struct Stage {
     double forward = 0, backward = 0, weights = 0, data = 0, dispatch = 0, issue = 0, layers = 0;
   };
   double busy = 0, dispatch = 0;
   std::vector<Stage> work(stages);
-  // Element n is the sum over the parts before part n. For the first part of a stage this is the
-  // time before the stage's first forward pass, and after its last backward pass.
+  // F and B: element n is the sum over the virtual stages from the embedding up to, but excluding,
+  // virtual stage n.
   std::vector<double> forward_before(cut.parts.size() + 1), backward_behind(cut.parts.size() + 1);
   for (std::size_t number = 0; number < cut.parts.size(); ++number) {
     const ModelCut::Part& part = cut.parts[number];
@@ -189,16 +193,17 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
     forward_before[number + 1] = forward_before[number] + forward;
     backward_behind[number + 1] = backward_behind[number] + backward;
   }
-  count /= find_schedule(plan).copies;  // each has its share of the microbatches
+  count /= find_schedule(plan).copies;  // DualPipe's two copies each run half of the microbatches
   const bool steps_overlap = plan.stages && plan.stages->post_validation;
   const UpdateTime update =
       has_update ? time_of_update(plan, false, work.front().layers) : UpdateTime{};
+  // `pipeline` is the maximum of bounds (1) and (2), `data` of (3) and (4), and `host` of (5).
   double pipeline = 0, host = 0, data = count * work.front().data;
   for (std::size_t s = 0; s < stages; ++s) {
     const std::uint32_t first = cut.first_part[s];
     const double backward_until = count * (work[s].forward + work[s].backward);
     const double until_last_backward = forward_before[first] + backward_until;
-    // Steps that overlap hide the ways to the stage and back, and the ends of the others.
+    // If steps overlap, only the stage's own passes count: F, B and U may be hidden.
     if (steps_overlap)
       pipeline = std::max(pipeline, backward_until + count * work[s].weights);
     else
@@ -215,6 +220,7 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   if (data > bound.step_time.value()) bound = {Seconds(data), BoundLine::kData};
   if (host > bound.step_time.value()) bound = {Seconds(host), BoundLine::kHost};
   bound.compute = Seconds(count * busy / static_cast<double>(stages));
+  // The rest computes likely_delay, which is an estimate and not a bound.
   const auto exposed = [&](double share, double seconds) {
     return Seconds(share * std::min(seconds, pipeline));
   };
@@ -233,8 +239,9 @@ TimeBound TimeBounds::of(const Plan& plan, const ModelCut& cut, bool has_update)
   return bound;
 }
 
-/// Of each pass of a part. What is issued behind the last kernel of a part comes before the next
-/// part's, but for the last one.
+/// Appends the CPU times of a virtual stage's passes to `times`. Only the last module's trailing
+/// CPU time comes after the pass's last launch. Taking the largest trailing time of any module
+/// makes that launch no later than it really is.
 void TimeBounds::add_issue(const ModelCut::Part& part, const ModelPasses& of,
                            PipelineTimes& times) const {
   const std::size_t head = of.kinds.size() - 1;
@@ -256,13 +263,13 @@ void TimeBounds::add_issue(const ModelCut::Part& part, const ModelPasses& of,
 }
 
 Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
-  // Where steps overlap, when a stage begins and ends says nothing of the step.
+  // If steps overlap, the time from an empty pipeline to its end may exceed the step time.
   if (plan.pp == 1 || (plan.stages && plan.stages->post_validation)) return Seconds(0);
   const Schedule& schedule = find_schedule(plan);
-  // In a V, split backward passes may end before their places in the schedule say so.
+  // A V-shaped schedule with split backward passes (zb_v) can be faster than this replay.
   if (schedule.splits_backward && cut.parts.back().stage == 0) return Seconds(0);
-  // Where backward passes are split, what is computed again may come before its tensor does: it is
-  // left out.
+  // Omit recomputation if only some layers have it, or if backward passes are split: it may then
+  // run before the gradient arrives.
   Plan followed = plan;
   if (schedule.splits_backward || differs_by_layer(plan.recompute)) {
     followed.recompute = Recompute::kNone;
@@ -275,7 +282,8 @@ Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
   const Traits& traits = scenario_.traits;
   const auto count = static_cast<std::uint32_t>(microbatches(plan, scenario_.training));
   const StagePosition position = position_of(plan, traits, schedule, 0, count);
-  // Lowering needs virtual stages for groups. Assuming overlap without them only lowers the bound.
+  // Microbatch groups make lowering overlap the messages, but only with virtual stages. Assuming
+  // overlap without virtual stages too can only lower the bound.
   const bool overlaps = forces_p2p_overlap(schedule.sends_ahead || position.group > 0,
                                            scenario_.model, plan, scenario_.training, traits);
   times.awaits_sends = messages.awaited && !overlaps;
@@ -301,7 +309,7 @@ Seconds TimeBounds::traced_step(const Plan& plan, const ModelCut& cut) {
     step = std::max({step, end.passes + update.kernels, end.cpu + update.issue});
   };
   add_update(ends.front(), time_of_update(plan, false, first_layers));
-  // The last stage of a V has no head.
+  // UpdateTable's last stage has the LM head, which a V-shaped schedule puts on the first stage.
   if (cut.parts.back().stage + 1 == plan.pp)
     add_update(ends.back(), time_of_update(plan, true, last_layers));
   walked_ += count * std::ssize(cut.parts) / kPassesPerOp;

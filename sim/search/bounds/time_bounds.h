@@ -1,4 +1,30 @@
 // Lower bounds on the step time of a plan.
+//
+// Let M be the number of microbatches (per copy of the model, with DualPipe). For a stage, let
+//
+//   f, b, w  be its forward, backward and separate weight-gradient time per microbatch,
+//   F, B     the sums of f and of b over the virtual stages before its first one,
+//   d, e     its time per microbatch on the data-parallel and the busiest token-dispatch stream,
+//   h        its CPU time per microbatch,
+//
+// and let U and H be the GPU and CPU time of the first stage's optimizer step. All are times
+// without contention (idle_stretch.h). The step time T satisfies:
+//
+//   (1) T >= F + M (f + b) + B + U
+//   (2) T >= F + M (f + b + w)
+//   (3) T >= M d                      (evaluated for the first stage)
+//   (4) T >= F + M e
+//   (5) T >= M h                      (+ H on the first stage)
+//
+// Why they hold. A stage cannot start before a microbatch reaches it, which takes F. Its passes
+// share one compute stream, so their times add in any order, which gives (2). The gradient of its
+// last backward pass must still reach the first stage (B) before that stage's optimizer step (U).
+// Weight-gradient passes may run meanwhile, so (1) omits w. A communication stream and the CPU also
+// run one op at a time, which gives (3) to (5). If steps overlap (post_validation), the pipeline
+// fills during the previous step, so F, B and U are dropped.
+//
+// For the last of p equal stages, (1) is (M + p - 1) (f + b) + U: the usual pipeline bubble
+// [Narayanan et al. 2021, Megatron-LM].
 #pragma once
 
 #include <array>
@@ -45,11 +71,12 @@ class TimeBounds {
 
   /// Returns the closed-form bound. If `has_update` is set, it includes the optimizer step.
   TimeBound of(const Plan& plan, const ModelCut& cut, bool has_update);
-  /// Returns the bound that follows the pipeline's passes and messages one by one, or 0 if they
-  /// give none. The last call of of() must have had the same parallel degrees.
+  /// Returns a tighter bound that replays the schedule's passes and messages (idle_pipeline.h), or
+  /// 0 if the replay is not valid for the plan. The last call of of() must have had the same
+  /// parallel degrees.
   Seconds traced_step(const Plan& plan, const ModelCut& cut);
-  /// Returns the time of the kernels of the slowest stage of a composed model, and of the path to
-  /// it and back.
+  /// Returns the bound for a composed model from kernel times alone: (1) without U, or (2) if the
+  /// schedule splits backward passes.
   TimeBound of_composed_model(const Plan& plan, const WholeModel& whole) const;
 
   /// Returns the work of all calls of traced_step(), in lowered ops.
@@ -64,7 +91,7 @@ class TimeBounds {
     /// Seconds per microbatch of data-parallel collectives, and of the busy compute stream.
     double data = 0, busy = 0;
     double dispatch = 0;  ///< seconds per microbatch of the busiest stream that dispatches tokens
-    double all_dispatch = 0;  ///< the sum over those streams
+    double all_dispatch = 0;  ///< the same time, summed over all dispatch streams
   };
   struct OfPasses {
     std::vector<Times> kinds;

@@ -13,8 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// The last kernel before the update signals that it has ended: an op that does the same begins the
-/// stretch.
+/// Returns a no-op that records the last backward kernel's event, so that the optimizer step can be
+/// timed alone.
 Op end_of_passes(const Program& program) {
   Op end;
   end.stream = Stream::kCompute;
@@ -25,7 +25,8 @@ Op end_of_passes(const Program& program) {
   return end;
 }
 
-/// The update alone, without what only interpreters of data need.
+/// Returns a program with only the optimizer step. Operands and frees are removed, since timing
+/// does not need them.
 Program update_of(const Program& program) {
   Program update;
   update.num_microbatches = 1;
@@ -48,12 +49,14 @@ std::int64_t resident_bytes(const Program& program) {
   return sum;
 }
 
-/// Returns the size with `layers` layers, from those with one and two. The padding of a batch of
-/// Muon's matrices shrinks with each layer, until the batch is full.
+/// Extrapolates a size to `layers` layers from those with one and two. The result is clamped at 0,
+/// because a size can shrink with the layers, as the padding of Muon's batches of matrices does.
 std::int64_t grown(std::int64_t one, std::int64_t two, std::int64_t layers) {
   return std::max<std::int64_t>(one + (two - one) * (layers - 1), 0);
 }
 
+/// Returns the optimizer step resized for `layers` layers. If the two programs have different
+/// numbers of ops, it returns that of one layer, which is a weaker bound.
 Program with_layers(const Program& one, const Program& two, std::int64_t layers) {
   Program result = one;
   std::vector<Op>& ops = result.blocks.front().ops;
@@ -97,7 +100,8 @@ const std::vector<UpdateTable::Small>& UpdateTable::small(const PlanKey& key, co
   for (const LayerKind& kind : layer_kinds(scenario_.model)) {
     const auto lowered = [&](std::int64_t layers) {
       Model model = with_layers(scenario_.model, kind, layers * small.pp);
-      // The first stage of a V also has the head, and then all-reduces no tied embedding.
+      // A V-shaped schedule has the embedding and the head on the first stage, and needs no
+      // all-reduce for tied weights. Untie them, so that the bound holds for every schedule.
       if (small.pp > 1 && !last_stage) model.tied_embeddings = false;
       return lower_stage(model, small, training, traits, last_stage ? small.pp - 1 : 0);
     };

@@ -1,5 +1,11 @@
 // Lower bounds on a stage's optimizer step and resident memory. They are extrapolated from two
 // small programs with one and two layers per stage, since sizes grow linearly with the layers.
+//
+// For L layers, each kernel dimension, collective size and resident size is
+//
+//   x(L) = x(1) + (L - 1) (x(2) - x(1))
+//
+// Times are not linear in sizes, so the ops are resized first and then timed (idle_stretch.h).
 #pragma once
 
 #include <cstdint>
