@@ -158,7 +158,7 @@ set(cold_in_base "^(csv|fields|input|text)/|^(file|quantity)_|statistics$"
 set(cold_in_model "_(json|fields|checks)$|^(huggingface|layers|part_kinds)/|^(pruned|vision_tower)$")
 set(cold_in_topology "_json$|^parts/"
                      "^(chip_name|fabric_defaults|generation|inherited_keys|inspect|max_flow|names)$"
-                     "^(survey|switchgear|upkeep)$")
+                     "^(device_naming|survey|switchgear|upkeep)$")
 set(cold_in_cost "_(json|fields|profile|write)$")
 set(cold_in_plan "^fields/(adapter|length|training|trait)_fields$|^rules/(nearest_plan|support_matrix)$"
                  "^(adapted_model|gossip_graphs|fields/plan_objects)$")
@@ -239,6 +239,7 @@ stepcast_module(sim/collective base)
 stepcast_module(sim/topology base)
 # Devices are read without the shipped files, too.
 stepcast_embed(stepcast_topology generations topologies/generations/generations.json)
+stepcast_embed(stepcast_topology devices topologies/devices/*.json)
 stepcast_embed(stepcast_topology parts topologies/parts/parts.json)
 stepcast_module(sim/html/drawing topology)
 stepcast_module(sim/interop/topologies topology LIBRARIES PkgConfig::PUGIXML)

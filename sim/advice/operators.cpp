@@ -1,7 +1,7 @@
 #include "sim/advice/operators.h"
 
 #include "sim/base/plain_text.h"
-#include "sim/topology/device_labels.h"
+#include "sim/topology/generation.h"
 
 namespace stepcast::advice {
 
@@ -45,7 +45,8 @@ RecordedTensor with_dtype(RecordedTensor tensor, Dtype dtype) {
 }
 
 int capability_of(const RankHeader& header) {
-  return compute_capability(header.generation, header.gpu);
+  if (header.compute_capability > 0) return static_cast<int>(header.compute_capability);
+  return static_cast<int>(default_cuda_features(header.generation, header.gpu).compute_capability);
 }
 
 /// tools/python/stepcast_capture/attention.py has all of PyTorch's conditions.

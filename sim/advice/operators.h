@@ -48,7 +48,7 @@ inline const RecordedTensor& left_of(const RecordedOperator& gemm) {
 }
 inline const RecordedTensor& right_of(const RecordedOperator& gemm) { return gemm.inputs.back(); }
 
-/// Returns the lowest compute capability of the captured GPU's generation, or 0 for a CPU.
+/// Returns the compute capability of the captured GPU, or 0 for a CPU.
 int capability_of(const RankHeader& header);
 
 /// Returns the forward operator that scaled_dot_product_attention chooses for a query.

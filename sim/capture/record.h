@@ -100,6 +100,9 @@ struct RankHeader {
   std::int64_t period = 1;  ///< The predicted step consists of this many of them.
   bool parameters_are_per_rank = false;
   bool has_double_backward = false;  ///< A backward pass has create_graph=True.
+  /// The compute capability that the script saw, or 0 if it is the default for `generation` and
+  /// `gpu`.
+  std::int64_t compute_capability = 0;
 
   bool has_warning(std::string_view code) const;
 };

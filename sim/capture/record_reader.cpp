@@ -239,7 +239,8 @@ class RecordReader {
                    .steps = fields.integer("steps", {.max = 1LL << 44}, 0),
                    .period = fields.integer("period", {.min = 1, .max = 1'000'000}, 1),
                    .parameters_are_per_rank = fields.boolean("parameters_are_per_rank", false),
-                   .has_double_backward = fields.boolean("double_backward", false)};
+                   .has_double_backward = fields.boolean("double_backward", false),
+                   .compute_capability = fields.integer("compute_capability", {.max = 999}, 0)};
     into.memory.has_expandable_segments = fields.boolean("expandable_segments");
     into.sites = edit_sites_in(fields, problems);
     unread_sources_ = sources_ = fields.text("sources", "");

@@ -6,6 +6,7 @@
 
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
+#include "sim/topology/chip_name.h"
 
 namespace stepcast {
 namespace {
@@ -39,6 +40,7 @@ Hardware::Hardware(const Cluster& cluster, std::int64_t world_size)
 bool Hardware::has_device_of(const RankTimeline& trace) const {
   if (!has_one_device_ || trace.on_cpu != (device_.generation == "cpu")) return false;
   if (trace.on_cpu || trace.process.device.empty()) return true;
+  if (!device_.own_aliases.empty() && has_chip_of(trace.process.device, device_)) return true;
   // The first word with a digit names the chip: H100 in H100-SXM-80GB, and 4090 in RTX-4090.
   for (const std::string& word : split_at(lower_case(device_.name), "- _"))
     if (word.find_first_of("0123456789") != std::string::npos)

@@ -119,7 +119,7 @@ std::vector<Offer> offers_of_table(const std::string& path, const Library& libra
   const auto note = [&](const std::string& line) {
     if (on_note) on_note(line);
   };
-  const QuoteSheet sheet = read_quote_sheet(path, offer_keys(), note);
+  const QuoteSheet sheet = read_quote_sheet(path, offer_keys(), library, note);
   Problems problems;
   std::vector<Offer> offers =
       read_offers(document_of(sheet, quoted_offers(sheet, library, note)).root(), problems);

@@ -50,7 +50,7 @@ struct SheetPrice {
     if (size.instance_gpus > 0) return size.instance_gpus;
     if (size.count.counts_gpus && size.count.bound == CountBound::kExact) return size.count.number;
     for (const QuoteCell& product : row.cells(ColumnRole::kProduct))
-      if (const DescribedGpu name = read_gpu_name(product.text);
+      if (const DescribedGpu name = read_gpu_name(product.text, row.known_gpus());
           !name.model.empty() && name.count > 0)
         return name.count;
     return 0;

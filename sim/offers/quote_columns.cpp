@@ -103,7 +103,7 @@ QuoteSheet sheet_with_headings(const std::string& path) {
 class ColumnReader {
  public:
   ColumnReader(const QuoteSheet& sheet, std::size_t index)
-      : table_(sheet.table), column_(sheet.columns[index]), index_(index) {}
+      : table_(sheet.table), gpus_(sheet.gpus), column_(sheet.columns[index]), index_(index) {}
 
   /// Returns the number of cells that name a GPU or a cloud's instance type.
   std::ptrdiff_t gpu_cells() const {
@@ -113,7 +113,7 @@ class ColumnReader {
       // A count or a size such as "4090" is a GPU only under a heading that says so.
       const bool is_number = cell.find_first_not_of("0123456789") == std::string::npos;
       return (!is_number || is_listed(column_.name, kGpuHeadings)) &&
-             (!read_gpu_name(cell).model.empty() || !topology_of_instance(cell).empty());
+             (!read_gpu_name(cell, gpus_).model.empty() || !topology_of_instance(cell).empty());
     });
   }
 
@@ -244,6 +244,7 @@ class ColumnReader {
   }
 
   const CsvTable& table_;
+  const GpuCatalog& gpus_;
   const QuoteColumn& column_;
   std::size_t index_;
 };
@@ -321,8 +322,10 @@ void ignore_secondary_prices(QuoteSheet& sheet) {
 }  // namespace
 
 QuoteSheet read_quote_sheet(const std::string& path, const std::vector<std::string>& fields,
+                            const Library& library,
                             const std::function<void(const std::string&)>& note) {
   QuoteSheet sheet = sheet_with_headings(path);
+  sheet.gpus = gpu_catalog(library);
   const std::size_t gpu = gpu_column(sheet);
   for (std::size_t i = 0; i < sheet.columns.size(); ++i) {
     QuoteColumn& column = sheet.columns[i];

@@ -9,6 +9,7 @@
 
 #include "sim/base/csv/csv.h"
 #include "sim/offers/quote_cells.h"
+#include "sim/scenario/gpu_catalog.h"
 
 namespace stepcast {
 
@@ -39,11 +40,13 @@ struct QuoteColumn {
 struct QuoteSheet {
   CsvTable table;
   std::vector<QuoteColumn> columns;  ///< one for each of `table.header`
+  GpuCatalog gpus = {};              ///< the GPUs that the cells can name
 };
 
 /// Reads the table in `path`. `fields` are the keys of an offer, and `note` gets a message for each
 /// unknown column. Throws as read_csv_file() does, and Error(kInput) if no column names the GPU.
 QuoteSheet read_quote_sheet(const std::string& path, const std::vector<std::string>& fields,
+                            const Library& library,
                             const std::function<void(const std::string&)>& note);
 
 }  // namespace stepcast

@@ -44,13 +44,14 @@ double gigabytes_in(const std::string& text) {
 std::string complete_gpu_name(DescribedGpu& name, const QuoteRow& row) {
   std::string stated;
   for (const QuoteCell& cell : row.cells(ColumnRole::kFormFactor))
-    if (const std::string form = read_gpu_name(cell.text).form;
+    if (const std::string form = read_gpu_name(cell.text, row.known_gpus()).form;
         name.form.empty() && !form.empty()) {
       name.form = form;
       stated += ", " + cell.text;
     }
   for (const QuoteCell& cell : row.cells(ColumnRole::kProduct))
-    if (const DescribedGpu other = read_gpu_name(cell.text); other.model == name.model) {
+    if (const DescribedGpu other = read_gpu_name(cell.text, row.known_gpus());
+        other.model == name.model) {
       if (name.form.empty()) name.form = other.form;
       if (name.memory.empty() && !other.has_unknown_words) name.memory = other.memory;
     }
@@ -59,7 +60,9 @@ std::string complete_gpu_name(DescribedGpu& name, const QuoteRow& row) {
       const double size = gigabytes_in(cell.text);
       const bool is_of_gpu =
           role == ColumnRole::kGpuMemory ||
-          !cluster_of({.model = name.model, .form = "", .memory = {size}}).empty();
+          !cluster_of(
+               {.model = name.model, .form = "", .memory = {size}, .variants = name.variants})
+               .empty();
       if (size == 0 || !is_of_gpu) continue;
       name.memory.push_back(size);
       stated += ", " + cell.text;
@@ -153,7 +156,7 @@ QuotedGpu gpu_of_row(const QuoteRow& row, const Library& library) {
   gpu.topology = gpu.label = has_vendor ? text.substr(text.find(' ') + 1) : text;
   if (has_extension(text, ".json") || (is_path(text) && text.find(' ') == std::string::npos))
     return gpu;
-  const DescribedGpu name = read_gpu_name(text);
+  const DescribedGpu name = read_gpu_name(text, row.known_gpus());
   std::error_code failed;
   const bool is_cluster = std::filesystem::exists(library.topology_file(text), failed) ||
                           (name.has_unknown_words && topology_if_known(gpu.label, library));

@@ -25,6 +25,7 @@ class QuoteRow {
   QuoteRow(const QuoteSheet& sheet, const CsvRecord& record) : sheet_(&sheet), record_(&record) {}
 
   const CsvRecord& record() const { return *record_; }
+  const GpuCatalog& known_gpus() const { return sheet_->gpus; }
   /// Returns the cells of the columns with `role` that are not empty.
   std::vector<QuoteCell> cells(ColumnRole role) const;
   /// Returns the text for the offer's field `name`, or "".

@@ -120,8 +120,15 @@ std::optional<JsonDocument> find_smaller_box(const std::string& name, const Libr
     if (box_family(name).empty() || box_family(larger) != box_family(name)) continue;
     const JsonValue root = read_json_file(file).root();
     auto boxes = declared_boxes(root);
-    if (const DescribedGpu card = read_gpu_name(box_family(name)); cluster_of(card) == larger)
-      for (const std::int64_t gpus : {1, 8}) boxes.emplace(machine_of(card, gpus), gpus);
+    // The usual server of a PCIe card is also available with 1 and with 8 cards.
+    const GpuCatalog catalog = gpu_catalog(library);
+    if (const auto device = std::ranges::find(catalog, larger, &DeviceNaming::usual_cluster);
+        device != catalog.end()) {
+      DescribedGpu card = read_gpu_name(device->aliases.front(), catalog);
+      card.memory = {static_cast<double>(device->gigabytes)};
+      if (cluster_of(card) == larger)
+        for (const std::int64_t gpus : {1, 8}) boxes.emplace(machine_of(card, gpus), gpus);
+    }
     if (boxes.contains(name))
       return smaller_box(open_part(file, library, &Library::topology_file), name, boxes.at(name),
                          library);

@@ -7,22 +7,19 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/text_encoding.h"
 #include "sim/base/words.h"
+#include "sim/scenario/gpu_catalog.h"
 
 namespace stepcast {
 namespace {
 
 constexpr std::int64_t kMaxCards = 8;
 
-struct ShippedCard {
-  std::string_view model;
-  std::string_view memory;  ///< Several models are also sold with another size.
-  bool has_server = false;
-};
-constexpr ShippedCard kShippedCards[] = {
-    {"3060", "12gb"},        {"3060ti", "8gb"},  {"3070", "8gb"},        {"3080", "10gb"},
-    {"3090", "24gb", true},  {"4060", "8gb"},    {"4060ti", "16gb"},     {"4070", "12gb"},
-    {"4070tisuper", "16gb"}, {"4080", "16gb"},   {"4090", "24gb", true}, {"5060ti", "16gb"},
-    {"5070", "12gb"},        {"5070ti", "16gb"}, {"5080", "16gb"},       {"5090", "32gb", true}};
+/// Returns the library's consumer cards, which are the devices that name a desktop.
+GpuCatalog consumer_cards(const Library& library) {
+  GpuCatalog cards = gpu_catalog(library);
+  std::erase_if(cards, [](const DeviceNaming& device) { return device.desktop.empty(); });
+  return cards;
+}
 
 /// Returns "4060ti16gb" for "NVIDIA GeForce RTX 4060 Ti (16 GB)".
 std::string card_without_brand(const std::string& name) {
@@ -39,45 +36,51 @@ int card_number(std::string_view model) { return number_of<int>(model.substr(0, 
 
 }  // namespace
 
-GeforceCard geforce_card(const std::string& name) {
+std::string desktop_of_card(const std::string& name, const Library& library) {
   const std::string text = card_without_brand(name);
-  for (const ShippedCard& card : kShippedCards) {
-    const std::string model(card.model);
-    if (text == model || text == model + std::string(card.memory))
-      return {"rtx" + model + "-1", card.has_server ? "rtx" + model + "-8" : ""};
-  }
-  return {};
+  for (const DeviceNaming& card : consumer_cards(library))
+    for (const std::string& alias : card.aliases) {
+      const std::string model = card_without_brand(alias);
+      if (text == model || text == model + std::to_string(card.gigabytes) + "gb")
+        return card.desktop;
+    }
+  return "";
 }
 
-std::string machine_of_cards(const GeforceCard& card, std::int64_t gpus) {
-  if (gpus <= 1) return card.single;
-  if (!card.server.empty()) return card.server;
-  return card.single.substr(0, card.single.size() - 1) + std::to_string(std::min(gpus, kMaxCards));
+std::string machine_of_cards(const DeviceNaming& card, std::int64_t gpus) {
+  if (gpus <= 1) return card.desktop;
+  if (card.usual_cluster != card.desktop) return card.usual_cluster;
+  return card.desktop.substr(0, card.desktop.size() - 1) +
+         std::to_string(std::min(gpus, kMaxCards));
 }
 
 std::optional<JsonDocument> find_desktop_of_cards(const std::string& name, const Library& library) {
-  const GeforceCard card = geforce_card(name.substr(0, name.rfind('-')));
   const auto gpus = number_of<std::int64_t>(name.substr(name.rfind('-') + 1));
-  if (card.single.empty() || !gpus || machine_of_cards(card, *gpus) != name) return std::nullopt;
-  return parse_json(R"({"like": ")" + card.single + R"(", "name": ")" + name +
-                        R"(", "node": {"gpus": )" + std::to_string(*gpus) + "}}",
-                    library.topology_file(card.single));
+  if (!gpus || *gpus < 2) return std::nullopt;
+  for (const DeviceNaming& card : consumer_cards(library))
+    if (lower_case(machine_of_cards(card, *gpus)) == name)
+      return parse_json(R"({"like": ")" + card.desktop + R"(", "name": ")" + name +
+                            R"(", "node": {"gpus": )" + std::to_string(*gpus) + "}}",
+                        library.topology_file(card.desktop));
+  return std::nullopt;
 }
 
-std::vector<std::string> nearest_geforce_cards(const std::string& name) {
+std::vector<std::string> nearest_geforce_cards(const std::string& name, const Library& library) {
   constexpr std::size_t kNearestCards = 3;
   // A model number has the generation in its thousands and the class in its tens.
   const int number = card_number(card_without_brand(name));
   if (number < 1000 || number % 100 < 50) return {};
-  std::vector<ShippedCard> cards(std::begin(kShippedCards), std::end(kShippedCards));
-  std::ranges::stable_sort(cards, {}, [&](const ShippedCard& card) {
-    const int other = card_number(card.model);
+  GpuCatalog cards = consumer_cards(library);
+  std::erase_if(cards,
+                [](const DeviceNaming& card) { return card_number(card.aliases.front()) == 0; });
+  std::ranges::stable_sort(cards, {}, [&](const DeviceNaming& card) {
+    const int other = card_number(card.aliases.front());
     return std::pair(std::abs(other / 1000 - number / 1000), std::abs(other % 100 - number % 100));
   });
   std::vector<std::string> names;
-  for (std::size_t i = 0; i < kNearestCards; ++i)
-    names.push_back("rtx" + std::string(cards[i].model) + " (" +
-                    std::string(cards[i].memory.substr(0, cards[i].memory.size() - 2)) + " GB)");
+  for (std::size_t i = 0; i < std::min(kNearestCards, cards.size()); ++i)
+    names.push_back("rtx" + cards[i].aliases.front() + " (" + std::to_string(cards[i].gigabytes) +
+                    " GB)");
   return names;
 }
 

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "sim/scenario/gpu_catalog.h"
+
 namespace stepcast {
 
 struct DescribedGpu {
@@ -15,23 +17,28 @@ struct DescribedGpu {
   bool is_machine = false;          ///< The name is that of a server, such as "HGX H100".
   bool is_other_product = false;    ///< It names a slice of a GPU, a derived model or two models.
   bool has_unknown_words = false;
+  GpuCatalog variants = {};  ///< the devices that have `model` as an alias
 };
 
-DescribedGpu read_gpu_name(const std::string& text);
+/// Parses the name of a GPU. The known models are the aliases in `catalog`.
+DescribedGpu read_gpu_name(const std::string& text, const GpuCatalog& catalog);
 
-/// Returns the usual shipped cluster of the GPU, or "" if no shipped GPU has the model, the form
+/// Returns the first of `name.variants` that has the stated form factor and memory, or null.
+const DeviceNaming* variant_of(const DescribedGpu& name);
+
+/// Returns the usual cluster of the GPU, or "" if no device has the model, the form
 /// factor and the memory. The most common variant fills in what `name` leaves open.
 std::string cluster_of(const DescribedGpu& name);
 
-/// Returns whether the model is sold only as a PCIe card, so that its name means one GPU. The name
-/// of any other model means a node.
+/// Returns whether the model's usual variant is a PCIe card, so that its name means one GPU. The
+/// name of any other model means a node.
 bool is_card(const DescribedGpu& name);
 
 /// Returns the name of the topology for `gpus` such GPUs. For a card, that is a machine with one,
 /// its usual server, or one with up to 8 if the usual server has too few.
 std::string machine_of(const DescribedGpu& name, std::int64_t gpus);
 
-/// Returns the shipped variants of a data-center model, as in "SXM 80 GB, PCIe 80 GB", or "".
+/// Returns the known variants of a data-center model, as in "SXM 80 GB, PCIe 80 GB", or "".
 std::string variants_of(const DescribedGpu& name);
 
 }  // namespace stepcast

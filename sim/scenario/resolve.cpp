@@ -99,7 +99,7 @@ std::string ways_out(const std::string& name, const std::string& folder, const L
   const bool is_topology = shipped == &Library::topology_file;
   const std::string other_gpu =
       "take a similar GPU and set its memory, as in --set topology.device.memory_capacity=12GiB";
-  if (const auto cards = nearest_geforce_cards(name); is_topology && !cards.empty()) {
+  if (const auto cards = nearest_geforce_cards(name, library); is_topology && !cards.empty()) {
     std::string list;
     for (const std::string& card : cards) list += (list.empty() ? "" : ", ") + card;
     return ". The nearest cards are " + list + "; " + other_gpu;

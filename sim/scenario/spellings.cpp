@@ -8,6 +8,7 @@
 #include "sim/base/words.h"
 #include "sim/scenario/checkpoint_names.h"
 #include "sim/scenario/gpu_names.h"
+#include "sim/scenario/references.h"
 
 namespace stepcast {
 namespace {
@@ -38,9 +39,9 @@ constexpr Alias kTopologyAliases[] = {{"p4d.24xlarge", "aws-p4d"},
                                       {"standard_nd96isr_h100_v5", "azure-nd-h100-v5"}};
 
 /// Returns the usual cluster of the GPU or the instance type `name`, or "".
-std::string cluster_of_gpu(const std::string& name) {
+std::string cluster_of_gpu(const std::string& name, const Library& library) {
   if (std::string instance = topology_of_instance(name); !instance.empty()) return instance;
-  const DescribedGpu gpu = read_gpu_name(name);
+  const DescribedGpu gpu = read_gpu_name(name, gpu_catalog(library));
   return gpu.has_unknown_words || gpu.count > 0 ? "" : cluster_of(gpu);
 }
 
@@ -48,9 +49,9 @@ std::string cluster_of_gpu(const std::string& name) {
 DescribedGpu gpu_named(const std::string& name, const Library& library) {
   std::error_code failed;
   if (is_path(name) || name.starts_with('{') || has_control_characters(name)) return {};
-  DescribedGpu gpu = read_gpu_name(name);
-  const bool is_gpu = !gpu.has_unknown_words && !cluster_of(gpu).empty() &&
-                      !std::filesystem::exists(library.topology_file(name), failed);
+  if (std::filesystem::exists(library.topology_file(name), failed)) return {};
+  DescribedGpu gpu = read_gpu_name(name, gpu_catalog(library));
+  const bool is_gpu = !gpu.has_unknown_words && !cluster_of(gpu).empty();
   return is_gpu ? gpu : DescribedGpu{};
 }
 
@@ -64,20 +65,42 @@ std::string model_meant_by(const std::string& name, const Library& library) {
   return found.is_exact ? found.model : "";
 }
 
+/// Returns the device of the GPU or the instance type `name`, or "".
+std::string device_meant_by(const std::string& name, const Library& library) {
+  const std::string cluster = cluster_of_gpu(name, library);
+  if (cluster.empty()) return "";
+  // A user's cluster may itself name its device by this alias, so loading it could recurse.
+  const DescribedGpu gpu = read_gpu_name(name, gpu_catalog(library));
+  if (const DeviceNaming* const variant = variant_of(gpu);
+      variant != nullptr && !gpu.has_unknown_words &&
+      std::ranges::count(shipped_device_namings(), cluster, &DeviceNaming::usual_cluster) == 0)
+    return variant->device;
+  return load_topology(cluster, library).device.name;
+}
+
 std::string meant_by(const std::string& name, const Library& library, ShippedFile kind) {
   const std::string lower = lower_case(name);
   for (const auto& [known, file] : shipped_files(library, kind))
     if (lower_case(known) == lower) return known;
   if (kind == &Library::model_file) return model_meant_by(name, library);
   // A scenario states its number of GPUs, so a server suits any. See also machine_for().
-  if (kind == &Library::topology_file) return cluster_of_gpu(name);
-  if (kind == &Library::device_file)
-    if (const std::string cluster = cluster_of_gpu(name); !cluster.empty())
-      return load_topology(cluster, library).device.name;
+  if (kind == &Library::topology_file) return cluster_of_gpu(name, library);
+  if (kind == &Library::device_file) return device_meant_by(name, library);
   if (kind == &Library::stack_file)
     for (const Alias& alias : kStackAliases)
       if (lower == alias.name) return std::string(alias.shipped);
   return "";
+}
+
+/// Returns why the topology `cluster` is not a cluster of `device`, or "" if it is one.
+std::string cluster_mismatch(const std::string& cluster, const std::string& device,
+                             const Library& library) {
+  try {
+    const std::string found = load_topology(cluster, library).device.name;
+    return found == device ? "" : "has the GPU " + found;
+  } catch (const Error& error) {
+    return "cannot be read (" + error.problems().front().text() + ")";
+  }
 }
 
 }  // namespace
@@ -104,9 +127,9 @@ std::string library_name(const std::string& name, const Library& library, Shippe
   const std::string own = (std::filesystem::path(folder) / name).string();
   if (is_path(name) && (exists(own) || exists(own + ".json"))) return name;
   const std::string meant = meant_by(name, library, kind);
-  if (const DescribedGpu gpu = gpu_named(name, library);
-      meant.empty() && gpu.count > 0 && kind == &Library::topology_file)
-    return machine_of(gpu, gpu.count);
+  if (meant.empty() && kind == &Library::topology_file)
+    if (const DescribedGpu gpu = gpu_named(name, library); gpu.count > 0)
+      return machine_of(gpu, gpu.count);
   return !meant.empty() && exists((library.*kind)(meant)) ? meant : name;
 }
 
@@ -141,10 +164,42 @@ std::string usual_topology_of(const std::string& device, const Library& library)
       return false;  // A faulty file in the user's library is no candidate.
     }
   };
-  if (std::string named = cluster_of_gpu(device); has_device(named)) return named;
+  if (std::string named = cluster_of_gpu(device, library); has_device(named)) return named;
+  for (const DeviceNaming& naming : gpu_catalog(library))
+    if (naming.device == device && has_device(naming.usual_cluster)) return naming.usual_cluster;
   for (const auto& [name, file] : shipped_files(library, &Library::topology_file))
     if (has_device(name)) return name;
   return "";
+}
+
+std::vector<Problem> alias_warnings(const std::string& file, const Library& library) {
+  const Device device = load_device(file, library);
+  Problems none;
+  Fields fields(open_part(file, library, &Library::device_file), none);
+  const DeviceNaming naming = read_device_naming(fields, device.memory_capacity);
+  if (naming.aliases.empty()) return {};
+  if (const std::string why = cluster_mismatch(naming.usual_cluster, device.name, library);
+      !why.empty())
+    return {{.path = "usual_cluster",
+             .message = "= \"" + naming.usual_cluster + "\" " + why + "; name a topology of " +
+                        device.name + ", or remove the aliases",
+             .code = "cluster_of_other_gpu"}};
+  std::vector<Problem> warnings;
+  const GpuCatalog catalog = gpu_catalog(library);
+  for (const std::string& alias : naming.aliases) {
+    DescribedGpu gpu = read_gpu_name(alias, catalog);
+    gpu.memory = {static_cast<double>(naming.gigabytes)};
+    if (!naming.form_factors.empty()) gpu.form = naming.form_factors.front();
+    const DeviceNaming* const found = variant_of(gpu);
+    if (found != nullptr && found->usual_cluster == naming.usual_cluster) continue;
+    const std::string why =
+        found != nullptr
+            ? "already means " + found->device + "; choose another alias"
+            : "has no effect until this file is in topologies/devices/ of STEPCAST_HOME";
+    warnings.push_back(
+        {.path = "aliases", .message = ": \"" + alias + "\" " + why, .code = "unused_alias"});
+  }
+  return warnings;
 }
 
 }  // namespace stepcast

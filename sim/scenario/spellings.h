@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "sim/scenario/resolve.h"
 
@@ -35,5 +36,9 @@ std::string topology_of_instance(const std::string& name);
 
 /// Returns the name of a shipped topology whose GPU is called `device`, or "".
 std::string usual_topology_of(const std::string& device, const Library& library);
+
+/// Returns a warning for each alias in the device file `file` that does not lead to a cluster of
+/// that device, even with its form factor and memory. Throws the errors of the file.
+std::vector<Problem> alias_warnings(const std::string& file, const Library& library);
 
 }  // namespace stepcast

@@ -18,6 +18,7 @@
 #include "sim/scenario/scenario_fields.h"
 #include "sim/scenario/scenario_reader.h"
 #include "sim/scenario/stack.h"
+#include "sim/topology/device_naming.h"
 #include "sim/topology/inherited_keys.h"
 
 namespace stepcast {
@@ -240,6 +241,9 @@ class Copy {
     const bool keeps_name = keeps_names_ && value && value->is_string() &&
                             !is_path(*value->as_string()) && (!changes || changes->below.empty());
     if (reference && value && !keeps_name) value = follow(*value, *reference);
+    if (reference && reference->shipped == &Library::device_file && value)
+      if (auto redundant = redundant_device_keys(*value); !redundant.empty())
+        value = value->over(*value, std::move(redundant));
     // Costs of a stack may be those of a generation of GPU: what is changed counts for all.
     if (part == Part::kStack && reference && value && changes && !changes->below.empty()) {
       std::vector<std::pair<std::string, Text>> members;

@@ -184,6 +184,9 @@ class Observer {
     std::map<std::string, std::string> known;
     for (const auto& [key, kind] : named) known[key] = any_of({kString, reference_to(kind)});
     for (const auto& [key, kind] : objects) known[key] = reference_to(kind);
+    // The observer does not see the elements of these lists of a device.
+    for (const char* key : {"aliases", "form_factors"})
+      known[key] = object_of({{"type", R"("array")"}, {"items", kString}});
     return root_.schema(known);
   }
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "sim/topology/device_naming.h"
+
 namespace stepcast {
 namespace {
 
@@ -22,6 +24,8 @@ std::string dashed(std::string name) {
 }  // namespace
 
 bool has_chip_of(const std::string& gpu, const Device& device) {
+  for (const std::string& alias : device.own_aliases)
+    if (dashed(plain_gpu_words(gpu)).find(dashed(alias)) != std::string::npos) return true;
   return dashed(gpu).find(dashed(chip_of(device.name))) != std::string::npos;
 }
 

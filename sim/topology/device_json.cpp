@@ -1,5 +1,8 @@
 // topologies/devices/*.json -> Device.
+#include <algorithm>
+
 #include "sim/base/quantity_text.h"
+#include "sim/topology/device_naming.h"
 #include "sim/topology/topology.h"
 
 namespace stepcast {
@@ -13,6 +16,27 @@ void read_peaks(Fields& fields, Device& device) {
   device.peak_bf16 = fields.quantity<FlopsPerSec>("peak_bf16", FlopsPerSec{});
   device.peak_fp8 = fields.quantity<FlopsPerSec>("peak_fp8", FlopsPerSec{});
   device.peak_fp4 = fields.quantity<FlopsPerSec>("peak_fp4", FlopsPerSec{});
+}
+
+void read_cuda_features(Fields& fields, Device& device) {
+  const CudaFeatures defaults = device.cuda_features();
+  CudaFeatures stated{
+      .compute_capability = fields.integer("compute_capability", {.min = 10, .max = 999},
+                                           defaults.compute_capability),
+      .peer_to_peer = fields.boolean("peer_to_peer", defaults.peer_to_peer)};
+  // The generation decides whether a device runs CUDA at all.
+  if (defaults.compute_capability == 0) stated.compute_capability = 0;
+  if (stated != defaults) device.own_cuda_features = stated;
+}
+
+/// Validates all naming fields, and keeps the aliases that no shipped device has.
+void read_own_aliases(Fields& fields, Device& device) {
+  const DeviceNaming naming = read_device_naming(fields, device.memory_capacity);
+  if (is_shipped_device(device.name)) return;
+  for (const std::string& alias : naming.aliases)
+    if (std::ranges::none_of(shipped_device_namings(),
+                             [&](const DeviceNaming& shipped) { return shipped.has_alias(alias); }))
+      device.own_aliases.push_back(alias);
 }
 
 }  // namespace
@@ -51,6 +75,8 @@ Device read_device(JsonValue value, Problems& problems) {
   if (const Capabilities own = read_capabilities(fields, device.capabilities());
       own != device.capabilities())
     device.own_capabilities = own;
+  read_cuda_features(fields, device);
+  read_own_aliases(fields, device);
   device.source = fields.text("source", "");
   if (problems.all().size() == mistakes && device.idle_power > device.power_limit)
     fields.reject("idle_power",

@@ -25,14 +25,4 @@ std::string_view vendor_of(const Device& device) {
   return find_generation(device.generation).lowest_capability > 0 ? "nvidia" : "";
 }
 
-int compute_capability(std::string_view generation, std::string_view device_name) {
-  // The chips for desktops and graphics have less shared memory than A100 and B200.
-  const std::string_view chip = device_name.substr(0, device_name.find('-'));
-  const bool is_small =
-      chip == "RTX" || chip == "GB10" || chip == "A10" || chip == "A10G" || chip == "A40";
-  const auto lowest = static_cast<int>(find_generation(generation).lowest_capability);
-  if (is_small && lowest == 80) return 86;
-  return is_small && lowest == 100 ? 120 : lowest;
-}
-
 }  // namespace stepcast

@@ -17,8 +17,4 @@ std::string gpus_label(const Topology& topology, std::int64_t num_gpus);
 /// Returns "nvidia", "amd", or "" for a CPU and for a generation that stepcast does not know.
 std::string_view vendor_of(const Device& device);
 
-/// Returns the CUDA compute capability of a GPU, such as 86 for sm_86, or 0 if it has none. A GPU
-/// with an unknown name has the lowest one of its generation.
-int compute_capability(std::string_view generation, std::string_view device_name);
-
 }  // namespace stepcast

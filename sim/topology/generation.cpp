@@ -9,7 +9,13 @@ namespace {
 
 constexpr EmbeddedFile kGenerationsJson[] = {
 #include "generations.inc"
+#include "sim/base/plain_text.h"
 };
+
+const JsonValue& generations_json() {
+  static const JsonValue kRoot = kGenerationsJson[0].parsed();
+  return kRoot;
+}
 
 std::vector<double> numbers_of(const std::optional<JsonValue>& list) {
   std::vector<double> numbers;
@@ -40,7 +46,7 @@ GpuGeneration read_generation(const std::string& name, const JsonValue& value, P
 
 std::span<const GpuGeneration> gpu_generations() {
   static const std::vector<GpuGeneration> kGenerations = [] {
-    const JsonValue all = kGenerationsJson[0].parsed().member("generations").value();
+    const JsonValue all = generations_json().member("generations").value();
     Problems problems;
     std::vector<GpuGeneration> generations;
     for (const std::string& name : all.keys())
@@ -56,6 +62,20 @@ const GpuGeneration& find_generation(std::string_view name) {
   const std::span<const GpuGeneration> all = gpu_generations();
   const auto found = std::ranges::find(all, name, &GpuGeneration::name);
   return found == all.end() ? kUnknown : *found;
+}
+
+CudaFeatures default_cuda_features(std::string_view generation, std::string_view device_name) {
+  const JsonValue defaults = generations_json().member("defaults_by_name").value();
+  const auto names = [&](std::string_view key) {
+    return defaults.member(key).value().as_string().value();
+  };
+  CudaFeatures features{.compute_capability = find_generation(generation).lowest_capability,
+                        .peer_to_peer = !is_listed(device_name, names("without_peer_to_peer"))};
+  const std::string_view chip = device_name.substr(0, device_name.find('-'));
+  const auto capability = defaults.member("graphics_compute_capability").value().member(generation);
+  if (capability && is_listed(chip, names("graphics_chips")))
+    features.compute_capability = capability->as_integer().value();
+  return features;
 }
 
 Capabilities read_capabilities(Fields& fields, Capabilities defaults) {

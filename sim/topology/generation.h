@@ -45,6 +45,18 @@ std::span<const GpuGeneration> gpu_generations();
 /// Returns the GPU generation called `name`, or one without capabilities if the name is unknown.
 const GpuGeneration& find_generation(std::string_view name);
 
+/// The properties of a GPU that CUDA programs query, and that differ within a generation.
+struct CudaFeatures {
+  std::int64_t compute_capability = 0;  ///< 86 for sm_86; 0 for a device without CUDA
+  bool peer_to_peer = true;  ///< whether two GPUs can access each other's memory over PCIe
+  bool operator==(const CudaFeatures&) const = default;
+};
+
+/// Returns the features of a device whose file does not state them: the lowest compute capability
+/// of its generation and peer-to-peer support, except for the "defaults_by_name" in
+/// generations.json.
+CudaFeatures default_cuda_features(std::string_view generation, std::string_view device_name);
+
 /// Reads a GPU's capabilities from JSON. Omitted fields keep their values in `defaults`.
 Capabilities read_capabilities(Fields& fields, Capabilities defaults);
 

@@ -27,10 +27,17 @@ struct Device {
   Watts power_limit;
   Watts idle_power;
   std::string source;  ///< where the figures come from; empty: not said
-  std::optional<Capabilities> own_capabilities = {};  ///< where they differ from the generation's
-  Bytes l2_cache{0};                                  ///< zero: not known
+  std::optional<Capabilities> own_capabilities = {};   ///< where they differ from the generation's
+  Bytes l2_cache{0};                                   ///< zero: not known
+  std::optional<CudaFeatures> own_cuda_features = {};  ///< set if they differ from the defaults
+  /// The other names by which logs and drivers may call a device that is not shipped, in lower
+  /// case. The aliases of shipped devices are excluded.
+  std::vector<std::string> own_aliases = {};
 
   FlopsPerSec peak(Dtype dtype) const;
+  CudaFeatures cuda_features() const {
+    return own_cuda_features ? *own_cuda_features : default_cuda_features(generation, name);
+  }
   const Capabilities& capabilities() const {
     return own_capabilities ? *own_capabilities : find_generation(generation).capabilities;
   }

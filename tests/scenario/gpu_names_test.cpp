@@ -26,19 +26,19 @@ TEST(GpuNames, ModelFormFactorAndMemorySelectTheCluster) {
            {"RTX A4000", ""},
            {"GH200 144GB", ""},
            {"H100 or H200", ""}})
-    EXPECT_EQ(cluster_of(read_gpu_name(name)), cluster) << name;
+    EXPECT_EQ(cluster_of(read_gpu_name(name, gpu_catalog(kGpuNameLibrary))), cluster) << name;
 }
 
 TEST(GpuNames, NoShippedDeviceIsReadAsAnother) {
   for (const auto& [device, file] : shipped_files(kGpuNameLibrary, &Library::device_file)) {
-    const DescribedGpu gpu = read_gpu_name(device);
+    const DescribedGpu gpu = read_gpu_name(device, gpu_catalog(kGpuNameLibrary));
     const std::string cluster = cluster_of(gpu);
     if (cluster.empty() || gpu.has_unknown_words) continue;
     // Variants with the same memory, such as SXM2 and SXM3, share a cluster.
     const Device found = load_topology(cluster, kGpuNameLibrary).device;
     EXPECT_EQ(found.memory_capacity, load_device(device, kGpuNameLibrary).memory_capacity)
         << device;
-    EXPECT_EQ(read_gpu_name(found.name).model, gpu.model);
+    EXPECT_EQ(read_gpu_name(found.name, gpu_catalog(kGpuNameLibrary)).model, gpu.model);
   }
 }
 

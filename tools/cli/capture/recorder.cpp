@@ -12,7 +12,6 @@
 #include "sim/base/plain_text.h"
 #include "sim/base/program_part.h"
 #include "sim/predict/load/load_capture.h"
-#include "sim/topology/device_labels.h"
 #include "tools/cli/capture/user_command.h"
 #include "tools/preload/protocol.h"
 
@@ -50,8 +49,8 @@ std::string settings_of(const Run& run, const IsolatedRun& isolated) {
   json.member("gpus_per_node", run.topology.node.gpus);
   json.member("gpu_name", device.name);
   json.member("generation", device.generation);
-  json.member("compute_capability",
-              std::int64_t{compute_capability(device.generation, device.name)});
+  json.member("compute_capability", device.cuda_features().compute_capability);
+  json.member("has_own_capability", device.own_cuda_features.has_value());
   json.member("memory_bytes", device.memory_capacity.value());
   json.member("num_sms", device.num_sms);
   json.member("null_driver", program_part("libstepcast_null_driver.so").string());

@@ -39,7 +39,7 @@ NamedModel named_model(const std::string& name, const Library& library) {
 
 std::string named_cluster_text(const std::string& name, const Library& library) {
   if (!is_short_plain_value(name) || is_path(name)) return "";
-  const std::string card = geforce_card(name).single;
+  const std::string card = desktop_of_card(name, library);
   try {
     const Topology topology = load_topology(card.empty() ? name : card, library);
     return card.empty() ? topology.name + ": " + topology.description

@@ -282,6 +282,7 @@ class Session:
                 "tf32_convolution": has_tf32 and _uses_tf32(torch.backends.cudnn.conv),
                 "expandable_segments": "expandable_segments:True" in _allocator_options(),
                 "cudnn_benchmark": bool(torch.backends.cudnn.benchmark),
+                **({"compute_capability": settings.compute_capability} if settings.has_own_capability else {}),
                 **({"double_backward": True} if self._sites.has_double_backward else {}),
                 "optimizers": self._optimizers.header(), **self._edit_sites.header(),
                 "stand_ins": " ".join(stand_in.used), **self._findings.header()}

@@ -36,6 +36,7 @@ class Settings:
     force: bool
     measured_steps: int  # If it is positive, the script really trains, and so many steps are timed.
     record: str = ""  # the file with the capture of the script that really trains
+    has_own_capability: bool = False  # The device file overrides the default, so the record must state the value.
     port: int = 29500
     standard_input: str = ""  # the file with the program of `python -`, once that has been read
     rank: int = -1  # -1 is the process that starts the ranks.

@@ -1,0 +1,81 @@
+#include "sim/scenario/gpu_catalog.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <string>
+#include <tuple>
+#include <utility>
+
+#include "sim/scenario/resolve.h"
+
+namespace stepcast {
+namespace {
+
+/// The text of device files, by the name of the device.
+using DeviceTexts = std::map<std::string, std::string>;
+
+/// Returns the text of a regular file, or "". Unlike read_text_file(), this does not register the
+/// file as an input, so a command that merely looks up a name may still write a device file.
+std::string peek_at_device_file(const std::string& file) {
+  std::error_code failed;
+  const std::uintmax_t size = std::filesystem::file_size(file, failed);
+  if (failed || size > kMaxJsonBytes) return "";
+  std::string text(size, '\0');
+  std::ifstream(file, std::ios::binary).read(text.data(), static_cast<std::streamsize>(size));
+  return text;
+}
+
+/// Returns the library's device files, except for those that are embedded in the program.
+DeviceTexts added_device_files(const Library& library) {
+  const std::string& shipped_root = library.further.empty() ? library.root : library.further.back();
+  const std::string shipped_devices = shipped_root + "/topologies/devices/";
+  DeviceTexts texts;
+  for (const auto& [device, file] : shipped_files(library, &Library::device_file))
+    if (!file.starts_with(shipped_devices) || !is_shipped_device(device))
+      texts.emplace(device, peek_at_device_file(file));
+  return texts;
+}
+
+GpuCatalog gpu_catalog_with(const DeviceTexts& added) {
+  const std::span<const DeviceNaming> shipped = shipped_device_namings();
+  GpuCatalog catalog(shipped.begin(), shipped.end());
+  for (const auto& [device, text] : added) {
+    DeviceNaming naming;
+    try {
+      naming = parse_device_naming(device, text);
+    } catch (const Error&) {
+      continue;
+    }
+    // An edited copy of a shipped file may still name the original's cluster, whose GPU is another.
+    const bool has_foreign_cluster = std::ranges::any_of(shipped, [&](const DeviceNaming& other) {
+      return other.usual_cluster == naming.usual_cluster && other.device != naming.device;
+    });
+    if (naming.aliases.empty() || has_foreign_cluster) continue;
+    std::erase_if(catalog,
+                  [&](const DeviceNaming& other) { return other.device == naming.device; });
+    catalog.push_back(std::move(naming));
+  }
+  std::ranges::sort(catalog, {}, [](const DeviceNaming& naming) {
+    return std::tuple(naming.variant_order, std::string_view(naming.device));
+  });
+  std::ranges::stable_partition(catalog, is_shipped_device, &DeviceNaming::device);
+  return catalog;
+}
+
+}  // namespace
+
+GpuCatalog gpu_catalog(const Library& library) {
+  // A server outlives edits of the user's files, so they are read each time, but parsed only when
+  // they have changed.
+  thread_local DeviceTexts parsed;
+  thread_local GpuCatalog catalog;
+  if (DeviceTexts added = added_device_files(library); catalog.empty() || added != parsed) {
+    catalog = gpu_catalog_with(added);
+    parsed = std::move(added);
+  }
+  return catalog;
+}
+
+}  // namespace stepcast
