@@ -65,7 +65,8 @@ struct Saving {
   std::string flags;      ///< the flags that ask the changed question
   std::string condition;  ///< what the user has to check; may be empty
   Bill bill;
-  std::string choice = {};  ///< such as "4 x RTX 4090", if the change is another cluster
+  std::string choice = {};    ///< such as "4 x RTX 4090", if the change is another cluster
+  bool edits_script = false;  ///< The change is to a captured script, and `flags` describes it.
 };
 
 struct PricedPlan {

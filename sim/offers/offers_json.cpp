@@ -197,6 +197,11 @@ void write_decision(JsonWriter& json, const OfferComparison& comparison,
   json.member("summary", summary_text(comparison));
   write_list(json, "cautions", cautions(comparison, today));
   write_list(json, "savings", saving_lines(comparison));
+  std::vector<std::string> flags;
+  flags.reserve(comparison.savings.size());
+  for (const Saving& saving : comparison.savings)
+    flags.push_back(saving.edits_script ? "" : saving.flags);
+  write_list(json, "saving_flags", flags);
   const PricedPlan* const first = comparison.first();
   json.key("recommendation");
   if (!first) return json.null();

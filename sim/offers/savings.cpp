@@ -93,6 +93,7 @@ void add_saving_of_edits(OfferComparison& comparison) {
        priced_like(comparison, offer_as_billed(comparison, first->offer, answer), answer,
                    answer.num_gpus, advice->edited().step_time)
            .bill});
+  comparison.savings.front().edits_script = true;
 }
 
 void add_savings(const OfferQuestion& question, const Library& library,

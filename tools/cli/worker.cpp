@@ -16,6 +16,7 @@
 #include "tools/cli/common/output.h"
 #include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/isolation/interrupts.h"
+#include "tools/cli/search/last_comparison.h"
 #include "tools/cli/typed_flags.h"
 
 namespace stepcast::cli {
@@ -24,10 +25,9 @@ namespace {
 /// Commands that start processes of their own, or that read standard input.
 constexpr std::array<std::string_view, 4> kApart = {"live", "profile", "serve", "worker"};
 
-/// {"arguments": ["predict", "mine.json", "--json"], "folder": "/home/me"}: paths begin in the
-/// folder, as they would for who types the words there.
-std::vector<std::string> words_of(std::string line) {
-  const JsonDocument request = parse_json(std::move(line), "request");
+/// Returns the command line of a request such as {"arguments": ["predict", "mine.json", "--json"],
+/// "folder": "/home/me"}, and makes that folder the current directory.
+std::vector<std::string> words_of(const JsonDocument& request) {
   Problems problems;
   Fields fields(request.root(), problems);
   std::vector<std::string> words{"stepcast"};
@@ -66,7 +66,12 @@ Answer answer(std::string line, const std::filesystem::path& first_folder) {
   std::error_code gone;
   std::filesystem::current_path(first_folder, gone);
   try {
-    std::vector<std::string> words = words_of(std::move(line));
+    const JsonDocument request = parse_json(std::move(line), "request");
+    // Only `stepcast serve` sends this request, which is no part of the documented protocol.
+    if (const auto prices = request.root().member("prices");
+        prices && !request.root().member("arguments"))
+      return {.output = reprice_kept_comparison(*prices), .message = "", .notes = {}};
+    std::vector<std::string> words = words_of(request);
     std::vector<char*> pointers;
     for (std::string& word : words) pointers.push_back(word.data());
     pointers.push_back(nullptr);

@@ -15,6 +15,7 @@
 #include "sim/offers/offer_networks.h"
 #include "sim/offers/offers_text.h"
 #include "sim/offers/rental.h"
+#include "sim/offers/repricing.h"
 #include "sim/offers/run_pricing.h"
 #include "sim/predict/load/load_scenario.h"
 #include "sim/scenario/resolve.h"
@@ -23,6 +24,7 @@
 #include "tools/cli/commands.h"
 #include "tools/cli/common/progress.h"
 #include "tools/cli/search/arguments.h"
+#include "tools/cli/search/last_comparison.h"
 
 namespace stepcast::cli {
 namespace {
@@ -128,13 +130,7 @@ std::vector<Offer> named_offers(const SearchArguments& arguments, const std::str
   for (std::size_t i = 0; i < arguments.topologies.size(); ++i) {
     Offer& offer = offers.emplace_back(named_by(
         "--topologies", [&] { return offer_of_topology(arguments.topologies[i], library); }));
-    if (quotes.empty()) continue;
-    offer.price = DollarsPerHour(quotes[i]);
-    offer.term = Term::kOnDemand;
-    offer.ownership = {};
-    offer.market_low = offer.market_high = {};
-    offer.valid_on = {};
-    offer.file = offer.source = "--price";
+    if (!quotes.empty()) set_quoted_price(offer, DollarsPerHour(quotes[i]), "--price");
   }
   return offers;
 }
@@ -370,6 +366,7 @@ int choose_cluster(const SearchArguments& arguments, bool names_cluster,
     return plan.meets_limits() ||
            (question.limits.is_assumed && plan.refused.empty() && plan.overspending <= 1);
   });
+  keep_comparison(std::move(comparison), today);
   return is_met ? 0 : static_cast<int>(ErrorKind::kInfeasible);
 }
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <chrono>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -14,8 +15,12 @@
 #include <filesystem>
 #include <fstream>
 #include <sstream>
+#include <thread>
+#include <utility>
 
 #include "sim/base/error.h"
+#include "sim/base/json_list.h"
+#include "sim/base/message_json.h"
 #include "sim/base/plain_text.h"
 
 namespace stepcast::cli {
@@ -25,6 +30,37 @@ constexpr rlim_t kMaxCpuSeconds = 600;
 
 bool redirect_to_file(int descriptor, const std::string& path, int flags) {
   return ::dup2(::open(path.c_str(), flags | O_CLOEXEC, 0600), descriptor) >= 0;
+}
+
+/// Returns the response in place of a worker that has ended with the wait status `status`.
+JsonValue response_of_ended(int status) {
+  int exit_code = static_cast<int>(ErrorKind::kIo);
+  std::string message = "The command ended without an answer.";
+  if (WIFSIGNALED(status)) {
+    const int signal = WTERMSIG(status);
+    exit_code = 128 + signal;
+    message = "The command was stopped (" + std::string(::strsignal(signal)) + ").";
+    if (signal == SIGXCPU)
+      message += " In a terminal, it is not limited to " + std::to_string(kMaxCpuSeconds) +
+                 " CPU seconds.";
+  }
+  JsonWriter json;
+  json.begin_object();
+  json.member("exit_code", exit_code);
+  json.member("output", "");
+  json.member("message", message);
+  write_coded_notes(json, "notes", {});
+  write_coded_problems(json, "problems", {});
+  json.end_object();
+  return parse_json(json.text(), "response").root();
+}
+
+std::string worker_request(const std::vector<std::string>& arguments) {
+  JsonWriter json(JsonWriter::Layout::kOneLine);
+  json.begin_object();
+  write_list(json, "arguments", arguments);
+  json.end_object();
+  return json.text();
 }
 
 }  // namespace
@@ -44,20 +80,20 @@ std::string ChildCommand::without_folder(std::string text) const {
   return text;
 }
 
-void ChildCommand::start(std::vector<std::string> arguments) {
-  arguments.insert(arguments.begin(), "stepcast");
-  std::vector<char*> argv;
-  for (std::string& argument : arguments) argv.push_back(argument.data());
-  argv.push_back(nullptr);
-  const pid_t child = ::fork();
+void ChildCommand::start(const std::vector<std::string>& arguments) {
+  int pipe[2] = {-1, -1};
+  const pid_t child = ::pipe2(pipe, O_CLOEXEC) == 0 ? ::fork() : -1;
+  const int reason = errno;
+  requests_ = pipe[1];
+  if (child != 0 && pipe[0] >= 0) ::close(pipe[0]);
   if (child < 0)
-    throw Error(ErrorKind::kIo, std::string("cannot start a process: ") + std::strerror(errno));
+    throw Error(ErrorKind::kIo, std::string("cannot start a process: ") + std::strerror(reason));
   // Both processes create the group, so that it exists whichever continues first.
   ::setpgid(child, child);
   process_ = child;
-  if (child > 0) return;
+  if (child > 0) return send(worker_request(arguments));
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-  // The soft limit sends SIGXCPU, which tells it from other causes. The hard one sends SIGKILL.
+  // The soft limit sends SIGXCPU, by which the server recognizes it. The hard one sends SIGKILL.
   const rlimit limit{.rlim_cur = kMaxCpuSeconds, .rlim_max = kMaxCpuSeconds + 1};
   ::setrlimit(RLIMIT_CPU, &limit);
   ::setenv("STEPCAST_REDRAW_PROGRESS", "1", 1);
@@ -66,9 +102,9 @@ void ChildCommand::start(std::vector<std::string> arguments) {
   // The import of a log would start Python to tokenize a data set that the log names.
   ::setenv("STEPCAST_PYTHON", path("no-python").c_str(), 1);
   if (redirect_to_file(STDERR_FILENO, path("stderr"), O_WRONLY | O_CREAT) &&
-      redirect_to_file(STDOUT_FILENO, path("stdout"), O_WRONLY | O_CREAT) &&
-      redirect_to_file(STDIN_FILENO, "/dev/null", O_RDONLY))
-    ::execv("/proc/self/exe", argv.data());
+      redirect_to_file(STDOUT_FILENO, path("stdout"), O_WRONLY | O_CREAT | O_APPEND) &&
+      ::dup2(pipe[0], STDIN_FILENO) >= 0)
+    ::execl("/proc/self/exe", "stepcast", "worker", nullptr);
   std::perror("cannot start stepcast");
   ::_exit(static_cast<int>(ErrorKind::kIo));
 }
@@ -80,12 +116,39 @@ void ChildCommand::wait(int options) {
 void ChildCommand::cancel() {
   if (process_ != 0) ::kill(-process_, SIGKILL);
   wait(0);
+  if (requests_ >= 0) ::close(std::exchange(requests_, -1));
 }
 
-std::optional<int> ChildCommand::exit_code() {
+void ChildCommand::send(const std::string& request) {
+  if (::write(requests_, request.data(), request.size()) != std::ssize(request)) cancel();
+}
+
+std::optional<JsonValue> ChildCommand::written_response() const {
+  std::string line = read("stdout");
+  if (!line.ends_with('\n')) return std::nullopt;
+  return parse_json(std::move(line), "response").root();
+}
+
+const std::optional<JsonValue>& ChildCommand::response() {
   wait(WNOHANG);
-  if (process_ != 0) return std::nullopt;
-  return WIFSIGNALED(status_) ? 128 + WTERMSIG(status_) : WEXITSTATUS(status_);
+  if (!response_) response_ = written_response();
+  if (!response_ && !has_process()) response_ = response_of_ended(status_);
+  return response_;
+}
+
+std::optional<JsonValue> ChildCommand::ask(const std::string& request) {
+  // The server closes a connection after ten seconds (LocalServerLimits).
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(8);
+  if (!response() || !has_process()) return std::nullopt;
+  std::filesystem::resize_file(path("stdout"), 0);
+  send(request);
+  while (has_process() && std::chrono::steady_clock::now() < deadline) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(2));
+    if (std::optional<JsonValue> answer = written_response()) return answer;
+    wait(WNOHANG);
+  }
+  cancel();
+  return std::nullopt;
 }
 
 ChildCommand::Messages ChildCommand::messages() const {
@@ -99,13 +162,6 @@ ChildCommand::Messages ChildCommand::messages() const {
     }
     messages.text += piece;
   }
-  if (!WIFSIGNALED(status_)) return messages;
-  const int signal = WTERMSIG(status_);
-  messages.text += "The command was stopped (" + std::string(::strsignal(signal)) + ").";
-  if (signal == SIGXCPU)
-    messages.text +=
-        " In a terminal, it is not limited to " + std::to_string(kMaxCpuSeconds) + " CPU seconds.";
-  messages.text += "\n";
   return messages;
 }
 

@@ -1,4 +1,5 @@
-// Runs a stepcast command in a child process, without waiting for it.
+// Runs a stepcast command in a child process, without waiting for it. The child is `stepcast
+// worker`, whose response has the codes of notes and problems.
 #pragma once
 
 #include <sys/types.h>
@@ -7,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/json_document.h"
 #include "sim/base/temporary_folder.h"
 
 namespace stepcast::cli {
@@ -22,18 +24,24 @@ class ChildCommand {
 
   /// Returns the path of the file `name` in the folder.
   std::string path(const std::string& name) const { return folder_.file(name); }
-  /// Returns the text of that file, or "" if it does not exist. Standard output goes to "stdout".
+  /// Returns the text of that file, or "" if it does not exist.
   std::string read(const std::string& name) const;
   /// Returns `text` with the paths of the folder's files replaced by their names.
   std::string without_folder(std::string text) const;
 
-  /// Starts this program with `arguments`, in the current directory. The command cannot run a
-  /// captured script or Python. Throws Error(kIo) if the process cannot be created.
-  void start(std::vector<std::string> arguments);
-  /// Ends the command and its workers, if it is running.
+  /// Starts the command `arguments` in the current directory. It cannot run a captured script or
+  /// Python. Throws Error(kIo) if the process cannot be created.
+  void start(const std::vector<std::string>& arguments);
+  /// Ends the process and its workers. The response of a finished command stays available.
   void cancel();
-  /// Returns nothing while the command runs, and 128 plus the signal's number if one ended it.
-  std::optional<int> exit_code();
+  /// Returns nothing while the command runs, and then the worker's response. If a signal has ended
+  /// the process, its "exit_code" is 128 plus the signal's number. The process of a finished
+  /// command waits for ask() until it is canceled.
+  const std::optional<JsonValue>& response();
+  /// Sends one more request, a line of JSON, after the command has finished, and waits a few
+  /// seconds for the response. Returns nothing if the process has ended or does not respond.
+  std::optional<JsonValue> ask(const std::string& request);
+  bool has_process() const { return process_ != 0; }
 
   struct Messages {
     std::string progress;  ///< the latest progress line
@@ -43,10 +51,14 @@ class ChildCommand {
 
  private:
   void wait(int options);
+  void send(const std::string& request);
+  std::optional<JsonValue> written_response() const;
 
   TemporaryFolder folder_{"serve"};
-  pid_t process_ = 0;  ///< 0 unless the command is running
+  pid_t process_ = 0;  ///< 0 before the start and after the end of the process
   int status_ = 0;
+  int requests_ = -1;  ///< the pipe to the standard input of the process
+  std::optional<JsonValue> response_;
 };
 
 }  // namespace stepcast::cli

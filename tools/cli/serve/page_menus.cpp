@@ -5,6 +5,7 @@
 #include "sim/base/plain_text.h"
 #include "sim/html/pages/plain_words.h"
 #include "sim/model/optimizers.h"
+#include "sim/plan/fields/fields.h"
 #include "sim/plan/schedules/schedules.h"
 #include "sim/scenario/catalog.h"
 #include "sim/topology/device_labels.h"
@@ -54,6 +55,15 @@ void write_row_names(JsonWriter& json, std::string_view key, std::span<const Row
   json.end_array();
 }
 
+void write_plan_defaults(JsonWriter& json) {
+  json.key("plan_defaults");
+  json.begin_object();
+  for (const FieldRow<Plan>& row : plan_fields())
+    if (const FieldValue value = row.get(Plan()); !std::holds_alternative<std::monostate>(value))
+      json.member(row.spec.key, value_text(row.spec, value));
+  json.end_object();
+}
+
 }  // namespace
 
 void write_page_menus(JsonWriter& json, const Library& library) {
@@ -69,6 +79,7 @@ void write_page_menus(JsonWriter& json, const Library& library) {
   json.end_array();
   write_row_names(json, "schedules", schedule_table());
   write_row_names(json, "optimizers", optimizer_table());
+  write_plan_defaults(json);
   json.key("settings");
   json.begin_object();
   for (const Wording& setting : named_settings()) json.member(setting.technical, setting.plain);

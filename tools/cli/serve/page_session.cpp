@@ -3,13 +3,17 @@
 #include <algorithm>
 #include <cctype>
 #include <filesystem>
+#include <functional>
 
+#include "sim/base/copy_json.h"
 #include "sim/base/file_io.h"
+#include "sim/base/json_list.h"
 #include "sim/base/plain_text.h"
 #include "sim/interop/exporters/job_script.h"
 #include "tools/cli/serve/page_arguments.h"
 #include "tools/cli/serve/page_menus.h"
 #include "tools/cli/serve/page_names.h"
+#include "tools/cli/serve/plan_repair.h"
 
 namespace stepcast::cli {
 
@@ -64,6 +68,16 @@ constexpr PageAction kPageActions[] = {{"stacks", "list stacks"},
                                        {"launch", "export launch -o -", false}};
 constexpr std::ptrdiff_t kMaxRunningJobs = 4;
 constexpr std::size_t kMaxKeptJobs = 256;
+/// A process that waits for new prices keeps the memory of its search, so only a few may wait.
+constexpr std::size_t kMaxWaitingComparisons = 3;
+
+/// Returns whether the response to a search has a comparison of clusters.
+bool has_offer_comparison(const JsonValue& response) {
+  std::string output = *response.member("output")->as_string();
+  if (output.empty()) return false;
+  const auto schema = parse_json(std::move(output), "output").root().member("schema");
+  return schema && schema->as_string() == "stepcast.offers/1";
+}
 
 }  // namespace
 
@@ -72,6 +86,7 @@ std::string PageSession::respond(const std::string& request) {
   JsonWriter response(JsonWriter::Layout::kOneLine);
   response.begin_object();
   try {
+    collect_finished_jobs();
     Problems problems;
     Fields fields(parse_json(request, "request").root(), problems);
     const std::string name = fields.text("do");
@@ -80,6 +95,10 @@ std::string PageSession::respond(const std::string& request) {
       start(*action, fields, response);
     } else if (name == "poll" || name == "cancel") {
       report(name == "cancel", fields, response);
+    } else if (name == "repair") {
+      repair(fields, response);
+    } else if (name == "reprice") {
+      reprice(fields, response);
     } else if (name == "upload") {
       upload(fields);
     } else if (name == "model") {
@@ -112,11 +131,8 @@ void PageSession::add_scenario(Fields& request, const ChildCommand& child, PageC
   const bool is_served = request.boolean("served", false);
   const std::string uploaded = request.text("uploaded", "");
   if (after != 0) {
-    const PageJob& earlier = job(after);
+    const PageJob& earlier = job_with_scenario(after);
     const char* const file = earlier.action->saves_to;
-    // A comparison that misses its limits fails, but still saves its closest choice.
-    if (file == nullptr || !earlier.child->exit_code() || earlier.child->read(file).empty())
-      throw Error(ErrorKind::kInput, "job " + std::to_string(after) + " has written no scenario");
     line.add_input(child, file, earlier.child->read(file));
   } else if (is_served) {
     if (served_.name.empty())
@@ -180,17 +196,84 @@ void PageSession::report(bool cancels, Fields& request, JsonWriter& response) {
   request.problems().raise_if_any();
   const PageJob& found = job(number);
   ChildCommand& child = *found.child;
-  if (cancels) child.cancel();
-  const std::optional<int> exit_code = child.exit_code();
-  if (!exit_code) return response.member("progress", child.messages().progress);
-  response.member("exit_code", *exit_code);
+  if (cancels) {
+    child.cancel();
+    collect_finished_jobs();
+  }
+  if (!found.is_finished) return response.member("progress", child.messages().progress);
+  const JsonValue answer = *child.response();
+  for (const std::string& key : answer.keys()) {
+    response.key(key);
+    copy_for_page(*answer.member(key), child, response);
+  }
   const auto add = [&](const char* key, std::string text) {
     response.member(key, uploads_.without_folders(child.without_folder(std::move(text))));
   };
-  add("output", child.read("stdout"));
   add("messages", child.messages().text);
   add("report", child.read("report.html"));
   if (found.action->saves_to != nullptr) add("scenario", child.read(found.action->saves_to));
+}
+
+void PageSession::repair(Fields& request, JsonWriter& response) {
+  const std::int64_t number = request.integer("job");
+  const auto fields = request.required_child("fields", "an object");
+  // The edits must pass the checks of a command's fields, so that none names a file.
+  if (fields) page_arguments(*fields, library_, request.problems());
+  request.finish();
+  request.problems().raise_if_any();
+  std::vector<PlanEdit> edits;
+  for (const std::string& path : fields->keys())
+    edits.push_back({path, fields->member(path)->as_string().value_or("")});
+  const PageJob& first = job_with_scenario(number);
+  const RepairedPlan repaired =
+      repair_plan(first.child->path(first.action->saves_to), edits, library_);
+  response.key("followed");
+  response.begin_object();
+  for (const auto& [path, value] : repaired.followed) response.member(path, value);
+  response.end_object();
+  write_list(response, "idle_fields", repaired.idle_fields);
+}
+
+void PageSession::reprice(Fields& request, JsonWriter& response) {
+  const std::int64_t number = request.integer("job");
+  const auto prices = request.required_child("prices", "an object");
+  request.finish();
+  request.problems().raise_if_any();
+  JsonWriter line(JsonWriter::Layout::kOneLine);
+  line.begin_object();
+  line.key("prices");
+  copy_json(line, *prices);
+  line.end_object();
+  ChildCommand& child = *job(number).child;
+  const std::optional<JsonValue> answer = child.ask(line.text());
+  if (!answer) return;
+  if (answer->member("exit_code")->as_integer() != 0)
+    throw Error(ErrorKind::kInput, *answer->member("message")->as_string());
+  const JsonValue repriced = parse_json(*answer->member("output")->as_string(), "output").root();
+  for (const std::string& key : repriced.keys()) {
+    response.key(key);
+    copy_for_page(*repriced.member(key), child, response);
+  }
+}
+
+void PageSession::copy_for_page(const JsonValue& value, const ChildCommand& child,
+                                JsonWriter& response) const {
+  if (value.is_string()) {
+    response.value(uploads_.without_folders(child.without_folder(*value.as_string())));
+  } else if (value.is_array()) {
+    response.begin_array();
+    for (const JsonValue& element : value.elements()) copy_for_page(element, child, response);
+    response.end_array();
+  } else if (value.is_object()) {
+    response.begin_object();
+    for (const std::string& key : value.keys()) {
+      response.key(key);
+      copy_for_page(*value.member(key), child, response);
+    }
+    response.end_object();
+  } else {
+    copy_json(response, value);
+  }
 }
 
 PageSession::PageJob& PageSession::job(std::int64_t number) {
@@ -201,8 +284,31 @@ PageSession::PageJob& PageSession::job(std::int64_t number) {
   return found->second;
 }
 
+const PageSession::PageJob& PageSession::job_with_scenario(std::int64_t number) {
+  const PageJob& found = job(number);
+  const char* const file = found.action->saves_to;
+  // A comparison that misses its limits fails, but still saves its closest choice.
+  if (file == nullptr || !found.is_finished || found.child->read(file).empty())
+    throw Error(ErrorKind::kInput, "job " + std::to_string(number) + " has written no scenario");
+  return found;
+}
+
+void PageSession::collect_finished_jobs() {
+  std::vector<PageJob*> waiting;
+  for (auto& [number, one] : jobs_) {
+    if (!one.is_finished && one.child->response()) {
+      one.is_finished = true;
+      if (one.action->name != "search" || !has_offer_comparison(*one.child->response()))
+        one.child->cancel();
+    }
+    if (one.is_finished && one.child->has_process()) waiting.push_back(&one);
+  }
+  std::ranges::sort(waiting, std::greater(), &PageJob::last_request);
+  for (std::size_t i = kMaxWaitingComparisons; i < waiting.size(); ++i) waiting[i]->child->cancel();
+}
+
 void PageSession::make_space_for_job() {
-  const auto is_running = [](const auto& entry) { return !entry.second.child->exit_code(); };
+  const auto is_running = [](const auto& entry) { return !entry.second.is_finished; };
   if (std::ranges::count_if(jobs_, is_running) >= kMaxRunningJobs)
     throw Error(ErrorKind::kUsage, counted(kMaxRunningJobs, "command") +
                                        " are running already. Wait, or cancel one in its tab.");

@@ -4,8 +4,12 @@
 //   {"do": "model" | "topology", "name"}    -> {"description"}, which is "" for an unknown name
 //   {"do": "upload", "id", "name", "data"}  -> {}, after appending to a file (uploads.h)
 //   {"do": an action of kPageActions, ...}  -> {"job": 7, "command": "stepcast ..."}
-//   {"do": "poll" | "cancel", "job": 7}     -> {"progress": "..."} while the job runs, and then
-//                                {"exit_code", "output", "messages", "report", "scenario"}
+//   {"do": "poll" | "cancel", "job": 7}     -> {"progress": "..."} while the job runs, and then the
+//       response of `stepcast worker` with "messages" (standard error), "report" and "scenario"
+//   {"do": "repair", "job": 7, "fields"}    -> {"followed", "idle_fields"} (plan_repair.h) for
+//       these edits of the scenario that the job has written
+//   {"do": "reprice", "job": 7, "prices"}   -> {"output", "report"} of the job's comparison of
+//       clusters at these prices (search/last_comparison.h), or {} if its process has ended
 //
 // A new job may have:
 //   "fields", "quotes"  its options and the user's prices (page_arguments.h)
@@ -53,6 +57,7 @@ class PageSession {
     const PageAction* action = nullptr;
     std::unique_ptr<ChildCommand> child;
     std::int64_t last_request = 0;
+    bool is_finished = false;
   };
 
   void start(const PageAction& action, Fields& request, JsonWriter& response);
@@ -60,7 +65,15 @@ class PageSession {
   void add_inputs(Fields& request, const ChildCommand& child, PageCommandLine& line);
   void upload(Fields& request);
   void report(bool cancels, Fields& request, JsonWriter& response);
+  void repair(Fields& request, JsonWriter& response);
+  void reprice(Fields& request, JsonWriter& response);
+  /// Copies `value`, without the server's temporary folders in its strings.
+  void copy_for_page(const JsonValue& value, const ChildCommand& child, JsonWriter& response) const;
   PageJob& job(std::int64_t number);
+  /// Returns the job `number`. Throws Error(kInput) unless it has finished and saved a scenario.
+  const PageJob& job_with_scenario(std::int64_t number);
+  /// Marks the jobs that have finished, and ends the processes that "reprice" does not need.
+  void collect_finished_jobs();
   void make_space_for_job();
 
   ServedScenario served_;

@@ -10,6 +10,13 @@
 const currentState = () => new URLSearchParams(location.hash.slice(1));
 let work = new AbortController();
 
+// Cancels the work for the previous answer, and returns the signal for the next one.
+function restartWork() {
+  work.abort();
+  work = new AbortController();
+  return work.signal;
+}
+
 // Moves the access key from the address to the tab's storage, so that the address can be shared.
 function takeKey() {
   const state = currentState();
@@ -47,18 +54,20 @@ const asksRl = (state) => state.get("job")?.startsWith("rl") ?? false;
 // Predicts and shows every plan of `state`. Returns the result of the shown one, and its request.
 async function comparePlans(state, source, name, run) {
   const kept = state.getAll("plan"), shown = state.get("edit") ?? "", plans = [];
-  let first = null;
+  const { signal } = work;
   for (const edits of new Set(["", ...kept, shown])) {
-    const request = { ...source, do: "predict", fields: { ...source.fields, ...editFields(first, edits) } };
+    const { followed } = edits ? await repairOf(plans[0].result, edits) : NO_REPAIR;
+    const request = { ...source, do: "predict", fields: { ...source.fields, ...editFields(edits), ...followed } };
     // A plan that does not fit still shows its memory.
     const result = await run("Simulating the plan", { ...request, report: true, fields: { ...request.fields, "ignore-memory": "on" } });
-    if (edits === "") first = planValues(result);
-    plans.push({ edits, label: editsLabel(first, edits) || name, request, result });
+    const repair = await repairOf(plans[0]?.result ?? result, edits);
+    plans.push({ edits, repair, label: editsLabel(edits, repair) || name, request, result });
   }
+  signal.throwIfAborted();
   const plan = plans.find(({ edits }) => edits === shown);
   showPlans(plans, shown, kept);
   showSummary(plan.result);
-  showEditor(first, shown, plan.result);
+  showEditor(planValues(plans[0].result), plan);
   byId("plans").hidden = false;
   fitTables();
   return plan;
@@ -82,8 +91,21 @@ async function givenPlanResults(state, view, asked, run) {
   // Edits start from a saved plan, since the command chooses none once a field of the plan is set.
   const chosen = await run("Choosing a plan", { ...asked, do: "choose-plan" });
   if (!chosen.ok) return chosen.exit_code === 4 ? planResults(state, view, asked, { name: "Default plan" }, run) : [chosen];
-  const name = chosen.messages.includes("simplest plan that fits") ? "Simplest plan that fits" : "Default plan";
+  const name = chosen.notes.some(({ code }) => code === "simplest_fitting_plan") ? "Simplest plan that fits" : "Default plan";
   return [chosen, ...await planResults(state, view, { after: chosen.job, fields: {} }, { name }, run)];
+}
+
+// Returns the result of the search `request`, ranked at the user's prices. It searches again if the server has ended the
+// process of an earlier search.
+async function rankedSearch(activity, request, run) {
+  const { signal } = work;
+  for (let attempt = 0; attempt < 2; ++attempt) {
+    const ranked = await atQuotes(await run(activity, request));
+    signal.throwIfAborted();
+    if (ranked) return ranked;
+    forgetCommand(request);
+  }
+  throw new Error("The server could not apply your prices. Ask the question again.");
 }
 
 // Runs the commands that lead to `view`, and returns their results up to the first failure.
@@ -91,10 +113,10 @@ async function resultsFor(state, view, run) {
   const asked = questionRequest(await withCatalogRows(state, run));
   if (state.get("ask") !== "search") return givenPlanResults(state, view, asked, run);
   const activity = { find: "Comparing clusters", network: "Comparing networks" }[state.get("cluster")] ?? "Searching for the best plan";
-  let search = await run(activity, { ...asked, do: "search", report: true });
+  let search = await rankedSearch(activity, { ...asked, do: "search", report: true }, run);
   byId("views").hidden = !search.scenario;
   if (!search.scenario || view === "search") return [search];
-  const answer = JSON.parse(search.output), row = openedRow(answer, Number(state.get("row"))), fields = rowFields(answer, row);
+  const answer = JSON.parse(search.output), row = openedRow(search.rows, Number(state.get("row"))), fields = rowFields(answer, row);
   if (!fields) search = await run("Saving this row", { ...asked, do: "search", fields: { ...asked.fields, row: String(row.row) } });
   if (!search.scenario) return [search];
   return [search, ...await planResults(state, view, { after: search.job, fields: { ...fields, ...priceField(row) } }, row, run)];
@@ -122,9 +144,7 @@ function setBusy(isBusy, status) {
 
 // Shows the answer for the address, and cancels the work for the previous one.
 async function refresh() {
-  work.abort();
-  work = new AbortController();
-  const { signal } = work, state = currentState();
+  const signal = restartWork(), state = currentState();
   const view = state.get("view") ?? (state.get("ask") === "predict" ? "plan" : "search");
   const run = (activity, request) => runCommand(request, signal, (progress) => {
     byId("activity").textContent = activity;

@@ -5,18 +5,18 @@ const settingsOf = (row) => Object.fromEntries((row.settings ?? []).map((setting
 
 // Returns the rows that the JSON `answer` describes, the recommended one first. That of an RL search has none.
 function rowsOf(answer) {
-  if (isOffers(answer)) return repricedRows(answer);
+  if (isOffers(answer)) return answer.plans.filter((row) => !row.refused);
   if (answer.networks) return answer.networks.candidates.filter(({ row }) => row).sort((a, b) => a.row - b.row);
   return [answer.own, answer.plans, answer.alternatives, answer.best_supported].flat().filter((row) => row?.row)
     .sort((a, b) => (b.row === answer.plans[0].row) - (a.row === answer.plans[0].row));
 }
 
 // Returns the row with the `number` of the address, or the recommended one.
-function openedRow(answer, number) {
-  const rows = rowsOf(answer), row = number ? rows.find((other) => other.row === number) ?? { row: number } : rows[0] ?? {};
+function openedRow(rows, number) {
+  const row = number ? rows.find((other) => other.row === number) ?? { row: number } : rows[0] ?? {};
   const isFirst = !number || row === rows[0];
   return { ...row, name: row.label ?? (row.row ? `Row ${row.row} of the search` : "The settings of the search"),
-           verdict: !isFirst ? "" : row.meetsLimits === false ? "Closest" : "Recommended" };
+           verdict: !isFirst ? "" : row.meets_limits === false ? "Closest" : "Recommended" };
 }
 
 // A saved scenario has the setup time and the billing of its row, which depend on the cluster and its size.
@@ -43,22 +43,24 @@ function rowFields(answer, row) {
   return { ...fields, ...settingsOf(row) };
 }
 
-const priceField = (row) => row.price && (row.isRepriced || row.row > 1) ? { "prices.price_per_gpu_hour": `${row.price} USD/h` } : {};
+const priceField = (row) => row.offer && (row.isRepriced || row.row > 1)
+  ? { "prices.price_per_gpu_hour": `${row.price_per_gpu_hour_usd} USD/h` } : {};
 
 function openRow(number, view) {
   navigate({ row: number ?? [], view, plan: [], edit: [] });
   showAnswer();
 }
 
-// Returns a slot of the report in `host` that shows `node`. The page's own elements keep its style this way.
+// Returns a slot of the report in `host` that shows `node`. The page's own elements keep its style this way. If an
+// earlier report had a slot of this name, its node stays, with the text that the user has typed.
 function slotted(host, node, name) {
-  host.append(Object.assign(node, { slot: name }));
+  if (!host.querySelector(`[slot="${name}"]`)) host.append(Object.assign(node, { slot: name }));
   return element("slot", { name });
 }
 
 // Adds a button that asks the question again with the largest saving, if the form has a control for each of its flags.
 function addSavingButton(host, answer) {
-  const flags = [...answer.savings[0]?.matchAll(/--([a-z-]+)(?: (\w+)(?=[.,]| --))?/g) ?? []];
+  const flags = [...answer.saving_flags[0]?.matchAll(/--(\S+)(?: (?!--)(\S+))?/g) ?? []];
   const applies = ([, name]) => question.elements[name]?.disabled === false;
   if (flags.length === 0 || !flags.every(applies)) return;
   const askAgain = () => {
@@ -69,19 +71,19 @@ function addSavingButton(host, answer) {
 }
 
 // Makes the rows of the report in `host` open, and their prices editable.
-function addChoices(host, answer) {
-  const table = [...host.shadowRoot.querySelectorAll("table")].find(({ tHead }) => tHead.rows[0].cells[0].textContent.toLowerCase() === "row");
+function addChoices(host, result) {
+  const table = host.shadowRoot.querySelector(".ranking table, table:has(.chosen)"), answer = JSON.parse(result.output);
   if (!table) return;
   if (isOffers(answer)) {
-    addSavingButton(host, answer);
-    addPrices(host, table, answer);
+    if (!result.isRepriced) addSavingButton(host, answer);
+    addPrices(host, table, result, answer);
   }
-  const rows = rowsOf(answer), hasScripts = currentState().get("model") !== CAPTURED;
+  const { rows } = result, hasScripts = currentState().get("model") !== CAPTURED;
   table.className = "";  // The page measures this table, which is now wider than the report has estimated.
   table.tHead.rows[0].append(element("th", { className: "t" }, isOffers(answer) ? "Open" : "open"));
   for (const line of table.tBodies[0].rows) {
-    const shown = Number(line.cells[0].textContent), cell = line.insertCell();
-    if (!shown) continue;
+    const shown = line.sectionRowIndex + 1, cell = line.insertCell();
+    if (answer.networks && shown > rows.length) continue;  // The last rows are networks that cannot run the job.
     const row = isOffers(answer) ? rows[shown - 1] : rows.find((other) => other.row === shown) ?? (line.classList.contains("chosen") ? {} : { row: shown });
     const link = (label, view) => Object.assign(linkButton(label, () => openRow(row.row, view)),
                                                 { value: view, ariaLabel: `${label} of ${row.label ?? `row ${shown}`}` });

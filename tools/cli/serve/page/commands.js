@@ -17,6 +17,7 @@ async function post(request) {
 }
 
 const finishedCommands = new Map();
+const forgetCommand = (request) => finishedCommands.delete(JSON.stringify(request));
 
 // Returns the result of a command, which may have failed. Aborting `signal` ends the command and throws.
 async function runCommand(request, signal, onProgress) {

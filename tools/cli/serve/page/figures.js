@@ -28,8 +28,7 @@ function durationText(seconds) {
   return withUnit(Math.floor(count / 60), large) + (count % 60 > 0 ? ` ${withUnit(count % 60, small)}` : "");
 }
 
-// Returns the difference between two figures as they are shown, in percent of `base`.
-const differenceText = (value, base) => withUnit(Math.round(100 * Math.abs(asShown(value) / asShown(base) - 1)), "%");
+const priceText = (usd) => usd.toFixed(2);
 
 // Returns "2600000" for "$2.6M" or "2,600,000". Any other text stays, so that the command reports it.
 function plainAmount(text) {

@@ -2,6 +2,7 @@
 
 const MEMORY_PARTS = [["weights", "parameters"], ["gradients", "gradients"], ["optimizer", "optimizer_state"], ["activations", "activations"]];
 
+// "fit" is an enumeration of the JSON output (tools/manual/json-output.md).
 const doesNotFit = (step) => step.fit === "does not fit";
 
 // Returns "17.5 of 23.5 GiB".

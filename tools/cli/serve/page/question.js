@@ -34,6 +34,7 @@ function fillMenus(setup) {
   byId("candidates").append(...menuOrder(setup.topologies).map(({ name, description, current }) => checkbox(
     "topologies", name, name, current ? element("span", { className: "tag" }, "current") : "", element("small", {}, description))));
   for (const [setting, name] of Object.entries(setup.settings)) settingNames.set(setting, name);
+  for (const [key, text] of Object.entries(setup.plan_defaults)) if (editor.elements[`plan.${key}`]) planDefaults[key] = typed(text);
   addQuoteFields(menuOrder(setup.topologies));
 }
 

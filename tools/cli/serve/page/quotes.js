@@ -5,7 +5,7 @@ const shippedClusters = new Map();
 
 const quotesIn = (state, key) => new Map(state.getAll(key).map((quote) => quote.split(/=(.*)/s, 2)));
 const quoteTexts = () => [...quotes].map((quote) => quote.join("="));
-const quoteValue = (text) => /^\$?\d*\.?\d*$/.test(text) && Number(text.replace("$", "")) || 0;
+const quoteValue = (text) => /^\$?\d{0,6}(\.\d*)?$/.test(text) && Number(text.replace("$", "")) || 0;
 const priceInputs = () => [...document.querySelectorAll("[data-cluster]")];
 
 // Takes the price that the user is typing. An emptied price returns to the list price.

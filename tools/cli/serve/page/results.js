@@ -43,38 +43,45 @@ const reportPage = (result) => new DOMParser().parseFromString(result.report, "t
 
 // Returns the page of --report. A shadow tree keeps the report's style separate.
 function reportBlock(result) {
-  const page = reportPage(result), host = element("div", { id: "report" });
+  const host = element("div", { id: "report" });
+  host.attachShadow({ mode: "open" }).adoptedStyleSheets = [TABLE_STYLE];
+  fillReport(host, result);
+  return host;
+}
+
+function fillReport(host, result) {
+  const page = reportPage(result);
   const style = [...page.querySelectorAll("style")].map((sheet) => sheet.textContent).join("\n");
   if (result.action === "predict") page.querySelector("h1").remove();  // The headline is above the editor.
-  host.attachShadow({ mode: "open" }).append(
+  host.shadowRoot.replaceChildren(
     element("style", {}, style.replaceAll(":root", ":host"), COMPACT_REPORT), ...page.querySelector("main").childNodes);
-  host.shadowRoot.adoptedStyleSheets = [TABLE_STYLE];
   rewordTexts(host.shadowRoot);
-  if (result.action === "search") addChoices(host, JSON.parse(result.output));
-  return host;
+  if (result.action === "search") addChoices(host, result);
 }
 
 // Returns the buttons that save the report of the last of `results`, and the scenario of its plan.
 function downloadBar(results) {
-  const { report } = results.at(-1), { scenario } = results.findLast((result) => result.action !== "launch");
+  const { report } = results.at(-1).searched ?? results.at(-1), { scenario } = results.findLast((result) => result.action !== "launch");
   return element("div", { id: "downloads", className: "bar" },
                  report ? linkButton("Download report", () => download("report.html", report)) : "",
                  scenario ? linkButton("Download scenario", () => download("scenario.json", scenario)) : "");
 }
 
 // Returns a heading for the exit code (sim/base/error.h) of a failed command.
-function failureTitle({ exit_code: code, messages }) {
-  if (code === 4) return /fits? in memory/.test(messages) ? "Does not fit in memory" : "This cannot run";
+function failureTitle({ exit_code: code, problems }) {
+  if (code === 4) return problems.some((problem) => problem.code === "out_of_memory") ? "Does not fit in memory" : "This cannot run";
   return { 2: "Check your entries", 3: "Check your entries", 6: "Not supported" }[code] ?? "The command failed";
 }
 
-// Shows a message, and marks the controls whose flag or field begins one of its errors.
-function showProblem(title, text) {
+// Shows a message. If a command has failed with `problems`, it offers their remedies, and marks the controls of the flags
+// and fields that they name.
+function showProblem(title, text, problems = []) {
+  const remedies = new Map(problems.flatMap((problem) => problem.remedies ?? []).map((remedy) => [remedy.text, remedy]));
   byId("problem").hidden = false;
   byId("problem").firstChild.textContent = title;
   byId("problem").lastChild.replaceChildren(...text.trim().split("\n").map(
-    (line) => element("p", {}, inPageWords(line), " ", remedyButton(line))));
-  const names = [...text.matchAll(/(?:^|: )(?:--)?([\w.-]+)(?=[ :])/gm)].map((match) => match[1]);
+    (line) => element("p", {}, inPageWords(line), " ", remedies.has(line) ? remedyButton(remedies.get(line)) : "")));
+  const names = problems.flatMap(({ file, path, related }) => [file, path, ...related]).map((name) => name.replace(/^--/, ""));
   for (const control of document.querySelectorAll("form [name]"))
     control.ariaInvalid = names.includes(control.name) ? "true" : null;
 }
@@ -85,19 +92,17 @@ let showsCommands = false;  // Once the user has unfolded the commands, they sta
 function showResults(results) {
   const last = results.at(-1), blocks = [];
   const isError = !last.ok && !last.report;
-  const [, defaults, error] = last.messages.match(/^((?:assum(?:ing|ed:) .*\n(?: {2}.*\n)*)*)([^]*)/);
-  const notes = results.map((result) => isError && result === last ? defaults : result.messages).join("");
-  const warnings = [...new Set(notes.match(/^(left out|warning): .*(\n {2}.*)*/gm))];
+  const warnings = [...new Set(results.flatMap(({ notes }) => notes).filter(({ kind }) => kind === "warning").map(({ text }) => text))];
   if (warnings.length > 0)
     blocks.push(element("div", { id: "warnings", className: "notice" }, ...warnings.map((text) => element("p", {}, inPageWords(text)))));
-  if (isError) showProblem(failureTitle(last), error);
+  if (isError) showProblem(failureTitle(last), last.message, last.problems);
   else blocks.push(last.report ? reportBlock(last) : codeBlock("script", "Script that starts this plan", last.output), downloadBar(results));
   const commands = codeBlock("command", "Commands", results.map((result) => result.command).join("\n"));
   const terminal = element("details", { id: "terminal", open: showsCommands }, element("summary", {}, "The same answer in a terminal"), commands);
   terminal.ontoggle = () => { showsCommands = terminal.open; };
   blocks.push(terminal);
   if (currentState().has("runs")) commands.append(element("p", { className: "hint" }, "The folder runs has your measured runs."));
-  commands.append(element("pre", { className: "hint" }, notes));
+  commands.append(element("pre", { className: "hint" }, results.map(({ messages }) => messages).join("")));
   const hadFocus = byId("result").contains(document.activeElement);
   byId("result").replaceChildren(...blocks);
   if (hadFocus) byId("answer").focus({ preventScroll: true });

@@ -1,4 +1,5 @@
-// Commands advise a terminal user with flags. These functions name the page's own controls instead.
+// Commands advise a terminal user with flags. These functions name the page's own controls instead. They change
+// only the text that is shown: if a pattern no longer matches, the reader sees the terminal's wording.
 
 const settingNames = new Map();  // by "path=value"; the server has them from sim/html/pages/plain_words.h
 const VALUE_NAMES = { true: "on", false: "off", one_f_one_b: "1F1B" };
@@ -68,9 +69,9 @@ function inPageWords(text) {
 const withoutFlagAdvice = (text) => text.replace(/(?:;|(?<=\.)) (?:predict )?--[a-z](?:[^.;]|\.\w)*(\.?)/g,
                                                  (found, period) => found.startsWith(";") ? period : "");
 
-// Rewords a report, except for the user's own texts: the name of the scenario, and the command of a captured script.
+// Rewords a report, except for its title, which has the user's name of the scenario, and its code.
 function rewordTexts(root) {
-  const isOwnText = (parent) => parent?.closest("h1, style, pre") || parent?.closest("tr")?.cells[0].textContent === "captured";
+  const isOwnText = (parent) => parent?.closest("h1, style, pre");
   const texts = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
   while (texts.nextNode())
     if (!isOwnText(texts.currentNode.parentElement)) texts.currentNode.data = withoutFlagAdvice(inPageWords(texts.currentNode.data));

@@ -1,0 +1,34 @@
+#include "sim/offers/repricing.h"
+
+#include <utility>
+
+#include "sim/offers/run_pricing.h"
+
+namespace stepcast {
+
+void set_quoted_price(Offer& offer, DollarsPerHour price, const std::string& source) {
+  offer.price = price;
+  if (offer.ownership) offer.term = Term::kOnDemand;
+  offer.ownership = {};
+  offer.market_low = offer.market_high = {};
+  offer.valid_on = {};
+  offer.file = offer.source = source;
+}
+
+OfferComparison repriced(OfferComparison comparison, std::vector<Offer> offers) {
+  comparison.offers = std::move(offers);
+  comparison.savings.clear();
+  comparison.left_out.clear();
+  comparison.fabrics.reset();
+  for (PricedPlan& plan : comparison.plans) {
+    if (!plan.refused.empty()) continue;
+    // A choice that the batch size limits must not appear to be limited by the GPUs on offer.
+    const std::int64_t max_gpus = plan.larger_batch ? 0 : plan.max_gpus;
+    plan = priced_plan(comparison, plan.offer, plan.answer);
+    plan.max_gpus = max_gpus;
+  }
+  rank_by_money(comparison);
+  return comparison;
+}
+
+}  // namespace stepcast

@@ -1,0 +1,63 @@
+#include "tools/cli/search/last_comparison.h"
+
+#include <optional>
+#include <utility>
+
+#include "sim/base/json_writer.h"
+#include "sim/html/pages/offers_page.h"
+#include "sim/offers/offer_files.h"
+#include "sim/offers/offers_text.h"
+#include "sim/offers/repricing.h"
+
+namespace stepcast::cli {
+namespace {
+
+struct DatedComparison {
+  OfferComparison comparison;
+  std::chrono::year_month_day today;
+};
+
+std::optional<DatedComparison>& kept_comparison() {
+  static std::optional<DatedComparison> comparison;
+  return comparison;
+}
+
+Offer offer_at_price(Offer offer, const JsonValue& price) {
+  if (price.is_null()) {
+    Offer listed = offer_of_topology(offer.topology, find_library());
+    listed.name = offer.name;
+    listed.max_gpus = offer.max_gpus;
+    return listed;
+  }
+  const double usd = price.as_number().value_or(0);
+  if (usd <= 0 || usd >= 1e6)
+    throw Error(ErrorKind::kInput, "The price of " + offer.name + " is " + price.excerpt() +
+                                       ". Enter USD per GPU hour above 0 and below 1 million.");
+  // A new search from the page would read the price from this file.
+  set_quoted_price(offer, DollarsPerHour(usd), "quotes.csv");
+  return offer;
+}
+
+}  // namespace
+
+void keep_comparison(OfferComparison comparison, std::chrono::year_month_day today) {
+  kept_comparison() = {std::move(comparison), today};
+}
+
+std::string reprice_kept_comparison(const JsonValue& prices) {
+  if (!kept_comparison())
+    throw Error(ErrorKind::kUsage, "prices need an earlier comparison of clusters");
+  const auto& [searched, today] = *kept_comparison();
+  std::vector<Offer> offers = searched.offers;
+  for (Offer& offer : offers)
+    if (const auto price = prices.member(offer.topology)) offer = offer_at_price(offer, *price);
+  const OfferComparison comparison = repriced(searched, std::move(offers));
+  JsonWriter json;
+  json.begin_object();
+  json.member("output", offers_json(comparison, today));
+  json.member("report", offers_page(comparison, today));
+  json.end_object();
+  return json.text();
+}
+
+}  // namespace stepcast::cli

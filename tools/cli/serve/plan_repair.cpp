@@ -1,0 +1,322 @@
+// The repair is a local search. A move changes one field, and has a cost that says how much it
+// would surprise the user. descend() repeats the cheapest move that reduces the violations. Some
+// repairs begin with a move that does not: zero_stage 3 allows offloaded weights, but excludes the
+// overlap settings. So every move is tried as the first one, and the best descent wins.
+#include "tools/cli/serve/plan_repair.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <limits>
+#include <numeric>
+#include <utility>
+
+#include "sim/base/plain_text.h"
+#include "sim/frameworks/framework_rules.h"
+#include "sim/plan/fields/fields.h"
+#include "sim/plan/rules/divisors.h"
+#include "sim/plan/rules/schedule_rules.h"
+#include "sim/plan/schedules/schedules.h"
+#include "sim/plan/stage_plan.h"
+#include "sim/predict/load/load_scenario.h"
+
+namespace stepcast::cli {
+namespace {
+
+constexpr std::string_view kPlanPrefix = "plan.";
+
+// The costs of moves are a design choice. Several moves of one kind are preferred to one of the
+// next.
+constexpr std::int64_t kSwitchCost = 100;  ///< a boolean, or the removal of an optional field
+constexpr std::int64_t kSettingCost = 1'000;
+constexpr std::int64_t kDegreeCost = 10'000;  ///< tp, pp or cp
+constexpr std::int64_t kGpuCountCost = 100'000;
+/// This cost is added once for changing the user's first edit, twice for the second, and so on.
+constexpr std::int64_t kUndoCost = 1'000'000;
+
+struct PlanMove {
+  std::string path, value;
+  std::int64_t cost = 0;
+};
+
+/// Measures how invalid a plan is; the default value is that of a valid plan. The first two members
+/// take precedence, because check_plan() skips or misjudges other rules without a valid dp.
+struct PlanViolations {
+  std::int64_t excess_factor = 1;  ///< the factor of tp * cp * pp that does not divide the GPUs
+  bool has_uneven_batch = false;
+  std::size_t problems = 0;
+  auto operator<=>(const PlanViolations&) const = default;
+};
+
+struct RepairAttempt {
+  PlanSettings followed = {};
+  PlanViolations violations = {};
+  std::int64_t cost = 0;
+};
+
+std::string path_of_field(std::string_view key) { return std::string(kPlanPrefix).append(key); }
+
+std::int64_t gpus_of_replica(const Plan& plan) { return plan.tp * plan.cp * plan.pp; }
+
+/// Returns the divisors of `number` that are less than it, the largest first.
+std::vector<std::string> lower_divisors(std::int64_t number) {
+  std::vector<std::string> values;
+  for (const std::int64_t divisor : divisors(number))
+    if (divisor < number) values.insert(values.begin(), std::to_string(divisor));
+  return values;
+}
+
+/// Returns the integers from `number` - 1 down to `least`, and then from `number` + 1 up to `most`.
+std::vector<std::string> nearest_integers(std::int64_t number, std::int64_t least,
+                                          std::int64_t most) {
+  std::vector<std::string> values;
+  for (std::int64_t below = std::min(number - 1, most); below >= least; --below)
+    values.push_back(std::to_string(below));
+  for (std::int64_t above = number + 1; above <= most; ++above)
+    values.push_back(std::to_string(above));
+  return values;
+}
+
+/// Returns the default schedule, and the first one of the table that has virtual stages.
+std::vector<std::string> plain_schedules() {
+  const auto chunked = std::ranges::find_if(schedule_table(), takes_chunks, &Schedule::name);
+  return {Plan().schedule, std::string(chunked->name)};
+}
+
+/// Returns the kinds of offload that move less to the host than `offload`, the nearest first.
+std::vector<std::string> lesser_offloads(Offload offload) {
+  std::vector<std::string> names;
+  for (int level = static_cast<int>(offload) - 1; level >= 0; --level)
+    names.emplace_back(name_of(static_cast<Offload>(level)));
+  return names;
+}
+
+/// Returns the largest count, up to the scenario's GPUs, whose replicas divide the global batch. It
+/// is at least one replica.
+std::int64_t fitting_gpu_count(const Scenario& scenario) {
+  const std::int64_t replica = gpus_of_replica(scenario.plan);
+  std::int64_t gpus = replica;
+  for (const std::int64_t replicas : divisors(scenario.training.global_batch_size))
+    if (replicas <= scenario.num_gpus / replica) gpus = replicas * replica;
+  return gpus;
+}
+
+std::vector<std::string> idle_fields_of(const Scenario& scenario) {
+  const Plan& plan = scenario.plan;
+  const bool can_split =
+      scenario.num_gpus > 1 && !is_data_parallel_only(scenario.software.framework);
+  const bool has_replicas = plan.dp * plan.cp > 1;
+  const std::pair<std::string_view, bool> is_useful[] = {
+      {"tp", plan.tp > 1 || can_split},
+      {"pp", plan.pp > 1 || can_split},
+      {"cp", plan.cp > 1 || can_split},
+      {"ep", plan.experts.ranks > 1 || (can_split && scenario.model.experts.are_used())},
+      {"schedule", plan.pp > 1},
+      {"virtual_stages", plan.pp > 1},
+      {"zero_stage", has_replicas},
+      {"overlap_grad_reduce", has_replicas && plan.zero_stage < 2},
+      {"overlap_param_gather", has_replicas}};
+  std::vector<std::string> paths;
+  for (const FieldRow<Plan>& row : plan_fields())
+    if ((row.is_idle && row.is_idle(plan)) ||
+        std::ranges::count(is_useful, std::pair(row.spec.key, false)) > 0)
+      paths.push_back(path_of_field(row.spec.key));
+  return paths;
+}
+
+class PlanRepair {
+ public:
+  /// `stated` is the "plan" object of the file from which `scenario` was loaded.
+  PlanRepair(Scenario scenario, const JsonValue& stated, const std::vector<PlanEdit>& edits)
+      : scenario_(std::move(scenario)),
+        first_(scenario_.plan),
+        stack_balance_(scenario_.traits.stage_balance),
+        edits_(edits) {
+    for (const std::string& key : stated.keys())
+      edited_.emplace(path_of_field(key), *stated.member(key));
+    edited_.emplace("num_gpus", parse_json_or_text(std::to_string(scenario_.num_gpus)));
+    for (const PlanEdit& edit : edits)
+      edited_.insert_or_assign(edit.path, parse_json_or_text(edit.value));
+    edited_.erase("plan.dp");
+  }
+
+  RepairedPlan run() {
+    PlanSettings followed = edits_.empty() ? PlanSettings() : best_repair();
+    apply(followed);
+    return {std::move(followed), idle_fields_of(scenario_)};
+  }
+
+ private:
+  PlanSettings best_repair() {
+    const RepairAttempt unchanged{.violations = apply({})};
+    RepairAttempt best = unchanged;
+    for (const PlanMove& move : moves_after({})) {
+      // Once a repair is complete, only a cheaper one can be better.
+      const std::int64_t cost_limit = best.violations == PlanViolations()
+                                          ? best.cost
+                                          : std::numeric_limits<std::int64_t>::max();
+      if (move.cost >= cost_limit) break;
+      RepairAttempt attempt = descend(moved(unchanged, move), cost_limit);
+      if (std::pair(attempt.violations, attempt.cost) < std::pair(best.violations, best.cost))
+        best = std::move(attempt);
+    }
+    if (best.violations == PlanViolations()) suit_framework(best.followed);
+    return best.followed;
+  }
+
+  RepairAttempt descend(RepairAttempt attempt, std::int64_t cost_limit) {
+    if (attempt.violations == PlanViolations()) return attempt;
+    for (const PlanMove& move : moves_after(attempt.followed)) {
+      if (attempt.cost + move.cost >= cost_limit) break;
+      if (RepairAttempt next = moved(attempt, move); next.violations < attempt.violations)
+        return descend(std::move(next), cost_limit);
+    }
+    return attempt;
+  }
+
+  RepairAttempt moved(RepairAttempt attempt, const PlanMove& move) {
+    attempt.followed[move.path] = move.value;
+    attempt.cost += move.cost;
+    const auto [known, is_new] = judged_.try_emplace(attempt.followed);
+    if (is_new) known->second = apply(attempt.followed);
+    attempt.violations = known->second;
+    return attempt;
+  }
+
+  /// Changes the switches that keep the framework from running a valid plan. Such a plan can still
+  /// be predicted, so its framework justifies no larger change.
+  void suit_framework(PlanSettings& followed) {
+    const auto count_objections = [&] {
+      return reasons_not_to_run(scenario_.software.framework, scenario_, scenario_.plan).size();
+    };
+    // A user who begins with such a plan wants to see the effect of the edit alone.
+    if (plan_problems(scenario_, first_).empty() &&
+        !reasons_not_to_run(scenario_.software.framework, scenario_, first_).empty())
+      return;
+    apply(followed);
+    std::size_t objections = count_objections();
+    for (const PlanMove& move : moves_after(followed)) {
+      if (objections == 0 || move.cost >= kSettingCost) return;
+      PlanSettings tried = followed;
+      tried[move.path] = move.value;
+      if (apply(tried) != PlanViolations() || count_objections() >= objections) continue;
+      objections = count_objections();
+      followed = std::move(tried);
+    }
+  }
+
+  /// Gives `scenario_` the edited plan with the settings `followed`, as its reader would, and
+  /// returns the violations. Loading the whole scenario for each candidate would be too slow.
+  PlanViolations apply(const PlanSettings& followed) {
+    std::map<std::string, JsonValue> values = edited_;
+    for (const auto& [path, text] : followed)
+      values.insert_or_assign(path, parse_json_or_text(text));
+    JsonWriter json(JsonWriter::Layout::kOneLine);
+    json.begin_object();
+    for (const auto& [path, value] : values) {
+      if (!path.starts_with(kPlanPrefix) || value.is_null()) continue;
+      json.key(path.substr(kPlanPrefix.size()));
+      copy_json(json, value);
+    }
+    json.end_object();
+    Problems problems;
+    Plan& plan = scenario_.plan;
+    plan = read_plan(parse_json(json.text(), "plan").root(), problems);
+    if (first_.stages && first_.stages->schedule && plan.schedule == first_.schedule)
+      field_access::to_change(plan.stages).schedule = first_.stages->schedule;
+    scenario_.traits.stage_balance = plan.stage_balance.value_or(stack_balance_);
+    scenario_.num_gpus = std::max<std::int64_t>(values.at("num_gpus").as_integer().value_or(1), 1);
+    take_node_of_experts(scenario_);
+    const std::int64_t replica = gpus_of_replica(plan);
+    plan.dp = std::max<std::int64_t>(scenario_.num_gpus / replica, 1);
+    if (scenario_.num_gpus % replica != 0)
+      return {.excess_factor = replica / std::gcd(replica, scenario_.num_gpus)};
+    return {.has_uneven_batch = !batch_divides(plan, scenario_.training),
+            .problems = problems.all().size() + plan_problems(scenario_, plan).size()};
+  }
+
+  /// Returns the moves that may follow the settings `followed`, the cheapest first.
+  std::vector<PlanMove> moves_after(const PlanSettings& followed) {
+    apply(followed);
+    std::vector<PlanMove> allowed;
+    for (PlanMove& move : possible_moves()) {
+      if (followed.contains(move.path) || move.path == edits_.back().path) continue;
+      const auto edit = std::ranges::find(edits_, move.path, &PlanEdit::path);
+      if (edit != edits_.end()) move.cost += kUndoCost * (edit - edits_.begin() + 1);
+      allowed.push_back(std::move(move));
+    }
+    std::ranges::stable_sort(allowed, {}, &PlanMove::cost);
+    return allowed;
+  }
+
+  /// Returns the moves from the plan of `scenario_`. Of two moves of one kind, the one that is
+  /// listed first is slightly cheaper.
+  std::vector<PlanMove> possible_moves() const {
+    constexpr std::int64_t kMaxTriedChunks = 16;
+    const Plan& plan = scenario_.plan;
+    std::vector<PlanMove> moves;
+    const auto add = [&](const std::string& path, std::int64_t cost,
+                         const std::vector<std::string>& values) {
+      for (const std::string& value : values)
+        moves.push_back({path, value, cost + std::ssize(moves)});
+    };
+    for (const FieldRow<Plan>& row : plan_fields()) {
+      const std::string path = path_of_field(row.spec.key);
+      if (is_listed(row.spec.key, "sequence_parallel overlap_grad_reduce overlap_param_gather"))
+        add(path, kSwitchCost, {row.get(plan) == FieldValue(true) ? "false" : "true"});
+      else if (edited_.contains(path) && !is_listed(row.spec.key, kNeverRemoved))
+        add(path, kSwitchCost, {"null"});
+    }
+    add("plan.stage_balance", kSwitchCost, {std::string(name_of(StageBalance::kBalanced))});
+    add("plan.micro_batch_size", kSettingCost, lower_divisors(plan.micro_batch_size));
+    add("plan.ep", kSettingCost, lower_divisors(plan.experts.ranks));
+    add("plan.schedule", kSettingCost, plain_schedules());
+    add("plan.virtual_stages", kSettingCost,
+        nearest_integers(plan.virtual_stages, 1,
+                         std::clamp<std::int64_t>(plan.virtual_stages, 2, kMaxTriedChunks)));
+    add("plan.offload", kSettingCost, lesser_offloads(plan.replicas.offload));
+    add("plan.zero_stage", kSettingCost, nearest_integers(plan.zero_stage, 0, 3));
+    add("plan.cp", kDegreeCost, lower_divisors(plan.cp));
+    add("plan.pp", kDegreeCost, lower_divisors(plan.pp));
+    // The schedule that the user has chosen may need a pipeline, or an even number of stages.
+    if (plan.pp % 2 != 0 && is_listed(edits_.back().path, "plan.schedule plan.virtual_stages"))
+      add("plan.pp", kDegreeCost, {std::to_string(plan.pp + 1)});
+    add("plan.tp", kDegreeCost, lower_divisors(plan.tp));
+    if (scenario_.num_gpus % gpus_of_replica(plan) != 0)
+      add("num_gpus", kGpuCountCost, {std::to_string(fitting_gpu_count(scenario_))});
+    return moves;
+  }
+
+  /// Removing one of these fields is no small change. All but `recompute` have other moves.
+  static constexpr std::string_view kNeverRemoved =
+      "tp pp cp ep micro_batch_size schedule virtual_stages offload zero_stage recompute";
+
+  Scenario scenario_;  ///< has the plan and the GPU count of the last apply()
+  const Plan first_;   ///< the plan before the edits
+  const StageBalance stack_balance_;
+  const std::vector<PlanEdit>& edits_;
+  std::map<std::string, JsonValue> edited_;  ///< the stated fields after the edits, by path
+  std::map<PlanSettings, PlanViolations> judged_;
+};
+
+}  // namespace
+
+RepairedPlan repair_plan(const std::string& file, const std::vector<PlanEdit>& edits,
+                         const Library& library) {
+  const std::optional<JsonValue> stated = read_json_file(file).root().member("plan");
+  if (!stated) return {};  // A captured step has no plan.
+  // Without the plan's stage_balance, the scenario's traits have that of the stack.
+  std::vector<std::string> changes = {"plan.stage_balance=null"};
+  for (const PlanEdit& edit : edits)
+    if (edit.path == "num_gpus" || edit.path.starts_with("training."))
+      changes.push_back(edit.path + "=" + edit.value);
+  try {
+    return PlanRepair(load_changed_open_scenario(file, library, changes).scenario, *stated, edits)
+        .run();
+  } catch (const Error&) {
+    if (edits.empty()) throw;
+    // An edit has an invalid value, which the prediction reports.
+    return repair_plan(file, {}, library);
+  }
+}
+
+}  // namespace stepcast::cli
