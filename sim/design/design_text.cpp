@@ -106,7 +106,8 @@ Table shown_table(const FabricComparison& shown) {
   for (std::size_t i = 0; i < table.rows.size(); ++i) {
     const PricedFabric& fabric = shown.fabrics[shown.ranking[i]];
     std::vector<std::string>& cells = table.rows[i].cells;
-    cells.insert(cells.begin(), row_mark(i + 1, i == 0));
+    cells.insert(cells.begin(), std::to_string(i + 1));
+    table.rows[i].is_chosen = i == 0;
     cells.push_back(link_down_cell(fabric.candidate));
     cells.push_back(fabric.candidate.label + (shown.is_too_slow(fabric) ? " (too slow)" : ""));
     table.rows[i].colour = fabric_colour(shown, shown.ranking[i]);

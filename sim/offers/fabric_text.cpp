@@ -169,10 +169,10 @@ Table fabric_table(const FabricComparison& comparison) {
   for (const std::size_t index : comparison.ranking) {
     const PricedFabric& fabric = comparison.fabrics[index];
     const FabricCandidate& candidate = fabric.candidate;
-    Table::Row& row =
-        table.add({row_mark(table.rows.size() + 1, &fabric == &chosen), candidate.label,
-                   step.text(candidate.report->expected_step_time.value(), kFabricDigits),
-                   money_text(fabric.network_price)});
+    Table::Row& row = table.add_choice(
+        table.rows.size() + 1, &fabric == &chosen,
+        {candidate.label, step.text(candidate.report->expected_step_time.value(), kFabricDigits),
+         money_text(fabric.network_price)});
     if (shows_servers(comparison)) row.cells.push_back(money_text(fabric.server_price));
     if (comparison.cheapest_tokens)
       row.cells.insert(row.cells.end(),

@@ -109,12 +109,12 @@ class OffersAnswer {
       const double ranked =
           cautious_objective(comparison_, plan) / (limits.ranks_by_time() ? time_.size : 1);
       const std::size_t number = row_of(comparison_, plan);
-      Table::Row& row =
-          table.add({row_mark(number, &plan == &first_ && plan.meets_limits()),
-                     choice_name(comparison_, plan), price_text(plan.bill.price),
-                     time_.number(plan.bill.run.time.value()), count_text(plan.bill.money.value()),
-                     count_text(budget_for(plan).value()),
-                     plan.lacks_utilization ? "-" : count_text(ranked)});
+      Table::Row& row = table.add_choice(
+          number, &plan == &first_ && plan.meets_limits(),
+          {choice_name(comparison_, plan), price_text(plan.bill.price),
+           time_.number(plan.bill.run.time.value()), count_text(plan.bill.money.value()),
+           count_text(budget_for(plan).value()),
+           plan.lacks_utilization ? "-" : count_text(ranked)});
       if (limits.any()) row.cells.push_back(chance_text(limits, plan.chance));
       row.cells.push_back(remarks_on(comparison_, plan, today_));
       row.colour = choice_colour(comparison_, plan);

@@ -241,10 +241,11 @@ Document rl_search_document(const RlScenario& question, const std::vector<RlChoi
     const RlScenario& chosen = choice.scenario;
     const bool is_best = table.rows.size() == recommended;
     table
-        .add({row_mark(table.rows.size() + 1, is_best), unit.text(choice.step_time.value()),
-              std::to_string(chosen.engine_gpus() / chosen.rl.engine.tp) + " x TP " +
-                  std::to_string(chosen.rl.engine.tp),
-              trainer_summary(chosen)})
+        .add_choice(table.rows.size() + 1, is_best,
+                    {unit.text(choice.step_time.value()),
+                     std::to_string(chosen.engine_gpus() / chosen.rl.engine.tp) + " x TP " +
+                         std::to_string(chosen.rl.engine.tp),
+                     trainer_summary(chosen)})
         .need = is_best || &choice == &choices.front() ? Need::kEssential : Need::kHigh;
   }
   document.table(std::move(table));

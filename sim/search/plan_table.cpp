@@ -174,7 +174,7 @@ Table plan_table(const SearchResult& result, const std::vector<PlanRow>& rows, b
   for (const PlanColumn& column : columns) table.columns.emplace_back(column.title);
   table.columns.push_back(text_column("settings"));
   for (const PlanRow& plan : rows) {
-    Table::Row& row = table.add({row_mark(plan.number, plan.is_recommended)});
+    Table::Row& row = table.add_choice(plan.number, plan.is_recommended, {});
     for (const PlanColumn& column : columns) row.cells.push_back(column.cell(*plan.plan));
     row.cells.push_back(settings_cell(plan, measured_own_step(result), is_full));
     row.colour = plan.colour;

@@ -158,8 +158,8 @@ Table tuning_table(const Tuning& tuning) {
       text_column(tuning.options.shows_memory ? "memory without cache" : "remarks"));
   for (const TunedPrediction& tuned : tuning.predictions) {
     const bool is_chosen = table.rows.size() == *tuning.chosen;
-    Table::Row& row = table.add(
-        {row_mark(table.rows.size() + 1, is_chosen), tuned_text(tuning.fields, tuned.values)});
+    Table::Row& row = table.add_choice(table.rows.size() + 1, is_chosen,
+                                       {tuned_text(tuning.fields, tuned.values)});
     row.need = is_chosen || tuned.figure == tuning.best ? Need::kEssential : Need::kMedium;
     if (!tuned.report) {
       row.cells.push_back(tuned.refused);

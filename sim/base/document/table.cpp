@@ -77,11 +77,14 @@ Table::Column number_column(std::string title, std::size_t least_width) {
   return column;
 }
 
-std::string row_mark(std::size_t number, bool is_recommended) {
-  return (is_recommended ? "> " : "") + std::to_string(number);
+Table::Row& Table::add_choice(std::size_t number, bool is_chosen, std::vector<std::string> cells) {
+  cells.insert(cells.begin(), std::to_string(number));
+  return rows.emplace_back(Row{.cells = std::move(cells), .is_chosen = is_chosen});
 }
 
-std::string to_text(const Table& table) {
+std::string to_text(Table table) {
+  for (Table::Row& row : table.rows)
+    if (row.is_chosen) row.cells.front().insert(0, "> ");
   Table::Row header;
   std::vector<std::size_t> widths;
   for (const Table::Column& column : table.columns) {

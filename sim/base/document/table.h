@@ -30,6 +30,7 @@ struct Table {
     double bar = 0;  ///< the length of a bar after the row in a terminal, from 0 to 1
     std::optional<std::size_t> colour = {};  ///< of the row's mark in a page's chart
     Need need = Need::kEssential;
+    bool is_chosen = false;  ///< The row is recommended. A terminal marks it with "> ".
   };
 
   std::vector<Column> columns;
@@ -40,16 +41,15 @@ struct Table {
   bool wraps = false;      ///< A terminal breaks the last cell of a row that is too wide.
 
   Row& add(std::vector<std::string> cells) { return rows.emplace_back(Row{std::move(cells)}); }
+  /// Adds a row to a table of choices. Its number precedes `cells`.
+  Row& add_choice(std::size_t number, bool is_chosen, std::vector<std::string> cells);
 };
 
 /// Returns a column that is aligned to the left.
 Table::Column text_column(std::string title, std::size_t least_width = 0);
 Table::Column number_column(std::string title, std::size_t least_width);
 
-/// Returns the first cell of a table of choices: "3", or "> 3" for the recommended one.
-std::string row_mark(std::size_t number, bool is_recommended);
-
 /// Pads every column to its widest cell.
-std::string to_text(const Table& table);
+std::string to_text(Table table);
 
 }  // namespace stepcast

@@ -1,5 +1,6 @@
 #include "sim/html/drawing/svg.h"
 
+#include "sim/base/embedded_file.h"
 #include "sim/base/printed.h"
 #include "sim/base/xml_text.h"
 
@@ -8,43 +9,9 @@ namespace {
 
 // Colours of Okabe and Ito's palette, which people with any kind of colour vision tell apart;
 // lighter shades of them on dark.
-constexpr const char* kStyle = R"(
-text { font: 12px system-ui, "DejaVu Sans", sans-serif; fill: #1b1f24; text-anchor: middle; }
-.page { fill: #ffffff; }
-.title { font-size: 18px; font-weight: 600; text-anchor: start; }
-.note { fill: #59636e; text-anchor: start; }
-.count { fill: #1b1f24; font-weight: 600; }
-.small { font-size: 11px; }
-.node { fill: #f6f8fa; stroke: #b7bfc8; }
-.gpu { fill: #d3ecd0; stroke: #3d8b37; }
-.inside { fill: #fde8c4; stroke: #b87400; }
-.nic { fill: #d6e6f7; stroke: #0072b2; }
-.switch { fill: #f3dcea; stroke: #a8457f; }
-.more { fill: none; stroke: #8a949e; stroke-dasharray: 4 3; }
-.link { fill: none; }
-.inner { stroke: #b87400; }
-.mesh { stroke: #3d8b37; }
-.out { stroke: #0072b2; }
-.up { stroke: #a8457f; }
-.wan { stroke: #d55e00; }
-.free { stroke: #9aa4ae; stroke-dasharray: 2 3; }
-@media (prefers-color-scheme: dark) {
-  text { fill: #e6edf3; }
-  .page { fill: #12161b; }
-  .note { fill: #9aa4ae; }
-  .count { fill: #e6edf3; }
-  .node { fill: #1b2128; stroke: #4a545f; }
-  .gpu { fill: #1f3d1d; stroke: #7cc576; }
-  .inside { fill: #453310; stroke: #e8a93a; }
-  .nic { fill: #14324a; stroke: #58a9de; }
-  .switch { fill: #43203a; stroke: #dc86bb; }
-  .inner { stroke: #e8a93a; }
-  .mesh { stroke: #7cc576; }
-  .out { stroke: #58a9de; }
-  .up { stroke: #dc86bb; }
-  .wan { stroke: #f0935a; }
-}
-)";
+constexpr EmbeddedFile kSvgStyle[] = {
+#include "svg_css.inc"
+};
 
 constexpr int kHalfLetter = 4;  // from the middle of a letter to its base line
 
@@ -92,7 +59,8 @@ std::string Svg::document(int width, int height, const std::string& title,
              "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" height=\"%d\" "
              "viewBox=\"0 0 %d %d\" role=\"img\">\n",
              width, height, width, height) +
-         "<title>" + xml_escaped(title) + "</title>\n<style>" + kStyle + more_style + "</style>\n" +
+         "<title>" + xml_escaped(title) + "</title>\n<style>\n" + std::string(kSvgStyle->text) +
+         more_style + "</style>\n" +
          printed("<rect width=\"%d\" height=\"%d\" class=\"page\"/>\n", width, height) + shapes_ +
          "</svg>\n";
 }

@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "sim/base/embedded_file.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -32,26 +33,9 @@ int thickness(double bytes_per_s) {
 constexpr double kFull = 1.005;  ///< a demand of 100 %, as it is printed
 
 // A phone shrinks the picture, so its labels grow there.
-constexpr const char* kLoadStyle = R"(.idle { stroke: #9aa4ae; }
-.cool { stroke: #4aa3df; }
-.warm { stroke: #d98200; }
-.hot { stroke: #c43c1e; }
-.faint { opacity: .35; }
-.faulty { stroke-dasharray: 9 5; }
-rect.loss { fill: #ffffff; stroke-width: 3; }
-text.loss { font-weight: 600; }
-@media (prefers-color-scheme: dark) {
-  .idle { stroke: #59636e; }
-  .cool { stroke: #8cc8f0; }
-  .warm { stroke: #f0a93c; }
-  .hot { stroke: #ee7355; }
-  rect.loss { fill: #12161b; }
-}
-@media (max-width: 560px) {
-  .loss { transform: scale(2); transform-box: fill-box; transform-origin: center; }
-  .legend, .count { font-size: 20px; }
-}
-)";
+constexpr EmbeddedFile kLoadStyle[] = {
+#include "link_loads_css.inc"
+};
 
 /// All links between two drawn vertices, in both directions.
 struct Connection {
@@ -80,7 +64,7 @@ class TopologyDrawing {
     const int bottom = load_ != nullptr ? draw_load_legend() : draw_legend();
     return svg_.document(layout_.width, bottom + kMargin,
                          topology_.name + ": " + counted(report_.gpus, "GPU"),
-                         load_ != nullptr ? kLoadStyle : "");
+                         load_ != nullptr ? std::string(kLoadStyle->text) : "");
   }
 
  private:

@@ -67,7 +67,9 @@ class BlockWriter {
     std::vector<TableRow> rows, notes;
     std::vector<std::size_t> colours;
     std::size_t longest_note = 0;
+    std::optional<std::size_t> chosen;
     for (const Table::Row& row : table.rows) {
+      if (row.is_chosen) chosen = rows.size();
       TableRow& cells = rows.emplace_back(row.cells);
       cells.insert(cells.end() - 1, table.columns.size() - cells.size(), "-");
       if (row.colour) colours.push_back(*row.colour);
@@ -84,9 +86,10 @@ class BlockWriter {
       is_text.push_back(true);
       for (std::size_t i = 0; i < rows.size(); ++i) rows[i].push_back(notes[i].back());
     }
-    page_.table(header, rows, is_text, colours);
+    page_.table(header, rows, is_text, colours, chosen);
     if (longest_note > kLongestBeside)
-      page_.table({header[0], header[1], table.notes_title}, notes, is_text[1] ? 1 : 2, colours);
+      page_.table({header[0], header[1], table.notes_title}, notes, {false, is_text[1], true},
+                  colours, chosen);
   }
 
   Page& page_;

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <set>
 
+#include "sim/base/embedded_file.h"
 #include "sim/base/quantity_text.h"
 #include "sim/html/pages/document_page.h"
 #include "sim/html/pages/fabrics_page.h"
@@ -22,24 +23,11 @@ namespace stepcast {
 namespace {
 
 /// The decision prints on one sheet of A4 or Letter, and the details are for the screen.
-/// tools/cli/serve/page/repricing.js finds the parts of the page by these classes.
-constexpr std::string_view kDecisionStyle = R"css(
-h1 { font-size: 2rem; letter-spacing: -.02em; margin-bottom: 0; }
-ul { margin: .4rem 0; padding-left: 1.2rem; } details li, details p { font-size: .92rem; }
-.job p, .chart p, .notes p { font-size: .85rem; } .job p { margin-top: .1rem; }
-.cards { margin: .9rem 0; } .cards b { font-size: 1.55rem; line-height: 1.35; }
-.lead p { font-size: 1rem; margin: .25rem 0; }
-.cautions p, .saving p { margin: .5rem 0; padding: .45rem .8rem; border-left: .25rem solid var(--tone); border-radius: .3rem;
-  background: color-mix(in srgb, var(--tone) 11%, var(--ground)); color: var(--text); font-size: .92rem; }
-.cautions { --tone: var(--c1); } .saving { --tone: var(--c2); } .saving p { font-size: 1rem; }
-.chart { margin-top: 1.1rem; } .chart p { margin: 0; } .ranking th { vertical-align: bottom; }
-@media (max-width: 560px) { h1 { font-size: 1.55rem; } .cards { gap: .5rem; } .cards div { flex-basis: 9rem; padding: .5rem .7rem; }
-  .cards b { font-size: 1.25rem; } .cards span { font-size: .78rem; } }
-@page { margin: 12mm; }
-@media print { html { font-size: 10px; print-color-adjust: exact; } body { font-size: 1rem; line-height: 1.3; }
-  th, td { padding: .15rem .3rem; } details:not([open]), .ranking tr:nth-child(n + 13) { display: none; }
-  .ranking:has(tr:nth-child(13))::after { content: "The sheet has only the first 12 rows."; } }
-)css";
+/// The scripts of `stepcast serve` find the table and the saving by the classes "ranking" and
+/// "saving".
+constexpr EmbeddedFile kDecisionStyle[] = {
+#include "offers_page_css.inc"
+};
 
 std::string page_headline(const OfferComparison& comparison) {
   const PricedPlan* const first = comparison.first();
@@ -225,10 +213,9 @@ class DecisionWriter {
     std::vector<std::size_t> colours;
     for (const PricedPlan* plan : choices_) {
       TableRow& cells = rows.emplace_back(
-          TableRow{row_mark(row_of(comparison_, *plan), plan == &first_ && plan->meets_limits()),
-                   choice_name(comparison_, *plan), price_text(plan->bill.price),
-                   duration_text(plan->bill.run.time), money_text(plan->bill.money),
-                   money_text(budget_for(*plan)), score_cell(*plan)});
+          TableRow{std::to_string(row_of(comparison_, *plan)), choice_name(comparison_, *plan),
+                   price_text(plan->bill.price), duration_text(plan->bill.run.time),
+                   money_text(plan->bill.money), money_text(budget_for(*plan)), score_cell(*plan)});
       if (limits_.any()) cells.push_back(chance_text(limits_, plan->chance));
       cells.push_back(in_plain_words(remarks_on(comparison_, *plan, today_)));
       colours.push_back(choice_colour(comparison_, *plan));
@@ -236,7 +223,8 @@ class DecisionWriter {
     std::vector<bool> is_text(header.size(), false);
     is_text[1] = is_text.back() = true;
     page_.begin_group("ranking");
-    page_.table(header, rows, is_text, colours);
+    page_.table(header, rows, is_text, colours,
+                first_.meets_limits() ? std::optional<std::size_t>(0) : std::nullopt);
     page_.end_group();
   }
 
@@ -314,7 +302,7 @@ class DecisionWriter {
 
 std::string offers_page(const OfferComparison& comparison, std::chrono::year_month_day today) {
   Page page(page_headline(comparison));
-  page.add_style(kDecisionStyle);
+  page.add_style("\n" + std::string(kDecisionStyle->text));
   if (comparison.first()) {
     DecisionWriter(page, with_named_savings(comparison), today).write();
   } else {

@@ -4,6 +4,7 @@
 #include <string_view>
 #include <utility>
 
+#include "sim/base/embedded_file.h"
 #include "sim/base/fingerprint.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -15,38 +16,9 @@
 namespace stepcast {
 namespace {
 
-constexpr std::string_view kStyle = R"css(
-:root { color-scheme: light dark; --ground: #fff; --text: #1c1c1c; --quiet: #5a5a5a; --line: #d0d0d0; --card: #f4f5f7;
-  --c0: #0067a5; --c1: #d98200; --c2: #00856a; --c3: #b5488a; --c4: #7a5cc7; --c5: #4aa3df; --c6: #8a8a8a; --c7: #c43c1e;
-  --c8: #8fb339; --c9: #7d5a3c; }
-@media (prefers-color-scheme: dark) { :root { --ground: #16181b; --text: #ececec; --quiet: #a9adb3; --line: #3d4147;
-  --card: #22252a; --c0: #4f9fd8; --c1: #f0a93c; --c2: #35b898; --c3: #d982b5; --c4: #a48fe6; --c5: #8cc8f0; --c6: #9a9ea5; --c7: #ee7355;
-  --c8: #b5d46a; --c9: #b08f70; } }
-body { background: var(--ground); color: var(--text); font: 16px/1.5 system-ui, sans-serif; max-width: 62rem; margin: 2rem auto; padding: 0 1rem; }
-h1 { font-size: 1.45rem; line-height: 1.3; margin-bottom: .4rem; overflow-wrap: anywhere; } h2 { font-size: 1.15rem; margin: 2.2rem 0 .6rem; }
-details { border-top: 1px solid var(--line); margin-top: .6rem; } summary { cursor: pointer; padding: .6rem 0 0; } summary h2 { display: inline; margin: 0; font-size: 1rem; }
-p { margin: .4rem 0; color: var(--quiet); } p, li { overflow-wrap: anywhere; } .lead p { color: var(--text); font-size: 1.05rem; }
-.cards { display: flex; flex-wrap: wrap; gap: .8rem; margin: 1.2rem 0; }
-.cards div { background: var(--card); border-radius: .5rem; padding: .7rem 1rem; flex: 1 1 11rem; }
-.cards span { color: var(--quiet); font-size: .85rem; display: block; white-space: pre-line; } .cards b { font-size: 1.4rem; }
-.wide { overflow-x: auto; margin: .6rem 0 1rem; container-type: inline-size; font-size: .88rem; }
-table { border-collapse: collapse; font-variant-numeric: tabular-nums; width: 100%; font-size: 1em; } .chosen { background: var(--card); } .chosen > :is(:first-child, :first-child + .t) { font-weight: 700; }
-th, td { text-align: right; padding: .3em .45em; border-bottom: 1px solid var(--line); vertical-align: top; } th { color: var(--quiet); font-weight: 600; }
-td { white-space: nowrap; } th:first-child, td:first-child, .t, .long { text-align: left; } .t, .long { padding-left: .9em; } tr > :first-child { padding-left: .45em; }
-.long { white-space: normal; overflow-wrap: anywhere; min-width: 12em; }
-dl { display: grid; grid-template-columns: fit-content(30%) 1fr; gap: .25rem 1rem; font-size: .92rem; }
-dt { grid-column: 1; color: var(--quiet); } dd { grid-column: 2; margin: 0; overflow-wrap: anywhere; }
-img { max-width: 100%; height: auto; }
-svg { width: 100%; max-width: 52rem; height: auto; display: block; margin: .6rem 0; }
-svg rect { stroke: var(--ground); stroke-width: .5; } svg text { fill: var(--text); font: 10.5px system-ui, sans-serif; } .axis { stroke: var(--line); }
-.limit { stroke: var(--text); stroke-width: 1.5; stroke-dasharray: 4 3; }
-.k { display: inline-block; width: .8rem; height: .8rem; border-radius: .15rem; margin-right: .35rem; }
-p > span { display: inline-block; margin-right: .9rem; }
-@media (max-width: 760px) { svg text { font-size: 13px; } }
-@media (max-width: 560px) { h1 { font-size: 1.25rem; } svg text { font-size: 15px; } .wide { font-size: .82rem; } }
-@media (min-width: 761px) { .wide img { min-width: 60rem; } }
-@media print { body { margin: 0; max-width: none; } h2 { break-after: avoid; } }
-)css";
+constexpr EmbeddedFile kPageStyle[] = {
+#include "page_css.inc"
+};
 
 constexpr int kNameWidth = 150, kRowHeight = 24;
 
@@ -60,10 +32,9 @@ std::string prose(const std::string& text) { return xml_escaped(with_units_attac
 
 /// `before` is the markup that the first cell begins with. `labels` name the cells on a narrow
 /// screen, and may be empty.
-std::string row_text(TableRow cells, const char* tag, const std::vector<bool>& is_text,
-                     const std::string& before = "", const TableRow& labels = {}) {
-  const bool is_chosen = cells.front().starts_with("> ");  // See row_mark().
-  if (is_chosen) cells.front().erase(0, 2);
+std::string row_text(const TableRow& cells, const char* tag, const std::vector<bool>& is_text,
+                     const std::string& before = "", const TableRow& labels = {},
+                     bool is_chosen = false) {
   std::string text = is_chosen ? "<tr class=\"chosen\" aria-current=\"true\">" : "<tr>";
   for (std::size_t column = 0; column < cells.size(); ++column) {
     // Only long cells wrap, so that no column stacks single words.
@@ -92,8 +63,8 @@ std::string framed(const std::string& title, const std::string& policy, const st
                    const std::string& style = "") {
   return "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>\n" + policy +
          "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>\n<title>" +
-         title + "</title>\n<style>" + std::string(kStyle) + style + "</style>\n</head>\n<body>\n" +
-         body + "</body>\n</html>\n";
+         title + "</title>\n<style>\n" + std::string(kPageStyle->text) + style +
+         "</style>\n</head>\n<body>\n" + body + "</body>\n</html>\n";
 }
 
 }  // namespace
@@ -158,7 +129,8 @@ void Page::table(const TableRow& header, const std::vector<TableRow>& rows, std:
 }
 
 void Page::table(const TableRow& header, const std::vector<TableRow>& rows,
-                 const std::vector<bool>& is_text, const std::vector<std::size_t>& colours) {
+                 const std::vector<bool>& is_text, const std::vector<std::size_t>& colours,
+                 std::optional<std::size_t> chosen) {
   const std::string name = stacking_class(header, rows);
   if (!name.empty() && style_.find("." + name) == std::string::npos) style_ += stacking_style(name);
   body_ += scrolling_region(header.front()) +
@@ -167,7 +139,7 @@ void Page::table(const TableRow& header, const std::vector<TableRow>& rows,
   const TableRow labels = name.empty() ? TableRow() : header;
   for (std::size_t row = 0; row < rows.size(); ++row)
     body_ += row_text(rows[row], "td", is_text, row < colours.size() ? swatch(colours[row]) : "",
-                      labels);
+                      labels, chosen == row);
   body_ += "</tbody></table></div>\n";
 }
 
@@ -243,7 +215,7 @@ std::string Page::text() const {
     // The same input has to give the same bytes, so the nonce is made of the page.
     const std::string nonce = std::to_string(fingerprint(body));
     policy += "; script-src 'nonce-" + nonce + "'";
-    body += "<script nonce=\"" + nonce + "\">" + script_ + "</script>\n";
+    body += "<script nonce=\"" + nonce + "\">//<![CDATA[\n" + script_ + "//]]></script>\n";
   }
   return framed(xml_escaped(title_),
                 "<meta http-equiv=\"Content-Security-Policy\" content=\"" + policy + "\"/>\n", body,

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -58,9 +59,11 @@ class Page {
   /// numbers. `colours` are the colors of the bar segments that the rows describe, if any.
   void table(const TableRow& header, const std::vector<TableRow>& rows,
              std::size_t text_from = std::size_t(-1), const std::vector<std::size_t>& colours = {});
-  /// Adds a table whose columns are text where `is_text` is set.
+  /// Adds a table whose columns are text where `is_text` is set. The row with the index `chosen` is
+  /// highlighted.
   void table(const TableRow& header, const std::vector<TableRow>& rows,
-             const std::vector<bool>& is_text, const std::vector<std::size_t>& colours);
+             const std::vector<bool>& is_text, const std::vector<std::size_t>& colours,
+             std::optional<std::size_t> chosen = {});
   /// Adds a table that shows only its first rows, with a search field labeled `label` to find the
   /// others. A page may have at most one such table, and `rows` must not be empty.
   void long_table(const std::string& label, const TableRow& header,

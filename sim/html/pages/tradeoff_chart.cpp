@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "sim/base/embedded_file.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/human_text.h"
@@ -12,14 +13,9 @@
 namespace stepcast {
 namespace {
 
-constexpr std::string_view kTradeoffStyle = R"css(
-.tradeoff { container-type: inline-size; } .tradeoff svg { max-width: none; margin: .3rem 0; } .tradeoff svg text { font-size: 12px; }
-.tradeoff .tick { fill: var(--quiet); } .tradeoff .best { font-weight: 700; }
-.tradeoff .range { stroke-width: 3; stroke-linecap: round; opacity: .45; }
-.tradeoff .name { paint-order: stroke; stroke: var(--ground); stroke-width: 3px; }
-.tradeoff svg + svg { display: none; max-width: 30rem; }
-@container (max-width: 640px) { .tradeoff svg { display: none; } .tradeoff svg + svg { display: block; } }
-)css";
+constexpr EmbeddedFile kTradeoffStyle[] = {
+#include "tradeoff_chart_css.inc"
+};
 
 /// Maps a range of positive values onto pixels.
 class LogScale {
@@ -225,7 +221,7 @@ class TradeoffDrawing {
 }  // namespace
 
 void add_tradeoff_chart(Page& page, const TradeoffChart& chart) {
-  page.add_style(kTradeoffStyle);
+  page.add_style("\n" + std::string(kTradeoffStyle->text));
   page.begin_group("tradeoff");
   for (const int width : {900, 360}) TradeoffDrawing(chart, width).add_to(page);
   page.end_group();
