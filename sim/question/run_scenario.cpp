@@ -98,10 +98,8 @@ RunScenario imported_run_scenario(const RunFiles& files, const MeasurementContex
                   "run `" + import_command_of(files, "") +
                       "` with the topology of that machine, and pass run.json");
   if (!has_figures(scenario.published)) {
-    const std::string reason = run.notes.empty() ? "" : run.notes.back();
-    reject_run_file(file,
-                    "has no measurement" +
-                        (reason.starts_with("measured:") ? reason.substr(reason.find(':')) : ""));
+    const std::string& reason = run.measurement_remark;
+    reject_run_file(file, "has no measurement" + (reason.empty() ? "" : ": " + reason));
   }
   if (!files.log.empty())
     context.notes.name_source("log_of_run", file + ": read as the log of " + files.file,
@@ -111,8 +109,9 @@ RunScenario imported_run_scenario(const RunFiles& files, const MeasurementContex
                            ", the cluster of the question" +
                            (gpu.empty() ? "; the log names no GPU" : ""),
                        {{"file", file}, {"topology", scenario.topology.name}});
-  for (const std::string& note : run.notes)
-    context.notes.name_source("imported_run", file + ": " + note, {{"file", file}});
+  // These notes describe the measured run, so they are no assumptions or warnings of the question.
+  for (const Note& note : run.notes)
+    context.notes.add(note_about_file(file, source_note(note.code, note.text, note.fields)));
   return {.file = file, .scenario = std::move(scenario), .import_command = command};
 }
 
@@ -125,7 +124,7 @@ void add_logged_figures(const std::string& file, Scenario& scenario) {
   const LogMeasurement measurement = measurement_of(log, scenario);
   if (measurement.figures.source.empty())
     reject_run_file(file, "has no measurement" +
-                              (measurement.notes.empty() ? "" : ": " + measurement.notes[0]));
+                              (measurement.notes.empty() ? "" : ": " + measurement.notes[0].text));
   scenario.published = measurement.figures;
 }
 

@@ -152,7 +152,7 @@ TEST(NemoConfig, StatesOrAsksForTheNodes) {
   const FrameworkRun one = kNemoConfig.with({});
   EXPECT_EQ(one.num_gpus, 4);
   ASSERT_EQ(one.assumed.size(), 1U);
-  EXPECT_NE(one.assumed.front().find("one node"), std::string::npos);
+  EXPECT_NE(one.assumed.front().text.find("one node"), std::string::npos);
   EXPECT_EQ(kNemoConfig.with({{"model.pipeline_model_parallel_size", "4"}}).num_gpus, 0);
   EXPECT_EQ(kNemoConfig.with({{"trainer.devices", "-1"}, {"trainer.num_nodes", "2"}}).num_gpus, 0);
   EXPECT_EQ(kNemoConfig.with({{"trainer.num_nodes", "2"}}).num_gpus, 8);
@@ -381,7 +381,7 @@ TEST(DeepspeedConfig, ALimitOfZeroTurnsPrefetchingOff) {
 TEST(DeepspeedConfig, ReportsWhatTheScriptDecides) {
   const auto assumes = [](const Overrides& overrides, std::string_view words) {
     return std::ranges::any_of(
-        kDeepspeedConfig.with(overrides).assumed,
+        note_texts(kDeepspeedConfig.with(overrides).assumed),
         [&](const std::string& note) { return note.find(words) != std::string::npos; });
   };
   EXPECT_TRUE(assumes({}, "data parallelism only"));

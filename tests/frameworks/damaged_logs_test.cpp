@@ -168,7 +168,8 @@ class DamagedLog : public testing::TestWithParam<CleanLog> {
     const std::size_t end =
         std::min(run.scenario.find(",\n  \"measured\""), run.scenario.size() - 3);
     return {run.scenario.substr(0, end),
-            parse_scenario(run.scenario, Library{STEPCAST_SOURCE_DIR}).published, run.notes};
+            parse_scenario(run.scenario, Library{STEPCAST_SOURCE_DIR}).published,
+            note_texts(run.notes)};
   }
 
   /// Returns whether a step time was imported.

@@ -188,7 +188,7 @@ TEST(MegatronLog, TheLastRunIsReadAlone) {
   EXPECT_EQ(run.training.precision, Dtype::kBf16);
   EXPECT_EQ(run.model.vocab_size, 1000);
   EXPECT_TRUE(run.unknown.empty());
-  EXPECT_NE(run.assumed.at(0).find("last of the log's 2 runs"), std::string::npos);
+  EXPECT_NE(run.assumed.at(0).text.find("last of the log's 2 runs"), std::string::npos);
   EXPECT_NE(import_error(first + first.substr(0, first.find("  seq_length"))).find("is cut off"),
             std::string::npos);
 }

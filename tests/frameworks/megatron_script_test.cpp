@@ -75,13 +75,14 @@ TEST(MegatronScript, FlagsOfOldReleasesImplyUnfusedAttention) {
       EXPECT_TRUE(fp16_scenario(old + fused).traits.flash_attention) << old << fused;
   }
   EXPECT_TRUE(fp16_scenario("").traits.flash_attention);
-  EXPECT_TRUE(
-      read_megatron_run(fp16_script(""), "run.sh").assumed.at(0).starts_with("attention is fused"));
+  EXPECT_TRUE(read_megatron_run(fp16_script(""), "run.sh")
+                  .assumed.at(0)
+                  .text.starts_with("attention is fused"));
 }
 
 TEST(MegatronScript, AnAttentionKernelThatDependsOnTheReleaseIsAnAssumption) {
   const auto assumes = [](const std::string& flags, const char* start) {
-    return std::ranges::any_of(read_megatron_run(fp16_script(flags), "run.sh").assumed,
+    return std::ranges::any_of(note_texts(read_megatron_run(fp16_script(flags), "run.sh").assumed),
                                [&](const std::string& line) { return line.starts_with(start); });
   };
   EXPECT_TRUE(assumes("--use-flash-attn", "Transformer Engine chooses"));
@@ -147,8 +148,8 @@ TEST(MegatronScript, AnotherLauncherWithOptionsMustBeAccepted) {
 }
 
 TEST(MegatronScript, AMissingMicrobatchSizeIsAnAssumption) {
-  EXPECT_TRUE(small_gpt("").assumed.back().starts_with("a microbatch has 1 sequence"));
-  EXPECT_TRUE(small_gpt("--micro-batch-size 1").assumed.back().starts_with("attention"));
+  EXPECT_TRUE(small_gpt("").assumed.back().text.starts_with("a microbatch has 1 sequence"));
+  EXPECT_TRUE(small_gpt("--micro-batch-size 1").assumed.back().text.starts_with("attention"));
 }
 
 TEST(MegatronScript, AZeroStageThatCannotBeReadIsAskedFor) {
@@ -160,7 +161,7 @@ TEST(MegatronScript, AZeroStageThatCannotBeReadIsAskedFor) {
       const FrameworkRun run =
           read_megatron_run(script, "run.sh", {{"zero-stage", std::to_string(stage)}});
       EXPECT_EQ(run.plan.zero_stage, stage);
-      EXPECT_TRUE(run.assumed.at(0).starts_with("DeepSpeed's own file, which is not read"));
+      EXPECT_TRUE(run.assumed.at(0).text.starts_with("DeepSpeed's own file, which is not read"));
     }
   }
 }
@@ -169,9 +170,10 @@ TEST(MegatronScript, TheDefaultNumberOfExpertsPerTokenIsAnAssumption) {
   const auto is_about_routing = [](const std::string& line) {
     return line.starts_with("each token goes to 2 experts");
   };
-  EXPECT_TRUE(std::ranges::any_of(small_gpt("--num-experts 8").assumed, is_about_routing));
-  EXPECT_TRUE(std::ranges::none_of(small_gpt("--num-experts 8 --moe-router-topk 2").assumed,
-                                   is_about_routing));
+  EXPECT_TRUE(
+      std::ranges::any_of(note_texts(small_gpt("--num-experts 8").assumed), is_about_routing));
+  EXPECT_TRUE(std::ranges::none_of(
+      note_texts(small_gpt("--num-experts 8 --moe-router-topk 2").assumed), is_about_routing));
   EXPECT_EQ(small_gpt("--num-experts 8 --data-impl mmap").model.experts.per_token, 1);
   EXPECT_EQ(
       small_gpt("--num-experts 8 --data-impl mmap --moe-grouped-gemm").model.experts.per_token, 2);
@@ -195,10 +197,11 @@ TEST(MegatronScript, AnEstimatorIsNotATrainingRun) {
 TEST(MegatronScript, AnExportedSwitchIsNamed) {
   EXPECT_TRUE(read_megatron_run(fp16_script("", "export REMAT_ENABLE=1"), "run.sh")
                   .assumed.at(0)
-                  .starts_with("exporting REMAT_ENABLE changes nothing"));
+                  .text.starts_with("exporting REMAT_ENABLE changes nothing"));
   for (const char* usual : {"export NCCL_DEBUG=INFO", "export STEPS=4; echo ${STEPS}"})
-    EXPECT_TRUE(
-        read_megatron_run(fp16_script("", usual), "run.sh").assumed.at(0).starts_with("attention"))
+    EXPECT_TRUE(read_megatron_run(fp16_script("", usual), "run.sh")
+                    .assumed.at(0)
+                    .text.starts_with("attention"))
         << usual;
 }
 
@@ -239,7 +242,7 @@ TEST(MegatronScript, AnotherProgramMayBuildAnotherModel) {
                           .model;
   EXPECT_TRUE(llama.gated_mlp);
   EXPECT_EQ(llama.norm, Norm::kRmsNorm);
-  EXPECT_EQ(read_megatron_run(running("x/own.py"), "run.sh").assumed.at(0),
+  EXPECT_EQ(read_megatron_run(running("x/own.py"), "run.sh").assumed.at(0).text,
             "own.py builds the model that pretrain_gpt.py builds from these flags, with an MLP "
             "width of 1024 (--set ffn-hidden-size=N)");
   for (const char* program :

@@ -35,7 +35,7 @@ TEST(Megatron, ReadsALaunchScript) {
   EXPECT_EQ(run.training.precision, Dtype::kFp8);
   EXPECT_EQ(listed_names(run.unknown), "--new-idea");
   EXPECT_EQ(joined(run.left_out), "");
-  EXPECT_EQ(joined(run.assumed),
+  EXPECT_EQ(joined(note_texts(run.assumed)),
             "the environment does not set SLURM_NNODES (--set NAME=VALUE)\n"
             "the script gets no further arguments (--set 1=VALUE)\n");
   EXPECT_EQ(read_sample("llama-8b.sh", {{"SLURM_NNODES", "16"}}).num_gpus, 128);

@@ -25,7 +25,7 @@ std::string script_result(const std::string& text, const Settings& settings = {}
       all += (all.empty() ? "" : " ") + flag.name;
       for (const std::string& value : flag.values) all += " " + value;
     }
-    for (const std::string& sentence : flags.assumed) all += "\nassumed: " + sentence;
+    for (const std::string& sentence : note_texts(flags.assumed)) all += "\nassumed: " + sentence;
     for (const std::string& sentence : flags.left_out) all += "\nleft out: " + sentence;
     for (const Problem& problem : flags.gpu_problems) all += "\ngpus: " + problem.text();
     return all;

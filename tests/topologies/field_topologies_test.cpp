@@ -32,7 +32,7 @@ NodeSketch read(const std::string& cpus) {
 }
 std::string notes_of(const NodeSketch& sketch) {
   std::string all;
-  for (const std::string& note : sketch.notes) all += note + "\n";
+  for (const std::string& note : note_texts(sketch.notes)) all += note + "\n";
   return all;
 }
 

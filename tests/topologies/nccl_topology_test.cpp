@@ -19,7 +19,8 @@ TEST(NcclTopology, OfADgxA100HasTwelveNvlinksIntoSwitchesAndEightComputeNics) {
   ASSERT_EQ(sketch.nics.size(), 8u);
   for (const NicSketch& nic : sketch.nics) EXPECT_DOUBLE_EQ(nic.bandwidth.value(), 25e9);
   ASSERT_EQ(sketch.notes.size(), 2u);  // the storage NICs, 100 Gb/s
-  EXPECT_EQ(sketch.notes[0], "NIC mlx5_4 is left out: slower than others, 100 instead of 200 Gb/s");
+  EXPECT_EQ(sketch.notes[0].text,
+            "NIC mlx5_4 is left out: slower than others, 100 instead of 200 Gb/s");
 }
 
 TEST(NcclTopology, TasksThatSeeOnlyTheirOwnGpusGiveTheWholeNode) {
@@ -33,7 +34,7 @@ TEST(NcclTopology, TasksThatSeeOnlyTheirOwnGpusGiveTheWholeNode) {
     const NodeSketch sketch = read_nccl_topology(text, "x");
     EXPECT_EQ(sketch.gpus, 8);
     EXPECT_EQ(sketch.switch_nvlinks, 12);
-    EXPECT_NE(sketch.notes.at(0).find("PCI order"), std::string::npos);
+    EXPECT_NE(sketch.notes.at(0).text.find("PCI order"), std::string::npos);
   }
 }
 
@@ -185,12 +186,12 @@ TEST(NcclTopology, GpusOutOfOrderUnderPcieSwitchesShareNoUplink) {
   text = with(text, "dev=\"X\" sm", "dev=\"2\" sm");
   const NodeSketch sketch = read_nccl_topology(text, "x");
   EXPECT_EQ(sketch.gpus_per_pcie_switch, 1);
-  EXPECT_NE(sketch.notes.at(0).find("out of order"), std::string::npos);
+  EXPECT_NE(sketch.notes.at(0).text.find("out of order"), std::string::npos);
 }
 
 TEST(NcclTopology, NamesMissingAndSlowLinks) {
   const auto warning = [](const char* file, const char* what, const char* by) {
-    return read_nccl_topology(with(sample(file), what, by), "x").warnings.at(0);
+    return read_nccl_topology(with(sample(file), what, by), "x").warnings.at(0).text;
   };
   EXPECT_NE(warning("dgx-a100.xml", "count=\"2\"", "count=\"1\"").find("has 11 of the 12"),
             std::string::npos);

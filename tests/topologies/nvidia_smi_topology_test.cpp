@@ -17,7 +17,7 @@ TEST(NvidiaSmiTopology, ReadsAnUnderlinedHeaderAndTheNamesOfNics) {
   ASSERT_EQ(sketch.nics.size(), 8u);
   EXPECT_EQ(sketch.nics[3].name, "mlx5_4");
   ASSERT_EQ(sketch.notes.size(), 2u);
-  EXPECT_EQ(sketch.notes[0], "NIC mlx5_3 is left out: farther from the GPUs than others");
+  EXPECT_EQ(sketch.notes[0].text, "NIC mlx5_3 is left out: farther from the GPUs than others");
 }
 
 TEST(NvidiaSmiTopology, EighteenNvlinksToEverybodyLeadToSwitches) {

@@ -1,6 +1,5 @@
 // stepcast import: files of ours from what other programs write.
 #include <algorithm>
-#include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 #include <map>
@@ -15,6 +14,7 @@
 #include "tools/cli/commands.h"
 #include "tools/cli/common/cluster_names.h"
 #include "tools/cli/common/progress.h"
+#include "tools/cli/common/scenario_arguments.h"
 #include "tools/cli/import_cluster.h"
 
 namespace stepcast::cli {
@@ -51,23 +51,26 @@ std::string model_of(const ImportArguments& arguments, const Library& library) {
   const std::string& file = arguments.input.file;
   Model model = load_model(file.find('/') == std::string::npos ? "./" + file : file, library);
   if (!arguments.options.name.empty()) model.name = arguments.options.name;
-  for (const Problem& warning : model.warnings)
-    std::fprintf(stderr, "warning: %s\n", warning.text().c_str());
+  for (const Problem& warning : model.warnings) print_note(warning_note(warning));
   if (model.vision)
-    std::fputs(
-        "assumed: the size of a sample, in vision.parts.pixels.image and vision.text_tokens\n",
-        stderr);
-  if (const auto checkpoint = quantized_checkpoint(read_json_file(file).root()))
-    std::fprintf(
-        stderr,
-        "left out: quantization_config: a model file has only the sizes, but these weights "
-        "are in the format %s, which cannot be trained in full; %s\n",
-        checkpoint->format.c_str(),
+    print_note(
+        assumption_note(
+            "image_size",
+            "assumed: the size of a sample, in vision.parts.pixels.image and vision.text_tokens"),
+        NoteLayout::kOneLine);
+  if (const auto checkpoint = quantized_checkpoint(read_json_file(file).root())) {
+    const std::string advice =
         checkpoint->base_weights.empty()
             ? "stepcast does not model that format"
-            : ("for QLoRA set training.adapters, and training.base_weights to \"" +
-               checkpoint->base_weights + "\"")
-                  .c_str());
+            : "for QLoRA set training.adapters, and training.base_weights to \"" +
+                  checkpoint->base_weights + "\"";
+    print_note(omission_note("quantization_config",
+                             "quantization_config: a model file has only the sizes, but these "
+                             "weights are in the format " +
+                                 checkpoint->format + ", which cannot be trained in full; " +
+                                 advice,
+                             {{"format", checkpoint->format}}));
+  }
   JsonWriter json;
   write_model(json, model);
   return json.text();
@@ -113,7 +116,7 @@ void require_topology(const RunInput& input) {
 
 /// Returns the scenario of a training run, and prints what the import assumed and left out.
 std::string announced(const ImportedRun& run) {
-  for (const std::string& note : run.notes) std::fprintf(stderr, "%s\n", note.c_str());
+  for (const Note& note : run.notes) print_note(note, NoteLayout::kOneLine);
   return run.scenario;
 }
 
@@ -218,7 +221,9 @@ void recognize_files(ImportArguments& arguments) {
   else if (detects && is_verl_file(input.file))
     input.format = kVerlFormat;
   if (input.format != kVerlFormat) recognize_input(input, read_log_aloud);
-  if (detects) std::fprintf(stderr, "read as: %s\n", input.format.c_str());
+  if (detects)
+    print_note(
+        source_note("detected_format", "read as: " + input.format, {{"format", input.format}}));
   if (!arguments.log_file.empty() && input.format != kVerlFormat)
     input.add_log(read_log_aloud(arguments.log_file));
 }

@@ -14,15 +14,16 @@
 #include "sim/scenario/resolve.h"
 #include "sim/scenario/spellings.h"
 #include "sim/topology/parts/parts_list.h"
+#include "tools/cli/common/scenario_arguments.h"
 
 namespace stepcast::cli {
 namespace {
 
 /// Prints `messages`, and returns the cluster in `text` if `check` and all other commands accept
 /// it.
-Cluster accepted_cluster(const std::string& text, const std::vector<std::string>& messages,
+Cluster accepted_cluster(const std::string& text, const std::vector<Note>& messages,
                          const std::string& output, const Library& library) {
-  for (const std::string& message : messages) std::fprintf(stderr, "%s\n", message.c_str());
+  for (const Note& message : messages) print_note(message, NoteLayout::kOneLine);
   Problems problems;
   const auto whole = References(library, problems)
                          .with_base(parse_json(text, output).root(), &Library::topology_file);
@@ -35,8 +36,12 @@ Cluster accepted_cluster(const std::string& text, const std::vector<std::string>
 void compare_parts_list(const Topology& topology, std::int64_t switches) {
   const PartsList list = list_parts(topology, topology.num_gpus());
   if (const std::int64_t listed = list.count(PartType::kSwitch); switches > 0 && listed != switches)
-    std::fprintf(stderr, "note: the parts list has %s for this network, and the file has %s\n",
-                 counted(listed, "switch").c_str(), std::to_string(switches).c_str());
+    print_note(
+        warning_note("other_switch_count",
+                     "note: the parts list has " + counted(listed, "switch") +
+                         " for this network, and the file has " + std::to_string(switches),
+                     {{"listed", std::to_string(listed)}, {"switches", std::to_string(switches)}}),
+        NoteLayout::kOneLine);
   for (const std::string& warning : list.warnings)
     std::fprintf(stderr, "note: in the parts list: %s\n", warning.c_str());
 }
@@ -60,8 +65,11 @@ std::string cluster_of_nodes(const std::string& topology, const std::string& dev
         "--device " + device +
             " is in no shipped cluster; import a node first, and name that file with --topology");
   (device.empty() ? sketch.warnings : sketch.notes)
-      .push_back("the file does not describe the nodes, so those of " + usual +
-                 " are assumed, with its prices; --topology names a cluster or an imported node");
+      .push_back(assumption_note(
+          "default_nodes",
+          "the file does not describe the nodes, so those of " + usual +
+              " are assumed, with its prices; --topology names a cluster or an imported node",
+          {{"topology", usual}}, "--topology"));
   return usual;
 }
 
@@ -86,7 +94,7 @@ std::string import_node(NodeSketch sketch, ImportOptions options, const std::str
     if (const std::string usual = usual_topology_of(device->name, library); !usual.empty())
       options.usual = load_topology(usual, library);
   }
-  std::vector<std::string> messages;
+  std::vector<Note> messages;
   std::string text = topology_text(std::move(sketch), options, device, &messages);
   accepted_cluster(text, messages, output, library);
   return text;

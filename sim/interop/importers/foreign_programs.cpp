@@ -35,17 +35,16 @@ constexpr ForeignProgram kForeignPrograms[] = {
 };
 
 std::string advice_for(ForeignKind kind) {
-  const std::string predict(kPredictAdvice.substr(0, kPredictAdvice.size() - 1));
   switch (kind) {
     case ForeignKind::kRl:
       return "; " + std::string(kRlIsNotModeled);
     case ForeignKind::kFsdp:
-      return ", whose scripts are not read; " + predict +
-             " --stack transformers --fsdp --seq-len N --global-batch-size N`";
+      return ", whose scripts are not read; " +
+             predict_advice(" --stack transformers --fsdp --seq-len N --global-batch-size N");
     case ForeignKind::kMegatron:
-      return ", whose scripts are not read; " + predict +
-             " --stack megatron-bridge --seq-len N --global-batch-size N`, and add --tp, --pp, "
-             "--ep and --lora as the script has them";
+      return ", whose scripts are not read; " +
+             predict_advice(" --stack megatron-bridge --seq-len N --global-batch-size N") +
+             ", and add --tp, --pp, --ep and --lora as the script has them";
     case ForeignKind::kDiffusion:
       break;
   }
@@ -59,6 +58,11 @@ std::string advice_for(ForeignKind kind) {
 
 }  // namespace
 
+std::string predict_advice(const std::string& more_flags) {
+  return "describe the run with `stepcast predict --model NAME --topology T --gpus N" + more_flags +
+         "`";
+}
+
 bool has_code(std::string_view script, std::string_view code) {
   return std::ranges::any_of(split_at(script, "\n"), [&](const std::string& line) {
     return line.find(code) < line.find('#');
@@ -71,7 +75,7 @@ void refuse_python_program(const std::string& text, const std::string& file) {
   refuse_program(file,
                  "is a Python program, and those are not read; import the script that starts it or "
                  "its output folder, or " +
-                     std::string(kPredictAdvice) + ". " + std::string(kCaptureAdvice));
+                     predict_advice() + ". " + std::string(kCaptureAdvice));
 }
 
 void refuse_foreign_script(const std::string& text, const std::string& file) {

@@ -54,9 +54,11 @@ void choose_attention_for_precision(FrameworkRun& run) {
       std::ranges::any_of(run.choices, [](const auto& pair) { return pair.first == "attention"; }))
     return;
   run.choices.emplace_back("attention", "unfused");
-  run.assumed.emplace_back(
+  run.assumed.push_back(assumption_note(
+      "attention_kernel",
       "attention writes its scores to memory, because FlashAttention needs 16 bits; the "
-      "memory-efficient kernel of PyTorch's SDPA does not, but is not modeled in fp32");
+      "memory-efficient kernel of PyTorch's SDPA does not, but is not modeled in fp32",
+      {{"attention", "unfused"}}));
 }
 
 std::string scenario_text(FrameworkRun run, const FrameworkOptions& options) {

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/interop/importers/field_sources.h"
 #include "sim/interop/importers/logs/logged_model.h"
 #include "sim/interop/importers/logs/logged_work.h"
@@ -45,7 +46,7 @@ struct FrameworkRun {
   std::int64_t shard_groups = 1;  ///< number of FSDP shard groups; above 1 means HSDP
   /// The assumptions that the import made where the framework's config files give no value, one
   /// sentence each.
-  std::vector<std::string> assumed;
+  std::vector<Note> assumed;
   /// The settings in the framework's config files that the prediction ignores, one sentence each.
   std::vector<std::string> left_out;
   /// The settings that the reader neither used nor knows to be harmless.

@@ -112,7 +112,7 @@ void refuse_foreign_format(const FlagList& settings) {
                     .path = flag->name,
                     .message = ": this is a configuration of " + std::string(mark.format) +
                                ", which cannot be imported; write the run as a scenario, or " +
-                               std::string(kPredictAdvice),
+                               predict_advice(),
                     .unsupported = true}});
 }
 

@@ -99,7 +99,8 @@ void recognize_run_folder(RunInput& input, const ReadLog& read_log) {
   if (const std::string file = find_saved_configuration(path); !file.empty()) {
     input.file = file;
     input.format = format_of(read_text_file(file, kMaxRunFileBytes), file);
-    input.assumed.push_back(file + " is the configuration of this run");
+    input.assumed.push_back(assumption_note(
+        "configuration_file", file + " is the configuration of this run", {{"file", file}}));
   }
 }
 

@@ -45,7 +45,7 @@ std::string recognized_format(const std::string& text, const std::string& file) 
                 {{.file = file,
                   .message = "has an unrecognized format: it is no script, configuration or log of "
                              "a framework that `stepcast import --help` lists; " +
-                             std::string(kPredictAdvice) + ". " + std::string(kCaptureAdvice)}});
+                             predict_advice() + ". " + std::string(kCaptureAdvice)}});
   return std::string(format);
 }
 
@@ -55,7 +55,8 @@ FrameworkRun read_megatron_input(RunInput& input) {
     return read_megatron_flags(flags);
   }
   if (input.own_log && !input.own_log->megatron_arguments) {
-    input.assumed.emplace_back("the run is that of the last training command that the log quotes");
+    input.assumed.push_back(assumption_note(
+        "last_logged_command", "the run is that of the last training command that the log quotes"));
     FlagList flags =
         megatron_command_flags(input.own_log->megatron_command, input.settings, input.file);
     return read_megatron_flags(flags);
@@ -110,8 +111,11 @@ DescribedRun described_run(const RunInput& input, std::map<std::string, std::str
 /// Returns the GPUs of the run's machines, and records the assumption.
 std::int64_t assumed_machine_gpus(RunInput& input) {
   if (input.machine_gpus > 0)
-    input.assumed.push_back("the run has all " + counted(input.machine_gpus, "GPU") +
-                            " that Weights & Biases saw; --gpus changes that");
+    input.assumed.push_back(
+        assumption_note(kGpuCountCode,
+                        "the run has all " + counted(input.machine_gpus, "GPU") +
+                            " that Weights & Biases saw; --gpus changes that",
+                        {{"num_gpus", std::to_string(input.machine_gpus)}}, "--gpus"));
   return input.machine_gpus;
 }
 
@@ -150,6 +154,14 @@ void complete_gpus(DescribedRun& described, RunInput& input) {
   throw Error(ErrorKind::kUsage, std::move(described.gpu_problems));
 }
 
+/// Returns whether an assumption is about the number of GPUs, or about a variable of the script
+/// such as GPUS_PER_NODE.
+bool concerns_gpu_count(const Note& note) {
+  return note.code == kGpuCountCode ||
+         std::ranges::any_of(split_at(field_value(note.fields, "variables"), ", "),
+                             [](const std::string& name) { return name.starts_with("GPU"); });
+}
+
 FrameworkRun read_fine_tuning_input(RunInput& input) {
   FrameworkOptions& options = input.options;
   std::map<std::string, std::string> settings = input.settings;
@@ -158,9 +170,7 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
   if (options.num_gpus == 0)
     options.num_gpus = described.num_gpus;
   else
-    std::erase_if(described.assumed, [](const std::string& sentence) {
-      return sentence.find(" GPU") != std::string::npos;
-    });
+    std::erase_if(described.assumed, concerns_gpu_count);
   if (input.log()) complete_from_trainer_log(*input.log(), described.files, settings, options);
   complete_gpus(described, input);
   FrameworkRun run;
@@ -180,8 +190,10 @@ FrameworkRun read_fine_tuning_input(RunInput& input) {
   if (guesses_sharding && shows_zero_3(options.logged_work, run.model)) {
     settings["deepspeed"] = "zero3";
     run = read_fine_tuning_run(described.files, settings, options, *options.library);
-    described.assumed.emplace_back(
-        "the run uses ZeRO-3 without offload, because total_flos counts almost no parameters");
+    described.assumed.push_back(assumption_note(
+        "zero_stage",
+        "the run uses ZeRO-3 without offload, because total_flos counts almost no parameters",
+        {{"zero_stage", "3"}}, "--set"));
   }
   run.assumed.insert(run.assumed.begin(), described.assumed.begin(), described.assumed.end());
   run.guessed.insert(run.guessed.begin(), guessed.begin(), guessed.end());
@@ -248,7 +260,9 @@ LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions&
   if (!input.given_log && (overrides_configuration(log, input.settings, options) ||
                            (log.format == LogFormat::kMegatron && !problems.empty() &&
                             (options.num_gpus != 0 || options.seq_len != 0))))
-    return {.notes = {"nothing: the options describe another run than the logged one"}};
+    return {
+        .notes = {source_note("figures_of_other_run",
+                              "nothing: the options describe another run than the logged one")}};
   if (problems.empty()) return measurement_of(log, scenario);
   problems.back().message +=
       "; give the log of this run, or correct the configuration with --gpus, --seq-len, --model or "
@@ -259,16 +273,20 @@ LogMeasurement logged_measurement(const RunInput& input, const FrameworkOptions&
 /// Completes the settings of a configuration that follows from torchtitan's messages.
 void complete_inferred_config(RunInput& input) {
   if (!input.own_log || !input.own_log->is_config_inferred) return;
-  input.assumed.emplace_back(
+  input.assumed.push_back(assumption_note(
+      "torchtitan_defaults",
       "the log has no configuration, so the settings that its messages do not state have "
       "torchtitan's "
-      "defaults; import the TOML file with --log if it changes others");
+      "defaults; import the TOML file with --log if it changes others"));
   constexpr const char* kOption = "activation_checkpoint.selective_ac_option";
   const auto& logged = input.own_log->torchtitan_settings;
   if (logged.contains(kTitanRecomputeKey) && logged.at(kTitanRecomputeKey) == "selective" &&
       input.settings.emplace(kOption, "op").second)
-    input.assumed.push_back("selective checkpointing is per operator; --set " +
-                            std::string(kOption) + "=2 selects every second layer");
+    input.assumed.push_back(assumption_note("selective_recompute",
+                                            "selective checkpointing is per operator; --set " +
+                                                std::string(kOption) +
+                                                "=2 selects every second layer",
+                                            {{"setting", kOption}}, "--set"));
 }
 
 /// Marks the figures that depend on something which the import does not know.
@@ -279,8 +297,10 @@ void mark_guesses(const FrameworkRun& run, LogMeasurement& measurement) {
     figures.source += kUnknownLongestMark;
   if (run.guessed.empty()) return;
   figures.source += std::string(kGuessedMark) + joined_options(run.guessed) + ")";
-  measurement.notes.push_back("--measured learns from this run only if it is imported with " +
-                              joined_options(run.guessed));
+  measurement.notes.push_back(warning_note(
+      "guessed_settings",
+      "--measured learns from this run only if it is imported with " + joined_options(run.guessed),
+      {{"options", joined_options(run.guessed)}}));
 }
 
 /// Reads the scenario as other commands will. Its errors name the settings of the imported file.
@@ -294,21 +314,32 @@ Scenario parsed_scenario(const FrameworkRun& run, const RunInput& input, const s
   }
 }
 
-std::vector<std::string> import_notes(const FrameworkRun& run, const LogMeasurement& measurement) {
-  std::vector<std::string> notes;
-  const auto add = [&](const char* kind, const std::vector<std::string>& sentences) {
-    for (const std::string& sentence : sentences) notes.push_back(kind + sentence);
-  };
-  add("assumed: ", run.assumed);
-  add("left out: ", run.left_out);
+std::vector<Note> import_notes(const FrameworkRun& run, const LogMeasurement& measurement) {
+  std::vector<Note> notes = setting_notes(run.assumed, run.left_out);
   // The scenario has the model's sizes, and no longer the config.json that these concern.
-  for (const Problem& warning : run.model.warnings) add("left out: ", {warning.text()});
-  if (!run.unknown.empty()) add("left out: unknown, but accepted: ", {listed_names(run.unknown)});
-  add("measured: ", measurement.notes);
+  for (const Problem& problem : run.model.warnings) {
+    const Note warning = warning_note(problem);
+    notes.push_back(omission_note(warning.code, warning.text, warning.fields));
+  }
+  if (!run.unknown.empty()) {
+    const std::string names = listed_names(run.unknown);
+    notes.push_back(omission_note("ignored_settings", "unknown, but accepted: " + names,
+                                  {{"settings", names}}));
+  }
+  for (const Note& note : measurement.notes) notes.push_back(prefixed_note("measured: ", note));
   return notes;
 }
 
 }  // namespace
+
+std::vector<Note> setting_notes(const std::vector<Note>& assumed,
+                                const std::vector<std::string>& left_out) {
+  std::vector<Note> notes;
+  for (const Note& note : assumed) notes.push_back(prefixed_note("assumed: ", note));
+  for (const std::string& setting : left_out)
+    notes.push_back(omission_note("setting_not_modeled", setting));
+  return notes;
+}
 
 std::vector<std::string_view> run_formats() {
   std::vector<std::string_view> names;
@@ -371,7 +402,10 @@ ImportedRun import_run(RunInput input, const Library& library, const std::string
       log ? logged_measurement(input, given_options, scenario) : LogMeasurement{};
   mark_guesses(run, measurement);
   run.measured = measurement.figures;
-  return {.scenario = scenario_text(run, input.options), .notes = import_notes(run, measurement)};
+  ImportedRun imported{.scenario = scenario_text(run, input.options),
+                       .notes = import_notes(run, measurement)};
+  if (!measurement.notes.empty()) imported.measurement_remark = measurement.notes.back().text;
+  return imported;
 }
 
 }  // namespace stepcast

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/interop/importers/framework_run.h"
 #include "sim/interop/importers/logs/training_log.h"
 
@@ -27,7 +28,7 @@ struct RunInput {
 
   /// The GPUs of the run's machines, which count if nothing gives those that it used; 0: not known.
   std::int64_t machine_gpus = 0;
-  std::vector<std::string> assumed = {};  ///< what recognize_input() has assumed, one sentence each
+  std::vector<Note> assumed = {};  ///< what recognize_input() has assumed
 
   /// Makes `log` the given log. What only an earlier one states remains.
   void add_log(TrainingLog log);
@@ -39,9 +40,16 @@ using ReadLog = std::function<TrainingLog(const std::string& file)>;
 
 struct ImportedRun {
   std::string scenario = {};  ///< JSON
-  /// Lines that begin with "assumed: ", "left out: " or "measured: ".
-  std::vector<std::string> notes = {};
+  /// The texts begin with "assumed: ", "left out: " or "measured: ".
+  std::vector<Note> notes = {};
+  /// The last note on the log, without its label. If the log has no figures, it gives the reason.
+  std::string measurement_remark = {};
 };
+
+/// Returns the notes for an importer's assumptions and for the settings that it left out, with the
+/// labels of ImportedRun::notes.
+std::vector<Note> setting_notes(const std::vector<Note>& assumed,
+                                const std::vector<std::string>& left_out);
 
 /// Returns the names of the formats that describe a run.
 std::vector<std::string_view> run_formats();

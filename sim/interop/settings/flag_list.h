@@ -10,8 +10,12 @@
 #include <vector>
 
 #include "sim/base/json_fields.h"
+#include "sim/base/note.h"
 
 namespace stepcast {
+
+/// The code of an importer's assumption about the number of GPUs, which --gpus makes unnecessary.
+inline constexpr std::string_view kGpuCountCode = "gpu_count";
 
 /// Name of the pseudo-flag whose value is the Python file that the training command starts.
 inline constexpr const char* kProgramFlag = "program";
@@ -62,7 +66,7 @@ class FlagList {
   std::set<std::string, std::less<>> empty_settings;
   bool from_log = false;              ///< read from a log, which lists all arguments, even defaults
   bool from_settings = false;         ///< the flags come from another framework's config file
-  std::vector<std::string> assumed;   ///< what the reader of a script assumed, one sentence each
+  std::vector<Note> assumed;          ///< what the reader of a script assumed
   std::vector<std::string> left_out;  ///< the options that did not change the flags
   std::map<std::string, std::string> environment;  ///< the variables that a script exports
   /// The names of those that the script does not use itself, so that they are meant for a program.

@@ -53,6 +53,7 @@ std::string Environment::unknown(std::string written, std::string_view inputs,
   const std::vector<const Unknown*> causes = unknowns.in(inputs);
   return unknowns.marker({.written = std::move(written),
                           .reason = causes.empty() ? reason : causes.front()->reason,
+                          .names_condition = !causes.empty() && causes.front()->names_condition,
                           .setting = causes.empty() ? "" : causes.front()->setting,
                           .has_flags = unknowns.has_flags(inputs)},
                          budget);
@@ -64,6 +65,7 @@ std::string Environment::either(const std::string& one, const std::string& other
   const std::size_t common = common_words(one, other);
   const std::vector<const Unknown*> causes = unknowns.in(cause);
   Unknown choice{.reason = causes.empty() ? "" : causes.front()->reason,
+                 .names_condition = !causes.empty() && causes.front()->names_condition,
                  .setting = causes.empty() ? "" : causes.front()->setting,
                  .alternatives = {one.substr(common), other.substr(common)}};
   choice.has_flags = unknowns.has_flags(one.substr(common) + " " + other.substr(common));

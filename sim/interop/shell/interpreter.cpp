@@ -89,11 +89,11 @@ void Interpreter::branch(const Action& yes, const Action& no) {
   if (!state().is_reached) return;
   if (is_known(state().status)) return state().status == "0" ? yes() : no();
   const Unknown& status = *environment_.unknowns.in(state().status).front();
-  const std::string prefix = "it depends on the condition in ";
   const std::string cause = environment_.unknowns.marker(
-      {.reason = status.reason.starts_with(prefix)
-                     ? status.reason
-                     : prefix + environment_.here() + ", and " + status.reason,
+      {.reason = status.names_condition ? status.reason
+                                        : "it depends on the condition in " + environment_.here() +
+                                              ", and " + status.reason,
+       .names_condition = true,
        .setting = status.setting},
       budget_);
   const std::string outer = std::exchange(condition_, cause);

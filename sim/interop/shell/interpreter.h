@@ -138,7 +138,7 @@ class Interpreter {
   void run_child(const Fields& launcher, const std::string& text, const Fields& arguments);
   void run_source(const Fields& words);
   std::optional<std::string> file_text(const std::string& path);
-  void assume(const std::string& sentence);
+  void assume(Note note);
   /// Returns the folder that `cd` has selected, or "" if there is none or it is unknown.
   std::string working_folder();
   std::string absolute(const std::string& path);

@@ -6,6 +6,7 @@
 #include "sim/base/file_io.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/words.h"
+#include "sim/interop/settings/flag_list.h"
 #include "sim/interop/shell/hostfile.h"
 #include "sim/interop/shell/interpreter.h"
 #include "sim/interop/shell/slurm.h"
@@ -44,10 +45,10 @@ bool is_shell(std::string_view word) { return is_one_of(base_name(word), {"bash"
 
 }  // namespace
 
-void Interpreter::assume(const std::string& sentence) {
+void Interpreter::assume(Note note) {
   budget_.spend(Budget::kEntry * result_.assumed.size());
-  if (std::ranges::find(result_.assumed, sentence) == result_.assumed.end())
-    result_.assumed.push_back(sentence);
+  if (std::ranges::find(result_.assumed, note) == result_.assumed.end())
+    result_.assumed.push_back(std::move(note));
 }
 
 std::string Interpreter::working_folder() {
@@ -78,9 +79,10 @@ std::optional<std::string> Interpreter::file_text(const std::string& path) {
     const std::string text = read_text_file(absolute(path), std::size_t{1} << 20);
     budget_.spend(text.size());
     if (!path.starts_with('/') && environment_.find("PWD") == nullptr)
-      assume(path + " is the file beside the script");
+      assume(assumption_note("file_beside_script", path + " is the file beside the script",
+                             {{"file", path}}));
     else if (!path.starts_with('/') && !is_known(environment_.text("PWD")))
-      assume("the script starts in its own folder");
+      assume(assumption_note("working_directory", "the script starts in its own folder"));
     return plain_script(text);
   } catch (const Error& error) {
     if (error.kind() != ErrorKind::kIo) throw;
@@ -93,7 +95,9 @@ void Interpreter::run_source(const Fields& words) {
   const std::string& path = words[1].text;
   const std::string shown = environment_.unknowns.shown(path);
   if (sets_up_software(path)) {
-    assume(shown + ", which is not read, sets no variable of the run");
+    assume(assumption_note("unread_file",
+                           shown + ", which is not read, sets no variable of the run",
+                           {{"file", shown}}));
     return;
   }
   const std::optional<std::string> text = file_text(path);
@@ -280,8 +284,10 @@ std::optional<std::string> Interpreter::device_count_output(const Fields& words)
     if (!is_known(visible)) return std::nullopt;
     gpus = std::ssize(split_at(visible, ", "));
   } else {
-    assume("torch.cuda.device_count() is " + std::to_string(gpus) +
-           ", the GPUs of a node; --gpus gives fewer");
+    assume(assumption_note(kGpuCountCode,
+                           "torch.cuda.device_count() is " + std::to_string(gpus) +
+                               ", the GPUs of a node; --gpus gives fewer",
+                           {{"gpus_per_node", std::to_string(gpus)}}, "--gpus"));
   }
   return std::to_string(gpus) + "\n";
 }

@@ -17,8 +17,8 @@ bool has_wanted_flag(const EvaluatedScript& script, const std::string& wanted) {
   });
 }
 
-std::vector<std::string> assumptions(const Environment& environment) {
-  std::vector<std::string> sentences;
+std::vector<Note> assumptions(const Environment& environment) {
+  std::vector<Note> notes;
   std::string names;
   bool has_arguments = false;
   for (const std::string& name : environment.assumed_unset)
@@ -27,11 +27,19 @@ std::vector<std::string> assumptions(const Environment& environment) {
     else
       has_arguments = true;
   if (!names.empty())
-    sentences.push_back("the environment does not set " + names + " (--set NAME=VALUE)");
-  if (has_arguments) sentences.emplace_back("the script gets no further arguments (--set 1=VALUE)");
+    notes.push_back(assumption_note("unset_variables",
+                                    "the environment does not set " + names + " (--set NAME=VALUE)",
+                                    {{"variables", names}}, "--set"));
+  if (has_arguments)
+    notes.push_back(assumption_note("no_script_arguments",
+                                    "the script gets no further arguments (--set 1=VALUE)", {},
+                                    "--set"));
   for (const auto& [name, line] : environment.replaced_lines)
-    sentences.push_back("--set " + name + " replaces the value of line " + std::to_string(line));
-  return sentences;
+    notes.push_back(
+        assumption_note("replaced_variable",
+                        "--set " + name + " replaces the value of line " + std::to_string(line),
+                        {{"variables", name}, {"line", std::to_string(line)}}));
+  return notes;
 }
 
 }  // namespace

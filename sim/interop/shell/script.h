@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/interop/shell/values.h"
 
 namespace stepcast::shell {
@@ -42,8 +43,8 @@ struct EvaluatedScript {
   Fields unread = {};  ///< the files that the script sources or starts, and that cannot be read
   bool may_have_nodes = false;  ///< Slurm or torchrun's variables may ask for several nodes.
   int exit_line = 0;  ///< the line of an `exit` that is certain to end the script; 0 if none is
-  std::string exit_message = {};               ///< what the script prints just before that line
-  std::vector<std::string> assumed = {};       ///< one sentence each
+  std::string exit_message = {};  ///< what the script prints just before that line
+  std::vector<Note> assumed = {};
   std::vector<std::string> unread_names = {};  ///< the names in `given` that the script never reads
 };
 

@@ -51,8 +51,11 @@ class TrainingCommandFinder {
     if (found.empty() && script_.unread.empty()) {
       found = among(script_.printed);
       if (!found.empty())
-        script_.assumed.push_back("the command that line " + std::to_string(found[0].line) +
-                                  " prints is the one that runs");
+        script_.assumed.push_back(assumption_note("printed_command",
+                                                  "the command that line " +
+                                                      std::to_string(found[0].line) +
+                                                      " prints is the one that runs",
+                                                  {{"line", std::to_string(found[0].line)}}));
       else if (script_.exit_line == 0)
         found = defined_flags(problems);
     }
@@ -141,7 +144,10 @@ class TrainingCommandFinder {
       if (all.find(joined(words)) == std::string::npos)
         problems.push_back({.message = "no command uses the flags in " + largest->first + " and " +
                                        name + ", so it is unknown which of them apply"});
-    script_.assumed.push_back(largest->first + ", which no command uses, has all flags of the run");
+    script_.assumed.push_back(
+        assumption_note("unused_flags_variable",
+                        largest->first + ", which no command uses, has all flags of the run",
+                        {{"variable", largest->first}}));
     return {{.words = largest->second, .environment = script_.exports}};
   }
 

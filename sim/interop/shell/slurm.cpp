@@ -96,7 +96,9 @@ void add_slurm_gpus(bool is_one_process, FlagList& flags) {
   if (is_known_count && is_one_process && has_task_per_gpu &&
       flags.environment.contains(kStepVariable)) {
     flags.add({.name = "--world-size", .values = {std::to_string(tasks)}});
-    flags.assumed.push_back("each of srun's " + counted(tasks, "task") + " has one GPU");
+    flags.assumed.push_back(assumption_note(
+        "one_gpu_per_task", "each of srun's " + counted(tasks, "task") + " has one GPU",
+        {{"tasks", std::to_string(tasks)}}));
   } else if (allocated > 0 || (tasks > 0 && is_known_count)) {
     flags.gpu_problems.push_back(
         {.file = flags.file(),

@@ -42,8 +42,9 @@ using Fields = std::vector<Field>;
 std::string joined(const Fields& fields, std::size_t first = 0);
 
 struct Unknown {
-  std::string written = {};  ///< how the script refers to the value, such as "$TP"
-  std::string reason = {};   ///< a clause such as "the script does not set TP"
+  std::string written = {};      ///< how the script refers to the value, such as "$TP"
+  std::string reason = {};       ///< a clause such as "the script does not set TP"
+  bool names_condition = false;  ///< `reason` names an undecided condition of the script.
   /// The environment variable or script argument that the value is a copy of, if it may be unset.
   std::string variable = {};
   std::string setting = {};  ///< the variable whose value the user can give to make it known

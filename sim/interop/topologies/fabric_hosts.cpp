@@ -76,8 +76,9 @@ bool join_planes(std::size_t each, FabricSketch& sketch) {
     for (const HostPort& port : host.ports) leaves[joined.find(port.leaf)].insert(port.leaf);
   if (std::ranges::any_of(leaves, [&](const auto& set) { return set.second.size() != each; })) {
     if (std::ranges::any_of(leaves, [](const auto& set) { return set.second.size() > 1; }))
-      sketch.warnings.emplace_back(
-          "the ports of some NICs are on different leaves, and count on the leaf of the first");
+      sketch.warnings.push_back(warning_note(
+          "nic_on_several_leaves",
+          "the ports of some NICs are on different leaves, and count on the leaf of the first"));
     return false;
   }
   for (HostSketch& host : sketch.hosts)
@@ -110,12 +111,19 @@ void warn_of_ports(FabricSketch& sketch) {
     }
   if (!missing.empty())
     sketch.warnings.push_back(
-        "links that other hosts have are missing, and count as failed NICs: " +
-        abridged_names(missing));
-  if (!slow.empty()) sketch.warnings.push_back("links of hosts are slow: " + abridged_names(slow));
+        warning_note("missing_host_links",
+                     "links that other hosts have are missing, and count as failed NICs: " +
+                         abridged_names(missing),
+                     {{"names", abridged_names(missing)}}));
+  if (!slow.empty())
+    sketch.warnings.push_back(warning_note("slow_host_links",
+                                           "links of hosts are slow: " + abridged_names(slow),
+                                           {{"names", abridged_names(slow)}}));
   if (!fast.empty())
-    sketch.warnings.push_back("links of hosts are faster than most, and get the usual speed: " +
-                              abridged_names(fast));
+    sketch.warnings.push_back(warning_note(
+        "fast_host_links",
+        "links of hosts are faster than most, and get the usual speed: " + abridged_names(fast),
+        {{"names", abridged_names(fast)}}));
 }
 
 void keep_named_hosts(const std::string& names, FabricSketch& sketch) {
@@ -142,8 +150,9 @@ void keep_named_hosts(const std::string& names, FabricSketch& sketch) {
     throw Error(ErrorKind::kUsage, "--hosts " + names + " matches no host of " + sketch.file +
                                        ", which has " + abridged_names(all));
   if (!exact.empty())
-    sketch.warnings.push_back("--hosts names hosts that have no link in the file: " +
-                              abridged_names({exact.begin(), exact.end()}));
+    sketch.warnings.push_back(
+        warning_note("unlinked_hosts", "--hosts names hosts that have no link in the file: " +
+                                           abridged_names({exact.begin(), exact.end()})));
 }
 
 void keep_connected_hosts(FabricSketch& sketch) {
@@ -159,12 +168,13 @@ void keep_connected_hosts(FabricSketch& sketch) {
     });
   if (leaves.empty()) return;
   const std::vector<std::string> lost = remove_unlinked_hosts(sketch);
-  sketch.warnings.push_back("no link joins " + abridged_names({leaves.begin(), leaves.end()}) +
-                            " to the largest part of the fabric, so those switches are left out" +
-                            (lost.empty()
-                                 ? ""
-                                 : ", with " + counted(std::ssize(lost), "host") + ": " +
-                                       abridged_names(lost) + "; --hosts selects another part"));
+  sketch.warnings.push_back(warning_note(
+      "disconnected_switches",
+      "no link joins " + abridged_names({leaves.begin(), leaves.end()}) +
+          " to the largest part of the fabric, so those switches are left out" +
+          (lost.empty() ? ""
+                        : ", with " + counted(std::ssize(lost), "host") + ": " +
+                              abridged_names(lost) + "; --hosts selects another part")));
 }
 
 void equalize_ports(std::size_t usual, FabricSketch& sketch) {
@@ -183,8 +193,10 @@ void equalize_ports(std::size_t usual, FabricSketch& sketch) {
     host.ports = aligned_ports(host, neighbor == complete_on.end() ? alone : *neighbor->second);
   }
   if (!with_more.empty())
-    sketch.warnings.push_back("the links beyond the usual " + std::to_string(usual) +
-                              " are left out at " + abridged_names(with_more));
+    sketch.warnings.push_back(warning_note("extra_host_links",
+                                           "the links beyond the usual " + std::to_string(usual) +
+                                               " are left out at " + abridged_names(with_more),
+                                           {{"names", abridged_names(with_more)}}));
 }
 
 void name_short_leaves(FabricSketch& sketch) {
@@ -197,8 +209,11 @@ void name_short_leaves(FabricSketch& sketch) {
     if (hosts < usual)
       names.push_back(sketch.switches[leaf].name + " has " + std::to_string(hosts));
   if (!names.empty())
-    sketch.warnings.push_back("hosts or their links may be missing: " + abridged_names(names) +
-                              " of the usual " + std::to_string(usual) + " hosts");
+    sketch.warnings.push_back(
+        warning_note("missing_hosts",
+                     "hosts or their links may be missing: " + abridged_names(names) +
+                         " of the usual " + std::to_string(usual) + " hosts",
+                     {{"names", abridged_names(names)}}));
 }
 
 std::size_t divide_into_nics(std::size_t nics, FabricSketch& sketch) {

@@ -31,17 +31,20 @@ class FabricWriter {
                       " has separate networks with different wiring, which is not supported; "
                       "select hosts that are cabled alike with --hosts, or import one subnet");
     if (!regular && (levels_.groups.size() > kMaxGraphSwitches || count_nics() > kMaxGraphNics)) {
-      sketch_.warnings.emplace_back(
+      sketch_.warnings.push_back(warning_note(
+          "approximated_fabric",
           "the fabric is irregular and too large for a graph, so it is approximated by two levels "
-          "of equal leaves; --hosts selects a smaller part");
+          "of equal leaves; --hosts selects a smaller part"));
       regular = approximate_fabric(nodes_);
     }
     rails_ = rails_in_one_leaf(nodes_);
     if (!regular && rails_ * levels_.groups.size() > kMaxGraphSwitches) rails_ = 1;
     if (rails_ > 1)
-      sketch_.notes.push_back(
+      sketch_.notes.push_back(assumption_note(
+          "split_leaves",
           "no switch has the ports for a leaf of the file, so each is assumed to be " +
-          std::to_string(rails_) + " leaves, one on each rail");
+              std::to_string(rails_) + " leaves, one on each rail",
+          {{"rails", std::to_string(rails_)}}));
     json.begin_object();
     const std::string kind = regular ? regular->kind : "graph";
     std::set<std::string> keys = {"kind"};

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "sim/base/json_document.h"
+#include "sim/base/note.h"
 #include "sim/topology/topology.h"
 
 namespace stepcast {
@@ -63,7 +64,7 @@ struct FabricSketch {
   /// bandwidth of one node instead, and a host has one port for each of its leaves.
   bool has_speeds = true;
   bool has_blocks = false;  ///< The leaves are Slurm's blocks, which may be NVLink domains.
-  std::vector<std::string> notes, warnings;  ///< one sentence each
+  std::vector<Note> notes, warnings;  ///< one sentence each
 };
 
 /// Returns "slurm-topology" or "ibnetdiscover" for a file that begins with `text`, or else "".
@@ -88,8 +89,8 @@ struct FabricOptions {
 };
 
 struct ImportedFabric {
-  std::string text;                   ///< a topology file
-  std::vector<std::string> messages;  ///< the summary, assumptions and warnings, as lines to print
+  std::string text;            ///< a topology file
+  std::vector<Note> messages;  ///< the summary, assumptions and warnings, as lines to print
   /// The physical switches that join the nodes; 0 if the file does not show them.
   std::int64_t switches = 0;
 };

@@ -68,7 +68,7 @@ class FabricDescriber {
     json_.member("source", "imported from " +
                                sketch_.file.substr(sketch_.file.find_last_of('/') + 1) + " (" +
                                sketch_.kind + ")");
-    result_.messages.push_back("read: " + summary);
+    result_.messages.push_back(source_note("fabric_summary", "read: " + summary));
     json_.member("comment", comment_of_import(sketch_.warnings, sketch_.notes, &result_.messages));
     json_.end_object();
     result_.text = json_.text();
@@ -170,25 +170,30 @@ class FabricDescriber {
       texts.push_back((speed.text.empty() ? "none" : "\"" + speed.text + "\"") + " on line " +
                       std::to_string(speed.line));
     }
-    sketch_.warnings.push_back(
+    sketch_.warnings.push_back(warning_note(
+        "unknown_link_speed",
         counted(links, "link") + (links == 1 ? " has" : " have") + " an unknown speed (" +
-        abridged_names(texts) + "), so a port is assumed to have " +
-        gigabits_text(follows_hosts ? usual : assumed) +
-        (!options_.nic_bandwidth.empty()
-             ? ", as --nic-bandwidth says"
-             : (follows_hosts ? ", like the other ports" : ", like a NIC of " + base_.name) +
-                   "; --nic-bandwidth changes that, and a newer ibnetdiscover may know the speed"));
+            abridged_names(texts) + "), so a port is assumed to have " +
+            gigabits_text(follows_hosts ? usual : assumed) +
+            (!options_.nic_bandwidth.empty()
+                 ? ", as --nic-bandwidth says"
+                 : (follows_hosts ? ", like the other ports" : ", like a NIC of " + base_.name) +
+                       "; --nic-bandwidth changes that, and a newer ibnetdiscover may know the "
+                       "speed"),
+        {{"links", std::to_string(links)}}));
   }
 
   void compare_with_base(std::size_t nics, double speed) {
     const ExpectedHost expected = expected_host();
     const double stated = base_.node.nic_bandwidth.value();
     if (nics == expected.nics && speed == stated) return;
-    sketch_.warnings.push_back("a host of the file has " + nics_text(nics, speed) +
-                               ", but one of " + base_.name + " has " +
-                               nics_text(expected.nics, stated) +
-                               "; the result has the file's NICs, and the GPUs and prices of " +
-                               base_.name + "; check --topology and --hosts");
+    sketch_.warnings.push_back(
+        warning_note("other_nics",
+                     "a host of the file has " + nics_text(nics, speed) + ", but one of " +
+                         base_.name + " has " + nics_text(expected.nics, stated) +
+                         "; the result has the file's NICs, and the GPUs and prices of " +
+                         base_.name + "; check --topology and --hosts",
+                     {{"nics", std::to_string(nics)}, {"topology", base_.name}}));
   }
 
   /// Returns the NICs that a leaf has ports for, if the leaves of the file may be units of rails.
@@ -213,7 +218,9 @@ class FabricDescriber {
         sketch_.has_speeds ? std::min(sketch_.hosts.front().ports.size(), expected_host().gpus)
                            : static_cast<std::size_t>(std::max<std::int64_t>(base_.node.nics, 1));
     if (const std::size_t each = sketch_.hosts.front().ports.size() / nics; each > 1)
-      sketch_.notes.push_back(std::to_string(each) + " consecutive ports count as one NIC");
+      sketch_.notes.push_back(assumption_note(
+          "merged_ports", std::to_string(each) + " consecutive ports count as one NIC",
+          {{"ports", std::to_string(each)}}));
     if (!spans_hosts(base_.node)) name_short_leaves(sketch_);
     const std::size_t planes = divide_into_nics(nics, sketch_);
     SwitchLevels levels = switch_levels(sketch_, port);
@@ -259,13 +266,17 @@ class FabricDescriber {
   void assume_speeds(BytesPerSec of_node, SwitchLevels& levels) {
     for (auto& link : levels.links) link.second *= of_node.value() / oversubscription();
     if (sketch_.has_blocks)
-      sketch_.notes.emplace_back(
+      sketch_.notes.push_back(assumption_note(
+          "blocks_as_leaves",
           "the blocks are assumed to be leaves; if they are NVLink domains, name a --topology such "
-          "as gb200");
+          "as gb200",
+          {}, "--topology"));
     if (options_.oversubscription == 0 && !levels.links.empty())
-      sketch_.notes.emplace_back(
+      sketch_.notes.push_back(assumption_note(
+          "non_blocking_fabric",
           "the file has no bandwidths, so the fabric is assumed to be non-blocking; "
-          "--oversubscription changes that");
+          "--oversubscription changes that",
+          {}, "--oversubscription"));
   }
 
   void write_node(std::int64_t nics, BytesPerSec nic) {
@@ -312,9 +323,11 @@ class FabricDescriber {
                                          counted(blocks.front().second, "host") +
                                          ", more than an NVLink domain of " + base_.name +
                                          "; name a --topology whose node is one host");
-    sketch_.notes.push_back(
+    sketch_.notes.push_back(assumption_note(
+        "blocks_as_domains",
         "each block is assumed to be an NVLink domain of hosts with 4 GPUs, on the fabric of " +
-        base_.name);
+            base_.name,
+        {{"topology", base_.name}}));
     return write_domains(
         blocks, {static_cast<std::int64_t>(expected_host().nics), base_.node.nic_bandwidth});
   }
@@ -329,13 +342,18 @@ class FabricDescriber {
     for (const auto& [name, count] : domains)
       if (count < most) smaller.push_back(name + " has " + std::to_string(count));
     if (!smaller.empty())
-      sketch_.warnings.push_back("hosts are missing: " + abridged_names(smaller) + " of the " +
-                                 counted(most, "host") + " of other domains");
+      sketch_.warnings.push_back(warning_note("missing_hosts",
+                                              "hosts are missing: " + abridged_names(smaller) +
+                                                  " of the " + counted(most, "host") +
+                                                  " of other domains",
+                                              {{"names", abridged_names(smaller)}}));
     if (most < hosts_of_domain())
-      sketch_.warnings.push_back("a domain of the file has at most " + counted(most, "host") +
-                                 ", but one of " + base_.name + " has " +
-                                 std::to_string(hosts_of_domain()) +
-                                 "; the result has the file's; check --topology and --hosts");
+      sketch_.warnings.push_back(warning_note(
+          "other_domain_size",
+          "a domain of the file has at most " + counted(most, "host") + ", but one of " +
+              base_.name + " has " + std::to_string(hosts_of_domain()) +
+              "; the result has the file's; check --topology and --hosts",
+          {{"hosts", std::to_string(most)}, {"topology", base_.name}}));
     write_domain_nodes(json_, hosts, nics, base_.node, *written_.member("node"));
     return counted(std::ssize(hosts), "NVLink domain") + " of " +
            (smaller.empty() ? "" : "up to ") + counted(most * kGpusOfTray, "GPU");

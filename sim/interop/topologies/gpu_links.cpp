@@ -24,14 +24,18 @@ void warn_of_missing_links(const std::vector<std::int64_t>& links, const std::st
       fewer.push_back(name + " has " + std::to_string(links[gpu]));
   }
   if (!without.empty())
-    sketch.warnings.push_back(abridged_names(without) + (without.size() == 1 ? " has" : " have") +
-                              " no " + link +
-                              " to any other GPU, although other GPUs have some; that traffic "
-                              "crosses PCIe, which slows every collective that includes it");
+    sketch.warnings.push_back(warning_note(
+        "unlinked_gpus",
+        abridged_names(without) + (without.size() == 1 ? " has" : " have") + " no " + link +
+            " to any other GPU, although other GPUs have some; that traffic "
+            "crosses PCIe, which slows every collective that includes it",
+        {{"names", abridged_names(without)}}));
   if (!fewer.empty())
-    sketch.warnings.push_back("links are missing: " + abridged_names(fewer) + " of the " +
-                              std::to_string(most) + " " + link + "s that other GPUs have" +
-                              effect);
+    sketch.warnings.push_back(warning_note("missing_gpu_links",
+                                           "links are missing: " + abridged_names(fewer) +
+                                               " of the " + std::to_string(most) + " " + link +
+                                               "s that other GPUs have" + effect,
+                                           {{"names", abridged_names(fewer)}}));
 }
 
 /// Returns the pairs without a link, if most pairs have one.
@@ -91,9 +95,10 @@ void join_by_switches(const std::vector<std::int64_t>& links, NodeSketch& sketch
   for (std::size_t a = 0; a < joined.size(); ++a)
     for (std::size_t b = a + 1; b < joined.size() && b <= a + reach; ++b)
       sketch.nvlinks.push_back({joined[a], joined[b], std::max<std::int64_t>(fewest / peers, 1)});
-  sketch.notes.emplace_back(
+  sketch.notes.push_back(assumption_note(
+      "nvswitch_as_bridges",
       "the NVSwitch is modeled as bridges between the GPUs that reach it, since an nvswitch node "
-      "joins all GPUs");
+      "joins all GPUs"));
 }
 
 void join_by_pairs(NodeSketch& sketch) {
@@ -110,16 +115,18 @@ void group_by_pcie(const std::vector<std::size_t>& switches,
   constexpr std::int64_t kMaxSockets = 8;
   sketch.gpus_per_pcie_switch = std::max<std::int64_t>(size_of_even_groups(switches), 1);
   if (size_of_even_groups(switches) == 0)
-    sketch.notes.emplace_back(
+    sketch.notes.push_back(assumption_note(
+        "no_pcie_switches",
         "the PCIe switches hold different numbers of GPUs, or GPUs out of order, so they are left "
-        "out and no GPUs share an uplink");
+        "out and no GPUs share an uplink"));
   const std::int64_t each = size_of_even_groups(sockets);
   if (each > 0 && sketch.gpus / each <= kMaxSockets)
     sketch.sockets = sketch.gpus / each;
   else
-    sketch.notes.emplace_back(
+    sketch.notes.push_back(assumption_note(
+        "no_socket_links",
         "the links between CPUs are left out, because the CPUs have different numbers of GPUs, "
-        "have them out of order, or are more than 8");
+        "have them out of order, or are more than 8"));
 }
 
 }  // namespace stepcast

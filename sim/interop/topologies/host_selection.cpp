@@ -98,11 +98,13 @@ void require_clear_choice(const HostsByLinks& others, const HostKind& usual,
 
 void warn_of_other_hosts(const HostsByLinks& others, const HostKind& usual, FabricSketch& sketch) {
   for (const auto& [kind, names] : others)
-    sketch.warnings.push_back(
+    sketch.warnings.push_back(warning_note(
+        "other_hosts",
         counted(std::ssize(names), "host") + " with " +
-        links_text(kind.first, kind.second, sketch) + " left out, since those with " +
-        links_text(usual.ports, usual.speed, sketch) +
-        " are taken as the GPU hosts: " + abridged_names(names) + "; --hosts selects others");
+            links_text(kind.first, kind.second, sketch) + " left out, since those with " +
+            links_text(usual.ports, usual.speed, sketch) +
+            " are taken as the GPU hosts: " + abridged_names(names) + "; --hosts selects others",
+        {{"names", abridged_names(names)}}));
 }
 
 /// Returns the number of a host's `ports` that its GPUs can use.
@@ -199,9 +201,11 @@ void keep_gpu_ports(const ExpectedHost& expected, FabricSketch& sketch) {
         names.push_back(ports[i].name.empty() ? "to " + sketch.switches[ports[i].leaf].name
                                               : ports[i].name);
   }
-  sketch.notes.push_back(
+  sketch.notes.push_back(assumption_note(
+      "gpu_ports",
       "of a host's " + std::to_string(positions.size()) + " ports, " + std::to_string(count) +
-      " are assumed to serve the GPUs; the others are left out: " + abridged_names(names));
+          " are assumed to serve the GPUs; the others are left out: " + abridged_names(names),
+      {{"ports", std::to_string(count)}}));
 }
 
 void warn_of_host_names(FabricSketch& sketch) {
@@ -213,11 +217,15 @@ void warn_of_host_names(FabricSketch& sketch) {
     kinds.push_back(std::string(stem) + "* (" + std::to_string(count) + ")");
   if (kinds.size() > 1)
     sketch.warnings.push_back(
-        "the hosts have several kinds of names, and all are assumed to have "
-        "GPUs: " +
-        abridged_names(kinds) + "; --hosts selects some");
+        warning_note("mixed_host_names",
+                     "the hosts have several kinds of names, and all are assumed to have "
+                     "GPUs: " +
+                         abridged_names(kinds) + "; --hosts selects some",
+                     {{"names", abridged_names(kinds)}}));
   else
-    sketch.notes.emplace_back("all those hosts are assumed to have GPUs; --hosts selects some");
+    sketch.notes.push_back(assumption_note(
+        "all_hosts_have_gpus", "all those hosts are assumed to have GPUs; --hosts selects some", {},
+        "--hosts"));
 }
 
 }  // namespace stepcast

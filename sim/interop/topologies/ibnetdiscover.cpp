@@ -59,10 +59,12 @@ class IbReader {
     add_links();
     add_hosts();
     if (!dump_.failed_queries.empty())
-      sketch_.warnings.push_back("devices may be missing: ibnetdiscover reports " +
-                                 counted(std::ssize(dump_.failed_queries), "error") +
-                                 ", from line " + std::to_string(dump_.failed_queries.front()) +
-                                 " on");
+      sketch_.warnings.push_back(
+          warning_note("failed_queries",
+                       "devices may be missing: ibnetdiscover reports " +
+                           counted(std::ssize(dump_.failed_queries), "error") + ", from line " +
+                           std::to_string(dump_.failed_queries.front()) + " on",
+                       {{"count", std::to_string(dump_.failed_queries.size())}}));
     return std::move(sketch_);
   }
 
@@ -113,8 +115,11 @@ class IbReader {
       sketch_.switches.push_back({name, device.description, ports});
     }
     if (!unrecorded.empty())
-      sketch_.warnings.push_back("the file may be cut off: it has links to, but no record of, " +
-                                 abridged_names(unrecorded));
+      sketch_.warnings.push_back(
+          warning_note("truncated_file",
+                       "the file may be cut off: it has links to, but no record of, " +
+                           abridged_names(unrecorded),
+                       {{"names", abridged_names(unrecorded)}}));
   }
 
   /// Returns what the planes of one adapter share. With --ports, each has its own ID.

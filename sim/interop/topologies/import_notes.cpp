@@ -14,18 +14,18 @@ std::string abridged_names(const std::vector<std::string>& names) {
   return text;
 }
 
-std::string comment_of_import(const std::vector<std::string>& warnings,
-                              const std::vector<std::string>& notes,
-                              std::vector<std::string>* messages) {
+std::string comment_of_import(const std::vector<Note>& warnings, const std::vector<Note>& notes,
+                              std::vector<Note>* messages) {
   std::string comment;
-  const auto add = [&](const char* label, const std::vector<std::string>& sentences) {
-    for (const std::string& sentence : sentences) {
-      comment += (comment.empty() ? "" : "; ") + sentence;
-      if (messages != nullptr) messages->push_back(label + sentence);
+  const auto add = [&](Note::Kind kind, const char* label, const std::vector<Note>& list) {
+    for (const Note& note : list) {
+      comment += (comment.empty() ? "" : "; ") + note.text;
+      // Some findings can be in either list, depending on their effect.
+      if (messages != nullptr) messages->emplace_back(prefixed_note(label, note)).kind = kind;
     }
   };
-  add("note: ", notes);
-  add("warning: ", warnings);
+  add(Note::Kind::kAssumption, "note: ", notes);
+  add(Note::Kind::kWarning, "warning: ", warnings);
   return comment;
 }
 

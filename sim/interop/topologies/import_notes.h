@@ -4,6 +4,8 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
+
 namespace stepcast {
 
 /// Returns the first few of `names`, separated by commas, and the number of the others.
@@ -11,8 +13,7 @@ std::string abridged_names(const std::vector<std::string>& names);
 
 /// Returns the sentences as one comment, and adds them as labeled lines to `messages` unless that
 /// is null.
-std::string comment_of_import(const std::vector<std::string>& warnings,
-                              const std::vector<std::string>& notes,
-                              std::vector<std::string>* messages);
+std::string comment_of_import(const std::vector<Note>& warnings, const std::vector<Note>& notes,
+                              std::vector<Note>* messages);
 
 }  // namespace stepcast

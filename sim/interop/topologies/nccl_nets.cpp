@@ -10,15 +10,17 @@
 namespace stepcast {
 namespace {
 
-void drop_virtual_functions(std::vector<NcclNet>& nets, std::vector<std::string>& notes) {
+void drop_virtual_functions(std::vector<NcclNet>& nets, std::vector<Note>& notes) {
   std::set<std::string> cards;  // that show a port of their own
   for (const NcclNet& net : nets)
     if (net.pci && !is_virtual_function(net.pci)) cards.insert(net.card);
   std::erase_if(nets, [&](const NcclNet& net) {
     const bool is_virtual = net.pci && is_virtual_function(net.pci) && cards.count(net.card) > 0;
     if (is_virtual)
-      notes.push_back("NIC " + net.name +
-                      " is left out: a virtual function, which has no port of its own");
+      notes.push_back(assumption_note(
+          "virtual_functions",
+          "NIC " + net.name + " is left out: a virtual function, which has no port of its own",
+          {{"nic", net.name}}));
     return is_virtual;
   });
 }
@@ -27,7 +29,7 @@ void drop_virtual_functions(std::vector<NcclNet>& nets, std::vector<std::string>
 
 std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets, const BoundedXml& xml,
                                    NodeSketch& sketch, Problems& problems) {
-  std::vector<std::string>& notes = sketch.notes;
+  std::vector<Note>& notes = sketch.notes;
   drop_virtual_functions(nets, notes);
   BytesPerSec fastest;
   for (const NcclNet& net : nets) fastest = std::max(fastest, net.port);
@@ -37,19 +39,25 @@ std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets, const BoundedXml& 
   std::erase_if(nets, [&](const NcclNet& net) {
     if (net.port < fastest)
       (lacks_nics ? sketch.warnings : notes)
-          .push_back("NIC " + net.name + " is left out: slower than others, " +
-                     number_text(net.port.value() * 8 / 1e9) + " instead of " +
-                     number_text(fastest.value() * 8 / 1e9) + " Gb/s" +
-                     (lacks_nics ? "; the prediction assumes that NCCL_IB_HCA excludes it" : ""));
+          .push_back(warning_note(
+              "slow_nic",
+              "NIC " + net.name + " is left out: slower than others, " +
+                  number_text(net.port.value() * 8 / 1e9) + " instead of " +
+                  number_text(fastest.value() * 8 / 1e9) + " Gb/s" +
+                  (lacks_nics ? "; the prediction assumes that NCCL_IB_HCA excludes it" : ""),
+              {{"nic", net.name}}));
     return net.port < fastest;
   });
   std::vector<std::string> without_gdr;
   for (const NcclNet& net : nets)
     if (net.lacks_gdr) without_gdr.push_back(net.name);
   if (!without_gdr.empty())
-    sketch.warnings.push_back("GPUDirect RDMA is off for " + abridged_names(without_gdr) +
-                              " (gdr=\"0\"), which the topology cannot describe; measure its "
-                              "effect with nccl-tests and stepcast calibrate-network");
+    sketch.warnings.push_back(
+        warning_note("no_gpudirect_rdma",
+                     "GPUDirect RDMA is off for " + abridged_names(without_gdr) +
+                         " (gdr=\"0\"), which the topology cannot describe; measure its "
+                         "effect with nccl-tests and stepcast calibrate-network",
+                     {{"names", abridged_names(without_gdr)}}));
   BytesPerSec least = fastest;
   std::vector<std::string> limited;
   for (const NcclNet& net : nets) {
@@ -61,12 +69,16 @@ std::vector<NicSketch> usable_nics(std::vector<NcclNet> nets, const BoundedXml& 
     limited.push_back(net.name);
   }
   if (!limited.empty() && limited.size() < nets.size())
-    sketch.warnings.push_back("the PCIe link of NIC " + abridged_names(limited) +
-                              " is slower than that of other NICs; all are given its " +
-                              to_text(least));
+    sketch.warnings.push_back(
+        warning_note("slow_nic_slots",
+                     "the PCIe link of NIC " + abridged_names(limited) +
+                         " is slower than that of other NICs; all are given its " + to_text(least),
+                     {{"names", abridged_names(limited)}}));
   if (least < fastest)
-    notes.push_back("the PCIe slots of the NICs have less bandwidth than their ports, " +
-                    number_text(fastest.value() / 1e9) + " GB/s");
+    notes.push_back(
+        assumption_note("nics_limited_by_pcie",
+                        "the PCIe slots of the NICs have less bandwidth than their ports, " +
+                            number_text(fastest.value() / 1e9) + " GB/s"));
   std::vector<NicSketch> nics;
   for (const NcclNet& net : nets) nics.push_back({net.name, least});
   return nics;

@@ -154,7 +154,9 @@ class NcclReader {
       return;
     std::int64_t next = 0;
     for (const auto& [bus, gpu] : by_bus) gpu->dev = next++;
-    add_note("the ranks saw only their own GPUs, which are numbered in PCI order instead");
+    add_note(assumption_note(
+        "gpus_in_pci_order",
+        "the ranks saw only their own GPUs, which are numbered in PCI order instead"));
   }
 
   void check_numbers() {
@@ -182,8 +184,10 @@ class NcclReader {
     sketch_.gpus = static_cast<std::int64_t>(gpus_.size());
     const std::size_t hosts = gpus_.empty() ? 0 : gpus_.back().host + 1;
     if (hosts > 1)
-      sketch_.notes.push_back(std::to_string(hosts) +
-                              " hosts are one NVLink domain, and so one node");
+      sketch_.notes.push_back(
+          assumption_note("hosts_as_one_node",
+                          std::to_string(hosts) + " hosts are one NVLink domain, and so one node",
+                          {{"hosts", std::to_string(hosts)}}));
   }
 
   /// RCCL names the architecture in gcn, and counts compute units in sm.
@@ -225,7 +229,8 @@ class NcclReader {
       if (peer && *peer != gpu.dev)
         pairs[{gpu.dev, *peer}] += count;
       else
-        add_note("xGMI links to devices other than the file's GPUs are left out");
+        add_note(assumption_note("no_foreign_xgmi_links",
+                                 "xGMI links to devices other than the file's GPUs are left out"));
     }
   }
 
@@ -254,7 +259,7 @@ class NcclReader {
                   "\" is unknown; known: 0x068000 (NVSwitch), 0x068001 (CPU), 0x03... (GPU)",
               problems_);
         else
-          add_note("NVLinks to the CPU are left out");
+          add_note(assumption_note("no_nvlinks_to_cpu", "NVLinks to the CPU are left out"));
       }
     if (problems_.empty()) settle_joints(to_switches, pairs);
   }
@@ -285,8 +290,10 @@ class NcclReader {
         sketch_.nvlinks.push_back({ends.first, ends.second, std::min(count, back)});
     }
     if (!one_sided.empty())
-      sketch_.warnings.push_back("links that only one GPU reports are left out: " +
-                                 abridged_names(one_sided));
+      sketch_.warnings.push_back(
+          warning_note("one_sided_links",
+                       "links that only one GPU reports are left out: " + abridged_names(one_sided),
+                       {{"names", abridged_names(one_sided)}}));
   }
 
   void warn_of_narrow_slots() {
@@ -300,14 +307,17 @@ class NcclReader {
       if (lanes[i] < most)
         narrow.push_back("GPU " + std::to_string(i) + " has " + std::to_string(lanes[i]));
     if (!narrow.empty())
-      sketch_.warnings.push_back("PCIe links are slow: " + abridged_names(narrow) + " of the " +
-                                 std::to_string(most) + " lanes that other GPUs have" +
-                                 (sketch_.joints == Joints::kPcie
-                                      ? "; all slots are given the fewest"
-                                      : "; this slows its NIC and offload, and is left out"));
+      sketch_.warnings.push_back(
+          warning_note("slow_pcie_links",
+                       "PCIe links are slow: " + abridged_names(narrow) + " of the " +
+                           std::to_string(most) + " lanes that other GPUs have" +
+                           (sketch_.joints == Joints::kPcie
+                                ? "; all slots are given the fewest"
+                                : "; this slows its NIC and offload, and is left out"),
+                       {{"names", abridged_names(narrow)}}));
   }
 
-  void add_note(const std::string& note) {
+  void add_note(const Note& note) {
     if (std::ranges::find(sketch_.notes, note) == sketch_.notes.end())
       sketch_.notes.push_back(note);
   }
@@ -338,14 +348,18 @@ class NcclReader {
     if (all_idle) return;  // the rate is asked for
     for (std::size_t i = 0; i < slots.size(); ++i) {
       if (slots[i].giga_transfers > 0 && slots[i].giga_transfers < fastest)
-        add_note(
-            "GPU " + std::to_string(i) +
-            " shows a lower PCIe speed than others, as idle GPUs do; it is assumed to match them");
+        add_note(assumption_note("idle_pcie_speed",
+                                 "GPU " + std::to_string(i) +
+                                     " shows a lower PCIe speed than others, as idle GPUs do; it "
+                                     "is assumed to match them",
+                                 {{"gpu", std::to_string(i)}}));
       slots[i].giga_transfers = fastest;
       const BytesPerSec slot = slots[i].bandwidth();
       if (i == 0 || slot < sketch_.pcie_bandwidth) sketch_.pcie_bandwidth = slot;
     }
-    if (fastest == 0) add_note("NCCL did not know the speed of the PCIe slots, and assumes Gen3");
+    if (fastest == 0)
+      add_note(assumption_note("pcie_bandwidth",
+                               "NCCL did not know the speed of the PCIe slots, and assumes Gen3"));
   }
 
   Error unsupported(const std::string& why) const {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "sim/base/json_fields.h"
+#include "sim/base/note.h"
 #include "sim/topology/topology.h"
 
 namespace stepcast {
@@ -38,9 +39,9 @@ struct NodeSketch {
   std::int64_t sockets = 1;      ///< CPUs, which have equally many PCIe switches in turn
   BytesPerSec socket_bandwidth;  ///< between two CPUs, per direction; zero: not said
   std::vector<NicSketch> nics;
-  std::vector<std::string> notes;     ///< what was left out or put together, a sentence each
-  std::vector<std::string> warnings;  ///< the missing and slow links, a sentence each
-  std::string amd_target;             ///< "gfx942"; empty for NVIDIA's GPUs. Links are then xGMI.
+  std::vector<Note> notes;     ///< what was left out or put together, a sentence each
+  std::vector<Note> warnings;  ///< the missing and slow links, a sentence each
+  std::string amd_target;      ///< "gfx942"; empty for NVIDIA's GPUs. Links are then xGMI.
 };
 
 /// Whether the NVLinks lead from every GPU to every other, over GPUs in between.
@@ -80,6 +81,6 @@ struct ImportOptions {
 /// assumptions, as lines to print, to `messages`.
 std::string topology_text(NodeSketch sketch, const ImportOptions& options,
                           const std::optional<Device>& device,
-                          std::vector<std::string>* messages = nullptr);
+                          std::vector<Note>* messages = nullptr);
 
 }  // namespace stepcast

@@ -175,8 +175,11 @@ class MatrixReader {
         }
       }
     if (!uneven.empty())
-      sketch_.warnings.push_back("the two directions have different numbers of NVLinks between " +
-                                 abridged_names(uneven) + "; the smaller one counts");
+      sketch_.warnings.push_back(
+          warning_note("asymmetric_nvlinks",
+                       "the two directions have different numbers of NVLinks between " +
+                           abridged_names(uneven) + "; the smaller one counts",
+                       {{"names", abridged_names(uneven)}}));
   }
 
   /// `topo -p2p` writes whether GPUs can reach each other, not how: OK, or what is not supported.
@@ -328,11 +331,16 @@ class MatrixReader {
       else if (nearest_gpu(nic) == nearest)
         sketch_.nics.push_back({name, {}});
       else
-        sketch_.notes.push_back("NIC " + name + " is left out: farther from the GPUs than others");
+        sketch_.notes.push_back(assumption_note(
+            "distant_nic", "NIC " + name + " is left out: farther from the GPUs than others",
+            {{"nic", name}}));
     }
     if (virtual_functions > 0)
-      sketch_.notes.push_back(counted(virtual_functions, "virtual function") +
-                              " of NICs left out: a card has more of them than ports");
+      sketch_.notes.push_back(
+          assumption_note("virtual_functions",
+                          counted(virtual_functions, "virtual function") +
+                              " of NICs left out: a card has more of them than ports",
+                          {{"count", std::to_string(virtual_functions)}}));
   }
 
   std::string file_;

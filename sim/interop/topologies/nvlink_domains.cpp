@@ -63,10 +63,13 @@ void join_into_domains(std::size_t size, FabricSketch& sketch) {
   const bool uses_names = named > 0 && !uses_leaves;
   const std::vector<std::string>& keys = uses_names ? by_name : uses_leaves ? by_leaf : by_order;
   (uses_names || uses_leaves ? sketch.notes : sketch.warnings)
-      .push_back("the file does not show the NVLink domains, so each is assumed to be " +
-                 (uses_names    ? "the hosts whose names differ only in the last number"
-                  : uses_leaves ? "the hosts that share their leaves"
-                                : std::to_string(size) + " hosts in the order of their names"));
+      .push_back(assumption_note(
+          "nvlink_domains",
+          "the file does not show the NVLink domains, so each is assumed to be " +
+              (uses_names    ? "the hosts whose names differ only in the last number"
+               : uses_leaves ? "the hosts that share their leaves"
+                             : std::to_string(size) + " hosts in the order of their names"),
+          {{"hosts", std::to_string(size)}}));
   std::vector<HostSketch> domains;
   std::map<std::string, std::size_t> indices;
   for (std::size_t i = 0; i < keys.size(); ++i) {

@@ -66,8 +66,9 @@ class RegularityTest {
     if (auto fabric = in_this_order()) return fabric;
     for (HostSketch& host : hosts_) interleave_leaves(host);
     if (auto fabric = in_this_order()) {
-      nodes_.sketch.notes.emplace_back(
-          "a node's NICs are renumbered so that consecutive ones are on different rails");
+      nodes_.sketch.notes.push_back(assumption_note(
+          "renumbered_nics",
+          "a node's NICs are renumbered so that consecutive ones are on different rails"));
       return fabric;
     }
     // Where nodes span leaves, a leaf cannot be sized in whole nodes.
@@ -223,9 +224,10 @@ class RegularityTest {
         is_in_order = false;
     if (!is_in_order && ratio > 1 + kSumRoundoff) return false;
     if (!is_in_order)
-      nodes_.sketch.notes.emplace_back(
+      nodes_.sketch.notes.push_back(assumption_note(
+          "renumbered_leaves",
           "the pods are written with consecutive leaves; the core is non-blocking, so that changes "
-          "no bandwidth");
+          "no bandwidth"));
     fabric.fields.emplace_back("leaves_per_pod", static_cast<double>(size * split));
     fabric.fields.emplace_back("spine_oversubscription", ratio);
     const std::map<std::size_t, double>& cables = nodes_.levels.cable_speeds;

@@ -108,9 +108,11 @@ class SlurmReader {
   double link_speed_of(const std::string& value, int line) {
     const auto speed = number_of<std::uint32_t>(value);
     if (!speed && !std::exchange(has_unknown_speed_, true))
-      sketch_.warnings.push_back("LinkSpeed=" + value.substr(0, 40) + " on line " +
-                                 std::to_string(line) +
-                                 " is not an integer, so such links have the usual speed");
+      sketch_.warnings.push_back(
+          warning_note("invalid_link_speed",
+                       "LinkSpeed=" + value.substr(0, 40) + " on line " + std::to_string(line) +
+                           " is not an integer, so such links have the usual speed",
+                       {{"line", std::to_string(line)}}));
     return speed.value_or(0);
   }
 

@@ -133,7 +133,9 @@ class LevelFinder {
           missing.push_back(missing_uplinks(index, example_with[usual], total, usual));
     }
     if (!missing.empty())
-      sketch_.warnings.push_back("links between switches are missing: " + abridged_names(missing));
+      sketch_.warnings.push_back(warning_note(
+          "missing_switch_links", "links between switches are missing: " + abridged_names(missing),
+          {{"names", abridged_names(missing)}}));
   }
 
   std::string missing_uplinks(std::size_t index, std::size_t complete, std::size_t total,
@@ -164,7 +166,9 @@ class LevelFinder {
                        " (" + slow_speed_text(cable.speed, usual, sketch_) + ")");
     }
     if (!slow.empty())
-      sketch_.warnings.push_back("links between switches are slow: " + abridged_names(slow));
+      sketch_.warnings.push_back(warning_note(
+          "slow_switch_links", "links between switches are slow: " + abridged_names(slow),
+          {{"names", abridged_names(slow)}}));
   }
 
   FabricSketch& sketch_;

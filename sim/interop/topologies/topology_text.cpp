@@ -44,7 +44,7 @@ class Describer {
   Describer(NodeSketch sketch, ImportOptions options, const std::optional<Device>& device)
       : sketch_(std::move(sketch)), options_(std::move(options)), device_(device) {}
 
-  std::string text(std::vector<std::string>* messages) {
+  std::string text(std::vector<Note>* messages) {
     if (device_) assume_missing_options();
     require(options_.name, "--name", "what the topology is called");
     require(options_.device, "--device", "`stepcast list devices` lists them");
@@ -65,20 +65,28 @@ class Describer {
   void assume_missing_options() {
     if (options_.num_nodes == 0) {
       options_.num_nodes = 1;
-      sketch_.notes.emplace_back("the cluster is assumed to be one node; --nodes changes that");
+      sketch_.notes.push_back(
+          assumption_note("one_node", "the cluster is assumed to be one node; --nodes changes that",
+                          {}, "--nodes"));
     }
     if (!options_.usual) return;
     const Topology& usual = *options_.usual;
     if (options_.host_power.empty()) {
       const double share = static_cast<double>(sketch_.gpus) / static_cast<double>(usual.node.gpus);
       options_.host_power = number_text(usual.node.host_power.value() * share, 4) + " W";
-      sketch_.notes.push_back("the host is assumed to draw " + options_.host_power +
-                              ", per GPU as in " + usual.name + "; --host-power changes that");
+      sketch_.notes.push_back(
+          assumption_note("host_power",
+                          "the host is assumed to draw " + options_.host_power +
+                              ", per GPU as in " + usual.name + "; --host-power changes that",
+                          {{"host_power", options_.host_power}}, "--host-power"));
     }
     if (options_.network_profile.empty() && options_.num_nodes == 1) {
       options_.network_profile = usual.network_profile.empty() ? "nccl-ib" : usual.network_profile;
-      sketch_.notes.push_back("the network profile is assumed to be " + options_.network_profile +
-                              "; --network-profile changes that");
+      sketch_.notes.push_back(
+          assumption_note("network_profile",
+                          "the network profile is assumed to be " + options_.network_profile +
+                              "; --network-profile changes that",
+                          {{"network_profile", options_.network_profile}}, "--network-profile"));
     }
   }
 
@@ -114,7 +122,8 @@ class Describer {
     if (sketch_.nics.empty()) return check_alone();
     if (options_.num_nodes == 1 && options_.nic_bandwidth.empty() &&
         (sketch_.nics.front().bandwidth == BytesPerSec{} || !can_share_nics())) {
-      sketch_.notes.emplace_back("the NICs are left out, since one node does not use them");
+      sketch_.notes.push_back(assumption_note(
+          "unused_nics", "the NICs are left out, since one node does not use them"));
       return;
     }
     node_.nic_bandwidth = quantity<BytesPerSec>(options_.nic_bandwidth, "--nic-bandwidth",
@@ -149,11 +158,13 @@ class Describer {
     node_.nics = static_cast<std::int64_t>(sketch_.nics.size());
     if (sketch_.gpus % node_.nics == 0) return;
     if (lacks_some_nics())
-      return sketch_.warnings.push_back("the node has " + counted(node_.nics, "NIC") + " for " +
-                                        counted(sketch_.gpus, "GPU") + ", so " +
-                                        std::to_string(sketch_.gpus - node_.nics) +
-                                        (sketch_.gpus - node_.nics == 1 ? " counts" : " count") +
-                                        " as missing on every node; --nics selects others");
+      return sketch_.warnings.push_back(warning_note(
+          "missing_nics",
+          "the node has " + counted(node_.nics, "NIC") + " for " + counted(sketch_.gpus, "GPU") +
+              ", so " + std::to_string(sketch_.gpus - node_.nics) +
+              (sketch_.gpus - node_.nics == 1 ? " counts" : " count") +
+              " as missing on every node; --nics selects others",
+          {{"nics", std::to_string(node_.nics)}, {"gpus", std::to_string(sketch_.gpus)}}));
     if (!can_share_nics())
       throw Error(ErrorKind::kUnsupported, std::to_string(node_.nics) +
                                                " NICs can't be divided evenly among " +
@@ -162,7 +173,9 @@ class Describer {
     const std::int64_t each = node_.nics / sketch_.gpus;
     node_.nic_bandwidth = node_.nic_bandwidth * static_cast<double>(each);
     node_.nics = sketch_.gpus;
-    sketch_.notes.push_back(std::to_string(each) + " NICs of each GPU count as one");
+    sketch_.notes.push_back(assumption_note("merged_nics",
+                                            std::to_string(each) + " NICs of each GPU count as one",
+                                            {{"nics", std::to_string(each)}}));
   }
 
   void settle_joints() {
@@ -206,17 +219,21 @@ class Describer {
     if (generation.highest_capability != 0) throw Error(ErrorKind::kInput, mismatch);
     if (const std::string_view own = amd_target().generation;
         !own.empty() && own != device_->generation)
-      sketch_.warnings.push_back(mismatch +
-                                 "; only the links are the file's, so give --device a "
-                                 "file for that GPU (tools/manual/devices.md)");
+      sketch_.warnings.push_back(warning_note(
+          "other_device", mismatch + "; only the links are the file's, so give --device a "
+                                     "file for that GPU (tools/manual/devices.md)"));
   }
 
   void warn_if_all_lack_links() {
     const std::int64_t built = device_->capabilities().nvlinks;
     if (sketch_.switch_nvlinks < built && sketch_.warnings.empty())
-      sketch_.warnings.push_back("the GPUs have only " + std::to_string(sketch_.switch_nvlinks) +
-                                 " of the " + std::to_string(built) + " NVLinks of " +
-                                 device_->name + "; check --device and the NVSwitches");
+      sketch_.warnings.push_back(
+          warning_note("missing_nvlinks",
+                       "the GPUs have only " + std::to_string(sketch_.switch_nvlinks) + " of the " +
+                           std::to_string(built) + " NVLinks of " + device_->name +
+                           "; check --device and the NVSwitches",
+                       {{"nvlinks", std::to_string(sketch_.switch_nvlinks)},
+                        {"expected", std::to_string(built)}}));
   }
 
   BytesPerSec nvlink() {
@@ -256,14 +273,18 @@ class Describer {
                       " is an SXM module, which has NVLinks, but the file shows no NVLink; a "
                       "matrix must come from `nvidia-smi topo -m`, since -mp leaves NVLinks out");
     if (sketch_.gpus > 1 && sketch_.nvlinks.empty() && amd_target().generation.starts_with("cdna"))
-      sketch_.warnings.emplace_back("no GPU has an xGMI link, so all traffic crosses PCIe");
+      sketch_.warnings.push_back(
+          warning_note("no_xgmi_links", "no GPU has an xGMI link, so all traffic crosses PCIe"));
     if (options_.pcie_bandwidth.empty() && sketch_.pcie_bandwidth == BytesPerSec{} &&
         options_.usual) {
       // A generation has the bandwidth of its fastest GPU, but hosts have Gen5 at most.
       constexpr BytesPerSec kGen5{64e9};
       sketch_.pcie_bandwidth = std::min(device_->capabilities().pcie_bandwidth, kGen5);
-      sketch_.notes.push_back("each slot is assumed to have 16 lanes and " +
-                              to_text(sketch_.pcie_bandwidth) + "; --pcie-bandwidth changes that");
+      sketch_.notes.push_back(
+          assumption_note("pcie_bandwidth",
+                          "each slot is assumed to have 16 lanes and " +
+                              to_text(sketch_.pcie_bandwidth) + "; --pcie-bandwidth changes that",
+                          {{"bandwidth", to_text(sketch_.pcie_bandwidth)}}, "--pcie-bandwidth"));
     }
     node_.intra = "pcie";
     node_.gpus_per_pcie_switch = sketch_.gpus_per_pcie_switch;
@@ -273,7 +294,8 @@ class Describer {
     describe_sockets();
     node_.peer_to_peer = sketch_.gpus == 1 || !is_listed(device_->name, "RTX-30* RTX-40* RTX-50*");
     if (!node_.peer_to_peer)
-      sketch_.notes.emplace_back("GeForce cards are assumed to lack peer-to-peer transfers");
+      sketch_.notes.push_back(assumption_note(
+          "no_peer_to_peer", "GeForce cards are assumed to lack peer-to-peer transfers"));
     if (sketch_.nvlinks.empty()) return;
     check_nvlinks();
     node_.mesh = sketch_.nvlinks;
@@ -286,15 +308,20 @@ class Describer {
     const bool is_said = !options_.socket_bandwidth.empty();
     if (switches % sketch_.sockets != 0 ||
         (!is_said && sketch_.socket_bandwidth == BytesPerSec{})) {
-      sketch_.notes.push_back("the links between the " + std::to_string(sketch_.sockets) +
-                              " CPUs are left out; --socket-bandwidth sets their bandwidth");
+      sketch_.notes.push_back(
+          assumption_note("no_socket_links",
+                          "the links between the " + std::to_string(sketch_.sockets) +
+                              " CPUs are left out; --socket-bandwidth sets their bandwidth",
+                          {{"sockets", std::to_string(sketch_.sockets)}}, "--socket-bandwidth"));
       return;
     }
     node_.sockets = sketch_.sockets;
     node_.socket_bandwidth = quantity<BytesPerSec>(options_.socket_bandwidth, "--socket-bandwidth",
                                                    sketch_.socket_bandwidth, "");
     if (!is_said)
-      sketch_.notes.push_back("the links between CPUs are as fast as NCCL expects of their kind");
+      sketch_.notes.push_back(assumption_note(
+          "socket_bandwidth", "the links between CPUs are as fast as NCCL expects of their kind",
+          {}, "--socket-bandwidth"));
   }
 
   void write_node(JsonWriter& json) const {
@@ -329,15 +356,17 @@ class Describer {
     json.end_object();
   }
 
-  std::string comment(std::vector<std::string>* messages) const {
-    std::vector<std::string> notes = {"no prices were given"};
+  std::string comment(std::vector<Note>* messages) const {
+    std::vector<Note> notes = {assumption_note("no_prices", "no prices were given")};
     if (options_.num_nodes > 1)
-      notes.emplace_back("no inter-node fabric was given, so one non-blocking switch is assumed");
+      notes.push_back(
+          assumption_note("non_blocking_fabric",
+                          "no inter-node fabric was given, so one non-blocking switch is assumed"));
     notes.insert(notes.end(), sketch_.notes.begin(), sketch_.notes.end());
     return comment_of_import(sketch_.warnings, notes, messages);
   }
 
-  std::string written(std::vector<std::string>* messages) const {
+  std::string written(std::vector<Note>* messages) const {
     JsonWriter json;
     json.begin_object();
     json.member("name", options_.name);
@@ -369,7 +398,7 @@ class Describer {
 }  // namespace
 
 std::string topology_text(NodeSketch sketch, const ImportOptions& options,
-                          const std::optional<Device>& device, std::vector<std::string>* messages) {
+                          const std::optional<Device>& device, std::vector<Note>* messages) {
   return Describer(std::move(sketch), options, device).text(messages);
 }
 

@@ -39,14 +39,19 @@ class AdapterGrouper {
     const bool are_most_unnamed = 2 * count_ports() > all + named_ports_;
     if (are_most_unnamed && !has_gpu_hosts() && !group_on_one_switch()) return keep_as_hosts();
     if (sketch_.hosts.size() > named_)
-      sketch_.warnings.push_back(
+      sketch_.warnings.push_back(warning_note(
+          "adapters_grouped_into_hosts",
           counted(static_cast<std::int64_t>(all - count_ports()), "adapter") +
-          " without a unique host name are assumed to be " +
-          counted(static_cast<std::int64_t>(sketch_.hosts.size() - named_), "host") + ", " +
-          abridged_names({rules_.begin(), rules_.end()}));
+              " without a unique host name are assumed to be " +
+              counted(static_cast<std::int64_t>(sketch_.hosts.size() - named_), "host") + ", " +
+              abridged_names({rules_.begin(), rules_.end()}),
+          {{"adapters", std::to_string(all - count_ports())}}));
     if (count_ports() > 0)
-      sketch_.warnings.push_back(counted(static_cast<std::int64_t>(count_ports()), "adapter") +
-                                 " without a unique host name left out");
+      sketch_.warnings.push_back(
+          warning_note("unnamed_adapters",
+                       counted(static_cast<std::int64_t>(count_ports()), "adapter") +
+                           " without a unique host name left out",
+                       {{"adapters", std::to_string(count_ports())}}));
   }
 
  private:
@@ -157,8 +162,9 @@ class AdapterGrouper {
                   {{.file = sketch_.file, .message = "has more than 65,536 hosts, the limit"}});
     for (const HostSketch& adapter : sketch_.unnamed_adapters)
       add_host(adapter.name, adapter.ports);
-    sketch_.warnings.push_back("each of " + count +
-                               " without a unique host name is assumed to be one host");
+    sketch_.warnings.push_back(
+        warning_note("adapters_as_hosts",
+                     "each of " + count + " without a unique host name is assumed to be one host"));
   }
 
   const ExpectedHost& expected_;
@@ -190,10 +196,12 @@ void join_numbered_adapters(const ExpectedHost& expected, FabricSketch& sketch) 
            joined.contains(std::string(without_last_counter(host.name)));
   });
   const auto& [example, ports] = *joined.begin();
-  sketch.warnings.push_back("names such as " + example + ports.front().name +
-                            " are assumed to be adapters of hosts such as " + example +
-                            ", since a host of " + expected.cluster + " has " +
-                            std::to_string(expected.nics) + " NICs");
+  sketch.warnings.push_back(warning_note("names_of_adapters",
+                                         "names such as " + example + ports.front().name +
+                                             " are assumed to be adapters of hosts such as " +
+                                             example + ", since a host of " + expected.cluster +
+                                             " has " + std::to_string(expected.nics) + " NICs",
+                                         {{"nics", std::to_string(expected.nics)}}));
   for (auto& [name, own] : joined) sketch.hosts.push_back({name, std::move(own)});
   std::ranges::sort(sketch.hosts, is_before_by_numbers, &HostSketch::name);
 }

@@ -101,7 +101,9 @@ void VerlReader::read_model(std::string_view keys) {
     shipped.is_exact = false;
   }
   model_ = shipped.model;
-  if (!shipped.is_exact && !model_.empty()) settings_.assumed.push_back(shipped.assumption);
+  if (!shipped.is_exact && !model_.empty())
+    settings_.assumed.push_back(assumption_note("shipped_model", shipped.assumption,
+                                                {{"model", shipped.model}}, "--model"));
   if (model_.empty())
     config_.refuse(key,
                    "= \"" + name +
@@ -267,11 +269,8 @@ void VerlReader::write_training(JsonWriter& json) const {
   json.end_object();
 }
 
-std::vector<std::string> VerlReader::notes() const {
-  std::vector<std::string> notes;
-  for (const std::string& sentence : settings_.assumed) notes.push_back("assumed: " + sentence);
-  for (const std::string& key : settings_.left_out) notes.push_back("left out: " + key);
-  return notes;
+std::vector<Note> VerlReader::notes() const {
+  return setting_notes(settings_.assumed, settings_.left_out);
 }
 
 }  // namespace stepcast

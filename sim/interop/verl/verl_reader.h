@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/interop/importers/run_import.h"
 #include "sim/interop/verl/verl_settings.h"
 
@@ -40,7 +41,7 @@ class VerlReader {
   void begin_scenario(JsonWriter& json, std::int64_t gpus) const;
   /// Writes the members of `training` that do not describe the batch.
   void write_training(JsonWriter& json) const;
-  std::vector<std::string> notes() const;
+  std::vector<Note> notes() const;
 
   VerlSettings& settings_;
   Config& config_;

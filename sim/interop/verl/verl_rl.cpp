@@ -50,8 +50,10 @@ class VerlRlReader : VerlReader {
     json.end_object();
     ImportedRun run{.scenario = json.text(), .notes = notes()};
     if (rl_.measured.step_time > Seconds(0))
-      run.notes.push_back("measured: " + to_text(rl_.measured.step_time) +
-                          " per step, the median of " + rl_.measured.source);
+      run.notes.push_back(source_note("measured_step_time",
+                                      "measured: " + to_text(rl_.measured.step_time) +
+                                          " per step, the median of " + rl_.measured.source,
+                                      {{"step_time", to_text(rl_.measured.step_time)}}));
     return run;
   }
 
@@ -121,10 +123,12 @@ class VerlRlReader : VerlReader {
     const std::int64_t minibatch = config_.count("actor.ppo_mini_batch_size", 256);
     rl_.minibatches = std::max<std::int64_t>(rl_.prompts / minibatch, 1);
     if (rl_.prompts > minibatch && rl_.prompts % minibatch != 0)
-      settings_.assumed.push_back(
+      settings_.assumed.push_back(assumption_note(
+          "equal_minibatches",
           "the step has " + std::to_string(rl_.minibatches) +
-          " equal minibatches, although ppo_mini_batch_size=" + std::to_string(minibatch) +
-          " does not divide its " + std::to_string(rl_.prompts) + " prompts");
+              " equal minibatches, although ppo_mini_batch_size=" + std::to_string(minibatch) +
+              " does not divide its " + std::to_string(rl_.prompts) + " prompts",
+          {{"minibatches", std::to_string(rl_.minibatches)}}));
     rl_.epochs = config_.count("actor.ppo_epochs", 1);
     rl_.steps = config_.whole("trainer.total_training_steps", 0);
     rl_.prompt_max = config_.count("data.max_prompt_length", 512);
@@ -162,9 +166,10 @@ class VerlRlReader : VerlReader {
                optimizer = config_.on(own + "optimizer_offload");
     rl_.offload = weights || optimizer;
     if (weights != optimizer)
-      settings_.assumed.emplace_back(
+      settings_.assumed.push_back(assumption_note(
+          "optimizer_offload",
           "both the weights and the optimizer are offloaded, although the run offloads one of "
-          "them");
+          "them"));
     const bool is_dynamic = config_.on("actor.use_dynamic_bsz");
     const std::int64_t budget = config_.count("actor.ppo_max_token_len_per_gpu", 16384);
     if (is_dynamic)
@@ -190,9 +195,11 @@ class VerlRlReader : VerlReader {
 
   void read_engine() {
     if (!config_.has("rollout.enforce_eager"))
-      settings_.assumed.emplace_back(
-          "CUDA graphs, verl's default since August 2025; --set "
-          "actor_rollout_ref.rollout.enforce_eager=True changes that");
+      settings_.assumed.push_back(
+          assumption_note("cuda_graphs",
+                          "CUDA graphs, verl's default since August 2025; --set "
+                          "actor_rollout_ref.rollout.enforce_eager=True changes that",
+                          {}, "--set"));
     rl_.engine = {.tp = config_.count("rollout.tensor_model_parallel_size", 2),
                   .memory_utilization = config_.number("rollout.gpu_memory_utilization", 0.5),
                   .cuda_graphs = !config_.on("rollout.enforce_eager"),
@@ -224,13 +231,19 @@ class VerlRlReader : VerlReader {
       rl_.responses.max = static_cast<std::int64_t>(limit);
     } else {
       rl_.responses.mean = std::max(limit / 4, 1.0);
-      settings_.assumed.push_back("responses have a mean of " + number_text(rl_.responses.mean) +
-                                  " tokens, a quarter of their limit; the time depends on it, so "
-                                  "add --mean-length or --log");
+      settings_.assumed.push_back(
+          assumption_note("response_length",
+                          "responses have a mean of " + number_text(rl_.responses.mean) +
+                              " tokens, a quarter of their limit; the time depends on it, so "
+                              "add --mean-length or --log",
+                          {{"tokens", number_text(rl_.responses.mean)}}, "--mean-length"));
     }
     if (!is_logged)
-      settings_.assumed.push_back("prompts have a mean of " + number_text(rl_.prompt_mean) +
-                                  " tokens, and rewards take no time");
+      settings_.assumed.push_back(assumption_note("prompt_length",
+                                                  "prompts have a mean of " +
+                                                      number_text(rl_.prompt_mean) +
+                                                      " tokens, and rewards take no time",
+                                                  {{"tokens", number_text(rl_.prompt_mean)}}));
     if (!log || log->steps == 0) return;
     if (!is_logged && options_.mean_length == 0)
       return settings_.left_out.push_back(

@@ -151,7 +151,7 @@ VerlSettings read_verl_script(const std::string& text, const std::string& file,
   // verl's examples try to import torch_npu to find out their hardware.
   if (has_code(text, "torch_npu") && has_code(text, "DEVICE=") &&
       given.emplace("DEVICE", "gpu").second)
-    settings.assumed.emplace_back("DEVICE=gpu");
+    settings.assumed.push_back(assumption_note("default_device", "DEVICE=gpu", {}, "--set"));
   const shell::EvaluatedScript script =
       shell::evaluate_script(text, file, given, "data.train_files");
   settings.assumed.insert(settings.assumed.end(), script.assumed.begin(), script.assumed.end());
@@ -173,8 +173,10 @@ VerlSettings read_verl_script(const std::string& text, const std::string& file,
     if (i <= program && !is_size) continue;
     const shell::Unknown* const unknown = script.unknowns.whole(word);
     if (is_spread && unknown != nullptr && !unknown->variable.empty()) {
-      settings.assumed.push_back("the array " + unknown->variable + " is empty (--set " +
-                                 unknown->variable + "=VALUE)");
+      settings.assumed.push_back(assumption_note(
+          "empty_array",
+          "the array " + unknown->variable + " is empty (--set " + unknown->variable + "=VALUE)",
+          {{"variable", unknown->variable}}, "--set"));
     } else if (!shell::is_known(key)) {
       settings.hidden.push_back(
           {.file = file,

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/interop/importers/config.h"
 
 namespace stepcast {
@@ -21,7 +22,7 @@ struct VerlSettings {
   std::map<std::string, std::string, std::less<>> unknown = {};
   /// The words of the command that may hold further overrides, each with its reason.
   std::vector<Problem> hidden = {};
-  std::vector<std::string> assumed = {};
+  std::vector<Note> assumed = {};
   std::vector<std::string> left_out = {};
 
   bool is_log() const { return program.empty(); }

@@ -51,8 +51,11 @@ class VerlSftReader : VerlReader {
     batch_ = config_.count("data.train_batch_size", 256);
     seq_len_ = options_.seq_len > 0 ? options_.seq_len : config_.count("data.max_length", 1024);
     if (options_.mean_length == 0 && !is_padded)
-      settings_.assumed.push_back("every sample has the limit of " + std::to_string(seq_len_) +
-                                  " tokens; --mean-length changes that");
+      settings_.assumed.push_back(
+          assumption_note("samples_at_limit",
+                          "every sample has the limit of " + std::to_string(seq_len_) +
+                              " tokens; --mean-length changes that",
+                          {{"tokens", std::to_string(seq_len_)}}, "--mean-length"));
     const std::int64_t of_replica = std::max<std::int64_t>(batch_ / plan_.dp, 1);
     const std::int64_t mean =
         options_.mean_length > 0 && !is_padded ? options_.mean_length : seq_len_;

@@ -32,7 +32,8 @@ void read_zero_offload(Config& config, FrameworkRun& run) {
   if (!weights || plan.zero_stage != 3) return;
   plan.replicas.offload = Offload::kWeights;
   if (!optimizer)
-    run.assumed.emplace_back("the optimizer state is offloaded together with the weights");
+    run.assumed.push_back(assumption_note(
+        "optimizer_offload", "the optimizer state is offloaded together with the weights"));
 }
 
 void read_zero_buckets(Config& config, FrameworkRun& run) {
@@ -48,7 +49,9 @@ void read_zero_buckets(Config& config, FrameworkRun& run) {
   // Stage 2 always reduces during the backward pass.
   plan.overlap_grad_reduce = plan.zero_stage == 1;
   if (is_auto)
-    run.assumed.push_back(key + ", which is \"auto\", is the default of a plan");
+    run.assumed.push_back(assumption_note("auto_setting",
+                                          key + ", which is \"auto\", is the default of a plan",
+                                          {{"setting", key}}, "--set"));
   else if (elements >= 1 && elements <= 1e12)
     plan.replicas.bucket_elements = static_cast<std::int64_t>(elements);
   else
@@ -138,8 +141,11 @@ void read_deepspeed_batches(Config& config, std::int64_t num_gpus, FrameworkRun&
       global > 0 && micro > 0 ? std::max<std::int64_t>(steps, 1) : config.count(steps_key, 1);
   run.plan.micro_batch_size = global > 0 ? micro : config.size(micro_key);
   if (config.word(global_key) == "auto" && !config.has(steps_key))
-    run.assumed.push_back("a step has one microbatch per GPU, because " + global_key +
-                          " is \"auto\"; --set " + steps_key + "=N changes that");
+    run.assumed.push_back(assumption_note("no_gradient_accumulation",
+                                          "a step has one microbatch per GPU, because " +
+                                              global_key + " is \"auto\"; --set " + steps_key +
+                                              "=N changes that",
+                                          {{"setting", steps_key}}, "--set"));
   if (global == 0) return;
   const std::int64_t replicas = num_gpus / run.plan.tp;
   const auto refuse_global = [&](const std::string& rule) {
@@ -178,7 +184,9 @@ void read_deepspeed_precision(Config& config, FrameworkRun& run) {
   run.training.precision = bf16 ? Dtype::kBf16 : Dtype::kFp16;
   if (fp16 || bf16) return;
   run.training.precision = Dtype::kFp32;
-  run.assumed.emplace_back("the run is in fp32, because the file enables neither bf16 nor fp16");
+  run.assumed.push_back(assumption_note(
+      "precision", "the run is in fp32, because the file enables neither bf16 nor fp16",
+      {{"precision", "fp32"}}, "--set"));
 }
 
 }  // namespace
@@ -200,13 +208,15 @@ FrameworkRun read_deepspeed_run(FlagList& settings, const FrameworkOptions& opti
   read_deepspeed_precision(config, run);
   config.raise_problems();
   config.name_sources(kDeepspeedSources, run);
-  run.assumed.emplace_back(
+  run.assumed.push_back(assumption_note(
+      "no_recompute",
       "the script keeps all activations; write \"recompute\": \"full\" into the plan where it "
-      "checkpoints layers");
+      "checkpoints layers"));
   if (run.plan.tp == 1)
-    run.assumed.emplace_back(
+    run.assumed.push_back(assumption_note(
+        "data_parallel_only",
         "the script uses data parallelism only; for a run of Megatron-DeepSpeed, import its launch "
-        "script or its log instead");
+        "script or its log instead"));
   return run;
 }
 

@@ -123,8 +123,10 @@ void read_axolotl_kernels(Config& config, FineTune& tune) {
     tune.run.traits.emplace_back("fused_adapters", true);
     if (!config.has("lora_mlp_kernel"))
       tune.assume(
+          "fused_lora_kernels",
           "the adapters use axolotl's fused kernels, as they do by default; for an old version add "
-          "--set lora_mlp_kernel=false");
+          "--set lora_mlp_kernel=false",
+          {{"setting", "lora_mlp_kernel"}}, "--set");
   }
   if (config.on("eager_attention") && !config.has("attn_implementation"))
     tune.run.choices.emplace_back("attention", "unfused");

@@ -26,12 +26,13 @@ void read_quantized_name(Config& config, const std::string& key, const std::stri
                                   "or that its name does not show; pass its config.json with "
                                   "--model");
   tune.quantize(*format, key);
-  tune.assume(std::string("the checkpoint has ") +
-              (format == BaseWeights::kGptqInt4 ? "4-bit integer weights"
-               : format == BaseWeights::kInt8
-                   ? "8-bit weights in all layers"
-                   : "NF4 weights with double quantization in all layers") +
-              ", as its name suggests");
+  tune.assume(
+      "quantized_checkpoint",
+      std::string("the checkpoint has ") +
+          (format == BaseWeights::kGptqInt4 ? "4-bit integer weights"
+           : format == BaseWeights::kInt8   ? "8-bit weights in all layers"
+                                          : "NF4 weights with double quantization in all layers") +
+          ", as its name suggests");
 }
 
 /// Sets the base weights by the quantization_config of `model`, which `source` names.
@@ -58,8 +59,10 @@ bool read_logged_model(Config& config, const std::string& key, FineTune& tune) {
     model.name = logged.name;
   else if (!root.member("_name_or_path"))
     model.name = root.member("model_type").value_or(root).as_string().value_or("model");
-  tune.assume("the model is the last one whose configuration the log prints before training: " +
-              model.name + ", with " + parameters_text(count_parameters(model).total));
+  tune.assume("logged_model",
+              "the model is the last one whose configuration the log prints before training: " +
+                  model.name + ", with " + parameters_text(count_parameters(model).total),
+              {{"model", model.name}}, "--model");
   read_quantization(root, "the model in the log", config, key, tune);
   return true;
 }
@@ -85,14 +88,15 @@ bool read_hub_model(Config& config, const std::string& key, const std::string& n
                     FineTune& tune) {
   if (const std::string folder = cached_checkpoint(name); !folder.empty()) {
     read_model_file(folder, config, key, tune);
-    tune.assume(name + " is the model in the Hugging Face cache, " + folder);
+    tune.assume("cached_model", name + " is the model in the Hugging Face cache, " + folder,
+                {{"name", name}, {"folder", folder}}, "--model");
     return true;
   }
   read_quantized_name(config, key, name, tune);
   const auto [model, assumption, is_exact] = shipped_model_for(name, tune.library);
   if (model.empty()) return false;
   use_shipped_model(model, tune);
-  tune.assume(assumption);
+  tune.assume("shipped_model", assumption, {{"name", name}, {"model", model}}, "--model");
   return true;
 }
 

@@ -22,11 +22,15 @@ void read_program_adapters(Config& config, FineTune& tune) {
   if (config.is_used("adapter_name_or_path"))
     assume_saved_rank(config.word("adapter_name_or_path"), "lora_r", tune);
   else if (!config.has("lora_r"))
-    tune.assume("the adapters have PEFT's default rank, 8; --set lora_r=N changes that");
+    tune.assume("lora_rank",
+                "the adapters have PEFT's default rank, 8; --set lora_r=N changes that",
+                {{"rank", "8"}}, "--set");
   if (!config.has("lora_target_modules"))
     tune.assume(
+        "lora_targets",
         "the adapters are on PEFT's default modules; --set lora_target_modules=all-linear changes "
-        "that");
+        "that",
+        {{"setting", "lora_target_modules"}}, "--set");
   read_lora_targets(config, "lora_target_modules", tune);
   read_modules_to_save(config, "lora_modules_to_save", tune);
 }
@@ -59,8 +63,11 @@ void add_trl_names(Config& config) {
 bool names_reference_model(const Config& config, FineTune& tune) {
   const Flag* const key = config.peek("ref_model_name* ref_model_path reference_model_*path");
   if (key == nullptr || !tune.has_adapters()) return false;
-  tune.assume("DPO's reference is a second model in memory, because " + key->name +
-              " names one; with --set " + key->name + "=null it is the model without its adapters");
+  tune.assume("dpo_reference_model",
+              "DPO's reference is a second model in memory, because " + key->name +
+                  " names one; with --set " + key->name +
+                  "=null it is the model without its adapters",
+              {{"setting", key->name}}, "--set");
   return true;
 }
 
@@ -90,8 +97,10 @@ void read_custom_program(Config& config, FineTune& tune) {
       (tune.distribution == Distribution::kFsdp && tune.fsdp_version == 1);
   if (config.word(dtype, "auto") == "auto" && (tune.has_adapters() || !has_master_weights))
     tune.assume(
+        "weights_dtype",
         "the program loads the model in 16 bits, as Transformers 5 does by default; for fp32, the "
-        "default of Transformers 4, add --set dtype=float32");
+        "default of Transformers 4, add --set dtype=float32",
+        {{"bits", "16"}}, "--set");
   if (config.word("trainer") != "dpo") return;
   config.require_one_of("loss_type", kDpoLosses);
   use_dpo({.beta = config.number("beta", 0.1),

@@ -66,7 +66,11 @@ struct FineTune {
   double without_held_out(double samples) const {
     return std::max(std::round(samples - (held_out < 1 ? held_out * samples : held_out)), 1.0);
   }
-  void assume(std::string sentence) { run.assumed.push_back(std::move(sentence)); }
+  void assume(std::string_view code, std::string sentence, MessageFields fields = {},
+              std::string option = {}) {
+    run.assumed.push_back(
+        assumption_note(code, std::move(sentence), std::move(fields), std::move(option)));
+  }
   void leave_out(std::string sentence) { run.left_out.push_back(std::move(sentence)); }
   /// Rejects the keys of `tables` that change the kind of run, and keeps the tables for the report
   /// of unread keys.

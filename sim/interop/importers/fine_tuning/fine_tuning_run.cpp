@@ -44,11 +44,14 @@ void finish_gpus(FineTune& tune) {
   if (run.num_gpus == 0 && tune.options.num_gpus == 0) run.num_gpus = logged_gpus(tune);
   const bool is_open = run.num_gpus == 0 && tune.options.num_gpus == 0;
   if (is_open && machine_for(tune.options.topology, 1, tune.library) != tune.options.topology) {
-    tune.assume("the run has one GPU; --gpus changes that");
+    tune.assume(kGpuCountCode, "the run has one GPU; --gpus changes that", {{"num_gpus", "1"}},
+                "--gpus");
     run.num_gpus = 1;
   } else if (is_open) {
-    tune.assume("the run has all GPUs of one node, " + std::to_string(tune.gpus_per_node) +
-                "; --gpus changes that");
+    tune.assume(kGpuCountCode,
+                "the run has all GPUs of one node, " + std::to_string(tune.gpus_per_node) +
+                    "; --gpus changes that",
+                {{"num_gpus", std::to_string(tune.gpus_per_node)}}, "--gpus");
     if (tune.gpus_per_node > 1) run.guessed.emplace_back("--gpus N");
   }
   run.num_gpus = tune.num_gpus();
@@ -65,7 +68,9 @@ void finish_gpus(FineTune& tune) {
 void finish_numbers(FineTune& tune) {
   Training& training = tune.run.training;
   training.precision = tune.precision.value_or(Dtype::kFp32);
-  if (!tune.precision) tune.assume("the run is in fp32, because no key selects bf16 or fp16");
+  if (!tune.precision)
+    tune.assume("precision", "the run is in fp32, because no key selects bf16 or fp16",
+                {{"precision", "fp32"}}, "--set");
   // FlashAttention needs 16 bits, so SDPA runs its memory-efficient kernel.
   if (size_of(training.precision) == 4 && tune.run.plan.cp == 1 &&
       std::ranges::none_of(tune.run.choices,
@@ -76,6 +81,7 @@ void finish_numbers(FineTune& tune) {
                            (tune.distribution == Distribution::kFsdp && tune.fsdp_version == 2);
   if (tune.distribution == Distribution::kFsdp && tune.fsdp_version == 1 && tune.has_adapters())
     tune.assume(
+        "fsdp1_like_fsdp2",
         "FSDP1 handles the adapters like FSDP2; predict's --set stack.sharding=fsdp1 adds its "
         "casts, and the memory that it needs with reentrant checkpointing");
   if (tune.loads_16_bits && keeps_dtype && !tune.has_adapters() &&
@@ -174,9 +180,12 @@ std::int64_t limit_without_key(const std::optional<DataSet>& data, double mean, 
   if (const Model& model = tune.run.model;
       model.position_embedding == PositionEmbedding::kLearned && model.max_positions > 0)
     limit = std::min(limit, model.max_positions);
-  tune.assume("the longest sample has " + std::to_string(limit) +
-              " tokens, which is a guess, because the file sets no limit; it decides the memory, "
-              "so give it with --seq-len, or the data set with --lengths");
+  tune.assume(
+      "longest_sample",
+      "the longest sample has " + std::to_string(limit) +
+          " tokens, which is a guess, because the file sets no limit; it decides the memory, "
+          "so give it with --seq-len, or the data set with --lengths",
+      {{"tokens", std::to_string(limit)}}, "--seq-len");
   return limit;
 }
 
@@ -186,10 +195,12 @@ void use_logged_length(const LoggedLength& logged, FineTune& tune) {
   tune.lengths.mean = logged.mean;
   tune.lengths.sd = adds_padding ? std::round(logged.mean / 2) : 0;
   tune.run.has_only_mean_length = true;
-  tune.assume("a sample has " + std::to_string(std::llround(logged.mean)) + " tokens" +
-              (logged.has_padding ? " with its padding" : "") + ", the mean by the log's " +
-              logged.counter +
-              "; the longest samples decide the memory, so give them with --lengths");
+  tune.assume("logged_mean_length",
+              "a sample has " + std::to_string(std::llround(logged.mean)) + " tokens" +
+                  (logged.has_padding ? " with its padding" : "") + ", the mean by the log's " +
+                  logged.counter +
+                  "; the longest samples decide the memory, so give them with --lengths",
+              {{"tokens", std::to_string(std::llround(logged.mean))}}, "--lengths");
 }
 
 void finish_lengths(const std::optional<DataSet>& data, FineTune& tune) {
@@ -213,19 +224,24 @@ void finish_lengths(const std::optional<DataSet>& data, FineTune& tune) {
     lengths.listed = data->lengths;
     lengths.mean = std::accumulate(lengths.listed.begin(), lengths.listed.end(), 0.0) /
                    static_cast<double>(lengths.listed.size());
-    tune.assume(data->method);
-    if (!data->warning.empty()) tune.assume(data->warning);
+    tune.assume("lengths_of_data_set", data->method);
+    if (!data->warning.empty()) tune.assume("uncertain_lengths", data->warning);
   } else if (options.mean_length > 0) {
     const bool has_sd = options.length_sd >= 0;
     lengths.mean = static_cast<double>(options.mean_length);
     lengths.sd = static_cast<double>(has_sd ? options.length_sd : options.mean_length / 2);
-    if (!has_sd) tune.assume("the lengths deviate by half of their mean; --length-sd changes that");
+    if (!has_sd)
+      tune.assume("length_deviation",
+                  "the lengths deviate by half of their mean; --length-sd changes that", {},
+                  "--length-sd");
   } else if (logged) {
     use_logged_length(*logged, tune);
   } else {
     if (!fills_sequences) tune.run.guessed.emplace_back("--lengths FILE or --mean-length N");
-    tune.assume("every sample has " + std::to_string(training.seq_len) +
-                " tokens, the limit; --lengths or --mean-length gives the real lengths");
+    tune.assume("samples_at_limit",
+                "every sample has " + std::to_string(training.seq_len) +
+                    " tokens, the limit; --lengths or --mean-length gives the real lengths",
+                {{"tokens", std::to_string(training.seq_len)}}, "--mean-length");
     if (lengths.batching == Batching::kPadded && lengths.too_long == TooLong::kCut) return;
     lengths.mean = static_cast<double>(std::max<std::int64_t>(training.seq_len - image_tokens, 1));
   }
@@ -254,16 +270,20 @@ void finish_run_length(const std::optional<DataSet>& data, FineTune& tune) {
   if (tune.max_steps > 0) {
     run.samples = std::round(real(tune.max_steps) * samples_per_step);
     run.epochs = 1;
-    return tune.assume("the run has the samples of max_steps = " + std::to_string(tune.max_steps) +
-                       " steps, whatever the size of the data set");
+    return tune.assume("samples_of_max_steps",
+                       "the run has the samples of max_steps = " + std::to_string(tune.max_steps) +
+                           " steps, whatever the size of the data set",
+                       {{"max_steps", std::to_string(tune.max_steps)}});
   }
   const double limit = tune.max_steps_per_epoch > 0
                            ? std::round(real(tune.max_steps_per_epoch) * samples_per_step)
                            : real(tune.max_samples);
   if (limit > 0 && (run.samples == 0 || run.samples > limit)) {
     run.samples = limit;
-    tune.assume("an epoch has " + std::to_string(std::llround(limit)) +
-                " samples, the most that the file allows; --samples gives a smaller data set");
+    tune.assume("epoch_size",
+                "an epoch has " + std::to_string(std::llround(limit)) +
+                    " samples, the most that the file allows; --samples gives a smaller data set",
+                {{"samples", std::to_string(std::llround(limit))}}, "--samples");
   }
   if (run.samples == 0)
     tune.leave_out(

@@ -60,7 +60,7 @@ std::int64_t finish_images(std::optional<std::int64_t> in_data, FineTune& tune) 
   if (!model.vision) return 0;
   images.count = in_data.value_or(images.count > 0 || usual_images(model) > 0 ? 1 : 0);
   if (images.count == 0) {
-    tune.assume("the samples have no images, so only the text model is trained");
+    tune.assume("no_images", "the samples have no images, so only the text model is trained");
     return 0;
   }
   Problems problems;
@@ -70,10 +70,14 @@ std::int64_t finish_images(std::optional<std::int64_t> in_data, FineTune& tune) 
     tune.run.switches.emplace_back("tower_window_loop", false);
   const ImageSize size = image_size_of(whole);
   if (size.is_fixed) images.pixels = 0;
-  tune.assume("each sample has " +
-              (images.count == 1 ? "one image" : counted(images.count, "image")) + " of " +
-              std::to_string(size.pixels) + " pixels, or " + std::to_string(size.tokens) +
-              " tokens; predict's --images and --image-pixels change that");
+  tune.assume("image_size",
+              "each sample has " +
+                  (images.count == 1 ? "one image" : counted(images.count, "image")) + " of " +
+                  std::to_string(size.pixels) + " pixels, or " + std::to_string(size.tokens) +
+                  " tokens; predict's --images and --image-pixels change that",
+              {{"images", std::to_string(images.count)},
+               {"pixels", std::to_string(size.pixels)},
+               {"tokens", std::to_string(size.tokens)}});
   tune.run.training.images = std::make_shared<const Images>(images);
   return images.count * size.tokens;
 }

@@ -151,7 +151,9 @@ void read_llama_factory(Config& config, FineTune& tune) {
   // Frozen weights keep the checkpoint's dtype, and so do their GEMMs.
   if (!tune.precision && tune.has_adapters()) {
     tune.precision = Dtype::kBf16;
-    tune.assume("the run is in the checkpoint's dtype, bf16, because no key selects one");
+    tune.assume("precision",
+                "the run is in the checkpoint's dtype, bf16, because no key selects one",
+                {{"precision", "bf16"}}, "--set");
   }
   Plan& plan = tune.run.plan;
   plan.cp = config.count("sequence_parallel_size", plan.cp);

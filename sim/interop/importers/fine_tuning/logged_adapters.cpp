@@ -27,10 +27,12 @@ bool infer_logged_adapters(FineTune& tune) {
         continue;
       tune.adapters.rank = logged / each;
       tune.adapters.targets = adapters.targets;
-      tune.assume("the run trains LoRA of rank " + std::to_string(logged / each) + " on " +
-                  targets +
-                  ", which has exactly the logged number of trainable parameters; --set lora_r=N "
-                  "and lora_target_modules change that");
+      tune.assume(
+          "lora_rank",
+          "the run trains LoRA of rank " + std::to_string(logged / each) + " on " + targets +
+              ", which has exactly the logged number of trainable parameters; --set lora_r=N "
+              "and lora_target_modules change that",
+          {{"rank", std::to_string(logged / each)}, {"targets", targets}}, "--set");
       return true;
     }
   return false;

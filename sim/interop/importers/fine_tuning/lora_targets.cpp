@@ -200,9 +200,11 @@ void read_modules_to_save(Config& config, const std::string& key, FineTune& tune
 }
 
 void assume_saved_rank(const std::string& folder, const std::string& rank_key, FineTune& tune) {
-  tune.assume("the saved adapters in " + folder + ", which were not read, have rank " +
-              std::to_string(tune.adapters.rank) + "; --set " + rank_key +
-              "=N gives the r of their adapter_config.json");
+  tune.assume("lora_rank",
+              "the saved adapters in " + folder + ", which were not read, have rank " +
+                  std::to_string(tune.adapters.rank) + "; --set " + rank_key +
+                  "=N gives the r of their adapter_config.json",
+              {{"rank", std::to_string(tune.adapters.rank)}, {"folder", folder}}, "--set");
 }
 
 }  // namespace stepcast

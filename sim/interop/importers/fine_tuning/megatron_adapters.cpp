@@ -46,7 +46,9 @@ void read_megatron_adapters(FlagList& flags, FrameworkRun& run) {
                  .targets = megatron_targets(config.words(targets_flag))});
   } else if (config.from_log && has_rank && !is_switched_on) {
     // A log lists the default rank even if the run has no adapters.
-    run.assumed.push_back("the run has no adapters: " + rank_flag + " has no target modules");
+    run.assumed.push_back(assumption_note(
+        "no_adapters", "the run has no adapters: " + rank_flag + " has no target modules",
+        {{"setting", rank_flag}}));
   } else if (is_switched_on || has_rank || (has_targets && !config.has(rank_flag))) {
     config.refuse(has_rank ? targets_flag : rank_flag,
                   ": missing, and its default for LoRA differs between the forks of Megatron-LM; "

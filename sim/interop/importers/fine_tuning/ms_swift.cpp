@@ -81,7 +81,8 @@ void read_ms_swift(Config& config, FineTune& tune) {
 
   config.require_one_of("torch_dtype", "bfloat16 float16 float32");
   const std::string dtype = config.word("torch_dtype", "bfloat16");
-  if (!config.has("torch_dtype")) tune.assume("the checkpoint's dtype is bfloat16");
+  if (!config.has("torch_dtype"))
+    tune.assume("weights_dtype", "the checkpoint's dtype is bfloat16", {{"bits", "16"}}, "--set");
   tune.precision = dtype == "bfloat16" ? Dtype::kBf16 : Dtype::kFp16;
   tune.loads_16_bits = dtype != "float32";
   tune.adapters.upcast_frozen = !tune.loads_16_bits && tune.has_adapters();

@@ -20,8 +20,10 @@ void read_arguments_from_options(Config& config, FineTune& tune) {
   if (!tune.launcher && !config.has("bf16") && !config.has("fp16")) assumed += " bf16=true";
   read_trainer_arguments(config, {.micro_batch_size = 1, .epochs = 1, .bf16 = !tune.launcher},
                          tune);
-  tune.assume("the script uses Transformers' Trainer; --set changes any of its arguments" +
-              (assumed.empty() ? "" : ", such as" + assumed));
+  tune.assume("trainer_defaults",
+              "the script uses Transformers' Trainer; --set changes any of its arguments" +
+                  (assumed.empty() ? "" : ", such as" + assumed),
+              {}, "--set");
 }
 
 }  // namespace
@@ -41,7 +43,9 @@ void read_peft(Config& config, FineTune& tune) {
   if (config.on("load_in_4bit"))
     tune.quantize(BaseWeights::kNf4Double, "load_in_4bit");
   else if (tune.quantized_by.empty())
-    tune.assume("the base model is loaded in 16 bits; for QLoRA add --set load_in_4bit=true");
+    tune.assume("unquantized_base",
+                "the base model is loaded in 16 bits; for QLoRA add --set load_in_4bit=true",
+                {{"setting", "load_in_4bit"}}, "--set");
   read_arguments_from_options(config, tune);
 }
 
@@ -57,11 +61,14 @@ void read_bare_trainer(Config& config, FineTune& tune) {
     config.find("lora_target_modules");
   }
   if (!tune.has_adapters())
-    tune.assume(
-        "all weights are trained; add a training configuration or an adapter_config.json "
-        "with --with");
+    tune.assume("no_adapters",
+                "all weights are trained; add a training configuration or an adapter_config.json "
+                "with --with",
+                {}, "--with");
   else if (tune.quantized_by.empty())
-    tune.assume("the base model is loaded in 16 bits; for QLoRA add --set load_in_4bit=true");
+    tune.assume("unquantized_base",
+                "the base model is loaded in 16 bits; for QLoRA add --set load_in_4bit=true",
+                {{"setting", "load_in_4bit"}}, "--set");
   read_arguments_from_options(config, tune);
 }
 

@@ -136,7 +136,8 @@ void read_named_deepspeed_file(Config& config, const std::string& key, FineTune&
   if (const std::string path = find_moved_file(name, config.file()); !path.empty())
     return read_deepspeed_settings(settings_of_file(path), tune);
   const auto assume_zero = [&](const std::string& origin, const std::string& zero) {
-    tune.assume(name + ", which is not here, " + origin + ": " + zero);
+    tune.assume("missing_deepspeed_file", name + ", which is not here, " + origin + ": " + zero,
+                {{"file", name}}, "--with");
     // All common files of stage 3 leave the bucket's size to the Trainer.
     const std::string bucket =
         zero.starts_with(R"("stage": 3)") ? R"(, "reduce_bucket_size": "auto")" : "";
@@ -241,7 +242,9 @@ void read_trainer_sharding(Config& config, FineTune& tune) {
     read_named_deepspeed_file(config, "deepspeed", tune);
   const std::int64_t gpus = tune.options.num_gpus != 0 ? tune.options.num_gpus : tune.gpus_per_node;
   if (tune.distribution == Distribution::kDdp && !tune.launcher && gpus > 1)
-    tune.assume("the run uses DDP; if Accelerate's file selects FSDP or ZeRO, add it with --with");
+    tune.assume("no_sharding",
+                "the run uses DDP; if Accelerate's file selects FSDP or ZeRO, add it with --with",
+                {}, "--with");
 
   Plan& plan = tune.run.plan;
   const std::int64_t bucket_mebibytes = config.count("ddp_bucket_cap_mb", 25);

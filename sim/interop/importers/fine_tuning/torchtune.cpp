@@ -73,8 +73,10 @@ void read_commented_command(const Config& config, FineTune& tune) {
   }
   if (!is_known) return;
   tune.run.num_gpus = gpus;
-  tune.assume("the run has " + std::to_string(gpus) + (gpus == 1 ? " GPU" : " GPUs") +
-              ", as the `tune run` command in the file's comments; --gpus changes that");
+  tune.assume(kGpuCountCode,
+              "the run has " + std::to_string(gpus) + (gpus == 1 ? " GPU" : " GPUs") +
+                  ", as the `tune run` command in the file's comments; --gpus changes that",
+              {{"num_gpus", std::to_string(gpus)}}, "--gpus");
 }
 
 void read_torchtune_plan(Config& config, FineTune& tune) {
@@ -100,7 +102,8 @@ void read_torchtune_plan(Config& config, FineTune& tune) {
   if (run.num_gpus == 0 && tune.options.num_gpus == 0 &&
       config.file().find("single_device", config.file().rfind('/') + 1) != std::string::npos) {
     run.num_gpus = 1;
-    tune.assume("the run has 1 GPU, as the file's name says; --gpus changes that");
+    tune.assume(kGpuCountCode, "the run has 1 GPU, as the file's name says; --gpus changes that",
+                {{"num_gpus", "1"}}, "--gpus");
   }
   // Every distributed recipe uses FSDP2.
   const bool offloads = config.on(config.first_of("fsdp_cpu_offload fsdp.cpu_offload"));

@@ -123,7 +123,8 @@ void use_dpo(const DpoSettings& settings, FineTune& tune) {
   if (settings.uses_liger_loss) loss = Loss::kChunked;
   if (!settings.disables_dropout || tune.adapters.dropout == 0) return;
   tune.adapters.dropout = 0;
-  tune.assume("the adapters have no dropout, because the DPO trainer switches all dropout off");
+  tune.assume("no_lora_dropout",
+              "the adapters have no dropout, because the DPO trainer switches all dropout off");
 }
 
 }  // namespace stepcast

@@ -61,11 +61,14 @@ void read_trainer_optimizer(Config& config, std::string_view key, FineTune& tune
   if (tune.distribution == Distribution::kDeepspeed &&
       tune.run.plan.replicas.offload != Offload::kNone && training.optimizer == "adam_8bit") {
     training.optimizer = "adamw";
-    return tune.assume("DeepSpeed's CPU Adam, in fp32, replaces the offloaded 8-bit optimizer");
+    return tune.assume("cpu_adam",
+                       "DeepSpeed's CPU Adam, in fp32, replaces the offloaded 8-bit optimizer");
   }
   if (!modeled.difference.empty())
-    tune.assume("the optimizer " + name + " is approximated by stepcast's " + training.optimizer +
-                ", which " + std::string(modeled.difference));
+    tune.assume("approximated_optimizer",
+                "the optimizer " + name + " is approximated by stepcast's " + training.optimizer +
+                    ", which " + std::string(modeled.difference),
+                {{"name", name}, {"optimizer", training.optimizer}});
   if (name.starts_with("paged_"))
     tune.leave_out(std::string(key) +
                    ": a paged optimizer can move its state to the host; the "
@@ -79,8 +82,10 @@ void read_trainer_optimizer(Config& config, std::string_view key, FineTune& tune
   tune.run.traits.emplace_back("foreach_optimizer", true);
   if (is_old_default)
     tune.assume(
+        "default_optimizer",
         "the optimizer is adamw_torch, the default before Transformers 4.55, because the file has "
-        "keys of Transformers 4; --set optim=adamw_torch_fused needs less memory");
+        "keys of Transformers 4; --set optim=adamw_torch_fused needs less memory",
+        {{"name", "adamw_torch"}}, "--set");
 }
 
 }  // namespace stepcast

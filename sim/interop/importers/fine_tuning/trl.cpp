@@ -45,8 +45,10 @@ std::string trl_trainer(Config& config, FineTune& tune) {
                         "trainer=sft or --set trainer=dpo");
       break;
     }
-  tune.assume("the script is TRL's " + trainer +
-              ".py; --set trainer=" + (trainer == "dpo" ? "sft" : "dpo") + " selects the other");
+  tune.assume("trl_trainer",
+              "the script is TRL's " + trainer +
+                  ".py; --set trainer=" + (trainer == "dpo" ? "sft" : "dpo") + " selects the other",
+              {{"trainer", trainer}}, "--set");
   return trainer;
 }
 
@@ -59,9 +61,11 @@ void read_trl_adapters(Config& config, FineTune& tune) {
       (!tune.quantized_by.empty() ||
        config.peek("lora_rank target_modules max_seq_len train_file data_path"));
   if (!config.has("use_peft") && config.has("lora_r"))
-    tune.assume(is_implied ? "the program trains adapters, although the file lacks use_peft"
+    tune.assume("use_peft",
+                is_implied ? "the program trains adapters, although the file lacks use_peft"
                            : "all weights are trained: TRL ignores lora_r without use_peft; for "
-                             "LoRA add --set use_peft=true");
+                             "LoRA add --set use_peft=true",
+                {{"use_peft", is_implied ? "true" : "false"}}, "--set");
   if (!config.on("use_peft", is_implied)) return;
   config.require_one_of("lora_task_type", "causal_lm");
   Adapters& adapters = tune.adapters;
@@ -80,10 +84,13 @@ void read_trl_dtype(Config& config, FineTune& tune) {
       config.first_of("dtype torch_dtype model_init_kwargs.dtype model_init_kwargs.torch_dtype");
   config.require_one_of(key, "auto bfloat16 float16 float32");
   tune.loads_16_bits = config.word(key, "float32") != "float32";
-  if (config.word(key) == "auto") tune.assume("the checkpoint's dtype has 16 bits");
+  if (config.word(key) == "auto")
+    tune.assume("weights_dtype", "the checkpoint's dtype has 16 bits", {{"bits", "16"}}, "--set");
   tune.adapters.upcast_frozen = !tune.loads_16_bits && tune.has_adapters();
   if (!config.has(key))
-    tune.assume("TRL loads the weights in fp32; --set dtype=bfloat16 halves their memory");
+    tune.assume("weights_dtype",
+                "TRL loads the weights in fp32; --set dtype=bfloat16 halves their memory",
+                {{"bits", "32"}}, "--set");
 }
 
 /// Reports the defaults that the file relies on and that older versions and other scripts lack.
@@ -97,8 +104,10 @@ void assume_recent_defaults(Config& config, bool is_dpo, FineTune& tune) {
   if (!is_dpo && !config.on("use_liger_kernel") && !config.on("use_liger"))
     add("loss_type", "loss_type=chunked_nll (nll before 1.7)");
   if (!defaults.empty())
-    tune.assume("the defaults of TRL 1.7 apply: " + defaults +
-                "; for an older version or another script, give these keys with --set");
+    tune.assume("trl_defaults",
+                "the defaults of TRL 1.7 apply: " + defaults +
+                    "; for an older version or another script, give these keys with --set",
+                {{"defaults", defaults}}, "--set");
 }
 
 }  // namespace
@@ -111,7 +120,9 @@ void read_trl(Config& config, FineTune& tune) {
   const Flag* const old_key = config.peek("max_seq_length evaluation_strategy");
   const bool is_old = old_key != nullptr;
   if (is_old)
-    tune.assume("the defaults are those of TRL before 0.20, which had " + old_key->name);
+    tune.assume("earlier_trl_defaults",
+                "the defaults are those of TRL before 0.20, which had " + old_key->name,
+                {{"setting", old_key->name}});
   else
     assume_recent_defaults(config, is_dpo, tune);
   read_base_model(config, "model_name_or_path", config.word("model_name_or_path"), tune);
@@ -123,7 +134,8 @@ void read_trl(Config& config, FineTune& tune) {
   if (config.on("use_unsloth")) tune.run.stack = "unsloth";
   tune.data_files = config.words("dataset_name");
   if (config.on("padding_free") && is_dpo)
-    tune.assume("the pairs are padded, because TRL 1.7's DPO trainer turns padding_free off");
+    tune.assume("padded_pairs",
+                "the pairs are padded, because TRL 1.7's DPO trainer turns padding_free off");
   else if (config.on("padding_free"))
     tune.lengths.batching = Batching::kPaddingFree;
   if (config.on("packing") && is_listed(config.word("packing_strategy"), "bfd_split bfd-requeue"))
@@ -131,9 +143,10 @@ void read_trl(Config& config, FineTune& tune) {
   const bool is_handbook =
       is_old && !is_dpo && !config.has("packing") && config.has_below("dataset_mixer.");
   if (is_handbook)
-    tune.assume(
-        "the samples are packed, as by the alignment handbook's run_sft.py, which reads "
-        "dataset_mixer; --set packing=false changes that");
+    tune.assume("packed_samples",
+                "the samples are packed, as by the alignment handbook's run_sft.py, which reads "
+                "dataset_mixer; --set packing=false changes that",
+                {{"setting", "packing"}}, "--set");
   if (config.on("packing", is_handbook))
     tune.lengths.batching =
         config.choice("packing_strategy", kPackingStrategies, is_old ? "wrapped" : "bfd");

@@ -176,31 +176,43 @@ void measure_time(const TrainingLog& log, const Scenario& scenario, LogMeasureme
     figures.step_time_p90 = rounded_time(scale * steps->p90);
     figures.steps = steps->steps;
     if (steps->has_pauses) figures.source += " (with pauses or skipped updates)";
-    result.notes.push_back("a step takes " + to_text(figures.step_time) + ", the median of " +
-                           counted(figures.steps, "step") + " after the warm-up" +
-                           (steps->has_pauses ? "; every interval has an evaluation, a checkpoint "
-                                                "or a skipped update"
-                                              : ""));
+    result.notes.push_back(source_note(
+        "measured_step_time",
+        "a step takes " + to_text(figures.step_time) + ", the median of " +
+            counted(figures.steps, "step") + " after the warm-up" +
+            (steps->has_pauses ? "; every interval has an evaluation, a checkpoint "
+                                 "or a skipped update"
+                               : ""),
+        {{"step_time", to_text(figures.step_time)}, {"steps", std::to_string(figures.steps)}}));
   } else if (log.whole_run_seconds_per_step > 0) {
     figures.step_time = rounded_time(log.whole_run_seconds_per_step);
     figures.source += " (mean of the whole run)";
-    result.notes.push_back("a step takes " + to_text(figures.step_time) +
-                           " by train_runtime, which includes the warm-up, checkpoints and any "
-                           "evaluation that is not timed; the progress bar on "
-                           "standard error has single steps");
+    result.notes.push_back(
+        source_note("step_time_of_whole_run",
+                    "a step takes " + to_text(figures.step_time) +
+                        " by train_runtime, which includes the warm-up, checkpoints and any "
+                        "evaluation that is not timed; the progress bar on "
+                        "standard error has single steps",
+                    {{"step_time", to_text(figures.step_time)}}));
     if (log.resumed_at > 0)
-      result.notes.push_back(
+      result.notes.push_back(source_note(
+          "resumed_run",
           "the run was resumed at about step " + std::to_string(log.resumed_at) +
-          ", since its train_loss sums only the later losses; only those steps count");
+              ", since its train_loss sums only the later losses; only those steps count",
+          {{"step", std::to_string(log.resumed_at)}}));
   } else if (log.steps.empty()) {
-    result.notes.push_back("no step time: the last run in " + log.file + " logs no iteration");
+    result.notes.push_back(source_note(
+        "no_iterations", "no step time: the last run in " + log.file + " logs no iteration",
+        {{"file", log.file}}));
   } else {
     const std::int64_t reached = log.steps.last().batch;
     result.notes.push_back(
-        "no step time: " + log.file + " ends during " +
-        (reached != 0 && reached != batch
-             ? "the ramp-up, at a global batch size of " + std::to_string(reached)
-             : "the warm-up"));
+        source_note("only_warm_up",
+                    "no step time: " + log.file + " ends during " +
+                        (reached != 0 && reached != batch
+                             ? "the ramp-up, at a global batch size of " + std::to_string(reached)
+                             : "the warm-up"),
+                    {{"file", log.file}}));
   }
 }
 
@@ -226,7 +238,8 @@ void measure_memory(const TrainingLog& log, const Scenario& scenario, LogMeasure
     figures.source += kFirstStepMemoryMark;
     note += "; later steps need more, because the first one runs without the optimizer's state";
   }
-  result.notes.push_back(note);
+  result.notes.push_back(
+      source_note("measured_peak_memory", note, {{"peak_memory", to_text(figures.peak_memory)}}));
 }
 
 }  // namespace
@@ -249,20 +262,27 @@ std::vector<Problem> contradictions(const TrainingLog& log, const Scenario& scen
 
 LogMeasurement measurement_of(const TrainingLog& log, const Scenario& scenario) {
   if (!can_write(scenario, log.format))
-    return {.notes = {"nothing: " + log.file +
-                      " has no iteration lines of Megatron-LM, torchtitan or the Trainer"}};
+    return {.notes = {
+                source_note("no_iterations",
+                            "nothing: " + log.file +
+                                " has no iteration lines of Megatron-LM, torchtitan or the Trainer",
+                            {{"file", log.file}})}};
   if (const std::string other = other_gpu_text(log.gpu, scenario); !other.empty())
-    return {.notes = {"nothing: " + log.file + " " + other +
-                      "; name the topology that it ran on (stepcast list topologies)"}};
+    return {
+        .notes = {source_note("run_of_other_gpu",
+                              "nothing: " + log.file + " " + other +
+                                  "; name the topology that it ran on (stepcast list topologies)",
+                              {{"file", log.file}})}};
   LogMeasurement result;
   result.figures.is_own = true;
   result.figures.source = std::filesystem::path(log.file).filename().string();
   measure_time(log, scenario, result);
   if (log.tracks_cpu_memory && result.figures.step_time > Seconds(0))
-    result.notes.emplace_back(
+    result.notes.push_back(warning_note(
+        "slow_memory_tracker",
         "the step time may not be representative: with skip_memory_metrics=False, Transformers' "
         "memory tracker spins in a Python thread, which can make a CPU-bound step 2 to 10 times "
-        "slower");
+        "slower"));
   measure_memory(log, scenario, result);
   if (result.figures.step_time == Seconds(0) && result.figures.peak_memory == Bytes(0))
     result.figures = {};

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/interop/importers/logs/training_log.h"
 #include "sim/scenario/scenario.h"
 
@@ -13,8 +14,8 @@ namespace stepcast {
 std::vector<Problem> contradictions(const TrainingLog& log, const Scenario& scenario);
 
 struct LogMeasurement {
-  Published figures = {};               ///< Its source is empty if the log has no measurement.
-  std::vector<std::string> notes = {};  ///< what was measured, or why not; one sentence each
+  Published figures = {};        ///< Its source is empty if the log has no measurement.
+  std::vector<Note> notes = {};  ///< what was measured, or why not; one sentence each
 };
 
 /// Returns the median step time after the warm-up, and the peak memory. `scenario` must not

@@ -29,19 +29,23 @@ bool has_unfused_attention(FlagList& flags, FrameworkRun& run) {
   if (const std::string impl = transformer_impl(flags); !impl.empty()) return impl == "local";
   if (flags.from_log) return legacy_release_flag(flags) != nullptr;
   if (flags.word("--tokenizer-type") == "PretrainedFromHF" && !flags.peek("--attention-backend")) {
-    run.assumed.emplace_back(
+    run.assumed.push_back(assumption_note(
+        "attention_kernel",
         "attention is unfused, as in the forks of MindSpeed and BigScience, which have this "
-        "tokenizer (--set transformer-impl=transformer_engine)");
+        "tokenizer (--set transformer-impl=transformer_engine)",
+        {{"attention", "unfused"}}, "--set"));
     return true;
   }
   if (flags.from_settings || needs_megatron_core(flags) || size_of(run.training.precision) == 4)
     return false;
   const Flag* const legacy = legacy_release_flag(flags);
-  run.assumed.push_back(
+  run.assumed.push_back(assumption_note(
+      "attention_kernel",
       legacy ? "attention is unfused, as in the releases and forks that have " + legacy->name +
                    " (--set transformer-impl=transformer_engine)"
              : "attention is fused, as by default in Megatron-LM since 2024 (for an older "
-               "release, --set attention-backend=unfused)");
+               "release, --set attention-backend=unfused)",
+      {{"attention", legacy ? "unfused" : "fused"}}, "--set"));
   return legacy != nullptr;
 }
 
@@ -73,17 +77,24 @@ void read_megatron_attention(FlagList& flags, FrameworkRun& run) {
     const std::string version = flags.word("--flash-attention-version");
     run.choices.emplace_back("attention", version == "3" ? "flash3" : "flash2");
     if (!is_one_of(version, {"2", "3"}))
-      run.assumed.emplace_back("FlashAttention has version 2 (--set flash-attention-version=3)");
+      run.assumed.push_back(
+          assumption_note("flash_attention_version",
+                          "FlashAttention has version 2 (--set flash-attention-version=3)",
+                          {{"version", "2"}}, "--set"));
     if (transformer_impl(flags) == "local" &&
         !flags.peek("--use-legacy-models --attention-backend"))
-      run.assumed.emplace_back(
+      run.assumed.push_back(assumption_note(
+          "attention_kernel",
           "--use-flash-attn has an effect, which it lacks with the local layers of NVIDIA's "
-          "Megatron Core (--set attention-backend=unfused)");
+          "Megatron Core (--set attention-backend=unfused)",
+          {{"attention", "flash"}}, "--set"));
   } else if (run.stack == "megatron-core" && !flags.from_log && flags.peek("--use-flash-attn*") &&
              !flags.peek("--transformer-impl") && !needs_megatron_core(flags)) {
-    run.assumed.emplace_back(
+    run.assumed.push_back(assumption_note(
+        "attention_kernel",
         "Transformer Engine chooses the attention kernel, as by default in Megatron-LM since 2024 "
-        "(for an older release, --set transformer-impl=local)");
+        "(for an older release, --set transformer-impl=local)",
+        {{"attention", "transformer_engine"}}, "--set"));
   }
 }
 

@@ -42,8 +42,10 @@ void apply_deepspeed_batches(Config& config, FrameworkRun& run) {
   if (run.num_gpus != 0 || global == 0 || micro * steps == 0 || global % (micro * steps) != 0)
     return;
   run.num_gpus = config.gpus_of({global / (micro * steps), plan.tp, plan.cp, plan.pp});
-  run.assumed.push_back("the batch settings of " + config.file() + " need " +
-                        counted(run.num_gpus, "GPU") + "; --gpus changes that");
+  run.assumed.push_back(assumption_note(kGpuCountCode,
+                                        "the batch settings of " + config.file() + " need " +
+                                            counted(run.num_gpus, "GPU") + "; --gpus changes that",
+                                        {{"num_gpus", std::to_string(run.num_gpus)}}, "--gpus"));
 }
 
 void apply_deepspeed_file(Config& config, FrameworkRun& run) {
@@ -58,8 +60,11 @@ void apply_deepspeed_file(Config& config, FrameworkRun& run) {
   config.raise_problems();
   const auto compare = [&](const std::string& key, const char* flag, std::int64_t value) {
     if (value > 0 && number_of<std::int64_t>(config.word(key)).value_or(value) != value)
-      run.assumed.push_back(std::string(flag) + " applies, although " + config.file() + " has " +
-                            key + " = " + config.word(key));
+      run.assumed.push_back(assumption_note(
+          "flag_overrides_file",
+          std::string(flag) + " applies, although " + config.file() + " has " + key + " = " +
+              config.word(key),
+          {{"flag", std::string(flag)}, {"file", config.file()}, {"setting", key}}));
   };
   compare("train_batch_size", "--global-batch-size", run.training.global_batch_size);
   compare("train_micro_batch_size_per_gpu", "--micro-batch-size", run.plan.micro_batch_size);
@@ -85,15 +90,19 @@ void read_megatron_deepspeed_file(FlagList& flags, FrameworkRun& run) {
     apply_deepspeed_file(*config, run);
   } else {
     require_zero_stage(flags);
-    run.assumed.push_back("DeepSpeed's own file, which is not read, has ZeRO stage " +
-                          std::to_string(plan.zero_stage) +
-                          (flags.has("--optimizer-cpu-offload") ? " and offloads only the optimizer"
-                                                                : " and no offload") +
-                          " (--set zero-stage=N)");
+    run.assumed.push_back(assumption_note(
+        "missing_deepspeed_file",
+        "DeepSpeed's own file, which is not read, has ZeRO stage " +
+            std::to_string(plan.zero_stage) +
+            (flags.has("--optimizer-cpu-offload") ? " and offloads only the optimizer"
+                                                  : " and no offload") +
+            " (--set zero-stage=N)",
+        {{"zero_stage", std::to_string(plan.zero_stage)}}, "--set"));
   }
   if (plan.zero_stage == 0 && run.training.precision == Dtype::kBf16) {
     plan.zero_stage = 1;
-    run.assumed.emplace_back("DeepSpeed's bf16 optimizer shards its state like ZeRO stage 1");
+    run.assumed.push_back(assumption_note(
+        "sharded_bf16_optimizer", "DeepSpeed's bf16 optimizer shards its state like ZeRO stage 1"));
   }
 }
 

@@ -87,8 +87,10 @@ void read_layers_with_experts(FlagList& flags, FrameworkRun& run) {
     if (every == 1) return;
     if (model.num_layers % every == 0 || model.experts.dense_layers > 0) {
       model.experts.every = every;
-      return run.assumed.push_back("the last of every " + std::to_string(every) +
-                                   " layers has experts, not the first");
+      return run.assumed.push_back(assumption_note(
+          "expert_layers",
+          "the last of every " + std::to_string(every) + " layers has experts, not the first",
+          {{"period", std::to_string(every)}}));
     }
     // The incomplete period at the end has an MoE layer too.
     for (std::int64_t layer = 0; layer < std::min(model.num_layers, kMaxListedLayers); ++layer)
@@ -106,11 +108,13 @@ std::int64_t experts_per_token(FlagList& flags, FrameworkRun& run) {
   if (flags.has("--moe-router-topk") || flags.from_settings)
     return flags.whole("--moe-router-topk", 2);
   const Flag* const legacy = legacy_release_flag(flags);
-  run.assumed.push_back(
+  run.assumed.push_back(assumption_note(
+      "experts_per_token",
       legacy ? "each token goes to 1 expert, as in the releases that have " + legacy->name +
                    " (--set moe-router-topk=N)"
              : "each token goes to 2 experts, as by default in Megatron-LM since 2024 (for the "
-               "SwitchMLP of an older release, --set moe-router-topk=1)");
+               "SwitchMLP of an older release, --set moe-router-topk=1)",
+      {{"experts", legacy ? "1" : "2"}}, "--set"));
   return legacy ? 1 : 2;
 }
 

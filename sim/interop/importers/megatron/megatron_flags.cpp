@@ -89,9 +89,12 @@ FrameworkRun read_megatron_arguments(ArgumentTable table, const std::string& fil
   flags.from_log = true;
   FrameworkRun run = read_megatron_flags(flags);
   if (table.earlier_tables > 0)
-    run.assumed.push_back("the last of the log's " + std::to_string(table.earlier_tables + 1) +
-                          " runs is meant, whose arguments begin in line " +
-                          std::to_string(table.first_line));
+    run.assumed.push_back(assumption_note(
+        "selected_run",
+        "the last of the log's " + std::to_string(table.earlier_tables + 1) +
+            " runs is meant, whose arguments begin in line " + std::to_string(table.first_line),
+        {{"run", std::to_string(table.earlier_tables + 1)},
+         {"line", std::to_string(table.first_line)}}));
   return run;
 }
 
@@ -123,8 +126,10 @@ FrameworkRun read_megatron_flags(FlagList& flags) {
   read_megatron_adapters(flags, run);
   report_unread_flags(flags, run);
   if (!flags.has("--micro-batch-size") && flags.has(kProgramFlag) && !flags.from_settings)
-    run.assumed.emplace_back(
-        "a microbatch has 1 sequence; Megatron-LM has no default (--set micro-batch-size=N)");
+    run.assumed.push_back(assumption_note(
+        "micro_batch_size",
+        "a microbatch has 1 sequence; Megatron-LM has no default (--set micro-batch-size=N)",
+        {{"micro_batch_size", "1"}}, "--set"));
   for (const KeyRow& row : key_tables("megatron_lm").sources)
     run.sources.push_back(source_of_field(flags, {row.what, row.keys}));
   run.assumed.insert(run.assumed.end(), flags.assumed.begin(), flags.assumed.end());

@@ -75,8 +75,11 @@ void read_vocabulary(FlagList& flags, FrameworkRun& run) {
   // Megatron-LM ignores --vocab-size if the tokenizer has a vocabulary. Line 0 is --set.
   if (known != kVocabularies.end() && said != 0 && said == model.vocab_size &&
       said != known->size && !flags.from_settings && flags.find("--vocab-size")->line > 0)
-    run.assumed.push_back("the files of " + tokenizer + ", which decide the vocabulary, have the " +
-                          std::to_string(said) + " tokens of --vocab-size");
+    run.assumed.push_back(
+        assumption_note("vocabulary",
+                        "the files of " + tokenizer + ", which decide the vocabulary, have the " +
+                            std::to_string(said) + " tokens of --vocab-size",
+                        {{"tokenizer", tokenizer}, {"vocab_size", std::to_string(said)}}));
   if (model.vocab_size != 0) return;
   const std::string fix = flags.from_settings ? "--set model.vocab_size=N" : "--set vocab-size=N";
   if (known == kVocabularies.end())
@@ -90,8 +93,10 @@ void read_vocabulary(FlagList& flags, FrameworkRun& run) {
                             tokenizer + ", and stepcast does not read it; add " + fix,
                         /*unsupported=*/false);
   model.vocab_size = known->size;
-  run.assumed.push_back("a vocabulary of " + size + " tokens, as " + tokenizer +
-                        " has with its original files (" + fix + ")");
+  run.assumed.push_back(assumption_note("vocabulary",
+                                        "a vocabulary of " + size + " tokens, as " + tokenizer +
+                                            " has with its original files (" + fix + ")",
+                                        {{"tokenizer", tokenizer}, {"vocab_size", size}}, "--set"));
 }
 
 void read_positions(FlagList& flags, FrameworkRun& run) {
@@ -199,9 +204,11 @@ void read_bert_heads(FlagList& flags, FrameworkRun& run) {
   if (flags.has(kProgramFlag)) {
     if (!runs_bert_program(flags)) return;
   } else if (tokenizer_of(flags).starts_with("BertWordPiece")) {
-    run.assumed.emplace_back("the model is BERT, as its tokenizer suggests");
+    run.assumed.push_back(
+        assumption_note("bert_model", "the model is BERT, as its tokenizer suggests"));
   } else if (flags.has("--bert-no-binary-head")) {
-    run.assumed.emplace_back("the model is BERT, as --bert-no-binary-head suggests");
+    run.assumed.push_back(
+        assumption_note("bert_model", "the model is BERT, as --bert-no-binary-head suggests"));
   } else {
     return;
   }

@@ -85,13 +85,16 @@ void check_megatron_program(FlagList& flags, FrameworkRun& run) {
     run.unknown.push_back({.name = std::string(kProgramFlag) + "=" + name,
                            .file = flags.file(),
                            .line = flags.find(kProgramFlag)->line});
-  run.assumed.push_back(name + " builds the model that " +
-                        (is_named_after_bert(name) ? "pretrain_bert.py" : "pretrain_gpt.py") +
-                        " builds from these flags" +
-                        (flags.has("--ffn-hidden-size")
-                             ? ""
-                             : ", with an MLP width of " + std::to_string(model.ffn_hidden_size) +
-                                   " (--set ffn-hidden-size=N)"));
+  run.assumed.push_back(
+      assumption_note("custom_program",
+                      name + " builds the model that " +
+                          (is_named_after_bert(name) ? "pretrain_bert.py" : "pretrain_gpt.py") +
+                          " builds from these flags" +
+                          (flags.has("--ffn-hidden-size")
+                               ? ""
+                               : ", with an MLP width of " + std::to_string(model.ffn_hidden_size) +
+                                     " (--set ffn-hidden-size=N)"),
+                      {{"program", name}}));
 }
 
 }  // namespace stepcast

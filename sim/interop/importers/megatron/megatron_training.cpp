@@ -96,7 +96,8 @@ void read_environment(const FlagList& flags, FrameworkRun& run) {
     const std::string entry = name + "=" + value;
     if (entry == "XLA_USE_BF16=1" && run.training.precision == Dtype::kFp32) {
       run.training.precision = Dtype::kBf16;
-      run.assumed.push_back(entry + " stands for --bf16");
+      run.assumed.push_back(assumption_note("precision", entry + " stands for --bf16",
+                                            {{"precision", "bf16"}, {"setting", entry}}));
     } else if (is_one_of(entry, {"CUDA_LAUNCH_BLOCKING=1", "TORCH_DISTRIBUTED_DEBUG=DETAIL"})) {
       run.left_out.push_back(entry + ": the host does not wait for kernels and collectives");
     } else if (is_one_of(entry, {"NCCL_P2P_DISABLE=1", "NCCL_IB_DISABLE=1"})) {
@@ -106,7 +107,9 @@ void read_environment(const FlagList& flags, FrameworkRun& run) {
     }
   }
   if (!unknown.empty())
-    run.assumed.push_back("exporting " + unknown + " changes nothing that the flags do not say");
+    run.assumed.push_back(assumption_note(
+        "exported_variables", "exporting " + unknown + " changes nothing that the flags do not say",
+        {{"variables", unknown}}));
 }
 
 }  // namespace

@@ -328,8 +328,10 @@ void NemoReader::read_gpus(const FrameworkOptions& options, FrameworkRun& run) {
       per_node % config_.gpus_of({plan.experts.ranks, expert_tp, plan.pp}) != 0)
     run.num_gpus = 0;
   else
-    run.assumed.push_back("the run has one node, because the file has no " + std::string(kNodes) +
-                          "; --gpus changes that");
+    run.assumed.push_back(assumption_note("one_node",
+                                          "the run has one node, because the file has no " +
+                                              std::string(kNodes) + "; --gpus changes that",
+                                          {}, "--gpus"));
 }
 
 void NemoReader::read_gradients(FrameworkRun& run) {
@@ -409,8 +411,10 @@ FrameworkRun read_bridge_run(FlagList& settings, const FrameworkOptions& options
   run.stack = "megatron-bridge";
   // A run_config.yaml has every field. A shorter file overrides a recipe, which is not known.
   if (!settings.has("model.normalization") || !settings.has("model.gated_linear_unit"))
-    run.assumed.emplace_back(
-        "keys that the file lacks have the defaults of GPTModelProvider, not those of a recipe");
+    run.assumed.push_back(assumption_note(
+        "provider_defaults",
+        "keys that the file lacks have the defaults of GPTModelProvider, not those of a recipe", {},
+        "--set"));
   return run;
 }
 

@@ -182,11 +182,16 @@ void TorchtitanReader::read_model(const FrameworkOptions& options) {
     constexpr double kBuffers = 2e-5;
     if (!has_titan_parameters(*printed, logged.parameters, kBuffers))
       run_.guessed.emplace_back("--model FILE");
-    run_.assumed.push_back("flavor " + flavor +
-                           " is a standard decoder with the sizes that the log prints, which give "
-                           "its number of parameters");
+    run_.assumed.push_back(
+        assumption_note("logged_model",
+                        "flavor " + flavor +
+                            " is a standard decoder with the sizes that the log prints, which give "
+                            "its number of parameters",
+                        {{"flavor", flavor}}, "--model"));
   } else if (similar != std::end(kSimilarFlavors)) {
-    run_.assumed.push_back("flavor " + flavor + " has the layers of " + run_.shipped_model);
+    run_.assumed.push_back(assumption_note(
+        "shipped_model", "flavor " + flavor + " has the layers of " + run_.shipped_model,
+        {{"name", flavor}, {"model", run_.shipped_model}}, "--model"));
   } else if (run_.shipped_model.empty()) {
     settings_.refuse("model.flavor",
                      "= \"" + flavor + "\" of model \"" + name +
@@ -371,9 +376,11 @@ void TorchtitanReader::read_precision(const FrameworkOptions& options) {
   if (settings_.on("float8.enable_float8_linear") || !converters.empty())
     training.precision = Dtype::kFp8;
   if (is_unmixed && training.precision == Dtype::kFp32)
-    run_.assumed.emplace_back(
+    run_.assumed.push_back(assumption_note(
+        "precision",
         "the run is in fp32, because torchtitan 0.2 turns mixed precision off for tp or pp without "
-        "FSDP; for a run in bf16, add --set training.dtype=bfloat16");
+        "FSDP; for a run in bf16, add --set training.dtype=bfloat16",
+        {{"precision", "fp32"}}, "--set"));
   if (std::ranges::any_of(converters, [](const std::string& name) { return name.ends_with("mx"); }))
     formats.recipe = ScaleRecipe::kMxfp8;
   if (!converters.empty() && std::ranges::all_of(converters, [](const std::string& name) {
@@ -383,7 +390,8 @@ void TorchtitanReader::read_precision(const FrameworkOptions& options) {
   formats.low_precision_gather =
       settings_.on("float8.enable_fsdp_float8_all_gather") && training.precision == Dtype::kFp8;
   if (has_model_spec_ && converters.empty())
-    run_.assumed.emplace_back("the model is not quantized; a dump does not show FP8 or FP4 layers");
+    run_.assumed.push_back(assumption_note(
+        "unquantized_model", "the model is not quantized; a dump does not show FP8 or FP4 layers"));
 }
 
 void TorchtitanReader::read_optimizer() {

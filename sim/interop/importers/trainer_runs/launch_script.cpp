@@ -45,8 +45,10 @@ std::string accelerate_text_of_name(const std::string& name) {
 
 RunFile named_accelerate_file(const Flag* name, const std::string& script, DescribedRun& run) {
   if (name == nullptr) {
-    run.assumed.emplace_back(
-        "Accelerate has no default_config.yaml; if it has one, add that with --with");
+    run.assumed.push_back(assumption_note(
+        "no_accelerate_file",
+        "Accelerate has no default_config.yaml; if it has one, add that with --with", {},
+        "--with"));
     return {"accelerate", script, R"({"distributed_type": "MULTI_GPU"})"};
   }
   const std::string& written = name->values.front();
@@ -58,8 +60,11 @@ RunFile named_accelerate_file(const Flag* name, const std::string& script, Descr
                                      .line = name->line,
                                      .message = "Accelerate's file " + written +
                                                 " was not found; add it with --with FILE"}});
-  run.assumed.push_back(written + ", which is not here, is " + text +
-                        ", as its name suggests; --with FILE gives the real one");
+  run.assumed.push_back(
+      assumption_note("missing_accelerate_file",
+                      written + ", which is not here, is " + text +
+                          ", as its name suggests; --with FILE gives the real one",
+                      {{"file", written}}, "--with"));
   return {"accelerate", written, text};
 }
 
@@ -74,8 +79,11 @@ bool add_accelerate_file(const std::vector<Flag>& options, const std::string& sc
   }
   for (const Flag& option : options) {
     if (option.name == "num_processes" && !number_of<unsigned>(option.values.front())) {
-      run.assumed.push_back("--num_processes " + option.values.front() +
-                            " is unknown, and does not count; --gpus gives the number");
+      run.assumed.push_back(
+          assumption_note("unknown_process_count",
+                          "--num_processes " + option.values.front() +
+                              " is unknown, and does not count; --gpus gives the number",
+                          {{"num_processes", option.values.front()}}, "--gpus"));
       continue;
     }
     for (const auto& [names, section] : kAccelerateSections)
@@ -127,21 +135,25 @@ void resolve_paths_in_folder(TrainingCommand& command) {
 
 /// Returns the number of GPUs by the launcher and the environment, or 0 if they do not give it.
 std::int64_t gpus_of_command(const TrainingCommand& command, std::int64_t gpus_per_node,
-                             std::vector<std::string>& assumed) {
+                             std::vector<Note>& assumed) {
   if (command.processes > 0) return command.processes;
   if (command.is_one_process) {
     if (command.visible_gpus != 1)
-      assumed.emplace_back(
+      assumed.push_back(assumption_note(
+          kGpuCountCode,
           "the run has one GPU, because no launcher starts further processes; DataParallel and "
-          "device_map, with which one process uses several, are not modeled");
+          "device_map, with which one process uses several, are not modeled",
+          {{"num_gpus", "1"}}, "--gpus"));
     return 1;
   }
   const std::int64_t per_node =
       command.processes_per_node > 0 ? command.processes_per_node : command.visible_gpus;
   if (per_node > 0) return per_node * std::max<std::int64_t>(command.nodes, 1);
   if (command.nodes <= 1) return 0;
-  assumed.push_back("the run has all " + std::to_string(gpus_per_node) +
-                    " GPUs of each node; --gpus changes that");
+  assumed.push_back(assumption_note(kGpuCountCode,
+                                    "the run has all " + std::to_string(gpus_per_node) +
+                                        " GPUs of each node; --gpus changes that",
+                                    {{"gpus_per_node", std::to_string(gpus_per_node)}}, "--gpus"));
   return command.nodes * gpus_per_node;
 }
 

@@ -118,19 +118,24 @@ void assume_usual_arguments(const TrainingLog* log, const Topology& topology, Ru
   const std::int64_t micro = log ? log->stated(RunFact::kMicroBatch) : 0,
                      global = log ? log->stated(RunFact::kGlobalBatch) : 0;
   if (micro == 0) add_saved(file, "per_device_train_batch_size", "1");
-  run.assumed.push_back(
+  run.assumed.push_back(assumption_note(
+      "trainer_defaults",
       std::string("the folder has no training_args.bin; --set changes any argument of the Trainer, "
                   "such as " +
                   precision + "=true gradient_checkpointing=false optim=adamw_torch_fused") +
-      (micro > 0 ? "" : " per_device_train_batch_size=1") +
-      (global > 0 ? "" : " gradient_accumulation_steps=1"));
+          (micro > 0 ? "" : " per_device_train_batch_size=1") +
+          (global > 0 ? "" : " gradient_accumulation_steps=1"),
+      {}, "--set"));
   if (micro == 0) run.guessed.emplace_back("--set per_device_train_batch_size=N");
   if (global == 0) run.guessed.emplace_back("--set gradient_accumulation_steps=N");
   if (global == 0 || run.num_gpus > 0 || log->stated(RunFact::kDataParallel) > 0) return;
   run.num_gpus = std::gcd(global / micro, topology.node.gpus);
   if (run.num_gpus > 1) run.guessed.emplace_back("--gpus N");
-  run.assumed.push_back("the " + std::to_string(global) + " samples of a step are on " +
-                        counted(run.num_gpus, "GPU") + "; --gpus changes that");
+  run.assumed.push_back(assumption_note(kGpuCountCode,
+                                        "the " + std::to_string(global) +
+                                            " samples of a step are on " +
+                                            counted(run.num_gpus, "GPU") + "; --gpus changes that",
+                                        {{"num_gpus", std::to_string(run.num_gpus)}}, "--gpus"));
 }
 
 /// The model's configuration and the arguments share the keys of config.yaml.
@@ -251,9 +256,11 @@ DescribedRun read_output_folder(const std::string& path, const TrainingLog* log,
     run.num_gpus = add_saved_arguments(Config(read_pickled_arguments(arguments)), file);
   if (!adapters.empty()) {
     add_saved_adapters(saved_settings(adapters), file);
-    run.assumed.emplace_back(
+    run.assumed.push_back(assumption_note(
+        "unquantized_base",
         "the program does not quantize the base model, which the folder would not show; for QLoRA "
-        "add --set load_in_4bit=true");
+        "add --set load_in_4bit=true",
+        {{"setting", "load_in_4bit"}}, "--set"));
   } else if (!model.empty()) {
     add_saved_model(model, file);
   } else {
@@ -261,15 +268,17 @@ DescribedRun read_output_folder(const std::string& path, const TrainingLog* log,
     const CardModel card = readme.empty() ? CardModel{} : read_card_model(readme);
     if (!card.base_model.empty()) add_saved(file, "model_name_or_path", card.base_model);
     if (!card.trains_all_weights) {
-      run.assumed.emplace_back("all weights are trained, because there is no adapter_config.json");
+      run.assumed.push_back(assumption_note(
+          "no_adapters", "all weights are trained, because there is no adapter_config.json"));
       run.guessed.emplace_back("--set use_peft=true|false");
     }
   }
   if (!find_output_file(path, "trainer_log.jsonl").empty()) {
     add_saved(file, "gradient_checkpointing", "true");
-    run.assumed.emplace_back(
+    run.assumed.push_back(assumption_note(
+        "default_recompute",
         "the run has gradient checkpointing, the default of LLaMA-Factory, which wrote "
-        "trainer_log.jsonl");
+        "trainer_log.jsonl"));
   }
   run.files.push_back(std::move(file));
   return run;

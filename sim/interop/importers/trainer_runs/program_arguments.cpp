@@ -189,7 +189,7 @@ bool always_checkpoints(const TrainingProgram& program, bool is_quantized) {
 
 /// Adds the defaults of a program that reads `given`, and whether it trains adapters, to `file`.
 void add_program_defaults(const TrainingProgram& program, Config given, RunFile& file,
-                          std::vector<std::string>& assumed) {
+                          std::vector<Note>& assumed) {
   add_trl_names(given);
   Config defaults = defaults_in_code(program, given);
   const bool has_own_options = program.is_read()
@@ -228,7 +228,9 @@ void add_program_defaults(const TrainingProgram& program, Config given, RunFile&
     for (const std::string& value : values) listed += (&value == values.data() ? "=" : ",") + value;
   }
   if (!listed.empty())
-    assumed.push_back(program.name() + " supplies" + listed + "; --set changes any of these");
+    assumed.push_back(assumption_note(
+        "program_defaults", program.name() + " supplies" + listed + "; --set changes any of these",
+        {{"program", program.name()}}, "--set"));
 }
 
 /// Returns the configuration file that the user gave or else the command names, taken out of `run`.
@@ -250,8 +252,10 @@ std::optional<RunFile> take_config_file(const TrainingCommand& command, const st
                                      .message = "the configuration " + command.config_file +
                                                 " was not found; add it with --with FILE"}});
   if (!path.ends_with(std::filesystem::path(command.config_file).lexically_normal().string()))
-    run.assumed.push_back(command.config_file + " is the file " + path +
-                          "; --with FILE gives another");
+    run.assumed.push_back(assumption_note(
+        "configuration_file",
+        command.config_file + " is the file " + path + "; --with FILE gives another",
+        {{"name", command.config_file}, {"file", path}}, "--with"));
   RunFile file{.format = "", .path = path, .text = read_text_file(path, kMaxRunFileBytes)};
   file.format = format_of(file.text, path);
   if (is_swift_program(command.program)) file.format = "ms-swift";
@@ -291,10 +295,12 @@ void add_training_file(const TrainingCommand& command, const std::string& script
     if (trainer.empty() && file.format != "trl") trainer = given.has("beta") ? "dpo" : "sft";
     if (!trainer.empty()) file.arguments.push_back({.name = "trainer", .values = {trainer}});
     if (!command.program.starts_with("trl "))
-      run.assumed.push_back(program.name() + (program.is_read() ? "" : ", which is not here,") +
-                            " runs " +
-                            (file.format == "trl" ? "a trainer of TRL" : "Transformers' Trainer") +
-                            " as its arguments say, and changes nothing else");
+      run.assumed.push_back(assumption_note(
+          "custom_program",
+          program.name() + (program.is_read() ? "" : ", which is not here,") + " runs " +
+              (file.format == "trl" ? "a trainer of TRL" : "Transformers' Trainer") +
+              " as its arguments say, and changes nothing else",
+          {{"program", program.name()}}));
     add_program_defaults(program, std::move(given), file, run.assumed);
   }
   run.files.insert(run.files.begin(), std::move(file));

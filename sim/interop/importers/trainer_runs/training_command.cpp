@@ -279,8 +279,11 @@ class TrainingCallReader {
     if (command_.nodes == 0 && has_program(call_.words, "srun"))
       command_.nodes = count_in(variable("SLURM_NNODES"));
     for (const Problem& problem : flags.gpu_problems)
-      command_.assumed.push_back("line " + std::to_string(problem.line) +
-                                 " does not settle the number of GPUs: " + problem.message);
+      command_.assumed.push_back(
+          assumption_note(kGpuCountCode,
+                          "line " + std::to_string(problem.line) +
+                              " does not settle the number of GPUs: " + problem.message,
+                          {{"line", std::to_string(problem.line)}}, "--gpus"));
   }
 
   const shell::Invocation& call_;
@@ -450,13 +453,15 @@ TrainingCommand find_training_command(const std::string& text, const std::string
   Candidate& run = runs[number - 1];
   if (!run.problems.empty()) reject_script(file, std::move(run.problems));
   if (run.command.program.starts_with("swift ")) settle_swift_processes(text, run.command);
-  std::vector<std::string>& assumed = run.command.assumed;
+  std::vector<Note>& assumed = run.command.assumed;
   assumed.insert(assumed.begin(), script.assumed.begin(), script.assumed.end());
   if (runs.size() > 1)
-    assumed.push_back("of the " + std::to_string(runs.size()) +
-                      " different runs that the script may start, this is number " +
-                      std::to_string(number) + ", in line " + std::to_string(run.command.line) +
-                      "; --set command=N selects another");
+    assumed.push_back(assumption_note(
+        "selected_run",
+        "of the " + std::to_string(runs.size()) +
+            " different runs that the script may start, this is number " + std::to_string(number) +
+            ", in line " + std::to_string(run.command.line) + "; --set command=N selects another",
+        {{"run", std::to_string(number)}, {"line", std::to_string(run.command.line)}}, "--set"));
   return std::move(run.command);
 }
 

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/interop/settings/flag_list.h"
 
 namespace stepcast {
@@ -23,8 +24,8 @@ struct TrainingCommand {
   bool is_one_process = false;  ///< Nothing starts further processes.
   /// The launcher's numbers. Each is 0 if the command does not give it.
   std::int64_t processes = 0, nodes = 0, processes_per_node = 0;
-  std::int64_t visible_gpus = 0;           ///< by CUDA_VISIBLE_DEVICES; 0: all
-  std::vector<std::string> assumed = {};   ///< one sentence each
+  std::int64_t visible_gpus = 0;  ///< by CUDA_VISIBLE_DEVICES; 0: all
+  std::vector<Note> assumed = {};
   std::vector<Problem> gpu_problems = {};  ///< why the GPUs of a run on several nodes are unknown
   std::string folder = {};                 ///< the one that `cd` has selected, if any
 };
