@@ -9,7 +9,9 @@ namespace stepcast {
 namespace {
 
 [[noreturn]] void refuse(const Launch& launch, const std::string& why) {
-  throw Error(ErrorKind::kUnsupported, to_text(launch.kernel) + ": " + why);
+  throw Error(
+      ErrorKind::kUnsupported,
+      {{.path = to_text(launch.kernel), .message = ": " + why, .fields = {{"reason", why}}}});
 }
 
 /// tf32 is fp32 in memory, and means something to products alone.

@@ -157,6 +157,7 @@ void fit_attentions(const Device& device, const Timed& timed, Dtype dtype, Fitte
                    profile.attention[static_cast<std::size_t>(dtype)] = {
                        fit_attention_model(device, some, dtype)};
                  });
+  result.errors.back().is_attention_model = true;
   AttentionModel& model = result.profile.attention[static_cast<std::size_t>(dtype)].front();
   model.implementation = result.profile.kernel_library;
   model.grade = Grade::kFitted;

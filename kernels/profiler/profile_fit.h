@@ -20,6 +20,7 @@ struct ModelError {
   double median_abs = 0;     ///< of the shapes held out; of the fitted ones where none was
   double p90_abs = 0;
   double bias = 0;  ///< median of the signed error
+  bool is_attention_model = false;
 };
 
 struct FittedProfile {

@@ -63,7 +63,7 @@ FittedProfile overlay_profile(const DeviceProfile& base, const Device& device,
   overlay_cudnn(cudnn.profile, result.profile);
   auto place = result.errors.begin();
   for (ModelError error : cudnn.errors) {
-    if (!error.name.starts_with("attention ")) continue;  // The totals would repeat the models.
+    if (!error.is_attention_model) continue;  // The totals would repeat the models.
     error.name += ", " + name;
     place = result.errors.insert(place, std::move(error)) + 1;
   }

@@ -37,12 +37,6 @@ std::size_t keep_points(const MeasuredKernels& points, double points_within,
   return kept.all().size();
 }
 
-/// Returns a launcher's message without the kernel's name, so that equal reasons can be grouped.
-std::string reason_of(const Kernel& kernel, const std::string& message) {
-  const std::string name = to_text(kernel) + ": ";
-  return message.starts_with(name) ? message.substr(name.size()) : message;
-}
-
 }  // namespace
 
 void keep_earlier_points(const DeviceProfile& earlier, double points_within, ProfileRun& run) {
@@ -79,7 +73,7 @@ ProfileRun run_profile(KernelBench& bench, const std::vector<Kernel>& kernels,
     run.samples += static_cast<std::size_t>(timing.samples);
     run.dropped += static_cast<std::size_t>(timing.dropped);
     if (!timing.failure.empty())
-      run.refused.emplace_back(asked[i], reason_of(asked[i], timing.failure));
+      run.refused.emplace_back(asked[i], timing.failure);
     else if (timing.rounds > 0)
       run.timed.push_back({.kernel = asked[i],
                            .time = Seconds(timing.median),

@@ -39,7 +39,9 @@ class Sampler {
       take_samples(trial, record);
     } catch (const Error& error) {
       if (error.kind() != ErrorKind::kInfeasible && error.kind() != ErrorKind::kUnsupported) throw;
-      record.failure = error.what();
+      // The field omits the kernel's name, so that equal reasons can be grouped.
+      record.failure = field_value(error.problems().front().fields, "reason");
+      if (record.failure.empty()) record.failure = error.what();
     }
   }
 

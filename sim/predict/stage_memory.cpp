@@ -7,6 +7,7 @@
 
 #include "sim/evidence/evidence.h"
 #include "sim/lowering/lower.h"
+#include "sim/lowering/pipeline/pipeline.h"
 #include "sim/model/parts.h"
 #include "sim/plan/listed_schedule.h"
 #include "sim/plan/stage_plan.h"
@@ -150,7 +151,9 @@ std::string place_in_file(const ListedSchedule& file, const Program& program, st
   for (std::uint32_t i = 0; i <= call && i < program.calls.size(); ++i)
     passes += is_pass(program.blocks[program.calls[i].block]) ? 1 : 0;
   for (std::size_t stage = 0; stage < file.stages.size(); ++stage) {
-    if (!program.name.starts_with("stage " + std::to_string(stage) + " of")) continue;
+    const StagePosition position{.stage = static_cast<std::uint32_t>(stage),
+                                 .stages = static_cast<std::uint32_t>(file.stages.size())};
+    if (!program.name.starts_with(stage_name(position))) continue;
     for (const ListedPass& pass : file.stages[stage]) {
       const std::size_t calls = pass.what == 'B' && file.splits_backward ? 2 : 1;
       if (passes <= calls)

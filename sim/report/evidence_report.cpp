@@ -101,6 +101,16 @@ std::string run_names_text(const Scenario& scenario, double Observation::*ratio)
   return text;
 }
 
+void add_own_runs_line(const Evidence& evidence, LabeledLines& lines) {
+  if (evidence.own_runs > 0) lines.emplace_back("your runs", own_runs_text(evidence));
+}
+
+void add_loader_line(const Report& report, LabeledLines& lines) {
+  if (report.is_limited_by_loader())
+    lines.emplace_back("limited by", "the data loader; without it, the step is expected to take " +
+                                         to_text(report.busy_time * report.evidence.time.factor));
+}
+
 void write_nearest_run(JsonWriter& json, const Observation& run, const Evidence& evidence) {
   json.key("nearest_run");
   json.begin_object();
@@ -136,11 +146,15 @@ std::string close_limit_text(const Report& report) {
                  100 * (is_cpu ? report.regime.cpu_load : report.regime.network_load));
 }
 
+LabeledLines correction_lines(const Report& report) {
+  LabeledLines lines;
+  add_own_runs_line(report.evidence, lines);
+  add_loader_line(report, lines);
+  return lines;
+}
+
 LabeledLines decisive_evidence_lines(const Report& report) {
-  LabeledLines lines = evidence_lines(report);
-  std::erase_if(lines, [](const auto& line) {
-    return line.first != "your runs" && line.first != "limited by";
-  });
+  LabeledLines lines = correction_lines(report);
   if (report.evidence.nearest && !report.evidence.has_near_run() && !report.regime.is_calibrated)
     lines.emplace_back("evidence",
                        "no measured run is near this one; time it before you rely on it");
@@ -150,16 +164,14 @@ LabeledLines decisive_evidence_lines(const Report& report) {
 LabeledLines evidence_lines(const Report& report) {
   const Evidence& evidence = report.evidence;
   LabeledLines lines;
-  if (evidence.own_runs > 0) lines.emplace_back("your runs", own_runs_text(evidence));
+  add_own_runs_line(evidence, lines);
   lines.emplace_back("nearest run", nearest_run_text(report));
   if (evidence.nearest && evidence.has_near_run() && !evidence.nearest->regime.source.empty())
     lines.emplace_back("its source", evidence.nearest->regime.source);
   std::ranges::move(evidence_notes(report).lines, std::back_inserter(lines));
   if (const std::string limit = close_limit_text(report); !limit.empty())
     lines.emplace_back("near a limit", limit);
-  if (report.is_limited_by_loader())
-    lines.emplace_back("limited by", "the data loader; without it, the step is expected to take " +
-                                         to_text(report.busy_time * evidence.time.factor));
+  add_loader_line(report, lines);
   // A measurement cannot narrow a step at its floor, nor one whose kernels are measured already.
   if (evidence.unknowns.empty() || report.step_time_high == report.loader_time ||
       report.facts->stack_sigma == 0)

@@ -18,8 +18,12 @@ std::string close_limit_text(const Report& report);
 /// Returns labeled lines: the user's runs, the nearest run, a close limit and the widest unknown.
 LabeledLines evidence_lines(const Report& report);
 
-/// Returns the lines of evidence that could change a decision: what the user's runs have changed,
-/// the lack of a near run, and a limiting data loader.
+/// Returns the lines on what has moved the expected time: the user's runs, and a limiting data
+/// loader.
+LabeledLines correction_lines(const Report& report);
+
+/// Returns the lines of evidence that could change a decision: correction_lines(), and the lack of
+/// a similar measured run.
 LabeledLines decisive_evidence_lines(const Report& report);
 
 /// Returns labeled lines that name the user's runs which have moved the time and the memory, each

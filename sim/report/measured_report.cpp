@@ -53,13 +53,15 @@ std::string measured_steps_text(const Published& measured) {
 
 }  // namespace
 
-LabeledLines measured_lines(const Scenario& scenario, const Report& report) {
+LabeledLines measured_lines(const Scenario& scenario, const Report& report, Detail detail) {
+  const bool is_verbose = detail >= Detail::kVerbose;
   const Published& measured = scenario.published;
   if (!measured.is_own) return {};
   LabeledLines lines;
   if (measured.step_time > Seconds(0) && report.step_time > Seconds(0)) {
     lines.emplace_back("measured time", time_comparison(measured, report));
-    if (measured.steps > 0) lines.emplace_back("measured steps", measured_steps_text(measured));
+    if (is_verbose && measured.steps > 0)
+      lines.emplace_back("measured steps", measured_steps_text(measured));
   }
   if (measured.out_of_memory)
     lines.emplace_back("measured memory",
@@ -69,7 +71,7 @@ LabeledLines measured_lines(const Scenario& scenario, const Report& report) {
                        to_text(memory.measured) + " " + std::string(memory.kind) + "; predicted " +
                            to_text(memory.predicted) + printed(", %+.1f %%", 100 * memory.error()));
   const std::string rank = "; memory of rank " + std::to_string(measured.memory_rank);
-  if (!lines.empty())
+  if (is_verbose && !lines.empty())
     lines.emplace_back("measured in", measured.source + (measured.memory_rank < 0 ? "" : rank));
   return lines;
 }

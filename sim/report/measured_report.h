@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "sim/base/document/document.h"
 #include "sim/base/json_writer.h"
 #include "sim/predict/result/step_report.h"
 
@@ -10,7 +11,8 @@ namespace stepcast {
 
 /// Returns the labels and sentences that compare `report` with the scenario's `measured` figures.
 /// Empty if it has none. A report of memory alone compares only that.
-LabeledLines measured_lines(const Scenario& scenario, const Report& report);
+/// The measurement's source and its number of steps need Detail::kVerbose.
+LabeledLines measured_lines(const Scenario& scenario, const Report& report, Detail detail);
 
 /// Returns the line that compares `report` with the scenario's published step time, if it has one.
 LabeledLines published_lines(const Scenario& scenario, const Report& report);

@@ -146,7 +146,7 @@ void add_speed(Document& document, const Scenario& scenario, const Report& repor
     document.line(label, text);
     if (document.shows(Detail::kVerbose)) document.line("", scenario.published.source);
   }
-  document.lines(measured_lines(scenario, report));
+  document.lines(measured_lines(scenario, report, Detail::kVerbose));
   document.lines(own_run_lines(scenario));
   document.lines(evidence_lines(report));
   if (const auto& open = report.open_switches;
@@ -302,7 +302,7 @@ void add_memory_details(Document& document, const Scenario& scenario, const Repo
   add_headline(document, scenario, report);
   document.sentence("reserved " + reserved_text(report) + "; capacity " +
                     to_text(report.memory_capacity) + ", " + std::string(name_of(report.fit)));
-  document.lines(measured_lines(scenario, report));
+  document.lines(measured_lines(scenario, report, Detail::kVerbose));
   document.lines(own_run_lines(scenario));
   document.paragraph(fit_condition_text(report));
   add_assumptions(document, report);

@@ -32,12 +32,6 @@ void add_job_lines(Document& document, const Scenario& scenario, const Report& r
   document.line("plan", report.facts->plan_summary, ", ");
 }
 
-/// Adds the comparisons with a measurement, without the lines about its origin.
-void add_measured_lines(Document& document, const Scenario& scenario, const Report& report) {
-  for (const auto& [label, text] : measured_lines(scenario, report))
-    if (label == "measured time" || label == "measured memory") document.line(label, text);
-}
-
 void add_fit_condition(Document& document, const Report& report) {
   if (const std::string text = fit_condition_text(report); !text.empty())
     document.line("to fit", text);
@@ -82,7 +76,7 @@ void add_step_answer(Document& document, const Scenario& scenario, const Report&
   add_fit_condition(document, report);
   add_assumed_memory(document, facts);
   add_run_line(document, scenario, report);
-  add_measured_lines(document, scenario, report);
+  document.lines(measured_lines(scenario, report, Detail::kUsual));
   add_optional_lines(document, Need::kHigh, published_lines(scenario, report));
   add_optional_lines(document, Need::kHigh, decisive_evidence_lines(report));
   add_optional_lines(document, Need::kMedium, exchange_lines(report));
@@ -115,7 +109,7 @@ void add_memory_answer(Document& document, const Scenario& scenario, const Repor
                   "outside the forward and backward passes, so a smaller batch does not help");
   add_fit_condition(document, report);
   add_assumed_memory(document, *report.facts);
-  add_measured_lines(document, scenario, report);
+  document.lines(measured_lines(scenario, report, Detail::kUsual));
   add_optional_lines(document, Need::kHigh, own_run_lines(scenario));
   document.gap();
   document.table(memory_bars(fullest));

@@ -86,31 +86,43 @@ std::vector<std::string> rl_heading(const RlScenario& scenario, const RlPredicti
 /// Seconds and minutes differ by 60, and no prediction is half that far off.
 constexpr double kWrongUnitFactor = 30;
 
-LabeledLines rl_figures(const RlScenario& scenario, const RlPrediction& prediction) {
+/// Returns the line that compares the measured step with the interval, if a step was measured.
+LabeledLines measured_step_line(const RlScenario& scenario, const RlPrediction& prediction) {
   const Report& report = prediction.report;
-  const std::int64_t own_runs = prediction.expected.own_runs;
-  const OwnedCost owned = owned_cost(billed_scenario(scenario), report).value_or(OwnedCost{});
-  LabeledLines lines = {{"step time", step_time_text(report)}};
-  if (const Seconds measured = scenario.rl.measured.step_time; measured > Seconds(0))
-    lines.emplace_back(
-        "measured",
-        to_text(measured) +
-            (measured < report.step_time_low    ? ", faster than the interval"
-             : measured > report.step_time_high ? ", slower than the interval"
-                                                : ", inside the interval") +
-            (std::max(measured / report.step_time, report.step_time / measured) > kWrongUnitFactor
-                 ? "; check its unit"
-                 : ""));
+  const Seconds measured = scenario.rl.measured.step_time;
+  if (measured <= Seconds(0)) return {};
+  std::string verdict = ", inside the interval";
+  if (measured < report.step_time_low) verdict = ", faster than the interval";
+  if (measured > report.step_time_high) verdict = ", slower than the interval";
+  if (std::max(measured / report.step_time, report.step_time / measured) > kWrongUnitFactor)
+    verdict += "; check its unit";
+  return {{"measured", to_text(measured) + verdict}};
+}
+
+/// Returns the line with the step times for other response lengths, if any were predicted.
+LabeledLines other_lengths_line(const RlScenario&, const RlPrediction& prediction) {
   std::string lengths;
   for (const auto& [mean, time] : prediction.other_lengths)
     lengths += (lengths.empty() ? "" : "; ") +
-               unit_of_step(report.expected_step_time).text(time.value()) + " with responses of " +
-               with_thousands(mean) + " tokens";
-  if (!lengths.empty()) lines.emplace_back("other lengths", lengths);
-  lines.emplace_back("evidence",
-                     own_runs > 0
-                         ? counted(own_runs, "run") + " of yours with this model and GPU"
-                         : "published RL runs; a verl log in --measured narrows the interval");
+               unit_of_step(prediction.report.expected_step_time).text(time.value()) +
+               " with responses of " + with_thousands(mean) + " tokens";
+  if (lengths.empty()) return {};
+  return {{"other lengths", lengths}};
+}
+
+LabeledLines rl_evidence_line(const RlScenario&, const RlPrediction& prediction) {
+  const std::int64_t own_runs = prediction.expected.own_runs;
+  return {{"evidence", own_runs > 0
+                           ? counted(own_runs, "run") + " of yours with this model and GPU"
+                           : "published RL runs; a verl log in --measured narrows the interval"}};
+}
+
+LabeledLines rl_figures(const RlScenario& scenario, const RlPrediction& prediction) {
+  const Report& report = prediction.report;
+  const OwnedCost owned = owned_cost(billed_scenario(scenario), report).value_or(OwnedCost{});
+  LabeledLines lines = {{"step time", step_time_text(report)}};
+  for (const auto lines_of : {measured_step_line, other_lengths_line, rl_evidence_line})
+    std::ranges::move(lines_of(scenario, prediction), std::back_inserter(lines));
   lines.emplace_back("tokens/s", with_thousands(report.expected_tokens_per_s()) +
                                      "; the update has an MFU of " +
                                      whole_percent(prediction.update_mfu));
@@ -201,11 +213,10 @@ void add_rl_answer(Document& document, const RlScenario& scenario, const RlPredi
   else if (report.rent_per_step > Dollars(0))
     document.line("per step",
                   money_text(report.rent_per_step) + "; add --rl-steps for the whole run");
-  for (const auto& [label, text] : rl_figures(scenario, prediction))
-    if (label == "measured" || (label == "evidence" && prediction.expected.own_runs > 0))
-      document.line(label, text);
-    else if (label == "other lengths")
-      document.optional(Need::kMedium).line(label, text);
+  document.lines(measured_step_line(scenario, prediction));
+  for (const auto& [label, text] : other_lengths_line(scenario, prediction))
+    document.optional(Need::kMedium).line(label, text);
+  if (prediction.expected.own_runs > 0) document.lines(rl_evidence_line(scenario, prediction));
   add_warnings(document, {report.warnings.begin() + std::ssize(trainer.input_warnings),
                           report.warnings.end()});
   document.gap();

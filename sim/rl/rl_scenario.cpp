@@ -9,6 +9,7 @@
 #include "sim/base/problem_codes.h"
 #include "sim/base/quantity_text.h"
 #include "sim/plan/expert_load.h"
+#include "sim/plan/fields/fields.h"
 #include "sim/plan/plan_summary.h"
 #include "sim/scenario/references.h"
 #include "sim/scenario/scenario_reader.h"
@@ -204,17 +205,24 @@ std::string trainer_summary(const RlScenario& scenario) {
   if (rl.token_budget > 0) {
     const std::string budget =
         with_thousands(static_cast<double>(rl.token_budget)) + " tokens per microbatch";
-    text = plan.world_size() > 1 ? text + ", " + budget : budget + text.substr(text.find('1') + 1);
+    if (plan.world_size() > 1) {
+      text += ", " + budget;
+    } else {
+      const std::string settings = plan_settings_text(plan);
+      text = settings.empty() ? budget : budget + ", " + settings;
+    }
   }
   return text + (rl.offload ? ", offload" : "");
 }
 
 std::string trainer_text(const RlScenario& scenario) {
   const RlSettings& rl = scenario.rl;
-  std::string text = scenario.trainer.stack.name + ", " + to_text(scenario.trainer.plan);
-  if (const std::size_t at = text.find("micro_batch_size ");
-      rl.token_budget > 0 && at != std::string::npos)
-    text.replace(at, text.find(',', at) - at, "token_budget " + std::to_string(rl.token_budget));
+  std::string text = scenario.trainer.stack.name;
+  for (const FieldRow<Plan>& row : plan_fields())
+    if (rl.token_budget > 0 && row.spec.key == "micro_batch_size")
+      text += ", token_budget " + std::to_string(rl.token_budget);
+    else
+      text += summary_of<Plan>({&row, 1}, scenario.trainer.plan);
   return text + (rl.engine.has_adapters ? ", LoRA" : "") + (rl.padded ? ", padded" : "") +
          (rl.offload ? ", offload between phases" : "");
 }

@@ -248,6 +248,7 @@ std::vector<RlRow> simulate_rows(const CsvTable& table, const Library& library,
         (is_rl_table(table) ? read_step_row : read_decode_row)(cells, library, row);
     } catch (const Error& error) {
       row.skipped = error.problems().front().text();
+      row.faulty_file = error.problems().front().file;
     }
     if (progress) progress(rows.size(), table.records.size());
   }

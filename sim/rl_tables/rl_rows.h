@@ -27,8 +27,9 @@ struct SimulatedRl {
 
 struct RlRow {
   std::string id;
-  std::string source;        ///< the id without its last part
-  std::string skipped = {};  ///< why the row is not predicted
+  std::string source;            ///< the id without its last part
+  std::string skipped = {};      ///< why the row is not predicted
+  std::string faulty_file = {};  ///< see RowAnswer::faulty_file
   std::string model = {}, gpu = {};
   bool was_oom = false;
   std::shared_ptr<const SimulatedRl> step = {};  ///< null for a decoding benchmark

@@ -26,6 +26,7 @@ RowAnswer blank_answer(const RlRow& row) {
   RowAnswer answer;
   answer.id = row.id;
   answer.skipped = row.skipped;
+  answer.faulty_file = row.faulty_file;
   answer.labels = {{"source", row.source}, {"model", row.model}, {"gpu", row.gpu}};
   return answer;
 }

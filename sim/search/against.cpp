@@ -126,9 +126,9 @@ std::optional<DollarsPerHour> even_price(const Side& slower, Seconds slower_time
 /// What a factor means: "140 Gb/s instead of 400 Gb/s" where the cluster has a figure for it.
 std::string meaning(const Scenario& scenario, const TurningPoint& point) {
   const Node& node = scenario.topology.node;
-  const BytesPerSec rate = point.rate == "bandwidth between nodes"  ? node.nic_bandwidth
-                           : point.rate == "bandwidth inside nodes" ? node.intra_bandwidth
-                                                                    : BytesPerSec{};
+  BytesPerSec rate;
+  if (point.rate == kBetweenNodes) rate = node.nic_bandwidth;
+  if (point.rate == kInsideNodes) rate = node.intra_bandwidth;
   const double factor = *point.factor;
   std::string change =
       factor > 2 || factor < 0.5

@@ -8,8 +8,6 @@ namespace stepcast {
 namespace {
 
 constexpr std::string_view kGemmRate = "matrix products";
-constexpr std::string_view kInsideNodes = "bandwidth inside nodes";
-constexpr std::string_view kBetweenNodes = "bandwidth between nodes";
 
 template <double StackProfile::*efficiency>
 void scale_kernels(Scenario& scenario, double factor) {

@@ -14,6 +14,10 @@
 
 namespace stepcast {
 
+/// The names of the two rates that scale all links inside nodes, and all links between them.
+inline constexpr std::string_view kInsideNodes = "bandwidth inside nodes";
+inline constexpr std::string_view kBetweenNodes = "bandwidth between nodes";
+
 /// A throughput, bandwidth or inverse latency that sensitivity analysis can scale. With several
 /// device types, it is scaled on all of them.
 struct Rate {

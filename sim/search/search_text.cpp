@@ -270,8 +270,8 @@ Document search_document(const SearchResult& result, Detail detail, const std::s
   add_speed_line(document, report);
   add_run_line(document, scenario, report);
   add_assumed_memory(document, *report.facts);
-  for (const auto& [label, text] : decisive_evidence_lines(report))
-    if (label != "evidence") document.optional(Need::kHigh).line(label, text);
+  for (const auto& [label, text] : correction_lines(report))
+    document.optional(Need::kHigh).line(label, text);
   add_warnings(document, with_texts({}, weak_grounds_of_winner(result)));
   add_plans(document, result, rows);
   document.paragraph(why);

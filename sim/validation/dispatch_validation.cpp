@@ -86,6 +86,7 @@ std::vector<RowAnswer> answer_dispatches(const CsvTable& table, const Library& l
     } catch (const Error& error) {
       if (error.kind() != ErrorKind::kInput && error.kind() != ErrorKind::kUnsupported) throw;
       answer.skipped = error.what();
+      answer.faulty_file = error.problems().front().file;
     }
   }
   return answers;

@@ -98,6 +98,7 @@ RowAnswer answer_kernel(KernelTable kind, const CsvTable& table, const CsvRecord
   if (gpu && timed.skipped.empty()) answer.skipped = unknown_attention(gpu->profile, timed, cells);
   if (!time_us || *time_us <= 0) answer.skipped = "time_us was not published";
   if (!gpu) answer.skipped = "no device profile for GPU " + cells.text("gpu");
+  if (gpu && time_us && *time_us > 0) answer.faulty_file = timed.faulty_file;
   if (!answer.skipped.empty()) return answer;
   answer.measured_s = *time_us * 1e-6;
   try {

@@ -50,6 +50,7 @@ PublishedRun scenario_run(const std::filesystem::path& file, const std::string& 
     run.scenario = std::move(scenario);
   } catch (const Error& error) {
     run.answer.skipped = error.problems().front().text();
+    run.answer.faulty_file = error.problems().front().file;
   }
   return run;
 }

@@ -52,6 +52,8 @@ struct RowAnswer {
   std::int64_t num_gpus = 0;     ///< where there is such a group
   std::string cell;           ///< rows that repeat one timing; empty: none (see Validation::groups)
   std::string scenario_json;  ///< the scenario that a table's row was predicted as; else empty
+  /// The file that has the error for which the row was skipped; empty for any other reason.
+  std::string faulty_file = {};
 
   /// Predicted / measured - 1, when both are there.
   std::optional<double> error() const;

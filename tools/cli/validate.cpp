@@ -48,7 +48,8 @@ void require_predictions(const std::string& ledger, const Validation& validation
 /// Rows that can't be read are left out; what is wrong with them names its place in the file.
 void warn_of_mistakes(const Validation& validation, const std::string& file) {
   for (const RowAnswer& row : validation.answers)
-    if (row.skipped.starts_with(validation.kind == "scenarios" ? file : file + ":"))
+    if (validation.kind == "scenarios" ? row.faulty_file.starts_with(file)
+                                       : row.faulty_file == file)
       std::fprintf(stderr, "left out: %s\n", row.skipped.c_str());
 }
 

@@ -186,10 +186,11 @@ void add_whole_run(Page& page, const Scenario& scenario, const Report& report) {
                          {"lost work", run.repeated},          {"restarts", run.restarts},
                          {"planned stops", run.planned_stops}, {"total", run.time}};
   std::vector<TableRow> rows;
-  for (const auto& [name, time] : parts)
-    rows.push_back(
-        {name, percent(time / run.time), duration_text(time),
-         money > Dollars(0) && time > Seconds(0) ? money_text(money * (time / run.time)) : "-"});
+  for (const Share& part : parts)
+    rows.push_back({part.name, percent(part.time / run.time), duration_text(part.time),
+                    money > Dollars(0) && part.time > Seconds(0)
+                        ? money_text(money * (part.time / run.time))
+                        : "-"});
   page.table(
       {"the whole run", "share", "time", owned_cost(scenario, report) ? "owned cost" : "rent"},
       rows);

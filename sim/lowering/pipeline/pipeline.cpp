@@ -62,11 +62,11 @@ Pass last_pass(const Step& step) {
 
 const char* cargo_of(Pass pass) { return pass == Pass::kForward ? "activation" : "gradient"; }
 
+}  // namespace
+
 std::string stage_name(const StagePosition& at) {
   return "stage " + std::to_string(at.stage) + " of " + std::to_string(at.stages);
 }
-
-}  // namespace
 
 PipelineStage::PipelineStage(const Step& step, const ModelGraphs& graphs,
                              const std::vector<Chunk>& parts, std::span<const GroupRow> groups,

@@ -159,4 +159,7 @@ class PipelineStage {
   BlocksBetweenSites sites_;
 };
 
+/// Returns "stage 3 of 8", with which the names of that stage's programs begin.
+std::string stage_name(const StagePosition& at);
+
 }  // namespace stepcast

@@ -23,6 +23,8 @@
 namespace stepcast {
 namespace {
 
+constexpr const char* kBubbleLabel = "pipeline bubble";
+
 void sort_shares(std::vector<Share>& shares) {
   std::erase_if(shares, [](const Share& share) { return share.time <= Seconds(0); });
   std::stable_sort(shares.begin(), shares.end(),
@@ -68,10 +70,10 @@ std::vector<Share> idle_shares(const StepFacts& facts, const Job& job,
         time = moving;
       }
       const bool between_stages = channel.joins_stages && channel.kind != ChannelKind::kGroup;
-      shares.push_back(
-          {between_stages ? channel.report_key + " transfers" : channel.report_line, time});
+      shares.push_back({between_stages ? channel.report_key + " transfers" : channel.report_line,
+                        time, channel.report_key});
     }
-  shares.push_back({"pipeline bubble", bubble});
+  shares.push_back({kBubbleLabel, bubble});
   const auto mean = [&](Seconds TimeByCause::*member) {
     return mean_over_ranks(simulation, [&](const RankReport& rank) { return rank.time.*member; });
   };
@@ -239,7 +241,7 @@ void wait_until(Seconds step_time, const std::string& name, Report& report) {
 /// Software can work on another microbatch while tokens travel.
 void warn_of_waits_for_experts(Report& report) {
   constexpr double kWorthAWord = 0.1;
-  const auto waits = std::ranges::find(report.idle, "expert-parallel communication", &Share::name);
+  const auto waits = std::ranges::find(report.idle, "experts", &Share::key);
   if (waits == report.idle.end() || waits->time < kWorthAWord * report.step_time) return;
   report.limits.push_back(
       printed("ranks wait for MoE token dispatch and combine for %.0f %% of the step. ",
@@ -314,7 +316,7 @@ Report make_report(const Scenario& scenario, const Job& job, const StepMix& mix,
   if (!report.facts->microbatches_differ)
     return finished(scenario, job, executed_flops(job), std::move(report));
   report.hot_links = reports[mix.shown].report.hot_links;
-  wait_until(report.step_time + mix.waits.bubble, "pipeline bubble", report);
+  wait_until(report.step_time + mix.waits.bubble, kBubbleLabel, report);
   wait_until(report.step_time + mix.waits.replicas, "waiting for slower replicas", report);
   if (report.draws_to > Seconds(0)) {
     report.draws_from += mix.waits.all();

@@ -22,6 +22,7 @@ namespace stepcast {
 struct Share {
   std::string name;
   Seconds time;
+  std::string key = {};  ///< for a wait on a channel: its ChannelRow::report_key, such as "data"
 };
 
 /// The GPUs of one device.

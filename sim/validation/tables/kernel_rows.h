@@ -22,6 +22,7 @@ std::string attention_implementation(const CsvCells& cells);
 struct TimedKernels {
   std::vector<Kernel> kernels;
   std::string skipped;
+  std::string faulty_file = {};  ///< see RowAnswer::faulty_file
 };
 
 TimedKernels gemm_kernels(const CsvCells& cells);

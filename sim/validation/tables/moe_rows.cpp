@@ -73,7 +73,7 @@ TimedKernels expert_kernels(const CsvCells& cells) {
                          {.ranks = ep, .gathers_tokens = true});
   } catch (const Error& error) {
     if (error.kind() != ErrorKind::kInput) throw;
-    return skipped(error.what());
+    return {.kernels = {}, .skipped = error.what(), .faulty_file = error.problems().front().file};
   }
   const auto first = std::ranges::find(layer.operators, "mlp.permute", &Operator::name);
   const auto last = std::ranges::find(layer.operators, "mlp.unpermute", &Operator::name);

@@ -47,6 +47,7 @@ PublishedRun run_of(RowAnswer answer, RowOutcome outcome) {
 PublishedRun unreadable_run(const CsvTable& table, const CsvRecord& record, const Error& error) {
   RowAnswer answer;
   answer.id = CsvCells(table, record).text("id");
+  answer.faulty_file = error.problems().front().file;
   return run_of(std::move(answer), SkipReason{error.what()});
 }
 
