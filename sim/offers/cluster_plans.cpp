@@ -13,11 +13,13 @@ namespace stepcast {
 ClusterAnswer ClusterPlans::loaded(const std::string& scenario, const std::string& topology,
                                    std::int64_t gpus) const {
   ClusterAnswer answer{.topology = topology, .num_gpus = gpus};
+  const auto open_scenario = [&]() -> OpenScenario {
+    if (question_.load) return question_.load(topology, gpus);
+    if (question_.keeps_topology) return load_open_scenario(scenario, library_, gpus);
+    return load_open_scenario_on(topology, scenario, library_, gpus);
+  };
   try {
-    OpenScenario open = question_.load ? question_.load(topology, gpus)
-                        : question_.keeps_topology
-                            ? load_open_scenario(scenario, library_, gpus)
-                            : load_open_scenario_on(topology, scenario, library_, gpus);
+    OpenScenario open = open_scenario();
     const Topology& cluster = open.scenario.topology;
     answer.num_gpus = open.scenario.num_gpus;
     if (answer.num_gpus > cluster.num_gpus())

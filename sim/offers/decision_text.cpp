@@ -103,15 +103,14 @@ Lines uncertain_offer_lines(const OfferComparison& comparison) {
 std::string batch_caution(const OfferComparison& comparison, const PricedPlan& first) {
   const LargerBatch& larger = *first.larger_batch;
   const ClusterAnswer& answer = comparison.answers[first.answer];
+  const char* const outcome =
+      larger.meets_limits ? ", which is enough."
+                          : ", which is still not enough; a search with it may find a better plan.";
   return std::string("The batch size, not the hardware, limits the ") +
          (larger.num_gpus > answer.num_gpus ? "GPU count" : "speed") +
          ". If the model converges as well with --global-batch-size " +
          std::to_string(larger.global_batch_size) + ", the run can take " + bill_text(larger.bill) +
-         " on " + counted(larger.num_gpus, "GPU") +
-         (first.meets_limits() ? "."
-          : larger.meets_limits
-              ? ", which is enough."
-              : ", which is still not enough; a search with it may find a better plan.");
+         " on " + counted(larger.num_gpus, "GPU") + (first.meets_limits() ? "." : outcome);
 }
 
 /// Says if a choice has a list price that providers do not offer for its cluster or its size.
@@ -364,10 +363,9 @@ std::string reason_text(const OfferComparison& comparison, const PricedPlan& pla
   if (plan.may_be_cheaper) return "may be cheaper, but is less certain";
   if (by_time && time >= 1) return "takes " + ratio_text(time, "longer", "long");
   if (cost < 1) return "about as cheap, but less certain";
-  return "costs " + ratio_text(cost, "more", "much") + days +
-         (by_time     ? " to save " + percent_of(1 - time) + " of the time"
-          : plan.tied ? ", within the uncertainty"
-                      : "");
+  const std::string costs = "costs " + ratio_text(cost, "more", "much") + days;
+  if (by_time) return costs + " to save " + percent_of(1 - time) + " of the time";
+  return costs + (plan.tied ? ", within the uncertainty" : "");
 }
 
 std::vector<std::string> saving_lines(const OfferComparison& comparison) {
@@ -427,11 +425,13 @@ std::string bill_text(const Bill& bill) {
 
 std::string time_range_text(const PricedPlan& plan) {
   const double seconds = plan.bill.run.time.value();
-  const auto [unit, name] = seconds >= 2 * 86400 ? std::pair(86400, " days (")
-                            : seconds >= 3600    ? std::pair(3600, " h (")
-                                                 : std::pair(60, " min (");
-  return count_text(seconds / unit) + name + count_text(plan.low.run.time.value() / unit) + " to " +
-         count_text(plan.high.run.time.value() / unit) + ")";
+  const auto in_unit = [&](double unit, const char* name) {
+    return count_text(seconds / unit) + name + count_text(plan.low.run.time.value() / unit) +
+           " to " + count_text(plan.high.run.time.value() / unit) + ")";
+  };
+  if (seconds >= 2 * 86400) return in_unit(86400, " days (");
+  if (seconds >= 3600) return in_unit(3600, " h (");
+  return in_unit(60, " min (");
 }
 
 std::string cost_range_text(const PricedPlan& plan) {

@@ -148,9 +148,8 @@ void apply_stated_network(Offer& offer, const Library& library,
     if (stated.nics == 0 && !stated.is_per_node && !is_of_node)
       warn(place + (is_per_node ? " is taken per node; otherwise add \"per GPU\""
                                 : " is taken per GPU; otherwise add \"per node\""));
-    const double count = stated.nics > 0 ? stated.nics
-                         : is_per_node   ? 1
-                                         : static_cast<double>(topology.node.installed_gpus());
+    double count = stated.nics;  // the links of the stated speed in one node
+    if (count <= 0) count = is_per_node ? 1 : static_cast<double>(topology.node.installed_gpus());
     changes.push_back(
         "topology.node.nic_bandwidth=" +
         number_text(stated.gigabits * count / static_cast<double>(topology.node.installed_nics())) +

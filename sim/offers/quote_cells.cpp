@@ -90,12 +90,21 @@ std::size_t number_length(std::string_view text) {
   for (;;) {
     end = std::min(text.find_first_not_of("0123456789", end), text.size());
     const std::string_view rest = text.substr(end);
-    const std::size_t mark = rest.starts_with("e+") || rest.starts_with("e-") ? 2
-                             : rest.starts_with('.') || rest.starts_with(',') ? 1
-                                                                              : 0;
+    std::size_t mark = 0;  // the length of the separator before further digits
+    if (rest.starts_with("e+") || rest.starts_with("e-"))
+      mark = 2;
+    else if (rest.starts_with('.') || rest.starts_with(','))
+      mark = 1;
     if (mark == 0 || !begins_with_digit(rest.substr(mark))) return end;
     end += mark;
   }
+}
+
+/// Returns the word for one of the symbols "/", "+", "$" and "%".
+std::string_view word_for_symbol(std::string_view symbol) {
+  if (symbol == "/") return "per";
+  if (symbol == "+") return "plus";
+  return symbol;
 }
 
 }  // namespace
@@ -122,7 +131,7 @@ QuoteWords quote_words(const std::string& text) {
       else if (!rest.starts_with("\xE2\x80"))
         words.emplace_back(rest.substr(0, size));
     } else if (first == '/' || first == '$' || first == '+' || first == '%') {
-      words.emplace_back(first == '/' ? "per" : first == '+' ? "plus" : rest.substr(0, 1));
+      words.emplace_back(word_for_symbol(rest.substr(0, 1)));
     }
     rest.remove_prefix(size);
   }
@@ -223,11 +232,11 @@ PriceUnit read_price_unit(const QuoteWords& given) {
       unit.rest.push_back(word);
     }
   }
-  unit.basis = is_per_gpu || unit.gpus == 1       ? PriceBasis::kGpu
-               : names_node || unit.gpus > 1      ? PriceBasis::kInstance
-               : has_word(words, "total cluster") ? PriceBasis::kAllGpus
-               : names_gpu                        ? PriceBasis::kGpu
-                                                  : PriceBasis::kUnstated;
+  // A later rule overrides an earlier one: "GPU node" is per instance, unless it says "per GPU".
+  if (names_gpu) unit.basis = PriceBasis::kGpu;
+  if (has_word(words, "total cluster")) unit.basis = PriceBasis::kAllGpus;
+  if (names_node || unit.gpus > 1) unit.basis = PriceBasis::kInstance;
+  if (is_per_gpu || unit.gpus == 1) unit.basis = PriceBasis::kGpu;
   return unit;
 }
 

@@ -18,10 +18,16 @@ constexpr double kUpperQuartile = 0.6745, kUpperDecile = 1.2816;  // as standard
 /// Returns the largest standard score at which `holds` is true. It must be false above that score.
 template <typename Holds>
 double last_score(const Holds& holds) {
-  double low = -6, high = 6;
-  for (int i = 0; i < 32; ++i) {
+  // Bisection covers probabilities from 1e-9 to 1 - 1e-9, and finds the score within 3e-9.
+  constexpr double kMaxScore = 6;
+  constexpr int kBisections = 32;
+  double low = -kMaxScore, high = kMaxScore;
+  for (int i = 0; i < kBisections; ++i) {
     const double middle = (low + high) / 2;
-    (holds(middle) ? low : high) = middle;
+    if (holds(middle))
+      low = middle;
+    else
+      high = middle;
   }
   return low;
 }
@@ -98,8 +104,10 @@ class BillOdds {
     const WholeRun& run = expected_.run;
     const double failures = run.time / run.between_failures;
     if (!run.ends || failures == 0) return 0;
-    // A run that rarely fails would get a wide spread from an outcome that is outside its range.
-    return (run.repeated + run.restarts) / run.time / std::sqrt(std::max(failures, 0.1));
+    // With fewer expected failures, over 90 % of runs have none, and the normal approximation would
+    // widen the interval for an outcome that lies outside it.
+    constexpr double kMinFailures = 0.1;
+    return (run.repeated + run.restarts) / run.time / std::sqrt(std::max(failures, kMinFailures));
   }
 
   /// Returns the bill at the percentile with the standard score `score`.
@@ -179,9 +187,12 @@ RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan
                  .lacks_utilization = plan.lacks_utilization,
                  .objective = cautious_objective(comparison, plan),
                  .seconds = plan.bill.run.time.value()};
-  // Twice the money must make a late run about kClearSpeedup times as fast, since 2^0.2 = 1.15.
+  // Late runs rank by duration * cost^kCostExponent. Twice the cost must then make a run about
+  // kClearSpeedup times as fast, since 2^0.2 = 1.15.
+  constexpr double kCostExponent = 0.2;
   if (plan.lateness > 1)
-    key.lateness += plan.lateness * exponential(0.2 * natural_log(1 + plan.bill.money.value()));
+    key.lateness +=
+        plan.lateness * exponential(kCostExponent * natural_log(1 + plan.bill.money.value()));
   // Without the days, the closest choice to a budget would be the fewest GPUs, for years.
   if (plan.overspending > 1)
     key.overspending =

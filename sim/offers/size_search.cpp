@@ -22,6 +22,10 @@ constexpr double kStartingMfu = 0.25, kStartingMfuOfMoe = 0.15;
 /// if it can drop full recomputation or offload.
 constexpr double kHopeOfSearch = 0.85, kHopeWithoutRecompute = 0.8, kHopeWithoutOffload = 0.4;
 
+/// With fewer GPUs, a plan's idle time might vanish, but at least this fraction of its time
+/// remains.
+constexpr double kMinBusyShare = 0.3;
+
 /// Returns whether the batch spreads over `gpus` with model-parallel sizes that are powers of two.
 /// The efficiency of such counts changes smoothly, whereas that of the others is erratic.
 bool is_regular(std::int64_t gpus, std::int64_t batch) {
@@ -56,9 +60,13 @@ std::vector<std::int64_t> neighbors_among(const std::vector<std::int64_t>& count
 }
 
 bool wins_clearly(RankingKey key, const RankingKey& other) {
-  (key.lateness > 1       ? key.lateness
-   : key.overspending > 1 ? key.overspending
-                          : key.objective) *= 1 + kSearchMargin / 2;
+  constexpr double kHandicap = 1 + kSearchMargin / 2;
+  if (key.lateness > 1)
+    key.lateness *= kHandicap;
+  else if (key.overspending > 1)
+    key.overspending *= kHandicap;
+  else
+    key.objective *= kHandicap;
   return key < other;
 }
 
@@ -68,7 +76,7 @@ double hope_for(std::int64_t gpus, const ClusterAnswer& known) {
   if (gpus < known.num_gpus) {
     Seconds idle{};
     for (const Share& share : best.report->idle) idle += share.time;
-    return kHopeOfSearch * std::max(1 - idle / best.step_time, 0.3);
+    return kHopeOfSearch * std::max(1 - idle / best.step_time, kMinBusyShare);
   }
   const ReplicaPlan& replicas = best.plan.replicas;
   const bool offloads = replicas.offload != Offload::kNone || replicas.offload_activations;
@@ -76,8 +84,10 @@ double hope_for(std::int64_t gpus, const ClusterAnswer& known) {
   if (!offloads && best.plan.recompute == Recompute::kNone && best.plan.dp == known.num_gpus &&
       best.plan.zero_stage <= 1)
     return 1;
-  return kHopeOfSearch * (offloads ? kHopeWithoutOffload : 1) *
-         (best.plan.recompute == Recompute::kFull ? kHopeWithoutRecompute : 1);
+  double factor = kHopeOfSearch;
+  if (offloads) factor *= kHopeWithoutOffload;
+  if (best.plan.recompute == Recompute::kFull) factor *= kHopeWithoutRecompute;
+  return factor;
 }
 
 class SizeSearch {

@@ -65,6 +65,16 @@ constexpr EmbeddedFile kRlCostFiles[] = {
 #include "rl_costs.inc"
 };
 
+/// Returns the values that a user may give a constant. The limits only reject absurd input.
+NumberRange allowed_range_of(const RlConstant& constant) {
+  constexpr double kMaxCostFactor = 1000, kMaxSigmaFactor = 10;
+  const bool is_divisor = constant.key.ends_with("_per_s") || constant.key.ends_with("efficiency");
+  const double min = is_divisor ? constant.prior / kMaxCostFactor : 0;
+  if (constant.key.ends_with("correlation")) return {.min = min, .max = 1};
+  const double factor = constant.sigma > 0 ? kMaxCostFactor : kMaxSigmaFactor;
+  return {.min = min, .max = constant.prior * factor};
+}
+
 }  // namespace
 
 std::span<const RlConstant> rl_constants() { return kRlConstants; }
@@ -83,12 +93,7 @@ RlCosts shipped_rl_costs(const std::string& without) {
 void read_rl_costs(const JsonValue& value, Problems& problems, RlCosts& costs) {
   Fields fields(value, problems);
   for (const RlConstant& constant : kRlConstants) {
-    const bool is_divisor =
-        constant.key.ends_with("_per_s") || constant.key.ends_with("efficiency");
-    const NumberRange range{.min = is_divisor ? constant.prior / 1000 : 0,
-                            .max = constant.key.ends_with("correlation")
-                                       ? 1
-                                       : constant.prior * (constant.sigma > 0 ? 1000 : 10)};
+    const NumberRange range = allowed_range_of(constant);
     costs.*constant.member = fields.number(constant.key, range, costs.*constant.member);
   }
   fields.finish();

@@ -83,9 +83,11 @@ RlObservation observation_of(const RlScenario& scenario, const ByPhase<Seconds>&
                                                 (simulated[kWeightSync] + simulated[kGeneration]));
     times[kGeneration] -= times[kWeightSync];
   }
-  // Phases without a time of their own get the step's ratio.
+  // Phases that were not measured get the whole step's ratio of measured to simulated time. The
+  // limit keeps that ratio positive if the stated reward time exceeds the measured step.
+  constexpr double kMaxStepOverWork = 100;
   const Seconds work =
-      std::max(measured.step_time - simulated[kReward], measured.step_time / 100.0);
+      std::max(measured.step_time - simulated[kReward], measured.step_time / kMaxStepOverWork);
   const double step_ratio =
       work /
       std::max(rl_step_time(scenario.rl, simulated) - simulated[kReward], simulated[kWeightSync]);

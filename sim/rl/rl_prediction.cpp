@@ -48,7 +48,8 @@ Report whole_step(const RlScenario& scenario, const RlWork& work, const RlPredic
   const auto gpus = static_cast<double>(scenario.num_gpus());
   const double trains = static_cast<double>(scenario.trainer.num_gpus) / gpus;
   const double generates = static_cast<double>(scenario.engine_gpus()) / gpus;
-  const double passes = (scenario.rl.old_log_probs ? 1 : 0) + (scenario.rl.reference ? 1 : 0);
+  const double passes =
+      static_cast<double>(scenario.rl.old_log_probs) + static_cast<double>(scenario.rl.reference);
   const double busy = report.devices.front().compute / report.step_time;
   report.devices.front().gpus = scenario.num_gpus();
   report.devices.front().compute =

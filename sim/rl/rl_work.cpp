@@ -44,6 +44,7 @@ ByPhase<Seconds> phase_times(const RlScenario& scenario, const RlWork& work, con
                           Seconds(costs.forward_microbatch * trainer.forward_microbatches) +
                           dispatch;
   const bool streams_reference = scenario.trainer.plan.zero_stage == 3 && !rl.engine.has_adapters;
+  const double reference_loads = streams_reference ? trainer.forward_microbatches : 0;
   const auto tp = static_cast<double>(rl.engine.tp);
 
   ByPhase<Seconds> times;
@@ -56,8 +57,7 @@ ByPhase<Seconds> phase_times(const RlScenario& scenario, const RlWork& work, con
   if (rl.old_log_probs) times[kLogProbs] = forward + offloaded(work.memory.weights);
   if (rl.reference)
     times[kReferencePass] = forward + offloaded(work.memory.reference) +
-                            moved(work.memory.weights, costs.reference_bandwidth) *
-                                (streams_reference ? trainer.forward_microbatches : 0);
+                            moved(work.memory.weights, costs.reference_bandwidth) * reference_loads;
   times[kUpdatePass] = trainer.update * costs.update_factor +
                        Seconds(costs.update_microbatch * trainer.update_microbatches) + dispatch +
                        offloaded(work.memory.state);
@@ -92,19 +92,21 @@ RlMemory rl_memory(const RlScenario& scenario, const Decoder& decoder,
   ByPhase<Bytes>& phases = memory.phases;
   const bool is_colocated = rl.pool_gpus == 0;
   phases[kGeneration] = is_colocated ? engine + resting + context : engine;
-  phases[kWeightSync] =
-      (is_colocated ? loaded + decoder.weights() : std::max(loaded, engine)) + kSyncBucket;
+  const Bytes while_syncing = is_colocated ? loaded + decoder.weights() : std::max(loaded, engine);
+  phases[kWeightSync] = while_syncing + kSyncBucket;
   if (rl.old_log_probs) phases[kLogProbs] = loaded + trainer.forward;
   if (rl.reference) phases[kReferencePass] = loaded + trainer.forward;
-  phases[kUpdatePass] = trainer.update + (rl.offload ? Bytes(0) : trainer.reference);
+  phases[kUpdatePass] = trainer.update;
+  if (!rl.offload) phases[kUpdatePass] += trainer.reference;
   memory.peak_phase = static_cast<RlPhase>(std::ranges::max_element(phases) - phases.begin());
   const double longest =
       decoder.cache_use().of_sequence(static_cast<double>(rl.longest_sequence()));
   memory.cache_is_too_small = static_cast<double>(decoder.cache_tokens()) < longest;
   memory.cache_may_be_too_small = static_cast<double>(decoder.least_cache_tokens()) < longest;
+  memory.on_host = trainer.on_host;
+  if (rl.offload) memory.on_host += trainer.offloaded;
   // An engine with adapters keeps its weights on the host while it sleeps.
-  memory.on_host = trainer.on_host + (rl.offload ? trainer.offloaded : Bytes(0)) +
-                   (is_colocated && rl.engine.has_adapters ? decoder.weights() : Bytes(0));
+  if (is_colocated && rl.engine.has_adapters) memory.on_host += decoder.weights();
   memory.host_capacity = trainer.host_capacity;
   const Bytes peak = phases[memory.peak_phase];
   if (peak + kRlMemoryRisk > memory.capacity || memory.cache_may_be_too_small)

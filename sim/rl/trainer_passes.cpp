@@ -11,6 +11,17 @@
 namespace stepcast {
 namespace {
 
+/// A forward-only pass holds the logits and their softmax for the entropy, both in 16 bits.
+constexpr std::int64_t kForwardBytesPerLogit = 4;
+/// A forward-only pass saves no activations, so only one layer's tensors exist at a time. They are
+/// assumed to equal 20 hidden states in 16 bits. This is a round estimate that has not been
+/// measured.
+constexpr std::int64_t kForwardBytesPerHiddenElement = 40;
+/// The largest microbatch of a run is assumed to be this many standard deviations above the mean.
+constexpr double kLargestMicrobatchSigmas = 3;
+/// Synthetic sequence lengths are multiples of this, so that their GEMMs are aligned.
+constexpr std::int64_t kSequenceAlignment = 16;
+
 /// A microbatch has at most `tokens` tokens or, if that is 0, `sequences` sequences.
 struct MicrobatchRule {
   std::int64_t tokens = 0, sequences = 1;
@@ -45,21 +56,24 @@ Microbatches microbatches_of(const RlScenario& scenario, const SequenceMoments& 
   const double sequences =
       static_cast<double>(scenario.rl.sequences()) / static_cast<double>(parts * plan.dp);
   const double tokens = sequences * lengths.mean;
-  const std::int64_t count =
-      rounded_up(rule.tokens > 0 ? tokens / static_cast<double>(rule.tokens)
-                                 : sequences / static_cast<double>(rule.sequences),
-                 plan.virtual_stages > 1 ? plan.pp : 1);
-  // The largest microbatch of a run has a sequence at the limit, and others that are 3 sigma long.
-  const double others = std::max(
-      std::min(sequences, rule.tokens > 0 ? sequences : static_cast<double>(rule.sequences)) - 1,
-      0.0);
+  const bool has_token_budget = rule.tokens > 0;
+  const double needed = has_token_budget ? tokens / static_cast<double>(rule.tokens)
+                                         : sequences / static_cast<double>(rule.sequences);
+  // An interleaved schedule needs a multiple of pp microbatches.
+  const std::int64_t count = rounded_up(needed, plan.virtual_stages > 1 ? plan.pp : 1);
+
+  // The largest microbatch of a run has one sequence of the maximum length, and n others. If their
+  // lengths are independent, their sum has the mean n * mean and the deviation sqrt(n) * sd.
+  const double max_sequences = has_token_budget ? sequences : static_cast<double>(rule.sequences);
+  const double others = std::max(std::min(sequences, max_sequences) - 1, 0.0);
   const double sd = std::sqrt(std::max(lengths.mean_square - lengths.mean * lengths.mean, 0.0));
   const auto longest = static_cast<double>(scenario.rl.longest_sequence());
-  const double most =
-      longest + std::min(others * lengths.mean + 3 * sd * std::sqrt(others), others * longest);
+  const double other_tokens =
+      others * lengths.mean + kLargestMicrobatchSigmas * sd * std::sqrt(others);
+  const double most = longest + std::min(other_tokens, others * longest);
   return {.count = count,
           .mean_tokens = tokens / static_cast<double>(count),
-          .max_tokens = rule.tokens > 0 ? std::min(most, static_cast<double>(rule.tokens)) : most};
+          .max_tokens = has_token_budget ? std::min(most, static_cast<double>(rule.tokens)) : most};
 }
 
 /// Sequences of the length E[L^2] / E[L] have the attention work of the real ones.
@@ -69,7 +83,7 @@ Scenario with_microbatches(Scenario trainer, const SequenceMoments& lengths, dou
   plan.micro_batch_size =
       std::max<std::int64_t>(std::llround(tokens * lengths.mean / lengths.mean_square), 1);
   trainer.training.seq_len = rounded_up(tokens / static_cast<double>(plan.micro_batch_size),
-                                        std::lcm<std::int64_t>(2 * plan.cp * plan.tp, 16));
+                                        std::lcm(2 * plan.cp * plan.tp, kSequenceAlignment));
   trainer.training.global_batch_size = count * plan.micro_batch_size * plan.dp;
   trainer.run = default_run_settings();
   return trainer;
@@ -134,14 +148,19 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
   const Bytes weights = stage.peak.resident[static_cast<std::size_t>(BufferCategory::kParameters)];
   // A forward pass holds the 16-bit logits, their softmax for the entropy, and one layer's tensors.
   const Model& model = scenario.trainer.model;
-  const double token_bytes = static_cast<double>(4 * model.vocab_size + 40 * model.hidden_size) /
-                             static_cast<double>(plan.tp * plan.cp);
+  const double token_bytes =
+      static_cast<double>(kForwardBytesPerLogit * model.vocab_size +
+                          kForwardBytesPerHiddenElement * model.hidden_size) /
+      static_cast<double>(plan.tp * plan.cp);
   // FSDP keeps the reference on the host, and LoRA's reference is the policy without its adapters.
   const bool holds_reference =
       scenario.rl.reference && plan.zero_stage < 3 && !scenario.rl.engine.has_adapters;
   const bool streams_reference =
       scenario.rl.reference && plan.zero_stage == 3 && !scenario.rl.engine.has_adapters;
   const Bytes reference = holds_reference ? weights : Bytes(0);
+  Bytes on_host = stage.on_host;
+  // Each rank holds a shard of the reference's 16-bit weights.
+  if (streams_reference) on_host += Bytes(2 * count_parameters(model).total / plan.world_size());
   const Bytes gradients = stage.peak.resident[static_cast<std::size_t>(BufferCategory::kGradients)];
   return {
       .weights = weights,
@@ -150,9 +169,7 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
           token_bytes * microbatches_of(scenario, lengths, 1, forward_rule(scenario)).max_tokens)),
       .update = stage.reserved,
       .reference = reference,
-      .on_host =
-          stage.on_host +
-          Bytes(streams_reference ? 2 * count_parameters(model).total / plan.world_size() : 0),
+      .on_host = on_host,
       // The gradients are freed, not copied.
       .offloaded = stage.peak.resident_total - gradients + reference,
       .host_capacity = stage.host_capacity};
