@@ -53,7 +53,7 @@ std::vector<Listing> listings_of(const Library& library, std::vector<std::string
 }
 
 bool outclasses(const Listing& other, const Listing& listing) {
-  // The link to the host matters only for offload, which does not make up for this much rent.
+  // A slower host link matters only for offload, so 20 % less rent is assumed to outweigh it.
   constexpr double kClearlyCheaper = 0.8;
   const Node &theirs = other.topology.node, &ours = listing.topology.node;
   const std::int64_t gpus = listing.max_gpus();

@@ -1,5 +1,5 @@
-// The clusters of a library that have a list price, among which a question without a cluster
-// chooses.
+// The catalog: the clusters that have a list price. If the user names no cluster, the search
+// chooses among these.
 #pragma once
 
 #include <cstdint>

@@ -43,7 +43,8 @@ std::string cited(const OfferComparison& comparison, const PricedPlan& plan) {
   return choice_name(comparison, plan) + " in row " + std::to_string(row_of(comparison, plan));
 }
 
-/// Returns `demand` if `applies` to the first choice, with the best choice to which it does not.
+/// If `applies` is true of the best choice, returns the caveat `demand`, and names the best choice
+/// without that caveat. Otherwise the note is empty.
 RowNote demand_of_first(const OfferComparison& comparison,
                         bool (*applies)(const OfferComparison&, const PricedPlan&),
                         const std::string& demand, const std::string& other_kind) {
@@ -97,7 +98,7 @@ RowNote faster_for_little_more(const OfferComparison& comparison) {
           other};
 }
 
-/// Returns what the waiting time counts as, such as "1 USD per hour".
+/// Returns the cost that the ranking assigns to waiting, such as "1 USD per hour".
 std::string value_of_time_text(const OfferComparison& comparison) {
   if (comparison.value_per_day) return money_text(*comparison.value_per_day) + " per day";
   const bool has_large_bill = std::ranges::any_of(comparison.plans, [](const PricedPlan& plan) {

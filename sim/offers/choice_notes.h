@@ -16,14 +16,14 @@ struct RowNote {
   const PricedPlan* row = nullptr;
 };
 
-// All of these need a comparison with a first choice.
+// The following functions require that comparison.first() is not null.
 
-/// Says what the first choice demands of the software or the card, and which other rows a buyer
-/// might prefer.
+/// Returns notes on the limitations of the best choice, such as ROCm or no bf16, and on other rows
+/// that a buyer might prefer.
 std::vector<RowNote> alternative_lines(const OfferComparison& comparison);
 
-/// Names the offer whose list prices are far apart, and which wins most clearly at the lowest. The
-/// text is empty if there is none.
+/// Suggests asking for a quote on an offer whose market prices vary widely, and which would win at
+/// its lowest price. The text is empty if there is no such offer.
 RowNote worth_a_quote(const OfferComparison& comparison);
 
 /// Returns the name of the figure that ranks the rows, such as "score" or "USD x h".

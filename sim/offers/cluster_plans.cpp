@@ -71,7 +71,8 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist) {
   options.within = 0;
   options.shortlist = std::move(shortlist);
   const bool is_screening = !options.shortlist.empty();
-  // Only a full search can tell that further economies or the headroom are needed to fit.
+  // Risky memory savings and the use of the headroom are last resorts. Only a full search can show
+  // that no plan fits without them, so screening uses neither.
   if (is_screening) std::erase_if(options.economies, std::not_fn(&Economy::is_harmless));
   options.relaxes &= !is_screening;
   if (is_screening && answer.best) options.to_beat = answer.best->step_time.value();
@@ -102,7 +103,7 @@ bool ClusterPlans::improve(ClusterAnswer& answer, std::vector<Plan> shortlist) {
 }
 
 void ClusterPlans::add_winner(const Plan& plan) {
-  // Offload answers one GPU's lack of memory, and does not carry over.
+  // A plan with offload wins only where memory is short, so it is not tried at other GPU counts.
   if (plan.replicas.offload == Offload::kNone &&
       std::ranges::none_of(winners_,
                            [&](const Plan& known) { return to_text(known) == to_text(plan); }))

@@ -16,9 +16,9 @@ class ClusterPlans {
   /// What has been done for one cluster and GPU count.
   struct Visit {
     std::size_t answer = 0;        ///< an index into the answers
-    bool is_searched = false;      ///< If false, it has only been screened.
+    bool is_searched = false;      ///< If false, at most screen() has run.
     bool lacks_memory = false;     ///< The search found plans, but none that fits.
-    std::size_t num_screened = 0;  ///< how many of the other searches' winners it has tried
+    std::size_t num_screened = 0;  ///< the number of winners_ that screen() has tried here
   };
   using Visits = std::map<std::int64_t, Visit>;  ///< by GPU count
 
@@ -26,8 +26,8 @@ class ClusterPlans {
   /// programs.
   enum class Depth : std::uint8_t { kFull, kQuick };
 
-  /// Keeps references to its arguments, and appends its results to `answers`. `shared` may be null,
-  /// and must be for changed().
+  /// Keeps references to its arguments, and appends its results to `answers`. `shared` may be null.
+  /// It must be null if changed() is used, because its programs belong to the unchanged job.
   ClusterPlans(const OfferQuestion& question, const Library& library,
                std::vector<ClusterAnswer>& answers, Depth depth = Depth::kFull,
                SharedPasses* shared = nullptr)
@@ -37,8 +37,9 @@ class ClusterPlans {
   std::size_t load(const std::string& topology, std::int64_t gpus) {
     return visit(topology, gpus).answer;
   }
-  /// Runs the full plan search once, and returns the index of its answer. 0 GPUs are the
-  /// scenario's. Throws the errors of the question; those of this cluster alone are in the answer.
+  /// Runs the full plan search, unless it has run already, and returns the index of its answer. If
+  /// `gpus` is 0, the scenario's count is used. Errors in the user's input are thrown, whereas
+  /// those specific to this cluster are stored in the answer.
   std::size_t search(const std::string& topology, std::int64_t gpus);
   /// Simulates only the winners of earlier searches, which is many times as fast. The answer keeps
   /// the best plan of all calls.
@@ -62,6 +63,7 @@ class ClusterPlans {
   Visit& visit(const std::string& topology, std::int64_t gpus);
   ClusterAnswer loaded(const std::string& scenario, const std::string& topology,
                        std::int64_t gpus) const;
+  /// Searches `shortlist`, or all plans if it is empty, and stores a better plan in `answer`.
   /// Returns whether any plan can run, ignoring memory.
   bool improve(ClusterAnswer& answer, std::vector<Plan> shortlist);
   SearchOptions options_for(const Scenario& scenario) const;

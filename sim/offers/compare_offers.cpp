@@ -43,13 +43,15 @@ Dollars least_of_others(const OfferComparison& comparison, std::span<const Price
   return least;
 }
 
-/// The price of a GPU hour at which the plan costs so much; below zero where all else costs more.
+/// Returns the price per GPU hour at which the bill would total `cost`. It is negative if the
+/// upfront, storage and egress charges alone exceed `cost`.
 DollarsPerHour price_for(const Bill& bill, Dollars cost) {
   const Dollars beside_hours = bill.upfront + bill.storage + bill.egress;
   return DollarsPerHour((cost - beside_hours).value() / (bill.gpus * bill.paid_hours));
 }
 
-/// `plans` are in order of cost.
+/// Returns the break-even utilization of the purchase `own` against each rental offer. `plans` must
+/// be ranked, so that each offer's best plan is used.
 std::vector<PricedPlan::AgainstRent> against_rent(const OfferComparison& comparison,
                                                   const PricedPlan& own,
                                                   std::span<const PricedPlan> plans) {
@@ -78,7 +80,7 @@ std::optional<FabricComparison> fabrics_of_best(const OfferComparison& compariso
     if (answer.best && answer.num_gpus == best.num_gpus &&
         answer.scenario->topology.device.name == best.scenario->topology.device.name)
       candidates.push_back(fabric_candidate(answer));
-  // The answers are in the order in which workers have finished.
+  // Workers finish in any order, so sort by offer to make the result deterministic.
   std::ranges::stable_sort(candidates, {}, [&](const FabricCandidate& candidate) {
     return std::ranges::find(comparison.offers, candidate.name, &Offer::topology);
   });
@@ -86,7 +88,7 @@ std::optional<FabricComparison> fabrics_of_best(const OfferComparison& compariso
   return compare_fabrics(std::move(candidates), "topology", margin);
 }
 
-/// Gives the answers of the rows their owned costs, if their GPUs differ.
+/// Sets ClusterAnswer::owned_cost for each row, if the rows have different GPUs.
 void add_owned_costs(OfferComparison& comparison) {
   std::vector<FabricCandidate> candidates;
   candidates.reserve(comparison.plans.size());
@@ -166,12 +168,13 @@ void rank_by_money(OfferComparison& comparison) {
     const bool is_ranked = !plan.lacks_utilization;
     plan.may_be_cheaper = is_ranked && plan.offer != best.offer && cost(plan) < cost(best) &&
                           plan.bill.money < best.bill.money;
-    // Two offers for the same plan differ by what they say, which is no matter of chance.
+    // Two offers that share a prediction differ only in their terms, so they cannot tie by chance.
     if (is_ranked && plan.answer != best.answer)
       plan.tied =
           cost(plan) <= cost(best) ||
           chance_of_cheaper(comparison.answers[best.answer], comparison.answers[plan.answer],
                             cost(plan) / cost(best)) >= kTiedFrom;
+    // Break-even price: solve with_days(budget_for(plan)) = the best other offer's score.
     const Dollars other = least_of_others(comparison, priced, plan.offer);
     const DollarsPerHour even = price_for(plan.bill, without_days(comparison, other, plan.bill) /
                                                          exponential(plan.speed_uncertainty));
@@ -229,7 +232,7 @@ OfferComparison compare_offers(const OfferQuestion& question, const Library& lib
   rank_by_money(comparison);
   add_savings(question, library, comparison);
   if (question.names_topologies) add_owned_costs(comparison);
-  // Providers' offers include a network that the renter does not buy.
+  // Compare networks only if no offer is from a provider, since a renter does not buy the network.
   if (std::ranges::all_of(question.offers,
                           [](const Offer& offer) { return offer.provider.empty(); }))
     comparison.fabrics = fabrics_of_best(comparison, question.fabric_margin);

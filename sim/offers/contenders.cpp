@@ -14,15 +14,16 @@
 namespace stepcast {
 namespace {
 
-/// Measured runs can correct a simulated step downwards, and a floor has to allow for that.
+/// Floors bound the simulated step, which measured runs may correct downwards. The correction is
+/// assumed to be at least this factor.
 constexpr double kMostFavorableCorrection = 0.9;
-/// The floors of one job miss much the same on every cluster, such as the waits for long samples or
-/// the reference model of DPO. So they are raised by the least factor that a search has shown, but
-/// at most by this one.
+/// A job's floors omit similar costs on every cluster, such as waits for long samples or DPO's
+/// reference model. They are therefore multiplied by the lowest ratio of step to floor seen so far.
+/// This cap on the ratio is a tuning choice.
 constexpr double kMaxExcess = 1.6;
-/// The size up to which a cluster that is not rented out is worth a mention.
+/// The most GPUs that hope_if_larger() considers for a cluster that is rented only in small sizes.
 constexpr std::int64_t kLargestImaginedCluster = 4096;
-/// A job on more GPUs than one machine has is not tried on smaller ones for a saving.
+/// The GPUs of a usual server. Clusters and jobs up to this size count as single machines.
 constexpr std::int64_t kGpusOfMachine = 8;
 
 /// Searches `offers`, and appends them and their choices to `comparison`.
@@ -63,11 +64,13 @@ class CatalogSearch {
 
   /// Searches the most promising clusters, in rounds of growing size, until no other can win.
   void search_all() {
-    // The first two rounds each find a rival that spares many floors.
+    // The first two rounds search one cluster each. A good early result prunes many clusters before
+    // their floors are computed.
     search_round(1);
     for (std::size_t round = 1; search_round(round);) round *= 2;
     keep_useful_rows();
-    // The sentence about them names the first: whole servers, and those cheapest for their FLOPs.
+    // left_out_text() names only the first entries, so put whole servers first, and among them the
+    // cheapest per FLOP.
     std::ranges::stable_sort(entries_, {}, [](const Entry& entry) {
       return std::pair(entry.listing->max_gpus() < kGpusOfMachine, entry.rent_of_flops());
     });
@@ -84,9 +87,9 @@ class CatalogSearch {
  private:
   struct Entry {
     const Listing* listing = nullptr;
-    bool is_open = false;                   ///< It may still be searched.
+    bool is_open = false;                   ///< The cluster may still be searched.
     std::optional<std::size_t> offer = {};  ///< its index in the comparison, once it is searched
-    /// The results of the StepFloor, as far as they were needed: for any count, and by count.
+    /// Cached results of the StepFloor: the GPU-seconds for any count, and step times by count.
     std::optional<Seconds> gpu_time = {};
     std::map<std::int64_t, Seconds> step_times = {};
 
@@ -97,7 +100,7 @@ class CatalogSearch {
     }
   };
 
-  /// Of two equal listings, the earlier one stays.
+  /// Returns whether another listing makes this one redundant. Of two equal ones, the first stays.
   bool is_outclassed(const Listing& listing) const {
     return !listing.topology.is_current &&
            std::ranges::any_of(question_.catalog, [&](const Listing& other) {
@@ -106,8 +109,8 @@ class CatalogSearch {
            });
   }
 
-  /// Returns the answer whose prediction is the most certain, or null if none has a plan. Hopes
-  /// borrow its interval, so that they stay optimistic.
+  /// Returns the answer whose prediction is the most certain, or null if none has a plan. hope()
+  /// prices unsearched clusters with this narrow interval, so that it stays optimistic.
   const ClusterAnswer* surest_answer() const {
     const ClusterAnswer* surest = nullptr;
     const auto uncertainty = [](const ClusterAnswer& answer) {
@@ -132,7 +135,7 @@ class CatalogSearch {
     std::int64_t gpus = 0;
   };
 
-  /// Returns the hope of `offer` on more than `least` and at most `most` GPUs of the entry.
+  /// Returns the best ranking that `offer` could reach with a GPU count in (`least`, `most`].
   Hope hope(const Entry& entry, const Offer& offer, const ClusterAnswer& known, std::int64_t least,
             std::int64_t most) const {
     const Seconds gpu_time = std::max(
@@ -156,8 +159,9 @@ class CatalogSearch {
     return best;
   }
 
-  /// Returns the hope of the sizes that are rented out. A current cluster has its lowest market
-  /// price if `at_lowest_price` is set, so that the answer can say which quote would win.
+  /// Returns the best ranking that the cluster could reach in the sizes that are for rent. With
+  /// `at_lowest_price`, a cluster marked `current` gets its lowest market price, so that the report
+  /// can say which quote would win.
   Hope hope(const Entry& entry, const ClusterAnswer& known, bool at_lowest_price) const {
     Offer offer = entry.listing->offer;
     if (at_lowest_price && entry.is_current() && offer.market_low > DollarsPerHour{})
@@ -165,8 +169,8 @@ class CatalogSearch {
     return hope(entry, offer, known, 0, entry.listing->max_gpus());
   }
 
-  /// Finds the next floor of a cluster whose hope rests on `gpus` GPUs, and returns false if it has
-  /// them all. Only single machines have few enough counts for a floor each.
+  /// Computes the cluster's next tighter lower bound: first that for any count, then that for
+  /// `gpus` GPUs if they fit in one machine. Returns false if no further bound is available.
   bool tighten(Entry& entry, std::int64_t gpus) const {
     if (!floor_ ||
         (entry.gpu_time && (gpus == 0 || gpus > kGpusOfMachine || entry.step_times.contains(gpus))))
@@ -180,7 +184,7 @@ class CatalogSearch {
     return true;
   }
 
-  /// Notes how far the best step of a searched cluster has stayed above the floor of its count.
+  /// Updates least_excess_ with a searched cluster's ratio of expected step time to lower bound.
   void learn_from(const Entry& entry) {
     for (const PricedPlan& plan : comparison_.plans) {
       const ClusterAnswer& answer = comparison_.answers[plan.answer];
@@ -193,8 +197,9 @@ class CatalogSearch {
     }
   }
 
-  /// Returns up to `most` of `clusters` whose hope beats `rival`, the best first. Floors are found
-  /// only for the cluster that is ahead, so most never need one.
+  /// Returns up to `most` of `clusters` whose optimistic ranking beats `rival`, the best first.
+  /// Only the leading cluster's bound is tightened, so most clusters never need the expensive
+  /// bounds.
   std::vector<Entry*> most_promising(const std::vector<Entry*>& clusters, std::size_t most,
                                      const RankingKey& rival, bool at_lowest_price) const {
     const ClusterAnswer& known = *surest_answer();
@@ -215,7 +220,7 @@ class CatalogSearch {
     return chosen;
   }
 
-  /// Returns the open current clusters, those with the most peak FLOPs for a dollar first.
+  /// Returns the unsearched clusters marked `current`, those with the most FLOPs per dollar first.
   std::vector<Entry*> current_clusters() {
     std::vector<Entry*> clusters;
     for (Entry& entry : entries_)
@@ -237,7 +242,7 @@ class CatalogSearch {
     std::vector<Entry*> chosen =
         most_promising(open, most, ranking_key(comparison_, best_choice_of(comparison_)), true);
     if (!chosen.empty()) return chosen;
-    // A buyer who wants no marketplace and no ROCm needs an alternative, too.
+    // Always search one current NVIDIA cluster, for buyers who avoid marketplaces and ROCm.
     const auto runs_cuda = [](const Entry* entry) {
       return vendor_of(entry->listing->topology.device) == "nvidia";
     };
@@ -289,7 +294,8 @@ class CatalogSearch {
     });
   }
 
-  /// Returns the hope of more GPUs of a single machine's kind than are rented out.
+  /// For a GPU that is rented only as single machines, returns the best ranking that a larger
+  /// cluster of it could reach.
   RankingKey hope_if_larger(Entry& entry) const {
     const ClusterAnswer* const known = surest_answer();
     const Listing& listing = *entry.listing;
@@ -320,7 +326,7 @@ class CatalogSearch {
   const StepFloor& floor_;
   OfferComparison& comparison_;
   std::vector<Entry> entries_;
-  std::optional<double> least_excess_;  ///< of an expected step over the floor of its count
+  std::optional<double> least_excess_;  ///< the lowest ratio of step time to lower bound so far
 };
 
 /// Adds what a single machine of the catalog would save against the offers that the user has named.

@@ -1,5 +1,17 @@
 // Decides which offers of a comparison are searched, whatever the kind of its workload: all that
 // the user has named, or those of the catalog that can win. README.md describes the method.
+//
+// The catalog is searched by best-first branch and bound. A "floor" is a lower bound on the step
+// time. On n GPUs, a cluster's optimistic step time is the largest of
+//
+//   the model's FLOPs / (n * peak FLOP/s)
+//   c * kernel time on one GPU / n
+//   c * x * the lowest bound of any plan on n GPUs
+//
+// where c is kMostFavorableCorrection, and x the lowest ratio of expected step to floor on the
+// clusters searched so far. A cluster's "hope" is the best RankingKey of that time over all n. A
+// longer step never ranks better, so a cluster whose hope loses to the best choice is skipped. The
+// factors c and x are estimates, so this pruning is a heuristic.
 #pragma once
 
 #include <functional>
@@ -14,8 +26,8 @@ namespace stepcast {
 using ChoiceFinder =
     std::function<void(const OfferQuestion& question, OfferComparison& comparison)>;
 
-/// Returns a time that a step on `gpus` GPUs of `topology` needs at least, or 0 if it knows none.
-/// Without `gpus`, that is the time summed over any number of GPUs, which is quicker to find.
+/// Returns a lower bound on the step time on `gpus` GPUs of `topology`, or 0 if none is known.
+/// Without `gpus`, it bounds the GPU-seconds of a step for any count, which is quicker to compute.
 /// `question` has the scenario for that topology.
 using StepFloor = std::function<Seconds(const OfferQuestion& question, const std::string& topology,
                                         std::optional<std::int64_t> gpus)>;
@@ -30,7 +42,7 @@ void add_choices(const OfferQuestion& question, OfferComparison& comparison,
 /// of which all or none must have bf16.
 OfferQuestion question_about(std::vector<Offer> offers, const OfferQuestion& question);
 
-/// Returns the first of the unsorted choices of `comparison`, which must have one.
+/// Returns the best-ranked choice of `comparison`. Its choices may be unsorted, but not empty.
 const PricedPlan& best_choice_of(const OfferComparison& comparison);
 
 }  // namespace stepcast

@@ -60,7 +60,8 @@ std::string miss_text(const OfferComparison& comparison, const PricedPlan& plan)
   return text;
 }
 
-/// Says how much of the run the budget pays for at the required confidence, by the hour.
+/// Returns a sentence on the fraction of the run that the budget pays for at the required
+/// confidence. Only offers without a commitment or an upfront payment are considered.
 std::string bought_text(const OfferComparison& comparison) {
   const PricedPlan* least = nullptr;
   for (const PricedPlan& plan : comparison.plans)
@@ -84,7 +85,8 @@ std::string bought_text(const OfferComparison& comparison) {
          " on " + choice_name(comparison, *least) + ".";
 }
 
-/// Lists the offers that lost by their doubts alone, with what would settle each.
+/// Lists the offers that lost only because their speed is uncertain, with the trial or the price
+/// that would decide each.
 Lines uncertain_offer_lines(const OfferComparison& comparison) {
   Lines lines;
   std::set<std::size_t> offers;
@@ -131,7 +133,8 @@ std::string break_even_text(double pays_above, double years) {
          number_text(years, 3) + " years.";
 }
 
-/// Prefers the user's own offer of a purchase to the purchase price of the topology.
+/// Returns the sentences on renting against buying. A purchase offer from the user takes precedence
+/// over the topology's purchase price.
 Lines purchase_lines(const OfferComparison& comparison, const PricedPlan& first) {
   for (const PricedPlan& plan : comparison.plans)
     if (!plan.against_rent.empty())
@@ -194,7 +197,7 @@ Lines basis_lines(const OfferComparison& comparison, const PricedPlan& first, Da
   return lines;
 }
 
-/// Names the clusters of the catalog that are no row, by their reason.
+/// Lists the catalog's clusters that the table omits, grouped by reason.
 Lines left_out_lines(const OfferComparison& comparison) {
   using enum LeftOut::Reason;
   Lines lines;

@@ -14,16 +14,16 @@ namespace stepcast {
 /// Returns the recommendation in one sentence, or says what the limits would allow.
 std::string summary_text(const OfferComparison& comparison);
 
-/// Returns the reasons for which the prediction of the first choice is a weak basis for it.
+/// Returns the reasons to distrust the prediction on which the best choice is based.
 std::vector<WeakGround> weak_grounds_of_first(const OfferComparison& comparison);
-/// Returns them as sentences.
+/// Returns weak_grounds_of_first() as warning sentences.
 std::vector<std::string> weak_ground_lines(const OfferComparison& comparison);
 
-/// Returns the sentences that must be read with the summary: weak grounds, missing evidence, a
-/// limiting batch size and an old price.
+/// Returns the caveats on the best choice, such as an unreliable prediction, missing measurements,
+/// a limiting batch size or an old price.
 std::vector<std::string> cautions_on_first(const OfferComparison& comparison,
                                            std::chrono::year_month_day today);
-/// Returns the same, and a sentence about the old prices of other offers.
+/// Returns cautions_on_first(), and a sentence about the old prices of other offers.
 std::vector<std::string> cautions(const OfferComparison& comparison,
                                   std::chrono::year_month_day today);
 

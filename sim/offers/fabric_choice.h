@@ -20,7 +20,7 @@ struct Scenario;
 /// One network, and the step that was predicted on it.
 struct FabricCandidate {
   std::string name;          ///< "oversubscription=2, routing=hashed"
-  std::string label;         ///< the same in its users' words: "2:1, ECMP"
+  std::string label;         ///< the name for display: "2:1, ECMP"
   std::string refused = {};  ///< why there is no report; the members below are then not set
   Topology topology = {};
   std::int64_t num_gpus = 0;
@@ -34,7 +34,7 @@ struct FabricCandidate {
   /// The factor by which one failed uplink lengthens the step, if that was simulated.
   std::optional<double> failed_uplink = {};
   std::vector<std::string> changes = {};  ///< the overrides that give a scenario this network
-  /// What those change besides the varied fields. Each is a sentence that starts in lower case.
+  /// Side effects of `changes` on other fields. Each is a sentence that starts in lower case.
   std::vector<std::string> notes = {};
 };
 
@@ -43,13 +43,15 @@ Dollars server_price_per_gpu(const Topology& topology);
 
 struct PricedFabric {
   FabricCandidate candidate;
-  Switchgear gear = {};                           ///< what connects the job's nodes
-  Dollars network_price = {}, server_price = {};  ///< to buy; `server_price` is 0 if it is unknown
-  double relative_time = 0;                       ///< for the same tokens; the fastest has 1
+  Switchgear gear = {};  ///< the switches and optics of the job's nodes
+  /// Purchase prices. `server_price` is 0 if it is unknown.
+  Dollars network_price = {}, server_price = {};
+  double relative_time = 0;  ///< time per token over the fastest network's
   /// Depreciation, interest, operation and electricity for 10^12 tokens, on the terms
   /// kUsualOwnership; 0 without a server price.
   Dollars owned_cost = {};
-  /// Where the prices in `network_price` come from. It is empty if they are not those of parts.
+  /// The origin of each part type's price in `network_price`. It is empty if that price is not a
+  /// sum of parts, as with a quote.
   std::set<std::pair<PriceOrigin, PartType>> price_origins = {};
 };
 
@@ -57,7 +59,7 @@ struct PricedFabric {
 PricedFabric priced_fabric(FabricCandidate candidate);
 
 struct FabricComparison {
-  std::string heading;  ///< what the labels are: "oversubscription, routing"
+  std::string heading;  ///< the varied fields: "oversubscription, routing"
   double within = 0;
   bool limits_time = false;  ///< Only a network within `within` of the fastest may be chosen.
   std::vector<PricedFabric> fabrics;  ///< in the order of the candidates

@@ -16,7 +16,7 @@ inline constexpr const char* kCannotBeBuilt = " cannot be built as described. ";
 /// Returns "Networks for Llama 3 70B on 1,024 x H100, by routing".
 std::string fabrics_title(const FabricComparison& comparison);
 
-/// Adds the verdict, the table that it follows from, and the assumptions. Its figure is "networks".
+/// Adds the verdict, the table that it follows from, the assumptions and the chart "networks".
 void add_fabrics_answer(Document& document, const FabricComparison& comparison);
 /// Adds the parts and the plan of each network, and the method.
 void add_fabric_details(Document& document, const FabricComparison& comparison);

@@ -1,5 +1,4 @@
-// Offers from files: JSON as tools/manual/scenario.md has it, or a table with the same names as
-// columns.
+// Loads offers from JSON (tools/manual/scenario.md), or from a table with those keys as columns.
 #pragma once
 
 #include <functional>
@@ -17,7 +16,7 @@ void require_topology_of(const Offer& offer, const Library& library);
 /// Returns all GPU price offers in a file; .csv and .tsv files are tables. Topology paths are
 /// relative to the file's directory. Throws Error: kInput with every error, kIo if the file can't
 /// be read. A table may be a vendor's quote (sim/offers/price_lists.h); `on_note` gets a message
-/// for each column or row that is left out, and for each reading that the table leaves open.
+/// for each column or row that is ignored, and for each assumption about an ambiguous cell.
 std::vector<Offer> load_offers(const std::string& path, const Library& library,
                                const std::function<void(const std::string&)>& on_note = {});
 

@@ -20,12 +20,13 @@ namespace {
 struct StatedNetwork {
   const NetworkKind* kind = nullptr;
   double nics = 0, gigabits = 0;  ///< 0: not stated
-  double port_gigabits = 0;       ///< of the InfiniBand generation, if that is stated
+  double port_gigabits = 0;       ///< the port speed of a stated InfiniBand generation
   std::optional<bool> is_per_node = {};
   bool has_unknown_word = false;
 };
 
-/// Products and spellings that stand for a word which read_stated_network() knows, or for none.
+/// Maps product names and spellings to the keywords of read_stated_network(). A phrase that maps to
+/// "" is ignored.
 constexpr std::pair<std::string_view, std::string_view> kNetworkPhrases[] = {
     {"quantum 2", "ndr"},
     {"quantum x 800", "xdr"},
@@ -110,7 +111,8 @@ StatedNetwork read_stated_network(const std::string& text) {
     }
     for (const auto& [generation, gigabits] : kPortGigabits)
       if (word == generation) stated.port_gigabits = gigabits;
-    // "Spectrum-X Ethernet" and "Ethernet, TCP" name a special kind besides the usual one.
+    // "Spectrum-X Ethernet" and "Ethernet, TCP" name two kinds. The later one in the table of kinds
+    // is the more specific.
     if (kind && (!stated.kind || kind > stated.kind)) stated.kind = kind;
   }
   if (stated.gigabits == 0 && nics > 0) {  // as in "4x HDR"
@@ -125,7 +127,7 @@ StatedNetwork read_stated_network(const std::string& text) {
 
 void apply_stated_network(Offer& offer, const Library& library,
                           const std::function<void(const std::string&)>& warn) {
-  // No GPU has a NIC that is faster or slower than these, so such a speed is that of a node.
+  // A speed per GPU is assumed to be in this range, so a speed outside it is taken per node.
   constexpr double kLeastNodeGigabits = 1000, kLeastNicGigabits = 100;
   if (network_words(offer.network).empty()) return;
   const Topology topology = load_topology(offer.topology, library);

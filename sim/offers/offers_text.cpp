@@ -36,7 +36,7 @@ std::string common_software(const OfferComparison& comparison, const Scenario& f
   return text;
 }
 
-/// `wide` is `plan` with 90 % ranges.
+/// Returns the table cells of `plan`. `wide` is the same choice, priced with 90 % intervals.
 std::vector<std::string> choice_cells(const OfferComparison& comparison, const PricedPlan& plan,
                                       const PricedPlan& wide) {
   std::vector<std::string> cells = {
@@ -80,7 +80,8 @@ std::string marks_text(const OfferComparison& comparison) {
   return text;
 }
 
-/// "own-h100, 256 GPUs: cheaper than h100 where in use for more than 51 % of all hours"
+/// Adds a note for each purchase, such as "own-h100, 256 GPUs: cheaper than h100 if in use for more
+/// than 51 % of all hours".
 void add_owned_notes(const OfferComparison& comparison, std::vector<std::string>& notes) {
   for (const PricedPlan& plan : comparison.plans) {
     if (plan.against_rent.empty()) continue;
@@ -97,7 +98,7 @@ void add_owned_notes(const OfferComparison& comparison, std::vector<std::string>
   }
 }
 
-/// "256,000 USD are due before the first hour; of the money, 2,042 USD are for storage".
+/// Describes the charges other than hourly rent: the advance payment, storage and egress.
 std::string beside_hours_text(const Bill& bill) {
   std::string text;
   const auto add = [&](Dollars money, const char* what) {
@@ -109,8 +110,8 @@ std::string beside_hours_text(const Bill& bill) {
   return text;
 }
 
-/// What is paid ahead, or beside the hours; what is paid for and not used, and what is none for
-/// this run.
+/// Adds each choice's notes on extra charges, purchase capital and paid but unused hours, or the
+/// reason for which it was rejected.
 void add_payment_notes(const OfferComparison& comparison, std::vector<std::string>& notes) {
   for (const PricedPlan& plan : comparison.plans) {
     if (!plan.refused.empty()) {

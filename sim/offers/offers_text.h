@@ -11,7 +11,8 @@
 namespace stepcast {
 
 /// Describes the decision and the choices. Prices that are more than 90 days old on `today` are
-/// shown with their age. Its figures are "choices" and "networks", and its group is "cautions".
+/// shown with their age. An HTML page fills in the charts "choices" and "networks", and styles the
+/// paragraph group "cautions".
 Document offers_document(const OfferComparison& comparison, std::chrono::year_month_day today,
                          Detail detail);
 

@@ -12,16 +12,17 @@
 
 namespace stepcast {
 
-/// The fields of one offer that need interpretation. Those of QuoteColumn::field complete them.
+/// The fields of one offer that were interpreted from its row. The remaining fields are copied
+/// unchanged from the columns that have a QuoteColumn::field.
 struct QuotedOffer {
-  const CsvRecord* record = nullptr;  ///< in the sheet
+  const CsvRecord* record = nullptr;  ///< the offer's row in the sheet
   std::map<std::string, std::string> texts = {};
   std::map<std::string, double> numbers = {};
 };
 
-/// Returns an offer for each price in `sheet`. `note` gets a message for each reading that the
-/// sheet leaves open, and for each row that is left out because it has no price or a GPU that is
-/// not shipped. Throws Error(kInput) with every price, term and size that cannot be read.
+/// Returns an offer for each price in `sheet`. `note` gets a message for each assumption about an
+/// ambiguous cell, and for each row that is skipped because it has no price or a GPU that is not
+/// shipped. Throws Error(kInput) with every price, term and size that cannot be read.
 std::vector<QuotedOffer> quoted_offers(const QuoteSheet& sheet, const Library& library,
                                        const std::function<void(const std::string&)>& note);
 

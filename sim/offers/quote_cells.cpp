@@ -125,7 +125,8 @@ QuoteWords quote_words(const std::string& text) {
       words.emplace_back(rest.substr(0, size));
     } else if (first >= 0x80) {
       while (size < rest.size() && (rest[size] & 0xC0) == 0x80) ++size;
-      // Dashes and the daggers of footnotes separate words.
+      // The UTF-8 multiplication sign becomes "x". Punctuation (U+2000 to U+203F), such as dashes
+      // and footnote daggers, only separates words.
       if (rest.starts_with("\xC3\x97"))
         words.emplace_back("x");
       else if (!rest.starts_with("\xE2\x80"))
@@ -191,7 +192,7 @@ QuotedTerm read_term(const QuoteWords& given, double unit_hours) {
   if (!quoted.term && has_word(words, "commit commitment committed contract") &&
       !has_word(words, "no none") && quoted.billing_hours <= 1)
     quoted.term = Term::kReserved;
-  // Every rental lasts an hour, so that is no commitment.
+  // A minimum of one hour or less is ordinary hourly billing, not a commitment.
   if (quoted.hours > 0 && quoted.hours <= 1 && quoted.term == Term::kReserved) quoted.term = {};
   if (quoted.hours <= 1) quoted.hours = 0;
   return quoted;

@@ -35,8 +35,8 @@ std::string foreign_currency(const QuoteWords& words);
 struct QuotedTerm {
   std::optional<Term> term = {};
   double hours = 0;          ///< the stated length of the commitment
-  double billing_hours = 0;  ///< the period of "monthly", which is the least that can be rented
-  bool is_readable = true;   ///< Otherwise, it has a number without a unit, or contradicts itself.
+  double billing_hours = 0;  ///< the billing period, as in "monthly"; the shortest rental
+  bool is_readable = true;   ///< false for a number without a unit, or a contradiction
   bool has_unknown_words = false;
 };
 
@@ -56,7 +56,7 @@ struct PriceUnit {
 PriceUnit read_price_unit(const QuoteWords& words);
 
 struct QuotedPrice {
-  std::optional<double> amount = {};  ///< nothing: the cell is no price
+  std::optional<double> amount = {};  ///< empty if the cell is not a price
   bool is_withheld = false;           ///< The cell says "Contact sales" or the like.
   bool is_lowest = false;             ///< The cell says "from".
   PriceUnit unit = {};

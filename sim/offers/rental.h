@@ -9,8 +9,8 @@
 
 namespace stepcast {
 
-/// Returns `run` with a setup time and a least billed time for a job with `facts` on `gpus` GPUs.
-/// Those that `run` has already stay.
+/// Returns `run` with defaults for the setup time and the minimum billed time of a job with `facts`
+/// on `gpus` GPUs. Values that are already set are kept.
 RunSettings as_rented(RunSettings run, const WorkloadFacts& facts, std::int64_t gpus);
 
 /// Returns the multiple in which `gpus` GPUs of `topology` are billed under `offer`: the stated

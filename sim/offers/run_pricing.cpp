@@ -99,7 +99,8 @@ class BillOdds {
                    topology_.power_usage_effectiveness, data_);
   }
 
-  /// Returns the relative standard deviation that failures give the duration.
+  /// Returns the relative standard deviation that failures give the duration. A Poisson count with
+  /// the mean n varies by the fraction 1 / sqrt(n), and so does the time lost to failures.
   double failure_sigma() const {
     const WholeRun& run = expected_.run;
     const double failures = run.time / run.between_failures;
@@ -138,7 +139,7 @@ class BillOdds {
 }  // namespace
 
 std::optional<std::int64_t> few_runs_on_gpu(const Report& report) {
-  constexpr std::int64_t kEnoughRuns = 10;
+  constexpr std::int64_t kEnoughRuns = 10;  ///< a tuning choice
   const auto is_on_gpu = [&](const Observation& run) {
     return run.time_ratio > 0 && run.regime.gpu == report.regime.gpu;
   };
@@ -193,7 +194,8 @@ RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan
   if (plan.lateness > 1)
     key.lateness +=
         plan.lateness * exponential(kCostExponent * natural_log(1 + plan.bill.money.value()));
-  // Without the days, the closest choice to a budget would be the fewest GPUs, for years.
+  // Include the cost of waiting. Otherwise the choice nearest to the budget would have the fewest
+  // GPUs, and take years.
   if (plan.overspending > 1)
     key.overspending =
         with_days(comparison, plan.high.spent, plan.bill) / *comparison.limits.budget;

@@ -1,5 +1,14 @@
 // Turns a predicted step into the duration and cost of a run under an offer, with their ranges and
 // the probability of meeting a deadline and a budget.
+//
+// Duration and cost never fall as the step gets longer, so a percentile of the bill is the bill at
+// that percentile of the step time. For a standard normal score z, the step that is billed is
+//
+//   step(z) * exp(z (sqrt(s^2 + f^2) - s))
+//
+// step(z) is the prediction's percentile and s its relative sigma. f is the relative sigma that the
+// random number of failures gives the duration; the two are independent, so their variances add.
+// The probability of meeting the limits is the normal CDF of the largest z that meets them.
 #pragma once
 
 #include <limits>
@@ -13,10 +22,11 @@ namespace stepcast {
 /// Orders choices: by the deadline, then by the budget, and those that meet both by their
 /// objective. The default value is that of a choice without a plan.
 struct RankingKey {
-  double lateness = std::numeric_limits<double>::infinity();  ///< 1 if the deadline is met;
-                                                              ///< otherwise it counts the cost, too
-  double overspending = 1;         ///< 1 if the budget is met; otherwise it counts the days, too
-  bool lacks_utilization = false;  ///< It is a purchase, and the user has not said how busy.
+  /// 1 if the deadline is met. Otherwise it grows with the duration and, weakly, with the cost.
+  double lateness = std::numeric_limits<double>::infinity();
+  /// 1 if the budget is met. Otherwise it is the cost, with that of waiting, over the budget.
+  double overspending = 1;
+  bool lacks_utilization = false;  ///< The offer is a purchase without a stated utilization.
   double objective = 0;            ///< cautious_objective()
   double seconds = 0;  ///< decides among choices that a commitment makes equally expensive
   auto operator<=>(const RankingKey&) const = default;
@@ -29,7 +39,7 @@ RankingKey ranking_key(const OfferComparison& comparison, const PricedPlan& plan
 inline constexpr Dollars kLeastValuePerDay(24);
 inline constexpr double kValuePerDayShare = 0.001;
 
-/// Returns `money` plus the value of the days that the run of `bill` takes.
+/// Returns `money` plus the cost of waiting: the run's days times the value of a day.
 Dollars with_days(const OfferComparison& comparison, Dollars money, const Bill& bill);
 /// Returns the money for which with_days() gives `score`.
 Dollars without_days(const OfferComparison& comparison, Dollars score, const Bill& bill);
@@ -41,7 +51,7 @@ Dollars budget_for(const PricedPlan& plan);
 /// RunLimits::ranks_by_time().
 double expected_objective(const OfferComparison& comparison, const PricedPlan& plan);
 
-/// Returns the same for budget_for(). It ranks the choices.
+/// Like expected_objective(), but with budget_for() as the cost. This value ranks the choices.
 double cautious_objective(const OfferComparison& comparison, const PricedPlan& plan);
 
 /// Returns the number of measured runs on the GPU of `report`, if they are too few to vouch for it.
@@ -50,8 +60,8 @@ std::optional<std::int64_t> few_runs_on_gpu(const Report& report);
 /// Says in a clause why measured runs do not support a prediction, or returns "" if they do.
 std::string evidence_gap(const Report& report);
 
-/// Returns a copy whose choices priced_plan() gives 90 % ranges. With limits, a range ends at their
-/// confidence.
+/// Returns a copy without a deadline or budget, for which priced_plan() gives 90 % intervals. With
+/// limits, the intervals end at RunLimits::confidence instead.
 OfferComparison without_limits(OfferComparison comparison);
 
 /// Returns the offer number `offer`, with the multiple in which it bills the GPUs of `answer`.

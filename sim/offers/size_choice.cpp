@@ -65,8 +65,8 @@ std::int64_t integer_of(const JsonValue& object, std::string_view key) {
   return *object.member(key)->as_integer();
 }
 
-/// Gives `answer`, which has its economies, the prediction that `predict` makes for the scenario
-/// that `search -o` saves with the override `plan`.
+/// Sets `answer.best` by predicting the scenario that `search -o` would save, so that `predict`
+/// reproduces the result. `plan` is the plan as an override. `answer.economies` must be set.
 void predict_as_saved(const OfferQuestion& question, const Library& library,
                       const std::string& plan, ClusterAnswer& answer) {
   std::vector<std::string> changes = {"num_gpus=" + std::to_string(answer.num_gpus), plan,
@@ -77,7 +77,7 @@ void predict_as_saved(const OfferQuestion& question, const Library& library,
   answer.best = found_plan(scenario.plan, predict(scenario).report);
 }
 
-/// Gives `answer` what write_found() has written of it in another process.
+/// Restores `answer` from the JSON that write_found() produced in a worker process.
 void adopt(const OfferQuestion& question, const Library& library, const JsonValue& found,
            ClusterAnswer& answer) {
   if (answer.best) return;
@@ -117,7 +117,8 @@ void SizeChoice::add_best(const OfferQuestion& question, OfferComparison& compar
                        question.offers[offer].name + ": " + bill_text(choice.bill));
     }
   };
-  // A single cluster is searched in this process, so that later workers inherit its small programs.
+  // A single cluster is searched in this process, so that workers forked later inherit its entries
+  // in the SharedPasses cache.
   if (topologies.size() == 1) return read_findings(0, findings(question, 0));
   OfferQuestion silent = question;
   silent.now = {};
@@ -154,7 +155,7 @@ void SizeChoice::add_neighbors(const OfferQuestion& question, OfferComparison& c
     if (answer.best) comparison.plans.push_back(priced_plan(comparison, best.offer, index));
   }
   if (best_choice_of(comparison).answer == best.answer) return;
-  // Only an offer's best choice knows the most GPUs that it allows.
+  // A neighbor has won. Move max_gpus to it, since only an offer's best choice carries that value.
   for (PricedPlan& plan : comparison.plans)
     if (plan.offer == best.offer)
       plan.max_gpus = &plan == &best_choice_of(comparison) ? best.max_gpus : 0;

@@ -13,10 +13,12 @@
 namespace stepcast {
 namespace {
 
+// These constants are tuning choices. They decide which counts are tried, and enter no prediction.
+
 /// Counts that might win, but are not expected to, are searched up to this much work on a cluster
 /// (ClusterPlans::work()), and only screened after that.
 constexpr double kThoroughWork = 1.5e5;
-/// The first count of a cluster meets the deadline at this MFU. Later counts follow simulations.
+/// The search starts at the GPU count that would meet the deadline at this MFU.
 constexpr double kStartingMfu = 0.25, kStartingMfuOfMoe = 0.15;
 /// A full search might shorten the step of a similar plan by these factors: in general, and further
 /// if it can drop full recomputation or offload.
@@ -59,6 +61,7 @@ std::vector<std::int64_t> neighbors_among(const std::vector<std::int64_t>& count
   return found;
 }
 
+/// Returns whether `key` still beats `other` if its deciding value is half of kSearchMargin worse.
 bool wins_clearly(RankingKey key, const RankingKey& other) {
   constexpr double kHandicap = 1 + kSearchMargin / 2;
   if (key.lateness > 1)
@@ -100,7 +103,8 @@ class SizeSearch {
     screen_again();
     for (const Reach reach : {Reach::kRegular, Reach::kExpected, Reach::kHopeful, Reach::kExpected})
       refine(reach);
-    // Speed beyond the best count needs more model parallelism, which no screening finds.
+    // If speed is ranked, fully search the next larger count. It may need more model parallelism
+    // than any known plan has, so screening would miss its best plan.
     for (std::int64_t last = 0; comparison_.limits.ranks_by_time() && last != best_choice().gpus;) {
       last = best_choice().gpus;
       for (const std::int64_t gpus : neighbors_among(counts_, last, batch_))
@@ -118,7 +122,7 @@ class SizeSearch {
   };
   /// The counts that refine() tries.
   enum class Reach : std::uint8_t {
-    kRegular,   ///< regular counts that are expected to win
+    kRegular,   ///< counts that are expected to win and satisfy is_regular()
     kExpected,  ///< all counts that are expected to win; the winner always gets a full search
     kHopeful,   ///< all counts that might win; once the work is spent, they are only screened
   };
@@ -129,7 +133,8 @@ class SizeSearch {
     return at == visits.end() ? nullptr : &at->second;
   }
 
-  /// The largest count is tried with the regular ones, since it may be the only one that will do.
+  /// Returns whether find_first_plan() tries this count. The largest count is always included,
+  /// since it may be the only one that fits.
   bool is_usual(std::int64_t gpus) const {
     return is_regular(gpus, batch_) || gpus == counts_.back();
   }
@@ -147,7 +152,7 @@ class SizeSearch {
       if (answer_of(gpus)) clusters_.screen(terms_.topology, gpus);
   }
 
-  /// Screens a new count, and searches one that has been screened.
+  /// Tries the known winning plans on a new count, or runs the full search if that has been done.
   void deepen(std::int64_t gpus) {
     if (visit_of(gpus)) {
       clusters_.search(terms_.topology, gpus);
@@ -157,7 +162,8 @@ class SizeSearch {
     }
   }
 
-  /// Returns a count that holds the training state with ease, and might meet the deadline.
+  /// Returns a GPU count whose memory holds the training state twice, and that might meet the
+  /// deadline.
   double starting_count(const Scenario& scenario) const {
     if (terms_.has_fixed_size) return static_cast<double>(counts_.back());
     const WorkloadFacts facts = workload_facts(scenario);
@@ -197,7 +203,8 @@ class SizeSearch {
     }
   }
 
-  /// Returns whether more GPUs lacked memory, or fewer have already exhausted the batch.
+  /// Returns whether `gpus` need not be tried: a larger count ran out of memory, or a smaller one
+  /// already exceeds the batch size and has no plan or no clear speedup over half its GPUs.
   bool is_ruled_out(std::int64_t gpus) const {
     return std::ranges::any_of(clusters_.visits(terms_.topology), [&](const auto& entry) {
       const auto& [other, visit] = entry;
@@ -240,7 +247,7 @@ class SizeSearch {
     if (!below && !above) return {};
     // Nothing is known about the efficiency far from these counts, or beyond one sample per GPU.
     const bool is_far = !above ? gpus > 2 * below->num_gpus : !below && 2 * gpus < above->num_gpus;
-    // A budget buys speed one doubling at a time, because the gain of each is unknown.
+    // When speed is ranked, extrapolate by at most one doubling, because its gain is unknown.
     if (is_far && (reach == Reach::kHopeful || comparison_.limits.ranks_by_time() ||
                    (!above && gpus > batch_)))
       return {};
@@ -255,6 +262,7 @@ class SizeSearch {
     if (reach == Reach::kHopeful)
       time =
           std::min(gpu_time(first) * hope_for(gpus, first), gpu_time(last) * hope_for(gpus, last));
+    // An untried count that divides the batch badly is assumed to be somewhat less efficient.
     if (first.num_gpus != gpus && !is_regular(gpus, batch_)) time = time * (1 + kSearchMargin);
     return key_like(first, gpus, time / static_cast<double>(gpus));
   }

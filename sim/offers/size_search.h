@@ -1,4 +1,11 @@
 // Searches the GPU counts of one offer for its best choice. README.md describes the method.
+//
+// The GPU time of a step, G(n) = n * step time on n GPUs, is constant under perfect scaling, and
+// otherwise changes slowly. An untried count is therefore estimated at G(n) / n, with G
+// interpolated linearly between the nearest counts that have a plan. The most promising count is
+// first screened (it tries the plans that won at other counts) and then fully searched, until no
+// estimate clearly beats the best choice. The estimates are not bounds, so the best count can be
+// missed.
 #pragma once
 
 #include <cstdint>

@@ -7,6 +7,8 @@
 namespace stepcast {
 namespace {
 
+/// Each row has a key, a member, a prior and its sigma. The priors are rough estimates that
+/// regularize the fit (sim/rl_tables/rl_fit.h). Predictions use the fitted data/costs.json.
 constexpr RlConstant kRlConstants[] = {
     {"gemm_factor", &RlCosts::gemm_factor, 1, 0.15,
      "Factor on the profile's time of dense GEMMs in decoding"},

@@ -25,7 +25,9 @@ struct RlConstant {
   std::string_view key;
   double RlCosts::*member;
   double prior;
-  double sigma;  ///< of the prior's logarithm; 0: the value is a statistic of the errors
+  /// The standard deviation of ln(value) around `prior` in the fit. It is 0 for a value that is
+  /// computed from the fit's errors instead.
+  double sigma;
   std::string_view description;
 };
 

@@ -10,7 +10,7 @@
 namespace stepcast {
 namespace {
 
-/// The share of an error's variance that a repetition of the same settings has too.
+/// The assumed correlation between the errors of two runs with identical settings.
 constexpr double kCorrelationOfRepeats = 0.95;
 
 bool is_relevant(const RlObservation& run, const RlScenario& scenario) {
@@ -23,8 +23,14 @@ struct PhaseCorrection {
   double unexplained = 1;  ///< the share of the variance that remains
 };
 
-/// With n runs whose errors have the correlation c, their mean log error counts n c / (n c + 1 -
-/// c). Runs with the phase's own settings replace all others.
+/// Returns the correction of a phase by the user's runs. If some runs have the scenario's settings
+/// for this phase, only those count.
+///
+/// This is the shrinkage estimate of a random-effects model. The fraction c of an error's variance
+/// is common to all runs, so the mean log error of n runs has the variance c + (1 - c) / n, and the
+/// covariance c with a new run. Its weight is their ratio,
+///   w = n c / (n c + 1 - c),
+/// and the fraction 1 - w c of the variance remains.
 PhaseCorrection correction_of(const RlScenario& scenario, RlPhase phase) {
   const std::string engine = engine_text(scenario), trainer = trainer_text(scenario);
   for (const bool wants_same : {true, false}) {
@@ -78,6 +84,7 @@ RlObservation observation_of(const RlScenario& scenario, const ByPhase<Seconds>&
   const MeasuredPhases& measured = scenario.rl.measured;
   ByPhase<Seconds> times = {measured.weight_sync, measured.generation, simulated[kReward],
                             measured.log_probs,   measured.reference,  measured.update};
+  // If the measured generation includes the weight synchronization, split it as simulated.
   if (measured.weight_sync == Seconds(0)) {
     times[kWeightSync] = measured.generation * (simulated[kWeightSync] /
                                                 (simulated[kWeightSync] + simulated[kGeneration]));
@@ -94,7 +101,7 @@ RlObservation observation_of(const RlScenario& scenario, const ByPhase<Seconds>&
   for (const RlPhase phase : kRlPhases)
     if (times[phase] == Seconds(0) || simulated[phase] == Seconds(0))
       times[phase] = simulated[phase] * step_ratio;
-  // The time outside the phases is spread over them.
+  // Scale the phases so that they add up to the measured step, unless they overlap.
   const double spread =
       scenario.rl.staleness > 0
           ? 1

@@ -1,5 +1,11 @@
-// The distribution of an RL step's real time. Each phase has an error of its own, whose size comes
-// from published RL runs alone. The user's runs of the same model and GPU explain a part of it.
+// The distribution of an RL step's real time. Each phase has a separate log-normal error, whose
+// sigma comes from published RL runs. The user's runs of the same model and GPU explain part of it.
+//
+// To first order, the step's relative error is the sum of the phases' errors, each weighted by its
+// fraction of the critical path. Let s[i] be that fraction times the sigma of phase i. If any two
+// phases have the correlation r (RlCosts::phase_correlation), the variance of the sum is
+//
+//   sigma^2 = r (sum of s[i])^2 + (1 - r) (sum of s[i]^2)
 #pragma once
 
 #include <cstdint>
@@ -9,11 +15,11 @@
 namespace stepcast {
 
 struct RlEstimate {
-  ByPhase<Seconds> phases = {};  ///< the medians
-  ByPhase<double> sigmas = {};   ///< of their logarithms
+  ByPhase<Seconds> phases = {};  ///< the median time of each phase
+  ByPhase<double> sigmas = {};   ///< the standard deviation of each phase's ln(time)
   Seconds step_time;
   double sigma = 0;
-  std::int64_t own_runs = 0;  ///< the user's runs that count
+  std::int64_t own_runs = 0;  ///< the number of the user's runs with this model and GPU
 };
 
 RlEstimate estimate_step(const RlScenario& scenario, const ByPhase<Seconds>& simulated);

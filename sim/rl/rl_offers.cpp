@@ -29,7 +29,8 @@ class RlSizeSearch {
   }
 
  private:
-  /// A separate pool starts with half of the GPUs, unless their number is the scenario's.
+  /// Loads the scenario on `gpus` GPUs of an offer; 0 keeps the scenario's count. Otherwise, a
+  /// separate generation pool starts with half of the GPUs.
   RlScenario loaded(std::size_t offer, std::int64_t gpus) const {
     std::vector<std::string> changes;
     if (!question_.keeps_topology)
@@ -101,7 +102,8 @@ class RlSizeSearch {
     const ClusterAnswer& known = comparison_.answers[doubled.answer];
     const std::int64_t middle = known.num_gpus;
     const Topology& topology = known.scenario->topology;
-    // The range is a copy, so it outlives `known`, which further answers move.
+    // priced() appends to the answers, which invalidates `known` and `topology`. The list of counts
+    // is computed before that.
     for (const std::int64_t gpus : gpu_counts(topology.node.installed_gpus(),
                                               std::min(2 * middle - 1, topology.num_gpus()), 1))
       if (2 * gpus > middle && gpus != middle)

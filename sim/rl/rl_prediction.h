@@ -22,8 +22,8 @@ struct RlPrediction {
   ByPhase<Seconds> simulated = {};
   RlEstimate expected;
   RlMemory memory;
-  /// The shares of generation in which the mean engine has finished, and in which the slowest one
-  /// decodes at most a tenth of its largest batch.
+  /// Two fractions of the generation time: that for which the average engine is idle because it has
+  /// finished, and that in which the slowest engine decodes at most a tenth of its largest batch.
   double idle_share = 0, tail_share = 0;
   std::int64_t cache_tokens = 0, preemptions = 0;
   double update_mfu = 0;

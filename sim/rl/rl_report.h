@@ -9,12 +9,12 @@
 
 namespace stepcast {
 
-/// These are the parts of a report. The figure of the details is "phases".
+/// These add the short answer and the details of a report. The details include the chart "phases".
 void add_rl_answer(Document& document, const RlScenario& scenario, const RlPrediction& prediction);
 void add_rl_details(Document& document, const RlScenario& scenario, const RlPrediction& prediction);
 
 Document rl_document(const RlScenario& scenario, const RlPrediction& prediction, Detail detail);
-/// Has the memory of each phase instead of its share of the time.
+/// Like rl_document(), but shows each phase's memory instead of its share of the time.
 Document rl_memory_document(const RlScenario& scenario, const RlPrediction& prediction,
                             Detail detail);
 

@@ -24,8 +24,8 @@ struct RlScenario {
 bool is_rl_scenario(const std::string& scenario, const Library& library,
                     std::span<const std::string> changes = {});
 
-/// Loads it with the overrides `changes`. The plan may be missing. Throws Error(kInput) with all
-/// problems of its files, and Error(kUnsupported) for RL that is not modeled.
+/// Loads an RL scenario with the overrides `changes`. The plan may be missing. Throws Error(kInput)
+/// with all problems of its files, and Error(kUnsupported) for RL that is not modeled.
 RlScenario load_rl_scenario(const std::string& scenario, const Library& library,
                             std::span<const std::string> changes = {});
 
@@ -41,7 +41,7 @@ void require_runnable(const RlScenario& scenario);
 /// These describe the settings that decide the speed of generation and of training.
 std::string engine_text(const RlScenario& scenario);
 std::string trainer_text(const RlScenario& scenario);
-/// Returns the trainer's plan as its users say it: "DP 8, FSDP, 16,384 tokens per microbatch".
+/// Returns a short form of the trainer's plan: "DP 8, FSDP, 16,384 tokens per microbatch".
 std::string trainer_summary(const RlScenario& scenario);
 
 }  // namespace stepcast

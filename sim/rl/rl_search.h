@@ -17,7 +17,7 @@ namespace stepcast {
 struct RlChoice {
   RlScenario scenario;
   RlWork work;
-  Seconds step_time;  ///< the expected one
+  Seconds step_time;  ///< the expected step time
 };
 
 struct RlSearchOptions {
@@ -39,8 +39,8 @@ std::size_t recommended_choice(const std::vector<RlChoice>& choices);
 /// Returns the overrides that give the question the settings of `chosen`.
 std::vector<std::string> changes_to(const RlScenario& chosen);
 
-/// Describes `best`, the scenario of the recommended choice, and a table of all. Its figure is
-/// "phases".
+/// Returns the report on `best`, the scenario of the recommended choice, with a table of all
+/// choices. It includes the chart "phases".
 Document rl_search_document(const RlScenario& question, const std::vector<RlChoice>& choices,
                             const RlScenario& best, const RlPrediction& prediction, Detail detail);
 

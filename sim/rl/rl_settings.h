@@ -22,7 +22,7 @@ struct MeasuredPhases {
   std::string source = {};
 };
 
-/// What one of the user's runs says about the predictions for its model and GPU.
+/// One of the user's measured runs, which corrects predictions for the same model and GPU.
 struct RlObservation {
   std::string model, gpu;
   std::string engine, trainer;  ///< the settings, as reports print them

@@ -34,10 +34,11 @@ ByPhase<Seconds> phase_times(const RlScenario& scenario, const RlWork& work, con
   const auto moved = [](Bytes bytes, double bandwidth) {
     return Seconds(static_cast<double>(bytes.value()) / bandwidth);
   };
+  // Offloaded state is copied twice: to the GPU before the phase, and back after it.
   const auto offloaded = [&](Bytes bytes) {
     return rl.offload ? moved(bytes, costs.offload_bandwidth) * 2.0 : Seconds(0);
   };
-  // The driver process passes the whole batch on, padded to the limits.
+  // verl's driver process sends the whole batch between phases, padded to the maximum lengths.
   const auto padded = static_cast<double>(rl.sequences() * rl.longest_sequence());
   const Seconds dispatch(costs.pass + costs.pass_token * padded);
   const Seconds forward = trainer.forward * costs.forward_factor +
@@ -87,6 +88,8 @@ RlMemory rl_memory(const RlScenario& scenario, const Decoder& decoder,
   const Bytes context = scenario.trainer.stack.context_memory;
   const Bytes engine(
       std::llround(rl.engine.memory_utilization * static_cast<double>(memory.capacity.value())));
+  // `resting` is the trainer's memory between its phases. `loaded` is its memory while the weights
+  // are on the GPU, without activations.
   const Bytes resting = rl.offload ? Bytes(0) : trainer.state + trainer.reference;
   const Bytes loaded = std::max(resting, trainer.weights) + context;
   ByPhase<Bytes>& phases = memory.phases;

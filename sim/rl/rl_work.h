@@ -1,5 +1,15 @@
 // The time and memory of each phase of an RL step. The simulations come first, and the costs of the
 // software are applied to their results, so that a fit of those costs repeats no simulation.
+//
+//   weight sync = fixed time + one engine GPU's weight bytes * sqrt(tp) / bandwidth
+//   generation  = fixed time + cost * padded tokens + time of the slowest engine
+//   trainer     = fixed time + cost * padded tokens + cost * microbatches
+//                 + factor * simulated time + 2 * offloaded bytes / bandwidth
+//
+// The last formula applies to the update and to each log-probability pass. FSDP's reference model
+// also loads its weights for every microbatch. The forms, including sqrt(tp), are empirical, and
+// the coefficients (RlCosts) are fitted to published runs. The step is the sum of its phases. With
+// a staleness of 1, it is weight sync + max(generation, rewards + the trainer's phases).
 #pragma once
 
 #include <cstdint>
@@ -22,24 +32,26 @@ Rollout rollout_of(const RlScenario& scenario, std::span<const std::int64_t> res
 /// Throws the errors of require_runnable() and of build_programs().
 RlWork rl_work(const RlScenario& scenario);
 
-/// A phase that the step lacks takes no time.
+/// Returns the time of each phase, which is 0 for a phase that the step does not have.
 ByPhase<Seconds> phase_times(const RlScenario& scenario, const RlWork& work, const RlCosts& costs);
 
 /// Returns the phases that decide the length of the step, and 0 for those that overlap with them.
 ByPhase<Seconds> critical_phases(const RlSettings& rl, ByPhase<Seconds> times);
 Seconds rl_step_time(const RlSettings& rl, const ByPhase<Seconds>& times);
 
-/// Engines failed to start with less than this left (kobzaond/RLVRAMBench-reproduce).
+/// The safety margin of GPU memory. In published runs, inference engines failed to start with less
+/// than this free (kobzaond/RLVRAMBench-reproduce).
 inline constexpr Bytes kRlMemoryRisk{std::int64_t{6} << 30};
 
 struct RlMemory {
-  ByPhase<Bytes> phases = {};  ///< on the most loaded GPU
+  ByPhase<Bytes> phases = {};  ///< each phase's peak on the most loaded GPU
   Bytes capacity;
   RlPhase peak_phase = kUpdatePass;
-  Bytes on_host{}, host_capacity{};     ///< for each GPU
-  bool cache_is_too_small = false;      ///< for one sequence of the greatest length
-  bool cache_may_be_too_small = false;  ///< It is with a sampler that sorts all logits.
-  Fit fit = Fit::kFits;                 ///< tight within kRlMemoryRisk of the capacity
+  Bytes on_host{}, host_capacity{};  ///< host memory needed and available, per GPU
+  bool cache_is_too_small = false;   ///< The KV cache cannot hold the longest sequence.
+  /// The KV cache would be too small under a vLLM whose sampler sorts all logits.
+  bool cache_may_be_too_small = false;
+  Fit fit = Fit::kFits;  ///< kTight if the peak is within kRlMemoryRisk of the capacity
 
   bool fits_on_host() const { return on_host <= host_capacity || host_capacity == Bytes(0); }
 };

@@ -44,12 +44,13 @@ std::int64_t rounded_up(double count, std::int64_t unit) {
          unit;
 }
 
-/// One replica's share of some sequences.
+/// The number and sizes of one replica's microbatches in one pass.
 struct Microbatches {
   std::int64_t count = 1;
   double mean_tokens = 0, max_tokens = 0;
 };
 
+/// Returns a replica's microbatches for one of `parts` equal minibatches of the step.
 Microbatches microbatches_of(const RlScenario& scenario, const SequenceMoments& lengths,
                              std::int64_t parts, MicrobatchRule rule) {
   const Plan& plan = scenario.trainer.plan;
@@ -76,7 +77,9 @@ Microbatches microbatches_of(const RlScenario& scenario, const SequenceMoments& 
           .max_tokens = has_token_budget ? std::min(most, static_cast<double>(rule.tokens)) : most};
 }
 
-/// Sequences of the length E[L^2] / E[L] have the attention work of the real ones.
+/// Returns `trainer` with `count` microbatches of about `tokens` tokens, in sequences of one length
+/// S. Attention over T tokens of real sequences costs (T / E[L]) E[L^2], and over equal ones T S.
+/// So S = E[L^2] / E[L] preserves the work of both attention and the GEMMs.
 Scenario with_microbatches(Scenario trainer, const SequenceMoments& lengths, double tokens,
                            std::int64_t count) {
   Plan& plan = trainer.plan;
@@ -89,7 +92,9 @@ Scenario with_microbatches(Scenario trainer, const SequenceMoments& lengths, dou
   return trainer;
 }
 
-/// Once the pipeline is full, each further microbatch takes the same time.
+/// Returns the time of a forward-only pass over M = all.count microbatches. Once the pipeline is
+/// full, each further microbatch adds the same time. So with h = pp + 1, two simulations give
+///   T(M) = T(2h) + (T(2h) - T(h)) (M - 2h) / h.
 Seconds forward_time(Scenario trainer, const SequenceMoments& lengths, const Microbatches& all) {
   trainer.plan = forward_first(trainer.plan);
   const std::int64_t half = trainer.plan.pp + 1, simulated = std::min(all.count, 2 * half);
@@ -140,13 +145,12 @@ TrainerMemory trainer_memory(const RlScenario& scenario, const SequenceMoments& 
   const Plan& plan = scenario.trainer.plan;
   const Microbatches all =
       microbatches_of(scenario, lengths, scenario.rl.minibatches, update_rule(scenario));
-  // Further microbatches do not raise the peak.
+  // The pipeline is in its steady state after 2 * pp microbatches, so more do not raise the peak.
   const Scenario largest = with_microbatches(scenario.trainer, lengths, all.max_tokens,
                                              std::min(all.count, 2 * plan.pp));
   const Report report = predict_memory(largest, write_programs(largest));
   const StageMemory& stage = report.memory[report.fullest_stage];
   const Bytes weights = stage.peak.resident[static_cast<std::size_t>(BufferCategory::kParameters)];
-  // A forward pass holds the 16-bit logits, their softmax for the entropy, and one layer's tensors.
   const Model& model = scenario.trainer.model;
   const double token_bytes =
       static_cast<double>(kForwardBytesPerLogit * model.vocab_size +

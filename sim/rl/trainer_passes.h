@@ -10,7 +10,7 @@
 
 namespace stepcast {
 
-/// The lengths of prompt and response together, as the trainer sees them.
+/// E[L] and E[L^2] of the trainer's sequence length L: prompt plus response, with any padding.
 struct SequenceMoments {
   double mean = 0, mean_square = 0;
 };
@@ -23,7 +23,7 @@ Scenario update_scenario(const RlScenario& scenario, const SequenceMoments& leng
 /// The simulated passes over all responses of a step.
 struct TrainerTimes {
   Seconds update, forward;
-  double update_microbatches = 0, forward_microbatches = 0;  ///< of one replica
+  double update_microbatches = 0, forward_microbatches = 0;  ///< per replica and RL step
 };
 
 /// Throws the errors of build_programs().
@@ -32,12 +32,13 @@ TrainerTimes trainer_times(const RlScenario& scenario, const SequenceMoments& le
 /// The memory of the trainer's most loaded GPU.
 struct TrainerMemory {
   Bytes weights;
-  Bytes state;      ///< all that is resident between its phases, unless it is offloaded
+  Bytes state;      ///< weights, gradients and optimizer state that persist between phases
   Bytes forward;    ///< the tensors of the largest forward microbatch
-  Bytes update;     ///< all that is reserved at the peak of the update
-  Bytes reference;  ///< the reference's weights, where they need space of their own
-  /// Host memory: that of the plan's own offload and of FSDP's reference, what `rl.offload` adds,
-  /// and the rank's share of the node's. A capacity of 0 is not known.
+  Bytes update;     ///< reserved memory at the peak of the update
+  Bytes reference;  ///< the reference model's weights, if they are a separate copy on the GPU
+  /// Host memory per rank. `on_host` holds the plan's offloaded state and FSDP's reference model,
+  /// and `rl.offload` adds `offloaded`. `host_capacity` is the rank's share of its node, or 0 if
+  /// unknown.
   Bytes on_host, offloaded, host_capacity;
 };
 

@@ -34,15 +34,15 @@ double MemoryBounds::of_composed_model(const Plan& plan, const WholeModel& whole
   const auto stages = static_cast<double>(plan.pp);
   std::int64_t optimizer = whole.optimizer / (plan.zero_stage == 1 ? plan.sharers() * plan.tp : 1);
   if (plan.replicas.offload != Offload::kNone) optimizer = 0;
-  // Further replicas at best shard all of the state further.
+  // `whole` was lowered for whole.dp replicas. At best, the state shrinks in proportion to dp.
   const double shards =
       plan.zero_stage > 1 ? static_cast<double>(plan.dp) / static_cast<double>(whole.dp) : 1;
   return share_of(plan, static_cast<double>(whole.weights + optimizer) / stages / shards,
                   keeps_less ? 0 : static_cast<double>(whole.kept) / stages);
 }
 
-/// A longer step keeps no less, so a few rounds tell the height; all of them where every pass
-/// forward comes first.
+/// More microbatches never lower the peak, so replaying a shortened schedule gives a lower bound.
+/// GPipe is replayed in full, because all its microbatches are in flight at once.
 const MemoryBounds::InFlight& MemoryBounds::in_flight(const Plan& plan, std::uint32_t stage,
                                                       std::int64_t count) {
   const Schedule& schedule = find_schedule(plan);
@@ -57,7 +57,8 @@ const MemoryBounds::InFlight& MemoryBounds::in_flight(const Plan& plan, std::uin
   std::vector<double> kept(chunks);
   double all = 0, height = 0;
   most.of_chunk = kept;
-  // With EP overlap, a backward pass frees memory while the forward pass beside it allocates.
+  // With EP overlap, a backward pass frees memory while the paired forward pass allocates. Counting
+  // both microbatches in full would exceed the peak, so replay the schedule without the overlap.
   Plan unpaired = plan;
   unpaired.experts.overlap = false;
   for (const Action& action : schedule.actions(position_of(
@@ -91,13 +92,13 @@ double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const Model
   double fullest = 0;
   const std::size_t head = passes.kinds.size() - 1;
   const auto final_stage = static_cast<std::uint32_t>(plan.pp - 1);
-  // With uneven stages, the fullest one is often the first that has no shorter chunk.
+  // With uneven stages, the peak is often on the first stage that has a chunk with the most layers.
   const std::uint32_t longer =
       std::ranges::max_element(cut.parts, {}, [](const ModelCut::Part& part) {
         return std::accumulate(part.layers.begin(), part.layers.end(), 0.0);
       })->stage;
   for (const std::uint32_t stage : std::set<std::uint32_t>{0, longer, final_stage}) {
-    // The last stage of a V has no head.
+    // UpdateTable's last stage has the LM head, which a V-shaped schedule puts on the first stage.
     const bool last = stage > 0 && stage == final_stage && cut.parts.back().stage == stage;
     const InFlight& most = in_flight(plan, stage, count);
     double layers = 0, moving = 0;
@@ -108,7 +109,8 @@ double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const Model
         kept += part.layers[kind] * static_cast<double>(passes.kinds[kind].kept);
         layers += part.layers[kind];
       }
-      // What the last layer of a chunk gives is sent away: at least as much as the embedding keeps.
+      // A chunk without the head sends its last layer's output to the next stage. Omitting the
+      // embedding's output compensates for having counted that tensor.
       if (part.embedding && part.head) kept += static_cast<double>(passes.kinds.front().kept);
       if (part.head) kept += static_cast<double>(passes.kinds[head].kept);
       moving += most.of_chunk[part.chunk] * kept;
@@ -129,7 +131,8 @@ double MemoryBounds::of(const Plan& plan, const ModelPasses& passes, const Model
   return fullest;
 }
 
-/// Of the device with most room for it.
+/// Converts resident and transient (`moving`) bytes to a fraction of GPU memory. To remain a lower
+/// bound, it takes the most favorable kind of GPU and correction by measured runs.
 double MemoryBounds::share_of(const Plan& plan, double resident, double moving) const {
   double least = std::numeric_limits<double>::infinity(), transient_share = 1;
   for (std::uint32_t device = 0; device <= scenario_.further_devices.size(); ++device) {
