@@ -6,7 +6,7 @@
 namespace stepcast {
 
 Plan forward_first(Plan plan) {
-  // A layout of virtual stages does not apply to whole stages.
+  // The result has one virtual stage per rank, so a layout for several no longer applies.
   if (plan.virtual_stages > 1) {
     plan.stages = nullptr;
     plan.stage_balance = StageBalance::kBalanced;

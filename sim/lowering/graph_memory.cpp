@@ -1,3 +1,12 @@
+// A liveness analysis over the steps of all passes, in execution order. A slot is a tensor or its
+// gradient, and a bundle is a sequence of consecutive steps of one operator.
+//
+//   1. For each slot, list the bundles that access it, and whether each begins with a read.
+//   2. Visit the bundles in order, and allocate a slot before a write if it is not allocated.
+//   3. After a bundle, free the slots whose values no later bundle reads.
+//
+// Saved activations need no rule: they are the tensors that a backward bundle reads. Recomputation
+// inserts a write before that read, so the forward pass frees the tensor.
 #include "sim/lowering/graph_memory.h"
 
 #include <algorithm>
@@ -8,14 +17,16 @@ namespace {
 
 using Kind = GraphStep::Kind;
 
-/// The kernels leave it as a partial sum, or in parts, elsewhere.
+/// Returns whether a collective writes `output`. The operator's kernels then write partial sums or
+/// shards to another tensor.
 bool is_made_by_collective(const Operator& op, TensorId output) {
   return std::ranges::any_of(op.exchanges, [&](const SlotExchange& exchange) {
     return exchange.to == Slot{output, false} && exchange.from != exchange.to;
   });
 }
 
-/// Of an operator with several products some may run again, and others not.
+/// Returns whether the kernels of `step` write `output`. A recomputation may run only some of an
+/// operator's GEMMs, and so write only some of its outputs.
 bool makes(const Operator& op, const GraphStep& step, TensorId output) {
   if (!step.again || kernels_of(op, step).size() == op.forward.size()) return true;
   return std::ranges::any_of(touched_slots(op, step), [&](const TouchedSlot& touched) {
@@ -27,14 +38,14 @@ bool is_inner(const Operator& op, TensorId tensor) {
   return std::ranges::find(op.inner, tensor) != op.inner.end();
 }
 
-/// The steps of one operator in a row.
+/// Consecutive steps that belong to one operator.
 struct Bundle {
   Pass pass{};
-  std::size_t begin = 0, end = 0;  ///< in the pass's list
-  bool forward = false;            ///< in the forward pass, or run again
+  std::size_t begin = 0, end = 0;  ///< the range of indices in the pass's step list
+  bool forward = false;            ///< The steps are in the forward pass, or recompute it.
 };
 
-/// What a step does to a slot.
+/// A step's read or write of a tensor or gradient.
 struct Touch {
   Slot slot;
   bool reads = false;
@@ -79,7 +90,7 @@ class MemoryPlacer {
   }
 
  private:
-  // ---- who touches what ----
+  // ---- Finding the reads and writes of each tensor ----
 
   void find_bundles(Pass pass) {
     const StepList& list = steps_.of(pass);
@@ -103,8 +114,8 @@ class MemoryPlacer {
     return std::span(step_touches_).subspan(first[i], first[i + 1] - first[i]);
   }
 
-  /// Appends the slots that a step touches, reads first. Kernels touch what their operator
-  /// declares, and its inner tensors.
+  /// Appends the tensors and gradients that `step` accesses, reads first. Kernels access the
+  /// inputs, outputs and saved tensors that their operator declares, and its temporaries.
   void add_touches(const GraphStep& step, std::vector<Touch>& touches) const {
     const Operator& op = graph_.operators[step.op];
     const auto add = [&](const std::vector<TensorId>& tensors, bool gradient, bool reads) {
@@ -112,7 +123,7 @@ class MemoryPlacer {
     };
     if (step.kind == Kind::kCollective || step.kind == Kind::kWait) {
       const SlotExchange& exchange = step.exchange;
-      touches.push_back({exchange.from, true});  // until it is over
+      touches.push_back({exchange.from, true});  // The input must live until the wait.
       touches.push_back({exchange.to, false});
       if (exchange.more_to.tensor == kNoTensor) return;
       touches.push_back({exchange.more_from, true});
@@ -145,7 +156,8 @@ class MemoryPlacer {
     const Bundle& bundle = bundles_[b];
     for (std::size_t i = bundle.begin; i < bundle.end; ++i)
       for (const auto& [slot, reads] : touches_of(bundle, i)) {
-        // What a bundle makes and reads itself is no read to those before it.
+        // Only a bundle's first access is recorded: if it writes a slot and then reads it, it does
+        // not need the slot's earlier value.
         std::vector<std::pair<std::uint32_t, bool>>& of_slot = touches_[number(slot)];
         // A wait that comes first belongs to a collective of an earlier bundle, and needs its
         // result.
@@ -155,7 +167,7 @@ class MemoryPlacer {
       }
   }
 
-  // ---- lives ----
+  // ---- Tensor lifetimes ----
 
   std::size_t number(const Slot& slot) const { return slot_number(graph_, slot); }
   bool alive(const Slot& slot) const { return alive_[number(slot)]; }
@@ -170,7 +182,8 @@ class MemoryPlacer {
   }
   bool is_at_end_of_again() const { return now_ > 0 && is_again(now_ - 1) && !is_again(now_); }
 
-  /// The layer before this one makes the input again.
+  /// Ignores the recomputation's read of the layer's input, so that the input is not saved. The
+  /// preceding layer of the recompute group produces it again.
   void forget_input() {
     for (auto& [b, reads] : touches_[number({graph_.input, false})]) {
       if (!is_again(b)) continue;
@@ -179,7 +192,8 @@ class MemoryPlacer {
     }
   }
 
-  /// Other layers run before the backward steps of this one.
+  /// Gives the recomputed tensors per-layer buffers, because other layers of the recompute group
+  /// run before this layer's backward steps.
   void hand_over_within_group() {
     if (!group_.last) set_alive({graph_.output, false}, false);
     for (std::size_t n = 0; n < alive_.size(); ++n)
@@ -194,14 +208,16 @@ class MemoryPlacer {
                                   : slot == Slot{graph_.input, true} && returns_gradient();
   }
 
-  /// False after frozen parts: a kernel may still write the input's gradient, but nothing reads it.
+  /// Returns whether the graph passes on an input gradient. It does not if all earlier layers are
+  /// frozen: a kernel may still write that gradient, but nothing reads it.
   bool returns_gradient() const {
     return std::ranges::any_of(graph_.operators, [&](const Operator& op) {
       return std::ranges::count(op.inputs, graph_.input) > 0;
     });
   }
 
-  /// Is the slot read after the bundle at hand, before it is made anew in another pass?
+  /// Returns whether the slot's value is read after the current bundle, before another pass
+  /// overwrites it.
   bool is_needed_later(const Slot& slot) const {
     const Pass pass = bundles_[now_].pass;
     if (is_left_to_others(slot, pass)) return true;
@@ -215,7 +231,8 @@ class MemoryPlacer {
     return false;
   }
 
-  /// What the pass before left to others is theirs now.
+  /// Begins pass `next`. The previous pass's result now belongs to the neighboring graph, which
+  /// frees it. All slots that are still allocated are marked as outliving their pass.
   void hand_over(Pass next) {
     const bool first_backward = next == Pass::kBackward;
     set_alive(first_backward ? Slot{graph_.output, false} : Slot{graph_.input, true}, false);
@@ -225,7 +242,7 @@ class MemoryPlacer {
       if (alive_[n]) steps_.outlives[n] = true;
   }
 
-  // ---- the lists ----
+  // ---- Inserting allocations and frees ----
 
   void take(const Slot& slot, StepList& list) {
     if (slot.tensor == kNoTensor || alive(slot)) return;
@@ -244,7 +261,7 @@ class MemoryPlacer {
 
   void place(const Bundle& bundle, StepList& list) {
     take_results(bundle, list);
-    std::vector<Slot> own;  // taken for the operator alone
+    std::vector<Slot> own;  // temporaries that this bundle allocates
     for (std::size_t i = bundle.begin; i < bundle.end; ++i) {
       for (const auto& [slot, reads] : touches_of(bundle, i))
         if (!reads && !alive(slot)) {
@@ -262,9 +279,10 @@ class MemoryPlacer {
       end_backward(bundle, list);
   }
 
-  /// A backward operator takes the gradients of its inputs first of all, as autograd functions that
-  /// hide a collective behind a product do. Of a forward one, what only a collective makes comes
-  /// then.
+  /// Allocates an operator's results before its first step. In the backward pass, these are the
+  /// input gradients, as in autograd functions that overlap a collective with a GEMM. In the
+  /// forward pass, they are the outputs, except for those of a collective, which are allocated when
+  /// it starts.
   void take_results(const Bundle& bundle, StepList& list) {
     const Operator& op = op_of(bundle);
     if (!bundle.forward) {
@@ -316,13 +334,14 @@ class MemoryPlacer {
   const OperatorGraph& graph_;
   GraphSteps& steps_;
   RecomputeGroup group_;
-  std::vector<Bundle> bundles_;  // over all passes, in their order
+  std::vector<Bundle> bundles_;  // the bundles of all passes, in execution order
   std::uint32_t now_ = 0;
-  std::vector<Touch> step_touches_;  // of all steps, in their order
+  std::vector<Touch> step_touches_;  // the accesses of all steps, in execution order
   /// By pass and step: the index of the step's first entry in `step_touches_`.
   std::array<std::vector<std::size_t>, kNumPasses> first_touch_;
-  std::vector<std::vector<std::pair<std::uint32_t, bool>>> touches_;  // by slot: bundle, is a read
-  std::vector<bool> alive_;                                           // by slot
+  // For each slot, the bundles that access it, and whether each begins with a read.
+  std::vector<std::vector<std::pair<std::uint32_t, bool>>> touches_;
+  std::vector<bool> alive_;  // whether each slot is currently allocated
 };
 
 }  // namespace

@@ -19,7 +19,8 @@ class ListBuilder {
   }
   void backward(std::uint32_t index) {
     const Operator& op = graph_.operators[index];
-    // A gradient that reaches what has no backward pass ends there: somebody has to give it back.
+    // An operator without backward kernels still gets a step if it receives a gradient, so that
+    // place_memory() frees that gradient.
     if (!has_backward_pass(op) && !gets_gradient(op)) return;
     exchange(index, When::kBeforeBackward);
     kernels(index, Work::kInputGradient);
@@ -28,7 +29,7 @@ class ListBuilder {
   }
 
  private:
-  /// Whether those who read its results make gradients of them.
+  /// Returns whether a consumer of the operator's outputs computes a gradient for one of them.
   bool gets_gradient(const Operator& op) {
     if (has_gradient_.empty()) {
       has_gradient_.resize(graph_.tensors.size());
@@ -69,7 +70,7 @@ class ListBuilder {
   void exchange(std::uint32_t index, When when) {
     const Operator& op = graph_.operators[index];
     for (const SlotExchange& exchange : op.exchanges) {
-      // What was kept need not be gathered again.
+      // An all-gathered input that the forward pass saved needs no second all-gather.
       const bool kept = when == When::kBeforeBackward && !exchange.to.gradient &&
                         std::ranges::find(op.saved, exchange.to.tensor) != op.saved.end();
       if (exchange.when != when || kept) continue;

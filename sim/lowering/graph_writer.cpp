@@ -9,9 +9,10 @@
 namespace stepcast {
 namespace {
 
-/// Returns the CPU time of DTensor's dispatch for one pass of an eager operator, in launches. With
-/// tiny tensors, a recomputed MoE layer of torchtitan 0.2.2 took 45 ms with tensor parallelism and
-/// 18 ms without: 360 us more for each of its about 75 passes of operators.
+/// Returns the CPU time of DTensor's dispatch for one pass of an eager operator, as a number of
+/// kernel launches. With tiny tensors, a recomputed MoE layer of torchtitan 0.2.2 took 45 ms with
+/// tensor parallelism and 18 ms without. The layer has about 75 operator passes, so each took 360
+/// us longer, which equals 18 launches of 20 us.
 std::uint32_t dtensor_launches(const Step& step) {
   constexpr std::uint32_t kLaunches = 18;
   return step.traits.dtensor && step.plan.tp > 1 && !step.traits.fused_norm ? kLaunches : 0;
@@ -27,8 +28,9 @@ GraphWriter::GraphWriter(StageWriter& writer, const Step& step, const GroupChann
       instance_(instance),
       overwrites_(has_fresh_gradients(step, role)) {}
 
-/// Only layers are captured. Dropless experts have dynamic shapes: the forward graph ends where the
-/// CPU waits for their token counts, and the backward graph begins after that operator's step.
+/// Returns the index of the first step that a CUDA graph captures, or the number of steps if none
+/// is. Only layers are captured. Dropless experts have dynamic shapes: the forward graph ends where
+/// the CPU waits for their token counts, and the backward graph begins after that operator's step.
 std::size_t GraphWriter::first_captured_step() const {
   const StepList& steps = instance_.entry->steps.of(pass_);
   if (!step_.traits.layer_graphs || instance_.layer < 0) return steps.size();
@@ -42,7 +44,8 @@ void GraphWriter::write(Pass pass) {
   pass_ = pass;
   const StepList& steps = instance_.entry->steps.of(pass);
   const std::size_t first_captured = first_captured_step();
-  // The pass of the weight gradients may run while this one is paused.
+  // With interleaved passes, the weight-gradient pass may start before this pass ends, so its
+  // buffers must already exist.
   if (step_.takes_turns()) allocate_once();
   std::vector<std::uint32_t> stops;
   if (step_.takes_turns()) stops = stops_before(instance_.entry->steps, pass);
@@ -117,7 +120,7 @@ std::vector<CollectivePart> GraphWriter::parts_of(const SlotExchange& exchange, 
   };
   narrow(parts.front().from, exchange.from_part);
   narrow(parts.front().to, exchange.to_part);
-  // Kernels that follow add to it.
+  // Record the write, so that later kernels accumulate into this gradient.
   if (exchange.to.gradient && exchange.to != exchange.from)
     gradients_written_.add(exchange.to.tensor,
                            exchange.to_part.shifted
@@ -132,7 +135,7 @@ void GraphWriter::exchange(const SlotExchange& exchange) {
   const GroupChannel& group = groups_.find(exchange.over);
   const Tensor& whole = graph().tensors[exchange.whole().tensor];
   Bytes size = whole.size() / exchange.whole_part().count;
-  // More may come to a rank than it sends.
+  // An all-to-all may receive more than it sends, so use the larger size.
   if (exchange.kind == CollectiveKind::kAllToAll)
     size = std::max(size, graph().tensors[exchange.to.tensor].size() / exchange.to_part.count);
   if (exchange.more_to.tensor != kNoTensor) size += graph().tensors[exchange.more_to.tensor].size();

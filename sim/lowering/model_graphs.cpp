@@ -26,8 +26,8 @@ ModelGraphs::ModelGraphs(const Step& step, const ModelParts& parts,
     teacher_ = std::make_shared<const TeacherGraphs>(step);
 }
 
-/// Adds all kinds once more, for texts of the task's length and with its head. Its loss is a mean
-/// over its own tokens.
+/// Adds the graphs for one task of a multi-task model, with the task's sequence length and head.
+/// The loss is rescaled to be the mean over that task's tokens.
 void ModelGraphs::add_task(const Task& task, Step step, ModelParts parts,
                            const std::vector<StepEdit>& edits, const std::vector<Chunk>& chunks) {
   const std::int64_t seq_len = task.seq_len.value_or(step.shape.seq_len);
@@ -61,8 +61,8 @@ void ModelGraphs::build(const Step& step, const ModelParts& parts,
   if (differs_by_layer(step.plan.recompute)) vary_by_layer(step, edits, chunks);
 }
 
-/// Adds kinds once more whose backward passes do less: those that are frozen, and the first one
-/// behind them that is not.
+/// Adds and selects graph variants with a reduced backward pass: frozen modules compute no weight
+/// gradients, and the first trainable module after them computes no input gradient.
 void ModelGraphs::leave_out_frozen(const Step& step, const std::vector<StepEdit>& edits) {
   const auto is_frozen = [&](std::size_t part) {
     const WeightOptions none;
@@ -103,8 +103,10 @@ void ModelGraphs::leave_out_frozen(const Step& step, const std::vector<StepEdit>
   }
 }
 
-/// Adds every kind once more for each way in which its layers run again, beside those that do so by
-/// themselves.
+/// Adds and selects graph variants for recomputation that differs by layer. Variant v of graph k
+/// has the index v * kinds + k, and variant 0 is a layer that is recomputed alone. With uniform
+/// recomputation, variants 1, 2 and 3 are the first, a middle and the last layer of a group that is
+/// recomputed together. Otherwise, variant 1 is a layer that is not recomputed.
 void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& edits,
                                 const std::vector<Chunk>& chunks) {
   const auto kinds = static_cast<std::uint32_t>(kinds_.size());
@@ -118,12 +120,12 @@ void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& e
       graph.recomputes &= groups;
       add(step, std::move(graph), edits, groups ? place : RecomputeGroup{});
     }
-  // A group ends with its chunk, and at a piece of the model that never runs again.
+  // A recompute group ends with its virtual stage, or at a module that is never recomputed.
   const auto can_join = [&](const Chunk& chunk, std::int64_t i) {
     return i >= 0 && i < chunk.num_layers &&
            kinds_[layer(chunk.first_layer + i) % kinds].graph.recomputes;
   };
-  // Way 0 is that of a layer by itself.
+  // Returns the variant for layer `i` of `chunk`.
   const auto variant_of = [&](const Chunk& chunk, std::int64_t i) -> std::uint32_t {
     constexpr std::uint32_t kAlone = 0, kNotRecomputed = 1;
     constexpr std::uint32_t kFirstOfGroup = 1, kInsideGroup = 2, kLastOfGroup = 3;
@@ -137,7 +139,8 @@ void ModelGraphs::vary_by_layer(const Step& step, const std::vector<StepEdit>& e
   for (const Chunk& chunk : chunks)
     for (std::int64_t i = 0; i < chunk.num_layers; ++i) {
       std::uint32_t& kind = orders_.front()[static_cast<std::size_t>(chunk.first_layer + i + 1)];
-      kind = kind % kinds + kinds * variant_of(chunk, i);  // a part may lie on two stages
+      // The modulo is needed because DualPipe places a layer on two stages, so it is visited twice.
+      kind = kind % kinds + kinds * variant_of(chunk, i);
     }
 }
 

@@ -30,7 +30,7 @@ Bytes originals_size(const Step& step, const OperatorGraph& graph, const Paramet
   return Bytes((group.shards_parameters ? group.shard_of(count) : count) * size_of(group.read));
 }
 
-/// Returns what distinguishes the names of a group's buffers from those of the graph's others.
+/// Returns the suffix that distinguishes the buffer names of a graph's parameter groups.
 std::string suffix_of(const ParameterGroup& group, const Step& step) {
   const std::string experts = group.is_dense() ? "" : ".experts";
   if (group.quantized) return experts + ".quantized";
@@ -47,8 +47,9 @@ std::vector<const WeightBuffers*> GraphInstance::weights_that(bool WeightBuffers
   return result;
 }
 
-/// Returns the student's frozen weights that `placement` lays out, for the graph at `position` in
-/// the newest chunk. A module that the student trains has none: PEFT keeps its original, too.
+/// Returns the policy's frozen buffers that DPO's reference model reuses for `placement`, in the
+/// graph at `position` of the newest chunk. A fully trained module has none to reuse: PEFT keeps a
+/// separate copy of its original weights.
 std::optional<WeightBuffers> StageBuffers::borrowed(const WeightPlacement& placement,
                                                     std::size_t position) const {
   if (!student_ || step_.reference != DpoReference::kAdaptersOff) return {};
@@ -101,7 +102,7 @@ WeightBuffers StageBuffers::declare_weights(const std::string& name, const Opera
                                                 Dtype::kFp8, kParameters, AtStart::kNothing);
   if (group.trained())
     weights.gradients = declare_gradients(name + suffix_of(group, step_), placement);
-  // The bucket that the data-parallel wrapper keeps beside the fp32 sums.
+  // The data-parallel wrapper holds a 16-bit gradient bucket besides the fp32 accumulators.
   if (step_.keeps_half_gradients() && group.trained())
     weights.half_gradients =
         resident(".half_gradients", group.storage, kCommunication, AtStart::kNothing);
@@ -126,7 +127,8 @@ BufferId StageBuffers::declare_gradients(const std::string& name,
   ProgramBuilder& program = writer_.program();
   const Bytes size((group.shards_gradients ? group.shard_of(placement.size) : placement.size) *
                    size_of(group.summed));
-  // Buckets in another dtype are temporaries of the reduction.
+  // DDP's buckets are a resident second copy of the gradients. If the reduction uses another dtype,
+  // it allocates temporary buckets instead.
   if (step_.traits.gradient_bucket_copy && group.copies > 1 && step_.plan.zero_stage == 0 &&
       group.reduced == group.computed && !step_.keeps_half_gradients())
     program.resident(name + ".gradient_buckets", size, group.summed, kCommunication,
@@ -166,7 +168,7 @@ void StageBuffers::describe_weights(const WeightBuffers& buffers, const std::str
   }
 }
 
-/// The buffer, in the memory of the host if the plan moves so much there.
+/// Moves `buffer` to host memory if the plan's offload level includes `what`, and returns it.
 BufferId StageBuffers::on_host_from(Offload what, BufferId buffer) const {
   if (step_.keeps_on_host(what)) writer_.program().put_on_host(buffer);
   return buffer;
@@ -208,7 +210,8 @@ void StageBuffers::share_weights(WeightBuffers& weights, std::string name) const
   // FSDP2 pads gradients only when it copies them into the reduce-scatter's input.
   const std::int64_t count =
       weights.count() - (step_.uses_fsdp2() ? weights.placement->runs.back().padding : 0);
-  // Norms write theirs in the backward pass, products perhaps some passes later.
+  // With a split backward pass, norms may write their weight gradients several passes before GEMMs
+  // do, so each microbatch needs its own buffer.
   const bool by_microbatch = step_.schedule.splits_backward && !step_.defers_grad_sync();
   const Scope scope = by_microbatch ? Scope::kMicrobatch : Scope::kStep;
   const BufferCategory category = step_.defers_grad_sync() ? kGradients : kCommunication;
@@ -263,14 +266,15 @@ const WeightBuffers& StageBuffers::word_embedding_weights() {
       graphs_.kinds()[graphs_.order().at(graphs_.first_with_words())];
   words_ = declare_weights(named("word_embedding"), embedding.graph, embedding.weights.back());
   if (!words_->group().trained()) return *words_;
-  // The head of another stage than the embedding's: tied, and counted there.
+  // A tied head on another stage than the embedding is a duplicate, which the gradient norm skips.
   words_->counted_elsewhere = weights_.back().counted_elsewhere =
       writer_.program().facts().weights.back().counted_elsewhere =
           (shared_embedding().tokens == kNone && ends_share_words(step_.model)) || is_copy_;
   return *words_;
 }
 
-/// One tensor serves all trained matrices of a shape, also those of several experts.
+/// Declares Transformer Engine's dummy weight gradients: one tensor for each distinct shape of
+/// trained matrix, which all layers and experts share.
 void StageBuffers::declare_stand_in_gradients() {
   const auto is_product = [](const KernelCall& call) {
     return call.kernel.kind == KernelKind::kGemmWgrad;
@@ -293,8 +297,9 @@ void StageBuffers::declare_stand_in_gradients() {
                              kWorkspace, AtStart::kNothing);
 }
 
-/// The optimizer's moments, and an fp32 copy of 16-bit weights (Rajbhandari et al. 2020,
-/// section 3.1: K = 12 with Adam). Under ZeRO-1 of this rank's share only.
+/// Declares the optimizer's moments and the fp32 master copy of 16-bit weights: 12 bytes per
+/// parameter with Adam (Rajbhandari et al. 2020, section 3.1). With ZeRO, they cover only this
+/// rank's shard.
 void StageBuffers::declare_optimizer() {
   const std::int64_t count = updated();
   const auto resident = [&](const char* name, std::int64_t bytes, Dtype dtype,
@@ -319,7 +324,7 @@ void StageBuffers::declare_optimizer() {
       expert_norm_ = declare_scalar("gradient_norm.experts",
                                     has_experts() ? AtStart::kNothing : AtStart::kZero);
   }
-  // nanotron's gather of the updated weights: a flat copy of all and one of the own share.
+  // nanotron all-gathers the updated weights through two flat buffers: all weights, and one shard.
   if (step_.has_accumulation_copy() && step_.shards_optimizer()) {
     const Dtype dtype = step_.weight_dtype();
     resident("parameter_gather.all", parameters() * size_of(dtype), dtype, kCommunication,

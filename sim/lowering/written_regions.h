@@ -24,7 +24,7 @@ class WrittenRegions {
   /// Returns whether `region` overlaps a recorded write to the tensor with this id.
   bool overlaps(std::uint32_t id, const Layout& region) const {
     const Extent extent{id, region.offset, region.end()};
-    // Hundreds of experts write their rows in order, each outside the hull of those before it.
+    // Fast path: hundreds of experts write their rows in order, each beyond all earlier writes.
     if (std::ranges::none_of(hulls_, [&](const Extent& hull) { return hull.meets(extent); }))
       return false;
     const Layout::Columns columns = region.covered();

@@ -1,6 +1,13 @@
-//   sums = squares of the gradient by row and by column     of a split tensor, over its ranks
-//   moments move towards sums; gradient = direction         and its norms, likewise
-//   weights -= rate x their root mean square x direction
+// Emits Adafactor [Shazeer and Stern 2018, algorithm 4]. For a matrix W with gradient G:
+//
+//   r, c = row and column sums of G^2                   sum_squares()
+//   R, C = moving averages of r and c                   find_direction()
+//   U    = G / sqrt(R C' / sum(R))                      find_direction(); overwrites G
+//   W   -= learning_rate * RMS(W) * U / max(1, RMS(U))  apply()
+//
+// Only R and C are optimizer state. If tensor parallelism splits W, its ranks all-reduce the
+// partial sums after the first line, and the squared norms of W and U before the last. The decay
+// rate and the epsilons are in kernels/shapes/adafactor.h.
 #include <algorithm>
 #include <map>
 #include <string>
@@ -16,7 +23,7 @@ namespace {
 class Adafactor {
  public:
   explicit Adafactor(const OwnUpdate& update) : update_(update), writer_(update.writer) {
-    // Each expert of a stack has its own factors.
+    // A tensor that stacks several experts has separate row and column sums for each.
     for (const UpdatedTensor& stack : update.tensors)
       for (std::int64_t i = 0; i < shape(stack).matrices; ++i) {
         UpdatedTensor& one = tensors_.emplace_back(stack);
@@ -70,7 +77,7 @@ class Adafactor {
   View norms(std::size_t t) const {
     return {.buffer = norms_, .layout = Layout::dense(1, 2, 2 * static_cast<std::int64_t>(t))};
   }
-  /// What pads the tensor is left out.
+  /// Returns `view` with the matrix shape of tensor `t`, without its padding.
   View matrix(View view, std::size_t t) const {
     const WeightShape& of = shape(tensors_[t]);
     view.layout = Layout::dense(of.rows, of.columns, view.layout.offset);
@@ -82,7 +89,7 @@ class Adafactor {
     return {.buffer = update_.state.master, .layout = Layout::dense(1, tensor.count, tensor.state)};
   }
 
-  /// Over the ranks that have parts of a tensor.
+  /// All-reduces `view_of(t)` for every split tensor t, over its tensor-parallel group.
   template <typename ViewOf>
   void add_up(EventId added, ViewOf view_of) {
     std::map<std::string_view, CollectiveOp> by_ranks;
@@ -145,7 +152,7 @@ class Adafactor {
   const OwnUpdate& update_;
   StageWriter& writer_;
   std::vector<UpdatedTensor> tensors_;
-  std::vector<std::int64_t> first_;  ///< by tensor: where its rows begin in sums and moments
+  std::vector<std::int64_t> first_;  ///< each tensor's offset in `sums_` and `moments_`
   BufferId moments_ = kNone, sums_ = kNone, norms_ = kNone;
 };
 

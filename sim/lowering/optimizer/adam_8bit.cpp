@@ -1,3 +1,5 @@
+// Adam with block-wise quantized moments [Dettmers et al. 2022]. Each of the two moments takes one
+// byte per element and one fp32 scale per block: 2 * (1 + 4 / 256) bytes per parameter, not 8.
 #include <utility>
 
 #include "sim/lowering/optimizer/updates.h"
@@ -5,7 +7,8 @@
 namespace stepcast {
 namespace {
 
-constexpr std::int64_t kElementsOfScale = 256;  ///< [torchao/optim/README.md]
+/// The number of elements that share a scale, as in torchao [torchao/optim/README.md].
+constexpr std::int64_t kElementsOfScale = 256;
 
 std::int64_t blocks_of(std::int64_t count) {
   return (count + kElementsOfScale - 1) / kElementsOfScale;

@@ -1,16 +1,18 @@
-// Muon [Jordan et al. 2024] on several ranks as Dion does it [dion/muon.py]: as many matrices as
-// there are ranks are worked on at once, a whole one on each.
+// Muon [Jordan et al. 2024], distributed as in Dion [dion/muon.py]. Matrices of one shape are
+// processed in batches, in which each data-parallel rank owns one entire matrix:
 //
-//   momentum        of all matrices of a batch, as far as this rank has them
-//   there           where ranks share out optimizer state: all_to_all; each then has a whole one
-//   orthogonalise   the own matrix (newton_schulz.h)
-//   back            all_to_all; where every rank keeps all, all_gather of the results
-//   apply           weights -= rate x 0.2 sqrt(longer side) x direction [Liu et al. 2025]
+//   1. Update the momentum of the batch's matrices, or of this rank's shards of them.
+//   2. If optimizer state is sharded, an all-to-all assembles each matrix on its owner.
+//   3. Each owner orthogonalizes its matrix (newton_schulz.h), which gives the direction.
+//   4. An all-to-all returns the shards or, without sharding, an all-gather shares the results.
+//   5. weights -= learning_rate * 0.2 * sqrt(max(rows, columns)) * direction
 //
-// Collectives of one batch run beside the work on the next. Embeddings, the head, and vectors are
-// Adam's. Tensor-parallel ranks gather a matrix, and each of them does all of it: Megatron-LM's
-// --muon-tp-mode duplicated. The experts that a rank has of a layer travel together, and are
-// orthogonalized one by one.
+// The factor in step 5 gives the update an RMS of 0.2, about that of AdamW [Liu et al. 2025].
+//
+// The collectives of one batch overlap with the kernels of the next. Embeddings, the head and
+// vectors are updated by Adam. Tensor-parallel ranks all-gather a matrix and each orthogonalizes
+// all of it, as with Megatron-LM's --muon-tp-mode duplicated. A rank's experts of one layer are
+// sent together, and orthogonalized one by one.
 #include <algorithm>
 #include <cmath>
 #include <map>
@@ -58,7 +60,8 @@ class Muon {
       }
     const bool few_bits = size_of(step_.shape.dtype) < 2;
     NewtonSchulz products(writer_, few_bits ? stored_ : step_.shape.dtype, stored_, elements, side);
-    // Three at a time: one comes, one is worked on, one goes back.
+    // Three batches are in flight: one is being sent to its owners, one is being orthogonalized,
+    // and one is being sent back.
     for (std::size_t i = 0; i < batches_.size() + 2; ++i) {
       if (i < batches_.size()) find_directions(i);
       if (i >= 1 && i - 1 < batches_.size()) orthogonalize(i - 1, products);
@@ -70,15 +73,16 @@ class Muon {
  private:
   static constexpr std::size_t kUnderWay = 3;
   struct Batch {
-    std::vector<const UpdatedTensor*> matrices;  ///< alike; as many as owners at the most
-    std::int64_t momentum = 0;                   ///< where that of the first one begins
-    BufferId directions = kNone;  ///< of each owner's matrix, what this rank has of it
+    std::vector<const UpdatedTensor*> matrices;  ///< equal shapes; at most one per rank
+    std::int64_t momentum = 0;                   ///< offset of the first matrix in `momentum_`
+    BufferId directions = kNone;  ///< this rank's slice of each matrix's update direction
     BufferId own = kNone;         ///< this rank's matrix
 
     const ParameterGroup& group() const { return *matrices.front()->group; }
   };
 
-  /// Of a whole one: tensor-parallel ranks have parts.
+  /// Returns the row count, before the tensor-parallel split, of each matrix in the tensor. Stacked
+  /// experts and fused projections are several matrices.
   static std::vector<std::int64_t> rows_of(const UpdatedTensor& matrix) {
     const WeightShape& shape = matrix.tensor->shape;
     const std::int64_t ranks = shape.split == SplitAxis::kRows ? matrix.group->tensor.size : 1;
@@ -126,7 +130,7 @@ class Muon {
     writer_.compute(std::move(adam));
   }
 
-  /// Matrices of one batch have the same shape, and tensor-parallel ranks split them alike.
+  /// Groups the matrices into batches with the same shape and the same tensor-parallel split.
   void make_batches() {
     using Shape = std::tuple<std::vector<std::int64_t>, std::int64_t, SplitAxis, std::string_view>;
     std::map<Shape, std::vector<const UpdatedTensor*>> alike;
@@ -171,7 +175,7 @@ class Muon {
       first += count;
     }
     writer_.compute(std::move(momentum));
-    if (there < owners * count)  // the last owners have nothing to do
+    if (there < owners * count)  // Ranks without a matrix in this batch get zeros.
       copy({}, row_of_elements(batch.directions, owners * count - there, there));
     batch.own = batch.directions;
     if (owners == 1) return;
@@ -220,7 +224,8 @@ class Muon {
     }
   }
 
-  /// Every tensor-parallel rank has the whole matrix for as long, and keeps its part of it.
+  /// Orthogonalizes a matrix that tensor parallelism splits. Every rank all-gathers it, runs the
+  /// iteration on all of it, and keeps its own slice of the result.
   void orthogonalize_split(const Batch& batch, const UpdatedTensor& like, NewtonSchulz& products) {
     const WeightShape& shape = like.tensor->shape;
     const GroupChannel& tensor = update_.groups.find(like.group->tensor.name);
@@ -236,11 +241,11 @@ class Muon {
         tensor_gathered_);
     writer_.join(tensor_gathered_);
     const bool by_rows = shape.split == SplitAxis::kRows;
-    std::int64_t first = 0;  // of the section, in each rank's part
+    std::int64_t first = 0;  // offset of the current matrix in each rank's slice
     for (const std::int64_t rows : rows_of(like)) {
       const std::int64_t columns = columns_of(like), own = rows * columns / tp;
       const View whole = products.matrix(rows, columns);
-      // A rank's part of the whole matrix, and where it lies among those of all ranks.
+      // These two functions locate a rank's slice in the matrix and in the all-gather's output.
       const auto in_whole = [&](std::int64_t rank) {
         View view = whole;
         view.layout = by_rows
@@ -256,7 +261,7 @@ class Muon {
       for (std::int64_t rank = 0; rank < tp; ++rank)
         copy(in_all(rank * local + first), in_whole(rank));
       products.run(rows, columns);
-      // One part behind the other, so that a rank's index finds its own.
+      // Store the slices contiguously, so that View::own_part can select this rank's slice.
       const BufferId parts = temporary("muon.parts", rows * columns);
       for (std::int64_t rank = 0; rank < tp; ++rank) {
         View to = in_all(rank * own);
@@ -323,7 +328,8 @@ class Muon {
   ProgramBuilder& program_;
   Dtype stored_;
   EventId tensor_gathered_;
-  std::vector<EventId> there_, back_;  ///< by batch, in turn
+  /// Completion events of the collectives to and from the owners, which batches use in rotation.
+  std::vector<EventId> there_, back_;
   std::vector<const UpdatedTensor*> matrices_, others_;
   std::vector<Batch> batches_;
   BufferId momentum_ = kNone;

@@ -45,7 +45,12 @@ void NewtonSchulz::blend(double a, const View& x, double b, const View& y, const
        .arguments = {.scale = a, .other_scale = b}});
 }
 
-/// Of a tall matrix x' x is the smaller product, and stands behind it.
+/// Each iteration is three GEMMs and two elementwise kernels:
+///
+///   G = x x',  P = -4.7750 G + 2.0315 G^2,  x = 3.4445 x + P x
+///
+/// The coefficients and the number of iterations are Muon's [Jordan et al. 2024]. A tall matrix
+/// uses the smaller Gram matrix G = x' x, and multiplies by P from the right.
 void NewtonSchulz::run(std::int64_t rows, std::int64_t columns) {
   using enum KernelKind;
   const bool tall = rows > columns;

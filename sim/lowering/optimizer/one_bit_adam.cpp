@@ -1,6 +1,10 @@
-//   error += beta / n moment1 + (1 - beta) gradient     gradients of replicas add up to the mean
-//   moment1 = sum of what the signs of `error` say
-//   weights -= rate moment1 / (sqrt(moment2) + epsilon)
+// One step on each of n replicas [Tang et al. 2021, algorithm 1]:
+//
+//   error   += beta / n * moment1 + (1 - beta) * gradient
+//   moment1  = sign-compressed all-reduce of `error`, which keeps the residual (signed_sum.h)
+//   weights -= learning_rate * moment1 / (sqrt(moment2) + epsilon)
+//
+// The gradient is not divided by n, because the replicas' gradients already sum to their mean.
 #include "sim/lowering/optimizer/one_bit_adam.h"
 
 #include <utility>
@@ -10,7 +14,7 @@
 namespace stepcast {
 namespace {
 
-constexpr double kBetaOfMoments = 0.9;  ///< of first moments, as live runs have it (AdamSettings)
+constexpr double kBetaOfMoments = 0.9;  ///< Adam's beta1, as in live runs (AdamSettings)
 
 View stretch(BufferId buffer, std::int64_t count, std::int64_t first) {
   return {.buffer = buffer, .layout = Layout::dense(1, count, first)};

@@ -40,13 +40,15 @@ void OptimizerStep::write(bool compresses) {
   writer_.host_work(HostTask::kStep);
 }
 
-/// The norm over all parameters; the host reads it and decides whether to clip. Under ZeRO-1 a rank
-/// has the sums of its share only, so the replicas add theirs.
+/// Emits the global gradient norm, which the CPU reads to decide whether to clip. With a sharded
+/// optimizer, a rank has only its shard of the reduced gradients, so the partial norms are also
+/// all-reduced across replicas.
 void OptimizerStep::clip() {
   if (!step_.traits.grad_norm_clip) return;
   writer_.set_origin(Phase::kOptimizer);
   if (buffers_.counts_gradients()) compute_norm(false);
-  // The norm of all goes round beside the next step, and the optimizer is right nearly always.
+  // With post-validation, the optimizer does not wait for the global norm. Its reduction overlaps
+  // with the next step, and the rare rollback is not modeled.
   if (step_.validates_later()) return;
   Stream last = Stream::kCompute;
   const BufferId norm = buffers_.gradient_norm();
@@ -61,7 +63,7 @@ void OptimizerStep::clip() {
   writer_.host_wait(last);
 }
 
-/// What several ranks hold alike counts once.
+/// A gradient that is replicated on several ranks is counted on only the first of them.
 void OptimizerStep::compute_norm(bool of_experts) {
   Compute norm{.kernel = {.kind = KernelKind::kGradNorm, .dtype = step_.sum_dtype()}};
   norm.operands.push_back(
@@ -88,8 +90,8 @@ void OptimizerStep::compute_norm(bool of_experts) {
     writer_.compute(std::move(norm));
 }
 
-/// Each rank has a part of it, and all of them add up theirs: a reduction of its own, as the
-/// optimizers that Megatron-LM chains have.
+/// Adds the experts' gradient norm to the global norm. All ranks reduce it in a separate
+/// all-reduce, as Megatron-LM's chained optimizers do.
 void OptimizerStep::add_norm_of_experts() {
   if (buffers_.has_experts()) compute_norm(true);
   const GroupChannel& all = groups_.find("experts.norm");
@@ -208,7 +210,7 @@ BufferId OptimizerStep::widen_gradients(std::vector<UpdatedTensor>& tensors) {
   return widened;
 }
 
-/// Returns the norm of all gradients; nothing where the optimizer steps without knowing it.
+/// Returns the global gradient norm, or an empty view if the update does not use it.
 View OptimizerStep::norm_of_all() const {
   if (buffers_.gradient_norm() == kNone || step_.validates_later()) return {};
   return {.buffer = buffers_.gradient_norm(), .layout = Layout::dense(1, 1)};

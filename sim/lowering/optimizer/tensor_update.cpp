@@ -1,3 +1,9 @@
+// LAMB [You et al. 2020, algorithm 2]. For each tensor w, with Adam's bias-corrected moments m, v:
+//
+//   u  = m / (sqrt(v) + epsilon) + weight_decay * w    kLambDirection
+//   w -= learning_rate * |w| / |u| * u                 kLambApply
+//
+// Between the two kernels, the ranks that shard w all-reduce their parts of |w|^2 and |u|^2.
 #include "sim/lowering/optimizer/tensor_update.h"
 
 #include <algorithm>
@@ -6,10 +12,10 @@
 namespace stepcast {
 namespace {
 
-/// Sums of squares of two kinds, fp32.
+/// Each tensor has two fp32 statistics: the squared norms of its weights and of its direction.
 constexpr std::int64_t kFigures = 2;
 
-/// Adds up the figures of the tensors from `first` to before `last`, if the set has several ranks.
+/// All-reduces the squared norms of the tensors [first, last) over `ranks`.
 void add_up(StageWriter& writer, const GroupChannels& groups, const RankSet& ranks,
             BufferId figures, std::int64_t first, std::int64_t last, EventId done) {
   if (ranks.size == 1 || first == last) return;

@@ -8,7 +8,7 @@ namespace stepcast {
 std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& graphs,
                                           const std::vector<Chunk>& parts, std::uint32_t stage) {
   std::vector<std::uint32_t> shape;
-  // Mirrored stages have sums of their own.
+  // Mirrored stages (DualPipe) reduce gradients in pairs, so no two stages share their blocks.
   if (step.schedule.copies > 1) shape.push_back(stage);
   const auto stages = static_cast<std::uint32_t>(step.plan.pp);
   const auto place = [&](std::uint32_t part) { return step.schedule.place(part, stages); };
@@ -17,7 +17,7 @@ std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& g
     const PartPlace here = place(part);
     if (here.stage != stage) continue;
     const Chunk& chunk = parts[part];
-    // Tensors that come from another stage or go there, and which way.
+    // The key records whether the input and output cross to another stage, and in which direction.
     const bool comes = part > 0 && place(part - 1).stage != stage;
     const bool goes = part + 1 < count && place(part + 1).stage != stage;
     const std::uint32_t input_direction = comes ? 1u + here.back : 0u;
@@ -25,7 +25,8 @@ std::vector<std::uint32_t> shape_of_stage(const Step& step, const ModelGraphs& g
     shape.insert(shape.end(),
                  {here.chunk, input_direction, output_direction, chunk.embedding, chunk.head,
                   chunk.copy, part == 0, static_cast<std::uint32_t>(chunk.num_layers)});
-    // Where the teacher has layers of several kinds, stages count as different.
+    // If the teacher has more graphs than an embedding, one kind of layer and a head, its layers
+    // may differ between stages, so every stage gets a distinct key.
     if (step.teacher)
       shape.insert(shape.end(), {static_cast<std::uint32_t>(chunk.num_taught),
                                  parts_of(step.teacher->model).kinds.size() > 3 ? stage : 0});

@@ -52,12 +52,13 @@ class StepsOfPass {
                             weights_[graph + 1].read_backward;
     return weights_[graph].read_backward || prefetched;
   }
-  /// Products of weight gradients read no weights.
+  /// Returns whether this pass needs the graph's sharded weights. Weight-gradient GEMMs do not.
   bool reads_weights(std::size_t graph) const {
     return step_.splits_parameters() &&
            (pass_ == Pass::kForward || (pass_ == Pass::kBackward && is_gathered_backward(graph)));
   }
-  /// From the forward pass to the backward pass that follows it: then the chunk is the whole model.
+  /// Returns whether the graph's weights stay all-gathered from its forward pass to its backward
+  /// pass. That happens only if the virtual stage is the entire model.
   bool stay_gathered(std::size_t graph) const {
     const ReplicaPlan& plan = step_.plan.replicas;
     const bool is_head = graph + 1 == weights_.size();
@@ -74,7 +75,7 @@ class StepsOfPass {
     return reads_weights(graph) && (pass_ != Pass::kForward || !stay_gathered(graph));
   }
 
-  /// Of the first `count` graphs of the pass.
+  /// Starts the all-gathers of the first `count` graphs of the pass, unless they have started.
   void gather_before(std::size_t count) {
     for (; gathered_ < std::min(count, order_.size()); ++gathered_)
       if (gathers(order_[gathered_])) add(kGatherWeights, order_[gathered_]);
@@ -108,8 +109,9 @@ class StepsOfPass {
   MicrobatchRole role_;
   std::vector<std::size_t> order_;
   std::vector<ChunkStep> steps_;
-  std::size_t gathered_ = 0;                     ///< graphs of the pass, or left as they are
-  std::optional<ChunkStep> bucket_, under_way_;  ///< gradients that wait; that are being reduced
+  std::size_t gathered_ = 0;  ///< number of graphs that gather_before() has handled
+  /// The gradient bucket that is being filled, and the one that is being reduced.
+  std::optional<ChunkStep> bucket_, under_way_;
   std::int64_t in_bucket_ = 0;
 };
 

@@ -7,7 +7,8 @@ namespace {
 
 using Kind = GraphStep::Kind;
 
-/// Where several exchanges are waited for at once, the first wait is the stop.
+/// Returns whether step `i` begins a new segment: it waits for an MoE dispatch or combine, and does
+/// not directly follow another wait.
 bool is_stop(const StepList& list, std::size_t i) {
   return list[i].kind == Kind::kWait && leads_to_experts(list[i].exchange.over) &&
          (i == 0 || list[i - 1].kind != Kind::kWait);
@@ -33,7 +34,7 @@ std::vector<std::uint32_t> stops_before(const GraphSteps& steps, Pass pass) {
   std::vector<std::uint32_t> before(weights.size() + 1);
   std::uint32_t stops = 0;
   for (std::size_t i = 0; i < weights.size(); ++i) {
-    // Behind the last step of the same operator.
+    // A weight gradient runs no earlier than the segment of its operator's last backward step.
     for (std::size_t k = inputs.size(); k-- > 0;)
       if (inputs[k].op == weights[i].op && !inputs[k].again) {
         stops = std::max(stops, of_inputs[k]);

@@ -21,8 +21,8 @@ Dtype dtype_of(BetweenSites::Wire wire) {
 
 namespace {
 
-/// A stage may have fewer parts than there are fragments: some then are empty there, while others
-/// travel.
+/// Emits the averaging of each fragment of the weights (Streaming DiLoCo). A stage with fewer
+/// weight buffers than fragments skips the fragments that are empty on it.
 BlocksBetweenSites write_fragments(StageWriter& writer, const Step& step,
                                    const StageBuffers& buffers, const GroupChannels& groups) {
   const std::int64_t fragments = step.plan.between_sites.fragments;

@@ -1,10 +1,10 @@
-// Every replica sends a part of what it has, and keeps the rest for the next step (error feedback,
-// Karimireddy et al. 2019), without which models don't learn well from what is sent:
+// Every replica sends a compressed gradient, and adds the compression error to its next gradient.
+// Without this error feedback, training converges poorly [Karimireddy et al. 2019].
 //
-//   error += gradient
-//   sent = what the method makes of `error`
-//   error -= what others will read in `sent`
-//   gradient = sum over replicas of what is read there
+//   error   += gradient
+//   sent     = compress(error)
+//   error   -= decompress(sent)
+//   gradient = sum over replicas of decompress(sent)
 #include "sim/lowering/replicas/compressed_sum.h"
 
 #include <algorithm>
@@ -21,7 +21,9 @@ namespace {
 
 using enum BufferCategory;
 
-constexpr std::int64_t kBlock = 256;  ///< elements of int8 that share a scale
+/// The number of int8 elements that share an fp32 scale. This size is an assumption; the scales
+/// then add 1/64 to the traffic.
+constexpr std::int64_t kBlock = 256;
 
 class CompressedSum {
  public:
@@ -77,7 +79,8 @@ class CompressedSum {
                      .arguments = arguments});
   }
 
-  /// Of every run of gradients, and where it lies in one row of all.
+  /// Calls visit(view, offset, count) for each contiguous range of gradients. `offset` is the
+  /// range's position in the concatenation of all gradients.
   template <typename Visit>
   void for_runs(Visit visit) const {
     std::int64_t first = 0;
@@ -128,7 +131,8 @@ class CompressedSum {
     writer_.join(gathered_);
   }
 
-  /// What was sent is taken out of the error by adding its negative, which leaves exact zeros.
+  /// Top-k sparsification [Lin et al. 2018]: all-gathers the indices and values of each replica's k
+  /// = density * elements largest entries. Adding their negatives to `error_` leaves exact zeros.
   void send_largest(double density) {
     const std::int64_t ranks = step_.copies();
     const std::int64_t kept = std::clamp<std::int64_t>(
@@ -163,6 +167,8 @@ class CompressedSum {
              {.view = whole(to), .access = Access::kReadWrite}});
   }
 
+  /// Quantizes the gradients to int8 and all-gathers them. Every replica then dequantizes and adds
+  /// all contributions, because values with different scales cannot be all-reduced.
   void send_bytes() {
     const std::int64_t ranks = step_.copies(), scales = (elements_ + kBlock - 1) / kBlock;
     const BufferId codes = temporary("int8.codes", elements_, Dtype::kFp8),
@@ -185,7 +191,7 @@ class CompressedSum {
       dequantize(all_codes, all_scales, rank, rank > 0);
     for (const BufferId buffer : {codes, scale, all_codes, all_scales}) writer_.free(buffer);
   }
-  /// What a rank sent, into the sum.
+  /// Dequantizes the contribution of `rank`, and writes or adds it to `sum_`.
   void dequantize(BufferId codes, BufferId scale, std::int64_t rank, bool add) {
     const std::int64_t scales = (elements_ + kBlock - 1) / kBlock;
     compute(KernelKind::kDequantize, {elements_, kBlock},
@@ -194,23 +200,26 @@ class CompressedSum {
              {.view = whole(sum_), .access = Access::kWrite, .add = add}});
   }
 
-  // PowerSGD [Vogels et al. 2019, algorithm 1]. A matrix M (rows, columns) is sent as p (rank,
-  // rows) and q (rank, columns), of which q is kept: it is a better start than chance. Vectors are
-  // summed as they are, beside the p.
-  //   q orthonormal   p = q M'   sum over replicas
-  //   p orthonormal   q = p M    sum over replicas   sum of M = p' q
+  // PowerSGD [Vogels et al. 2019, algorithm 1] sends a gradient matrix M (rows, columns) as two
+  // factors, p (rank, rows) and q (rank, columns), which one step of power iteration finds:
+  //
+  //   orthonormalize q;  p = q M';  all-reduce p
+  //   orthonormalize p;  q = p M;   all-reduce q;  the sum of all M is approximately p' q
+  //
+  // The next training step starts from this q instead of a random one. Vectors are not compressed,
+  // and are all-reduced in the buffer of p.
 
   struct Matrix {
-    std::int64_t first = 0;  ///< in one row of all gradients
+    std::int64_t first = 0;  ///< offset in the concatenation of all gradients
     std::int64_t rows = 0, columns = 0, rank = 0;
-    std::int64_t p = 0, q = 0;  ///< where its factors begin
+    std::int64_t p = 0, q = 0;  ///< offsets of the matrix's factors in the buffers p and q
   };
   struct Vector {
     std::int64_t first = 0, count = 0, sent = 0;
   };
 
-  /// Gradients of 16-bit training are multiplied as fp32 or tf32: GPUs that multiply bf16 have both
-  /// or the latter.
+  /// Returns the dtype of PowerSGD's GEMMs on fp32 gradients: TF32 if training uses bf16 or FP8,
+  /// since such GPUs support it, and otherwise fp32.
   Dtype product_dtype() const {
     return step_.shape.dtype == Dtype::kBf16 || step_.shape.dtype == Dtype::kFp8 ? Dtype::kTf32
                                                                                  : Dtype::kFp32;
@@ -267,7 +276,8 @@ class CompressedSum {
     writer_.join(gathered_);
   }
 
-  /// Of all vectors, between one row of all gradients and what is sent.
+  /// Copies the gradients of all vectors from the concatenated gradients to the communication
+  /// buffer or, with `back`, in the opposite direction.
   void copy_vectors(BufferId from, BufferId to, bool back) {
     if (vectors_.empty()) return;
     Operands operands;
@@ -294,7 +304,7 @@ class CompressedSum {
       return matrix_in(all, m.first, m.rows, m.columns);
     };
     for (const Matrix& m : matrices_) {
-      // At first there are only zeros, for which the kernel has a start that all replicas share.
+      // In the first step q is zero, and the kernel initializes it identically on all replicas.
       compute(kOrthogonalize, {m.rank, m.columns},
               {{.view = q_of(m), .access = Access::kReadWrite}});
       product(kGemmForward, {m.rank, m.rows, m.columns},
@@ -321,7 +331,7 @@ class CompressedSum {
                {.view = in(sum_, m), .access = Access::kWrite},
                {}});
     copy_vectors(p, sum_, true);
-    // What others read is this replica's part of the sum: the same for all.
+    // Error feedback: each of the n replicas subtracts 1/n of the decompressed sum from its error.
     compute(kBlend, {elements_},
             {{.view = whole(error_), .access = Access::kRead},
              {.view = whole(sum_), .access = Access::kRead},
@@ -337,7 +347,7 @@ class CompressedSum {
   std::vector<Vector> vectors_;
   std::int64_t size_of_p_ = 0, size_of_q_ = 0;
   std::int64_t elements_;
-  std::int64_t held_;  ///< with what pads them
+  std::int64_t held_;  ///< `elements_` plus padding
   EventId gathered_;
   BufferId error_ = kNone, sum_ = kNone;
 };

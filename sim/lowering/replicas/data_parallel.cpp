@@ -37,9 +37,9 @@ void DataParallel::reduce_bucket(std::vector<WeightBuffers>& bucket) {
   if (!weights.empty() && weights.front().group().copies > 1) reduce(weights);
 }
 
-/// All-reduced where they lie. ZeRO-1 needs its share of the sum only (Rajbhandari et al. 2020,
-/// section 7.2): every run is scattered by itself, so that the share of a weight does not depend on
-/// the bucket.
+/// Returns the inputs and outputs of an in-place gradient reduction. ZeRO-1 needs only this rank's
+/// shard of the sum (Rajbhandari et al. 2020, section 7.2). Each contiguous range is scattered
+/// separately, so that a weight's shard does not depend on the bucket size.
 std::vector<CollectivePart> DataParallel::gradient_parts(
     const std::vector<WeightBuffers>& weights) const {
   std::vector<CollectivePart> parts;
@@ -167,14 +167,15 @@ BlockId DataParallel::write_update_block(bool compresses) {
   const BlockId block = writer_.begin_block("update", gradients_made());
   sum_gradients(compresses);
   optimizer_.write(compresses);
-  // The block for later steps stands behind this one, and may begin with a collective.
+  // The compressed update block follows this one in the program. It may begin with a collective,
+  // which must be ordered after these kernels.
   if (!compresses && step_.plan.gradient_compression.is_used()) writer_.host_wait(Stream::kCompute);
   writer_.end_block();
   return block;
 }
 
 std::vector<EventId> DataParallel::gradients_made() const {
-  if (buffers_.parameters() == 0) return {};  // A stage may hold nothing.
+  if (buffers_.parameters() == 0) return {};  // A stage may have no trainable weights.
   return {writer_.computed()};
 }
 
@@ -199,8 +200,9 @@ void DataParallel::finish_reduction() {
   for (const Cast& cast : casts_) cast_back(cast);
 }
 
-/// With a split sequence each tensor-parallel rank has seen its own tokens only where weights are
-/// held whole (norms, positions): Megatron-LM's all-reduce of layer-norm gradients.
+/// All-reduces the gradients of weights that tensor-parallel ranks replicate (norms, position
+/// embeddings), as Megatron-LM does. With sequence parallelism, each rank has computed them from
+/// only its own tokens.
 void DataParallel::reduce_partial_gradients() {
   for (const std::vector<WeightBuffers>& weights : by_data_group(buffers_.weights())) {
     std::vector<WeightPiece> pieces = weight_pieces(weights);
@@ -225,8 +227,8 @@ void DataParallel::reduce_tied_embedding() {
   writer_.join(embedding_reduced_);
 }
 
-/// Where the model lies on the stages twice, each copy has seen half of the microbatches. Both
-/// stages hold the same weights in the same order.
+/// All-reduces the gradients of DualPipe's two copies of the model, each of which has processed
+/// half of the microbatches. Mirrored stages hold the same weights in the same order.
 void DataParallel::reduce_copies() {
   if (step_.schedule.copies == 1) return;
   const GroupChannel& copies = groups_.find("copies");

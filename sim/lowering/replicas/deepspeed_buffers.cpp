@@ -5,8 +5,9 @@
 namespace stepcast {
 namespace {
 
+/// DeepSpeed's default `reduce_bucket_size`, in elements.
 constexpr std::int64_t kDefaultBucket = 500'000'000;
-/// The overflow test of a gradient makes two fp32 tensors and three masks.
+/// Bytes per element of a gradient's overflow test: two fp32 temporaries and three boolean masks.
 constexpr std::int64_t kOverflowTestBytes = 11;
 /// ZeRO-3 computes a gradient's norm in fp64, in chunks of this many elements.
 constexpr std::int64_t kNormChunk = 250'000'000;
@@ -46,7 +47,8 @@ DeepspeedBuffers::DeepspeedBuffers(StageWriter& writer, const Step& step,
     resident("deepspeed.offloaded_gradient", largest_trained_tensor(writer) * size_of(dtype));
 }
 
-/// The bucket is allocated in full even for a few adapters. `overlap_comm` adds a second one.
+/// Returns the bytes of DeepSpeed's gradient buckets. A bucket is allocated in full even if only a
+/// few adapters are trained, and `overlap_comm` adds a second one.
 std::int64_t DeepspeedBuffers::bucket_bytes() const {
   const Plan& plan = step_.plan;
   const std::int64_t of_plan = plan.replicas.bucket_elements;
@@ -58,14 +60,15 @@ std::int64_t DeepspeedBuffers::bucket_bytes() const {
   const std::int64_t default_elements = of_plan > 0 ? of_plan : kDefaultBucket;
   const std::int64_t bucket_elements = given > 0 ? given : default_elements;
   const std::int64_t buckets = overlaps ? 2 : 1;
-  // The gradients that wait for their reduction are in a bucket, and the program counts them.
+  // The program already allocates the gradients that await their reduction, so subtract them.
   const std::int64_t waiting =
       step_.splits_gradients() ? std::min(of_plan, buffers_.parameters()) : 0;
   return width * std::max<std::int64_t>(buckets * bucket_elements - waiting, 0);
 }
 
-/// ZeRO-3 prefetches until `max_live_parameters` are gathered, however small the layers are. The
-/// program itself gathers the head and the graphs that the plan prefetches.
+/// Returns the bytes of weights that ZeRO-3 prefetches beyond those that the program allocates (the
+/// head and the plan's prefetched graphs). ZeRO-3 prefetches until `max_live_parameters` are
+/// gathered, however small the layers are.
 std::int64_t DeepspeedBuffers::prefetched_bytes(const ChunkBuffers& chunk) const {
   std::int64_t all = 0, counted = 0;
   for (std::size_t i = 0; i < chunk.graphs.size(); ++i)
@@ -101,8 +104,9 @@ void DeepspeedBuffers::after_backward(const ChunkBuffers& chunk, std::size_t gra
   if (graph == 0) free_held();
 }
 
-/// A gradient is tested on the GPU before it goes to the host. Those of the embedding and the head
-/// are the largest. Ranks differ in which of them they own, so both count.
+/// Allocates and frees the temporaries of the overflow test or norm that DeepSpeed computes on the
+/// GPU before it offloads a gradient. The embedding and the head have the largest gradients. Ranks
+/// differ in which of them they own, so both count.
 void DeepspeedBuffers::test_gradients_for_offload(const GraphInstance& graph) {
   std::int64_t largest = 0;
   for (const WeightBuffers* weights : graph.weights_that(&WeightBuffers::reduces))
@@ -110,6 +114,7 @@ void DeepspeedBuffers::test_gradients_for_offload(const GraphInstance& graph) {
   largest = std::min(largest, largest_trained_tensor(writer_));
   if (largest == 0) return;
   const std::int64_t shard = largest / step_.sharers();
+  // ZeRO-3 needs 2 bytes per element of the shard, and one chunk of it in fp64 for the norm.
   const std::int64_t bytes = step_.plan.zero_stage < 3
                                  ? kOverflowTestBytes * largest
                                  : 2 * shard + 8 * std::min(shard, kNormChunk);
@@ -139,12 +144,13 @@ void write_deepspeed_update_peak(StageWriter& writer, const Step& step,
   const std::int64_t per_element = foreach ? 2 * kFp32Bytes : during_cast;
   std::int64_t bytes = 0;
   if (step.plan.zero_stage == 3) {
-    // A sub-group has whole tensors.
+    // ZeRO-3 updates one sub-group at a time, which holds at least one tensor's entire shard.
     const std::int64_t sub_group = std::max(step.traits.sub_group_size, largest / step.sharers());
     bytes = per_element * std::min(shard, sub_group);
   } else {
     bytes = std::max(per_element * shard, kOverflowTestBytes * std::min(largest, shard));
-    // ZeRO-1 has freed all gradients but its shard by now, and the program has not.
+    // By now ZeRO-1 has freed the gradients outside its shard. The program still holds them, so
+    // subtract them.
     if (!step.splits_gradients())
       bytes -= size_of(step.sum_dtype()) * (buffers.parameters() - shard);
   }

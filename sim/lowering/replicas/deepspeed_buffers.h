@@ -30,7 +30,7 @@ class DeepspeedBuffers {
   StageWriter& writer_;
   const Step& step_;
   const StageBuffers& buffers_;
-  bool keeps_bucket_;  ///< The bucket is resident.
+  bool keeps_bucket_;  ///< The gradient bucket stays allocated for the entire step.
   std::vector<BufferId> held_;
 };
 

@@ -17,12 +17,12 @@ FirstGather::FirstGather(StageWriter& writer, const Step& step, const StageBuffe
         writer.program().event("weights.gathered." + std::to_string(i), Scope::kStep);
 }
 
-/// From the last one to the first.
+/// Returns the all-gather buckets of a virtual stage, from its last layer to its first.
 std::vector<FirstGather::Bucket> FirstGather::buckets_of(const ChunkBuffers& chunk) const {
   std::vector<Bucket> buckets;
   const bool several = step_.has_several_buckets(chunk.input == kNone);
   for (auto graph = chunk.graphs.rbegin(); graph != chunk.graphs.rend(); ++graph) {
-    // What fills up with this graph takes no more from the next one.
+    // Buckets are closed only between graphs, so a graph's weights may exceed the bucket size.
     std::vector<bool> full;
     for (const Bucket& bucket : buckets)
       full.push_back(several && step_.fills_bucket(bucket.elements));

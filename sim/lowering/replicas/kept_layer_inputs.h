@@ -19,7 +19,8 @@ class KeptLayerInputs {
                  step.splits_parameters() && step.plan.recompute == Recompute::kFull &&
                  !step.takes_turns()) {}
 
-  /// Allocates the memory that stays of `graph`. Call it after emitting the graph's kernels.
+  /// Allocates memory for the layer's retained input and input gradient. Call it after emitting the
+  /// layer's kernels.
   void keep(const GraphInstance& instance) {
     const OperatorGraph& graph = instance.graph();
     if (!applies_ || !graph.recomputes) return;
@@ -27,7 +28,7 @@ class KeptLayerInputs {
                                       2 * graph.tensors[graph.input].elements,
                                       step_.shape.storage(), BufferCategory::kActivations));
   }
-  /// Call it when the pass ends.
+  /// Frees all retained inputs. Call it when the pass ends.
   void free_all() {
     for (const BufferId buffer : kept_) writer_.free(buffer);
   }

@@ -8,9 +8,10 @@
 namespace stepcast {
 namespace {
 
+/// The size of the partitions into which BytePS splits a tensor.
 constexpr std::int64_t kPartBytes = 4'096'000;
 
-/// Of the decimal digits of a key.
+/// Returns the DJB2 string hash of the decimal digits of `key`. 5381 and 33 define that hash.
 std::uint64_t djb2(std::uint64_t key) {
   std::uint64_t hash = 5381;
   for (const char digit : std::to_string(key)) hash = hash * 33 + static_cast<std::uint64_t>(digit);
@@ -23,7 +24,7 @@ std::vector<double> shares_of(const Program& program, const ParameterServers& se
                        1 / static_cast<double>(servers.count));
   std::vector<std::pair<std::string, Bytes>> tensors;
   for (const WeightTensor& tensor : program.weights)
-    // Frozen weights do not travel, and expert-parallel ranks all-reduce among themselves.
+    // Servers get no frozen weights, and no experts, whose ranks all-reduce among themselves.
     if (tensor.gradients != kNone && !tensor.dealt_over)
       tensors.emplace_back(tensor.name, Bytes(tensor.shape.elements() *
                                               size_of(program.buffers[tensor.gradients].dtype)));
@@ -62,13 +63,15 @@ void place_servers(Job& job, const Plan& plan) {
   }
 }
 
-//   remember   common = weights                  before the first step
-//   exchange   change = weights - common         behind the optimizer's own step
-//              change = sum of all that servers have got since
-//              weights = common = common + change
+// `common` holds the servers' weights as this replica last pulled them:
 //
-// Run for real, replicas begin together and are equally fast: all give their changes before any
-// takes the sum. That is one of the orders in which servers may be asked, and the same every time.
+//   before the first step:      common  = weights
+//   after each optimizer step:  change  = weights - common
+//                               change  = sum of all changes pushed since the last pull
+//                               weights = common = common + change
+//
+// A live run executes the exchange as an all-reduce, as if all replicas pushed before any pulled.
+// That is one valid order of an asynchronous run, and it is reproducible.
 BlocksBetweenSites write_server_exchange(StageWriter& writer, SiteShare& share,
                                          const GroupChannels& groups) {
   const GroupChannel& sites = groups.find("sites");

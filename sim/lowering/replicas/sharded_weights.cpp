@@ -21,11 +21,13 @@ bool is_copied_in(const WeightBuffers& weights) {
   return weights.staged != kNone || weights.group().storage != weights.group().read;
 }
 
-/// FSDP's hooks take as long for a unit as for this many of its tensors.
+/// The fixed CPU time of FSDP's hooks for one wrapped module (unit), as a multiple of their time
+/// for one tensor. The value is a tuning choice.
 constexpr std::int64_t kTensorsOfAUnit = 4;
 
-/// ZeRO-3 and FSDP run Python for each weight tensor that they gather or reduce. Call this after
-/// the collective: host work emits the writer's last kernel without its event.
+/// Emits the CPU time of the Python hooks that ZeRO-3 and FSDP run for each tensor that they gather
+/// or reduce. Call it after emitting the collective: host_work() flushes the writer's pending
+/// kernel without the event that the collective must wait for.
 void run_parameter_hooks(StageWriter& writer, const Step& step, const GraphInstance& graph) {
   if (!step.splits_parameters() || (!step.uses_fsdp2() && !step.traits.autograd_accumulation))
     return;
@@ -92,14 +94,15 @@ void ShardedWeights::write(Pass pass, const ChunkStep& step,
   }
 }
 
-/// Experts come from other ranks, after the dense weights: one event tells of both gathers.
+/// Starts the all-gathers of a graph's weights. Experts use another process group and follow the
+/// dense weights, so one event signals the end of both.
 void ShardedWeights::gather(Pass pass, const GraphInstance& graph) {
   std::vector<const WeightBuffers*> dense, experts;
   EventId fetched = kNone;
   for (const WeightBuffers* weights : graph.weights_that(&WeightBuffers::gathers))
     if (weights->group().data.size > 1) {
       (weights->group().is_dense() ? dense : experts).push_back(weights);
-    } else if (weights->gathered != kNone) {  // This rank has all of them, in fp32 or on its host.
+    } else if (weights->gathered != kNone) {  // Unsharded weights need only a cast or a fetch.
       writer_.alloc(weights->gathered);
       if (step_.casts_weights && weights->group().storage != weights->group().read)
         copy_in(*weights, weights->gathered);
@@ -183,7 +186,8 @@ void ShardedWeights::copy_in(const WeightBuffers& weights, BufferId output) {
   if (on_host) writer_.free(weights.shard);
 }
 
-/// One byte an element. The scales of blocks are left out, a sixty-fourth of that.
+/// Quantizes this rank's shard to one byte per element, and returns the buffers for its all-gather
+/// (ZeRO++). The block scales, which would add 1/64 to the size, are ignored.
 ShardedWeights::Wire ShardedWeights::rounded(const WeightBuffers& weights, BufferId held,
                                              std::int64_t ranks) {
   const std::string name = writer_.program().facts().buffers[weights.gathered].name;
@@ -220,7 +224,8 @@ void ShardedWeights::wait(Pass pass, const GraphInstance& graph) {
     keep_second_copy(graph);
 }
 
-/// This rank's part of what came, for the backward pass.
+/// Saves this rank's slice of the gathered weights, so that the backward pass can all-gather them
+/// within the smaller secondary group (ZeRO++).
 void ShardedWeights::keep_second_copy(const GraphInstance& graph) {
   const std::int64_t ranks = step_.plan.replicas.secondary_group;
   Compute copy{.kernel = {.kind = KernelKind::kCopy, .dtype = step_.weight_dtype()}};
@@ -269,7 +274,7 @@ void ShardedWeights::reduce(Graphs graphs) {
     std::vector<View> views;
     std::int64_t elements = 0;
   };
-  std::array<Shards, 2> shards;  // of experts, of dense weights
+  std::array<Shards, 2> shards;  // expert weights first, then dense weights
   for (const WeightBuffers* weights : weights_of(graphs)) {
     const ParameterGroup& group = weights->group();
     const BufferId wire = wires_.emplace_back(wire_of(*weights));

@@ -1,10 +1,12 @@
-//   codes, scales = signs of `from`          a scale for each rank's part
-//   from -= codes x scales
-//   all_to_all                               everybody's signs of this rank's part
-//   part = sum of them + rest
-//   codes, scale = signs of `part`
-//   rest = part - codes x scale
-//   all_gather                               into `sum`
+// compress(x) is the sign bits of x and, as their scale, the mean magnitude of each rank's shard.
+//
+//   sent  = compress(from)
+//   from -= decompress(sent)                     error feedback of the first round
+//   all-to-all of `sent`                         each rank receives all versions of its shard
+//   shard = rest + sum of the decompressed versions
+//   own   = compress(shard)
+//   rest  = shard - decompress(own)              error feedback of the second round
+//   sum   = decompress(all-gather of `own`)
 #include "sim/lowering/replicas/signed_sum.h"
 
 #include <string>
@@ -79,7 +81,7 @@ class SignsWriter {
              {.view = part_of(codes, elements / 8), .access = Access::kWrite},
              {.view = part_of(scales, elements / part_), .access = Access::kWrite}});
   }
-  /// `parts` parts, one behind the other, from the one with number `first` on.
+  /// Decompresses `parts` consecutive shards into `x`, starting with shard number `first`.
   void unpack(BufferId codes, BufferId scales, std::int64_t parts, BufferId x,
               std::int64_t first = 0, bool add = false) {
     compute(

@@ -1,18 +1,18 @@
-// Sites take the mean of their weights, or step along the mean of their changes.
+// Periodic averaging across k sites (groups of replicas). Local SGD averages the weights. DiLoCo
+// treats the mean weight change as the gradient of an outer optimizer with Nesterov momentum
+// [Douillard et al. 2023, algorithm 1]:
 //
-// In fragments, each of them goes this way by itself, at another step of the period, and remembers
-// its weights where an exchange has ended.
+//   at the start of a period:  common   = weights
+//   after its last step:       change   = all-reduce of (common - weights) over the sites
+//                              velocity = momentum * velocity + change / k
+//                              weights  = common - rate * (change / k + momentum * velocity)
 //
-//   remember   common = weights                  at the start of a period
-//   exchange   change = common - weights         behind the optimizer's step that ends it
-//              change = sum over sites
-//              weights = common - rate (change / k + momentum velocity), by Nesterov's rule
+// Streaming DiLoCo [Douillard et al. 2025, algorithm 2] splits the weights into fragments. Each is
+// exchanged in a different step of the period, and updates its `common` after the exchange.
 //
-// Douillard et al. 2023, algorithm 1: the outer optimizer takes the mean change for a gradient.
-//
-// With a delay of d steps training goes on: a d-th of the change is summed beside each of them.
-// Behind the last one the outer step moves the common weights, and each site goes half of the way
-// from its own weights to them (Douillard et al. 2025, algorithm 2).
+// With a delay of d steps, training continues, and 1/d of the change is all-reduced during each of
+// these steps. The outer step then updates `common`, and each site merges it as in that algorithm:
+// weights = (weights + common) / 2.
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -74,7 +74,8 @@ class SiteMeans {
     return buffer;
   }
 
-  /// Runs in the steps with this number in their period, from 1 on; a larger one is of the next.
+  /// Begins a block that runs in step `number` of every period, counted from 1. A number beyond the
+  /// period's length refers to the following period.
   BlockId begin(const char* name, std::int64_t number) {
     const BlockId id = writer_.begin_block(name);
     Block& block = block_of(id);
@@ -102,7 +103,7 @@ class SiteMeans {
                         .parts = {{.from = view, .to = view}}},
                        sites_.reduced);
   }
-  /// Adds up over the sites what `buffer` holds.
+  /// All-reduces `buffer` across the sites, in the communication dtype.
   void reduce(BufferId buffer) {
     const bool casts = wire_dtype_ != Dtype::kFp32;
     const BufferId wire = casts ? temporary("sites.wire", wire_dtype_) : buffer;
@@ -125,7 +126,8 @@ class SiteMeans {
     return block;
   }
 
-  /// Steps from the common weights along the sum of changes; `result` may be those weights.
+  /// Emits the outer optimizer's step from `common_`, given the sum `change` of all sites' weight
+  /// changes. Writes the new weights to `result`, which may be `common_`.
   void step_along(BufferId change, BufferId result) {
     const double part = 1 / static_cast<double>(step_.plan.sites), rate = rule_.learning_rate;
     const bool moves = velocity_ != kNone;

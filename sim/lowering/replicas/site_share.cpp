@@ -113,7 +113,7 @@ void SiteShare::gather(const Set& set, View Piece::*from, View Piece::*to, Dtype
                       .dtype = dtype,
                       .parts = std::move(parts)},
                      gathered_);
-  // Blocks that follow can't wait for an event that only some steps signal.
+  // The CPU waits here, because later blocks cannot wait for an event that only some steps signal.
   writer_.host_wait(set.like->data->stream);
   writer_.join(gathered_);
 }

@@ -13,8 +13,8 @@ bool is_saved_input(const OperatorGraph& graph, TensorId tensor, EnumSet<Submodu
   });
 }
 
-/// The tensors of a layer that are alive between its passes; its output is the next one's. With
-/// `modules`, only their saved inputs count.
+/// Returns the tensors that a layer saves for its backward pass, except for its output, which
+/// counts as the next layer's input. If `modules` is not empty, returns only their saved inputs.
 std::vector<BufferId> alive_between_passes(const GraphInstance& graph, EnumSet<Submodule> modules) {
   std::vector<TensorId> alive = {graph.graph().input};
   for (const GraphStep& step : graph.entry->steps.of(Pass::kForward)) {
@@ -49,7 +49,7 @@ void ActivationOffload::declare_copies(const ChunkBuffers& chunk) {
   const bool has_head = chunk.output == kNone;
   for (std::size_t i = 0; i < chunk.graphs.size(); ++i) {
     const GraphInstance& graph = chunk.graphs[i];
-    // The last layer before the head is needed again at once.
+    // The last layer before the head is not offloaded, because its backward pass follows at once.
     if (graph.layer < 0 || (has_head && i + 2 == chunk.graphs.size())) continue;
     for (const BufferId kept : alive_between_passes(graph, modules_)) {
       const Buffer held = program.facts().buffers[kept];

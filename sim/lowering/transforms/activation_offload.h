@@ -25,7 +25,7 @@ class ActivationOffload {
   /// Copies the activations that `graph` saves for its backward pass to host memory. Call it after
   /// the graph's forward pass.
   void store(const GraphInstance& graph);
-  /// Frees the tensors whose copies were the last ones. Call it at the end of a forward pass.
+  /// Frees the offloaded tensors that are still on the GPU. Call it at the end of a forward pass.
   void end_forward() { free_all_but(0); }
   /// Waits until the offloaded activations of graph `number` of the virtual stage are back on the
   /// GPU, and starts prefetching those needed next. Call it before that graph's backward pass.
@@ -47,7 +47,7 @@ class ActivationOffload {
   const StateOffload& host_;
   EnumSet<Submodule> modules_;
   std::map<BufferId, BufferId> on_host_;  ///< the host copy of each device buffer
-  std::deque<BufferId> being_copied_;     ///< the oldest first
+  std::deque<BufferId> being_copied_;     ///< tensors that are being offloaded, oldest first
   EventId stored_ = kNone;
   /// Prefetch completion events, used alternately because an event refers to its latest signal.
   std::array<EventId, 2> fetched_{};

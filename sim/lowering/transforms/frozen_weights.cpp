@@ -17,15 +17,17 @@ bool is_backward(When when) {
          when == When::kAmidBackward;
 }
 
-/// The kernels of one operator's backward pass.
+/// Dead-code elimination for one operator's backward pass. A kernel stays if it writes the loss, a
+/// trainable weight's gradient, a needed input gradient, or a tensor that a remaining kernel reads.
 class Pruner {
  public:
-  /// `wanted`: by tensor, whether somebody reads its gradient.
+  /// `wanted` says, for each tensor, whether its gradient is needed.
   Pruner(const OperatorGraph& graph, const std::vector<bool>& wanted, Operator& op)
       : graph_(graph), op_(op), alive_(2 * graph.tensors.size()) {
     for (const TensorId input : op.inputs)
       if (wanted[input]) alive_[slot({input, true})] = true;
-    // What collectives move on is wanted where they bring it. Those amid the kernels all stay.
+    // A collective's input is needed if its output is. Collectives between kernels are never
+    // removed, so their inputs are always needed.
     for (const SlotExchange& exchange : op.exchanges) {
       if (exchange.when == When::kAfterBackward && alive_[slot(exchange.to)])
         alive_[slot(exchange.from)] = true;
@@ -37,7 +39,7 @@ class Pruner {
 
   void run() {
     const std::vector<bool> read_before = reads();
-    // A temporary that no kernel reads stands for one that the framework allocates.
+    // Keep temporaries that no kernel ever read: they model memory that the framework allocates.
     for (const TensorId t : op_.inner)
       if (!read_before[slot({t})]) alive_[slot({t})] = true;
     prune(op_.wgrad);
@@ -57,7 +59,7 @@ class Pruner {
     return s.tensor + (s.gradient ? graph_.tensors.size() : 0);
   }
 
-  /// Slots that kernels which are left read.
+  /// Returns, for each tensor and gradient, whether a remaining backward kernel reads it.
   std::vector<bool> reads() const {
     std::vector<bool> read(alive_.size());
     for (const std::vector<KernelCall>* const calls : {&op_.backward, &op_.wgrad})
@@ -91,7 +93,7 @@ class Pruner {
         if (exchange.when == When::kAmidBackward && *position > index) --*position;
   }
 
-  /// A copy has pairs of a source and a destination, so a frozen input loses its pair.
+  /// Removes the (source, destination) pairs of a copy kernel that write unneeded gradients.
   void drop_unwanted_copies(std::vector<OperandRef>& operands) const {
     for (auto pair = operands.begin(); operands.end() - pair >= 2;)
       pair = pair[1].source == Source::kGradient && !is_wanted(pair[1])
@@ -99,7 +101,8 @@ class Pruner {
                  : pair + 2;
   }
 
-  /// From the last kernel to the first, since each may make what those behind it read.
+  /// Removes the kernels whose outputs are not needed. It goes from last to first, because a kernel
+  /// that stays makes its inputs needed.
   void prune(std::vector<KernelCall>& calls) {
     auto first_kept = calls.end();
     for (std::size_t i = calls.size(); i-- > 0;) {
@@ -127,7 +130,7 @@ class Pruner {
 
   const OperatorGraph& graph_;
   Operator& op_;
-  std::vector<bool> alive_;  ///< by slot: somebody reads it behind the kernel at hand
+  std::vector<bool> alive_;  ///< for each slot, whether it is read after the current kernel
 };
 
 }  // namespace
@@ -156,7 +159,7 @@ void leave_out_gradients(OperatorGraph& graph, bool behind_trained, bool linears
       op.saved.clear();
       std::erase_if(op.exchanges, [](const SlotExchange& e) { return is_backward(e.when); });
     }
-    // Their gradients are not made: they are read like constants.
+    // Inputs that need no gradient become constants of the operator.
     const auto unread = std::stable_partition(op.inputs.begin(), op.inputs.end(),
                                               [&](TensorId t) { return wanted[t]; });
     op.constants.insert(op.constants.end(), unread, op.inputs.end());

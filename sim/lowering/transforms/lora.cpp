@@ -3,8 +3,8 @@
 //   lora_A   h = dropout(x) A'          before it, so that its input gradient is added last
 //   lora_B   y += (alpha / rank) h B'   after it, in place
 //
-// With tensor parallelism, B is split like a column-parallel W and A like a row-parallel W, and the
-// rank-wide h or its gradient takes the collectives that such a layer has.
+// With tensor parallelism, B is split like a column-parallel W and A like a row-parallel W. The
+// collectives of such a layer then apply to the low-rank activation h or to its gradient.
 #include "sim/lowering/transforms/lora.h"
 
 #include <cmath>
@@ -66,7 +66,7 @@ class AdapterBuilder {
   Operator make_b() {
     const TensorId y = base_.outputs.front();
     Operator op = begin(".lora_B", low_rank_, y);
-    op.constants = {y};  // It reads what the frozen operator wrote.
+    op.constants = {y};  // lora_B adds to the frozen operator's output.
     const std::int64_t rows = output_rows(), out = module_.count;
     WeightShape shape{.rows = out, .columns = rank_, .initial = Initial::kZeros};
     const bool is_split = matrix_.shape.split == SplitAxis::kRows;
@@ -108,11 +108,11 @@ class AdapterBuilder {
 
  private:
   bool is_fused() const { return step_.traits.fused_adapters; }
-  /// Eager PEFT casts the input to the dtype of fp32 adapters, and autocast casts it back. FSDP2
-  /// presents the adapters in 16 bits, so they need no cast. DeepSpeed casts them too, except in
-  /// stage 3, which also has no autocast. FSDP1 all-gathers each
-  /// adapter only after PEFT has read the dtype of its fp32 shard (with use_orig_params, the
-  /// default).
+  /// Returns whether the adapter's input is cast to fp32. Eager PEFT casts it to the dtype of fp32
+  /// adapters, and autocast casts it back. FSDP2 presents the adapters in 16 bits, so there is no
+  /// cast. DeepSpeed also converts the adapters to 16 bits, except in stage 3, which has no
+  /// autocast either. FSDP1 all-gathers each adapter only after PEFT has read the dtype of its fp32
+  /// shard (with use_orig_params, the default).
   bool widens_input() const {
     if (is_fused() || size_of(dtype_) == 4) return false;
     if (step_.runs_under_deepspeed_3()) return step_.adapters->dtype != StateDtype::kBf16;
@@ -162,8 +162,8 @@ class AdapterBuilder {
             .submodule = base_.submodule};
   }
 
-  /// A matrix that is not split sees only the rank's tokens under sequence parallelism, and only
-  /// the rank's share of a sum within experts that are split.
+  /// Adds an adapter matrix to the graph. A replicated matrix gets only a partial gradient on each
+  /// rank under sequence parallelism, and within experts that tensor parallelism splits.
   WeightId add_weight(Operator& op, WeightShape shape) {
     shape.matrices = batch();
     const bool partial =
@@ -233,7 +233,8 @@ class AdapterBuilder {
     return copy;
   }
 
-  /// Takes the gradient in `narrow` back through those kernels, and adds it to that of the input.
+  /// Adds the backward kernels of the input's casts and dropout. They start from the 16-bit
+  /// gradient `narrow`, and accumulate into the input's gradient.
   void add_input_gradient_kernels(Operator& op, TensorId narrow) {
     const bool wide = widens_input();
     OperandRef sum = like_input(op.inputs.front());
@@ -264,7 +265,7 @@ class AdapterBuilder {
   std::string name_;
   Dtype dtype_;
   std::int64_t rank_;
-  TensorId low_rank_;  ///< h
+  TensorId low_rank_;  ///< the low-rank activation h = dropout(x) A'
   TensorId mask_ = kNoTensor;
 };
 

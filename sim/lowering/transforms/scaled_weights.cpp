@@ -43,7 +43,8 @@ void ScaledWeights::cast(const WeightBuffers& weights, const Weight& weight) {
          .operands = {{.view = program.whole(held), .access = Access::kRead},
                       {.view = program.whole(weights.scaled), .access = Access::kWrite}}});
   };
-  // What came in 8 bits is transposed, byte by byte.
+  // Weights that were all-gathered in FP8 need only a transpose, which reads and writes one byte
+  // per element.
   if (step_.gathers_scaled_weights()) return run(cast_kernel(numbers / 2, Bytes(numbers)));
   const std::int64_t copies = step_.splits_parameters() ? 1 : step_.scaled_copies();
   if (format.needs_maximum) run(cast_kernel(numbers, Bytes(0)));
@@ -62,7 +63,8 @@ void ScaledWeights::share_maxima(const ChunkBuffers& chunk, Pass pass) {
   if (maxima_ == kNone)
     maxima_ = writer_.program().resident("maxima", Bytes(3 * products * size_of(Dtype::kFp32)),
                                          Dtype::kFp32, BufferCategory::kWorkspace, AtStart::kKept);
-  // Of inputs and weights forward, of gradients backward.
+  // Each GEMM has three amax values: input and weight in the forward pass, and the output gradient
+  // in the backward pass.
   const std::int64_t numbers = products * (pass == Pass::kForward ? 2 : 1);
   const GroupChannel& tensor = groups_.find("tensor");
   writer_.collective({.stream = tensor.stream,

@@ -10,16 +10,17 @@ namespace {
 
 using Source = OperandRef::Source;
 
-/// Of the operands of a product: what it multiplies, and by which weight.
+/// The indices of the input and of the weight among a GEMM's operands.
 constexpr std::size_t kInput = 0, kWeight = 1;
 
-/// A linear layer has one product in each pass.
+/// Returns whether `op` is a plain linear layer, with one GEMM in each pass.
 bool is_linear(const Operator& op) {
   return op.forward.size() == 1 && op.forward.front().kernel.kind == KernelKind::kGemmForward &&
          op.backward.size() == 1 && op.wgrad.size() == 1;
 }
 
-/// A tensor that stands for `instead` in products, and stays for the backward pass.
+/// Adds a tensor that is saved for the backward pass, and returns an operand that GEMMs can read in
+/// place of `instead`.
 OperandRef add_tensor(OperatorGraph& graph, Operator& op, const char* what,
                       const OperandRef& instead, std::int64_t elements, Dtype dtype) {
   graph.tensors.push_back({.name = op.name + what, .elements = elements, .dtype = dtype});
@@ -33,8 +34,12 @@ OperandRef add_tensor(OperatorGraph& graph, Operator& op, const char* what,
   return ref;
 }
 
-/// Gradients go through as if nothing had been rounded: those of the input come from the rounded
-/// weight, those of the weight from the rounded input, and both are kept for that.
+/// Adds fake quantization Q with a straight-through estimator, which treats Q as the identity in
+/// the backward pass:
+///
+///   y = Q(x) Q(W)',  dx = dy Q(W),  dW = dy' Q(x)
+///
+/// Q(x) and Q(W) are therefore saved. With b bits, the largest quantized magnitude is 2^(b-1) - 1.
 class Rounder {
  public:
   Rounder(const FakeQuantization& how, Dtype dtype, OperatorGraph& graph)
@@ -63,7 +68,7 @@ class Rounder {
     return add_tensor(graph_, op, what, instead, instead.layout.elements(), dtype_);
   }
   KernelCall rounding(OperandRef from, OperandRef to, std::int64_t bits, std::int64_t block) const {
-    // The matrices of experts lie one behind the other, and are quantized as one.
+    // The experts' matrices are contiguous, so one kernel quantizes them as a single matrix.
     for (Layout* const layout : {&from.layout, &to.layout})
       if (layout->matrices() > 1)
         *layout = Layout::dense(layout->matrices() * layout->rows, layout->columns, layout->offset);
@@ -79,9 +84,10 @@ class Rounder {
   OperatorGraph& graph_;
 };
 
-/// The weight is packed along its rows for the product, and along its columns for the gradient of
-/// the input: two numbers of each four, and two bits for the place of each. The gradient of the
-/// weight is dense, and moves those that were left out as well.
+/// Converts a linear layer to 2:4 sparsity. The weight is pruned along its rows for the forward
+/// GEMM, and along its columns for the input-gradient GEMM. A packed copy of n elements holds n / 2
+/// values with a 2-bit index each, which adds n / 8 bytes. The weight gradient is dense, so pruned
+/// weights are updated too.
 void make_sparse(OperatorGraph& graph, Operator& op, Dtype dtype) {
   KernelCall &product = op.forward.front(), &gradient = op.backward.front();
   const OperandRef weight = product.operands[kWeight];

@@ -21,7 +21,8 @@ StateOffload::StateOffload(StageWriter& writer, const Step& step, const StageBuf
     program.put_on_host(buffer);
     return buffer;
   };
-  // Those of a single microbatch are their own sum. FSDP widens them on the GPU.
+  // With one microbatch, gradients are copied straight into the host's accumulators and need no
+  // staging buffer. The dtypes must match, unless FSDP casts the gradients on the GPU.
   const bool are_sums =
       step.keeps_on_host(Offload::kGradients) && step.microbatches == 1 &&
       (step.reduced_dtype() == step.sum_dtype() || step.fsdp_reduces_in_16_bits());
@@ -39,6 +40,7 @@ StateOffload::StateOffload(StageWriter& writer, const Step& step, const StageBuf
 void StateOffload::work(std::int64_t bytes, Compute kernel) {
   std::vector<Compute> kernels;
   kernels.push_back(std::move(kernel));
+  // HostTask::kMemory counts KiB.
   writer_.host_work(HostTask::kMemory, static_cast<std::uint32_t>((bytes + 1023) / 1024),
                     std::move(kernels));
 }
@@ -102,6 +104,7 @@ void StateOffload::add_gradients(const std::vector<Reduced>& parts,
   if (gradients_ == kNone) return;
   writer_.host_wait(down_);
   add.kernel.dims[0] = count;
+  // The addition reads two values and writes one for each element.
   work(count * 3 * size_of(step_.sum_dtype()), std::move(add));
 }
 

@@ -8,7 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// What concerns training is left out: nothing is kept, shared out or summed.
+/// Returns the student's plan without ZeRO, recomputation and replica options, since the teacher
+/// only runs forward.
 Plan teaching_plan(const Plan& student) {
   const Plan usual;
   Plan plan = student;
@@ -20,8 +21,8 @@ Plan teaching_plan(const Plan& student) {
   return plan;
 }
 
-/// Returns the step of a model that only runs forward: in 16 bits where the student's GEMMs have
-/// fewer.
+/// Returns the Step of a model that only runs forward. It uses 16 bits even if the student's GEMMs
+/// use FP8 or FP4.
 Step forward_step(const Model& model, const Step& student, const Plan& plan) {
   const Training training{
       .global_batch_size = student.microbatches * plan.dp * plan.micro_batch_size,
@@ -43,7 +44,7 @@ Step teaching_step(const Step& student, const Plan& plan) {
   return step;
 }
 
-/// Returns the policy's plan without what serves a backward pass.
+/// Returns the plan of DPO's reference model: the policy's, without the backward pass's options.
 Plan reference_plan(Plan plan) {
   plan.recompute = Recompute::kNone;
   plan.replicas.reshard_after_forward = plan.replicas.reshard_root = true;
@@ -57,8 +58,8 @@ Step reference_step(const Step& policy, const Plan& plan) {
   Step step = forward_step(policy.model, policy, plan);
   step.shape = policy.shape;
   step.shape.dtype = policy.shape.storage();
-  // With its adapters off, it reads the policy's weights as the policy does. TRL loads a copy
-  // like the policy.
+  // The reference model casts its weights as the policy does in two cases: it is the policy with
+  // its adapters disabled, or TRL has loaded it with the policy's settings.
   step.casts_weights = policy.casts_weights &&
                        (policy.reference == DpoReference::kAdaptersOff || policy.traits.trl_dpo);
   step.shape.fp32_residual &= step.casts_weights;

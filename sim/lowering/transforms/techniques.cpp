@@ -11,7 +11,7 @@ bool recomputes(const Step& step, const OperatorGraph& graph, Recompute what) {
   return graph.recomputes && step.plan.recompute == what;
 }
 
-/// From its input.
+/// Returns whether the entire layer is recomputed from its input.
 bool recomputes_all(const Step& step, const OperatorGraph& graph) {
   return recomputes(step, graph, Recompute::kFull) ||
          (graph.recomputes && differs_by_layer(step.plan.recompute));
@@ -22,7 +22,8 @@ bool recomputes(const Step& step, const OperatorGraph& graph, LayerModule module
          step.plan.recompute_detail.modules.contains(module);
 }
 
-/// The layers of a group that is recomputed together need each other's outputs.
+/// Returns whether recomputation stops after the last tensor that the backward pass needs. It
+/// cannot if layers are recomputed in groups, because each needs the previous one's output.
 bool stops_early(const Step& step) {
   return step.traits.checkpoint_early_stop && step.plan.recompute != Recompute::kUniform;
 }
@@ -40,8 +41,9 @@ constexpr Technique discarding(std::string_view name) {
           }};
 }
 
-/// Inductor calls mm.out, which is not on the save list. That matters where submodules are compiled
-/// inside the checkpoint.
+/// Returns whether per-operator checkpointing saves GEMM outputs. It does not in an MoE layer whose
+/// submodules are compiled inside the checkpoint: Inductor calls mm.out, which is not on
+/// torchtitan's save list.
 bool saves_gemm_outputs(const Step& step, const OperatorGraph& graph) {
   return !step.traits.moe_graph_breaks || !step.traits.fused_norm ||
          std::ranges::count(graph.operators, Submodule::kExpertFc1, &Operator::submodule) == 0;
@@ -62,7 +64,8 @@ constexpr Technique by_operator(std::string_view name) {
 }
 
 constexpr Technique kTechniques[] = {
-    {"shared experts beside their rows",  // before those that run steps again, in their order
+    // This technique comes first, because recomputation copies the order of the forward steps.
+    {"shared experts beside their rows",
      [](const Step& step, const OperatorGraph& graph) {
        return step.plan.experts.shared_overlap && step.experts.ranks > 1 &&
               std::ranges::count(graph.operators, OperatorRole::kSharedUp, &Operator::role) > 0;
@@ -92,8 +95,8 @@ constexpr Technique kTechniques[] = {
         "recomputation of the MLP's activation function"),
     discarding<LayerModule::kMlaUpProjection, Submodule::kMlaUpProjection>(
         "recomputation of latent attention's up-projections"),
-    {"recomputation of norms",  // behind those that may read them again
-     recomputes_module<LayerModule::kNorm>, recompute_norms},
+    // This technique follows those whose recomputed steps may read the outputs of norms.
+    {"recomputation of norms", recomputes_module<LayerModule::kNorm>, recompute_norms},
     by_operator<true, true>("recomputation by operator"),
     by_operator<true, false>("recomputation by operator, with all-to-alls"),
     by_operator<false, true>("recomputation by operator, with all GEMMs"),
@@ -128,7 +131,7 @@ constexpr Technique kTechniques[] = {
 std::span<const Technique> technique_table() { return kTechniques; }
 
 void save_unread_results(const Step& step, OperatorGraph& graph) {
-  // torch.compile removes them.
+  // Only eager PyTorch saves unread outputs; torch.compile (fused_norm) removes them.
   if (recomputes(step, graph, Recompute::kByOperator) && !step.traits.fused_norm)
     save_outputs_of_kept_gemms(graph);
 }

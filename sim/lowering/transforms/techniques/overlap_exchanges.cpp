@@ -13,7 +13,8 @@ bool touches(const OperatorGraph& graph, const GraphStep& step, const Slot& slot
                              [&](const TouchedSlot& touched) { return touched.slot == slot; });
 }
 
-/// The steps of one operator in their new order.
+/// Returns one operator's steps with each collective started as early, and waited for as late, as
+/// its data dependencies allow.
 StepList reordered(const OperatorGraph& graph, const StepList& steps) {
   StepList result;
   for (const GraphStep& step : steps) {
@@ -23,7 +24,7 @@ StepList reordered(const OperatorGraph& graph, const StepList& steps) {
     }
     auto at = result.end();
     if (step.kind == Kind::kCollective) {
-      // Behind the last kernels that touch what it reads.
+      // Start the collective right after the last kernels that access its input.
       const auto last = std::find_if(result.rbegin(), result.rend(), [&](const GraphStep& before) {
         return touches(graph, before, step.exchange.from);
       });
@@ -31,7 +32,7 @@ StepList reordered(const OperatorGraph& graph, const StepList& steps) {
     }
     result.insert(at, step);
   }
-  // Each wait goes on until somebody touches the result.
+  // Move each wait down to the first step that accesses the collective's result.
   for (std::size_t i = result.size(); i-- > 0;) {
     if (result[i].kind != Kind::kWait) continue;
     for (std::size_t j = i; j + 1 < result.size() && result[j + 1].kind != Kind::kWait &&

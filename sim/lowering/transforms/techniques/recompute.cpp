@@ -155,7 +155,8 @@ void recompute_layer(const OperatorGraph& graph, GraphSteps& steps) {
   run_again(steps, 0, count, count - 1);
 }
 
-/// A linear operator saves its input before its GEMM runs.
+/// If the last operator that saves a tensor is linear, its GEMM is not recomputed, because it saves
+/// its input before the GEMM runs.
 void recompute_layer_until_saved(const OperatorGraph& graph, GraphSteps& steps) {
   auto end = static_cast<std::uint32_t>(graph.operators.size());
   while (end > 0 && graph.operators[end - 1].saved.empty()) --end;

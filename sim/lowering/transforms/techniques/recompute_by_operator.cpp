@@ -1,6 +1,6 @@
-// Which operators of a layer are worth keeping, as torchtitan's selective recomputation by operator
-// ("op") chooses: results of fused attention and of every second product are kept, all else is made
-// again (its save list in distributed/activation_checkpoint.py).
+// torchtitan's per-operator selective activation checkpointing ("op"). It saves the outputs of
+// fused attention and of every second GEMM, and recomputes all other activations. The source is the
+// save list in its distributed/activation_checkpoint.py.
 #include <algorithm>
 #include <cstdint>
 #include <iterator>
@@ -20,9 +20,11 @@ struct Kernels {
 };
 constexpr Kernels kAll{0, std::numeric_limits<std::uint32_t>::max()};
 
-/// Returns the GEMMs, or other kernels, that would run again, by operator. Queries, keys and values
-/// are one GEMM here, and three there, of which the keys' runs again: a fiftieth of a layer's work.
-/// Grouped GEMMs and torchao's FP4 GEMM are not on the save list, and all-to-alls usually are.
+/// Returns, for each operator, the forward kernels whose outputs are not on the save list. Grouped
+/// GEMMs and torchao's FP4 GEMM are not on that list, and all-to-alls usually are.
+///
+/// The QKV projection is one GEMM here. torchtitan has three and recomputes the one for the keys,
+/// which is about 2 % of a layer's work and is ignored.
 std::vector<Kernels> all_but_the_dear(const OperatorGraph& graph, SaveList list) {
   std::vector<Kernels> again;
   std::size_t products = 0;
@@ -37,7 +39,7 @@ std::vector<Kernels> all_but_the_dear(const OperatorGraph& graph, SaveList list)
       again.back() = kAll;
       continue;
     }
-    // Gate and value may each have a product.
+    // A gated MLP's gate and up projections may be separate GEMMs, which count separately.
     const std::uint32_t casts = num_input_casts(op);
     const bool apart = casts + op.wgrad.size() == op.forward.size();
     const auto count = apart ? static_cast<std::uint32_t>(op.wgrad.size()) : 1;
@@ -47,7 +49,8 @@ std::vector<Kernels> all_but_the_dear(const OperatorGraph& graph, SaveList list)
   return again;
 }
 
-/// Leaves out what nobody reads in the backward pass, directly or to make something else again.
+/// Removes from `again` the operators whose outputs neither the backward pass nor another
+/// recomputed operator reads.
 void leave_out_unread(const OperatorGraph& graph, std::vector<Kernels>& again) {
   std::vector<bool> read(graph.tensors.size(), false);
   const auto note = [&](const std::vector<TensorId>& tensors) {
@@ -55,7 +58,7 @@ void leave_out_unread(const OperatorGraph& graph, std::vector<Kernels>& again) {
   };
   for (const Operator& op : graph.operators) {
     note(op.saved);
-    // What a GEMM saves of its input is made from that input again.
+    // A GEMM's input counts as read, since any saved copy of it is recomputed from it.
     if (op.wgrad.empty()) continue;
     note(op.inputs);
     note(op.constants);

@@ -48,7 +48,7 @@ void requantize_attention_output(const OperatorGraph& graph, GraphSteps& steps);
 void recompute_unsaved(const OperatorGraph& graph, GraphSteps& steps);
 /// The outputs that per-operator checkpointing saves besides those of attention.
 struct SaveList {
-  bool gemms = true;  ///< every second one
+  bool gemms = true;  ///< The output of every second GEMM is saved.
   bool all_to_alls = true;
 };
 
