@@ -11,10 +11,10 @@ namespace stepcast {
 enum class CudaKernel : std::uint8_t {
   kUnknown,
   kVectorized,      ///< elementwise, on dense tensors of one layout and dtype
-  kTranscendental,  ///< the same with a costly function, such as GELU
+  kTranscendental,  ///< like kVectorized, with a costly function such as GELU
   kUnrolled,        ///< elementwise, on dense tensors with a cast
   kStrided,         ///< elementwise, with an offset computed for each element
-  kStridedCast,     ///< the same with a cast
+  kStridedCast,     ///< like kStrided, with a cast
   kTransposing,     ///< elementwise, on tensors whose innermost dimensions differ
   kForeach,         ///< elementwise, on lists of tensors
   kDropout,
@@ -34,20 +34,20 @@ enum class CudaKernel : std::uint8_t {
   kPooling,
   kPoolingBackward,
   kCompiledPointwise,
-  kCompiledReduction,  ///< also the kernels of Triton and of extensions
+  kCompiledReduction,  ///< a reduction of torch.compile, or a Triton or extension kernel
   kThinGemm,
-  kUnalignedGemm,  ///< Its rows are aligned to 4 or 8 bytes.
-  kOddGemm,        ///< Its rows have an odd number of 16-bit elements.
+  kUnalignedGemm,  ///< a GEMM whose rows are aligned to only 4 or 8 bytes
+  kOddGemm,        ///< a GEMM whose rows have an odd number of 16-bit elements
   kEfficientAttention,
   kMaskedAttention,  ///< the memory-efficient forward pass with a mask, and both passes of cuDNN's
   kEfficientAttentionBackward,
   kImplicitGemm,        ///< a convolution on tensor cores
-  kTf32Wgrad,           ///< its weight gradient in TF32, whose operands the SMs must transpose
-  kNarrowImplicitGemm,  ///< any pass with under 64 channels in a group
+  kTf32Wgrad,           ///< a convolution's TF32 weight gradient, which transposes its operands
+  kNarrowImplicitGemm,  ///< a convolution with under 64 channels per group, in any pass
   kDirectConvolution,   ///< a convolution of few channels, without tensor cores
   kDepthwiseConvolution,
   kLayoutConversion,  ///< cuDNN's copy to or from channels last
-  kPinnedCopy,        ///< between host and device
+  kPinnedCopy,        ///< a copy between pinned host memory and the device
   kPageableCopy,
 };
 

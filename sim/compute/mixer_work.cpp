@@ -62,7 +62,7 @@ MixerWork sparse_work(const Kernel& kernel) {
   switch (kernel.kind) {
     case kIndexScoresForward:
       return {gemms(d.causal_pairs(), d.head_dim), inputs + rows, d.causal_pairs()};
-    case kIndexScoresBackward:  // The scores of the chosen keys again, dq and dk.
+    case kIndexScoresBackward:  // three GEMMs: the recomputed scores, dq and dk
       return {gemms(chosen, 3 * d.head_dim), 2 * (inputs + rows), 2 * chosen};
     case kChooseKeys:
       return {0, 0, d.causal_pairs() + chosen};

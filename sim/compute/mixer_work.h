@@ -8,7 +8,7 @@
 
 namespace stepcast {
 
-/// A causal convolution of each channel by itself, along each of `batch` sequences.
+/// The dimensions of a depthwise causal convolution along each of `batch` sequences.
 struct CausalConvDims {
   std::int64_t batch = 0, seq = 0, channels = 0, window = 0;
 };
@@ -35,12 +35,12 @@ inline KernelDims to_dims(const ScanDims& d) {
   return {d.batch, d.seq, d.key_heads, d.value_heads, d.key_dim, d.value_dim, d.decays};
 }
 
-/// The tokens of a chunk in the GPU kernels of the delta rule and of Mamba-2.
+/// The chunk length, in tokens, of the GPU kernels of the delta rule and of Mamba-2.
 inline constexpr std::int64_t kDeltaRuleChunk = 64, kMambaChunk = 128;
 
-/// The steps of sparse attention. All are causal, and the last query sees the last key. All heads
-/// share one key of head_dim, whose first value_dim elements are the value. The indexer's kernels
-/// have its heads and no value_dim; choose_keys has neither heads nor head_dim.
+/// The dimensions of sparse attention's kernels. All are causal, and the last query sees the last
+/// key. All heads share one key of head_dim, whose first value_dim elements are the value. The
+/// indexer's kernels use its head count and no value_dim; choose_keys has no heads or head_dim.
 struct SparseDims {
   std::int64_t batch = 0, queries = 0, keys = 0;
   std::int64_t chosen = 0;  ///< The keys that each query attends to.
@@ -48,7 +48,8 @@ struct SparseDims {
 
   /// Returns the number of pairs of a query and a key that is not after it.
   double causal_pairs() const;
-  /// Returns the number of pairs of a query and a chosen key. Early queries have as many as others.
+  /// Returns the number of (query, chosen key) pairs. Early queries count in full, although they
+  /// see fewer keys.
   double chosen_pairs() const;
 };
 inline SparseDims sparse_dims(const Kernel& kernel) {

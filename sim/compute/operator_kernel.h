@@ -18,12 +18,13 @@ struct OperatorWork {
   Bytes bytes{0};  ///< the traffic to device memory
   KernelPass pass = KernelPass::kForward;
   std::int64_t measured_ns = 0;  ///< its duration on any device; 0: the cost model times the work
-  bool is_streaming = false;     ///< It only reads and writes consecutive vectors of elements.
-  std::int64_t issue_ns = 0;     ///< the measured CPU time of its launch; 0: the stack's
-  CudaKernel cuda_kernel{};      ///< If it is known, its model also reads the members below.
-  std::int64_t accesses = 0;     ///< the loads and stores of all threads, in elements
-  std::int64_t blocks = 0;       ///< thread blocks; 0: enough for every SM
-  std::int64_t launches = 1;     ///< The work is divided among this many kernels in a row.
+  bool is_streaming = false;     ///< The kernel only reads and writes contiguous vectors.
+  std::int64_t issue_ns = 0;     ///< measured CPU time of the launch; 0: the stack's default
+  /// The class of CUDA kernel. The members below are used only if the class is known.
+  CudaKernel cuda_kernel{};
+  std::int64_t accesses = 0;  ///< the loads and stores of all threads, in elements
+  std::int64_t blocks = 0;    ///< thread blocks; 0: enough for every SM
+  std::int64_t launches = 1;  ///< The work is divided among this many kernels in a row.
 };
 
 /// Returns the kernel that does `work`. An unknown report class counts as "other".

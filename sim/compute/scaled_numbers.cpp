@@ -8,9 +8,9 @@ namespace {
 using enum ScaleRecipe;
 constexpr std::int64_t kTensorScale = 4;
 
-// Transformer Engine, transformer_engine/common/recipe/__init__.py; blockwise: DeepSeek-AI 2024,
-// DeepSeek-V3 Technical Report, section 3.3.2. The scales of NVFP4's weights are of 16 x 16
-// squares, and written down for each of their rows.
+// The formats follow Transformer Engine (transformer_engine/common/recipe/__init__.py) and, for
+// blockwise scaling, the DeepSeek-V3 Technical Report (2024), section 3.3.2. NVFP4 weights share a
+// scale per 16 x 16 tile, but store it once per row, so they are as large as other tensors.
 constexpr ScaledFormat kFormats[] = {
     {.recipe = kDelayed, .name = "delayed", .dtype = Dtype::kFp8, .has_tensor_scale = true},
     {.recipe = kCurrent,

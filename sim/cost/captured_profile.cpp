@@ -39,8 +39,9 @@ void assume_attention_in_fp16(DeviceProfile& profile) {
                       .relative_sigma = 0.5});
 }
 
-/// Some sources time a kernel together with the CPU's work to launch it, which a capture counts by
-/// itself. Those of 16-bit GEMMs replay CUDA graphs, so their overhead is the GPU's alone.
+/// Caps each kernel's fixed overhead at twice that of a 16-bit GEMM. Some published timings include
+/// the CPU's launch time, which a capture counts separately. The timings of 16-bit GEMMs replay
+/// CUDA graphs, so their overhead is the GPU's alone.
 void limit_overheads(DeviceProfile& profile, Seconds of_gemm) {
   const Seconds most = of_gemm * 2.0;
   for (std::optional<GemmModel>& gemm : profile.gemm)
@@ -59,7 +60,7 @@ DeviceProfile captured_profile(DeviceProfile profile, const Device& device,
   for (std::vector<AttentionModel>& models : profile.attention)
     for (AttentionModel& model : models) model.tile = kAttentionTile;
   limit_overheads(profile, half->overhead);
-  // The gain of another GPU, which has another power limit, says nothing about this one.
+  // Apply a clock boost only if it was fitted on this GPU, because it depends on the power limit.
   if (!is_timed_on(profile, device.name) || worst(half->grade, Grade::kFitted) != Grade::kFitted)
     return profile;
   const double boost = boost_of(*half, std::min(tensor_core_load, 1.0));

@@ -1,5 +1,6 @@
-// Adapts a device profile to a captured step. The stack of a described step has factors that were
-// fitted to whole runs. A capture has none, and takes these effects from single kernels instead.
+// Adapts a device profile to a captured step. For a step that a scenario describes, the software
+// stack has efficiency factors that were fitted to entire runs. A capture has no such factors, so
+// clock boost and launch overheads are derived from measurements of single kernels instead.
 #pragma once
 
 #include "sim/cost/cost_model.h"

@@ -43,10 +43,10 @@ BytesPerSec usable_bandwidth(const Device& device) {
   return device.memory_bandwidth * (is_listed(device.name, kDevices) ? kShare : 1);
 }
 
-/// Half of the L2 cache is taken to hold a kernel's operands, and a kernel that moves twice its
-/// size evicts them before it reads them. ReLU and addition on an H100 reach 1.7, 1.3 and 1.0 times
-/// the bandwidth at 24, 48 and 96 MB [TrioSim; Vidur]. Beside GDDR memory the gain is larger, since
-/// the cache's rate follows the SMs.
+/// Returns the time of a kernel's memory traffic, part of which hits the L2 cache. Operands of up
+/// to half the cache's size are assumed to be cached, and none at twice its size. ReLU and addition
+/// on an H100 reach 1.7, 1.3 and 1.0 times the memory bandwidth at 24, 48 and 96 MB [TrioSim;
+/// Vidur]. GPUs with GDDR memory gain more, since the cache's bandwidth scales with the SMs.
 Seconds memory_time(const OperatorWork& work, const Device& device, const Sms& sms) {
   constexpr double kCachedBytesPerClock = 16;
   const BytesPerSec cache_rate = std::max(
@@ -63,7 +63,7 @@ IdealTimes ideal_times(const OperatorWork& work, const Device& device, const Dev
   const Sms sms = sms_of(device);
   const auto blocks = static_cast<double>(work.blocks);
   const double busy = blocks > 0 ? std::min(blocks, sms.count) : sms.count;
-  // A slowed GPU or a fitted stack scales the whole kernel, whichever limit it meets.
+  // The stack's efficiency (fitted, or lowered to model a slow GPU) scales every limit of a kernel.
   const double efficiency = work.flops == 0                    ? stack.memory_efficiency
                             : work.report_class == "attention" ? stack.attention_efficiency
                                                                : stack.gemm_efficiency;

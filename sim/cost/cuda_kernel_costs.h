@@ -30,7 +30,7 @@ inline constexpr std::pair<std::string_view, double CudaKernelModel::*> kCudaKer
     {"block_clocks", &CudaKernelModel::block_clocks},
     {"latency_clocks", &CudaKernelModel::latency_clocks}};
 
-/// The terms of a kernel's time if all figures of its model are 1.
+/// The terms of a kernel's time if all parameters of its CudaKernelModel are 1.
 struct IdealTimes {
   Seconds memory{}, arithmetic{}, instructions{}, block{}, latency{};
 };
@@ -41,7 +41,7 @@ IdealTimes ideal_times(const OperatorWork& work, const Device& device, const Dev
 
 Seconds cuda_kernel_time(const IdealTimes& ideal, const CudaKernelModel& model);
 
-/// `kernel` must be one of kCudaKernelNames.
+/// Returns the fitted model of `kernel`, which must be one of kCudaKernelNames.
 const CudaKernelModel& shipped_model(CudaKernel kernel);
 
 }  // namespace stepcast

@@ -60,7 +60,8 @@ std::optional<AttentionModel> assumed_attention(const DeviceProfile& profile, co
   double efficiency = 0.45;
   if (const AttentionModel* flash = find_attention(profile, Dtype::kBf16, "FA2"))
     efficiency = std::min(efficiency, flash->efficiency.front());
-  // Where there is TF32, it emulates an FP32 GEMM with three of those, whatever allow_tf32 says.
+  // On GPUs with TF32, the kernel emulates an FP32 GEMM with three TF32 GEMMs, regardless of
+  // allow_tf32.
   const FlopsPerSec peak = std::max(device.peak(Dtype::kFp32), device.peak(Dtype::kTf32) / 3.0);
   const double of_peak = efficiency * (peak / device.peak(dtype));
   return AttentionModel{.head_dims = {64},

@@ -9,8 +9,8 @@
 namespace stepcast {
 namespace {
 
-/// Bytes that this software moves for the kernel: the minimum of the catalogue, or what the stack's
-/// implementation is known to move.
+/// Returns the bytes of memory traffic of `kernel` in this stack's implementation. The default is
+/// the minimum traffic, bytes_of().
 double traffic_of(const Kernel& kernel, const StackProfile& stack) {
   const double elements = static_cast<double>(kernel.dims[0]);
   const double least = static_cast<double>(bytes_of(kernel).value());
@@ -39,14 +39,15 @@ double traffic_of(const Kernel& kernel, const StackProfile& stack) {
   return moe_traffic_factor(kernel, stack) * least;
 }
 
-/// A size and what it takes there beyond the overhead.
+/// A point of a timing curve: a kernel's memory traffic, and its time without the fixed overhead.
 struct Knot {
   double bytes, seconds;
 };
 
-/// The power law through both, by the hyperbola that meets it there and at the geometric mean: they
-/// differ by less than 1 % between sizes a factor of 2 apart, for powers up to 2. It needs no
-/// logarithm, of which each machine has its own last bits. A straight line from no size or no time.
+/// Interpolates the time for `bytes` between two points. It approximates the power law through them
+/// by the hyperbola that matches it at both points and at their geometric mean. The error is under
+/// 1 % for sizes a factor of 2 apart and exponents up to 2. This avoids logarithms, whose last bits
+/// differ between machines. The interpolation is linear if `left` has zero size or time.
 double between(const Knot& left, const Knot& right, double bytes) {
   const double share = (bytes - left.bytes) / (right.bytes - left.bytes);
   double bend = 1;
@@ -55,7 +56,8 @@ double between(const Knot& left, const Knot& right, double bytes) {
   return left.seconds + (right.seconds - left.seconds) * share * bend / (1 + share * (bend - 1));
 }
 
-/// Seconds that the model's times say beyond `overhead`; see MemoryKernelModel.
+/// Returns the seconds for `bytes` on the model's timing curve, without `overhead`. Beyond the
+/// largest measured size, the time is proportional to the bytes.
 double streaming_time(const MemoryKernelModel& model, double bytes, Seconds overhead) {
   Knot left{0, 0};
   for (std::size_t i = 0; i < model.sizes.size(); ++i) {
@@ -82,8 +84,8 @@ std::optional<Cost> library_cost(const Kernel& kernel, const Device& device,
               .relative_sigma = library.memory_relative_sigma};
 }
 
-/// Optimizers' kernels stand in for each other: where one was timed by itself, another one's time
-/// by its traffic is carried over.
+/// Returns whether `kind` is an optimizer kernel and the profile has timed any optimizer kernel. An
+/// estimate of `kind` from its memory traffic is then graded as transferred.
 bool is_carried_over(KernelKind kind, const DeviceProfile& profile) {
   const auto timed_by_itself = [](const MemoryKernelModel& model) {
     return info(model.kind).pass == KernelPass::kUpdate;
@@ -93,10 +95,10 @@ bool is_carried_over(KernelKind kind, const DeviceProfile& profile) {
 }
 
 /// The relative standard deviation of an unmeasured kernel's time, which is estimated from the
-/// memory traffic of typical implementations. These differ by half.
+/// memory traffic of typical implementations. These vary by about 50 %.
 constexpr double kUsualSigma = 0.5;
 
-/// Fails closed for kernels whose traffic does not tell their time.
+/// Throws Error(kUnsupported) if the kernel's time cannot be estimated from its memory traffic.
 void require_timeable_by_traffic(const Kernel& kernel, const DeviceProfile& profile) {
   const KernelInfo& row = info(kernel.kind);
   if (!row.work.needs_own_time || row.work.usual_traffic > 0) return;
@@ -133,7 +135,7 @@ Cost memory_cost(const Kernel& kernel, const Device& device, const DeviceProfile
   if (own == profile.memory_kernels.end()) require_timeable_by_traffic(kernel, profile);
   Cost cost{
       .time = {}, .grade = profile.memory_grade, .relative_sigma = profile.memory_relative_sigma};
-  // What the stack is known to move stands in for kernels that were not measured.
+  // If the profile did not measure this stack's own kernels, use the stack's known memory traffic.
   const bool measured =
       !profile.library && same_implementation(profile, stack, KernelFamily::kMemoryBound);
   const double bytes =

@@ -109,8 +109,8 @@ const MixerGpu& nearest_mixer_gpu(const Device& device, const std::string& name)
   return *std::ranges::min_element(mixer_gpus(), {}, distance);
 }
 
-/// These kernels reach neither the peak nor the bandwidth, so a rate follows the geometric mean of
-/// the two. The latency of a serial step stays.
+/// Scales a model to another GPU. These kernels reach neither peak FLOP/s nor memory bandwidth, so
+/// throughput scales with the geometric mean of both ratios. The serial step time is unchanged.
 MixerModel scaled_mixer_model(MixerModel model, const MixerGpu& from, const Device& to) {
   model.rate *=
       std::sqrt((to.memory_bandwidth / from.memory_bandwidth) * (tensor_core_peak(to) / from.peak));

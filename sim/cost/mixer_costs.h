@@ -21,8 +21,9 @@ struct MixerModel {
 /// Returns the time of `kernel` on the device that `model` is for.
 Seconds mixer_time(const Kernel& kernel, const Device& device, const MixerModel& model);
 
-/// A GPU without figures of its own takes those of the most similar one, scaled and graded assumed.
-/// Throws Error(kUnsupported) if the stack's implementation does not exist for the GPU.
+/// Returns the time of a scan or sparse-attention kernel. A GPU without fitted parameters uses
+/// those of the most similar GPU, scaled and graded as assumed. Throws Error(kUnsupported) if the
+/// stack's implementation does not exist for the GPU.
 Cost mixer_cost(const Kernel& kernel, const Device& device, const StackProfile& stack);
 
 /// Returns how many GPU kernels the CPU launches for `kernel`; 1 unless it is a scan.

@@ -1,4 +1,4 @@
-// What the kernels and the dispatcher of an MoE layer cost under the switches of a stack.
+// The costs of an MoE layer's kernels and token dispatcher, given a software stack's options.
 #pragma once
 
 #include "sim/compute/kernels.h"
@@ -7,7 +7,7 @@
 
 namespace stepcast {
 
-/// Returns the matrices of a grouped GEMM beyond the first; 0 for any other kernel.
+/// Returns the number of experts in a grouped GEMM minus one, or 0 for any other kernel.
 double further_experts(const Kernel& kernel);
 
 /// Returns the throughput of a GEMM relative to a plain one of its shape: 1 unless it is grouped.

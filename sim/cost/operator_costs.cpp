@@ -1,4 +1,4 @@
-// The times of kernels for any operator.
+// The times of generic operator kernels, whose FLOPs and bytes are stated (operator_kernel.h).
 #include <algorithm>
 
 #include "sim/compute/operator_kernel.h"
@@ -8,8 +8,8 @@
 namespace stepcast {
 namespace {
 
-/// Vectorized kernels of no known class, such as a CPU's, reach this share of the datasheet's
-/// bandwidth. Profiles have the lower rate of norms.
+/// Vectorized kernels of no known class, such as a CPU's, reach this fraction of the datasheet's
+/// bandwidth. A profile's memory efficiency is lower, because it describes norm kernels.
 constexpr double kStreamingEfficiency = 0.88;
 
 /// A copy from pinned memory reaches 26 of the 31.5 GB/s of PCIe 4.0 [nvbandwidth]. One CPU core

@@ -60,7 +60,8 @@ GemmShape shape_of(const Kernel& kernel) {
           .batch = static_cast<double>(std::max<std::int64_t>(kernel.dims[3], 1))};
 }
 
-/// Time of all tiles at `rate`, of the tile that suits the shape best; see TileWaves.
+/// Returns a GEMM's compute time at `rate` FLOP/s with its fastest tile size, including wave
+/// quantization (see TileWaves).
 double tiled_work(const GemmShape& s, const GemmModel& model, double num_sms, double rate) {
   constexpr std::array<std::array<double, 2>, 6> kTiles{
       {{256, 128}, {128, 256}, {128, 128}, {128, 64}, {64, 128}, {64, 64}}};
@@ -76,14 +77,14 @@ double tiled_work(const GemmShape& s, const GemmModel& model, double num_sms, do
 }
 
 double smooth_work(const GemmShape& s, const GemmModel& model, double rate) {
-  // A batch fills the machine as more rows would, but each product has its own edges and k loop.
+  // A batch occupies the GPU as more rows would, but each GEMM pays its own overhead in n and k.
   const double edges =
       (1 + model.m0 / (s.m * s.batch)) * (1 + model.n0 / s.n) * (1 + model.k0 / s.k);
   return 2 * s.m * s.n * s.k * s.batch / rate * edges;
 }
 
-/// Another implementation's time stands in for one that the profile has no model of: that is as
-/// uncertain as another GPU's, and graded so.
+/// Widens the uncertainty of a time that comes from another attention implementation's model. It is
+/// graded like a time that is transferred from another GPU.
 Cost standing_in(Cost cost) {
   const double more = transfer_sigma(KernelFamily::kAttention).plain;
   cost.grade = worst(cost.grade, Grade::kTransferred);
@@ -124,7 +125,7 @@ bool runs_cudnn_attention(const DeviceProfile& profile, const StackProfile& stac
   return stack.kernel_library.empty() && first && first->implementation == kCudnnAttention;
 }
 
-/// The number of tokens is not the length of any operand's rows.
+/// The token dimension is not checked, because it is not the contiguous dimension of any operand.
 bool has_unaligned_widths(const Kernel& kernel) {
   if (size_of(kernel.dtype) != 2) return false;
   const std::int64_t other = kernel.dims[kernel.kind == KernelKind::kGemmWgrad ? 0 : 2];
@@ -182,7 +183,7 @@ Cost attention_cost(const Kernel& kernel, const Device& device, const DeviceProf
   const double tiles = batch * heads * static_cast<double>(tiles_per_head);
   const double waves = std::max(1.0, static_cast<double>(device.num_sms) / tiles);
   double row = kernel.causal ? length / found->causal_s0_factor : length;
-  // What a row of tiles costs to begin weighs the more, the fewer keys it has.
+  // A sliding window shortens each row of tiles, so the row's fixed startup cost weighs more.
   if (const std::int64_t window = attention_dims(kernel).window; window > 0)
     row = std::min(row, static_cast<double>(window));
   const double rate = device.peak(kernel.dtype).value() * stack.attention_efficiency *

@@ -14,14 +14,14 @@ namespace stepcast {
 
 struct TimedOperator {
   std::string name;  ///< such as "aten.addmm"
-  Seconds time;      ///< on the device
-  Seconds cpu_time;  ///< to launch it; 0 on a CPU, whose `time` includes that
+  Seconds time;      ///< execution time on the device
+  Seconds cpu_time;  ///< launch time; 0 on a CPU device, where `time` includes it
   /// The kernel time of the step in which it was replayed, divided by that of a traced real step.
   /// It is 0 if no real step was traced.
   double replay_ratio = 0;
 };
 
-/// The keys are those of the calls in records (tools/manual/capture-format.md).
+/// Timed operators, by their key in a capture's record (tools/manual/capture-format.md).
 using TimedOperators = std::map<std::string, TimedOperator, std::less<>>;
 
 /// Reads a list of operators, each with its "key", and adds its errors to `problems`.

@@ -101,7 +101,7 @@ class StretchFinder {
 
   const BlockIndex& block_;
   std::span<AccountOp> ops_;
-  std::vector<int> waiters_;  // by signal
+  std::vector<int> waiters_;  // for each signal, the number of ops that wait for it
 };
 
 }  // namespace

@@ -15,12 +15,13 @@ namespace stepcast {
 /// and the other stream is free, every op of a stretch takes the same time in every call. A kernel
 /// follows each stretch.
 struct KernelStretch {
-  std::uint32_t num_ops = 0;            ///< 0: no stretch begins at this op
-  Stream stream = Stream::kCompute;     ///< of the transfers, if it has any
-  Channel last_channel{};               ///< of the last transfer
-  double lead = 0;                      ///< seconds by which the CPU must be ahead at its start
-  double issue = 0, duration = 0;       ///< seconds of the CPU and of the compute stream
-  double last_begin = 0, last_end = 0;  ///< of the last transfer, in seconds after the start
+  std::uint32_t num_ops = 0;         ///< 0: no stretch begins at this op
+  Stream stream = Stream::kCompute;  ///< the stream of the transfers, if there are any
+  Channel last_channel{};            ///< the channel of the last transfer
+  double lead = 0;                   ///< seconds by which the CPU must be ahead at its start
+  double issue = 0, duration = 0;    ///< seconds of the CPU and of the compute stream
+  /// The start and end of the last transfer, in seconds after the stretch's start.
+  double last_begin = 0, last_end = 0;
 };
 
 struct AccountOp {
@@ -49,7 +50,7 @@ struct AccountOp {
   /// The op is a kernel that neither waits nor signals, and another kernel follows it.
   bool is_plain = false;
   double exposed = 0;  ///< seconds for which the kernels of a stretch wait for this transfer
-  KernelStretch stretch = {};  ///< the longest one that begins with this op
+  KernelStretch stretch = {};  ///< the longest stretch that begins with this op
 
   bool is_kernel() const { return kind == Kind::kKernel || kind == Kind::kPacedKernel; }
 };

@@ -5,7 +5,7 @@
 namespace stepcast {
 namespace {
 
-/// Buffers, operands and tags take no time.
+/// Compares the fields of two ops that affect their time. Buffers, operands and tags do not.
 struct TakesSameTime {
   const What& other;
 
@@ -62,7 +62,7 @@ bool are_alike(const Program& a, const Program& b) {
 std::vector<std::uint32_t> first_alike(const Job& job) {
   std::vector<std::uint32_t> first;
   for (std::uint32_t id = 0; id < job.programs.size(); ++id) {
-    // Alike stages follow one another.
+    // Equivalent pipeline stages are adjacent, so only the previous program is compared.
     const bool is_same = id > 0 && are_alike(job.programs[id - 1], job.programs[id]);
     first.push_back(is_same ? first.back() : id);
   }

@@ -7,11 +7,11 @@ namespace stepcast {
 namespace {
 
 constexpr std::uint32_t kNoSide = ~0u;
-/// Sums of capacities, and loads in parts, may be off by rounding.
+/// The tolerance for rounding errors when sums of capacities or loads are compared.
 constexpr double kRounding = 1 + 1e-9;
 
-/// What meets at a switch. Links to the other end of a connection are left out of its sums: nothing
-/// turns back.
+/// The links that enter and leave a switch. Traffic never returns to the switch that it came from,
+/// so a link's reverse direction is not counted among its upstream or downstream links.
 struct SwitchWires {
   std::vector<const Wire*> in, out;
 };

@@ -1,6 +1,6 @@
-// Joint maps: the collectives of a group are evaluated inside the max-plus maps of its members
-// (compile.h) although the members are different rank classes, as tensor-parallel ranks are whose
-// messages take different hashed routes.
+// A max-plus map (compile.h) computes the end times of a sequence of ops from its start times. A
+// joint map also covers a group's collectives although the members are simulated separately, such
+// as tensor-parallel ranks whose messages take different ECMP routes.
 //
 // The members must have the same script, and the collectives a closed form. A time within a map is
 // the longest path to it from the map's inputs. A path through one of the collectives may begin on

@@ -12,7 +12,8 @@ Bytes size_of(const std::vector<std::uint32_t>& key, const JobChannels& channels
   return Bytes(static_cast<std::int64_t>(numbers * sizeof(std::uint32_t)));
 }
 
-/// The key omits the rates of servers, and the options that tell ranks apart.
+/// Returns whether the job can be cached. The key covers neither parameter servers nor options that
+/// distinguish ranks, such as per-rank slowdowns.
 bool has_key(const Job& job, const SimulateOptions& options) {
   return options.fidelity == Fidelity::kFluid && options.folding == Folding::kFull &&
          options.slowdown.empty() && options.start.empty() &&
@@ -32,7 +33,7 @@ KnownChannels::Key KnownChannels::key_of(const Job& job, const std::vector<Progr
   for (const ScheduledWay& way : options.ways)
     key.push_back(static_cast<std::uint32_t>(way.kind) << 8 |
                   static_cast<std::uint32_t>(way.algorithm));
-  std::vector<std::vector<std::size_t>> messages;  // channels that each program uses for them
+  std::vector<std::vector<std::size_t>> messages;  // each program's point-to-point channels
   for (std::size_t id = 0; id < job.programs.size(); ++id) {
     std::vector<std::size_t>& used = messages.emplace_back();
     const std::vector<ChannelRow>& rows = job.programs[id].channels;

@@ -17,7 +17,7 @@ namespace stepcast {
 
 class KnownChannels {
  public:
-  /// The cache starts again when it exceeds about `limit`.
+  /// The cache is cleared when its size exceeds about `limit`.
   KnownChannels(Fabric fabric, Bytes limit) : fabric_(std::move(fabric)), limit_(limit) {}
 
   const Fabric& fabric() const { return fabric_; }

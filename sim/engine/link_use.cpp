@@ -12,12 +12,13 @@
 namespace stepcast {
 namespace {
 
-/// The group of a whole model is there for the norm of its gradients.
+/// Returns the label of a channel's traffic. The "model" group only reduces the gradient norm, so
+/// it is labeled by that purpose.
 std::string whose(const ChannelRow& channel) {
   return channel.report_key == "model" ? channel.report_line : channel.report_key;
 }
 
-/// One link of each place, up and down being one: the busiest.
+/// Returns the busiest link of each network tier. Uplinks and downlinks count as one tier.
 std::vector<LinkUse> busiest_of_each_place(std::vector<LinkUse> uses, const Fabric& fabric) {
   std::ranges::stable_sort(uses, std::greater<>(), &LinkUse::seconds_at_capacity);
   std::vector<LinkUse> chosen;
@@ -42,7 +43,7 @@ std::vector<std::vector<std::uint32_t>> count_calls(const Job& job) {
   return counts;
 }
 
-/// How often a program asks a channel for each transfer in a step.
+/// Returns how many times per step program `id` issues each distinct transfer on `channel`.
 std::map<std::uint32_t, std::uint32_t> times_asked(const PreparedJob& job, std::uint32_t id,
                                                    Channel channel,
                                                    std::span<const std::uint32_t> calls) {
@@ -57,7 +58,7 @@ std::map<std::uint32_t, std::uint32_t> times_asked(const PreparedJob& job, std::
   return times;
 }
 
-/// One side of a channel, the first of those that are alike.
+/// Returns a canonical member of `channel`: the one with the lowest rank class and port.
 FoldGraph::Member first_member(const JobChannels& channels, std::uint32_t channel) {
   const auto members = channels.graph.members_of(channel);
   return *std::ranges::min_element(members, {}, [&](const FoldGraph::Member& member) {
@@ -65,7 +66,7 @@ FoldGraph::Member first_member(const JobChannels& channels, std::uint32_t channe
   });
 }
 
-/// What all channels that are alike load together on one link of each kind.
+/// Computes the total load that a class of equivalent channels puts on one link of each link class.
 class AlikeLoads {
  public:
   explicit AlikeLoads(const PreparedJob& job)

@@ -5,7 +5,7 @@
 namespace stepcast {
 namespace {
 
-/// The most that a rank gives servers in a step.
+/// Returns the size of the largest push of any rank to the parameter servers on `channel`.
 Bytes given(const Job& job, Channel channel) {
   Bytes most(0);
   for (const Program& program : job.programs)

@@ -15,10 +15,12 @@ namespace {
 constexpr std::int64_t kMebibyte = 1 << 20;
 constexpr std::int64_t kSmallestBlock = 512;
 constexpr std::int64_t kLargestSmallBlock = kMebibyte, kSmallSegment = 2 * kMebibyte;
-/// Larger requests get a segment of their own size, and smaller ones share one of kMediumSegment.
+/// Requests from kLargestMediumBlock up get a segment of their own size. Smaller ones share a
+/// segment of kMediumSegment.
 constexpr std::int64_t kLargestMediumBlock = 10 * kMebibyte, kMediumSegment = 20 * kMebibyte;
-/// A block that another stream has used is free once the GPU gets there. The CPU runs ahead of the
-/// GPU by at most CUDA's queue of about this many launches.
+/// A block that another stream has used can be reused only after the GPU has finished that work.
+/// The CPU runs ahead by at most CUDA's queue of about 1,024 launches, so the free is delayed by
+/// that many allocations.
 constexpr std::uint32_t kAllocationsAhead = 1024;
 
 std::int64_t rounded_up(std::int64_t size, std::int64_t unit) {
@@ -120,7 +122,7 @@ class BlockPool {
   }
 
   bool is_small_, is_expandable_;
-  std::vector<std::int64_t> segments_;  // their sizes
+  std::vector<std::int64_t> segments_;  // the size of each segment
   std::map<Address, std::int64_t> free_;
   std::set<std::pair<std::int64_t, Address>> by_size_;
   std::set<std::uint32_t> unused_segments_;
@@ -160,7 +162,7 @@ class AllocatorReplay {
     bool is_shared = false;
   };
 
-  /// Calls `change`, and keeps the sums over all pools.
+  /// Calls `change`, which modifies `pool`, and updates the byte totals over all pools.
   template <typename Change>
   void update(BlockPool& pool, Change change) {
     reserved_ -= pool.reserved();
@@ -214,9 +216,10 @@ class AllocatorReplay {
 
   const AllocationLog& log_;
   std::int64_t capacity_;
-  std::vector<TakenBlock> blocks_;                               // by allocation
-  std::map<std::pair<std::uint32_t, bool>, BlockPool> pools_;    // by stream and size class
-  std::deque<std::pair<std::uint32_t, std::uint32_t>> delayed_;  // `count_` and the allocation
+  std::vector<TakenBlock> blocks_;                             // by allocation
+  std::map<std::pair<std::uint32_t, bool>, BlockPool> pools_;  // by stream and size class
+  // The delayed frees: the value of `count_` at each free, and its allocation.
+  std::deque<std::pair<std::uint32_t, std::uint32_t>> delayed_;
   std::uint32_t count_ = 0;
   std::int64_t allocated_ = 0, reserved_ = 0, releasable_ = 0;
   ReplayedMemory result_;

@@ -42,10 +42,11 @@ struct AllocationLog {
 };
 
 struct ReplayedMemory {
-  /// Its `largest` lists modules, and its `cause` also names the first allocation that fails.
+  /// The peak of allocated memory. `peak.largest` lists modules, and `peak.cause` also names the
+  /// first allocation that fails.
   PeakMemory peak;
   Bytes reserved;  ///< the peak of torch.cuda.memory_reserved()
-  Bytes needed;    ///< the same without the blocks that the allocator could release
+  Bytes needed;    ///< the peak of reserved memory without the blocks that could be released
   bool releases_cache = false;
 };
 

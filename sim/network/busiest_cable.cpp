@@ -11,7 +11,7 @@ namespace {
 
 /// A binomial distribution function, without the tails that cannot matter.
 struct BinomialCdf {
-  std::int64_t first = 0;     ///< the count of values[0]
+  std::int64_t first = 0;     ///< values[i] is P(X <= first + i).
   std::deque<double> values;  ///< The last one is 1.
 };
 
@@ -53,7 +53,7 @@ struct CdfStep {
 
 BusiestCable busiest_cable(const std::map<CableLoad, std::int64_t>& cables, double least) {
   std::vector<CdfStep> steps;
-  std::vector<double> done;  // by load
+  std::vector<double> done;  // for each load, the probability that all its cables have finished
   for (const auto& [load, count] : cables) {
     const BinomialCdf cdf = binomial_cdf(load.flows, load.choices);
     std::int64_t flows = cdf.first;

@@ -8,7 +8,7 @@
 namespace stepcast {
 namespace {
 
-/// Plans that load a link, those with most bytes first.
+/// Returns the indices of the plans that use `link`, in descending order of their bytes on it.
 std::vector<std::size_t> loaders(std::span<const FlowPlan> plans, LinkId link) {
   std::vector<std::pair<double, std::size_t>> loads;
   for (std::size_t i = 0; i < plans.size(); ++i)
@@ -25,7 +25,7 @@ std::vector<std::size_t> loaders(std::span<const FlowPlan> plans, LinkId link) {
 std::vector<BusyLink> busiest_links(const Fabric& fabric, const NetworkProfile& profile,
                                     std::span<const FlowPlan> plans, Seconds time) {
   if (time <= Seconds(0)) return {};
-  std::map<LinkId, double> seconds;  // at full rate
+  std::map<LinkId, double> seconds;  // each link's busy time at full bandwidth
   for (const FlowPlan& plan : plans)
     for (const LinkWeight& use : plan.links)
       seconds[use.link] +=

@@ -22,7 +22,7 @@ std::uint32_t busiest_nic_weight(const Fabric& fabric, const LinkWeights& links)
   return weight;
 }
 
-/// Returns the other NICs on one rail of a transfer.
+/// Returns the number of peer NICs that a NIC of the transfer has on its rail, at least 1.
 double peers_on_rail(const Fabric& fabric, const LinkWeights& links, int rails) {
   const auto nics = std::ranges::count(links, LinkKind::kNicDown, [&](const LinkWeight& use) {
     return fabric.links()[use.link].kind;
@@ -154,7 +154,8 @@ CollisionModel::Loads CollisionModel::loads_of(std::span<const LinkLoad> links) 
       for (const HashedCables::Group& cables : plane) choices += cables.count;
       for (const HashedCables::Group& cables : plane)
         loads.cables[{flows, choices, flow_bytes / cables.capacity.value()}] += cables.count;
-      // Some cable carries a flow, which the independent cables alone would not ensure.
+      // At least one cable carries a flow. Treating cables as independent does not guarantee that,
+      // so it is imposed as a lower bound.
       loads.least = std::max(loads.least, flow_bytes / std::ranges::max(plane).capacity.value());
     }
   }
@@ -175,7 +176,7 @@ void CollisionModel::add_pattern(std::span<const Traffic> members,
   for (Collisions& collisions : result) collisions.patterns.emplace_back();
   const Loads all = loads_of(link_loads(fabric_, members));
   if (all.cables.empty()) return;
-  // `apart` has the members as if each had the cables to itself.
+  // `apart` collects the members' loads as if no two members shared a cable.
   Loads apart;
   std::vector<double> sprayed;
   for (const Traffic& member : members) {
@@ -186,7 +187,7 @@ void CollisionModel::add_pattern(std::span<const Traffic> members,
   }
   const ByHashOutcome &alone = busiest_time(apart), &together = busiest_time(all);
   for (std::size_t i = 0; i < members.size(); ++i) {
-    if (sprayed[i] == 0) continue;  // It stays inside a node.
+    if (sprayed[i] == 0) continue;  // This member's traffic stays inside a node.
     Collisions::OfPattern& pattern = result[i].patterns.back();
     for (std::size_t outcome = 0; outcome < alone.size(); ++outcome) {
       pattern.alone[outcome] = alone[outcome] / sprayed[i];

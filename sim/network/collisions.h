@@ -25,14 +25,15 @@ using ByHashOutcome = std::array<double, 3>;
 
 /// The factors by which collisions divide the bandwidth of a transfer between nodes.
 struct HashSlowdown {
-  double alone = 1;     ///< if no transfer met another one: of the unluckiest member
-  double together = 1;  ///< among all flows of its population; at least `alone`
+  double alone = 1;     ///< the worst member's slowdown if transfers collide only internally
+  double together = 1;  ///< the slowdown among all flows of the population; at least `alone`
 };
 
 /// The slowdowns of one communicator, or of the messages from one rank to another.
 class Collisions {
  public:
-  /// `links` is one of the lists of the communicator's geometry, as links_of() returns it.
+  /// Returns the slowdown of the traffic pattern `links`, which must be a reference that
+  /// group.links_of() returned.
   HashSlowdown of(const GroupGeometry& group, const LinkWeights& links, HashOutcome outcome) const;
   HashSlowdown of_messages(HashOutcome outcome) const { return at(0, outcome); }
 
@@ -65,7 +66,7 @@ class CollisionModel {
                   std::vector<double>& peaks);
   void add_demand(std::span<const PairGeometry> pairs, std::vector<double>& peaks);
 
-  /// What a population puts on one link, in units of a member's busiest NIC.
+  /// The load of a population on one link, relative to the load on a member's busiest NIC.
   struct LinkLoad {
     LinkId link = 0;
     double bytes = 0, nic_pairs = 0;
@@ -76,7 +77,8 @@ class CollisionModel {
     const LinkWeights* links = nullptr;
     double peers = 1;  ///< the NICs to which one NIC sends at the same time
     int channels = 1;  ///< NCCL's connections between two NICs
-    double bytes = 1;  ///< through its busiest NIC, relative to the member with the fewest NICs
+    /// The bytes through its busiest NIC, relative to the member with the fewest NICs.
+    double bytes = 1;
   };
 
  private:
@@ -84,7 +86,7 @@ class CollisionModel {
   struct Loads {
     double sprayed = 0;                        ///< the time without any collision
     double least = 0;                          ///< the time with the luckiest hash
-    std::map<CableLoad, std::int64_t> cables;  ///< with their numbers
+    std::map<CableLoad, std::int64_t> cables;  ///< the number of cables with each load
     auto operator<=>(const Loads&) const = default;
   };
 

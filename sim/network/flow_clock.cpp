@@ -51,7 +51,7 @@ class FlowClock final : public FlowSolver {
   };
   struct Timer {
     Callback callback;
-    std::uint64_t ticket = 0;  ///< of its valid entry in `due_`
+    std::uint64_t ticket = 0;  ///< ticket of the timer's valid entry in `due_`
   };
   /// An entry of `due_` or `ends_`. It is packed, since the heaps move it many times.
   struct Entry {
@@ -61,7 +61,8 @@ class FlowClock final : public FlowSolver {
 
     /// Returns the index into `callbacks_` or `flows_`.
     std::uint32_t index() const { return ticket & ((1 << kIndexBits) - 1); }
-    /// Dates are not negative, so their bits sort as they do. Keys compare without a branch.
+    /// Returns a key that orders entries by time and then ticket, without a branch. Times are not
+    /// negative, so their bit patterns sort like their values.
     unsigned __int128 key() const {
       return static_cast<unsigned __int128>(std::bit_cast<std::uint64_t>(date)) << 64 | ticket;
     }
@@ -105,7 +106,7 @@ class FlowClock final : public FlowSolver {
   }
 
   std::size_t in_flight() const { return flows_.size() - unused_flows_.size(); }
-  /// The order has 40 bits, which last for days of simulation.
+  /// Returns a new ticket for `index`. Its 40-bit sequence number lasts for days of simulation.
   std::uint64_t ticket_of(std::uint32_t index) { return ++tickets_ << Entry::kIndexBits | index; }
   bool is_outdated(const Entry& end) const { return flows_[end.index()].end != end.ticket; }
   bool is_timer(const Entry& call) const { return call.index() < timers_.size(); }
@@ -120,7 +121,7 @@ class FlowClock final : public FlowSolver {
 
   FlowShares shares_;
   std::vector<Flow> flows_;          ///< by FlowId
-  std::vector<Callback> callbacks_;  ///< It begins with an empty one for each timer.
+  std::vector<Callback> callbacks_;  ///< The first entries are placeholders, one for each timer.
   std::vector<Timer> timers_;
   std::vector<std::uint32_t> unused_flows_, unused_callbacks_;
   bool shares_changed_ = false;  ///< a transfer has started or ended since share()

@@ -10,9 +10,9 @@
 namespace stepcast {
 namespace {
 
-/// Larger components hardly ever recur.
+/// The most transfers in a component whose rates are cached. Larger components rarely recur.
 constexpr std::size_t kLargestCachedComponent = 64;
-/// The cache starts again when it holds this many rates (16 MB).
+/// The cache is cleared when it holds this many rates (16 MB).
 constexpr std::size_t kMaxCachedRates = std::size_t{1} << 20;
 
 std::uint64_t hash_with(std::uint64_t hash, std::uint64_t value) {

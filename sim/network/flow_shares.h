@@ -92,7 +92,7 @@ class FlowShares {
   HashIndex routes_by_hash_;
   std::vector<Flow> flows_;  ///< by FlowId
   std::vector<LinkState> links_;
-  std::vector<FlowId> started_;             ///< since the last update()
+  std::vector<FlowId> started_;             ///< the transfers started since the last update()
   std::vector<std::uint32_t> freed_links_;  ///< links of ended transfers that others still use
   std::uint64_t updates_ = 0;
   std::vector<Member> updated_;

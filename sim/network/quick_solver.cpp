@@ -1,5 +1,6 @@
-// FlowSolver whose links are divided by progressive filling (Bertsekas and Gallager, Data Networks,
-// 1992, section 6.5.2). Unlike SimGrid's, it has no start-up cost, and a process may have several.
+// A FlowSolver that computes max-min fair rates by progressive filling (Bertsekas and Gallager,
+// Data Networks, 1992, section 6.5.2). Unlike SimGrid's solver, it has no start-up cost, and a
+// process may have several.
 #include <algorithm>
 #include <cstdint>
 #include <limits>

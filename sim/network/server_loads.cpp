@@ -11,7 +11,7 @@
 namespace stepcast {
 namespace {
 
-/// Nodes that serve meet in pairs.
+/// The limit on worker nodes that act as servers. Every pair of them needs a route.
 constexpr std::int64_t kMaxServingNodes = 512;
 
 /// The group's GPUs by node.
@@ -26,9 +26,9 @@ std::vector<std::vector<std::uint32_t>> nodes_of(const GroupGeometry& group) {
   return nodes;
 }
 
-/// What each of k machines, and each of n nodes that serve, has of the bytes. A node sends 1 + (n -
-/// 2) x of the buffer with a part x, a machine n y: equal, with n x + k y = 1 [Jiang et al. 2020,
-/// theorem 1].
+/// The optimal fractions of the buffer for each of k dedicated servers (y, `machine`) and each of n
+/// worker nodes that also serve (x, `node`). A node sends 1 + (n - 2) x buffers, and a dedicated
+/// server n y. The optimum makes both equal, with n x + k y = 1 [Jiang et al. 2020, theorem 1].
 struct BestShares {
   double machine = 0, node = 1;
   BestShares(double n, double k) {
@@ -72,12 +72,12 @@ ServerLoads find_server_loads(const Fabric& fabric, const GroupGeometry& group,
         there = std::max(there, loads.add(members[i], server, apart[s] / gpus));
         loads.add(server, members[i], apart[s] / gpus);
       }
-      // What a node sends to another one as a worker, and what it gives back to it as a server.
+      // A node sends each other node two shards: a push as a worker, and a reply as a server.
       for (std::size_t other = 0; other < nodes.size() && on_node > 0; ++other)
         if (other != n)
           there = std::max(there, loads.add(members[i], nodes[other][i % nodes[other].size()],
                                             2 * on_node / gpus));
-      // Parts are summed inside the node first, and handed round at the end.
+      // Within a node, a ring reduce-scatter precedes the push, and an all-gather follows the pull.
       if (members.size() > 1)
         loads.add(members[i], members[(i + 1) % members.size()], 2 * (gpus - 1) / gpus);
     }

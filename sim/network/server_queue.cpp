@@ -9,15 +9,15 @@
 namespace stepcast {
 namespace {
 
-/// Steps of a worker until all are under way, and then those that count.
+/// The numbers of warm-up steps and of measured steps for each worker.
 constexpr int kFirstSteps = 8, kSteps = 24;
 
-/// What a worker sends, or gets: evenly from all of its GPUs, and at one pace to all servers.
+/// A worker's push or pull, modeled as one flow between all of its GPUs and all servers.
 struct Way {
   std::vector<std::uint32_t> path;
   double bytes = 0;
   double latency = 0;
-  double alone = 0;  ///< seconds, latency included
+  double alone = 0;  ///< seconds without contention, including latency
 };
 
 class Workers {
@@ -58,10 +58,10 @@ class Workers {
  private:
   struct Worker {
     Way there, back;
-    int steps = 0;               ///< done
-    double first = 0, last = 0;  ///< ends of the steps that count
-    std::int64_t seen = 0;       ///< updates of all, at its last exchange
-    std::int64_t missed = 0;     ///< of others, in the steps that count
+    int steps = 0;               ///< number of completed steps
+    double first = 0, last = 0;  ///< start and end time of the measured steps
+    std::int64_t seen = 0;       ///< the global update count at this worker's last exchange
+    std::int64_t missed = 0;     ///< total of other workers' updates during the measured steps
   };
 
   Way way(const std::vector<std::uint32_t>& gpus, bool back) const {
@@ -86,7 +86,8 @@ class Workers {
     return result;
   }
 
-  /// Others go on until the last one has done its steps, so that none counts with an idle server.
+  /// Returns whether all workers have finished their measured steps. Faster workers continue until
+  /// then, so that the servers stay loaded throughout the measurement.
   bool all_done() const {
     return std::ranges::all_of(
         workers_, [](const Worker& worker) { return worker.steps >= kFirstSteps + kSteps; });
@@ -99,7 +100,7 @@ class Workers {
     });
   }
 
-  /// The servers have added its change, and send what they have.
+  /// Counts the completed push of worker `w`, and starts its pull.
   void take(std::size_t w) {
     Worker& worker = workers_[w];
     ++updates_;

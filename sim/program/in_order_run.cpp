@@ -108,8 +108,9 @@ class InOrderRank {
   Rank rank_;
   const RankPlace& place_;
   const Program& program_;
-  std::array<std::uint32_t, kMaxChannels> issued_{};                      // transfers by channel
-  std::array<std::vector<const std::uint32_t*>, kMaxChannels> partners_;  // their `issued_`
+  std::array<std::uint32_t, kMaxChannels> issued_{};  // transfers by channel
+  // For each channel, pointers to the other participants' counters in `issued_`.
+  std::array<std::vector<const std::uint32_t*>, kMaxChannels> partners_;
   ChannelBits unfinished_ = 0;
   std::vector<std::vector<Step>> steps_;  // by block
   std::vector<Call>::const_iterator call_ = program_.calls.begin();

@@ -14,7 +14,7 @@
 namespace stepcast {
 
 /// Returns true only if `pipeline` cannot deadlock (rendezvous.h). False may be a false alarm. The
-/// job's places and sequences must be sound.
+/// job's group memberships and the matching of its transfers must already be verified.
 bool ends_in_issue_order(const Job& job, std::span<const Rank> pipeline);
 
 }  // namespace stepcast

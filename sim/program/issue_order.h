@@ -66,7 +66,7 @@ class ClockSets {
  private:
   std::uint32_t singles_ = 0;
   std::vector<std::uint32_t> members_;
-  std::vector<std::uint32_t> begin_;  // by set, with one more at the end
+  std::vector<std::uint32_t> begin_;  // each set's offset in `members_`, and then the total size
 };
 
 template <int kStreams>
@@ -341,11 +341,11 @@ class IssueOrder {
   /// What a call of a block does to the clocks.
   struct Effect {
     const BlockOrder<kStreams>* block = nullptr;
-    std::vector<Place> awaited = {};              ///< as BlockOrder::awaited
+    std::vector<Place> awaited = {};              ///< the clocks of BlockOrder::awaited
     std::vector<std::vector<Place>> merges = {};  ///< sets of clocks whose maximum is needed
     std::vector<Update> updates = {};
 
-    /// `source` is a member of a set in BlockOrder::known.
+    /// Returns the position in `clocks_` of `source`, a member of a set in BlockOrder::known.
     Place place_of(std::uint32_t source) const {
       return source < kFirstEvent ? Place{source, 0} : awaited[source - kFirstEvent];
     }
@@ -379,8 +379,10 @@ class IssueOrder {
   /// The vector clocks at the start of the current call: one for each stream, one for the CPU, and
   /// one for each instance of an event.
   std::vector<Clock> clocks_;
-  std::vector<std::uint16_t> is_signalled_;  // as `clocks_`; a byte could alias any other member
-  std::vector<Clock> merged_;                // scratch space of leave()
+  // Whether each entry of `clocks_` has been set. The flags are not bytes, because a byte store may
+  // alias any member and would hinder optimization.
+  std::vector<std::uint16_t> is_signalled_;
+  std::vector<Clock> merged_;  // scratch space of leave()
   Clock issued_;
   const Effect* effect_ = nullptr;
   std::uint32_t microbatch_ = 0;

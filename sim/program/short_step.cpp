@@ -64,8 +64,8 @@ std::optional<OmittedPeriods> find_periods(std::span<const Call> calls, std::siz
   return std::nullopt;
 }
 
-/// Returns whether the counterpart of each microbatch has no further calls, as it would if the
-/// renumbering had merged two microbatches.
+/// Returns whether each microbatch maps to one of the short step with equally many calls. That
+/// fails if the renumbering has merged two microbatches.
 bool has_counterparts(std::span<const MicrobatchCalls> microbatches, std::span<const Call> kept,
                       const OmittedPeriods& omitted) {
   std::vector<std::uint32_t> counts(microbatches.size());

@@ -22,7 +22,7 @@ namespace stepcast {
 struct ShortStep {
   std::vector<Call> calls;
   std::uint32_t num_microbatches = 0;   ///< 1 + the highest microbatch of `calls`
-  std::vector<std::uint8_t> is_called;  ///< by block; the same as in the whole step
+  std::vector<std::uint8_t> is_called;  ///< whether the step calls each block
 };
 
 /// Returns the short step of `program`, which has all calls if there is no long steady state. The

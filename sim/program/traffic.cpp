@@ -5,7 +5,7 @@
 namespace stepcast {
 namespace {
 
-/// Of Collective::size.
+/// Returns the mean bytes that a rank sends in a ring collective, divided by Collective::size.
 double share_sent(CollectiveKind kind, double members) {
   const double all_but_own = (members - 1) / members;
   switch (kind) {
@@ -14,7 +14,7 @@ double share_sent(CollectiveKind kind, double members) {
     case CollectiveKind::kAllGather:
     case CollectiveKind::kReduceScatter:
     case CollectiveKind::kAllToAll:
-    case CollectiveKind::kBroadcast:  // one of them is the last to hear
+    case CollectiveKind::kBroadcast:  // The last rank of the chain sends nothing.
     case CollectiveKind::kReduce:
       return all_but_own;
     case CollectiveKind::kSendRecv:

@@ -64,7 +64,7 @@ void for_each_touch(const Op& op, std::uint32_t position, Act act) {
   std::visit(Visitor{touch, part}, op.what);
 }
 
-/// Compares all that for_each_touch() reads of two ops of one kind.
+/// Compares the buffer accesses of two ops of one kind: every field that for_each_touch() uses.
 struct SameTouches {
   const What& other;
 
@@ -95,7 +95,7 @@ struct SameTouches {
   static bool same(const HostWork&, const HostWork&) { return true; }
 };
 
-/// Compares all that CallsCheck reads of a program.
+/// Returns whether two programs agree in every field that CallsCheck uses.
 bool have_same_accesses(const Program& first, const Program& second) {
   const auto same_buffer = [](const Buffer& a, const Buffer& b) {
     return a.scope == b.scope && a.resident == b.resident && a.at_start == b.at_start;
@@ -111,7 +111,7 @@ bool have_same_accesses(const Program& first, const Program& second) {
          });
 }
 
-// ---- the life of a buffer: taken, written, read, given back ----
+// ---- Buffer lifetimes: allocation, writes, reads and free ----
 
 bool are_same(const Layout::Columns& a, const Layout::Columns& b) {
   return a.pitch == b.pitch && a.first == b.first && a.last == b.last;
@@ -124,7 +124,7 @@ struct LifeStep {
     return kind == other.kind && are_same(columns, other.columns);
   }
 };
-/// Of one buffer in one block, without repetitions.
+/// The accesses of one block to one buffer, in order and without redundant ones.
 using LifeSteps = std::vector<LifeStep>;
 
 void add_step(LifeSteps& steps, const LifeStep& step) {
@@ -138,12 +138,13 @@ void add_step(LifeSteps& steps, const LifeStep& step) {
   steps.push_back(step);
 }
 
-/// States between calls and what each list of steps makes of them, found out when they first occur.
+/// A state machine for buffers. A state says whether a buffer is allocated and which columns are
+/// written, and a block's list of accesses is a transition. Transitions are cached on first use.
 class Lives {
  public:
   using State = std::uint32_t;
   using List = std::uint32_t;
-  static constexpr State kBroken = kNone;  ///< something is wrong
+  static constexpr State kBroken = kNone;  ///< the state after an invalid access
   static constexpr State kDead = 0;
 
   Lives() { number_of({}); }
@@ -205,9 +206,9 @@ class Lives {
   std::vector<std::vector<State>> next_;  // by list, then by state
 };
 
-// ---- order among streams, of buffers that several of them touch ----
+// ---- Data races on buffers that several streams access ----
 
-/// Whether `holds` is true of every stream in a set of bits.
+/// Returns whether `holds` is true for every stream in the bit mask `streams`.
 template <typename Holds>
 bool all_of(std::uint32_t streams, Holds holds) {
   for (; streams != 0; streams &= streams - 1)
@@ -215,22 +216,24 @@ bool all_of(std::uint32_t streams, Holds holds) {
   return true;
 }
 
-/// What a block asks of, and leaves to, the uses of a buffer in other calls.
+/// Summarizes a block's accesses to one buffer: those that must be ordered after earlier calls, and
+/// the last write and reads, after which later calls must be ordered.
 template <int kStreams>
 struct OrderedUse {
-  /// A use on `stream` that nothing in the call comes before.
+  /// An access on `stream` that no allocation or write of the buffer precedes in this block.
   struct Demand {
     Stream stream{};
     const Past<kStreams>* past = nullptr;
-    bool of_readers = false;  ///< it overwrites: those who read must be done, too
+    bool of_readers = false;  ///< The access is a write, so earlier reads must have finished too.
   };
   std::vector<Demand> demands;
-  bool starts_anew = false;  ///< the buffer is taken here, or written: older readers don't count
+  /// The block allocates or writes the buffer, so later calls can ignore earlier readers.
+  bool starts_anew = false;
   bool is_written = false;
   Stream writer{};
-  std::uint32_t written_at = 0;  ///< number of the op on its stream
-  std::uint32_t readers = 0;     ///< streams, as bits, that read it since
-  StreamClock<kStreams> read;    ///< numbers of the last ops that did
+  std::uint32_t written_at = 0;  ///< position of the last write among its stream's ops
+  std::uint32_t readers = 0;     ///< bit mask of the streams that have read since that write
+  StreamClock<kStreams> read;    ///< position of the last read on each of these streams
 
   void start_anew() {
     starts_anew = true;
@@ -259,7 +262,7 @@ class CallsCheck {
         uses_(program.blocks.size()),
         next_touch_(program.buffers.size()) {}
 
-  /// Checks the program's blocks, and each of `steps` as their calls.
+  /// Checks each of the program's blocks, and then the call sequence of each of `steps`.
   bool run(std::span<const ShortStep> steps) {
     find_streams();
     for (BlockId block = 0; block < program_.blocks.size(); ++block)
@@ -279,7 +282,7 @@ class CallsCheck {
     bool operator==(const BufferUse&) const = default;
     auto operator<=>(const BufferUse&) const = default;
   };
-  /// Buffers that all calls treat alike are in the same state throughout.
+  /// A class of buffers that every block accesses identically, so that one state tracks them all.
   struct BufferClass {
     Scope scope{};
     Lives::State at_start = Lives::kDead;
@@ -290,7 +293,7 @@ class CallsCheck {
     std::uint32_t order = kNone;
   };
 
-  /// By the last ops that used a buffer.
+  /// The last write of a buffer, and the reads since then.
   struct Users {
     Stream writer{};
     std::uint32_t written_at = 0;
@@ -332,7 +335,7 @@ class CallsCheck {
     return true;
   }
 
-  /// All that a block does to one buffer.
+  /// Summarizes `touches`, all accesses of block `id` to one buffer. Returns false on a data race.
   bool look_at(BlockId id, std::span<const Touch> touches) {
     const BufferId buffer = touches.front().buffer;
     steps_.clear();
@@ -351,7 +354,7 @@ class CallsCheck {
     return true;
   }
 
-  /// False when the op may run beside one of the same call that it must not meet.
+  /// Records an access in `order`. Returns false if it may race with an earlier op of the block.
   static bool add_touch(const BlockOrder<kStreams>& block, const Touch& touch, Stream stream,
                         Order& order) {
     if (touch.kind == Touch::Kind::kFree) return true;
@@ -377,7 +380,8 @@ class CallsCheck {
     return true;
   }
 
-  /// Later uses on a stream know of all that the first one knew of.
+  /// Records an access that must follow earlier calls, unless a recorded access on the same stream
+  /// already implies that order.
   static void demand(Order& order, const typename Order::Demand& demand) {
     for (const auto& known : order.demands)
       if (known.stream == demand.stream && (known.of_readers || !demand.of_readers)) return;
@@ -408,7 +412,7 @@ class CallsCheck {
     }
   }
 
-  /// Whoever uses the buffer takes it and gives it back within a call.
+  /// Returns whether the buffer is a temporary: every block that uses it allocates and frees it.
   bool are_passing(const std::vector<BufferUse>& uses) {
     return std::ranges::all_of(uses, [&](const BufferUse& use) {
       return lives_.next(use.life, Lives::kDead) == Lives::kDead;
@@ -480,7 +484,7 @@ class CallsCheck {
   const Program& program_;
   const ProgramOrder<kStreams> order_;
   Lives lives_;
-  std::vector<std::uint32_t> streams_;           // by buffer, as bits: who reads and writes it
+  std::vector<std::uint32_t> streams_;  // for each buffer, a bit mask of the streams that access it
   std::vector<std::vector<BufferUse>> uses_of_;  // by buffer, in the order of blocks
   std::vector<Order> orders_;
   std::vector<BufferClass> classes_;

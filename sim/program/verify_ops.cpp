@@ -13,8 +13,8 @@
 namespace stepcast {
 namespace {
 
-/// Elements [begin, end) of a buffer: rows that lie one behind the other. Products in parts and
-/// what carries their results work on different rows at once.
+/// The elements [begin, end) of a buffer. Races are checked by range, because the chunks of a GEMM
+/// and the collectives that overlap with them access different rows at the same time.
 struct Piece {
   std::int64_t begin = 0, end = std::numeric_limits<std::int64_t>::max();
 
@@ -22,7 +22,7 @@ struct Piece {
   bool holds(const Piece& other) const { return begin <= other.begin && other.end <= end; }
 };
 
-/// An op that reads or writes a piece.
+/// An op's read or write of a range of a buffer.
 struct PieceTouch {
   Piece piece;
   bool writes = false;
@@ -30,20 +30,20 @@ struct PieceTouch {
   std::uint32_t position = 0;
 };
 
-/// The life of one buffer instance so far.
+/// The current state of one buffer instance.
 struct BufferState {
   bool alive = false;
   WrittenColumns written;
-  std::vector<PieceTouch> touches;  ///< those that a later op may have to wait for
+  std::vector<PieceTouch> touches;  ///< the accesses that a later op may race with
 };
 
 template <int kStreams>
 struct EventState {
   bool signalled = false;
-  StreamClock<kStreams> clock;  ///< what has ended when the event is reached
+  StreamClock<kStreams> clock;  ///< the ops that have finished when the event is signaled
 };
 
-/// Follows every expanded op in the order of issue. One pass; state per buffer and event instance.
+/// Visits every op of every call once, in issue order, and tracks each buffer and event instance.
 template <int kStreams>
 class ProgramWalk {
  public:
@@ -104,7 +104,8 @@ class ProgramWalk {
   std::uint32_t microbatch() const { return program_.calls[call_].microbatch; }
   BufferState& state_of(BufferId id) { return buffers_[buffer_index_(id, microbatch())]; }
 
-  /// What a step finds there (weights, optimizer state, input tokens) was written before it.
+  /// Marks a resident buffer (weights, optimizer state, input tokens) as allocated at the start of
+  /// the step, and as written if it has initial contents.
   void find_in_place(BufferId id) {
     const Buffer& buffer = program_.buffers[id];
     const std::uint32_t instances = buffer.scope == Scope::kStep ? 1 : called_microbatches_;
@@ -164,14 +165,15 @@ class ProgramWalk {
     state.written.add(columns);
   }
 
-  /// Whoever touched the piece before must have ended, unless both read.
+  /// Records an access, and reports a race unless each earlier overlapping access has finished or
+  /// both are reads.
   void touch(BufferId id, BufferState& state, const Piece& piece, bool writes) {
     for (const PieceTouch& before : state.touches)
       if ((writes || before.writes) && before.piece.meets(piece) &&
           !order_.ordered(before.stream, before.position, stream_))
         add_race(id, writes ? "is overwritten" : "is read",
                  before.writes ? "was written" : "may still be read", before.stream);
-    // Who waits for this one waits for those before it, too.
+    // Drop the accesses that this one supersedes: an op that is ordered after it follows them too.
     std::erase_if(state.touches, [&](const PieceTouch& before) {
       return piece.holds(before.piece) && (writes || (!before.writes && before.stream == stream_));
     });
@@ -216,7 +218,7 @@ class ProgramWalk {
   std::vector<BufferState> buffers_;
   std::vector<EventState<kStreams>> events_;
   StreamOrder<kStreams> order_;
-  // The op at hand.
+  // The position of the op that is being checked.
   std::uint32_t call_ = 0;
   std::uint32_t op_ = 0;
   Stream stream_{};

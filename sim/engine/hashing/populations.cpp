@@ -12,7 +12,7 @@ namespace {
 
 struct Population {
   std::vector<std::uint32_t> channels;
-  /// The geometry of each channel is in one of these two.
+  /// A population has either process groups or point-to-point pairs, one for each channel.
   std::vector<const GroupGeometry*> groups;
   std::vector<PairGeometry> pairs;
 };

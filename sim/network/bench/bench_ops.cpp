@@ -18,7 +18,8 @@ constexpr std::array<BenchOpInfo, 7> kOps = {{
     {BenchOp::kSendRecv, "sendrecv", "every rank sends to the next one"},
 }};
 
-/// nccl-tests, NCCL and PyTorch set them differently: alltoall, AllReduce, send_recv.
+/// Removes underscores, which nccl-tests, NCCL and PyTorch place differently in the names of
+/// operations: alltoall, AllReduce, send_recv.
 std::string without_underscores(std::string_view name) {
   std::string result(name);
   std::erase(result, '_');

@@ -15,10 +15,10 @@ namespace {
 namespace sg = simgrid::s4u;
 using simgrid::kernel::resource::ActionHeap;
 
-/// So long that no transfer ends before it is told to.
+/// A payload so large that SimGrid never finishes a transfer before end() is called.
 constexpr std::uint64_t kEndlessPayload = std::uint64_t{1} << 62;
 
-/// SimGrid's engine takes over Ctrl-C and crash signals; this gives them back.
+/// Restores the handlers of Ctrl-C and crash signals, which SimGrid's engine replaces.
 class KeptSignals {
  public:
   KeptSignals() {
@@ -35,7 +35,7 @@ class KeptSignals {
   std::array<struct sigaction, 3> kept_{};
 };
 
-/// By name and not by argc and argv: the user's options are none of SimGrid's business.
+/// Creates SimGrid's engine without logging. It gets no argv, so it cannot parse the user's flags.
 sg::Engine quiet_engine() {
   const KeptSignals kept;
   xbt_log_control_set("root.thres:critical");
@@ -63,7 +63,7 @@ SimgridPlatform::SimgridPlatform() : engine_(quiet_engine()) {
   if (root != nullptr) zone_->set_parent(root->get_impl());
   source_ = add_host(*zone_->get_iface(), "from", 1e9)->seal();
   destination_ = add_host(*zone_->get_iface(), "to", 1e9)->seal();
-  // The first run seals the root zone and all below; a zone apart stays open for more links.
+  // The first run seals the root zone and its children. A separate zone stays open for new links.
   pool_ = new GivenRouteZone("pool");
   pool_->set_network_model(zone_->get_network_model());
   for (auto* const model : engine_.get_all_models())
@@ -81,7 +81,7 @@ SharedTransfer SimgridPlatform::start(const Route& route) {
   SharedTransfer transfer{.comm = sg::Comm::sendto_init()};
   transfer.comm->set_payload_size(kEndlessPayload);
   transfer.comm->set_source(source_);
-  transfer.comm->set_destination(destination_);  // asks the zone for the route, and is under way
+  transfer.comm->set_destination(destination_);  // This looks up the route and starts the transfer.
   transfer.action = &network_->get_started_action_set()->back();
   if (transfer.action->get_activity() != transfer.comm->get_impl())
     throw InternalError("SimGrid has started another transfer than it was asked for");

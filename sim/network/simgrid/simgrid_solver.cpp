@@ -1,4 +1,4 @@
-// The back end whose links SimGrid divides (simgrid_platform.h).
+// The back end that gets max-min fair rates from SimGrid (simgrid_platform.h).
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -51,7 +51,7 @@ class SimgridLinks final : public MaxminBackEnd {
   Transfer start(const FlowRoute& route) {
     route_.clear();
     for (std::uint32_t link : route.path) route_.push_back(hops_[link]);
-    // SimGrid ignores the rate of a Comm without actors: a link of its own bounds it.
+    // SimGrid ignores the rate limit of a Comm without actors, so a private link enforces it.
     const std::int32_t limiter = route.rate_bound > 0 ? take_limiter(route.rate_bound) : -1;
     if (limiter >= 0)
       route_.push_back(limiters_[static_cast<std::size_t>(limiter)].link->get_impl());
@@ -76,12 +76,12 @@ class SimgridLinks final : public MaxminBackEnd {
 
   SimgridPlatform platform_;
   std::vector<PoolLink> links_;
-  SimgridPlatform::Route hops_;  // by link: SimGrid finds each by a dynamic cast
+  SimgridPlatform::Route hops_;  // each link's implementation, cached to avoid a dynamic cast
   std::vector<PoolLink> limiters_;
   std::vector<std::int32_t> free_limiters_;
   SimgridPlatform::Route route_;
   std::vector<Transfer> transfers_;    // by FlowId; empty where SimGrid has none
-  std::vector<SharedTransfer> ended_;  // SimGrid still has them
+  std::vector<SharedTransfer> ended_;  // finished transfers not yet removed from SimGrid
 };
 
 }  // namespace
