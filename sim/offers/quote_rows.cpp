@@ -269,10 +269,12 @@ std::string network_of_row(const QuoteRow& row) {
     // A heading such as "InfiniBand (Gbps)" completes a plain number.
     std::string text = cell.text;
     const QuoteWords& heading = cell.column->words;
-    if (text.find_first_not_of("0123456789.,") == std::string::npos)
-      text += has_word(heading, "gbps gbit gb") ? " Gb/s"
-              : has_word(heading, "tbps")       ? " Tb/s"
-                                                : "";
+    if (text.find_first_not_of("0123456789.,") == std::string::npos) {
+      if (has_word(heading, "gbps gbit gb"))
+        text += " Gb/s";
+      else if (has_word(heading, "tbps"))
+        text += " Tb/s";
+    }
     if (has_word(heading, "infiniband ib"))
       text = lower_case(text) == "yes" ? "InfiniBand" : text + " InfiniBand";
     network += (network.empty() ? "" : "; ") + text;

@@ -83,13 +83,12 @@ void add_saving_of_edits(OfferComparison& comparison) {
     return row.edit.numerics == Numerics::kPrecision;
   });
   const bool is_firm = std::ranges::all_of(advice->edits, &PricedEdit::is_firm);
+  const char* condition = is_firm ? "" : "the uncertain gains hold";
+  if (changes_numerics) condition = "it converges in the lower precision";
   comparison.savings.insert(
       comparison.savings.begin(),
       {"Editing the script",
-       counted(std::ssize(advice->edits), "edit") + " (see `stepcast explain`)",
-       changes_numerics ? "it converges in the lower precision"
-       : is_firm        ? ""
-                        : "the uncertain gains hold",
+       counted(std::ssize(advice->edits), "edit") + " (see `stepcast explain`)", condition,
        priced_like(comparison, offer_as_billed(comparison, first->offer, answer), answer,
                    answer.num_gpus, advice->edited().step_time)
            .bill});
@@ -101,9 +100,12 @@ void add_savings(const OfferQuestion& question, const Library& library,
   const PricedPlan* const first = comparison.first();
   if (!first) return;
   SavingSearch search(question, library, comparison);
+  // The largest factors on the batch size that are tried. They are tuning choices.
+  constexpr std::int64_t kMaxGrowthOfFirst = 16, kMaxGrowthOfOthers = 2;
   for (PricedPlan& plan : comparison.plans)
     if (plan.refused.empty() && plan.max_gpus > 0 && (&plan == first || plan.lateness > 1))
-      plan.larger_batch = search.larger_batch(plan, &plan == first ? 16 : 2);
+      plan.larger_batch =
+          search.larger_batch(plan, &plan == first ? kMaxGrowthOfFirst : kMaxGrowthOfOthers);
   search.add_savings_of(*first);
   std::erase_if(comparison.savings, [&](const Saving& saving) {
     return saving.bill.money * (1 + kSearchMargin) > first->bill.money;

@@ -18,8 +18,15 @@
 namespace stepcast {
 namespace {
 
-/// Longer microbatches than this many tokens for each GPU gain nothing.
+// The following limits are tuning choices that keep the search small.
+
+/// Microbatches with more tokens per GPU are assumed to be no more efficient.
 constexpr std::int64_t kMaxTokensPerGpu = 32768;
+/// Token budgets are multiples of this many tokens per context-parallel rank.
+constexpr std::int64_t kTokenBudgetUnit = 1024;
+constexpr std::int64_t kMaxTrainerTp = 8, kMaxTrainerPp = 16, kMaxTrainerCp = 8;
+/// Only this many of the smallest tensor-parallel sizes that fit are tried for the engines.
+constexpr std::int64_t kTriedEngineSizes = 3;
 
 /// If the stages cannot be equal, the two with the embedding and the head get fewer layers.
 std::shared_ptr<const StagePlan> uneven_stages(std::int64_t layers, std::int64_t pp) {
@@ -36,11 +43,13 @@ std::vector<Plan> trainer_plans(const RlScenario& question) {
   const Scenario& trainer = question.trainer;
   const bool is_megatron = trainer.software.framework == Framework::kMegatron;
   const std::int64_t gpus = trainer.num_gpus,
-                     node = std::min<std::int64_t>(trainer.topology.node.gpus, 8);
+                     node = std::min<std::int64_t>(trainer.topology.node.gpus, kMaxTrainerTp);
+  const std::int64_t max_tp = is_megatron ? node : 1;
+  const std::int64_t max_pp = is_megatron ? kMaxTrainerPp : 1;
   std::vector<Plan> plans;
-  for (std::int64_t tp = 1; tp <= (is_megatron ? node : 1); tp *= 2)
-    for (std::int64_t pp = 1; pp <= (is_megatron ? 16 : 1); pp *= 2)
-      for (std::int64_t cp = 1; cp <= 8 && gpus % (tp * pp * cp) == 0; cp *= 2) {
+  for (std::int64_t tp = 1; tp <= max_tp; tp *= 2)
+    for (std::int64_t pp = 1; pp <= max_pp; pp *= 2)
+      for (std::int64_t cp = 1; cp <= kMaxTrainerCp && gpus % (tp * pp * cp) == 0; cp *= 2) {
         Plan plan{.tp = tp,
                   .pp = pp,
                   .dp = gpus / (tp * pp * cp),
@@ -113,7 +122,7 @@ class RlSearch {
   std::optional<TrainerMemory> take_largest_budget() {
     RlSettings& rl = tried_.rl;
     const Plan& plan = tried_.trainer.plan;
-    const std::int64_t unit = 1024 * plan.cp,
+    const std::int64_t unit = kTokenBudgetUnit * plan.cp,
                        least = (rl.longest_sequence() + unit - 1) / unit * unit;
     const double needed = lengths_.mean * static_cast<double>(rl.sequences()) /
                           static_cast<double>(rl.minibatches * plan.dp);
@@ -141,7 +150,7 @@ class RlSearch {
     const std::int64_t max_tp = kept_tp_ > 0 ? kept_tp_ : tried_.engine_gpus();
     for (const bool offload : {false, true})
       for (std::int64_t tp = std::max<std::int64_t>(kept_tp_, 1), fitting = 0;
-           fitting < 3 && tp <= max_tp; tp *= 2) {
+           fitting < kTriedEngineSizes && tp <= max_tp; tp *= 2) {
         if (!why_not_engine_tp(tried_, tp).empty()) break;
         rl.offload = offload;
         rl.engine.tp = tp;
@@ -159,12 +168,13 @@ class RlSearch {
 
   /// Returns the engine's largest share in steps of 0.05, and at most vLLM's default of 0.9.
   double largest_share(const TrainerMemory& memory) const {
-    Bytes beside =
-        tried_.trainer.topology.device.memory_capacity - limit_ + Bytes(std::int64_t{2} << 30);
-    if (tried_.rl.pool_gpus == 0 && !tried_.rl.offload) beside += memory.state + memory.reference;
-    return std::min(std::floor(20 * (1 - beside / tried_.trainer.topology.device.memory_capacity)),
-                    18.0) /
-           20;
+    constexpr double kStepsPerGpu = 20, kMaxSteps = 18;
+    // An assumed allowance for memory outside the engine's budget, such as the CUDA context.
+    constexpr Bytes kAllowance{std::int64_t{2} << 30};
+    const Bytes capacity = tried_.trainer.topology.device.memory_capacity;
+    Bytes outside = capacity - limit_ + kAllowance;
+    if (tried_.rl.pool_gpus == 0 && !tried_.rl.offload) outside += memory.state + memory.reference;
+    return std::min(std::floor(kStepsPerGpu * (1 - outside / capacity)), kMaxSteps) / kStepsPerGpu;
   }
 
   const Rollout& current_rollout() {

@@ -96,9 +96,12 @@ Validation validate_rl(const std::vector<RlRow>& rows, const std::vector<std::st
   std::vector<RowAnswer> answers, parts;
   for (std::size_t i = 0; i < rows.size(); ++i) {
     const RlRow& row = rows[i];
-    answers.push_back(!row.skipped.empty() ? blank_answer(row)
-                      : row.step           ? step_answer(row, nullptr)
-                                           : timing_answer(row, row.timings.front()));
+    if (!row.skipped.empty())
+      answers.push_back(blank_answer(row));
+    else if (row.step)
+      answers.push_back(step_answer(row, nullptr));
+    else
+      answers.push_back(timing_answer(row, row.timings.front()));
     if (!row.step) continue;
     for (const RlTiming& timing : row.timings)
       if (timing.quantity != "step") parts.push_back(timing_answer(row, timing));

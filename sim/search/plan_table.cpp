@@ -154,10 +154,9 @@ std::vector<PlanRow> shown_plans(const SearchResult& result) {
     row.number = ++number;
     if (number == 1 || row.is_recommended || row.is_own || row.is_safer)
       row.need = Need::kEssential;
-    row.colour = row.is_recommended ? kBestPlanColour
-                 : row.is_own       ? kOwnPlanColour
-                 : row.plan->tied   ? kTiedPlanColour
-                                    : kWorsePlanColour;
+    row.colour = row.plan->tied ? kTiedPlanColour : kWorsePlanColour;
+    if (row.is_own) row.colour = kOwnPlanColour;
+    if (row.is_recommended) row.colour = kBestPlanColour;
   }
   return rows;
 }

@@ -318,11 +318,11 @@ void rank_with_support(SearchResult& result, const SearchOptions& options,
 const char* unsearchable_field(const Scenario& scenario) {
   const Plan& plan = scenario.plan;
   const Teacher* const teacher = scenario.training.teacher.get();
-  return plan.servers.are_used()               ? "plan.servers"
-         : plan.sites > 1                      ? "plan.sites"
-         : plan.gradient_compression.is_used() ? "plan.gradient_compression"
-         : teacher && teacher->own_ranks       ? "teacher.on"
-                                               : nullptr;
+  if (plan.servers.are_used()) return "plan.servers";
+  if (plan.sites > 1) return "plan.sites";
+  if (plan.gradient_compression.is_used()) return "plan.gradient_compression";
+  if (teacher && teacher->own_ranks) return "teacher.on";
+  return nullptr;
 }
 
 Scenario with_harmless_economies(Scenario question, const SearchOptions& options) {
