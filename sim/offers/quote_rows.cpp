@@ -70,7 +70,7 @@ std::string complete_gpu_name(DescribedGpu& name, const QuoteRow& row) {
   return stated;
 }
 
-/// Returns the GPUs whose memory a cell may add up: those in any cell with a count, or 0.
+/// Returns the first count in the row, or 0. A memory size may be the total of that many GPUs.
 std::int64_t gpus_beside(const QuoteRow& row) {
   for (const ColumnRole role : {ColumnRole::kInstanceSize, ColumnRole::kCount})
     for (const QuoteCell& cell : row.cells(role))
@@ -206,7 +206,7 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu) {
       size.cell = cell;
       continue;
     }
-    // Two counts are those of nodes and of GPUs, either in a node or in all.
+    // If a row has two counts, one is of nodes, and the other of GPUs per node or in total.
     if (count.counts_gpus == size.count.counts_gpus)
       throw row.error(cell,
                       "is a second size beside " + size.cell.column->name +
@@ -249,7 +249,7 @@ RowTerm term_of_row(const QuoteRow& row) {
   for (const ColumnRole role : {ColumnRole::kRemark, ColumnRole::kProduct, ColumnRole::kGpu})
     for (const QuoteCell& cell : row.cells(role))
       for (const std::string& clause : split_at(cell.text, ",;()")) {
-        // Only the words from the first length on are read, since a GPU's name has numbers too.
+        // Read only the first duration, such as "6 months", since a GPU's name has numbers too.
         QuoteWords words = quote_words(clause);
         const bool commits = has_word(words, "commit* reserv* contract term min minimum");
         const auto length = std::ranges::adjacent_find(words, [](const auto& a, const auto& b) {

@@ -41,9 +41,9 @@ class QuoteRow {
 struct QuotedGpu {
   QuoteCell cell = {};
   std::string label = {};     ///< the name without its vendor
-  std::string topology = {};  ///< for the offer
+  std::string topology = {};  ///< the value for Offer::topology
   std::string missing = {};   ///< why stepcast does not have this GPU, with the fix; or ""
-  std::string reading = {};   ///< the shipped GPU, if the name has words that were not understood
+  std::string reading = {};   ///< the GPU that was assumed, if the name has unknown words
   std::int64_t count = 0;     ///< the 8 of "8x H100", or that of a cloud's instance type
   bool is_machine = false;    ///< The name is that of a server.
   std::int64_t node_gpus = 8;
@@ -55,8 +55,8 @@ QuotedGpu gpu_of_row(const QuoteRow& row, const Library& library);
 struct QuotedSize {
   std::int64_t instance_gpus = 0;  ///< 0: not stated
   QuoteCell cell = {};             ///< the source of `count`
-  QuotedCount count = {};          ///< of GPUs or nodes
-  QuotedCount least = {};          ///< a minimum, if `count` is a limit beside it
+  QuotedCount count = {};          ///< the number of GPUs or nodes on offer
+  QuotedCount least = {};          ///< the minimum, if the row also has a maximum in `count`
 };
 
 /// Throws Error(kInput) for a size that cannot be read.
@@ -64,7 +64,7 @@ QuotedSize size_of_row(const QuoteRow& row, const QuotedGpu& gpu);
 
 struct RowTerm {
   QuotedTerm quoted = {};
-  QuoteCell cell = {};  ///< the cell that states the most of it
+  QuoteCell cell = {};  ///< the most informative cell, which messages quote
 };
 
 /// Returns what the row's columns of terms and remarks say together. Throws Error(kInput) for a

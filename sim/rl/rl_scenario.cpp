@@ -81,7 +81,7 @@ RlScenario read_rl_scenario(const JsonValue& root, const Library& library) {
   scenario.has_plan = root.member("plan").has_value();
   check_model_and_cluster(root, scenario, problems);
   problems.raise_if_any();
-  // A policy has a trained router, whose balance cannot be forced.
+  // An MoE policy is already trained, so assume a trained router's uneven expert load.
   if (trainer.model.experts.are_used() && !trainer.training.expert_load &&
       !trainer.plan.experts.has_static_shapes())
     trainer.training.expert_load =
@@ -117,7 +117,7 @@ RlScenario load_rl_scenario(const std::string& scenario, const Library& library,
                                     scenario.starts_with('{') ? "scenario" : scenario)
                              .root(),
                          library);
-    // The measured times are those of the unchanged run.
+    // Discard the measured times if an override changes the run that they describe.
     const auto changes_the_run = [](const std::string& change) {
       return !is_listed(change.substr(0, change.find('=')),
                         "rl.observations rl.measured* rl.steps rl.costs* run.* prices.*");
@@ -148,6 +148,8 @@ std::string why_not_verl_batch(const RlScenario& scenario) {
   // Without a token budget, verl checks the batch against all GPUs of FSDP.
   if (has_fixed_microbatches && plan.zero_stage == 3)
     responses = std::lcm(responses, plan.world_size());
+  // The prompts must be a multiple of `unit`: they split evenly into minibatches, and their samples
+  // are a multiple of `responses`.
   const std::int64_t unit =
       std::lcm(responses / std::gcd(responses, rl.samples_per_prompt), rl.minibatches);
   if (rl.prompts % unit == 0) return "";

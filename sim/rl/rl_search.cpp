@@ -104,7 +104,7 @@ class RlSearch {
       if (!same_plan(pattern_.applied_to(plan), plan)) continue;
       std::optional<RlChoice> best;
       tried_.trainer.plan = plan;
-      // What does not fit with recomputation does not fit without it.
+      // Try full recomputation first: if the plan does not fit with it, it cannot fit without.
       for (const Recompute recompute : {Recompute::kFull, Recompute::kNone}) {
         tried_.trainer.plan.recompute = recompute;
         const std::optional<TrainerMemory> memory = take_largest_budget();
@@ -135,7 +135,7 @@ class RlSearch {
       if (memory.update > limit_ || memory.weights + memory.forward > limit_) break;
       fitting = memory;
       chosen = rl.token_budget;
-      // A pipeline needs many microbatches.
+      // A pipeline keeps the smallest budget, because fewer microbatches enlarge its bubble.
       if (plan.pp > 1 || static_cast<double>(chosen) >= needed ||
           2 * chosen > kMaxTokensPerGpu * plan.cp)
         break;
@@ -166,7 +166,8 @@ class RlSearch {
       }
   }
 
-  /// Returns the engine's largest share in steps of 0.05, and at most vLLM's default of 0.9.
+  /// Returns the largest gpu_memory_utilization that leaves space for the trainer, in steps of 0.05
+  /// and at most vLLM's default of 0.9.
   double largest_share(const TrainerMemory& memory) const {
     constexpr double kStepsPerGpu = 20, kMaxSteps = 18;
     // An assumed allowance for memory outside the engine's budget, such as the CUDA context.
@@ -185,7 +186,7 @@ class RlSearch {
 
   RlScenario tried_;
   const PlanPattern& pattern_;
-  const std::int64_t kept_tp_;  // 0: it is searched
+  const std::int64_t kept_tp_;  // the engines' fixed tp, or 0 if it is searched
   const Bytes limit_;
   std::vector<std::int64_t> responses_;
   SequenceMoments lengths_;
@@ -211,7 +212,8 @@ std::vector<RlChoice> search_rl(const RlScenario& question, const RlSearchOption
   const auto is_rejected = [](const RlChoice& choice) {
     return !why_not_verl_batch(choice.scenario).empty();
   };
-  // If verl rejects all of them, the answer names a batch that it accepts.
+  // Drop the choices whose batch verl would reject. If that is all of them, keep them: the report
+  // then suggests a valid batch.
   if (!std::ranges::all_of(choices, is_rejected)) std::erase_if(choices, is_rejected);
   std::ranges::stable_sort(choices, {}, &RlChoice::step_time);
   return choices;

@@ -45,7 +45,8 @@ class TimingModel : public RowModel {
   const std::vector<Timed>& all_;
 };
 
-/// The n timings of one quantity from one source count as the root of n, since they share errors.
+/// Gives each of the n timings of one quantity from one source the weight 1 / sqrt(n). Their errors
+/// are correlated, so their total weight is a compromise between 1 and n.
 std::vector<Timed> weighted_timings(const std::vector<RlRow>& rows) {
   std::vector<Timed> all;
   std::map<std::pair<std::string, std::string>, double> counts;
@@ -97,6 +98,8 @@ void add_error_statistics(const std::vector<Timed>& all, const std::string& with
       }
     if (squares > 0) costs.*sigma = std::sqrt(squares / weights);
   }
+  // A correlation is estimated as the slope of a weighted regression: of the mean standardized
+  // error of a timing's related timings on its own.
   const auto correlate = [&](double& correlation, const auto& are_related) {
     double products = 0, squares = 0;
     for (const Timed& a : phases) {

@@ -8,8 +8,8 @@
 
 namespace stepcast {
 
-/// Returns the text of sim/rl/data/costs.json: the costs for all rows, and those without each
-/// source. The sizes of the errors come from the rows that each fit has left out.
+/// Returns the text of sim/rl/data/costs.json: the costs fitted to all rows, and those fitted with
+/// each source held out. The sigmas and correlations come from the errors on the held-out rows.
 std::string fitted_rl_costs(const std::vector<RlRow>& rows);
 
 }  // namespace stepcast

@@ -16,18 +16,18 @@ namespace stepcast {
 struct RlTiming {
   std::string quantity;  ///< "step", "generation", "decoding", ...
   double measured_s = 0;
-  /// Returns the simulated time. It repeats no simulation.
+  /// Returns the predicted time under the given costs, from stored simulation results.
   std::function<Seconds(const RlCosts&)> simulated;
 };
 
 struct SimulatedRl {
-  RlScenario scenario;  ///< Its measured step is without rewards.
+  RlScenario scenario;  ///< Its measured step time excludes the reward time.
   RlWork work;
 };
 
 struct RlRow {
   std::string id;
-  std::string source;            ///< the id without its last part
+  std::string source;            ///< the id up to its last "-"
   std::string skipped = {};      ///< why the row is not predicted
   std::string faulty_file = {};  ///< see RowAnswer::faulty_file
   std::string model = {}, gpu = {};
@@ -39,7 +39,8 @@ struct RlRow {
 bool is_rl_table(const CsvTable& table);
 bool is_decode_table(const CsvTable& table);
 
-/// Calls `progress` with the rows done and their number. A row that cannot be read is skipped.
+/// Simulates each row of `table`. A row that cannot be read gets a reason in RlRow::skipped.
+/// `progress` is called with the numbers of finished and of all rows.
 std::vector<RlRow> simulate_rows(const CsvTable& table, const Library& library,
                                  const std::function<void(std::size_t, std::size_t)>& progress);
 

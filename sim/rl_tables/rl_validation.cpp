@@ -63,7 +63,7 @@ RowAnswer timing_answer(const RlRow& row, const RlTiming& timing) {
   return answer;
 }
 
-/// Returns the next sibling of a row, in a cycle through the table, or null.
+/// Returns the next timed row with the same source, model and GPU, wrapping around, or null.
 const RlRow* next_sibling(const std::vector<RlRow>& rows, std::size_t index) {
   for (std::size_t i = 1; i < rows.size(); ++i)
     if (const RlRow& other = rows[(index + i) % rows.size()]; are_siblings(rows[index], other))
@@ -71,7 +71,8 @@ const RlRow* next_sibling(const std::vector<RlRow>& rows, std::size_t index) {
   return nullptr;
 }
 
-/// Compares settings for the same GPUs and batch whose times per token differ by over a tenth.
+/// Reports how often the prediction picks the faster of two runs. A pair counts if it has the same
+/// GPUs and batch, mean lengths within 10 %, and measured steps at least 10 % apart.
 std::string order_note(const std::vector<RlRow>& rows, const std::vector<RowAnswer>& answers) {
   std::int64_t pairs = 0, right = 0;
   for (std::size_t a = 0; a < rows.size(); ++a)

@@ -10,8 +10,9 @@
 
 namespace stepcast {
 
-/// The errors are those of whole steps without rewards, or of the benchmarks. The groups "quantity"
-/// have those of each phase, and of a step that is given another run of its source, model and GPU.
+/// Returns the errors of whole steps without rewards, or of the decoding benchmarks. The groups
+/// labeled "quantity" add the errors of each phase, and those of a step after correction by another
+/// run of the same source, model and GPU.
 Validation validate_rl(const std::vector<RlRow>& rows, const std::vector<std::string>& by);
 
 }  // namespace stepcast

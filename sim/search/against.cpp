@@ -24,7 +24,7 @@ namespace stepcast {
 namespace {
 
 constexpr double kTokens = 1e12;
-constexpr double kNear = 1e-4;  // of the logarithm of both times
+constexpr double kNear = 1e-4;  // the root finder's tolerance, in logarithms
 
 /// A scenario with its programs and its prediction. Its times are expected ones, for kTokens.
 struct Side {
@@ -48,7 +48,7 @@ bool is_shared(Unknown of, const Scenario& a, const Scenario& b) {
          (of == Unknown::kCpu || a.topology.device.name == b.topology.device.name);
 }
 
-/// How much longer the slower one takes, as a logarithm, for each factor of a rate.
+/// The function ln(slower scenario's time / faster scenario's time) of the factor on one rate.
 class Gap {
  public:
   Gap(const Side& slower, const Side& faster, Seconds faster_time, const Rate& rate)
@@ -73,8 +73,9 @@ class Gap {
   bool shared_;
 };
 
-/// The logarithm of the factor between `inner` and `outer` (logarithms, too) where the gap closes.
-/// Steps are nearly straight in logarithms: regula falsi, with halves where it does not get on.
+/// Returns the ln(factor) between `inner` and `outer`, also logarithms, at which the gap is zero.
+/// The gap is nearly linear in ln(factor), so this uses regula falsi. Every third iteration
+/// bisects, in case that stalls.
 double closed_between(const Gap& gap, double inner, double gap_inner, double outer,
                       double gap_outer) {
   for (int step = 0; step < 30; ++step) {
@@ -88,7 +89,7 @@ double closed_between(const Gap& gap, double inner, double gap_inner, double out
   return inner;
 }
 
-/// Looks on both sides of 1 at once, outwards, so that the nearest turning point is found.
+/// Returns the break-even factor nearest to 1, by searching outwards in both directions.
 std::optional<double> turning_point(const Gap& gap, double gap_now) {
   if (gap_now == 0) return 1;
   constexpr std::array<double, 3> kFactors = {2, 4, 8};
@@ -123,7 +124,8 @@ std::optional<DollarsPerHour> even_price(const Side& slower, Seconds slower_time
   return price * (faster_time * rented(faster) / (slower_time * rented(slower)));
 }
 
-/// What a factor means: "140 Gb/s instead of 400 Gb/s" where the cluster has a figure for it.
+/// Describes a break-even factor, with the bandwidths if it scales one: "140 Gb/s instead of 400
+/// Gb/s".
 std::string meaning(const Scenario& scenario, const TurningPoint& point) {
   const Node& node = scenario.topology.node;
   BytesPerSec rate;

@@ -9,8 +9,9 @@
 namespace stepcast {
 namespace {
 
-/// The factor by which a lesson counts less for each feature in which two plans differ. Features
-/// that change the communication count most.
+/// A simulated plan's error corrects another plan's estimate with a weight: the product of these
+/// factors over the entries of features_of() in which they differ. They are tuning choices, and
+/// lowest for the features that change the communication.
 constexpr double kResemblance[] = {0.3, 0.2, 0.3, 0.3, 0.3, 0.15, 0.15,
                                    0.1, 0.3, 0.4, 0.5, 0.7, 0.4,  0.7};
 

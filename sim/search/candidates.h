@@ -14,8 +14,8 @@ namespace stepcast {
 struct Candidate {
   Plan plan;
   PlanBound bound;
-  double least = 0;   ///< No simulation gives a lower value of the goal.
-  double likely = 0;  ///< the value of the goal with PlanBound::likely_delay
+  double least = 0;   ///< the lower bound on the goal: time, cost or energy per step
+  double likely = 0;  ///< the same bound plus the effect of PlanBound::likely_delay
   bool is_sharp = false;
   std::size_t order = 0;  ///< position among the plans as they were visited
 };
@@ -36,8 +36,8 @@ class CandidateQueue {
   /// Removes and returns the candidate plan with the lowest estimated cost, which best_estimate()
   /// reported.
   Candidate pop();
-  /// Removes and returns the plan with the lowest Candidate::likely, whatever its estimate, among
-  /// those that `suits` and that are expected to fit in memory.
+  /// Removes and returns the plan with the lowest uncorrected estimate (Candidate::likely), among
+  /// those for which `suits` is true and that are expected to fit in memory.
   std::optional<Candidate> pop_lowest_bound(const std::function<bool(const Candidate&)>& suits);
   /// Corrects the estimates of the queued plans with the simulation result of `candidate`. `figure`
   /// is its time, cost or energy per step, and is empty if the plan did not fit in memory.
@@ -47,8 +47,8 @@ class CandidateQueue {
   /// Discards the candidate plans whose lower bound on cost exceeds `limit`, and returns the lowest
   /// bound of the remaining plans.
   std::optional<double> prune(double limit);
-  /// Returns whether two plans communicate alike, and differ only in details such as their virtual
-  /// stages or recomputed modules.
+  /// Returns whether two plans have the same communication pattern, and differ only in details such
+  /// as their virtual stages or recomputed modules.
   static bool are_variants(const Plan& a, Plan b) {
     b.virtual_stages = a.virtual_stages;
     return features_of(a) == features_of(b) &&
@@ -70,10 +70,11 @@ class CandidateQueue {
     Features features{};
     Correction time{.weight = 0.02}, memory{.weight = 0.3};
   };
+  /// The errors of one simulated plan's estimates.
   struct Lesson {
     Features features{};
-    std::optional<double> time;  ///< figure / likely - 1
-    double memory = 0;           ///< simulated minus likely share
+    std::optional<double> time;  ///< simulated value of the goal / Candidate::likely - 1
+    double memory = 0;           ///< simulated minus estimated fraction of GPU memory
   };
   using Key = std::pair<double, std::size_t>;  ///< estimate, and index into `entries_`
 

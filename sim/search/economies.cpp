@@ -44,7 +44,8 @@ bool load_frozen_weights_in_bf16(Scenario& scenario) {
   return true;
 }
 
-/// DeepSpeed and the loss scaling of fp16 need master weights.
+/// Drops the fp32 master weights. It requires bf16 and FSDP2, since DeepSpeed and the loss scaling
+/// of fp16 need them.
 bool train_in_bf16(Scenario& scenario) {
   Training& training = scenario.training;
   return !training.adapters && training.precision == Dtype::kBf16 && scenario.traits.fsdp2 &&
@@ -60,7 +61,7 @@ bool compute_in_bf16(Scenario& scenario) {
   return true;
 }
 
-/// DeepSpeed replaces the optimizer when it offloads.
+/// Switches to 8-bit Adam, except under DeepSpeed, which replaces the optimizer when it offloads.
 bool use_8_bit_adam(Scenario& scenario) {
   std::string& optimizer = scenario.training.optimizer;
   if ((optimizer != "adam" && optimizer != "adamw") || !scenario.traits.fsdp2) return false;
@@ -83,7 +84,7 @@ void add_settings(const std::string& prefix, FieldTable<Owner> table, const Owne
   for (const FieldRow<Owner>& row : table) {
     if (row.spec.key == kAdaptersField.spec.key || same_value(row, before, after)) continue;
     const FieldValue value = row.get(after);
-    // `null` removes a field of the plan, but a size of 1 reads better as itself.
+    // A plan field at its default is written as `null`, except that "tp=1" is clearer than that.
     const bool is_unset = has_default(row, after) && std::is_same_v<Owner, Plan> &&
                           value != FieldValue(std::int64_t{1});
     settings.push_back(prefix + std::string(row.spec.key) + "=" +

@@ -1,5 +1,5 @@
-// The training settings with which an expert saves memory in a fine-tuning run, before sharding and
-// offload. The plan search and the remedies of a plan that does not fit both try them.
+// An "economy" is a training setting that saves memory in fine-tuning, such as a chunked loss or
+// 8-bit Adam. The plan search and the memory remedies try them before sharding and offload.
 #pragma once
 
 #include <span>
@@ -17,7 +17,7 @@ struct Economy {
   /// Changes the scenario, and returns false if it does not apply or is in use already. The result
   /// may fail check_plan().
   bool (*apply)(Scenario& scenario);
-  /// It saves time as well, and a step still computes the same loss on the same samples.
+  /// Whether the setting also saves time, and still computes the same loss on the same samples.
   bool is_harmless = false;
 };
 

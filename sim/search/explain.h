@@ -31,7 +31,7 @@ struct InputEffect {
 };
 
 struct Explanation {
-  Seconds step_time;                ///< expected
+  Seconds step_time;                ///< the expected step time
   std::vector<InputEffect> inputs;  ///< sorted by step-time interval, widest first
   double other = 0;                 ///< unattributed elasticity: -1 minus those of `inputs`
   Report report = {};
@@ -46,7 +46,8 @@ Explanation explain(const Scenario& scenario, const AdviceOptions& options = {})
 /// latency.
 struct ExplanationRow {
   std::string label;
-  bool is_link = false;  ///< The row is a part of the last row that is not a link.
+  /// The row is one link type, indented under the bandwidth that includes it.
+  bool is_link = false;
   const InputEffect* effect = nullptr;
 };
 /// Returns the rows of the sensitivity table: one for each throughput, bandwidth or latency,
@@ -64,15 +65,16 @@ std::string gain_text(double gain);
 /// a 10 % higher rate causes. It is used for the elasticity that no input accounts for.
 double gain_of(double elasticity);
 /// Returns a sentence that names the bottleneck: "Bound by GEMMs: a 10 % speedup there makes the
-/// step 6.3 % shorter." It also names a close limit.
+/// step 6.3 % shorter." It also names the result of close_limit_of(), if any.
 std::string bound_by_text(const Explanation& explanation);
-/// Returns the input that costs far more at the low end of its range than its slope suggests, or
-/// that has the widest range without being the bottleneck. Returns null if there is none.
+/// Returns a rate that is not the bottleneck but could become one, or null. At the slow end of its
+/// interval, such a rate lengthens the step by at least 5 % more than its elasticity predicts. For
+/// the rate with the widest effect, 5 % in total suffices.
 const InputEffect* close_limit_of(const Explanation& explanation);
-/// Returns a sentence about what that input can cost, or "".
+/// Returns a sentence on how much the rate of close_limit_of() could lengthen the step, or "".
 std::string limit_text(const Explanation& explanation);
 
-/// Its figure is "tornado".
+/// Returns the report of `stepcast explain`, which includes the chart "tornado".
 Document explanation_document(const Scenario& scenario, const Explanation& explanation,
                               Detail detail);
 std::string explanation_json(const Scenario& scenario, const Explanation& explanation);

@@ -6,9 +6,11 @@
 namespace stepcast {
 namespace {
 
-/// A change that was bad once is retried elsewhere, so its ratio counts only up to this.
+/// The cap on the recorded score ratio of a change, so that a change that was bad for one family
+/// can still be tried for others. Like the next constant, it is a tuning choice.
 constexpr double kWorstRatio = 1.15;
-/// The share of its distance from the best sharding that counts against another one.
+/// If a ZeRO stage's best score is behind the overall best, its moves are penalized by this
+/// fraction of the gap.
 constexpr double kWeightOfOtherShardings = 0.25;
 
 }  // namespace

@@ -44,8 +44,8 @@ class FamilyWalk {
     auto operator<=>(const Move&) const = default;
   };
 
-  /// Returns the expected score as a multiple of the best one with the sharding that the move
-  /// leaves.
+  /// Returns the expected score of the move's target, relative to the best score among families
+  /// with the ZeRO stage of its origin.
   double expected_score(const Move& move) const;
 
   const PlanSpace& space_;
@@ -53,7 +53,7 @@ class FamilyWalk {
   std::set<PlanFamily> visited_;
   std::optional<Move> last_;
   std::map<Change, double> ratios_;     ///< the best ratio of scores that each change has given
-  std::map<std::size_t, double> best_;  ///< by the value of kShardingAxis
+  std::map<std::size_t, double> best_;  ///< the best score for each value of kShardingAxis
   std::optional<PlanFamily> rest_ = PlanFamily{};
 };
 

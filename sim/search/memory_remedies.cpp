@@ -79,7 +79,7 @@ bool split_model(Scenario& scenario) {
 
 /// Splits long sequences further. Accelerate has ring attention with FSDP2, and DeepSpeed Ulysses.
 bool split_context(Scenario& scenario) {
-  constexpr std::int64_t kFewestTokens = 8192;  // of a rank
+  constexpr std::int64_t kFewestTokens = 8192;  // per context-parallel rank
   Plan& plan = scenario.plan;
   const bool is_trainer = scenario.software.framework == Framework::kAccelerate;
   if (scenario.training.seq_len < 2 * plan.cp * kFewestTokens ||
@@ -106,7 +106,7 @@ bool shrink_deepspeed_bucket(Scenario& scenario) {
   std::int64_t& of_stack = scenario.traits.reduce_bucket_size;
   std::int64_t& size =
       of_stack == 0 && plan.replicas.bucket_elements > 0 ? plan.replicas.bucket_elements : of_stack;
-  // Without a size, the bucket is large only in stages 1 and 2.
+  // A size of 0 selects the default, which is large only in ZeRO-1 and ZeRO-2.
   return (size > kSmallDeepspeedBuffer || (size == 0 && plan.zero_stage < 3)) &&
          set(size, kSmallDeepspeedBuffer);
 }
@@ -124,8 +124,8 @@ constexpr Change kFreeChanges[] = {
 
 using enum MemoryOption;
 
-/// A combination takes them in this order: those that leave the numerics alone and cost little
-/// come first.
+/// combine() applies the changes in this order: those that leave the numerics alone and cost little
+/// time come first.
 constexpr Change kChanges[] = {
     {kZero, shard<1>},
     {kFusedLoss,
@@ -230,7 +230,8 @@ class RemedySearch {
     return fits_in_memory(changed, changed.plan);
   }
 
-  /// A remedy such as bf16 may be simulated although the scenario cannot.
+  /// Returns the step time that remedies are compared with. If the original scenario cannot be
+  /// simulated, as in an unsupported precision, it is that of the fastest remedy.
   Seconds original_step_time() const {
     try {
       return predict(original_).report.expected_step_time;
@@ -240,7 +241,7 @@ class RemedySearch {
     }
   }
 
-  /// Keeps the reason if the plan cannot be simulated, as beyond a size limit.
+  /// Predicts and records a remedy. If it cannot be simulated, records the reason instead.
   void add(const Scenario& changed) {
     try {
       const Report report = predict(changed).report;

@@ -16,7 +16,8 @@ struct MemoryRemedy {
 };
 
 struct MemoryRemedies {
-  /// The step of the scenario if memory were unlimited, or else that of the fastest remedy.
+  /// The scenario's step time with unlimited memory or, if that cannot be simulated, the fastest
+  /// remedy's.
   Seconds step_time;
   std::vector<MemoryRemedy> found;  ///< the fastest first
   /// The options of the first remedy that fits but cannot be simulated, and the reason.

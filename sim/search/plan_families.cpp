@@ -156,7 +156,8 @@ void PlanSpace::choose_offload() {
   values_[kOffloadAxis] =
       axes_.offload ? AxisValues{1}
                     : values(MemoryOption::kOptimizerOffload, own.offload != Offload::kNone);
-  // The Trainer offloads activations only through TRL, so it waits for long contexts.
+  // The Hugging Face Trainer offloads activations only through TRL, so that is tried only as a last
+  // resort, together with context parallelism.
   const bool waits = axes_.framework == Framework::kAccelerate && !axes_.context_parallel;
   values_[kActivationOffloadAxis] =
       waits ? AxisValues{0} : values(MemoryOption::kActivationOffload, own.offload_activations);

@@ -37,7 +37,7 @@ bool is_feasible(const Scenario& scenario, const Plan& plan) {
   return plan_problems(scenario, plan).empty();
 }
 
-/// A model that cannot be exported is still searched.
+/// Returns whether the framework can run `plan`. It need not be possible to export the model.
 bool framework_runs(Framework framework, const Scenario& scenario, const Plan& plan) {
   return reasons_not_to_run(framework, scenario, plan).empty();
 }
@@ -53,7 +53,7 @@ Plan with_pipeline(Plan plan, const Plan& pipeline) {
 
 using Switch = void (*)(Plan&);
 
-/// Each of these turns one switch over. The most promising come first.
+/// Each function toggles one minor option of a plan. The most promising come first.
 constexpr Switch kSwitches[] = {
     [](Plan& plan) {
       plan.replicas.reshard_after_forward = plan.replicas.reshard_root =
@@ -67,7 +67,8 @@ constexpr Switch kSwitches[] = {
     [](Plan& plan) { plan.experts.shared_overlap ^= true; },
     [](Plan& plan) { plan.replicas.overlap_param_gather ^= true; },
 };
-/// A search with `every_switch` enumerates these instead.
+/// These turn off the options that a reduced search presets. A search with `every_switch`
+/// enumerates those options anyway.
 constexpr Switch kPresetSwitches[] = {
     [](Plan& plan) { plan.zero_stage -= plan.zero_stage == 1 ? 1 : 0; },
     [](Plan& plan) { plan.overlap_grad_reduce = plan.replicas.overlap_param_gather = false; },

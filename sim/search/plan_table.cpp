@@ -25,12 +25,13 @@ struct PlanColumn {
   std::function<std::string(const FoundPlan&)> cell;
 };
 
-/// The time and the rent of the run's tokens, or of 10^12; energy where there are no prices.
+/// Returns the duration of the run, or of 10^12 tokens if the scenario has no run.
 std::string duration_cell(const Report& report) {
   if (!report.run)
     return duration_text(report.expected_step_time * report.steps_per_trillion_tokens);
   return report.run->ends ? duration_text(report.run->time) : "never ends";
 }
+/// Returns the rent for the same tokens, else the owned cost, or the energy if there are no prices.
 std::string cost_cell(const Scenario& scenario, const Report& report) {
   if (report.run && !report.run->ends) return "";
   const double steps = report.steps_per_trillion_tokens;
@@ -106,7 +107,8 @@ PlanRow& row_for(std::vector<PlanRow>& rows, const FoundPlan& plan) {
   return rows.emplace_back(PlanRow{.plan = &plan});
 }
 
-/// A short table prefers the plans that add a kind of parallelism, or are the simplest so far.
+/// Raises the display priority of the rows that add a combination of parallelisms, or are the
+/// simplest so far, so that a shortened table keeps them.
 void mark_distinct(std::vector<PlanRow>& rows) {
   std::set<std::array<bool, 5>> kinds;
   int least_complexity = complexity_of(rows.front().plan->plan);

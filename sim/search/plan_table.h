@@ -10,8 +10,8 @@
 namespace stepcast {
 
 struct PlanRow {
-  const FoundPlan* plan;   ///< It has a report.
-  std::size_t number = 0;  ///< as --row takes it
+  const FoundPlan* plan;   ///< Its `report` is always set.
+  std::size_t number = 0;  ///< the row number for --row
   bool is_recommended = false, is_own = false, is_safer = false;
   std::size_t colour = 0;
   Need need = Need::kLow;

@@ -16,34 +16,34 @@ namespace stepcast {
 namespace {
 
 constexpr double kInfinity = std::numeric_limits<double>::infinity();
-/// Bounds sum their times in another order than the engine.
+/// The tolerance for rounding errors: bounds add up times in a different order than the engine.
 constexpr double kRounding = 1 + 1e-9;
 
-// Work is counted in lowered ops. Each phase is thorough within its first budget, and follows its
-// estimates up to the second.
+// Work is counted in lowered ops. Each phase examines every plan until its kThorough budget is
+// spent, and then only promising plans until its kMax budget. These constants are tuning choices.
 constexpr std::int64_t kThoroughBounding = 250'000, kMaxBoundingWork = 3'000'000;
 constexpr std::int64_t kMaxWorkWithoutFit = 600'000;
-/// Bounding is also thorough for this many families, which takes longer for large MoE layers.
+/// At least this many families are bounded, even if large MoE layers exhaust kThoroughBounding.
 constexpr double kThoroughFamilies = 300;
 constexpr std::int64_t kThoroughSimulation = 400'000, kMaxSimulationWork = 2'500'000;
-/// Estimates end the simulations only after they have learned from this many plans.
+/// At least this many plans are tried before the estimates are trusted to end the search.
 constexpr std::size_t kThoroughTrials = 6;
 constexpr std::int64_t kMaxSwitchWork = 400'000, kMaxShardGroupWork = 100'000;
 constexpr std::int64_t kWorkOfFamily = 30, kWorkOfPlan = 15, kExecutedOpsPerWork = 8;
 
 /// Families whose expected score is within this factor of the best one are bounded.
 constexpr double kFamilySlack = 1.1;
-/// After the thorough budget, a plan is simulated if its estimate exceeds the best plan by at most
-/// this share of what the best plan's bound has missed, and by at most the second figure.
+/// After kThoroughSimulation, a plan is simulated only if its estimate exceeds the best plan by at
+/// most min(kErrorOfEstimates * relative error of the best plan's bound, kMaxEstimateSlack).
 constexpr double kErrorOfEstimates = 0.25, kMaxEstimateSlack = 0.02;
-/// From half of that budget on, a variant of simulated plans must promise this gain.
+/// After half of kThoroughSimulation, a variant of simulated plans must promise this relative gain.
 constexpr double kLeastGainOfVariant = 0.005;
-/// Memory bounds are about this much of the capacity too low.
+/// Memory bounds are usually below the simulated peak by about this fraction of GPU memory.
 constexpr double kMemoryBoundGap = 0.02;
-/// After the time limit or the last budget, so many plans are tried to find one that fits.
+/// If no plan fits when the time or work runs out, up to this many more are tried.
 constexpr int kLastTries = 5;
 
-/// GPUs by device, each busy for so long in a step.
+/// Returns the number of GPUs of each device type, each busy for `compute` per step.
 std::vector<DeviceUse> devices_busy_for(const Scenario& scenario, Seconds compute) {
   std::vector<DeviceUse> devices(scenario.further_devices.size() + 1);
   for (DeviceUse& device : devices) device.compute = compute;
@@ -100,7 +100,7 @@ QuestionSearch::QuestionSearch(const Scenario& question, std::size_t index, Sear
   result_.uses_one_route_draw = placed(question.plan).timer.uses_one_route_draw();
 }
 
-/// Most questions have one placement for all plans.
+/// Returns the cached simulator and bounds for the number of GPUs per node that `plan` uses.
 QuestionSearch::Placed& QuestionSearch::placed(const Plan& plan) {
   std::unique_ptr<Placed>& known = placed_[gpus_per_node(question_, plan)];
   if (!known) {
@@ -124,7 +124,8 @@ bool QuestionSearch::has_spent(std::int64_t budget, std::int64_t since) const {
          static_cast<double>(work() - since) > static_cast<double>(budget) * options_.effort;
 }
 
-/// Bounds are of simulated steps, so the limit allows for the most favorable correction seen.
+/// Returns the value above which a lower bound prunes a plan. Plans are ranked by expected time but
+/// bounded in simulated time, so the limit allows for the most favorable correction seen so far.
 double QuestionSearch::limit() const {
   if (options_.exhaustive) return kInfinity;
   if (!best_) return options_.to_beat.value_or(kInfinity);
@@ -184,8 +185,8 @@ void QuestionSearch::bound_shortlist() {
   result_.is_exact = false;
 }
 
-/// On one GPU, offload only repeats every setting, so a search for the best plan alone leaves its
-/// families to try_offload().
+/// Returns whether the family is left to try_offload(). On one GPU, offload helps only if memory is
+/// short, so a search for just the best plan first tries the families without it.
 bool QuestionSearch::is_deferred(const PlanFamily& family) const {
   return question_.num_gpus == 1 && options_.within == 0 && options_.pattern.fields.empty() &&
          !options_.exhaustive && (family[kOffloadAxis] > 0 || family[kActivationOffloadAxis] > 0);
@@ -314,7 +315,8 @@ bool QuestionSearch::is_needless_variant(const Candidate& candidate) {
   return least - (most - least) > result_.plans[*best_].figure * (1 - kLeastGainOfVariant);
 }
 
-/// Estimates correct the bounds, so they are the surer the less the bounds have missed.
+/// Returns the highest estimate that is still worth simulating. The closer the best plan is to its
+/// bound, the more the estimates are trusted.
 double QuestionSearch::highest_promising_estimate() {
   const FoundPlan& best = result_.plans[*best_];
   const double missed = simulated_figure(best) / candidate_of(best.plan, best.bound, 0).likely - 1;
@@ -380,7 +382,7 @@ void QuestionSearch::try_variant(const Plan& plan) {
     simulate(candidate);
 }
 
-/// Turns over the switches of the best plan one at a time, and starts again from a better plan.
+/// Toggles the minor options of the best plan one at a time, and restarts from any better plan.
 void QuestionSearch::try_switches() {
   const std::int64_t begin = work();
   for (std::optional<std::size_t> from; best_ != from;) {
@@ -451,7 +453,8 @@ SearchResult QuestionSearch::run() {
   simulate_candidates();
   if (is_open) try_offload();
   if (is_open && best_) {
-    // The queued plans have their usual switches, so they are compared with one that has, too.
+    // Queued plans have the default minor options, so take the best plan's estimate for comparison
+    // before try_switches() tunes its options.
     const FoundPlan& best = result_.plans[*best_];
     const double likely = candidate_of(best.plan, best.bound, 0).likely;
     try_switches();

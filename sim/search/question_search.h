@@ -105,7 +105,7 @@ class QuestionSearch {
   std::optional<std::size_t> best_;  // index into result_.plans
   double least_memory_;
   double least_correction_;  // the lowest ratio of an expected to a simulated step so far
-  std::int64_t work_ = 0;    // besides that of the bounds
+  std::int64_t work_ = 0;    // work in ops, excluding PlanBounds::work()
 };
 
 }  // namespace stepcast

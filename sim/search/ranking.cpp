@@ -43,7 +43,7 @@ FoundPlan recommended(const SearchResult& result, const FoundPlan& fastest,
   });
 }
 
-/// Which kinds of parallelism and of saving memory a plan uses, whatever their sizes.
+/// The kinds of parallelism and memory saving that a plan uses, regardless of their degrees.
 using Strategy = std::array<bool, 6>;
 Strategy strategy_of(const Plan& plan) {
   return {plan.tp > 1,         plan.pp > 1,
@@ -51,8 +51,8 @@ Strategy strategy_of(const Plan& plan) {
           plan.zero_stage > 1, plan.recompute == Recompute::kFull};
 }
 
-/// Returns the first plans beyond `most` that add a strategy on the GPUs of the best of the sorted
-/// `plans`.
+/// Returns a few plans whose figure exceeds `most`, each the best with its Strategy on the winner's
+/// number of GPUs. `plans` must be sorted.
 FoundPlans alternatives_among(const FoundPlans& plans, double most) {
   constexpr std::size_t kMaxAlternatives = 3;
   std::set<Strategy> seen;
@@ -67,7 +67,7 @@ FoundPlans alternatives_among(const FoundPlans& plans, double most) {
 /// A plan is a slower variant of an earlier one with the same degrees and strategy, unless it is
 /// simpler or relieves tight memory.
 std::int64_t remove_variants(FoundPlans& plans) {
-  constexpr double kRelief = 0.03;  // of the GPU's memory
+  constexpr double kRelief = 0.03;  // the fraction of GPU memory that a variant must save
   struct Kept {
     double memory_share;
     int complexity;

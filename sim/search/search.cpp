@@ -20,12 +20,12 @@
 namespace stepcast {
 namespace {
 
-/// How often 2 divides it.
+/// Returns the exponent of the largest power of two that divides `number`.
 int twos(std::int64_t number) { return std::countr_zero(static_cast<std::uint64_t>(number)); }
 
-/// The question as it is searched. 126 layers divide into few pipelines, and 128 into many: where
-/// nobody says how layers lie, embedding and loss count as one each, if that gives more choice.
-/// The unequal pieces of a composed model are balanced by their cost.
+/// Returns the scenario with a default for the stage balance, if the user has set none. The
+/// embedding and the loss count as a layer each if that allows more pipeline depths, as with 126 +
+/// 2 layers. The unequal modules of a composed model are balanced by their cost.
 Scenario searched(const OpenScenario& open, const OptionalSearchAxes& axes) {
   Scenario scenario = open.scenario;
   const std::int64_t layers = scenario.model.num_layers;
@@ -50,7 +50,8 @@ void require_prices(const Scenario& scenario, Goal goal) {
           .code = problem_code::kMissing}});
 }
 
-/// Bounds are of steps that are all alike, and of gradients that are summed as they are.
+/// Rejects the features that the bounds do not cover. They assume identical steps, and gradients
+/// that are reduced without compression.
 void require_plain_sums(const Scenario& scenario) {
   if (const char* const other = unsearchable_field(scenario))
     throw Error(ErrorKind::kUnsupported,
@@ -162,7 +163,7 @@ void add_part(SearchResult& all, SearchResult part) {
   for (FoundPlan& plan : part.plans) all.plans.push_back(std::move(plan));
 }
 
-/// What the fastest plan of an answer needs in order to fit.
+/// The most costly memory-saving technique that a search's fastest plan uses.
 enum class Burden : std::uint8_t { kNone, kSharding, kOffload, kDoesNotFit };
 
 Burden burden_of(const Answer& answer) {
@@ -188,7 +189,8 @@ bool adds_problems(const Scenario& question, const Scenario& changed,
   return count(changed) > count(question);
 }
 
-/// Searches again with one economy more at a time while the answer needs sharding or offload.
+/// Repeats a search, adding one memory-saving setting (Economy) at a time, while its best plan
+/// needs sharding or offload.
 class EconomySearch {
  public:
   EconomySearch(const Scenario& question, std::size_t index, const SearchOptions& options,
@@ -200,7 +202,7 @@ class EconomySearch {
         first_(first.result.plans.empty() ? std::nullopt : std::optional(fastest_of(first))),
         best_(std::move(first)) {}
 
-  /// Returns the answer with the least burden, and only the economies that it needs for that.
+  /// Returns the result with the lowest Burden, using only the settings that are needed for it.
   Answer run() && {
     std::vector<const Economy*> tried, adopted;
     for (const Economy& economy : options_.economies) {
@@ -234,8 +236,9 @@ class EconomySearch {
     return !fits_with_headroom(without, fastest_of(answer).plan, answer.result.headroom);
   }
 
-  /// Keeps the answer with `chosen` if its burden `compares` with the best so far, and it is
-  /// clearly faster than the first answer, with as much headroom.
+  /// Searches with the settings `chosen`, and returns whether the result replaces best_. That
+  /// requires compares(its Burden, the best Burden), a clear speedup over the first search, and no
+  /// loss of headroom.
   template <typename Compare>
   bool adopts(const std::vector<const Economy*>& chosen, Compare compares) {
     if (deadline_.has_passed()) return false;

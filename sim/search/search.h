@@ -44,8 +44,8 @@ struct SearchOptions {
   OptionalSearchAxes techniques = {};
   /// If not empty, only these plans are tried, each resized to the question's GPUs and batch.
   std::vector<Plan> shortlist = {};
-  /// The economies that a fine-tuning search may adopt: the harmless ones always, and the others to
-  /// avoid sharding or offload.
+  /// The memory-saving settings that a fine-tuning search may adopt: the harmless ones always, and
+  /// the others to avoid sharding or offload.
   std::vector<Economy> economies = {};
   /// The fraction of GPU memory that a plan must leave free as a safety margin. The search gives up
   /// the margin if no plan fits with it.
@@ -104,7 +104,7 @@ struct SearchCounts {
 
 struct SearchResult {
   std::vector<Scenario> questions;  ///< the searched scenarios, one per number of GPUs
-  /// For each question, the economies that it has adopted, as --set takes them.
+  /// The memory-saving settings that the search adopted for each scenario, as --set takes them.
   std::vector<std::vector<std::string>> economies;
   Goal goal{};
   Dollars value_per_day{};  ///< value of finishing one day earlier; counts in every plan's cost
@@ -116,7 +116,7 @@ struct SearchResult {
   /// no plan fits in memory.
   std::vector<std::optional<FoundPlan>> best_of_question;
   std::int64_t variants = 0;  ///< plans within `within` that `plans` omits as slower variants
-  double headroom = 0;        ///< the least that any question was answered with
+  double headroom = 0;        ///< the lowest memory headroom that any scenario's search used
   bool is_exact = true;       ///< whether every plan was bounded or simulated
   bool uses_one_route_draw = false;  ///< ECMP routes were sampled once, not as in predict()
   std::optional<OwnPlan> own;        ///< set if the scenario has a plan

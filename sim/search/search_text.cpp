@@ -24,7 +24,7 @@ std::string count(std::int64_t number) { return with_thousands(static_cast<doubl
 
 std::string percent(double share) { return number_text(100 * share, 3) + " %"; }
 
-/// What the goal's figure is called, for the same tokens.
+/// Returns the adjective for a plan that is better under `goal`.
 std::string noun(Goal goal) {
   switch (goal) {
     case Goal::kTime:
@@ -165,7 +165,7 @@ std::string counts_text(const SearchResult& result) {
   return text + "." + (counts.failed > 0 ? " The first that can't: " + result.failure : "");
 }
 
-/// Lists the techniques that an option would add.
+/// Describes the limits of the searched space, or the techniques that --free would add.
 std::string left_out(const OptionalSearchAxes& axes) {
   if (is_data_parallel_only(axes.framework))
     return "Tried: the microbatch sizes, checkpointing, sharding and offload that the stack has.";
@@ -189,7 +189,7 @@ std::string left_out(const OptionalSearchAxes& axes) {
   return text.empty() ? "" : "Not tried: " + text + ". --free includes them.";
 }
 
-/// Lists what no option makes the search vary.
+/// Lists the plan fields that the search does not vary.
 std::string not_searched_text(const SearchResult& result) {
   std::string text = "Not tried, unless the scenario's plan sets them: ";
   for (const std::string_view field :

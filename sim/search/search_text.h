@@ -9,7 +9,7 @@
 namespace stepcast {
 
 /// Describes the recommended plan and the table of plans. `why` is the answer to --why, or empty.
-/// The figures are "plans" and "more plans".
+/// It includes the charts "plans" and "more plans".
 Document search_document(const SearchResult& result, Detail detail, const std::string& why = "");
 
 /// Returns the statements about the extent of the search, one paragraph each.
@@ -26,7 +26,7 @@ std::string search_json(const SearchResult& result);
 /// Returns CSV with a row for every plan that was found, best first.
 std::string search_csv(const SearchResult& result);
 
-/// Returns " save memory with --set ...", to follow the subject "The plans".
+/// Returns " use --set ..." with its reason, to follow the subject "The plans".
 std::string economies_text(const std::vector<std::string>& settings);
 
 }  // namespace stepcast

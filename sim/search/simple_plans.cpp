@@ -19,7 +19,7 @@ namespace {
 
 constexpr double kFairEffort = 0.4;
 
-/// Returns `plan` with its experts on one node, on all GPUs of a stage, and on neither.
+/// Returns `plan` with ep = 1, with EP across one node, and with EP across all GPUs of a stage.
 std::vector<Plan> with_expert_sizes(Plan plan, const Scenario& question) {
   const Experts& experts = question.model.experts;
   if (!experts.are_used()) return {plan};
@@ -103,7 +103,7 @@ SearchOptions hasty_options(const Scenario& question) {
 std::optional<Recommendation> first_plan_with_growing_effort(const Scenario& question,
                                                              SearchOptions options) {
   if (needs_offload(question) && !options.techniques.varies_offload) {
-    // This skips the searches that could only fail.
+    // No plan fits without offload, so start with it.
     if (!can_offload_optimizer(question, options.techniques)) return std::nullopt;
     options.techniques.offload = true;
     options.headroom = 0;

@@ -1,4 +1,4 @@
-// Tells simple plans from intricate ones, and finds a plan quickly for a question that has none.
+// Scores the complexity of plans, and quickly finds a plan for a scenario that has none.
 #pragma once
 
 #include <optional>
@@ -10,14 +10,14 @@
 
 namespace stepcast {
 
-/// Returns how much there is to set up, to tune and to go wrong in a plan. Data parallelism with
-/// ZeRO-1 has 0, and so has expert parallelism, which is the usual way to train an MoE.
+/// Returns a score for how hard a plan is to set up and tune; the points are a judgment. Data
+/// parallelism with ZeRO-1 has 0, and so has expert parallelism, the usual way to train an MoE.
 int complexity_of(const Plan& plan);
 
 struct Recommendation {
   Plan plan;
   std::string summary;                 ///< the plan as a report shows it
-  std::vector<std::string> economies;  ///< those that the plan needs, as --set takes them
+  std::vector<std::string> economies;  ///< the memory-saving settings that it needs, for --set
   Seconds expected_step_time;
 };
 

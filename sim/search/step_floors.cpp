@@ -37,7 +37,8 @@ Seconds plan_floor(const Scenario& scenario, const SearchOptions& options) {
     return Seconds(0);
   const Scenario usual = with_harmless_economies(scenario, options);
   Seconds least = least_bound(usual, options, options.techniques);
-  // An economy makes room for faster plans, but can rule out others, as 8-bit Adam does sharding.
+  // Bound the plans both with and without the memory-saving settings. They let faster plans fit,
+  // but can rule out others: 8-bit Adam excludes sharding.
   Scenario frugal = usual;
   bool differs = false;
   for (const Economy& economy : options.economies)
@@ -54,7 +55,8 @@ Seconds kernel_floor(Scenario scenario, const SearchOptions& options) {
   if (!scenario.further_devices.empty()) return Seconds(0);
   scenario = with_harmless_economies(std::move(scenario), options);
   scenario.topology.device.memory_capacity = kUnlimitedMemory;
-  // Large microbatches fill a GPU best, as expert parallelism does, but small ones pad least.
+  // Large microbatches give the most efficient GEMMs, like those that experts get under expert
+  // parallelism. Small ones need the least padding.
   std::set<std::int64_t> sizes;
   for (const std::int64_t size : {1, 4, 64})
     sizes.insert(std::gcd(size, scenario.training.global_batch_size));

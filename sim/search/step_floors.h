@@ -1,4 +1,4 @@
-// Lower bounds on a described job's step, with which a cluster is ruled out without a search.
+// Lower bounds on the step time of all plans, which rule out a cluster without a plan search.
 #pragma once
 
 #include "sim/search/search.h"
@@ -10,9 +10,9 @@ namespace stepcast {
 /// parallel plan only adds to that. Returns 0 if no such plan is valid. `scenario` has one GPU.
 Seconds kernel_floor(Scenario scenario, const SearchOptions& options);
 
-/// Returns the least time bound of the plans that may fit on the GPUs of `scenario`, with any of
-/// the economies of `options`, or infinity if none may. Returns 0 unless the framework has only
-/// data parallelism, since it bounds every plan.
+/// Returns the lowest time bound of the plans that may fit on the GPUs of `scenario`, with any of
+/// the economies of `options`, or infinity if none may. It enumerates all plans, which is only
+/// affordable if the framework has data parallelism alone; otherwise it returns 0.
 Seconds plan_floor(const Scenario& scenario, const SearchOptions& options);
 
 }  // namespace stepcast

@@ -8,11 +8,11 @@
 
 namespace stepcast {
 
-/// Returns whether a measured run is near the predicted one, and no limit is close unless that run
-/// is the user's.
+/// Returns whether a similar run has been measured. If the network or the CPU is nearly the
+/// bottleneck, that run must be the user's. A calibrated cluster and stack always count.
 bool is_supported(const Report& report);
 
-/// Returns the weak grounds of the recommended plan, and of its gain over the user's own plan.
+/// Returns the reasons to distrust the recommended plan's prediction, or its gain over the user's.
 std::vector<WeakGround> weak_grounds_of_winner(const SearchResult& result);
 
 /// Returns the step time that the scenario's file states for its own plan, or 0.
