@@ -30,6 +30,14 @@ void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const N
   json.end_array();
 }
 
+void write_warnings(JsonWriter& json, std::span<const Note> warnings) {
+  json.key("warnings");
+  json.begin_array();
+  for (const Note& warning : warnings) json.value(warning.text);
+  json.end_array();
+  write_coded_notes(json, "coded_notes", warnings);
+}
+
 void write_problem_values(JsonWriter& json, const Problem& problem) {
   json.member("code", problem.code);
   write_list(json, "related", problem.related);

@@ -13,6 +13,9 @@ namespace stepcast {
 /// Writes the member `key`, a list of objects with "kind", "code", "text", "fields" and "option".
 void write_coded_notes(JsonWriter& json, std::string_view key, std::span<const Note> notes);
 
+/// Writes the members "warnings", a list of texts, and "coded_notes".
+void write_warnings(JsonWriter& json, std::span<const Note> warnings);
+
 /// Writes the members "code", "related", "fields" and "remedies" into the open object of a problem.
 void write_problem_values(JsonWriter& json, const Problem& problem);
 

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -34,6 +35,9 @@ struct Note {
 
   bool operator==(const Note&) const = default;
 };
+
+/// Receives each note as it arises, so that the notes before an error are not lost.
+using NoteListener = std::function<void(const Note&)>;
 
 /// These return a note of each kind.
 Note assumption_note(std::string_view code, std::string text, MessageFields fields = {},

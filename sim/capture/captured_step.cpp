@@ -103,13 +103,15 @@ void add_batch(const RankHeader& header, const Degrees& degrees, StatedBatch sta
     facts.batch = with_thousands(facts.tokens) + " tokens";
   }
   if (facts.tokens == 0)
-    facts.warnings.emplace_back(
+    facts.add_warning(warning_note(
+        "unknown_batch",
         "the inputs of the model do not show the batch size; set capture.samples_per_step or "
-        "capture.tokens_per_step for throughput and the cost of a run");
+        "capture.tokens_per_step for throughput and the cost of a run"));
   else if (!is_stated && !header.batch_doubt.empty())
-    facts.warnings.push_back(
+    facts.add_warning(warning_note(
+        "uncertain_batch",
         "the batch, " + header.batch_source + ", may be miscounted: " + header.batch_doubt +
-        "; set capture.samples_per_step or capture.tokens_per_step for the cost of a run");
+            "; set capture.samples_per_step or capture.tokens_per_step for the cost of a run"));
   facts.regime.seq_len = static_cast<double>(std::max<std::int64_t>(facts.seq_len, 1));
   facts.regime.micro_batch_size = static_cast<double>(std::max<std::int64_t>(header.samples, 1));
 }
@@ -212,9 +214,11 @@ void warn_of_unknown_kernels(const Record& record, StepFacts& facts) {
   for (std::size_t count = 0; const std::string& name : names)
     if (count++ < kMaxNames) list += (list.empty() ? "" : ", ") + name;
   if (!names.empty())
-    facts.warnings.push_back("the arithmetic of " + list +
-                             (names.size() > kMaxNames ? " and others" : "") +
-                             " is not known, so the step may take longer than their bytes do");
+    facts.add_warning(
+        warning_note("unknown_operators",
+                     "the arithmetic of " + list + (names.size() > kMaxNames ? " and others" : "") +
+                         " is not known, so the step may take longer than their bytes do",
+                     {{"operators", list}}));
 }
 
 StepFacts captured_facts(const Record& record, StatedBatch stated, Regime regime) {
@@ -224,9 +228,8 @@ StepFacts captured_facts(const Record& record, StatedBatch stated, Regime regime
   facts.regime = std::move(regime);
   facts.is_captured = true;
   for (const RankRecord& rank : record.ranks)
-    for (const std::string& warning : note_texts(rank.header.warnings))
-      if (std::ranges::find(facts.warnings, warning) == facts.warnings.end())
-        facts.warnings.push_back(warning);
+    for (const Note& warning : rank.header.warnings)
+      if (std::ranges::count(facts.coded_warnings, warning) == 0) facts.add_warning(warning);
   warn_of_unknown_kernels(record, facts);
   add_model(record, degrees, facts);
   add_parallelism(degrees, facts);

@@ -6,6 +6,7 @@
 
 #include "sim/base/copy_json.h"
 #include "sim/base/json_list.h"
+#include "sim/base/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -408,7 +409,7 @@ Document design_document(const DesignResult& result, Detail detail) {
   return document;
 }
 
-std::string design_json(const DesignResult& result, const std::vector<std::string>& warnings) {
+std::string design_json(const DesignResult& result, const std::vector<Note>& warnings) {
   JsonWriter json;
   json.begin_object();
   json.member("schema", "stepcast.networks/1");

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "sim/base/document/document.h"
+#include "sim/base/note.h"
 #include "sim/design/design_search.h"
 
 namespace stepcast {
@@ -13,6 +14,6 @@ namespace stepcast {
 Document design_document(const DesignResult& result, Detail detail);
 
 /// Returns the members of fabric_json() for the shown rows, and the member "design".
-std::string design_json(const DesignResult& result, const std::vector<std::string>& warnings);
+std::string design_json(const DesignResult& result, const std::vector<Note>& warnings);
 
 }  // namespace stepcast

@@ -37,29 +37,37 @@ void add_prediction(const Prediction& prediction, Diagnosis& diagnosis) {
                                        ", but the scenario has only " + counted(ranks, "rank") +
                                        "; give the scenario of the traced run");
   if (diagnosis.world_size > 0 && diagnosis.world_size != ranks)
-    diagnosis.warnings.push_back("the traced run has " + counted(diagnosis.world_size, "rank") +
-                                 ", but the scenario has " + std::to_string(ranks) +
-                                 ", so the prediction is of another run");
-  if (!prediction.report.warning.empty()) diagnosis.warnings.push_back(prediction.report.warning);
+    diagnosis.warnings.push_back(warning_note(
+        "other_rank_count",
+        "the traced run has " + counted(diagnosis.world_size, "rank") + ", but the scenario has " +
+            std::to_string(ranks) + ", so the prediction is of another run",
+        {{"traced_ranks", std::to_string(diagnosis.world_size)},
+         {"ranks", std::to_string(ranks)}}));
+  if (!prediction.report.warning.empty())
+    diagnosis.warnings.push_back(warning_note("prediction_limits", prediction.report.warning));
   diagnosis.predicted = predicted_split(prediction, rank);
 }
 
 void warn_of_hardware(const RankTimeline& trace, const Hardware& hardware, Diagnosis& diagnosis) {
   if (!hardware.has_device_of(trace))
-    diagnosis.warnings.push_back("the trace is of " +
-                                 (diagnosis.device.empty() ? "a GPU" : diagnosis.device) +
-                                 ", which is not the only device of " + hardware.name() + " (" +
-                                 hardware.device().name + "), so GEMMs are not judged");
+    diagnosis.warnings.push_back(
+        warning_note("other_device",
+                     "the trace is of " + (diagnosis.device.empty() ? "a GPU" : diagnosis.device) +
+                         ", which is not the only device of " + hardware.name() + " (" +
+                         hardware.device().name + "), so GEMMs are not judged",
+                     {{"device", diagnosis.device}}));
   else if (trace.kernels.empty())
-    diagnosis.warnings.emplace_back(
+    diagnosis.warnings.push_back(warning_note(
+        "no_gemm_shapes",
         "GEMMs are not judged, because the trace has no aten::mm with shapes; profile with "
-        "record_shapes=True");
+        "record_shapes=True"));
   const bool has_unnamed_groups = std::ranges::any_of(trace.collectives, [](const auto& what) {
     return what.group.empty() && !what.ranks.empty();
   });
   if (has_unnamed_groups && trace.process.groups.empty())
-    diagnosis.warnings.emplace_back(
-        "the trace names no process groups, so every collective is taken to be among all ranks");
+    diagnosis.warnings.push_back(warning_note(
+        "no_process_groups",
+        "the trace names no process groups, so every collective is taken to be among all ranks"));
 }
 
 }  // namespace
@@ -85,9 +93,12 @@ Diagnosis diagnose(const TracedRun& run, const DiagnoseOptions& options) {
     diagnosis.ranks.push_back(measured_split(run, trace));
   diagnosis.warnings = run.warnings;
   if (shown.on_cpu && !shown.process.device.empty())
-    diagnosis.warnings.push_back("the host has a " + shown.process.device +
-                                 ", but the trace has no GPU kernels, so it is read as training "
-                                 "on the CPU; for a GPU, profile with ProfilerActivity.CUDA");
+    diagnosis.warnings.push_back(
+        warning_note("no_gpu_kernels",
+                     "the host has a " + shown.process.device +
+                         ", but the trace has no GPU kernels, so it is read as training "
+                         "on the CPU; for a GPU, profile with ProfilerActivity.CUDA",
+                     {{"device", shown.process.device}}));
   if (options.prediction != nullptr) add_prediction(*options.prediction, diagnosis);
   if (options.hardware != nullptr) warn_of_hardware(shown, *options.hardware, diagnosis);
   diagnosis.parts = compare_parts(diagnosis.measured, diagnosis.predicted.value_or(StepSplit{}));

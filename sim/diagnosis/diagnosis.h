@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/diagnosis/causes.h"
 #include "sim/diagnosis/step_split.h"
 
@@ -23,7 +24,7 @@ struct Diagnosis {
   std::optional<StepSplit> predicted;
   std::vector<SplitPart> parts;  ///< without a prediction, the largest part first
   std::vector<Cause> causes;     ///< the most costly one first
-  std::vector<std::string> warnings;
+  std::vector<Note> warnings;
 };
 
 struct DiagnoseOptions {

@@ -5,6 +5,7 @@
 #include "sim/base/document/table.h"
 #include "sim/base/json_list.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/text/text_wrap.h"
@@ -150,7 +151,8 @@ std::string diagnosis_text(const Diagnosis& diagnosis) {
     text += "     " + wrap_text(cause.advice, 5);
   }
   if (!diagnosis.warnings.empty()) text += "\n";
-  for (const std::string& warning : diagnosis.warnings) text += "warning: " + wrap_text(warning, 9);
+  for (const std::string& warning : note_texts(diagnosis.warnings))
+    text += "warning: " + wrap_text(warning, 9);
   return text;
 }
 
@@ -172,7 +174,8 @@ std::string diagnosis_json(const Diagnosis& diagnosis) {
   json.begin_array();
   for (const StepSplit& split : diagnosis.ranks) write_split(json, split);
   json.end_array();
-  write_list(json, "warnings", diagnosis.warnings);
+  write_list(json, "warnings", note_texts(diagnosis.warnings));
+  write_coded_notes(json, "coded_notes", diagnosis.warnings);
   json.end_object();
   return json.text();
 }

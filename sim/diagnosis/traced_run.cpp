@@ -89,30 +89,36 @@ void measure_meetings(TracedRun& run) {
 
 void add_warnings(TracedRun& run) {
   for (const RankTimeline& trace : run.traces)
-    for (const std::string& warning : trace.process.warnings)
-      run.warnings.push_back(trace.process.file + ": " + warning);
+    for (const Note& warning : trace.process.warnings)
+      run.warnings.push_back(note_about_file(trace.process.file, warning));
   const RankTimeline& first = run.traces.front();
   if (first.steps.empty() && run.stated_steps == 0)
-    run.warnings.push_back("the trace has no ProfilerStep annotations, so it is taken for " +
-                           counted(std::max<std::int64_t>(first.optimizer_steps, 1), "step") +
-                           (first.optimizer_steps > 0 ? ", one for each optimizer step" : "") +
-                           "; --steps corrects that");
+    run.warnings.push_back(
+        warning_note("no_step_annotations",
+                     "the trace has no ProfilerStep annotations, so it is taken for " +
+                         counted(std::max<std::int64_t>(first.optimizer_steps, 1), "step") +
+                         (first.optimizer_steps > 0 ? ", one for each optimizer step" : "") +
+                         "; --steps corrects that"));
   std::int64_t paired = 0, unpaired = 0;
   for (const MatchedTransfer& meeting : run.meetings)
     if (run.collective(meeting).operation == "sendrecv")
       ++(run.is_complete(meeting) ? paired : unpaired);
   if (unpaired > paired)
-    run.warnings.emplace_back(
+    run.warnings.push_back(warning_note(
+        "unmatched_transfers",
         "most sends and receives have no partner in the traces, so the costs leave out how the "
-        "pipeline's other stages would follow");
+        "pipeline's other stages would follow"));
   const auto is_of_other_steps = [&](const RankTimeline& trace) {
     return !std::ranges::equal(trace.steps, first.steps, {}, &TracedStep::number,
                                &TracedStep::number);
   };
   if (const auto other = std::ranges::find_if(run.traces, is_of_other_steps);
       other != run.traces.end())
-    run.warnings.push_back(other->process.file + " is of other steps than " + first.process.file +
-                           "; collectives are matched only in the steps that both have");
+    run.warnings.push_back(
+        warning_note("different_steps",
+                     other->process.file + " is of other steps than " + first.process.file +
+                         "; collectives are matched only in the steps that both have",
+                     {{"file", other->process.file}}));
 }
 
 }  // namespace

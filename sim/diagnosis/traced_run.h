@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/interop/kineto/rank_timeline.h"
 
 namespace stepcast {
@@ -31,7 +32,7 @@ struct TracedRun {
   /// By trace, the ops that communicate, in order, each with its meeting.
   std::vector<std::vector<std::pair<std::uint32_t, std::uint32_t>>> meetings_of;
   std::int64_t stated_steps = 0;  ///< 0: the traces tell
-  std::vector<std::string> warnings;
+  std::vector<Note> warnings;
 
   /// Returns the number of training steps in a trace.
   double all_steps(const RankTimeline& trace) const;

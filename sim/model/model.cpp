@@ -112,12 +112,14 @@ std::int64_t active_parameters(const Model& model) {
   return count_parameters(model).total - idle;
 }
 
-std::string parameters_text(std::int64_t parameters) {
+std::string parameter_count_text(std::int64_t parameters) {
   const auto count = static_cast<double>(parameters);
-  const std::string text = count >= 1e9   ? number_text(count / 1e9, 4) + " B"
-                           : count >= 1e6 ? number_text(count / 1e6, 4) + " M"
-                                          : with_thousands(count);
-  return text + " parameters";
+  if (count >= 1e9) return number_text(count / 1e9, 4) + " B";
+  return count >= 1e6 ? number_text(count / 1e6, 4) + " M" : with_thousands(count);
+}
+
+std::string parameters_text(std::int64_t parameters) {
+  return parameter_count_text(parameters) + " parameters";
 }
 
 FlopsByMask forward_flops_by_mask(const Model& model, std::int64_t seq_len) {

@@ -142,6 +142,8 @@ struct ParameterCount {
 ParameterCount count_parameters(const Model& model);
 /// "14.77 B parameters"
 std::string parameters_text(std::int64_t parameters);
+/// Returns the number of parameters_text() without the noun: "8.03 B".
+std::string parameter_count_text(std::int64_t parameters);
 
 /// Which attention scores count as model FLOPs: all, or those that a causal mask leaves.
 enum class AttentionFlops : std::uint8_t { kFull, kCausal };

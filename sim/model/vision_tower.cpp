@@ -205,7 +205,10 @@ Model with_vision_tower(const Model& model, Problems& problems) {
            std::to_string(image.width) + " pixels and " + std::to_string(tower->text_tokens) +
            " text tokens; to change them, set training.images and training.seq_len. A "
            "training with seq_len alone has only the text model, of " +
-           with_thousands(static_cast<double>(count_parameters(model).total)) + " parameters"});
+           with_thousands(static_cast<double>(count_parameters(model).total)) + " parameters",
+       .code = "image_size",
+       .fields = {{"height", std::to_string(image.height)},
+                  {"width", std::to_string(image.width)}}});
   return whole;
 }
 

@@ -37,14 +37,16 @@ std::int64_t Listing::max_gpus() const {
                   topology.price_facts.rented_up_to.value_or(topology.num_gpus()));
 }
 
-std::vector<Listing> listings_of(const Library& library, std::vector<std::string>& warnings) {
+std::vector<Listing> listings_of(const Library& library, std::vector<Note>& warnings) {
   std::vector<Listing> catalog;
   for (const auto& [name, file] : shipped_files(library, &Library::topology_file)) {
     try {
       if (auto listing = listing_of(name, library)) catalog.push_back(std::move(*listing));
     } catch (const Error& error) {
       if (error.kind() != ErrorKind::kInput && error.kind() != ErrorKind::kUnsupported) throw;
-      warnings.push_back("left out: " + name + ", since " + error.problems().front().text());
+      warnings.push_back(omission_note("unreadable_topology",
+                                       name + ", since " + error.problems().front().text(),
+                                       {{"topology", name}}));
     }
   }
   std::ranges::stable_sort(catalog, {},

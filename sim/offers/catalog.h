@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/run/offer.h"
 #include "sim/scenario/scenario.h"
 
@@ -22,7 +23,7 @@ struct Listing {
 /// Returns the topologies that have a rent, and are `current` or state `rented_up_to`. The current
 /// ones come first. A topology whose files have an error is left out, and gets a line in
 /// `warnings`.
-std::vector<Listing> listings_of(const Library& library, std::vector<std::string>& warnings);
+std::vector<Listing> listings_of(const Library& library, std::vector<Note>& warnings);
 
 /// Returns whether `other` has the same GPU as `listing`, is rented in the same sizes, and is at
 /// least as well connected for at most the same price. No job then needs `listing`.

@@ -172,7 +172,7 @@ std::string ranking_text(const OfferComparison& comparison) {
          (has_few ? " (9 in 10 with \"few runs\")" : "") + ". " + rule;
 }
 
-std::string rental_text(const OfferComparison& comparison) {
+std::string rental_text(const OfferComparison& comparison, const std::string& remark) {
   const PricedPlan& first = *comparison.first();
   const Bill& bill = first.bill;
   std::string text;
@@ -181,7 +181,7 @@ std::string rental_text(const OfferComparison& comparison) {
   if (bill.pays_idle_hours() && !bill.owned && comparison.offers[first.offer].min_hours == 0)
     text += (text.empty() ? "Row 1 is" : ", and is") + std::string(" billed for at least ") +
             duration_text(Seconds(3600 * bill.paid_hours));
-  return text.empty() ? text : text + ".";
+  return text.empty() ? text : text + remark + ".";
 }
 
 std::string left_out_text(const OfferComparison& comparison) {

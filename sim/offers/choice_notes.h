@@ -31,8 +31,9 @@ std::string ranking_title(const OfferComparison& comparison);
 /// States the rule by which the rows are ranked.
 std::string ranking_text(const OfferComparison& comparison);
 
-/// States the setup time and the least billed time of the first choice.
-std::string rental_text(const OfferComparison& comparison);
+/// States the setup time and the least billed time of the first choice. `remark` goes before the
+/// final period.
+std::string rental_text(const OfferComparison& comparison, const std::string& remark = "");
 
 /// Names the GPUs of which larger clusters might win if they were rented out, or returns "".
 std::string left_out_text(const OfferComparison& comparison);

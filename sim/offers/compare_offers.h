@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/offers/catalog.h"
 #include "sim/offers/fabric_choice.h"
 #include "sim/run/offer.h"
@@ -49,7 +50,7 @@ struct ClusterAnswer {
   /// PricedFabric::owned_cost and the warnings about the network, if the user has named topologies
   /// with different GPUs. The cost is 0 otherwise, or without a server price.
   Dollars owned_cost = {};
-  std::vector<std::string> network_warnings = {};
+  std::vector<Note> network_warnings = {};
 };
 
 /// The run that a larger global batch would allow under the same offer.
@@ -131,8 +132,8 @@ struct OfferComparison {
   /// The best choice is first. Those that miss the limits and the rejected ones are last.
   std::vector<PricedPlan> plans;
   RunLimits limits = {};
-  bool sizes_are_searched = false;         ///< `plans` then holds only the GPU counts that matter.
-  std::vector<std::string> warnings = {};  ///< about the inputs of the question
+  bool sizes_are_searched = false;  ///< `plans` then holds only the GPU counts that matter.
+  std::vector<Note> warnings = {};  ///< about the inputs of the question
   std::optional<FabricComparison> fabrics =
       {};  ///< the networks among which the best GPUs can choose
 

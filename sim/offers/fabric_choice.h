@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/predict/result/step_report.h"
 #include "sim/topology/switchgear.h"
 
@@ -34,8 +35,8 @@ struct FabricCandidate {
   /// The factor by which one failed uplink lengthens the step, if that was simulated.
   std::optional<double> failed_uplink = {};
   std::vector<std::string> changes = {};  ///< the overrides that give a scenario this network
-  /// Side effects of `changes` on other fields. Each is a sentence that starts in lower case.
-  std::vector<std::string> notes = {};
+  /// Side effects of `changes` on other fields, as clauses in lower case without a final period.
+  std::vector<Note> notes = {};
 };
 
 /// Returns server_price() for one GPU of the topology's first node.

@@ -6,6 +6,7 @@
 
 #include "sim/base/csv/csv_line.h"
 #include "sim/base/json_list.h"
+#include "sim/base/message_json.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
@@ -64,10 +65,10 @@ std::int64_t unused_gpus(const FabricCandidate& candidate) {
 }
 
 std::vector<std::string> notes_of_row(const PricedFabric& fabric) {
-  std::vector<std::string> notes = fabric.candidate.notes;
+  std::vector<std::string> notes = note_texts(fabric.candidate.notes);
   if (const std::int64_t unused = unused_gpus(fabric.candidate);
       unused > 0 && fabric.owned_cost > Dollars(0))
-    notes.push_back("whole nodes are paid for, with " + counted(unused, "idle GPU") + ".");
+    notes.push_back("whole nodes are paid for, with " + counted(unused, "idle GPU"));
   return notes;
 }
 
@@ -111,16 +112,14 @@ std::string paragraph_of(const Document& document, const std::vector<std::string
 
 void add_row_notes(Document& document, const FabricComparison& comparison) {
   std::vector<std::string> warnings, notes;
-  for (const RowTexts& group :
-       grouped_by_rows(comparison, [](const PricedFabric& fabric) { return fabric.gear.warnings; }))
+  for (const RowTexts& group : grouped_by_rows(
+           comparison, [](const PricedFabric& fabric) { return note_texts(fabric.gear.warnings); }))
     for (const std::string& text : group.texts)
       warnings.push_back(group.rows + kCannotBeBuilt + text);
   for (const RowTexts& group : grouped_by_rows(comparison, notes_of_row)) {
-    std::string& note = notes.emplace_back(group.rows + ":");
-    for (const std::string& text : group.texts) {
-      if (note.ends_with('.')) note.back() = ';';
-      note += " " + text;
-    }
+    std::string clauses;
+    for (const std::string& text : group.texts) clauses += (clauses.empty() ? "" : "; ") + text;
+    notes.push_back(group.rows + ": " + clauses + ".");
   }
   document.paragraph(paragraph_of(document, warnings, 1));
   document.paragraph(paragraph_of(document, notes, 3));
@@ -308,8 +307,11 @@ void write_fabric(JsonWriter& json, const FabricComparison& comparison, std::siz
     json.member("owned_cost_per_trillion_tokens_usd", fabric.owned_cost.value());
   }
   if (candidate.failed_uplink) json.member("failed_uplink_slowdown", *candidate.failed_uplink);
-  write_list(json, "warnings", fabric.gear.warnings);
-  write_list(json, "notes", notes_of_row(fabric));
+  write_list(json, "warnings", note_texts(fabric.gear.warnings));
+  write_coded_notes(json, "coded_notes", fabric.gear.warnings);
+  std::vector<std::string> sentences = notes_of_row(fabric);
+  for (std::string& sentence : sentences) sentence += '.';
+  write_list(json, "notes", sentences);
   write_list(json, "changes", candidate.changes);
   json.key("plan");
   write_plan(json, candidate.plan);
@@ -396,7 +398,7 @@ std::string fabric_csv(const FabricComparison& comparison) {
     const FabricCandidate& candidate = fabric.candidate;
     const bool is_chosen = &fabric == &comparison.fabrics[comparison.chosen];
     std::string warnings;
-    for (const std::string& warning : fabric.gear.warnings)
+    for (const std::string& warning : note_texts(fabric.gear.warnings))
       warnings += (warnings.empty() ? "" : " ") + warning;
     if (candidate.report)
       text += csv_line(
@@ -433,8 +435,7 @@ void write_fabrics(JsonWriter& json, const FabricComparison& comparison) {
   json.end_object();
 }
 
-std::string fabric_json(const FabricComparison& comparison,
-                        const std::vector<std::string>& warnings) {
+std::string fabric_json(const FabricComparison& comparison, const std::vector<Note>& warnings) {
   JsonWriter json;
   json.begin_object();
   json.member("schema", "stepcast.networks/1");

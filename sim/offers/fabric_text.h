@@ -6,6 +6,7 @@
 
 #include "sim/base/document/document.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/note.h"
 #include "sim/offers/fabric_choice.h"
 
 namespace stepcast {
@@ -34,7 +35,6 @@ std::string fabric_csv(const FabricComparison& comparison);
 /// Writes the member "networks" of the current JSON object.
 void write_fabrics(JsonWriter& json, const FabricComparison& comparison);
 /// Returns a JSON document with that member and the warnings about the inputs.
-std::string fabric_json(const FabricComparison& comparison,
-                        const std::vector<std::string>& warnings);
+std::string fabric_json(const FabricComparison& comparison, const std::vector<Note>& warnings);
 
 }  // namespace stepcast

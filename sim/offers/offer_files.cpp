@@ -115,9 +115,9 @@ void raise_for_table(const Problems& problems) {
 }
 
 std::vector<Offer> offers_of_table(const std::string& path, const Library& library,
-                                   const std::function<void(const std::string&)>& on_note) {
-  const auto note = [&](const std::string& line) {
-    if (on_note) on_note(line);
+                                   const NoteListener& on_note) {
+  const auto note = [&](const Note& warning) {
+    if (on_note) on_note(warning);
   };
   const QuoteSheet sheet = read_quote_sheet(path, offer_keys(), library, note);
   Problems problems;
@@ -152,7 +152,7 @@ void require_topology_of(const Offer& offer, const Library& library) {
 }
 
 std::vector<Offer> load_offers(const std::string& path, const Library& library,
-                               const std::function<void(const std::string&)>& on_note) {
+                               const NoteListener& on_note) {
   Problems problems;
   std::vector<Offer> offers = is_table(path) ? offers_of_table(path, library, on_note)
                                              : read_offers(read_json_file(path).root(), problems);

@@ -1,10 +1,10 @@
 // Loads offers from JSON (tools/manual/scenario.md), or from a table with those keys as columns.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/run/offer.h"
 #include "sim/scenario/scenario.h"
 
@@ -18,7 +18,7 @@ void require_topology_of(const Offer& offer, const Library& library);
 /// be read. A table may be a vendor's quote (sim/offers/price_lists.h); `on_note` gets a message
 /// for each column or row that is ignored, and for each assumption about an ambiguous cell.
 std::vector<Offer> load_offers(const std::string& path, const Library& library,
-                               const std::function<void(const std::string&)>& on_note = {});
+                               const NoteListener& on_note = {});
 
 /// Returns the on-demand offer at the price of a topology, which is 0 if it has none.
 Offer offer_of_topology(const Topology& topology);

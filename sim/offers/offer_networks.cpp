@@ -125,8 +125,7 @@ StatedNetwork read_stated_network(const std::string& text) {
 
 }  // namespace
 
-void apply_stated_network(Offer& offer, const Library& library,
-                          const std::function<void(const std::string&)>& warn) {
+void apply_stated_network(Offer& offer, const Library& library, const NoteListener& warn) {
   // A speed per GPU is assumed to be in this range, so a speed outside it is taken per node.
   constexpr double kLeastNodeGigabits = 1000, kLeastNicGigabits = 100;
   if (network_words(offer.network).empty()) return;
@@ -134,10 +133,15 @@ void apply_stated_network(Offer& offer, const Library& library,
   const StatedNetwork stated = read_stated_network(offer.network);
   const std::string place = offer.file + ": network = \"" + offer.network + "\" of " + offer.name;
   if (topology.node.nics == 0 || !topology.node_groups.empty())
-    return warn(place + " is ignored, because " + topology.name + " has no equal nodes with NICs");
+    return warn(warning_note(
+        "inapplicable_offer_network",
+        place + " is ignored, because " + topology.name + " has no equal nodes with NICs",
+        {{"offer", offer.name}, {"network", offer.network}}));
   if (stated.has_unknown_word)
-    return warn(place +
-                " is ignored; write it as in \"8x400G InfiniBand\" or \"RoCE, 200 Gb/s per node\"");
+    return warn(warning_note(
+        "unreadable_offer_network",
+        place + " is ignored; write it as in \"8x400G InfiniBand\" or \"RoCE, 200 Gb/s per node\"",
+        {{"offer", offer.name}, {"network", offer.network}}));
   std::vector<std::string> changes = {"topology=" + offer.topology};
   if (stated.kind)
     std::ranges::move(network_changes(*stated.kind, topology), std::back_inserter(changes));
@@ -148,8 +152,12 @@ void apply_stated_network(Offer& offer, const Library& library,
     const bool is_per_node =
         stated.is_per_node.value_or(is_of_node || stated.gigabits < kLeastNicGigabits);
     if (stated.nics == 0 && !stated.is_per_node && !is_of_node)
-      warn(place + (is_per_node ? " is taken per node; otherwise add \"per GPU\""
-                                : " is taken per GPU; otherwise add \"per node\""));
+      warn(warning_note("ambiguous_offer_network",
+                        place + (is_per_node ? " is taken per node; otherwise add \"per GPU\""
+                                             : " is taken per GPU; otherwise add \"per node\""),
+                        {{"offer", offer.name},
+                         {"network", offer.network},
+                         {"per", is_per_node ? "node" : "gpu"}}));
     double count = stated.nics;  // the links of the stated speed in one node
     if (count <= 0) count = is_per_node ? 1 : static_cast<double>(topology.node.installed_gpus());
     changes.push_back(

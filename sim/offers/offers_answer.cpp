@@ -39,7 +39,7 @@ class OffersAnswer {
       document.subtitle(savings.front());
       savings.erase(savings.begin());
     }
-    document.input_warnings(comparison_.warnings);
+    document.input_warnings(note_texts(comparison_.warnings));
     document.gap();
     document.table(choice_table());
     document.gap();
@@ -70,10 +70,8 @@ class OffersAnswer {
 
   /// Names the flags that replace what rental_text() has assumed.
   std::string rental_line() const {
-    std::string text = rental_text(comparison_);
-    if (text.empty() || comparison_.run.setup) return text;
-    text.pop_back();
-    return text + " (assumed; set --setup-time and --min-rental).";
+    return rental_text(
+        comparison_, comparison_.run.setup ? "" : " (assumed; set --setup-time and --min-rental)");
   }
 
   /// Returns the owned cost of each offer's best row.
@@ -87,7 +85,7 @@ class OffersAnswer {
         continue;
       const std::string name = choice_name(comparison_, plan);
       costs += (costs.empty() ? "" : ", ") + money_text(answer.owned_cost) + " on " + name;
-      for (const std::string& warning : answer.network_warnings)
+      for (const std::string& warning : note_texts(answer.network_warnings))
         warnings += " The network of " + name + kCannotBeBuilt + warning;
     }
     if (costs.empty()) return "";
@@ -180,7 +178,7 @@ void add_offers_answer(Document& document, const OfferComparison& comparison,
                        std::chrono::year_month_day today) {
   document.title(summary_text(comparison));
   if (comparison.first()) return OffersAnswer(comparison, today).add_to(document);
-  document.input_warnings(comparison.warnings);
+  document.input_warnings(note_texts(comparison.warnings));
   for (const PricedPlan& plan : comparison.plans)
     document.optional(Need::kHigh)
         .paragraph(choice_name(comparison, plan) + ": " + plan.refused + ".");

@@ -6,6 +6,7 @@
 #include "sim/base/csv/csv_line.h"
 #include "sim/base/json_list.h"
 #include "sim/base/json_writer.h"
+#include "sim/base/message_json.h"
 #include "sim/base/quantity_text.h"
 #include "sim/offers/decision_text.h"
 #include "sim/offers/fabric_text.h"
@@ -181,7 +182,8 @@ void write_choice(JsonWriter& json, const OfferComparison& comparison, const Pri
     json.member("refused", plan.refused);
   if (answer.owned_cost > Dollars(0)) {
     json.member(kOwnedCostKey, answer.owned_cost.value());
-    write_list(json, "network_warnings", answer.network_warnings);
+    write_list(json, "network_warnings", note_texts(answer.network_warnings));
+    write_coded_notes(json, "coded_notes", answer.network_warnings);
   }
   write_against_rent(json, comparison, plan);
   json.end_object();
@@ -293,7 +295,7 @@ std::string offers_json(const OfferComparison& comparison, std::chrono::year_mon
     write_own_runs(json, *answered->scenario);
   }
   const std::vector<WeakGround> grounds = weak_grounds_of_first(comparison);
-  write_warnings(json, with_texts(comparison.warnings, grounds));
+  write_warnings(json, with_notes(comparison.warnings, grounds));
   write_weak_grounds(json, grounds);
   write_decision(json, comparison, today);
   if (comparison.fabrics) write_fabrics(json, *comparison.fabrics);

@@ -82,7 +82,7 @@ class SheetReader {
  public:
   SheetReader(const QuoteSheet& sheet, const Library& library) : sheet_(sheet), library_(library) {}
 
-  std::vector<QuotedOffer> read(const std::function<void(const std::string&)>& note) {
+  std::vector<QuotedOffer> read(const NoteListener& note) {
     for (const CsvRecord& record : sheet_.table.records)
       collect_errors([&] { read_row(QuoteRow(sheet_, record)); });
     std::vector<QuotedOffer> offers;
@@ -92,8 +92,13 @@ class SheetReader {
     std::ranges::stable_sort(errors_, {}, &Problem::line);
     if (!errors_.empty()) throw Error(ErrorKind::kInput, errors_);
     for (const Problem& problem : left_out_)
-      note(problem.file + ":" + std::to_string(problem.line) + ": left out: " + problem.message);
-    for (const auto& [text, lines] : readings_) note(place_of(lines) + ": " + text);
+      note(warning_note(
+          "unusable_quote",
+          problem.file + ":" + std::to_string(problem.line) + ": left out: " + problem.message,
+          {{"file", problem.file}, {"line", std::to_string(problem.line)}}));
+    for (const auto& [text, lines] : readings_)
+      note(warning_note("interpreted_quote", place_of(lines) + ": " + text,
+                        {{"file", sheet_.table.file}}));
     return offers;
   }
 
@@ -417,7 +422,7 @@ class SheetReader {
 }  // namespace
 
 std::vector<QuotedOffer> quoted_offers(const QuoteSheet& sheet, const Library& library,
-                                       const std::function<void(const std::string&)>& note) {
+                                       const NoteListener& note) {
   return SheetReader(sheet, library).read(note);
 }
 

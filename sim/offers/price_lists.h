@@ -2,11 +2,11 @@
 // rules.
 #pragma once
 
-#include <functional>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/offers/quote_columns.h"
 #include "sim/scenario/scenario.h"
 
@@ -24,6 +24,6 @@ struct QuotedOffer {
 /// ambiguous cell, and for each row that is skipped because it has no price or a GPU that is not
 /// shipped. Throws Error(kInput) with every price, term and size that cannot be read.
 std::vector<QuotedOffer> quoted_offers(const QuoteSheet& sheet, const Library& library,
-                                       const std::function<void(const std::string&)>& note);
+                                       const NoteListener& note);
 
 }  // namespace stepcast

@@ -322,8 +322,7 @@ void ignore_secondary_prices(QuoteSheet& sheet) {
 }  // namespace
 
 QuoteSheet read_quote_sheet(const std::string& path, const std::vector<std::string>& fields,
-                            const Library& library,
-                            const std::function<void(const std::string&)>& note) {
+                            const Library& library, const NoteListener& note) {
   QuoteSheet sheet = sheet_with_headings(path);
   sheet.gpus = gpu_catalog(library);
   const std::size_t gpu = gpu_column(sheet);
@@ -354,8 +353,10 @@ QuoteSheet read_quote_sheet(const std::string& path, const std::vector<std::stri
         has_word(column.words, kHostWords) && !has_word(column.words, kPriceWords);
     if (!is_ignored || column.name.empty() || describes_host) continue;
     const std::optional<std::string> meant = nearest_name(column.name, fields);
-    note(path + ": column \"" + column.name + "\" is ignored" +
-         (meant ? ", did you mean \"" + *meant + "\"?" : ""));
+    note(warning_note("ignored_column",
+                      path + ": column \"" + column.name + "\" is ignored" +
+                          (meant ? ", did you mean \"" + *meant + "\"?" : ""),
+                      {{"file", path}, {"column", column.name}}));
   }
   return sheet;
 }

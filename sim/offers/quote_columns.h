@@ -3,11 +3,11 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <vector>
 
 #include "sim/base/csv/csv.h"
+#include "sim/base/note.h"
 #include "sim/offers/quote_cells.h"
 #include "sim/scenario/gpu_catalog.h"
 
@@ -46,7 +46,6 @@ struct QuoteSheet {
 /// Reads the table in `path`. `fields` are the keys of an offer, and `note` gets a message for each
 /// unknown column. Throws as read_csv_file() does, and Error(kInput) if no column names the GPU.
 QuoteSheet read_quote_sheet(const std::string& path, const std::vector<std::string>& fields,
-                            const Library& library,
-                            const std::function<void(const std::string&)>& note);
+                            const Library& library, const NoteListener& note);
 
 }  // namespace stepcast

@@ -20,7 +20,7 @@ class AssumedValues {
   void assume(std::string_view flag, const std::string& path, const std::string& value) {
     if (value_set(given_, path)) return;
     changes_.push_back(path + "=" + value);
-    if (!flag.empty()) note_.push_back(std::string(flag) + " " + value);
+    if (!flag.empty()) mention(std::string(flag) + " ", path, value);
   }
 
   /// Returns the value that `path` then has.
@@ -30,8 +30,14 @@ class AssumedValues {
   }
 
   void assume_field(const std::string& path, const std::string& value) {
-    if (!value_set(given_, path)) note_.push_back("--set " + path + "=" + value);
+    if (!value_set(given_, path)) mention("--set " + path + "=", path, value);
     assume("", path, value);
+  }
+
+  /// Adds a default to the note. `prefix` is what a user would type before `value`.
+  void mention(const std::string& prefix, const std::string& path, const std::string& value) {
+    note_.push_back(prefix + value);
+    values_.push_back({path, value});
   }
 
   QuestionDefaults result() const {
@@ -40,12 +46,15 @@ class AssumedValues {
       const std::size_t column = text.size() - (text.rfind('\n') + 1);
       text += (column + 1 + flag.size() > kTextWidth ? "\n  " : " ") + flag;
     }
-    return {changes_, text};
+    return {changes_, text, values_};
   }
 
   const Changes& given_;
   Changes changes_;
+
+ private:
   std::vector<std::string> note_;
+  MessageFields values_;
 };
 
 }  // namespace stepcast

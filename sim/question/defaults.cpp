@@ -375,7 +375,8 @@ class DefaultsChooser : AssumedValues {
                     problems);
     if (!problems.empty()) return 0;
     const ImageSize size = image_size_of(whole);
-    if (!pixels && !size.is_fixed) note_.push_back("--image-pixels " + std::to_string(size.pixels));
+    if (!pixels && !size.is_fixed)
+      mention("--image-pixels ", "training.images.pixels", std::to_string(size.pixels));
     return count * size.tokens;
   }
 

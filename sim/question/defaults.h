@@ -38,8 +38,9 @@ struct OpenQuestion {
 };
 
 struct QuestionDefaults {
-  Changes changes;   ///< to be applied before the given ones
-  std::string note;  ///< the flags that say the same, as lines of text; may be empty
+  Changes changes;            ///< to be applied before the given ones
+  std::string note;           ///< the flags that say the same, as lines of text; may be empty
+  MessageFields values = {};  ///< the values that `note` names, by the paths of their fields
 };
 
 /// Returns the defaults of common practice for what `question` leaves open. With a scenario, only

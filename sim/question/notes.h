@@ -1,7 +1,6 @@
 // What stepcast tells the user while it reads a question.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -10,9 +9,6 @@
 #include "sim/base/note.h"
 
 namespace stepcast {
-
-/// Receives each note as it arises, so that the notes before an error are not lost.
-using NoteListener = std::function<void(const Note&)>;
 
 class Notes {
  public:
@@ -45,11 +41,11 @@ class Notes {
   }
 
   const std::vector<Note>& all() const { return notes_; }
-  std::vector<std::string> warnings() const {
-    std::vector<std::string> texts;
+  std::vector<Note> warnings() const {
+    std::vector<Note> found;
     for (const Note& note : notes_)
-      if (note.kind == Note::Kind::kWarning) texts.push_back(note.text);
-    return texts;
+      if (note.kind == Note::Kind::kWarning) found.push_back(note);
+    return found;
   }
 
  private:

@@ -72,12 +72,12 @@ ScenarioSource source_without_runs(const Question& question, const Library& libr
     throw Error(ErrorKind::kUnsupported, "training.objective: " + std::string(kRlIsNotModeled));
   const UserFiles files = resolve_user_files(std::move(given), question, library, notes);
   if (files.changes.empty() && question.accumulation_steps == 0) return {question.scenario, {}};
-  auto [all, note] =
+  auto [all, note, values] =
       defaults_for({question.scenario, flags, files.changes, question.needs_plan, question.num_gpus,
                     question.accumulation_steps, question.open_size, question.tokens,
                     number_set(files.defaults, "run.samples", 0)},
                    library);
-  if (!note.empty()) notes.assume("default_values", std::move(note));
+  if (!note.empty()) notes.assume("default_values", std::move(note), std::move(values));
   all.insert(all.end(), files.defaults.begin(), files.defaults.end());
   all.insert(all.end(), files.changes.begin(), files.changes.end());
   ScenarioSource source = question.scenario.empty()
@@ -152,19 +152,19 @@ ScenarioSource changed_source(const std::string& scenario, const Library& librar
 
 Scenario ScenarioSource::load(const Library& library) const {
   Scenario loaded = load_changed_scenario(scenario, library, changes);
-  loaded.input_warnings = notes.warnings();
+  for (const Note& warning : notes.warnings()) loaded.add_input_warning(warning);
   return loaded;
 }
 
 OpenScenario ScenarioSource::load_open(const Library& library, std::int64_t num_gpus) const {
   OpenScenario open = load_changed_open_scenario(scenario, library, changes, num_gpus);
-  open.scenario.input_warnings = notes.warnings();
+  for (const Note& warning : notes.warnings()) open.scenario.add_input_warning(warning);
   return open;
 }
 
 RlScenario ScenarioSource::load_rl(const Library& library) const {
   RlScenario loaded = load_rl_scenario(scenario, library, changes);
-  loaded.trainer.input_warnings = notes.warnings();
+  for (const Note& warning : notes.warnings()) loaded.trainer.add_input_warning(warning);
   return loaded;
 }
 

@@ -105,7 +105,7 @@ void add_assumed_memory(Document& document, const WorkloadFacts& facts) {
   std::string text;
   for (const MemoryAssumption& assumption : facts.memory_assumptions)
     if (assumption.topic != "allocator")  // The user has no setting for it.
-      text += (text.empty() ? "" : "; ") + assumption.text.substr(0, assumption.text.find(" ("));
+      text += (text.empty() ? "" : "; ") + assumption.summary;
   if (!text.empty()) document.optional(Need::kMedium).line("assumes", text);
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <variant>
 
+#include "sim/base/message_json.h"
 #include "sim/base/quantity_text.h"
 
 namespace stepcast {
@@ -107,11 +108,13 @@ void write_memory_assumptions(JsonWriter& json, const WorkloadFacts& facts) {
   json.end_object();
 }
 
-void write_warnings(JsonWriter& json, std::span<const std::string> warnings) {
+void write_warnings(JsonWriter& json, std::span<const std::string> warnings,
+                    std::span<const Note> notes) {
   json.key("warnings");
   json.begin_array();
   for (const std::string& warning : warnings) json.value(warning);
   json.end_array();
+  write_coded_notes(json, "coded_notes", notes);
 }
 
 }  // namespace stepcast

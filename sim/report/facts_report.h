@@ -29,7 +29,9 @@ std::string memory_assumptions_text(const WorkloadFacts& facts);
 /// Writes them as the member "assumptions", an object by topic, unless there are none.
 void write_memory_assumptions(JsonWriter& json, const WorkloadFacts& facts);
 
-/// Writes the member "warnings".
-void write_warnings(JsonWriter& json, std::span<const std::string> warnings);
+/// Writes "warnings" and "coded_notes" for a Report or a Scenario. These hold the texts separately,
+/// and a user of the C++ API may have added some.
+void write_warnings(JsonWriter& json, std::span<const std::string> warnings,
+                    std::span<const Note> notes);
 
 }  // namespace stepcast

@@ -201,7 +201,8 @@ std::string part_figures_text(const NetworkPart& part) {
 void add_parts_warnings(Document& document, const PartsList& list) {
   if (list.warnings.empty()) return;
   document.begin_group("warnings");
-  for (const std::string& warning : list.warnings) document.paragraph("Warning: " + warning);
+  for (const std::string& warning : note_texts(list.warnings))
+    document.paragraph("Warning: " + warning);
   document.end_group();
   document.gap();
 }

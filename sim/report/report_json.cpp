@@ -118,7 +118,10 @@ void write_speed(JsonWriter& json, const Scenario& scenario, const Report& repor
   write_evidence(json, report);
   if (!report.warning.empty()) json.member("warning", report.warning);
   write_doubts(json, report.facts->doubts);
-  write_warnings(json, with_texts(report.warnings, further_weak_grounds(scenario, report)));
+  const std::vector<WeakGround> grounds = further_weak_grounds(scenario, report);
+  std::vector<Note> notes = with_notes(report.coded_warnings, grounds);
+  notes.insert(notes.end(), report.coded_network_notes.begin(), report.coded_network_notes.end());
+  write_warnings(json, with_texts(report.warnings, grounds), notes);
   write_weak_grounds(json, weak_grounds(scenario, report));
   write_published(json, scenario.published, report);
   write_measured(json, scenario, report);
@@ -361,7 +364,7 @@ std::string memory_json(const Scenario& scenario, const Report& report) {
   JsonWriter json;
   json.begin_object();
   write_configuration(json, scenario, *report.facts, kResultSchema);
-  write_warnings(json, report.warnings);
+  write_warnings(json, report.warnings, report.coded_warnings);
   write_features(json, report);
   write_memory(json, report);
   json.end_object();

@@ -73,6 +73,12 @@ std::vector<std::string> with_texts(std::vector<std::string> warnings,
   return warnings;
 }
 
+std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround> grounds) {
+  for (const WeakGround& ground : grounds)
+    notes.push_back(warning_note(name_of(ground.code), ground.text));
+  return notes;
+}
+
 std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Report& report) {
   std::vector<WeakGround> grounds = weak_grounds(scenario, report);
   // A report has stack_warning(), which also covers precisions and sequence lengths.

@@ -39,6 +39,9 @@ std::vector<WeakGround> weak_grounds(const Scenario& scenario, const Report& rep
 std::vector<std::string> with_texts(std::vector<std::string> warnings,
                                     std::span<const WeakGround> grounds);
 
+/// Returns `notes` followed by a warning for each of `grounds`, with its code.
+std::vector<Note> with_notes(std::vector<Note> notes, std::span<const WeakGround> grounds);
+
 /// Returns the weak grounds that Report::warnings does not state.
 std::vector<WeakGround> further_weak_grounds(const Scenario& scenario, const Report& report);
 

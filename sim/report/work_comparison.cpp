@@ -6,6 +6,7 @@
 #include <map>
 
 #include "sim/base/json_list.h"
+#include "sim/base/message_json.h"
 #include "sim/base/printed.h"
 #include "sim/base/quantity_text.h"
 #include "sim/base/text/human_text.h"
@@ -119,8 +120,10 @@ WorkComparison compare_work(const Scenario& a, const Scenario& b) {
   const auto warn_unless_equal = [&](const char* what, auto of_a, auto of_b) {
     const auto one = static_cast<double>(of_a), other = static_cast<double>(of_b);
     if (one != other)
-      comparison.warnings.push_back("A has " + with_thousands(one) + " " + what + ", and B " +
-                                    with_thousands(other));
+      comparison.warnings.push_back(warning_note(
+          "different_runs",
+          "A has " + with_thousands(one) + " " + what + ", and B " + with_thousands(other),
+          {{"quantity", what}, {"a", number_text(one, 17)}, {"b", number_text(other, 17)}}));
   };
   warn_unless_equal("ranks", first.ranks, second.ranks);
   warn_unless_equal("parameters", first.facts->parameters, second.facts->parameters);
@@ -131,7 +134,8 @@ WorkComparison compare_work(const Scenario& a, const Scenario& b) {
 
 std::string work_comparison_table(const WorkComparison& comparison) {
   std::string text = "A  " + comparison.a + "\nB  " + comparison.b + "\n";
-  for (const std::string& warning : comparison.warnings) text += "warning: " + warning + "\n";
+  for (const std::string& warning : note_texts(comparison.warnings))
+    text += "warning: " + warning + "\n";
   for (const ComparedSection& section : comparison.sections) {
     if (section.parts.empty()) continue;
     const auto add_row = [&](const ComparedAmount& amount) {
@@ -154,7 +158,8 @@ std::string work_comparison_json(const WorkComparison& comparison) {
   json.member("schema", "stepcast.compare_work/1");
   json.member("a", comparison.a);
   json.member("b", comparison.b);
-  write_list(json, "warnings", comparison.warnings);
+  write_list(json, "warnings", note_texts(comparison.warnings));
+  write_coded_notes(json, "coded_notes", comparison.warnings);
   for (const ComparedSection& section : comparison.sections) {
     json.key(section.key);
     json.begin_array();

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
@@ -27,7 +28,7 @@ struct WorkComparison {
   std::string a, b;  ///< the descriptions of the steps
   /// Memory is that of the most loaded rank, and the other amounts are means over the ranks.
   std::vector<ComparedSection> sections;
-  std::vector<std::string> warnings;  ///< the signs that the two are not the same run
+  std::vector<Note> warnings;  ///< the signs that the two are not the same run
 };
 
 /// Throws what build_programs() throws.

@@ -28,15 +28,18 @@ std::shared_ptr<const StepFacts> rl_facts(const RlScenario& scenario, StepFacts 
   return std::make_shared<const StepFacts>(std::move(facts));
 }
 
-std::vector<std::string> rl_warnings(const RlScenario& scenario, const RlEstimate& expected) {
-  std::vector<std::string> warnings = scenario.trainer.input_warnings;
+std::vector<Note> rl_warnings(const RlScenario& scenario, const RlEstimate& expected) {
+  std::vector<Note> warnings = scenario.trainer.coded_input_warnings;
   if (expected.own_runs < std::ssize(scenario.rl.observations))
-    warnings.emplace_back(
-        "measured runs of another model or GPU do not improve an RL prediction, and are not used");
+    warnings.push_back(warning_note(
+        "unused_rl_runs",
+        "measured runs of another model or GPU do not improve an RL prediction, and are not used"));
   if (scenario.rl.pool_gpus > 0)
-    warnings.emplace_back("no measured run tests the size of a separate pool");
+    warnings.push_back(warning_note("untested_pool_size",
+                                    "no measured run tests the size of a separate pool",
+                                    {{"pool_gpus", std::to_string(scenario.rl.pool_gpus)}}));
   if (std::string why = why_not_verl_batch(scenario); !why.empty())
-    warnings.push_back(std::move(why));
+    warnings.push_back(warning_note("framework_cannot_run", std::move(why)));
   return warnings;
 }
 
@@ -66,7 +69,8 @@ Report whole_step(const RlScenario& scenario, const RlWork& work, const RlPredic
   report.tokens_per_s = report.facts->tokens / simulated.value();
   report.grade = expected.own_runs > 0 ? Grade::kFitted : Grade::kAssumed;
   report.fit = prediction.memory.fit;
-  report.warnings = rl_warnings(scenario, expected);
+  report.coded_warnings = rl_warnings(scenario, expected);
+  report.warnings = note_texts(report.coded_warnings);
   report.evidence = {};
   Correction& time =
       report.evidence.time = {.factor = expected.step_time / simulated, .sigma = expected.sigma};

@@ -1,6 +1,7 @@
 #include "sim/rl/rl_report.h"
 
 #include "sim/base/json_list.h"
+#include "sim/base/message_json.h"
 #include "sim/base/numerics/portable_math.h"
 #include "sim/base/plain_text.h"
 #include "sim/base/printed.h"
@@ -299,7 +300,7 @@ std::string rl_json(const RlScenario& scenario, const RlPrediction& prediction,
   json.member("energy_per_step_j", report.energy_per_step.value());
   if (report.run) write_run(json, billed_scenario(scenario), report);
   if (!settings.empty()) write_list(json, "settings", settings);
-  write_warnings(json, report.warnings);
+  write_warnings(json, report.coded_warnings);
   json.end_object();
   return json.text();
 }

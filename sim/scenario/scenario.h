@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/cost/cost_model.h"
 #include "sim/model/model.h"
 #include "sim/plan/plan.h"
@@ -108,6 +109,13 @@ struct Scenario {
   std::shared_ptr<const RecordedStep> recorded;
   /// The warnings about the files and flags that gave this scenario, which results repeat.
   std::vector<std::string> input_warnings;
+  std::vector<Note> coded_input_warnings = {};  ///< `input_warnings` with their codes
+
+  /// Appends to `input_warnings` and `coded_input_warnings`.
+  void add_input_warning(const Note& note) {
+    input_warnings.push_back(note.text);
+    coded_input_warnings.push_back(note);
+  }
 };
 
 /// "Megatron-LM of 2021, attention unfused"

@@ -274,7 +274,7 @@ std::string explanation_json(const Scenario& scenario, const Explanation& explan
   write_expected_time(json, explanation.report);
   write_evidence(json, explanation.report);
   write_own_runs(json, scenario);
-  write_warnings(json, explanation.report.warnings);
+  write_warnings(json, explanation.report.warnings, explanation.report.coded_warnings);
   json.key("inputs");
   json.begin_array();
   for (const InputEffect& input : explanation.inputs) write_effect(json, input, "");

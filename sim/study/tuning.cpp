@@ -101,7 +101,7 @@ void add_owned_clusters(Tuning& tuning, FabricComparison clusters) {
                 kUsualOwnership.years));
   for (std::size_t i = 0; i < clusters.fabrics.size(); ++i) {
     tuning.predictions[i].owned_cost = clusters.fabrics[i].owned_cost;
-    for (const std::string& warning : clusters.fabrics[i].gear.warnings)
+    for (const std::string& warning : note_texts(clusters.fabrics[i].gear.warnings))
       tuning.notes.push_back(row_name(i) + kCannotBeBuilt + warning);
   }
   if (clusters.cheapest_tokens) tuning.fabrics = std::move(clusters);
@@ -275,8 +275,8 @@ Tuning tune(const std::string& scenario, const std::vector<TunedField>& fields,
   if (are_clusters_to_buy(networks))
     add_owned_clusters(tuning, compare_networks(networks, fields, all, std::nullopt));
   for (std::size_t i = 0; i < networks.size(); ++i)
-    for (const std::string& note : networks[i].notes)
-      tuning.notes.push_back(row_name(i) + ": " + note);
+    for (const Note& note : networks[i].notes)
+      tuning.notes.push_back(row_name(i) + ": " + note.text + ".");
   return tuning;
 }
 

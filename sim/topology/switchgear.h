@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/topology/topology.h"
 
 namespace stepcast {
@@ -22,8 +23,8 @@ struct Switchgear {
   Watts parts_power{};  ///< of all parts, stated or from the catalog, without facility overhead
   /// The purchase price, for comparing fabrics. No rent includes it.
   Dollars purchase{};
-  bool is_purchase_assumed = true;      ///< whether a part has a price that is not the user's quote
-  std::vector<std::string> warnings{};  ///< PartsList::warnings
+  bool is_purchase_assumed = true;  ///< whether a part has a price that is not the user's quote
+  std::vector<Note> warnings{};     ///< PartsList::warnings
 };
 
 Switchgear totals_of(const PartsList& list, const NetworkHardware& hardware);

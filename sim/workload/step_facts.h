@@ -12,6 +12,7 @@
 #include "sim/base/dtype.h"
 #include "sim/base/error.h"
 #include "sim/base/grade.h"
+#include "sim/base/note.h"
 #include "sim/base/quantity.h"
 #include "sim/evidence/observation.h"
 
@@ -45,8 +46,9 @@ struct FeatureFacts {
 
 /// A setting that changes the memory by over 10 %, and that users often do not know of.
 struct MemoryAssumption {
-  std::string topic;  ///< "weights", "loss", "linear_attention", ...
-  std::string text;   ///< what is assumed, and the setting that changes it
+  std::string topic;         ///< "weights", "loss", "linear_attention", ...
+  std::string text;          ///< what is assumed, and the setting that changes it
+  std::string summary = {};  ///< `text` without its remark in parentheses
 };
 
 /// The facts that hold under any parallel plan. A count is 0 if it is not known.
@@ -90,6 +92,13 @@ struct StepFacts : WorkloadFacts {
   /// These are the share of a capture's kernel time that was measured on its device, and the share
   /// of the time of kernels for any operator that was not.
   double profiled_share = 0, untimed_operator_share = 1;
+  std::vector<Note> coded_warnings = {};  ///< `warnings` with their codes
+
+  /// Appends to `warnings` and `coded_warnings`.
+  void add_warning(const Note& note) {
+    warnings.push_back(note.text);
+    coded_warnings.push_back(note);
+  }
 };
 
 }  // namespace stepcast

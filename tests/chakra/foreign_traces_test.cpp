@@ -132,13 +132,13 @@ TEST(ForeignTraces, KernelsWithoutADurationFollowTheRoofline) {
       {.id = 1, .type = ChakraNode::Type::kCompute, .tensor_size = 1'000'000'000}};
   EXPECT_NEAR(seconds_of({trace}),
               1e12 / gpu.peak_bf16.value() + 1e9 / gpu.memory_bandwidth.value(), 1e-8);
-  EXPECT_NE(read_traces({trace}).warnings.at(0).find("lower bound"), std::string::npos);
+  EXPECT_NE(read_traces({trace}).warnings.at(0).text.find("lower bound"), std::string::npos);
 }
 
 TEST(ForeignTraces, WarnsIfNoKernelDependsOnTheCollectives) {
   Trace trace = {collective_node(0, {}), kernel_node(1, {}, 1)};
-  EXPECT_EQ(read_traces({trace, trace}).warnings.at(0).find("no kernel depends on the"), 0u);
-  EXPECT_NE(read_traces({trace}).warnings.at(0).find("one rank"), std::string::npos);
+  EXPECT_EQ(read_traces({trace, trace}).warnings.at(0).text.find("no kernel depends on the"), 0u);
+  EXPECT_NE(read_traces({trace}).warnings.at(0).text.find("one rank"), std::string::npos);
   trace[1].after = {0};
   EXPECT_TRUE(read_traces({trace, trace}).warnings.empty());
   trace.pop_back();
@@ -158,7 +158,7 @@ TEST(ForeignTraces, TakesProcessGroupsFromPyTorch) {
   pair[0].pg_name = "3";
   const Trace other = {{.type = ChakraNode::Type::kCompute, .duration_ns = 1}};
   EXPECT_NEAR(seconds_of({pair, pair, other}, init), alone, 1e-9);
-  EXPECT_NE(read_traces({other}, init).warnings.at(0).find("had 2 ranks"), std::string::npos);
+  EXPECT_NE(read_traces({other}, init).warnings.at(0).text.find("had 2 ranks"), std::string::npos);
 }
 
 }  // namespace

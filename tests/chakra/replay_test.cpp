@@ -34,7 +34,7 @@ double there_and_back(const std::string& plan) {
   const ScratchFolder folder;
   export_chakra(scenario, folder.path("step"));
   const TracedJob traced = read_chakra(folder.path("step"));
-  EXPECT_EQ(traced.warnings, std::vector<std::string>{}) << plan;
+  EXPECT_EQ(note_texts(traced.warnings), std::vector<std::string>{}) << plan;
   const Report replayed = predict(replayed_scenario(traced, "t", "dgx-h100", kLibrary)).report;
   return replayed.step_time / predict_step_time(scenario, build_programs(scenario));
 }

@@ -163,7 +163,7 @@ TEST(OfferFiles, UnknownColumnsAreReportedAndIgnored) {
                    "a,dgx-h100,on_demand,2.5,call back,8,2026-06-01,a quote\n");
   std::vector<std::string> lines;
   const std::vector<Offer> offers =
-      load_offers(file, find_library(), [&](const std::string& line) { lines.push_back(line); });
+      load_offers(file, find_library(), [&](const Note& note) { lines.push_back(note.text); });
   EXPECT_EQ(offers.at(0).price, DollarsPerHour(2.5));
   EXPECT_EQ(lines,
             (std::vector{file + R"(: column "remarks" is ignored)",

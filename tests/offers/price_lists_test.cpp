@@ -16,8 +16,8 @@ const Library kQuoteLibrary{.root = STEPCAST_SOURCE_DIR};
 /// Returns a line for each offer: its GPU, price, term, committed hours and fixed size.
 std::string offer_lines(const std::string& file, std::string* notes = nullptr) {
   std::string text;
-  for (const Offer& offer : load_offers(file, kQuoteLibrary, [&](const std::string& note) {
-         if (notes != nullptr) *notes += note + "\n";
+  for (const Offer& offer : load_offers(file, kQuoteLibrary, [&](const Note& note) {
+         if (notes != nullptr) *notes += note.text + "\n";
        }))
     text += load_topology(offer.topology, kQuoteLibrary).device.name + " " +
             number_text(offer.price.value(), 6) + " " + std::string(name_of(offer.term)) + " " +
@@ -180,7 +180,7 @@ TEST(OfferNetworks, VendorsNamesOfNetworksGiveTheKindAndTheSpeed) {
     offer.topology = "dgx-h100";
     offer.network = network;
     bool warns = false;
-    apply_stated_network(offer, kQuoteLibrary, [&](const std::string&) { warns = true; });
+    apply_stated_network(offer, kQuoteLibrary, [&](const Note&) { warns = true; });
     const Topology topology = load_topology(offer.topology, kQuoteLibrary);
     EXPECT_EQ(warns ? "warning"
                     : topology.network_profile + " " +

@@ -15,7 +15,7 @@ const std::string kRails = R"("kind": "rail_optimized", "nodes_per_leaf": 32)";
 std::string only_warning(const DescribedNetwork& network) {
   const PartsList list = network.parts();
   EXPECT_EQ(list.warnings.size(), 1U);
-  return list.warnings.empty() ? "" : list.warnings.front();
+  return list.warnings.empty() ? "" : list.warnings.front().text;
 }
 
 std::string error_of(const DescribedNetwork& network) {

@@ -107,7 +107,7 @@ TEST(ShippedClusters, ListTheirPartsWithoutAWarningAtAnySize) {
     const std::int64_t all = topology.num_gpus();
     for (const std::int64_t gpus : {all, all * 2 / 3, all / 4, all / 16, 2 * topology.node.gpus})
       if (gpus > 0 && gpus <= all) {
-        EXPECT_EQ(list_parts(topology, gpus).warnings, std::vector<std::string>{})
+        EXPECT_EQ(note_texts(list_parts(topology, gpus).warnings), std::vector<std::string>{})
             << name << " with " << gpus << " GPUs";
       }
   }

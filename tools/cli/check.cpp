@@ -62,8 +62,10 @@ Sound check_model(const std::string& file, const Library& library) {
 std::vector<Problem> with_parts_warnings(std::vector<Problem> warnings, const Topology& topology,
                                          std::int64_t num_gpus) {
   try {
-    for (std::string& warning : list_parts(topology, num_gpus).warnings)
-      warnings.push_back({.message = std::move(warning)});
+    for (Note& warning : list_parts(topology, num_gpus).warnings)
+      warnings.push_back({.message = std::move(warning.text),
+                          .code = "unbuildable_network",
+                          .fields = {{"cause", warning.code}}});
   } catch (const Error& error) {
     // A network that has no parts list can still be simulated.
     if (error.kind() != ErrorKind::kUnsupported) throw;

@@ -1,6 +1,5 @@
 #include "tools/cli/import_cluster.h"
 
-#include <cstdio>
 #include <filesystem>
 #include <optional>
 #include <utility>
@@ -42,8 +41,8 @@ void compare_parts_list(const Topology& topology, std::int64_t switches) {
                          " for this network, and the file has " + std::to_string(switches),
                      {{"listed", std::to_string(listed)}, {"switches", std::to_string(switches)}}),
         NoteLayout::kOneLine);
-  for (const std::string& warning : list.warnings)
-    std::fprintf(stderr, "note: in the parts list: %s\n", warning.c_str());
+  for (const Note& warning : list.warnings)
+    print_note(prefixed_note("note: in the parts list: ", warning), NoteLayout::kOneLine);
 }
 
 /// Returns the cluster whose nodes a fabric joins, and notes it if the user has not named it.

@@ -119,7 +119,7 @@ void warn_if_measurement_is_dropped(const ScenarioSource& source, const Library&
     return;
   const Note note = omission_note("figures_of_other_run",
                                   "the measured figures, because the options describe another run");
-  scenario.input_warnings.push_back(note.text);
+  scenario.add_input_warning(note);
   print_note(note);
 }
 

@@ -76,7 +76,8 @@ std::string diagnosis_page(const Diagnosis& diagnosis) {
                      first.title});
   }
   page.cards(cards);
-  for (const std::string& warning : diagnosis.warnings) page.paragraph("Warning: " + warning);
+  for (const std::string& warning : note_texts(diagnosis.warnings))
+    page.paragraph("Warning: " + warning);
   page.heading("The step");
   page.paragraph(shares_text(diagnosis.measured));
   add_split_bars(page, steps);

@@ -149,7 +149,7 @@ class DecisionWriter {
 
   void add_cautions() {
     std::vector<std::string> sentences = cautions_on_first(comparison_, today_);
-    for (const std::string& warning : comparison_.warnings)
+    for (const std::string& warning : note_texts(comparison_.warnings))
       sentences.push_back("Warning: " + warning);
     add_sentences(page_, "cautions", sentences);
   }
@@ -306,7 +306,7 @@ std::string offers_page(const OfferComparison& comparison, std::chrono::year_mon
   if (comparison.first()) {
     DecisionWriter(page, with_named_savings(comparison), today).write();
   } else {
-    std::vector<std::string> reasons = comparison.warnings;
+    std::vector<std::string> reasons = note_texts(comparison.warnings);
     for (const PricedPlan& plan : comparison.plans)
       reasons.push_back(choice_name(comparison, plan) + ": " + plan.refused + ".");
     page.list(all_in_plain_words(reasons));

@@ -30,36 +30,46 @@ void TraceWarnings::add_rank(const std::vector<ChakraNode>& nodes, const TracedG
   }
 }
 
-std::vector<std::string> TraceWarnings::sentences(std::int64_t recorded_ranks) const {
-  std::vector<std::string> found;
+std::vector<Note> TraceWarnings::notes(std::int64_t recorded_ranks) const {
+  std::vector<Note> found;
   // Up to half may be unawaited in a complete trace: ZeRO's all-gathers end a step.
   for (const auto& [transfers, noun] :
        {std::pair(collectives_, "collective"), std::pair(receives_, "receive")})
     if (kernels_ > 0 && 2 * transfers.unawaited > transfers.all)
-      found.push_back(
+      found.push_back(warning_note(
+          "unawaited_transfers",
           "no kernel depends on " +
-          (transfers.unawaited < transfers.all ? std::to_string(transfers.unawaited) + " of "
-                                               : "") +
-          "the ranks' " + counted(transfers.all, noun) +
-          ", so the network changes the step time only where they outlast the kernels. Traces "
-          "converted from PyTorch lack these dependencies; do not compare networks with them");
+              (transfers.unawaited < transfers.all ? std::to_string(transfers.unawaited) + " of "
+                                                   : "") +
+              "the ranks' " + counted(transfers.all, noun) +
+              ", so the network changes the step time only where they outlast the kernels. Traces "
+              "converted from PyTorch lack these dependencies; do not compare networks with them",
+          {{"count", std::to_string(transfers.unawaited)}}));
   if (recorded_ranks > ranks_)
-    found.push_back("the run had " + counted(recorded_ranks, "rank") + ", but only " +
-                    counted(ranks_, "file") +
-                    " can be replayed, so collectives take too little "
-                    "time; add the files of the other ranks");
+    found.push_back(warning_note(
+        "missing_ranks",
+        "the run had " + counted(recorded_ranks, "rank") + ", but only " + counted(ranks_, "file") +
+            " can be replayed, so collectives take too little "
+            "time; add the files of the other ranks",
+        {{"ranks", std::to_string(recorded_ranks)}, {"files", std::to_string(ranks_)}}));
   else if (ranks_ == 1 && collective_nodes_ > 0)
-    found.emplace_back(
+    found.push_back(warning_note(
+        "single_rank",
         "the trace has one rank, so its collectives take no time; add the files of the other "
-        "ranks");
+        "ranks"));
   if (roofline_kernels_ > 0)
-    found.push_back("kernels without a duration (" + std::to_string(roofline_kernels_) +
-                    ") are timed from num_ops and tensor_size at the GPU's peak 16-bit FLOP/s and "
-                    "memory bandwidth, which is a lower bound");
+    found.push_back(warning_note(
+        "untimed_kernels",
+        "kernels without a duration (" + std::to_string(roofline_kernels_) +
+            ") are timed from num_ops and tensor_size at the GPU's peak 16-bit FLOP/s and "
+            "memory bandwidth, which is a lower bound",
+        {{"count", std::to_string(roofline_kernels_)}}));
   if (nccl_kernels_ > 0)
-    found.push_back("NCCL or RCCL kernels that are traced as compute nodes (" +
-                    std::to_string(nccl_kernels_) +
-                    ") keep their traced time on every network; convert them to collectives");
+    found.push_back(warning_note(
+        "collectives_as_compute",
+        "NCCL or RCCL kernels that are traced as compute nodes (" + std::to_string(nccl_kernels_) +
+            ") keep their traced time on every network; convert them to collectives",
+        {{"count", std::to_string(nccl_kernels_)}}));
   return found;
 }
 

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/interop/chakra/traced_graph.h"
 
 namespace stepcast {
@@ -12,9 +13,9 @@ class TraceWarnings {
  public:
   /// Inspects the `nodes` of one rank's file, and the `graph` that was built from them.
   void add_rank(const std::vector<ChakraNode>& nodes, const TracedGraph& graph);
-  /// Returns one sentence for each finding. `recorded_ranks` is the world size that the traces
+  /// Returns one warning for each finding. `recorded_ranks` is the world size that the traces
   /// state, or 0.
-  std::vector<std::string> sentences(std::int64_t recorded_ranks) const;
+  std::vector<Note> notes(std::int64_t recorded_ranks) const;
 
  private:
   struct Transfers {

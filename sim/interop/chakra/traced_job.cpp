@@ -143,7 +143,7 @@ TracedJob read_chakra(const std::string& prefix, std::string groups_file,
     graphs.push_back(&*distinct.insert(std::move(graph)).first);
     if (progress) progress(rank + 1, job.ranks.size());
   }
-  traced.warnings = warnings.sentences(channels.recorded_ranks());
+  traced.warnings = warnings.notes(channels.recorded_ranks());
   try {
     add_programs(std::move(graphs), channels.rows(), traced);
   } catch (const Error& error) {

@@ -4,6 +4,7 @@
 #include <functional>
 #include <string>
 
+#include "sim/base/note.h"
 #include "sim/interop/chakra/traced_graph.h"
 #include "sim/program/job.h"
 
@@ -12,7 +13,7 @@ namespace stepcast {
 struct TracedJob {
   Job job;
   std::int64_t nodes = 0, cpu_nodes = 0;
-  std::vector<std::string> warnings;  ///< reasons not to trust the replayed time
+  std::vector<Note> warnings;  ///< reasons not to trust the replayed time
 };
 
 /// Builds a job from the per-rank Chakra traces PREFIX.0.et, PREFIX.1.et and so on. `groups_file`

@@ -235,9 +235,11 @@ class TimelineBuilder {
     else if (timeline_.end > timeline_.begin)
       timeline_.graph_share =
           (timeline_.end - timeline_.begin) / (timeline_.steps_end - timeline_.begin);
-    timeline_.process.warnings.push_back("its causes are priced on the first " +
-                                         with_thousands(static_cast<double>(ops_.size())) +
-                                         " kernels");
+    timeline_.process.warnings.push_back(
+        warning_note("partial_timeline",
+                     "its causes are priced on the first " +
+                         with_thousands(static_cast<double>(ops_.size())) + " kernels",
+                     {{"kernels", std::to_string(ops_.size())}}));
   }
 
   TraceEvents& trace_;

@@ -275,7 +275,9 @@ class EventReader {
     const auto dropped = static_cast<std::int64_t>(
         std::erase_if(trace_.device, [](const TraceEvent& event) { return event.begin <= 0; }));
     if (dropped > 0)
-      trace_.process.warnings.push_back(counted(dropped, "kernel") + " without a time left out");
+      trace_.process.warnings.push_back(
+          warning_note("untimed_kernels", counted(dropped, "kernel") + " without a time left out",
+                       {{"count", std::to_string(dropped)}}));
   }
 
   void keep_busiest_device() {
@@ -291,8 +293,11 @@ class EventReader {
     std::erase_if(trace_.device, [&](const TraceEvent& event) {
       return process_of_track_[event.track] != busiest;
     });
-    trace_.process.warnings.push_back("it has kernels of " + counted(std::ssize(kernels), "GPU") +
-                                      "; only GPU " + printable(busiest) + " is analyzed");
+    trace_.process.warnings.push_back(
+        warning_note("several_gpus_in_trace",
+                     "it has kernels of " + counted(std::ssize(kernels), "GPU") + "; only GPU " +
+                         printable(busiest) + " is analyzed",
+                     {{"gpus", std::to_string(kernels.size())}}));
   }
 
   JsonScanner json_;

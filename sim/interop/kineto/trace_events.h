@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/interop/kineto/event_names.h"
 #include "sim/interop/kineto/json_scanner.h"
 
@@ -59,7 +60,7 @@ struct TracedProcess {
   std::string device;                      ///< the GPU's name, if the trace states it
   std::map<std::string, std::vector<std::uint32_t>> groups;  ///< ranks by process group name
   Micros base_time = 0;  ///< the absolute time to which event times are relative
-  std::vector<std::string> warnings;
+  std::vector<Note> warnings;
 };
 
 struct TraceEvents {

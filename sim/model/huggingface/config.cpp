@@ -191,7 +191,8 @@ void HuggingFaceConfig::name_unread_keys(std::string_view harmless,
       warnings.push_back({.path = count->path(),
                           .message = "= " + count->excerpt() +
                                      " is left out, since Transformers builds no multi-token "
-                                     "prediction; to train it, set the model's mtp_num_layers"});
+                                     "prediction; to train it, set the model's mtp_num_layers",
+                          .code = "model_key_not_modeled"});
   constexpr std::int64_t kMaxNames = 20;
   std::string names;
   std::int64_t count = 0;
@@ -208,7 +209,9 @@ void HuggingFaceConfig::name_unread_keys(std::string_view harmless,
     warnings.push_back({.path = "config.json",
                         .message = "has keys that are not modeled: " + names +
                                    "; they may change the model's size, so compare the parameter "
-                                   "count with the checkpoint's"});
+                                   "count with the checkpoint's",
+                        .code = "unknown_model_keys",
+                        .fields = {{"keys", names}}});
 }
 
 }  // namespace stepcast

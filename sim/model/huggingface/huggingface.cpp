@@ -83,7 +83,8 @@ void read_activation(HuggingFaceConfig& config, const Family& family, Model& mod
   if (name == "xielu")
     model.warnings.push_back(
         {.path = config.key("activation"),
-         .message = "= \"xielu\" is simulated as GELU, without its two parameters per layer"});
+         .message = "= \"xielu\" is simulated as GELU, without its two parameters per layer",
+         .code = "approximated_activation"});
 }
 
 void read_norms(HuggingFaceConfig& config, const Family& family, Model& model) {
@@ -110,7 +111,8 @@ void read_biases(HuggingFaceConfig& config, const Family& family, Model& model) 
   if (model.linear_bias && !output_bias && !all)
     model.warnings.push_back({.path = config.key("mlp_bias"),
                               .message = "= true also adds a bias to the attention output, which "
-                                         "the checkpoint does not have"});
+                                         "the checkpoint does not have",
+                              .code = "extra_attention_bias"});
 }
 
 void read_opt(HuggingFaceConfig& config, Model& model) {
@@ -201,7 +203,9 @@ void read_as_relative(Fields& fields, const std::string& type, Problems& problem
         {.path = "model_type",
          .message = "= \"" + type + "\" is an unknown family, and is read as \"" + relative +
                     "\", whose keys it has; norms and biases that only its code defines may "
-                    "differ, so compare the parameter count with the checkpoint's"});
+                    "differ, so compare the parameter count with the checkpoint's",
+         .code = "unknown_model_family",
+         .fields = {{"model_type", type}, {"read_as", relative}}});
     return;
   }
   std::string known = known_model_types();
@@ -234,7 +238,8 @@ void name_further_models(Fields& outer, const std::string& text_path, Model& mod
       model.warnings.push_back(
           {.path = key,
            .message = "is left out; if it describes weights, parameters, memory and times do not "
-                      "include them"});
+                      "include them",
+           .code = "model_key_not_modeled"});
 }
 
 }  // namespace

@@ -236,7 +236,8 @@ class HybridReader {
     if (fields_.text("hidden_act", "") == "situ")
       model_.warnings.push_back(
           {.path = std::string(present({"hidden_act"})),
-           .message = "= \"situ\" is simulated as SwiGLU, which has the same weights"});
+           .message = "= \"situ\" is simulated as SwiGLU, which has the same weights",
+           .code = "approximated_activation"});
     else
       require_text("hidden_act", "silu");
     config_.mark_read("num_hidden_layers");

@@ -100,7 +100,8 @@ class LayerReader {
       model_.warnings.push_back(
           {.path = listed->path(),
            .message =
-               "is left out, and the layers with experts follow from interleave_moe_layer_step"});
+               "is left out, and the layers with experts follow from interleave_moe_layer_step",
+           .code = "model_key_not_modeled"});
     if (config_.size("moe_layer_freq", 1) != 1)
       config_.reject_as_unsupported("moe_layer_freq", "of more than 1 is not modeled");
     if (const auto end = config_.value("moe_layer_end_index");

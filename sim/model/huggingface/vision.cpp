@@ -414,8 +414,9 @@ std::string read_tower(Fields& fields, const JsonValue& tower, Problems& problem
   if (!found.empty()) return found.all().front().path + " is missing or invalid";
   vision.name_unread_keys(kKeysOfTowers, model.warnings);
   if (!writer.omission().empty())
-    model.warnings.push_back(
-        {.path = "vision_config", .message = "is read without " + writer.omission()});
+    model.warnings.push_back({.path = "vision_config",
+                              .message = "is read without " + writer.omission(),
+                              .code = "partial_vision_tower"});
   if (problems.empty())
     model.vision =
         parse_json(writer.finish(type), tower.problem("").file + " (vision_config)").root();
@@ -440,7 +441,8 @@ void read_huggingface_towers(Fields& fields, Problems& problems, Model& model) {
       model.warnings.push_back({.path = key,
                                 .message = "describes an encoder that is left out, because " +
                                            obstacle +
-                                           "; parameters, memory and times do not include it"});
+                                           "; parameters, memory and times do not include it",
+                                .code = "encoder_not_modeled"});
   }
 }
 

@@ -1,6 +1,7 @@
 #include "sim/predict/described/assumptions.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "sim/frameworks/framework_rules.h"
 #include "sim/model/composition.h"
@@ -11,108 +12,118 @@
 namespace stepcast {
 namespace {
 
-std::string assumed_weights(const Scenario& scenario) {
+struct AssumedSetting {
+  std::string summary = {};  ///< empty if nothing is assumed
+  std::string remark = {};   ///< the alternative and the field that selects it, or a caveat
+};
+
+AssumedSetting assumed_weights(const Scenario& scenario) {
   const Training& training = scenario.training;
   // DeepSpeed casts the model, however it was loaded.
-  if (size_of(training.precision) == 4 || !scenario.traits.fsdp2) return "";
+  if (size_of(training.precision) == 4 || !scenario.traits.fsdp2) return {};
   if (training.adapters) {
     const bool is_quantized = training.adapters->base_weights != BaseWeights::kUnquantized;
-    return std::string(is_quantized ? "embedding and norm" : "frozen") +
-           (training.adapters->upcast_frozen
-                ? " weights loaded in fp32 (bf16: training.adapters.upcast_frozen=false)"
-                : " weights loaded in 16 bits (fp32, as TRL loads them without dtype: "
-                  "training.adapters.upcast_frozen=true)");
+    const std::string weights = is_quantized ? "embedding and norm weights" : "frozen weights";
+    if (training.adapters->upcast_frozen)
+      return {weights + " loaded in fp32", "bf16: training.adapters.upcast_frozen=false"};
+    return {weights + " loaded in 16 bits",
+            "fp32, as TRL loads them without dtype: training.adapters.upcast_frozen=true"};
   }
-  return training.formats.master_weights
-             ? "weights loaded in fp32 (bf16: training.master_weights=false)"
-             : "weights loaded and trained in bf16 (fp32, as TRL loads them without dtype: "
-               "training.master_weights=true)";
+  if (training.formats.master_weights)
+    return {"weights loaded in fp32", "bf16: training.master_weights=false"};
+  return {"weights loaded and trained in bf16",
+          "fp32, as TRL loads them without dtype: training.master_weights=true"};
 }
 
-std::string assumed_loss(const Scenario& scenario) {
+AssumedSetting assumed_loss(const Scenario& scenario) {
   const Training& training = scenario.training;
-  if (!head_of(scenario.model) || training.teacher) return "";
+  if (!head_of(scenario.model) || training.teacher) return {};
   if (training.loss == Loss::kChunkedNll)
-    return "the chunked loss of TRL's SFTTrainer (the Trainer's own: training.loss=plain)";
+    return {"the chunked loss of TRL's SFTTrainer", "the Trainer's own: training.loss=plain"};
   if (training.loss == Loss::kChunked)
-    return "a chunked loss kernel, such as Liger's (none: training.loss=plain)";
+    return {"a chunked loss kernel, such as Liger's", "none: training.loss=plain"};
   if (traits_for(training, scenario.traits).fused_loss)
-    return "a fused loss kernel (none: training.loss=plain)";
-  return std::string("a loss that holds all logits (") +
-         (is_dpo(training) ? "Liger's: training.loss=chunked)"
-                           : "SFTTrainer's: training.loss=chunked_nll)");
+    return {"a fused loss kernel", "none: training.loss=plain"};
+  return {"a loss that holds all logits", is_dpo(training)
+                                              ? "Liger's: training.loss=chunked"
+                                              : "SFTTrainer's: training.loss=chunked_nll"};
 }
 
 /// SDPA has no attention sinks, so such a model is eager unless a package gives it a kernel.
-std::string assumed_attention(const Scenario& scenario) {
+AssumedSetting assumed_attention(const Scenario& scenario) {
   const Traits& traits = scenario.traits;
   if (!traits.flash_attention && !traits.efficient_attention)
-    return "eager attention, which saves its scores (SDPA: stack.attention=flash2 or efficient)";
-  return scenario.model.attention_sinks
-             ? "a package with fused attention for sinks (without one: stack.attention=unfused)"
-             : "";
+    return {"eager attention, which saves its scores", "SDPA: stack.attention=flash2 or efficient"};
+  if (scenario.model.attention_sinks)
+    return {"a package with fused attention for sinks", "without one: stack.attention=unfused"};
+  return {};
 }
 
-std::string assumed_linear_attention(const Scenario& scenario) {
+AssumedSetting assumed_linear_attention(const Scenario& scenario) {
   const std::vector<LayerType> layers = layer_types(scenario.model);
   const auto recurrent = std::ranges::find_if(
       layers, [](const LayerType& layer) { return is_recurrent(layer.kind.used_mixer()); });
-  if (recurrent == layers.end()) return "";
+  if (recurrent == layers.end()) return {};
   const Mixer mixer = recurrent->kind.used_mixer();
   if (mixer == Mixer::kMamba2)
-    return "the package mamba-ssm (the fallback needs more memory, and is not modeled)";
+    return {"the package mamba-ssm", "the fallback needs more memory, and is not modeled"};
   if (mixer == Mixer::kKda)
-    return "the package flash-linear-attention (the fallback needs more memory, and is not "
-           "modeled)";
-  return scenario.traits.torch_delta_rule
-             ? "no flash-linear-attention, so the time is a lower bound (with it: "
-               "stack.linear_attention=fla)"
-             : "the package flash-linear-attention (without it: stack.linear_attention=torch)";
+    return {"the package flash-linear-attention",
+            "the fallback needs more memory, and is not modeled"};
+  if (scenario.traits.torch_delta_rule)
+    return {"no flash-linear-attention, so the time is a lower bound",
+            "with it: stack.linear_attention=fla"};
+  return {"the package flash-linear-attention", "without it: stack.linear_attention=torch"};
 }
 
-std::string assumed_experts(const Scenario& scenario) {
+AssumedSetting assumed_experts(const Scenario& scenario) {
   const Adapters* const adapters = scenario.training.adapters.get();
-  if (!adapters || !scenario.model.experts.are_used()) return "";
-  return adapters->on_experts
-             ? "routed experts are linear modules to PEFT and bitsandbytes (not in Transformers 5: "
-               "training.adapters.on_experts=false)"
-             : "routed experts are no linear modules to PEFT and bitsandbytes, as in Transformers "
-               "5 (4: training.adapters.on_experts=true)";
+  if (!adapters || !scenario.model.experts.are_used()) return {};
+  if (adapters->on_experts)
+    return {"routed experts are linear modules to PEFT and bitsandbytes",
+            "not in Transformers 5: training.adapters.on_experts=false"};
+  return {"routed experts are no linear modules to PEFT and bitsandbytes, as in Transformers 5",
+          "4: training.adapters.on_experts=true"};
 }
 
-std::string assumed_accumulation(const Scenario& scenario) {
+AssumedSetting assumed_accumulation(const Scenario& scenario) {
   const Plan& plan = scenario.plan;
   const bool accumulates = scenario.training.global_batch_size > plan.dp * plan.micro_batch_size;
   if (plan.zero_stage != 3 || plan.sharers() == 1 || !scenario.traits.fsdp2 || !accumulates ||
       scenario.training.adapters || scenario.software.framework != Framework::kAccelerate)
-    return "";
-  return plan.replicas.defer_grad_sync.value_or(scenario.traits.defer_grad_sync)
-             ? "gradients accumulate unsharded (the Trainer's sync_each_batch: "
-               "plan.defer_grad_sync=false)"
-             : "the Trainer's sync_each_batch (without it: plan.defer_grad_sync=true)";
+    return {};
+  if (plan.replicas.defer_grad_sync.value_or(scenario.traits.defer_grad_sync))
+    return {"gradients accumulate unsharded",
+            "the Trainer's sync_each_batch: plan.defer_grad_sync=false"};
+  return {"the Trainer's sync_each_batch", "without it: plan.defer_grad_sync=true"};
 }
 
 /// The factors are those of axolotl's gpt-oss examples, and of LLaMA-Factory's issue 4772.
-std::string assumed_allocator(const Scenario& scenario) {
+AssumedSetting assumed_allocator(const Scenario& scenario) {
   if (scenario.traits.fsdp2 && scenario.plan.replicas.offload == Offload::kWeights)
-    return "the allocator reuses freed blocks (runs with FSDP's offload reserved up to 1.7 times "
-           "as much; the cause is unknown)";
-  return "the allocator reuses freed blocks (how many it caches while the GPU has space is "
-         "unknown; nvidia-smi showed up to 1.8 times as much)";
+    return {"the allocator reuses freed blocks",
+            "runs with FSDP's offload reserved up to 1.7 times as much; the cause is unknown"};
+  return {"the allocator reuses freed blocks",
+          "how many it caches while the GPU has space is unknown; nvidia-smi showed up to 1.8 "
+          "times as much"};
 }
 
 }  // namespace
 
 std::vector<MemoryAssumption> memory_assumptions(const Scenario& scenario) {
   if (!is_data_parallel_only(scenario.software.framework)) return {};
-  std::vector<MemoryAssumption> all = {{"weights", assumed_weights(scenario)},
-                                       {"loss", assumed_loss(scenario)},
-                                       {"attention", assumed_attention(scenario)},
-                                       {"linear_attention", assumed_linear_attention(scenario)},
-                                       {"experts", assumed_experts(scenario)},
-                                       {"accumulation", assumed_accumulation(scenario)},
-                                       {"allocator", assumed_allocator(scenario)}};
-  std::erase_if(all, [](const MemoryAssumption& assumption) { return assumption.text.empty(); });
+  const std::pair<const char*, AssumedSetting> topics[] = {
+      {"weights", assumed_weights(scenario)},
+      {"loss", assumed_loss(scenario)},
+      {"attention", assumed_attention(scenario)},
+      {"linear_attention", assumed_linear_attention(scenario)},
+      {"experts", assumed_experts(scenario)},
+      {"accumulation", assumed_accumulation(scenario)},
+      {"allocator", assumed_allocator(scenario)}};
+  std::vector<MemoryAssumption> all;
+  for (const auto& [topic, setting] : topics)
+    if (!setting.summary.empty())
+      all.push_back({topic, setting.summary + " (" + setting.remark + ")", setting.summary});
   return all;
 }
 

@@ -28,8 +28,7 @@ namespace {
 std::string model_size_text(const Model& model, const WorkloadFacts& facts) {
   std::string all = parameters_text(facts.parameters);
   if (!model.experts.are_used()) return all;
-  const std::string active = parameters_text(active_parameters(model));
-  return all + " (" + active.substr(0, active.rfind(' ')) + " active per token)";
+  return all + " (" + parameter_count_text(active_parameters(model)) + " active per token)";
 }
 
 std::string adapters_name(const Adapters& adapters) {
@@ -70,26 +69,30 @@ void add_plan(const Scenario& scenario, StepFacts& facts) {
   facts.configuration.push_back({"fullest_rank_over_mean", load});
 }
 
-std::vector<std::string> plan_warnings(const Scenario& scenario) {
-  std::vector<std::string> warnings;
+std::vector<Note> plan_warnings(const Scenario& scenario) {
+  std::vector<Note> warnings;
   if (std::string text = stack_warning(scenario); !text.empty())
-    warnings.push_back(std::move(text));
+    warnings.push_back(
+        warning_note("stack_beyond_fit", std::move(text), {{"stack", scenario.stack.name}}));
   // Kernels that select and pack are timed by their bytes. The one published timing is of code that
   // took many times as long (tools/manual/accuracy.md).
   if (const std::string& method = scenario.plan.gradient_compression.method;
       method == "top_k" || method == "sign")
-    warnings.push_back(
-        method +
-        " is modeled with fused kernels. In plain PyTorch it was measured slower than no "
-        "compression (Vogels et al. 2019): benchmark your implementation first");
+    warnings.push_back(warning_note(
+        "fused_compression",
+        method + " is modeled with fused kernels. In plain PyTorch it was measured slower than no "
+                 "compression (Vogels et al. 2019): benchmark your implementation first",
+        {{"method", method}}));
   // input_warnings() reports the groups that would fit into a node, since `check` can point them
   // out.
   for (const CrossingGroups& groups : crossing_groups(scenario))
     if (!groups.fits_a_node)
-      warnings.push_back(groups.name + "s (" + groups.field + " = " +
-                         std::to_string(groups.degree) +
-                         ") are larger than a node (NVLink domain), so they communicate over the "
-                         "network in every layer");
+      warnings.push_back(warning_note(
+          "groups_larger_than_node",
+          groups.name + "s (" + groups.field + " = " + std::to_string(groups.degree) +
+              ") are larger than a node (NVLink domain), so they communicate over the "
+              "network in every layer",
+          {{"path", "plan." + groups.field}, {"degree", std::to_string(groups.degree)}}));
   return warnings;
 }
 
@@ -133,7 +136,7 @@ StepFacts described_step(const Scenario& scenario) {
   if (is_natural_routing(scenario.training.expert_load.get()) && scenario.plan.experts.ranks > 1)
     facts.stack_sigma =
         std::sqrt(facts.stack_sigma * facts.stack_sigma + kSigmaOfRouting * kSigmaOfRouting);
-  facts.warnings = plan_warnings(scenario);
+  for (const Note& warning : plan_warnings(scenario)) facts.add_warning(warning);
   facts.doubts = input_warnings(scenario);
   facts.is_fine_tuning = scenario.training.adapters || scenario.run.counts_epochs();
   facts.microbatches_differ = microbatches_differ(scenario.training);

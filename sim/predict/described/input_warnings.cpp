@@ -79,7 +79,7 @@ class TopologyWarnings {
       look_at_links(groups[g], path);
       if (g == 0 || groups[g].device.name != groups[g - 1].device.name)
         for (const Problem& warning : input_warnings(groups[g].device))
-          add(within + "device." + warning.path, warning.message);
+          add(warning.code, within + "device." + warning.path, warning.message);
       if (groups[g].node.gpus == largest) look_at_place(groups[g], path, gpus);
       gpus += groups[g].num_nodes * groups[g].node.gpus;
     }
@@ -88,8 +88,8 @@ class TopologyWarnings {
   std::vector<Problem> take() { return std::move(warnings_); }
 
  private:
-  void add(std::string path, std::string message) {
-    warnings_.push_back({.path = std::move(path), .message = std::move(message)});
+  void add(std::string_view code, std::string path, std::string message) {
+    warnings_.push_back({.path = std::move(path), .message = std::move(message), .code = code});
   }
 
   void look_at_links(const NodeGroup& group, const std::string& path) {
@@ -98,20 +98,21 @@ class TopologyWarnings {
     const Node& node = group.node;
     const std::string gpu = group.device.name;
     if (nvlinks.value() > 0 && nvlink_rate(node) > nvlinks * kRounding)
-      add(path + ".intra_bandwidth",
+      add("implausible_bandwidth", path + ".intra_bandwidth",
           "lets a GPU send " + to_text(nvlink_rate(node)) + ", but the NVLinks of " + gpu +
               " carry " + to_text(nvlinks) + " per direction; datasheets add up both directions");
     if (node.intra == IntraNode::kNvswitch && node.gpus > ranks_per_gpu_ &&
         node.intra_bandwidth < nvlinks * kLeastShareOfNvlinks)
-      add(path + ".intra_bandwidth",
+      add("implausible_bandwidth", path + ".intra_bandwidth",
           "lets a GPU send " + to_text(node.intra_bandwidth) + ", but the NVLinks of " + gpu +
               " carry " + to_text(nvlinks) +
               " per direction in total; check the unit (B is a byte, b a bit)");
     if (slot.value() == 0) return;
     if (node.intra == IntraNode::kPcie && node.intra_bandwidth > slot * kRounding)
-      add(path + ".intra_bandwidth", "= " + to_text(node.intra_bandwidth) + slot_of(gpu, slot));
+      add("implausible_bandwidth", path + ".intra_bandwidth",
+          "= " + to_text(node.intra_bandwidth) + slot_of(gpu, slot));
     if (node.nics > 0 && node.nic_bandwidth > slot * kRounding)
-      add(path + ".nic_bandwidth",
+      add("implausible_bandwidth", path + ".nic_bandwidth",
           "= " + to_text(node.nic_bandwidth) + slot_of(gpu, slot) +
               "; NIC speeds are quoted in bits, such as \"400 Gb/s\", and B is a byte");
   }
@@ -124,7 +125,7 @@ class TopologyWarnings {
   /// Groups of ranks are cut from all GPUs in a row, wherever nodes begin.
   void look_at_place(const NodeGroup& group, const std::string& path, std::int64_t gpus_before) {
     if (gpus_before % group.node.gpus != 0)
-      add(path,
+      add("misaligned_nodes", path,
           "has " + counted(group.node.gpus, "GPU") + " per node and begins at GPU " +
               std::to_string(gpus_before) +
               ", so tensor-parallel groups straddle its nodes; put nodes with fewer GPUs last");
@@ -146,7 +147,9 @@ void look_at_straddling_groups(const Scenario& scenario, std::vector<Problem>& w
                       std::to_string(groups.first_rank) + " to " +
                       std::to_string(groups.last_rank) +
                       " are the first); make the number of GPUs used per node a multiple of the "
-                      "group size (placement.gpus_per_node), or put nodes with fewer GPUs last"});
+                      "group size (placement.gpus_per_node), or put nodes with fewer GPUs last",
+           .code = "groups_straddle_nodes",
+           .fields = {{"degree", std::to_string(groups.degree)}}});
 }
 
 /// A partial offload replaces PyTorch's fp32 weights, which can save more time than it costs.
@@ -157,7 +160,8 @@ void look_at_offload(const Scenario& scenario, std::vector<Problem>& warnings) {
   warnings.push_back({.path = "plan.offload",
                       .message = "is predicted as DeepSpeed runs it, with 16-bit weights, because "
                                  "FSDP offloads only everything (\"weights\"); to compare with no "
-                                 "offload, set stack.sharding to \"deepspeed\""});
+                                 "offload, set stack.sharding to \"deepspeed\"",
+                      .code = "offload_as_deepspeed"});
 }
 
 /// Compressed gradients of which a rank receives more than of plain ones.
@@ -175,7 +179,9 @@ void look_at_compression(const Scenario& scenario, std::vector<Problem>& warning
            " saves no traffic with " + counted(ranks, "replica") + ": each receives " +
            number_text(traffic, 3) + " times the bytes of an uncompressed fp32 all-reduce; " +
            (largest ? "use less than 1 / " + std::to_string(ranks)
-                    : "use fewer than 8, or \"power_sgd\"")});
+                    : "use fewer than 8, or \"power_sgd\""),
+       .code = "compression_saves_nothing",
+       .fields = {{"replicas", std::to_string(ranks)}}});
 }
 
 /// Tensor cores load 16 bytes at a time. Heads as small as those of test models are not reported.
@@ -187,14 +193,18 @@ void look_at_head_size(const Model& model, std::vector<Problem>& warnings) {
        .message = "= " + std::to_string(model.head_dim) +
                   " is not a multiple of 8: fused attention pads it or falls back to slow kernels, "
                   "which is not modeled (one run lost 41 % of its throughput); use " +
-                  std::to_string(model.head_dim / kAlignment * kAlignment)});
+                  std::to_string(model.head_dim / kAlignment * kAlignment),
+       .code = "unaligned_head_dim",
+       .fields = {{"head_dim", std::to_string(model.head_dim)}}});
 }
 
 /// Adds the plan fields that the stack's framework cannot run. The prediction still holds for
 /// software that can.
 void look_at_framework(const Scenario& scenario, std::vector<Problem>& warnings) {
   for (Problem& problem : reasons_not_to_run(scenario.software.framework, scenario, scenario.plan))
-    warnings.push_back({.path = std::move(problem.path), .message = std::move(problem.message)});
+    warnings.push_back({.path = std::move(problem.path),
+                        .message = std::move(problem.message),
+                        .code = "framework_cannot_run"});
 }
 
 void append(std::vector<Problem>& warnings, std::vector<Problem> more, const std::string& path) {
@@ -224,7 +234,9 @@ std::vector<Problem> input_warnings(const Model& model) {
        .message = "= \"" + model.name + "\" suggests a different size than the model's " +
                   parameters_text(total) +
                   "; omitted fields default to GPT-2, but newer models have a gated MLP "
-                  "(activation swiglu) and an untied output layer (tied_embeddings false)"});
+                  "(activation swiglu) and an untied output layer (tied_embeddings false)",
+       .code = "size_differs_from_name",
+       .fields = {{"name", model.name}, {"parameters", std::to_string(total)}}});
   return all;
 }
 
@@ -240,7 +252,9 @@ std::vector<Problem> input_warnings(const Device& device) {
            .message = "= " + to_text(peak) + " is more than " + std::to_string(device.num_sms) +
                       " SMs of " + device.generation + " can compute, about " +
                       to_text(most * times) +
-                      "; use the dense peak, not the datasheet's doubled figure with sparsity"});
+                      "; use the dense peak, not the datasheet's doubled figure with sparsity",
+           .code = "implausible_peak",
+           .fields = {{"peak", to_text(peak)}}});
   };
   look_at("peak_fp16", device.peak_fp16, 1);
   look_at("peak_bf16", device.peak_bf16, 1);
@@ -258,7 +272,8 @@ std::vector<Problem> input_warnings(const Scenario& scenario) {
   if (scenario.model.vision)
     all.push_back({.path = "model.vision",
                    .message = "is left out, so that only the text model is trained and stored; to "
-                              "train on images, add --images 1 or training.images"});
+                              "train on images, add --images 1 or training.images",
+                   .code = "vision_tower_unused"});
   append(all, input_warnings(scenario.topology), "topology");
   look_at_straddling_groups(scenario, all);
   look_at_compression(scenario, all);
@@ -267,7 +282,9 @@ std::vector<Problem> input_warnings(const Scenario& scenario) {
   if (!scenario.ignored_settings.empty())
     all.push_back({.path = "ignored_settings",
                    .message = ": the imported run also has " + scenario.ignored_settings +
-                              ", whose effect is unknown and not predicted"});
+                              ", whose effect is unknown and not predicted",
+                   .code = "ignored_settings",
+                   .fields = {{"settings", scenario.ignored_settings}}});
   if (scenario.traits.flash_attention) look_at_head_size(scenario.model, all);
   return all;
 }

@@ -75,14 +75,15 @@ RecordedStep step_in_scenario(Record record, RecordOrigin origin, Scenario& scen
   step.facts.is_fine_tuning = scenario.run.counts_epochs();
   add_kernel_mix(scenario, step);
   if (!timed.empty() && step.facts.profiled_share == 0)
-    step.facts.warnings.push_back(
-        "the device profile " + scenario.device_profile.name +
-        " has timed the operators of another capture, and none of this one; "
-        "run `stepcast profile --for` on it");
+    step.facts.add_warning(
+        warning_note("profile_of_other_capture",
+                     "the device profile " + scenario.device_profile.name +
+                         " has timed the operators of another capture, and none of this one; "
+                         "run `stepcast profile --for` on it",
+                     {{"device_profile", scenario.device_profile.name}}));
   if (!timed.empty())
     step.facts.stack_sigma = profiled.step_sigma(unprofiled_sigma, step.facts.profiled_share);
-  for (const std::string& warning : note_texts(profiled.warnings))
-    step.facts.warnings.push_back(warning);
+  for (const Note& warning : profiled.warnings) step.facts.add_warning(warning);
   return step;
 }
 
@@ -119,10 +120,12 @@ void load_capture(const JsonValue& root, const Library& library, Scenario& scena
   RecordOrigin origin{record.file, captured, is_sharded};
   RecordedStep step = step_in_scenario(std::move(record), std::move(origin), scenario);
   if (captured != scenario.num_gpus)
-    step.facts.warnings.push_back(
+    step.facts.add_warning(warning_note(
+        "rescaled_capture",
         "the script was captured on " + counted(captured, "GPU") +
-        ", and each replica is taken to keep its batch" +
-        (is_sharded ? "; memory is that of the capture, and more shards need less" : ""));
+            ", and each replica is taken to keep its batch" +
+            (is_sharded ? "; memory is that of the capture, and more shards need less" : ""),
+        {{"captured_gpus", std::to_string(captured)}}));
   if ((step.facts.tokens == 0 || !caveat.empty()) && scenario.run.has_length())
     throw Error(ErrorKind::kInput,
                 {root.member("capture")->problem(

@@ -194,11 +194,13 @@ void add_compute_by_device(const Scenario& scenario, const Job& job, const Simul
 void collect_warnings(const Scenario& scenario, Report& report) {
   report.warning.clear();
   report.warnings = scenario.input_warnings;
-  for (const std::string& limit : report.limits) {
-    report.warning += (report.warning.empty() ? "" : "; ") + limit;
-    report.warnings.push_back(limit);
+  report.coded_warnings = scenario.coded_input_warnings;
+  report.limits = note_texts(report.coded_limits);
+  for (const Note& limit : report.coded_limits) {
+    report.warning += (report.warning.empty() ? "" : "; ") + limit.text;
+    report.add_warning(limit);
   }
-  for (const Problem& caveat : report.facts->doubts) report.warnings.push_back(caveat.text());
+  for (const Problem& caveat : report.facts->doubts) report.add_warning(warning_note(caveat));
 }
 
 }  // namespace
@@ -206,7 +208,7 @@ void collect_warnings(const Scenario& scenario, Report& report) {
 Report memory_report(const Scenario& scenario, const Job& job) {
   Report report;
   report.facts = step_facts(scenario);
-  report.limits = report.facts->warnings;
+  report.coded_limits = report.facts->coded_warnings;
   collect_warnings(scenario, report);
   report.devices = device_uses(scenario, job);
   report.memory = assess_memory(scenario, job, report.facts->regime);
@@ -243,11 +245,13 @@ void warn_of_waits_for_experts(Report& report) {
   constexpr double kWorthAWord = 0.1;
   const auto waits = std::ranges::find(report.idle, "experts", &Share::key);
   if (waits == report.idle.end() || waits->time < kWorthAWord * report.step_time) return;
-  report.limits.push_back(
+  report.coded_limits.push_back(warning_note(
+      "exposed_expert_dispatch",
       printed("ranks wait for MoE token dispatch and combine for %.0f %% of the step. ",
               100 * (waits->time / report.step_time)) +
-      "Software that overlaps them with another microbatch (DualPipe, Megatron-LM's "
-      "--overlap-moe-expert-parallel-comm) may be faster: set plan.ep_overlap to model it");
+          "Software that overlaps them with another microbatch (DualPipe, Megatron-LM's "
+          "--overlap-moe-expert-parallel-comm) may be faster: set plan.ep_overlap to model it",
+      {{"share", printed("%.2f", waits->time / report.step_time)}}));
 }
 
 /// What a simulation says by itself, on top of the memory.
@@ -268,7 +272,8 @@ Report finished(const Scenario& scenario, const Job& job, Flops executed, Report
   report.num_nodes = 0;
   for (const NodeGroup& group : scenario.topology.groups_for(std::ssize(job.ranks)))
     report.num_nodes += group.num_nodes;
-  report.network_notes = network_notes(scenario, report);
+  report.coded_network_notes = network_notes(scenario, report);
+  report.network_notes = note_texts(report.coded_network_notes);
   if (scenario.num_gpus > 1) report.network_profile_note = scenario.network_profile.note;
   report.busy_time = report.step_time;
   add_evidence(scenario, report);

@@ -60,7 +60,7 @@ WholeRun rented_run(const Scenario& scenario, Report& report, RunStep step) {
                       scenario.topology.power_usage_effectiveness,
                       run_data(scenario.run.kept, report.facts->checkpoint_bytes));
   if (const std::string why = refusal(offer, bill); bill.run.ends && !why.empty())
-    report.warnings.push_back("the rental of prices.terms " + why);
+    report.add_warning(warning_note("rental_terms_not_met", "the rental of prices.terms " + why));
   bill.run.rent = bill.money;
   return bill.run;
 }

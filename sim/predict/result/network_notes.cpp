@@ -42,16 +42,22 @@ bool warns_of_slow_fabric(const Scenario& scenario, const Report& report) {
   return scenario.network_profile.has_slow_fabric && report.num_nodes > 1;
 }
 
-std::vector<std::string> network_notes(const Scenario& scenario, const Report& report) {
-  std::vector<std::string> notes;
+std::vector<Note> network_notes(const Scenario& scenario, const Report& report) {
+  std::vector<Note> notes;
   if (report.num_nodes == 1) return notes;
-  if (assumes_lossless_ethernet(scenario.topology)) notes.emplace_back(kLosslessNote);
-  if (warns_of_slow_fabric(scenario, report)) notes.push_back(scenario.network_profile.note);
+  if (assumes_lossless_ethernet(scenario.topology))
+    notes.push_back(assumption_note("lossless_fabric", kLosslessNote));
+  if (warns_of_slow_fabric(scenario, report))
+    notes.push_back(warning_note("slow_fabric", scenario.network_profile.note,
+                                 {{"network_profile", scenario.network_profile.name}}));
   std::string faults;
   for (const std::string& fault : fault_texts(scenario.topology))
     faults += (faults.empty() ? "faults: " : "; ") + fault;
-  if (!faults.empty()) notes.push_back(faults);
-  if (const std::string wan = wan_buffer_note(scenario, report); !wan.empty()) notes.push_back(wan);
+  if (!faults.empty()) notes.push_back(warning_note("network_faults", faults));
+  if (const std::string wan = wan_buffer_note(scenario, report); !wan.empty())
+    notes.push_back(
+        warning_note("wan_buffer_limit", wan,
+                     {{"connection_buffer", to_text(scenario.network_profile.connection_buffer)}}));
   return notes;
 }
 

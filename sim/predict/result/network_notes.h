@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/predict/result/step_report.h"
 
 namespace stepcast {
@@ -20,6 +21,6 @@ bool assumes_lossless_ethernet(const Topology& topology);
 bool warns_of_slow_fabric(const Scenario& scenario, const Report& report);
 
 /// Returns the notes for a report whose `num_nodes` and `hot_links` are set.
-std::vector<std::string> network_notes(const Scenario& scenario, const Report& report);
+std::vector<Note> network_notes(const Scenario& scenario, const Report& report);
 
 }  // namespace stepcast

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/evidence/evidence.h"
 #include "sim/plan/gossip_graphs.h"
 #include "sim/predict/hot_links.h"
@@ -113,6 +114,14 @@ struct Report {
   /// The index into `memory` of the rank whose memory was measured, if the scenario names one.
   std::optional<std::size_t> measured_stage = {};
   std::string network_profile_note = {};  ///< NetworkProfile::note; empty for a job on one GPU
+  /// These are `warnings`, `limits` and `network_notes` with their codes.
+  std::vector<Note> coded_warnings = {}, coded_limits = {}, coded_network_notes = {};
+
+  /// Appends to `warnings` and `coded_warnings`.
+  void add_warning(const Note& note) {
+    warnings.push_back(note.text);
+    coded_warnings.push_back(note);
+  }
 
   /// Returns the step time that a real run stays below with the probability normal_below(score).
   /// All ranges and chances come from this distribution.

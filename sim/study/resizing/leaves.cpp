@@ -89,8 +89,9 @@ void resize_leaf(NetworkEdit& edit, const SizedFabric& before, SizedFabric& afte
                      divided_up(on_rail, most) < divided_up(on_rail, after.leaf_size());
   const std::int64_t size = grows ? most : std::min(after.leaf_size(), most);
   if (size != before.leaf_size())
-    edit.note("leaves have " + counted(size, "NIC") + ", not " +
-              std::to_string(before.leaf_size()) + ".");
+    edit.note("resized_leaves",
+              "leaves have " + counted(size, "NIC") + ", not " + std::to_string(before.leaf_size()),
+              {{"nics", std::to_string(size)}});
   if (size == after.leaf_size()) return;
   if (after.fabric.nics_per_leaf == 0 && size % per_node == 0)
     edit.set("fabric.nodes_per_leaf", size / per_node);
@@ -120,8 +121,10 @@ void resize_pod(NetworkEdit& edit, const SizedFabric& before, const SizedFabric&
   }
   if (leaves == old) return;
   edit.set(path, leaves);
-  edit.note(std::string(has_groups ? "groups" : "pods") + " have " + std::to_string(leaves) +
-            (leaves == 1 ? " leaf" : " leaves") + ", not " + std::to_string(old) + ".");
+  edit.note("resized_pods",
+            std::string(has_groups ? "groups" : "pods") + " have " + std::to_string(leaves) +
+                (leaves == 1 ? " leaf" : " leaves") + ", not " + std::to_string(old),
+            {{"leaves", std::to_string(leaves)}});
 }
 
 }  // namespace
@@ -149,7 +152,8 @@ void follow_link_speeds(NetworkEdit& edit) {
   scale("fabric.local_bandwidth", fabric.local_bandwidth);
   scale(fabric.kind == FabricKind::kFullMesh ? "fabric.pod_bandwidth" : "fabric.global_bandwidth",
         fabric.global_bandwidth);
-  if (is_scaled) edit.note("the links between switches are scaled with the NICs.");
+  if (is_scaled)
+    edit.note("scaled_switch_links", "the links between switches are scaled with the NICs");
 }
 
 void set_nics_per_leaf(NetworkEdit& edit, std::int64_t nics) {

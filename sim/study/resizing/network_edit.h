@@ -8,13 +8,14 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/scenario/scenario.h"
 
 namespace stepcast {
 
 struct VariedNetwork {
   std::vector<std::string> changes;
-  std::vector<std::string> notes = {};  ///< see FabricCandidate::notes
+  std::vector<Note> notes = {};  ///< see FabricCandidate::notes
 };
 
 /// The methods take paths inside the topology, such as "fabric.rails".
@@ -39,7 +40,9 @@ class NetworkEdit {
   /// Removes a field, and returns true. Returns false instead if the user gives it.
   bool remove(std::string_view path) { return !is_given(path) && set(path, "null"); }
 
-  void note(std::string sentence) { result_.notes.push_back(std::move(sentence)); }
+  void note(std::string_view code, std::string clause, MessageFields fields = {}) {
+    result_.notes.push_back(assumption_note(code, std::move(clause), std::move(fields)));
+  }
   const VariedNetwork& result() const { return result_; }
 
  private:

@@ -101,10 +101,13 @@ void follow_server_price(NetworkEdit& edit) {
   const Dollars extra = of_nics && price + *of_nics > Dollars(0) ? *of_nics : Dollars(0);
   if (!edit.set("server_purchase_price", number_text((price + extra).value()) + " USD")) return;
   if (extra != Dollars(0))
-    edit.note("a server's NICs cost " + money_text(Dollars(std::abs(extra.value()))) +
-              (extra > Dollars(0) ? " more." : " less."));
+    edit.note("repriced_nics",
+              "a server's NICs cost " + money_text(Dollars(std::abs(extra.value()))) +
+                  (extra > Dollars(0) ? " more" : " less"),
+              {{"extra_usd", number_text(extra.value())}});
   else if (!of_nics && topology.node.nic_bandwidth != base.node.nic_bandwidth)
-    edit.note("servers keep their price, as the catalog has no price for both NICs.");
+    edit.note("unpriced_nics",
+              "servers keep their price, as the catalog has no price for both NICs");
 }
 
 }  // namespace stepcast

@@ -56,7 +56,9 @@ void drop_switches_without_ports(NetworkEdit& edit) {
            std::ranges::count(find_part(hardware, name)->modes, speed, &PortMode::speed) == 0;
   };
   const auto note = [&](const std::string& name) {
-    edit.note(name + " has no ports of " + link_speed_text(speed) + ", and is replaced.");
+    edit.note("replaced_switch",
+              name + " has no ports of " + link_speed_text(speed) + ", and is replaced",
+              {{"name", name}});
   };
   if (lacks_ports(hardware.leaf_switch) && use_usual_switch(edit, hardware))
     note(hardware.leaf_switch);
@@ -73,8 +75,10 @@ void split_ports(NetworkEdit& edit, const NetworkHardware& hardware, double fact
   // An override of switch_ports hides the file's spine switch.
   if (!hardware.spine_switch.empty())
     edit.set(hardware_path("spine_switch"), hardware.spine_switch);
-  edit.note("the same switch has " + std::to_string(ports) + " ports of " +
-            link_speed_text(first_switches(edit.current()).port) + ".");
+  edit.note("switch_ports",
+            "the same switch has " + std::to_string(ports) + " ports of " +
+                link_speed_text(first_switches(edit.current()).port),
+            {{"ports", std::to_string(ports)}});
 }
 
 /// Multiplies the figures for every switch by `of_switch`, and those for every cable and its ends
@@ -97,8 +101,9 @@ void scale_quotes(NetworkEdit& edit, const NetworkHardware& hardware, double of_
   scale("cable_price", usd(hardware.cable_price), " USD", of_cable);
   scale("price_per_cable_hour", hardware.price_per_cable_hour.value(), " USD/h", of_cable);
   if (is_scaled)
-    edit.note("your quotes for ports of " + link_speed_text(first_switches(edit.base()).port) +
-              " are scaled with the speed.");
+    edit.note("scaled_quotes", "your quotes for ports of " +
+                                   link_speed_text(first_switches(edit.base()).port) +
+                                   " are scaled with the speed");
 }
 
 }  // namespace
@@ -122,7 +127,8 @@ void drop_foreign_switch(NetworkEdit& edit, const NetworkKind& kind) {
   if (!hardware.spine_switch.empty() && is_foreign(hardware.spine_switch))
     is_dropped |= edit.remove(hardware_path("spine_switch"));
   if (is_dropped)
-    edit.note("the topology's switch is for another network, so the catalog's replaces it.");
+    edit.note("switch_of_other_network",
+              "the topology's switch is for another network, so the catalog's replaces it");
 }
 
 void follow_port_speed(NetworkEdit& edit) {
@@ -156,7 +162,7 @@ void choose_ecmp_switches(NetworkEdit& edit, const NetworkKind& kind, std::int64
       cables_of_rail > ports_at(switches.leaf, switches.port)) {
     edit.set("fabric.routing", "hashed");
     edit.set("fabric.queue_pairs", kind.queue_pairs);
-    edit.note("a rail needs leaves and spines, with ECMP between them.");
+    edit.note("rail_with_spines", "a rail needs leaves and spines, with ECMP between them");
   } else if (switches.is_usual) {
     // Without hashed routing, the usual switch would be that of adaptive Ethernet.
     edit.set(hardware_path("switch"), switches.leaf.name);
@@ -175,7 +181,9 @@ void note_kept_quote(NetworkEdit& edit) {
   const std::string key = hardware.switch_price ? "switch_price" : "price_per_switch_hour";
   if ((hardware.switch_price || hardware.price_per_switch_hour > DollarsPerHour{}) &&
       !edit.is_varied(hardware_path(key)))
-    edit.note("your " + key + " is applied to another switch than the topology's.");
+    edit.note("setting_of_other_switch",
+              "your " + key + " is applied to another switch than the topology's",
+              {{"setting", key}});
 }
 
 }  // namespace stepcast

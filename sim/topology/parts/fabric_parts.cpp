@@ -121,10 +121,13 @@ class FabricParts {
     if (fabric_.uplink_bandwidth == BytesPerSec{} && fabric_.uplinks > 0 &&
         uplinks.count > fabric_.uplinks)
       counter_.warn(
-          "fabric.uplinks = " + std::to_string(fabric_.uplinks) +
-              " needs cables of a speed that the switches have no ports for. The list has " +
-              std::to_string(uplinks.count) + " of " + link_speed_text(uplinks.speed) +
-              " from each leaf instead.",
+          warning_note(
+              "unbuildable_uplinks",
+              "fabric.uplinks = " + std::to_string(fabric_.uplinks) +
+                  " needs cables of a speed that the switches have no ports for. The list has " +
+                  std::to_string(uplinks.count) + " of " + link_speed_text(uplinks.speed) +
+                  " from each leaf instead.",
+              {{"uplinks", std::to_string(fabric_.uplinks)}}),
           false);
     return {uplinks, counter_.cable_tier(CableRun::kLeaf, "leaf to spine", uplinks.speed, true)};
   }
@@ -394,24 +397,30 @@ class FabricParts {
   }
 
   void warn(const PortShortage& shortage) {
-    counter_.warn(shortage_text(shortage, hardware_), true);
+    counter_.warn(warning_note("too_few_ports", shortage_text(shortage, hardware_)), true);
   }
 
   void warn_of_spines(bool lacks_ports, std::int64_t uplinks) {
-    counter_.warn("fabric.spines = " + std::to_string(fabric_.spines) + " cannot be built: " +
-                      (lacks_ports ? "they lack the ports for the leaves' uplinks"
-                                   : "with " + counted(uplinks, "uplink") +
-                                         " each, some leaves would have no spine in common") +
-                      ". The list has the fewest spines that fit; correct or remove the field.",
-                  lacks_ports);
+    counter_.warn(
+        warning_note("unbuildable_spines",
+                     "fabric.spines = " + std::to_string(fabric_.spines) + " cannot be built: " +
+                         (lacks_ports ? "they lack the ports for the leaves' uplinks"
+                                      : "with " + counted(uplinks, "uplink") +
+                                            " each, some leaves would have no spine in common") +
+                         ". The list has the fewest spines that fit; correct or remove the field.",
+                     {{"spines", std::to_string(fabric_.spines)}}),
+        lacks_ports);
   }
 
   void warn_of_speed(const std::string& key, BytesPerSec wanted, BytesPerSec listed) {
     if (wanted == BytesPerSec{} || link_speed_text(wanted) == link_speed_text(listed)) return;
-    counter_.warn("fabric." + key + " is " + link_speed_text(wanted) +
-                      ", but the switches have no ports of that speed. The list has cables of " +
-                      link_speed_text(listed) + " instead.",
-                  false);
+    counter_.warn(
+        warning_note("unavailable_port_speed",
+                     "fabric." + key + " is " + link_speed_text(wanted) +
+                         ", but the switches have no ports of that speed. The list has cables of " +
+                         link_speed_text(listed) + " instead.",
+                     {{"path", "fabric." + key}, {"speed", link_speed_text(wanted)}}),
+        false);
   }
 
   const FabricSite& site_;

@@ -68,7 +68,8 @@ std::size_t PartsCounter::cable_tier(CableRun run, const std::string& name, Byte
       std::max(run == CableRun::kSpine ? 1 : links_per_cage(switches_->leaf, speed),
                run == CableRun::kNic ? 1 : links_per_cage(switches_->spine, speed));
   Cabling cabling = choose_cable(hardware_, run, speed, per_cage, is_near);
-  if (!cabling.warning.empty()) warn(std::move(cabling.warning), false);
+  if (!cabling.warning.empty())
+    warn(warning_note("no_suitable_cable", std::move(cabling.warning)), false);
   list_.cables.push_back({.run = run,
                           .name = name,
                           .speed = speed,
@@ -244,7 +245,7 @@ std::int64_t PartsCounter::add_logical_switch(const SwitchPlace& place, const Ne
   return (total() - before) / place.copies;
 }
 
-void PartsCounter::warn(std::string warning, bool lacks_ports) {
+void PartsCounter::warn(Note warning, bool lacks_ports) {
   list_.lacks_ports |= lacks_ports;
   if (std::ranges::count(list_.warnings, warning) == 0)
     list_.warnings.push_back(std::move(warning));

@@ -76,7 +76,7 @@ class PartsCounter {
   std::int64_t add_logical_switch(const SwitchPlace& place, const NetworkPart& upper,
                                   const std::vector<TierEnds>& ends, bool is_inner);
 
-  void warn(std::string warning, bool lacks_ports);
+  void warn(Note warning, bool lacks_ports);
 
   /// Returns the list, and leaves the counter empty.
   PartsList finish();

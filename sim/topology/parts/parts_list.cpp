@@ -30,10 +30,13 @@ void check_switch_networks(const FabricSite& site, PartsCounter& counter) {
   if (!site.topology.network_profile.starts_with("nccl")) return;
   for (const NetworkPart* part : {&site.switches.leaf, &site.switches.spine})
     if ((part->network == "infiniband") != (kind.switches == "infiniband"))
-      counter.warn("Switch " + part->name + " is for " + part->network +
-                       ", but the topology's network_profile and routing are those of " +
-                       std::string(kind.label) + ". Change one of them.",
-                   false);
+      counter.warn(
+          warning_note("switch_of_other_network",
+                       "Switch " + part->name + " is for " + part->network +
+                           ", but the topology's network_profile and routing are those of " +
+                           std::string(kind.label) + ". Change one of them.",
+                       {{"name", part->name}}),
+          false);
 }
 
 PartsList network_parts(const Topology& topology, std::vector<NodeGroup> groups) {

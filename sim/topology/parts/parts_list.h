@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/base/note.h"
 #include "sim/topology/topology.h"
 
 namespace stepcast {
@@ -61,7 +62,7 @@ struct PartsList {
   std::vector<PartsLine> node_lines;
   /// Each warning names a part of the topology that cannot be built as described, its substitute in
   /// the list, and a setting that would fit.
-  std::vector<std::string> warnings;
+  std::vector<Note> warnings;
   bool lacks_ports = false;  ///< whether a warning is about a switch with too few ports
   std::vector<std::string>
       notes;  ///< about a list that can be built, but may not be what was meant

@@ -476,10 +476,9 @@ ScenarioSource ScenarioArguments::source(const Library& library, std::int64_t nu
     assume_and_print(source, "network_of_resized_nodes", std::move(network),
                      {{"gpus_per_node", std::to_string(gpus_per_node_)}});
   if (!is_quiet_)
-    for (const std::string& note : chosen_network(library, num_gpus).notes)
-      assume_and_print(source, "network_variant",
-                       "with --network " + network_ + ", " + note.substr(0, note.size() - 1),
-                       {{"network", network_}});
+    for (const Note& note : chosen_network(library, num_gpus).notes)
+      assume_and_print(source, note.code, "with --network " + network_ + ", " + note.text,
+                       note.fields);
   if (!batch_size_.empty() && !is_quiet_)
     assume_and_print(source, "batch_size_meaning",
                      std::string("taking --batch-size as ") + (is_fine_tuning(changes_of_flags())

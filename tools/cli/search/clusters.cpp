@@ -105,11 +105,11 @@ Changes rental_settings(const SearchArguments& arguments) {
 
 /// `prices` is the text of --price, which has a price for each of --topologies or is empty.
 std::vector<Offer> named_offers(const SearchArguments& arguments, const std::string& prices,
-                                const Library& library, std::vector<std::string>& warnings) {
+                                const Library& library, std::vector<Note>& warnings) {
   std::vector<Offer> offers;
-  const auto warn = [&](const std::string& line) {
-    std::fputs(wrap_text(line, 0).c_str(), stderr);
-    warnings.push_back(line);
+  const auto warn = [&](const Note& warning) {
+    print_note(warning, NoteLayout::kWrapped);
+    warnings.push_back(warning);
   };
   for (const std::string& file : arguments.offers)
     for (Offer& offer : load_offers(file, library, warn)) {
@@ -155,7 +155,7 @@ struct ComparedTopologies {
 /// Gives `question` the user's offers, or else the catalog, of which `listings` keeps the vendor's
 /// part.
 ComparedTopologies choose_offers(OfferQuestion& question, const SearchArguments& arguments,
-                                 std::vector<Listing>& listings, std::vector<std::string>& warnings,
+                                 std::vector<Listing>& listings, std::vector<Note>& warnings,
                                  const Library& library) {
   const bool is_open = question.offers.empty();
   std::erase_if(question.offers, [&](const Offer& offer) {
@@ -243,7 +243,7 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
                 "--vendor limits a comparison of several GPUs, but the question names "
                 "its cluster; remove one of them, or add --topologies");
   question.names_topologies = arguments.offers.empty() && !arguments.topologies.empty();
-  std::vector<std::string> warnings;
+  std::vector<Note> warnings;
   ComparedTopologies topologies;
   if (!question.keeps_topology) {
     question.offers = named_offers(arguments, scenario.take_flag("--price"), library, warnings);
@@ -260,7 +260,7 @@ Workloads complete_question(OfferQuestion& question, const SearchArguments& argu
   ScenarioSource source =
       (question.keeps_topology ? scenario : scenario.with_default_topology(topologies.usual()))
           .source(library, gpus);
-  for (std::string& warning : warnings) source.notes.warn("offer", std::move(warning));
+  for (Note& warning : warnings) source.notes.add(std::move(warning));
   for (const std::string& change : source.changes)
     if (!question.keeps_topology && change.starts_with("topology."))
       throw Error(

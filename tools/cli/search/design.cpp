@@ -165,10 +165,9 @@ int search_design(const SearchArguments& arguments, const Library& library) {
     return design_network(question, library);
   }();
   const std::size_t row = arguments.selected_row(0, result.shown.ranking.size());
-  std::vector<std::string> warnings;
+  std::vector<Note> warnings;
   for (const Workload& workload : workloads)
-    for (std::string& warning : workload.source().notes.warnings())
-      warnings.push_back(std::move(warning));
+    for (Note& warning : workload.source().notes.warnings()) warnings.push_back(std::move(warning));
   // The answer says that the file is saved, so it follows the saving.
   if (!arguments.output.empty())
     write_output(arguments.output, result.designs[result.shown.ranking[row]].topology);

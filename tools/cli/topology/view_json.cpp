@@ -1,5 +1,6 @@
 // The JSON of `stepcast topology`.
 #include "sim/base/json_writer.h"
+#include "sim/base/message_json.h"
 #include "sim/report/facts_report.h"
 #include "sim/report/owned_cost.h"
 #include "sim/report/parts_report.h"
@@ -119,12 +120,14 @@ void write_analysis(JsonWriter& json, const TopologyView& view) {
   write("diameter_hops", fabric.has_diameter, fabric.diameter_hops);
 }
 
-std::vector<std::string> view_warnings(const NetworkSurvey& survey) {
-  std::vector<std::string> warnings = survey.parts.warnings;
+std::vector<Note> view_warnings(const NetworkSurvey& survey) {
+  std::vector<Note> warnings = survey.parts.warnings;
   const std::string reason =
       " is not computed, since the graph is too large; --gpus selects a part of it.";
-  if (!survey.report.has_bisection) warnings.push_back("The bisection" + reason);
-  if (!survey.report.has_diameter) warnings.push_back("The diameter" + reason);
+  if (!survey.report.has_bisection)
+    warnings.push_back(warning_note("bisection_not_computed", "The bisection" + reason));
+  if (!survey.report.has_diameter)
+    warnings.push_back(warning_note("diameter_not_computed", "The diameter" + reason));
   return warnings;
 }
 
