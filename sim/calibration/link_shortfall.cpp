@@ -12,16 +12,18 @@ namespace {
 
 using Samples = std::vector<const CollectiveSample*>;
 
-/// The shipped profiles' 90 % intervals for large messages end at about 1.5 times the time.
+/// A network counts as faulty above this ratio of measured to predicted time. For large messages,
+/// the 90 % intervals of the shipped profiles end at a ratio of about 1.5.
 constexpr double kSickFrom = 1.6;
-/// Latency can explain the time of a smaller message.
+/// Only messages of at least this many bytes show the bandwidth; latency can dominate smaller ones.
 constexpr std::int64_t kLargeMessage = 16 << 20;
 
 constexpr std::string_view kSlowNodeCauses =
     "Usual causes: peer-to-peer access is off (NCCL_P2P_DISABLE, ACS or an IOMMU), or links are "
     "down or narrow (nvidia-smi topo -m, nvidia-smi nvlink -s)";
 
-/// Returns the samples, inside a node or between nodes, of the top three doublings of each sweep.
+/// Returns the intra-node or the inter-node samples with the largest message sizes: the last three
+/// doublings of each sweep.
 Samples largest_messages(const Samples& samples, bool between_nodes) {
   std::map<std::string, std::int64_t> largest;
   for (const CollectiveSample* sample : samples)
@@ -55,7 +57,7 @@ NetworkProfile with_bandwidth(NetworkProfile profile, bool between_nodes, double
   return profile;
 }
 
-/// Returns the share of the links' bandwidth with which the profile predicts the samples.
+/// Finds by bisection the factor on the links' bandwidth at which the profile matches the samples.
 double delivered_share(const Samples& samples, const NetworkProfile& profile, bool between_nodes) {
   double low = 1e-4, high = 1;
   for (int halving = 0; halving < 16; ++halving) {
@@ -122,7 +124,8 @@ std::vector<Note> learn_shortfalls(const Samples& samples, NetworkProfile& profi
     if (!causes.empty()) finding.text += ". " + std::string(causes);
     warnings.push_back(std::move(finding));
   };
-  // Collectives between nodes use the links inside them too, so those come first.
+  // Inter-node collectives also use intra-node links, so the intra-node bandwidth is corrected
+  // first.
   for (const bool between_nodes : {false, true}) {
     const Samples large = largest_messages(samples, between_nodes);
     for (const Note& finding : slow_logs(large, profile)) report(finding);

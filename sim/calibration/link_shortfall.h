@@ -1,5 +1,5 @@
-// Finds a fabric that is far slower than its description. A fit moves each constant of a profile
-// only a little, so the bandwidth that all collectives share is scaled first.
+// Detects a network that is far slower than its topology states. The priors of a calibration allow
+// only small changes, so the bandwidth that all collectives share is scaled before the fit.
 #pragma once
 
 #include <string_view>
@@ -14,8 +14,8 @@ inline constexpr std::string_view kSlowNetworkCauses =
     "Usual causes: NCCL uses sockets or too few NICs (see NET/ with NCCL_DEBUG=INFO), GPUDirect "
     "RDMA is off, or a link runs below its rate (ibstat)";
 
-/// Scales the bandwidths of `profile` inside nodes and between them to the large messages of
-/// `samples`, where those are slower than on any healthy machine. Returns a warning for each
+/// Lowers the intra-node and inter-node bandwidths of `profile` to match the large messages of
+/// `samples`, if those are slower than on any healthy machine. Returns a warning for each
 /// shortfall, and appends the finding to the profile's note.
 std::vector<Note> learn_shortfalls(const std::vector<const CollectiveSample*>& samples,
                                    NetworkProfile& profile);

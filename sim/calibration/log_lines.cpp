@@ -9,17 +9,18 @@
 namespace stepcast {
 namespace {
 
-constexpr std::size_t kMaxReturns = 16;  ///< before one line feed
+constexpr std::size_t kMaxReturns = 16;  ///< carriage returns to search for a following line feed
 
 bool is_rank_digit(char c) { return c >= '0' && c <= '9'; }
 
-/// What a launcher put before a line.
+/// The prefix with which a launcher, such as srun or mpirun, labels a line of output.
 struct Label {
   std::size_t length = 0;
   std::string task;
 };
 
-/// "1,0" of "[1,0]<stdout>" and of what newer versions and time stamps make of it.
+/// Extracts the task ID "1,0" from Open MPI's label "[1,0]<stdout>", or from its variants in newer
+/// versions and with timestamps.
 std::string task_in(std::string_view label) {
   for (std::size_t comma = label.find(','); comma != std::string_view::npos;
        comma = label.find(',', comma + 1)) {
@@ -33,7 +34,7 @@ std::string task_in(std::string_view label) {
 
 Label label_of(std::string_view line) {
   if (line.starts_with('[')) {
-    if (const std::size_t tag = line.find(">:"); tag < 96)  // also that there is one
+    if (const std::size_t tag = line.find(">:"); tag < 96)  // false for npos, too
       return {.length = tag + 2, .task = task_in(line.substr(0, tag))};
     std::size_t at = 1;
     while (at < line.size() && is_rank_digit(line[at])) ++at;

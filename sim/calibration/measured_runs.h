@@ -14,7 +14,7 @@ namespace stepcast {
 struct MeasuredRun {
   Scenario scenario;
   StepRow row;  ///< has the step time, and the columns by which a fit selects and groups rows
-  /// The scenario's stack: a shipped name, or JSON that names no other than shipped files.
+  /// The scenario's software stack: a shipped name, or JSON that refers only to shipped files.
   std::string stack;
 };
 
@@ -23,10 +23,10 @@ struct MeasuredRuns {
   std::vector<std::pair<std::string, std::string>> skipped;  ///< file, reason
 };
 
-/// Loads the scenario files `paths`, and those below the folders among them. A scenario keeps its
-/// stack's switches, unless `stack` is not empty and names another stack than the one they modify.
-/// Skips scenarios without a step time, and those of another stack than the first one. Throws the
-/// errors of load_scenario(), except for files in folders, which are skipped.
+/// Loads the scenarios in `paths`, which are files or folders. A scenario keeps its overrides of
+/// stack options, unless `stack` is not empty and names a different base stack. Skips scenarios
+/// without a measured step time, and those whose stack differs from the first scenario's. Throws
+/// the errors of load_scenario(), except for files in folders, which are skipped.
 MeasuredRuns read_measured_runs(std::span<const std::string> paths, const Library& library,
                                 const std::string& stack);
 

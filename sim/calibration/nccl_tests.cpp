@@ -15,7 +15,7 @@ namespace {
 
 constexpr std::size_t kMaxLogBytes = 100u << 20;
 
-/// Programs and files, without underscores.
+/// The names of collectives in the names of programs and log files, without underscores.
 constexpr std::array<std::pair<std::string_view, BenchOp>, 7> kPrograms{{
     {"allreduce", BenchOp::kAllReduce},
     {"allgather", BenchOp::kAllGather},
@@ -28,15 +28,15 @@ constexpr std::array<std::pair<std::string_view, BenchOp>, 7> kPrograms{{
 
 bool is_letter(char c) { return (c | 0x20) >= 'a' && (c | 0x20) <= 'z'; }
 
-/// In lower case without underscores and hyphens.
+/// Returns `text` in lower case, without underscores and hyphens.
 std::string folded(std::string_view text) {
   std::string result = lower_case(text);
   std::erase_if(result, [](char c) { return c == '_' || c == '-'; });
   return result;
 }
 
-/// Where `name` ends in `text`, which may part its words by underscores and hyphens. 0: `text` does
-/// not begin with it.
+/// Returns the length of the prefix of `text` that spells `name`, ignoring underscores and hyphens
+/// inside it. Returns 0 if there is no such prefix.
 std::size_t end_of_name(std::string_view text, std::string_view name) {
   std::size_t at = 0;
   for (const char c : name) {
@@ -46,8 +46,8 @@ std::size_t end_of_name(std::string_view text, std::string_view name) {
   return at;
 }
 
-/// The one operation that a file is named after: "alltoall-2n.log", but neither "alltoallv.log" nor
-/// "all_reduce-and-all_gather.log".
+/// Returns the collective that a file name mentions, if it mentions exactly one: "alltoall-2n.log"
+/// does, but "alltoallv.log" and "all_reduce-and-all_gather.log" do not.
 std::optional<BenchOp> op_of_file(const std::string& file) {
   const std::string name = lower_case(std::filesystem::path(file).filename().string());
   std::optional<BenchOp> found;
@@ -74,9 +74,9 @@ std::string unknown_program(const std::string& program) {
          "); omit this log, or name the operation with --op";
 }
 
-/// Operations whose busbw and algbw stand to each other as those of the log, which is a constant of
-/// the operation and its ranks. All of them where the figures say nothing: they have too few
-/// digits, or are equal.
+/// Returns the collectives that match the log's ratio busbw / algbw, which depends only on the
+/// collective and the number of ranks. Returns all collectives if the two bandwidths are equal or
+/// have too few digits.
 std::vector<BenchOp> ops_with_bandwidths_of(const FoundRun& found, std::int64_t members) {
   constexpr double kTolerance = 0.01;
   const auto alike = [](double a, double b) { return std::abs(a / b - 1) < kTolerance; };
@@ -102,8 +102,8 @@ std::optional<BenchOp> stated_op(const FoundRun& found, const NcclTestsHints& hi
   return hints.op ? hints.op : found.program ? found.program->op : by_file;
 }
 
-/// What ran, by whoever says so, where the figures of the log bear it out. Otherwise `why` says
-/// what is wrong.
+/// Returns the collective that the user, the log or the file name states, if the log's bandwidths
+/// are consistent with it. Otherwise sets `why` to the problem.
 std::optional<BenchOp> op_of_run(const FoundRun& found, const NcclTestsHints& hints,
                                  std::optional<BenchOp> by_file, std::int64_t members,
                                  std::string& why) {
@@ -127,7 +127,7 @@ std::optional<BenchOp> op_of_run(const FoundRun& found, const NcclTestsHints& hi
   return said;
 }
 
-/// The name of a file speaks for a log that names nothing else.
+/// Returns the collective in the file's name, unless a run in the log names a different one.
 std::optional<BenchOp> op_by_file(const std::string& file, const std::vector<FoundRun>& runs) {
   const std::optional<BenchOp> op = op_of_file(file);
   const bool is_contradicted = std::ranges::any_of(
@@ -135,8 +135,8 @@ std::optional<BenchOp> op_by_file(const std::string& file, const std::vector<Fou
   return is_contradicted ? std::nullopt : op;
 }
 
-/// Ranks as the program lists them, counted host by host: the positions of each group. Empty when
-/// all are one.
+/// Returns the members of each communicator group, as positions in the list of ranks sorted by
+/// host. Returns an empty list if all ranks are in one group.
 std::vector<std::vector<std::int64_t>> groups_of(const std::vector<FoundRun::Rank>& ranks) {
   std::map<std::string_view, std::size_t> hosts;              // numbered as they appear
   std::vector<std::pair<std::size_t, std::int64_t>> by_host;  // host, group
@@ -153,7 +153,7 @@ std::vector<std::vector<std::int64_t>> groups_of(const std::vector<FoundRun::Ran
   return result;
 }
 
-/// Why the times of a run are of no use, beyond what its reader has found.
+/// Returns why the timings of a run cannot be used, or an empty string if they can.
 std::string useless(const FoundRun& found, const NcclTestsRun& run) {
   if (!found.useless.empty()) return found.useless;
   const std::size_t members = run.groups.empty() ? 0 : run.groups.front().size();
@@ -186,7 +186,7 @@ std::optional<NamedProgram> program_in(std::string_view line) {
 }
 
 std::optional<NamedProgram> title_in(std::string_view line) {
-  constexpr int kMaxWords = 8;  // of a title
+  constexpr int kMaxWords = 8;  // A longer line is not taken for a heading.
   std::optional<NamedProgram> title;
   int words = 0;
   while (!line.empty()) {
@@ -202,7 +202,7 @@ std::optional<NamedProgram> title_in(std::string_view line) {
     if (title && title->op != known->second) return std::nullopt;
     title = NamedProgram{.name = std::string(word), .op = known->second, .is_title = true};
   }
-  // "reduce" and "broadcast" are words of English, too.
+  // "reduce" and "broadcast" also occur in ordinary sentences, so they count only alone on a line.
   const bool is_plain =
       title && (title->op == BenchOp::kReduce || title->op == BenchOp::kBroadcast);
   return words <= (is_plain ? 1 : kMaxWords) ? title : std::nullopt;

@@ -18,7 +18,8 @@ std::int64_t integer_at(const JsonValue& value, std::string_view key, std::int64
   return member ? member->as_integer().value_or(otherwise) : otherwise;
 }
 
-/// results[i].out_of_place.time, and what tells that it counts; in_place where nothing else ran.
+/// Validates one element of "results" and adds its time to `run`. Uses the out-of-place time, or
+/// the in-place time if only that variant ran.
 void read_result(const JsonValue& result, FoundRun& run, std::vector<Problem>& problems) {
   const auto size = at(result, "size");
   auto half = at(result, "out_of_place");
@@ -35,7 +36,8 @@ void read_result(const JsonValue& result, FoundRun& run, std::vector<Problem>& p
     problems.push_back(result.problem("must hold size and out_of_place.time, both numbers"));
     return;
   }
-  if (*size->as_integer() == 0) return;  // fewer elements than ranks
+  // Nccl-tests reports size 0 if there are fewer elements than ranks.
+  if (*size->as_integer() == 0) return;
   if (*size->as_integer() < 0 || *time->as_number() <= 0) {
     problems.push_back(time->problem("= " + time->excerpt() + " must be microseconds above 0"));
     return;

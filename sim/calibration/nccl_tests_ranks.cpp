@@ -75,8 +75,8 @@ RunSize size_of_run(const FoundRun& run, const NcclTestsHints& hints, std::optio
   const std::int64_t numbered = std::max(listed, run.ranks.back().number + 1);
   RankRange range = groups.size() > 1 ? RankRange{} : ranks_by_bandwidth(run, op);
   if (range.most < numbered) range = {};
-  // The last listed rank ends the run, unless the bandwidths need more ranks, or cannot show what
-  // an ellipsis omits.
+  // Assume that the last listed rank is the highest one, unless busbw / algbw implies more ranks,
+  // or the list ends in "..." and that ratio does not determine their number.
   const bool may_go_on = run.ranks_end_with_ellipsis && range == RankRange{};
   if (range.least <= numbered && !may_go_on) range.most = numbered;
   range.least = std::max(range.least, numbered);

@@ -42,8 +42,9 @@ struct FoundRun {
   struct Rank {
     std::string host;
     std::int64_t group = 0;
-    std::string gpu = {};                 ///< "NVIDIA H100 80GB HBM3"
-    std::int64_t number = 0, device = 0;  ///< as its line says; 0 for JSON, which lists all ranks
+    std::string gpu = {};  ///< "NVIDIA H100 80GB HBM3"
+    /// The rank and GPU index in the text log; 0 for JSON, which lists all ranks.
+    std::int64_t number = 0, device = 0;
   };
   int line = 0;  ///< first line of the run; 0 for JSON
   std::optional<NamedProgram> program;

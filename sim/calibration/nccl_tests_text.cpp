@@ -1,4 +1,4 @@
-// The table that nccl-tests prints, among whatever else stands in a log.
+// Parses the result tables of nccl-tests from a log that may also contain other output.
 #include <algorithm>
 #include <array>
 #include <limits>
@@ -18,14 +18,14 @@ constexpr std::size_t kMaxLogTasks = 200'000, kMaxLogProblems = 1000;
 
 bool is_figure(const std::string& word) { return word == "N/A" || number_of<double>(word); }
 
-/// Beginnings of the names that nccl-tests has for types of elements.
+/// Returns whether `word` starts like the name of a data type in nccl-tests.
 bool is_type(std::string_view word) {
   constexpr std::array<std::string_view, 9> kTypes{"int",    "uint",   "char", "half", "float",
                                                    "double", "bfloat", "f8",   "fp8"};
   return std::ranges::any_of(kTypes, [&](std::string_view type) { return word.starts_with(type); });
 }
 
-/// "2026-01-02", "03:04:05": what -S prints behind a row.
+/// Returns whether `word` is a date or a time ("2026-01-02", "03:04:05"), which -S appends to rows.
 bool is_time_stamp(std::string_view word) {
   const bool is_date = word.size() == 10 && word[4] == '-' && word[7] == '-';
   return is_date || (word.size() == 8 && word[2] == ':' && word[5] == ':');
@@ -42,9 +42,8 @@ bool is_ellipsis(const std::string& line) {
          !words.empty();
 }
 
-/// NCCL writes its messages into the middle of a row, when it has any while a size is timed:
-/// "... sum -1host:4711:4720 [0] NCCL INFO ...". Takes the message away, and says that there was
-/// one.
+/// Removes an NCCL debug message from a result row, and returns whether there was one. NCCL may
+/// print in the middle of a row: "... sum -1host:4711:4720 [0] NCCL INFO ...".
 bool cut_message(std::vector<std::string>& words) {
   const auto nccl = std::ranges::find(words, "NCCL");
   if (nccl == words.end()) return false;
@@ -55,7 +54,8 @@ bool cut_message(std::vector<std::string>& words) {
     words.clear();
     return true;
   }
-  // A root is -1 or one digit, the number of wrong elements 0.
+  // Recover the value that is joined to the host name: the root (-1 or one digit), or #wrong (0 or
+  // N/A).
   std::string figure = source->starts_with("-1") ? "-1" : source->starts_with("N/A") ? "N/A" : "";
   if (figure.empty() && (*source)[0] >= '0' && (*source)[0] <= '9') figure = source->substr(0, 1);
   words.erase(source, words.end());
@@ -63,10 +63,11 @@ bool cut_message(std::vector<std::string>& words) {
   return true;
 }
 
-/// What one task wrote.
+/// Parses the lines that one task (process) of the launcher wrote.
 class TaskReader {
  public:
-  /// `unlisted` counts the ranks without a line of their own, of all tasks.
+  /// `unlisted` is shared by all tasks, and counts the ranks that the log implies but does not
+  /// list.
   TaskReader(const std::string& file, std::vector<Problem>& problems, std::int64_t& unlisted)
       : file_(file), problems_(problems), unlisted_(unlisted) {}
 
@@ -101,13 +102,13 @@ class TaskReader {
       run_.program = std::move(program);
       says_program_ = true;
     } else if (!run_.points.empty()) {
-      next_program_ = std::move(program);  // a command behind a table
+      next_program_ = std::move(program);  // a command after a table starts the next run
     } else if (!says_program_) {
       run_.program = std::move(program);
     }
   }
 
-  /// A title does not count beside the program that it announces.
+  /// Returns whether the log has named the run's executable, which takes precedence over a heading.
   bool is_named_by_program() const {
     const std::optional<NamedProgram>& known = run_.points.empty() ? run_.program : next_program_;
     return known && !known->is_title;
@@ -136,7 +137,8 @@ class TaskReader {
   std::int64_t next_rank() const { return run_.ranks.empty() ? 0 : run_.ranks.back().number + 1; }
   bool is_inside_process() const { return per_process_ > 0 && next_rank() % per_process_ != 0; }
 
-  /// Of a process with many GPUs the first ones are listed, and then "...".
+  /// Adds the omitted ranks below `number`. For a process with many GPUs, nccl-tests lists only the
+  /// first ranks, followed by "...".
   void list_ranks_up_to(std::int64_t number) {
     while (is_inside_process() && next_rank() < number) {
       if (++unlisted_ > kMaxUnlistedRanks)
@@ -152,8 +154,9 @@ class TaskReader {
     }
   }
 
-  /// `words` behind the hash: "nThread 1 nGpus 8 ..."; "Rank  0 Group  0 Pid 1 on host device 0
-  /// ..." and, in old versions, "Rank  0 Pid 1 on host device 0 ..."; "size count type ...".
+  /// Parses the words after the "#" of a header line. These are the parameters ("nThread 1 nGpus 8
+  /// ..."), a rank ("Rank 0 Group 0 Pid 1 on host device 0 ...", without the group in old
+  /// versions), or the column names ("size count type ...").
   void read_header(const std::vector<std::string>& words, int line) {
     if (words.empty()) return;
     if (words[0] == "nThread" && words.size() >= 4) {
@@ -207,7 +210,7 @@ class TaskReader {
     run_.ranks.push_back(std::move(rank));
   }
 
-  /// A row, or the rest of one that a message of NCCL's had cut.
+  /// Parses a result row, or the continuation of a row that an NCCL message interrupted.
   void read_figures(std::vector<std::string> words, bool was_cut, int line) {
     const std::size_t begin = row_begin(words);
     if (begin < words.size()) {
@@ -226,8 +229,9 @@ class TaskReader {
     if (!was_cut) end_row();
   }
 
-  /// What launchers write into a row when they end a run: "... sum -1slurmstepd: error: ...". A
-  /// word before more figures is a mistake in one of them.
+  /// Removes the message that a launcher appends to a row when it kills the run: "... sum
+  /// -1slurmstepd: error: ...". A single word between numbers is kept, since it is a malformed
+  /// value.
   void drop_remark() {
     constexpr std::size_t kRedop = 3;
     const auto is_text = [&](std::size_t i) {
@@ -237,7 +241,8 @@ class TaskReader {
       if (is_text(i) && is_text(i + 1) && (i > kRedop || row_[i].size() > 6)) return row_.resize(i);
   }
 
-  /// Where "size count type" stands, behind whatever labels; the number of words where it doesn't.
+  /// Returns the index at which the columns size, count and type start, after any labels. Returns
+  /// words.size() if the line is not a result row.
   std::size_t row_begin(const std::vector<std::string>& words) const {
     for (std::size_t i = 0; i + 2 < words.size(); ++i) {
       if (!number_of<std::int64_t>(words[i]) || !number_of<std::int64_t>(words[i + 1])) continue;
@@ -252,27 +257,29 @@ class TaskReader {
     problems_.push_back({.file = file_, .line = row_line_, .message = std::move(message)});
   }
 
-  /// 0 where there is none: tables are shown without their last columns, too.
+  /// Returns the number in a column of the current row, or 0: published tables may omit the last
+  /// columns.
   double figure_at(std::size_t column) const {
     return column < row_.size() ? number_of<double>(row_[column]).value_or(0) : 0;
   }
 
-  /// Where the table's header names the time; nothing without one.
+  /// Returns the index of the column "time" in the table's header, or nothing without a header.
   std::optional<std::size_t> named_time() const {
     const auto time = std::ranges::find(columns_, "time");
     if (time == columns_.end()) return std::nullopt;
     return static_cast<std::size_t>(time - columns_.begin());
   }
 
-  /// Whether a row ends before its first half, out-of-place, does.
+  /// Returns whether the current row is truncated before the end of its out-of-place columns.
   bool is_cut() const {
     const std::size_t time = named_time().value_or(last_time_);
     return time > 0 && row_.size() < std::min(time + 4, std::max(columns_.size(), last_row_));
   }
 
-  /// Where the time stands, and behind it algbw, busbw and #wrong: by the header, by the row
-  /// before, or by what rows look like: size count type [redop] [root], then four or eight columns
-  /// out-of-place, and as many in-place or none. 0: this is no row.
+  /// Returns the index of the time column, which algbw, busbw and #wrong follow, or 0 if the line
+  /// is not a result row. Uses the header, else the previous row, else the usual layout: size count
+  /// type [redop] [root], four or eight out-of-place columns, and optionally as many in-place
+  /// columns.
   std::size_t time_column() const {
     if (named_time() && columns_.size() == row_.size()) return *named_time();
     if (last_time_ > 0 && row_.size() < last_row_) return last_time_;
@@ -326,17 +333,18 @@ class TaskReader {
   std::int64_t& unlisted_;
   std::vector<FoundRun> runs_;
   FoundRun run_;
-  std::vector<std::string> columns_;  ///< of the table, as its header names them; empty: no header
-  std::vector<std::string> row_;      ///< so far
+  std::vector<std::string> columns_;  ///< the column names in the header; empty without one
+  std::vector<std::string> row_;      ///< the fields of the current row that have been read
   int row_line_ = 0;
   std::size_t last_row_ = 0,
-              last_time_ = 0;  ///< words of the run's longest row, and its time's place
+              last_time_ = 0;  ///< the longest row's number of fields, and its time column
   std::optional<Problem>
-      cut_row_;                   ///< the row before, where it was cut: wrong unless it is the last
+      cut_row_;  ///< set if the previous row was truncated, an error unless it is the last
   std::int64_t per_process_ = 0;  ///< ranks of a process; 0: the parameters were not read yet
   bool follows_rank_ = false;     ///< the previous line was a rank line
-  bool says_program_ = false;     ///< and not just a command before it
-  std::optional<NamedProgram> next_program_;  ///< of a command behind the table
+  /// Whether nccl-tests itself has printed its name, which takes precedence over an echoed command.
+  bool says_program_ = false;
+  std::optional<NamedProgram> next_program_;  ///< named by a command after the current table
 };
 
 }  // namespace

@@ -19,7 +19,7 @@ double from_bytes(const std::string& bytes) {
   return number;
 }
 
-/// Throws Error(kUnsupported) where the worker failed.
+/// Returns a worker's output. Throws Error(kUnsupported) if the worker failed.
 const std::string& answer_of(const WorkResult& result, const PreparedRow& row) {
   if (!result.ok()) throw Error(ErrorKind::kUnsupported, row.scenario.name + ": " + result.failure);
   return result.bytes;
@@ -43,7 +43,7 @@ FittedProfiles put_in(const std::vector<const FitParameter*>& parameters,
 
 std::vector<std::vector<double>> PreparedRowModel::predict(
     const std::vector<std::vector<double>>& points) {
-  // Row by row, so that neighbouring pieces of work differ in size and workers end together.
+  // The tasks are ordered by row, then by point, which spreads the slow rows over all workers.
   const auto work = [&](std::size_t i) {
     const PreparedRow& row = rows_[i / points.size()];
     const FittedProfiles profiles =

@@ -1,6 +1,6 @@
-// What all fits of kernel models have in common: parameters go into a profile, the cost model's own
-// formulas predict the kernels that were timed, and log_fit.h moves the parameters. So a model
-// predicts what it was fitted to, and its formula stands once, in sim/cost/kernel_costs.h.
+// The code that all fits of kernel models share. A fit writes candidate parameters into a device
+// profile, predicts the timed kernels with the cost model, and lets log_fit.h improve the
+// parameters. Fitting and prediction thus use the same formulas, those of sim/cost/kernel_costs.h.
 #pragma once
 
 #include <functional>
@@ -11,31 +11,32 @@
 
 namespace stepcast {
 
-/// A kernel that was timed, and how far two halves of its rounds disagreed.
+/// A kernel and its measured time.
 struct TimedKernel {
   Kernel kernel;
   Seconds time;             ///< median
-  double disagreement = 0;  ///< relative
-  /// A chip that runs for a moment only is faster than in training; see GemmModel. Products alone
-  /// know the difference.
+  double disagreement = 0;  ///< relative difference between the odd and the even timing rounds
+  /// Whether the time is from a short benchmark or from sustained load, under which a GPU is
+  /// slower. Only GemmModel distinguishes the two.
   Condition condition = Condition::kTraining;
   /// Further kernels that `time` includes, such as the backward pass.
   std::vector<Kernel> followed_by{};
 };
 
-/// Of kind, dtype and dimensions: the same number on every machine.
+/// Returns a hash of the kernel's kind, dtype and dimensions that is the same on every machine.
 std::uint32_t shape_hash(const Kernel& kernel);
 
 /// Puts values of the parameters, in the order of their priors, into a profile.
 using ApplyParameters = std::function<void(DeviceProfile&, const std::vector<double>&)>;
 
-/// The values of least ln(predicted / measured) over `timed`, held together by the priors. A prior
-/// in `known` replaces the one of the same name. Throws as fit_logs() does.
+/// Returns the parameter values that minimize the errors ln(predicted / measured) of `timed`,
+/// regularized by `priors`. A prior in `known` replaces the one of the same name. Throws as
+/// fit_logs() does.
 std::vector<double> fit_kernels(const Device& device, const std::vector<TimedKernel>& timed,
                                 std::vector<Prior> priors, const ApplyParameters& apply,
                                 const std::vector<Prior>& known = {});
 
-/// predicted / measured - 1 of each kernel, in the condition that it was timed in.
+/// Returns predicted / measured - 1 for each kernel, predicted for its TimedKernel::condition.
 std::vector<double> errors_of(const Device& device, const DeviceProfile& profile,
                               const std::vector<TimedKernel>& timed);
 

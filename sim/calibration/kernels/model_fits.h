@@ -1,5 +1,5 @@
-// The fits of attention and of convolutions; that of GEMMs is gemm_fit.h.
-// The priors are wide enough for CPUs. `known` replaces some of them, as in fit_kernels().
+// Fits the time models of attention and convolution kernels; gemm_fit.h fits GEMMs. The priors are
+// wide enough for CPUs. `known` replaces some of them, as in fit_kernels().
 #pragma once
 
 #include <vector>
@@ -8,12 +8,14 @@
 
 namespace stepcast {
 
-/// Rates by head dimension; the share of causal rows and of backward where there are such kernels.
+/// Fits an attention model with one efficiency for each head dimension. The factors for causal
+/// masks and for the backward pass are fitted only if `timed` has such kernels.
 AttentionModel fit_attention_model(const Device& device, const std::vector<TimedKernel>& timed,
                                    Dtype dtype, const std::vector<Prior>& known = {});
 
-/// Rates of the passes, of which those without kernels are that of forward, and what few channels
-/// and pixels cost. The gain of Winograd's algorithm where there are windows that suit it.
+/// Fits a convolution model: the efficiencies of forward, dgrad and wgrad, the penalties for few
+/// channels and pixels, and the speedup of Winograd's algorithm for filters that allow it. A pass
+/// without timings gets the efficiency of the forward pass.
 ConvolutionModel fit_convolution_model(const Device& device, const std::vector<TimedKernel>& timed,
                                        Dtype dtype, const std::vector<Prior>& known = {});
 

@@ -19,18 +19,19 @@
 namespace stepcast {
 namespace {
 
-constexpr double kRunNoise = 0.1;        ///< Errors beyond it count less and less.
+constexpr double kRunNoise = 0.1;        ///< Larger log errors are down-weighted (soft L1).
 constexpr double kRunsPerSource = 8;     ///< A source with more runs has the weight of this many.
-constexpr double kDerivativeStep = 0.1;  ///< in the logarithm of a constant
-constexpr double kLongestStep = 0.7;     ///< how far the linear model is trusted, likewise
+constexpr double kDerivativeStep = 0.1;  ///< the finite-difference step in ln(constant)
+constexpr double kLongestStep = 0.7;     ///< the largest change of ln(constant) in one step
 
 using Values = std::vector<double>;
 
 struct SharedConstant {
   Prior prior;
-  JsonValue written_prior;  ///< has the unit
+  JsonValue written_prior;  ///< the prior as the file gives it, with its unit
   std::vector<std::string> places;
-  /// The scenario of a run that the constant affects has one of the words of each entry.
+  /// Selects the runs that the constant may affect: their JSON must contain, for each entry, one of
+  /// its |-separated alternatives.
   std::vector<std::string> words;
 
   std::string text_of(double value) const {
@@ -188,7 +189,7 @@ class ConstantsFit {
       for (const std::string& place : constants_[j].places) {
         positive_figure(edit_.at(place));
         edit_.set(place, constants_[j].text_of(values[j]));
-        // A stack would otherwise count as edited after its fit.
+        // Update the stack's fingerprint, or its reader would report values edited after the fit.
         const std::size_t costs = place.rfind("costs.");
         const std::string stack = place.substr(0, costs);
         if (costs != std::string::npos && edit_.at(stack + "costs").member("fitted_figures"))
@@ -259,7 +260,7 @@ class ConstantsFit {
   const ConstantsOptions& options_;
   std::vector<SharedConstant> constants_;
   LibraryEdit& edit_;
-  Library edited_;  ///< has a temporary folder with the edited files in front
+  Library edited_;  ///< the library, overlaid with a temporary folder of edited files
   std::vector<SourcedRun> runs_;
   Values measured_;
   LinearSteps model_;

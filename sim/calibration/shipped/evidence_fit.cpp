@@ -11,7 +11,8 @@
 namespace stepcast {
 namespace {
 
-/// Returns the last commit that has enough first errors.
+/// Adds the error of each run's first (blind) prediction from the CSV `file`. Returns the last
+/// commit in it that has at least kFewestErrors rows.
 std::string add_first_errors(const std::string& file, std::vector<Observation>& runs) {
   const CsvTable table = read_csv_file(file);
   std::map<std::string, std::size_t> counts;

@@ -1,4 +1,4 @@
-// Changes to figures in the files of a library, which keep their layout and comments.
+// Edits numbers in the JSON files of a Library, preserving the files' formatting and comments.
 //
 // A place is a file's path in the library, a space, and keys or indices joined by dots:
 // "topologies/calibrations/h100.json attention.bf16.0.s0".

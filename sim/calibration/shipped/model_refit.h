@@ -9,13 +9,14 @@
 namespace stepcast {
 
 struct RefittedModel {
-  JsonValue figures;  ///< with the keys that the model has in its file
+  JsonValue figures;  ///< the fitted parameters, under their keys in the profile's file
   /// Returns predicted / measured - 1 of each kernel.
   std::function<std::vector<double>(const std::vector<TimedKernel>&)> errors;
 };
 
-/// Fits the model of the kernels `timed`, which ran on `device` and share one model. What they do
-/// not determine is that of `old`, the model in its file, or of `profile`, which holds it.
+/// Fits one kernel model to the timings `timed`, which were measured on `device`. Parameters that
+/// the timings do not determine are taken from `old`, the model's current JSON, or from `profile`,
+/// the device profile that contains it.
 RefittedModel refit_model(const Device& device, const std::vector<TimedKernel>& timed,
                           const JsonValue& old, const DeviceProfile& profile);
 

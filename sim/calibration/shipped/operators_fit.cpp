@@ -19,10 +19,11 @@ namespace {
 
 using CudaModels = std::array<CudaKernelModel, std::size(kCudaKernelNames)>;
 
-/// A row's time as a function of the models.
+/// A measured operator, with the terms that predict its time for any parameters of the kernel
+/// classes.
 struct OperatorTerms {
   OperatorRow row;
-  double share = 0;    ///< of the measured time of its run
+  double share = 0;    ///< the row's fraction of the measured time of its run
   Seconds profiled{};  ///< the time of its kernels that the device profile gives
   std::vector<std::pair<std::size_t, IdealTimes>> modeled = {};  ///< by model_index()
   double held_out = 0;  ///< the seconds that a fit without its source predicts
@@ -38,7 +39,8 @@ struct OperatorTerms {
   }
 };
 
-/// Appends the rows of one run on one device, which has one clock as a captured step has.
+/// Appends the rows of one run on one device. As in a captured step, they share one GPU clock rate,
+/// which depends on the fraction of time that the run spends on tensor cores.
 void add_run_terms(const std::vector<OperatorRow>& run, const Library& library,
                    std::vector<OperatorTerms>& all) {
   const Device& device = run.front().device;
@@ -68,8 +70,9 @@ void add_run_terms(const std::vector<OperatorRow>& run, const Library& library,
   }
 }
 
-/// Returns the priors in the order of kCudaKernelFigures. They tell only vector accesses from
-/// scalar ones, so that a source that is left out does not reach a fit through them.
+/// Returns the priors of a kernel class, in the order of kCudaKernelFigures. They depend only on
+/// whether the class has vectorized accesses, so that held-out data cannot leak into a fit through
+/// them.
 std::vector<Prior> cuda_priors(std::size_t index) {
   const bool has_vectors =
       is_listed(kCudaKernelNames[index],
@@ -88,7 +91,7 @@ CudaKernelModel cuda_model_at(const std::vector<double>& point) {
   return model;
 }
 
-/// The rows of one class, while the models of the others stay as they are.
+/// Predicts the rows of one kernel class from its parameters, with all other classes held fixed.
 class OneCudaClass : public RowModel {
  public:
   OneCudaClass(const std::vector<const OperatorTerms*>& rows, const CudaModels& models,
@@ -113,8 +116,8 @@ class OneCudaClass : public RowModel {
   std::size_t index_;
 };
 
-/// The rows of a source have related errors, so together they count as a few. The calls of a trace
-/// divide that weight by their time.
+/// Returns the measured times with their weights. The rows of a source have correlated errors, so
+/// their total weight is capped. Calls in a trace share that weight in proportion to their time.
 FitData weighted_times(const std::vector<const OperatorTerms*>& rows) {
   constexpr double kMaxRowsOfSource = 6, kNoise = 0.1;
   FitData data{.measured = {}, .weights = {}, .noise = kNoise};
@@ -156,7 +159,8 @@ CudaModels fitted_cuda_models(const std::vector<OperatorTerms>& all, const std::
   return models;
 }
 
-/// Every trace has the same weight, which its calls divide by their measured time.
+/// Returns notes with the held-out error of each trace and of each major operator family. All
+/// traces weigh the same, and a call counts in proportion to its measured time.
 std::vector<std::string> trace_notes(const std::vector<OperatorTerms>& all) {
   constexpr double kLeastShownShare = 0.03;
   std::map<std::string, double> run_errors, family_errors, family_shares;

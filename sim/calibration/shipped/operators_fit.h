@@ -9,9 +9,9 @@
 
 namespace stepcast {
 
-/// Puts the models that all rows of `tables` give into `edit`. Returns the error of each row under
-/// a fit without its source, and in the notes those of each trace's sum and of the traces'
-/// families.
+/// Fits each kernel class that has rows in `tables`, and sets its parameters in `edit`. Returns
+/// each row's error under a fit that holds out the row's source. The result's notes give the errors
+/// summed by profiler trace and by operator family.
 Validation fit_operators(const std::vector<std::string>& tables, const Library& library,
                          LibraryEdit& edit);
 

@@ -39,8 +39,8 @@ std::string text_at(const JsonValue& object, std::string_view key) {
   return value ? value->as_string().value_or("") : "";
 }
 
-/// A number in `filter` is the least value of its column. A text has alternatives, divided by |,
-/// with the wildcards of a shell.
+/// Returns whether a row passes `filter`, apart from the column `ignored`. A number in the filter
+/// is the minimum for its column, and a string lists shell patterns separated by |.
 bool passes(const CsvCells& cells, const JsonValue& filter, std::string_view ignored = "") {
   return std::ranges::all_of(filter.keys(), [&](const std::string& column) {
     if (column == ignored) return true;
@@ -53,7 +53,7 @@ bool passes(const CsvCells& cells, const JsonValue& filter, std::string_view ign
   });
 }
 
-/// All passes and types of a shape are in the same fold.
+/// Returns the cross-validation fold of a timing. All passes and dtypes of a shape share a fold.
 std::uint32_t fold_of(const TimedKernel& one) {
   return shape_hash({.kind = KernelKind::kGemmForward,
                      .causal = one.kernel.causal,
@@ -71,7 +71,8 @@ class ProfilesFit {
           tables_.emplace(name, read_csv_file(folder + "/" + name));
   }
 
-  /// Adds the models at and below `place`, which ends in a space or a dot.
+  /// Queues each model with a "fit" at or below the JSON location `place` (library_edit.h), which
+  /// must end in a space or a dot.
   void add_models(const std::string& place, const JsonValue& value) {
     if (value.member("fit")) pending_.insert(place);
     for (const std::string& key : value.keys()) add_models(place + key + ".", *value.member(key));
@@ -141,7 +142,7 @@ class ProfilesFit {
         std::vector<Kernel> kernels = kernels_of(kFittedTables.at(name), cells).kernels;
         const Seconds time(cells.number("time_us").value_or(0) * 1e-6);
         if (kernels.empty() || time <= Seconds(0)) continue;
-        // A kernel that outruns the memory ran in the cache, which it does not in training.
+        // Skip timings that exceed the memory bandwidth: their data was cached, unlike in training.
         if (!dtype && time < bytes_of(kernels[0]) / rows.device.memory_bandwidth) continue;
         for (Kernel& kernel : kernels)
           if (dtype && info(kernel.kind).family != KernelFamily::kMemoryBound)
