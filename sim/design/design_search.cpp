@@ -20,14 +20,14 @@ namespace {
 
 constexpr double kNoLimit = std::numeric_limits<double>::infinity();
 
-// These amounts of work (job_timer.h) are for each job, at an effort of 1. The designs get what the
-// first search of plans leaves of kAllWork, but between kLeastWork and kMaxWork.
+// The simulation budget per job at an effort of 1, in the work units of job_timer.h. The designs
+// get kAllWork minus the cost of the first plan search, clamped to [kLeastWork, kMaxWork].
 constexpr double kAllWork = 13.5, kLeastWork = 5.5, kMaxWork = 11;
 constexpr double kWorkOfOneStep = 1;
 
 /// A design is simulated if it promises to lower the cost by this fraction.
 constexpr double kLeastGain = 0.0003;
-/// An estimated delay rules a design out only if this share of it would.
+/// Estimated slowdowns are uncertain, so only this fraction of one counts when ruling out a design.
 constexpr double kSureShareOfDelay = 0.5;
 /// A network gets its own search of plans if it lengthens the step by this fraction.
 constexpr double kSlowEnoughToReplan = 0.005;
@@ -53,8 +53,8 @@ class DesignSearch {
   void run() {
     if (DesignTrial& own = all_.front(); !own.design) {
       simulate(own);
-      // It is simulated whatever that takes, healthy and with a fault, but not at the designs'
-      // cost.
+      // The topology's own fabric is always simulated twice, healthy and with a failed uplink. If
+      // that is expensive, extend the budget so that the designs still get theirs.
       end_of_work_ += 2 * std::max(0.0, own.work() - kWorkOfOneStep);
     }
     explore(&NetworkDesign::is_non_blocking, 0);
@@ -71,14 +71,14 @@ class DesignSearch {
       if (best_of(is_of(kind)) != nullptr) explore(is_of(kind), 0.3);
     explore_uncertain();
     find_single_plane();  // The best design may have changed.
-    // No row may lose for want of a plan that another one has.
+    // For a fair comparison, every network that is shown tries all known plans.
     for (DesignTrial* trial : rows())
       if (trials_.has_untried_plans(*trial)) simulate(*trial);
   }
 
-  /// Returns the networks to show: the topology's own, the best, the best of those that give up
-  /// nothing, have one plane or have one level, the best one's neighbors on the front of price and
-  /// time, and the best of each kind.
+  /// Returns the networks to show: the topology's own; the best design; the best non-blocking,
+  /// single-plane and single-level designs; the best faster and the best cheaper alternative; and
+  /// the best design of each kind of network.
   std::vector<DesignTrial*> rows() const {
     std::vector<DesignTrial*> rows;
     std::set<std::string> labels;
@@ -88,10 +88,11 @@ class DesignSearch {
         rows.push_back(trial);
     };
     DesignTrial* const best = best_of(is_any);
-    // The first of equal rows is chosen.
+    // The topology's own fabric comes first, so that it wins ties.
     if (!all_.front().design) add(&all_.front());
     add(best);
-    // The comparison measures its limit from its fastest row.
+    // compare_fabrics() limits the slowdown relative to its fastest row, so include the fastest
+    // design.
     if (limit() < kNoLimit && std::ranges::count(rows, fastest()) == 0 &&
         !is_like_own(*fastest())) {
       labels.insert(design_label(*fastest()->design));
@@ -107,7 +108,7 @@ class DesignSearch {
     return rows;
   }
 
-  /// Returns the simulated design that is the topology's own fabric over again, if there is one.
+  /// Returns the simulated design that is equivalent to the topology's own fabric, if there is one.
   std::optional<NetworkDesign> design_like_own() const {
     const DesignTrial* const same =
         lowest([&](const DesignTrial& trial) { return is_like_own(trial); });
@@ -148,7 +149,8 @@ class DesignSearch {
            std::abs(trial.delay - own.delay) < kRounding;
   }
 
-  /// A kind may get only one simulation, so that must not be spent on a design that is likely slow.
+  /// Returns a filter for the designs of `kind` that are unlikely to be slow. The budget may allow
+  /// only one simulation for each kind of network.
   Filter is_safe_choice_of(const NetworkKind& kind) const {
     const DesignTrial* const best = best_of(is_any);
     const double ratio = best == nullptr ? 1 : best->design->oversubscription;
@@ -158,7 +160,8 @@ class DesignSearch {
     };
   }
 
-  /// Returns the work that is not yet spent, nor needed for the failed links of the rows.
+  /// Returns the remaining budget, less a reserve for simulating each shown network with a failed
+  /// uplink.
   double work_left() const {
     double left = end_of_work_ - trials_.work();
     for (const DesignTrial* trial : rows()) left -= trial->work();
@@ -179,14 +182,15 @@ class DesignSearch {
     return fastest;
   }
 
-  /// Returns the longest delay with which compare_fabrics() may choose a network.
+  /// Returns the largest DesignTrial::delay at which compare_fabrics() may still choose a network.
   double limit() const {
     if (by_tokens_ && !question_.within) return kNoLimit;
     return (1 + least_delay_) * (1 + question_.within.value_or(kSearchMargin)) - 1;
   }
 
-  /// Returns what ranks a network with this delay. The owned cost is proportional to the time, but
-  /// for the small part of the electricity that depends on the work alone.
+  /// Returns the objective to minimize, if the trial slows the step by the fraction `delay`: its
+  /// cost of ownership, or else its price. That cost is taken as proportional to the step time,
+  /// although a small part of the electricity is not.
   double figure_at(const DesignTrial& trial, double delay) const {
     if (delay > limit()) return kNoLimit;
     return by_tokens_ ? trial.ideal_cost.value() * (1 + delay) : trial.price.value();
@@ -200,7 +204,8 @@ class DesignSearch {
     return figure_at(trial, std::min(least_delay_, 0.0));
   }
 
-  /// Returns the figure of a design that is not simulated, if its estimate is too high.
+  /// Returns an optimistic objective for an unsimulated design, counting only part of its estimated
+  /// delay.
   double hope(const DesignTrial& trial) const {
     return figure_at(trial, least_delay_ + kSureShareOfDelay * (trial.delay - least_delay_));
   }
@@ -236,8 +241,9 @@ class DesignSearch {
     });
   }
 
-  /// Returns the nodes in which the design's leaves and pods repeat, or 0 if they divide the
-  /// cluster evenly or never limit a transfer. The smaller it is, the more ranks differ.
+  /// Returns the greatest common divisor of the node count and the nodes per leaf or pod. The
+  /// smaller it is, the fewer ranks are equivalent, and the slower the simulation. Returns 0 if
+  /// leaves and pods divide the cluster evenly, or never limit a transfer.
   std::int64_t grain(const NetworkDesign& design) const {
     const std::int64_t nodes = trials_.num_nodes();
     const std::int64_t pod = design.pod_nodes > 0 ? design.pod_nodes : nodes;
@@ -269,7 +275,8 @@ class DesignSearch {
         return is_first || figure(trial) < best * (1 - kLeastGain);
       });
       if (next == nullptr) return;
-      // A quick simulation of a similar design may spare the slow one.
+      // An irregular design is slow to simulate, so first try a similar regular one, which may rule
+      // it out.
       if (grain(*next->design) > 0 && next->design->oversubscription > kOftenSlow)
         if (DesignTrial* const twin = regular_twin(*next->design);
             twin != nullptr && !twin->is_simulated())
@@ -289,8 +296,8 @@ class DesignSearch {
     }
   }
 
-  /// Simulates alternatives to a best design with planes. There may be work for only one, so the
-  /// first has the same rails and is no more oversubscribed.
+  /// If the best design has several planes, simulates single-plane alternatives. The budget may
+  /// allow only one, so the first has the same rails and is no more oversubscribed.
   void find_single_plane() {
     const DesignTrial* const best = best_of(is_any);
     if (best == nullptr || has_one_plane(*best->design)) return;
@@ -305,8 +312,9 @@ class DesignSearch {
     explore(has_one_plane, 0.5);
   }
 
-  /// A limit on the time counts from the fastest network, which the cheapest non-blocking one is
-  /// not if its flows collide. Adaptive routing avoids that, and rails make it rare.
+  /// Looks for the fastest network, to which the limit on the slowdown refers. The cheapest
+  /// non-blocking design may be slower because of ECMP collisions, which adaptive routing avoids
+  /// and rails make rare.
   void find_fastest() {
     for (const bool is_hashed : {false, true})
       if (least_delay_ > kLeastGain)
@@ -318,8 +326,8 @@ class DesignSearch {
             0);
   }
 
-  /// Returns the cheapest design that is like `design`, but quick to simulate. Whole uplinks make
-  /// their ratios differ a little.
+  /// Returns the cheapest design that resembles `design` but is quick to simulate. Its
+  /// oversubscription may differ slightly, because a leaf has an integer number of uplinks.
   DesignTrial* regular_twin(const NetworkDesign& design) const {
     DesignTrial* twin = nullptr;
     const auto key = [&](const DesignTrial& trial) {
@@ -350,7 +358,7 @@ class DesignSearch {
     if (!all_.front().design && all_.front().delay > kSlowEnoughToReplan)
       slow.push_back(&all_.front());
     std::erase(slow, nullptr);
-    // Even the least effort takes about half of the work of a full search.
+    // Even a plan search with minimal effort costs about half as much as a full one.
     constexpr double kLessEffort = 0.3;
     for (const DesignTrial* trial : slow)
       if (const double searches = work_left() / trials_.work_of_first_search(); searches > 1)
@@ -361,7 +369,8 @@ class DesignSearch {
       DesignTrial* next = lowest([&](const DesignTrial& trial) {
         return trials_.has_untried_plans(trial) && bound(trial) < to_beat;
       });
-      // A design with an outdated plan would lose its row, and spoil the estimates of similar ones.
+      // Then update the other designs. With an outdated plan they would look too slow, and so would
+      // the designs that are estimated from them.
       if (next == nullptr)
         next = lowest([&](const DesignTrial& trial) { return trials_.has_untried_plans(trial); });
       if (next == nullptr) return;
@@ -374,7 +383,7 @@ class DesignSearch {
   std::deque<DesignTrial>& all_;
   const bool by_tokens_;
   double end_of_work_;
-  double least_delay_ = 0;  ///< of the simulated networks
+  double least_delay_ = 0;  ///< the smallest DesignTrial::delay of the simulated networks
   std::int64_t too_fine_grain_ = 0;
 };
 
@@ -440,8 +449,8 @@ SimulatedDesign shown_design(const DesignTrial& trial, const FabricCandidate& ca
   return shown;
 }
 
-/// Adds the switch to the label of each row that a reader would take for one with another switch:
-/// that of a row of the same family, or that of the best design if it has the same kind of network.
+/// Adds the switch's name to ambiguous labels. A row's label is ambiguous if a different switch is
+/// used by another row of its family, or by the best design with the same kind of network.
 void name_switches(std::vector<FabricCandidate>& rows,
                    const std::vector<SimulatedDesign>& designs) {
   const auto best = std::ranges::find_if(

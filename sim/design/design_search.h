@@ -1,9 +1,10 @@
-// Finds the network with the lowest owned cost per token for given jobs and GPUs.
+// Finds the network with the lowest cost of ownership per token for given jobs and GPUs.
 //
-// Every design is priced, and its cost with the step time of an ideal network bounds its real cost
-// from below. The designs that this bound leaves are simulated, the most promising first
-// (step_estimate.h), until none promises a gain or the work is spent. Plans are searched on the
-// ideal network, and again on slow networks, which may favor another plan.
+// Every design is priced. Its cost per token at the step time of an ideal network is a lower bound
+// of its real cost. The designs that this bound does not prune are simulated, the most promising
+// first (step_estimate.h), until none promises a gain or the simulation budget is spent. Parallel
+// plans are searched on the ideal network, and again on slow networks, which may favor another
+// plan.
 #pragma once
 
 #include <functional>
@@ -20,63 +21,72 @@ namespace stepcast {
 struct DesignJob {
   std::string name;
   std::string scenario;  ///< a name, a path or JSON text
-  double share = 1;      ///< of the cluster's time on an ideal network; the shares add up to 1
+  /// The job's fraction of the cluster's time on an ideal network; the fractions sum to 1.
+  double share = 1;
 };
 
 struct DesignQuestion {
-  std::vector<DesignJob> jobs;  ///< Each runs on all GPUs.
-  std::string topology;         ///< the nodes and the parts on offer: a shipped name or JSON text
+  std::vector<DesignJob> jobs;  ///< Each job runs on all GPUs.
+  /// The topology that defines the nodes and the available network parts: a shipped name or JSON
+  /// text.
+  std::string topology;
   std::int64_t num_gpus = 0;
-  std::vector<const NetworkKind*> kinds = {};  ///< as in switch_offers()
+  std::vector<const NetworkKind*> kinds = {};  ///< the kinds to consider; empty: all
   DesignLimits limits = {};
-  std::optional<double> within = {};  ///< as in compare_fabrics()
-  double effort = 1;                  ///< a factor on the work for simulating designs
-  bool exhaustive = false;            ///< simulates every design that its bound does not rule out
+  /// The slowdown relative to the fastest network that the chosen one may have; see
+  /// compare_fabrics().
+  std::optional<double> within = {};
+  double effort = 1;        ///< scales the simulation budget
+  bool exhaustive = false;  ///< simulates every design that its bound does not rule out
   JobTimer::OptionsFor options_for = {};
-  std::function<void(const std::string& work)> now = {};  ///< called before each long piece of work
+  /// Receives a progress message before each slow operation.
+  std::function<void(const std::string& work)> now = {};
 };
 
 struct SimulatedDesign {
   std::optional<NetworkDesign> design;  ///< nothing for the topology's own fabric
-  std::string topology;                 ///< the text of its file
+  std::string topology;                 ///< the JSON text of the topology with this network
   std::vector<JobStep> steps;           ///< by job
-  /// A design with the same shape, price and step as the topology's own fabric has no row, and is
-  /// stored here in that fabric's.
+  /// Set for the topology's own fabric if a design has the same shape, price and step time. That
+  /// design is then not listed separately.
   std::optional<NetworkDesign> same_design = {};
-  /// The nodes that share a leaf, if copper joins their NICs to it, or else 0.
+  /// The number of nodes under one leaf switch if their NICs use copper cables, or else 0.
   std::int64_t copper_nodes = 0;
 };
 
 struct DesignCounts {
   std::int64_t buildable = 0;  ///< the sum of the next four
   std::int64_t simulated = 0;
-  std::int64_t bounded = 0;    ///< They would lose even with the step time of an ideal network.
-  std::int64_t estimated = 0;  ///< The step times of similar designs rule them out.
-  std::int64_t left = 0;       ///< They could win, but needed more work than was allowed.
+  std::int64_t bounded = 0;    ///< designs that would lose even with an ideal network's step time
+  std::int64_t estimated = 0;  ///< designs ruled out by the step times of similar designs
+  std::int64_t left = 0;       ///< designs that could win, but exceeded the simulation budget
 };
 
-/// The buildable designs with one design_family().
+/// Summarizes the buildable designs that have the same design_family().
 struct DesignFamily {
   std::string name;
   std::int64_t designs = 0, simulated = 0;
   Dollars least_price{};
-  Dollars least_cost{};  ///< owned, with an ideal network's step; 0 without a server price
+  /// The lowest cost of ownership at an ideal network's step time; 0 without a server price.
+  Dollars least_cost{};
 };
 
-/// With several jobs, the report of a candidate is that of the mean step of their mix.
+/// The result of design_network(). With several jobs, each network's report describes the weighted
+/// mean of their steps.
 struct DesignResult {
   std::vector<DesignJob> jobs;
   std::int64_t num_nodes = 0;
-  /// The best design, its alternatives and the topology's own fabric, with their failed uplinks.
+  /// The networks to print: the best design, its alternatives and the topology's own fabric. Each
+  /// includes its slowdown with a failed uplink.
   FabricComparison shown;
-  std::vector<SimulatedDesign> designs;  ///< by candidate of `shown`
+  std::vector<SimulatedDesign> designs;  ///< one for each network of `shown`
   FabricComparison simulated;            ///< all simulated networks
   DesignCounts counts;
   std::vector<DesignFamily> families;  ///< the cheapest first
   /// The most that the designs in DesignCounts::left may save, as a fraction.
   double left_saving = 0;
   bool has_left_plans = false;         ///< as JobTimer::has_left_plans(), for any job
-  std::int64_t searched_networks = 0;  ///< those on which plans were searched
+  std::int64_t searched_networks = 0;  ///< the number of networks on which plans were searched
   std::vector<std::string> notes;      ///< sentences about the offers and the nodes
 };
 

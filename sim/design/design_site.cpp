@@ -114,7 +114,7 @@ std::string DesignSite::text_with(std::int64_t nodes, const Replaced& replaced) 
 std::string DesignSite::own_text(std::int64_t nodes) const {
   const std::optional<JsonValue> fabric = file_.member("fabric");
   if (!fabric) return text_with(nodes, {.fabric = R"({"kind": "single_switch"})"});
-  // A graph lists the NICs of all its nodes, so it cannot shrink.
+  // A fabric of the kind "graph" lists every node's NICs explicitly, so it cannot have fewer nodes.
   if (own_.fabric.kind == FabricKind::kGraph) nodes = std::max(nodes, own_.num_nodes);
   return text_with(nodes, {.fabric = patched(fabric, R"({"faults": null})")});
 }
@@ -134,7 +134,7 @@ bool DesignSite::is_copper(CableRun run, const FabricSpec& fabric) const {
   const bool is_near =
       run == CableRun::kNic || (run == CableRun::kLeaf && fabric.kind == FabricKind::kDragonfly);
   const NetworkHardware& hardware = own_.hardware;
-  // A length alone selects copper at the speeds at which it reaches, so it counts as copper.
+  // A cable with a length but no medium is copper at any speed at which copper reaches that far.
   const CableChoice& choice = hardware.cables[static_cast<std::size_t>(run)];
   if (choice.medium) return *choice.medium == Medium::kCopper;
   if (is_near && hardware.copper_to_nics) return true;

@@ -1,4 +1,4 @@
-// The nodes that a network is designed for, and the topology files that give them a design.
+// The cluster that a network is designed for.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,8 @@
 
 namespace stepcast {
 
-/// The texts are topology files without `like`, whose paths are those of the user's topology.
+/// Writes variants of the user's topology with other networks. Each is the JSON text of a topology
+/// file without `like`, and keeps the file paths of the user's topology.
 class DesignSite {
  public:
   /// `topology` is a shipped name or JSON text. Throws Error(kUnsupported) unless it has one data
@@ -19,19 +20,19 @@ class DesignSite {
   /// Returns the topology as the user gave it, with its own number of nodes.
   const Topology& own() const { return own_; }
 
-  /// Returns `nodes` nodes with the topology's own fabric, without its faults.
+  /// Returns a topology of `nodes` nodes with the user's own fabric, without its faults.
   std::string own_text(std::int64_t nodes) const;
-  /// Returns `nodes` nodes on one ideal switch, with the network profile of `offer`.
+  /// Returns a topology of `nodes` nodes on one ideal switch, with the network profile of `offer`.
   std::string ideal_text(std::int64_t nodes, const SwitchOffer& offer) const;
-  /// Returns `nodes` nodes with `design`. A run of cables is copper only if the topology's is, and
-  /// the design's spans no more nodes than the topology's.
+  /// Returns a topology of `nodes` nodes with the network `design`. A tier of cables is copper only
+  /// if it is copper in the user's topology, and spans no more nodes than it does there.
   std::string text(std::int64_t nodes, const NetworkDesign& design) const;
 
-  /// Returns the most nodes under one leaf that copper reaches, or 0 if it reaches none.
+  /// Returns how many nodes copper cables can connect to one leaf switch, which may be 0.
   std::int64_t copper_leaf_nodes() const { return copper_nodes(CableRun::kNic); }
 
  private:
-  /// The JSON texts of the members that replace the topology's. Empty ones keep it.
+  /// JSON texts that replace members of the user's topology. An empty text keeps the member.
   struct Replaced {
     std::string description{}, fabric{}, hardware{}, profile{};
   };

@@ -16,7 +16,8 @@ constexpr std::int64_t kLeafRatios[] = {1, 2, 3, 5, 7, 15, 31}, kSpineRatios[] =
 
 bool is_whole(double count) { return count > 0.5 && std::abs(count - std::round(count)) < 1e-9; }
 
-/// Returns the largest number up to `most` that `suits`, or 0 if that is less than a third of it.
+/// Returns the largest number from `most` / 3 to `most` for which `suits` is true, or 0 if there is
+/// none.
 template <typename Suits>
 std::int64_t largest(std::int64_t most, Suits suits) {
   for (std::int64_t count = most; count > 0 && 3 * count >= most; --count)
@@ -62,7 +63,7 @@ class DesignList {
   bool allows_rail_only(std::int64_t rails) const {
     return rails > 1 && site_.own().node.intra != IntraNode::kPcie;
   }
-  /// Their fields have neither ECMP, planes nor an efficiency.
+  /// A topology file cannot give a dragonfly ECMP routing, several planes or an uplink efficiency.
   bool allows_dragonflies() const {
     return !base_.fabric.hashed && base_.fabric.planes == 1 && base_.fabric.uplink_efficiency == 1;
   }
@@ -106,8 +107,8 @@ class DesignList {
     add(with_leaves(kind, rails, nics_on_rail(rails)));
   }
 
-  /// Returns the NICs of a full leaf, of the largest that divides the rail evenly, and of the
-  /// largest that copper reaches.
+  /// Returns the leaf sizes to try, in NICs: a full leaf, the largest that divides the rail evenly,
+  /// and the largest whose nodes are within reach of copper cables.
   std::set<std::int64_t, std::greater<>> leaf_sizes(const FabricSpec& fabric) const {
     const std::int64_t on_rail = nics_on_rail(fabric.rails);
     const std::int64_t full = std::min(on_rail, max_nics_per_leaf(fabric, nics_, switches_));
@@ -142,8 +143,9 @@ class DesignList {
     }
   }
 
-  /// The list of parts adds levels that the simulation takes to be non-blocking. That is right only
-  /// without ECMP, whose flows would collide there.
+  /// Returns whether the top level can connect `children` switches. Beyond the radix, the parts
+  /// list adds levels that the simulation treats as non-blocking, which is wrong with ECMP
+  /// collisions.
   bool allows_top(std::int64_t children, std::int64_t radix) const {
     return children <= radix || !base_.fabric.hashed;
   }
@@ -171,7 +173,7 @@ class DesignList {
                 std::int64_t ratio) {
     FabricSpec& fabric = design.fabric;
     const std::int64_t radix = ports_at(switches_.spine, fabric.uplink_bandwidth);
-    // A pod has all leaves of its nodes.
+    // All leaves of a node must be in the same pod, so pod sizes are multiples of this many leaves.
     const std::int64_t unit = std::max(fabric.rails, nics_.count / fabric.nics_per_leaf);
     const std::int64_t full = radix * ratio / (ratio + 1) / unit * unit;
     const std::int64_t even =
@@ -211,9 +213,10 @@ class DesignList {
         add_dragonfly(per_router, std::min(group, routers), divided_up(routers, group), ratio);
   }
 
-  /// A balanced dragonfly has twice as many ports inside a group as for NICs, and as many for other
-  /// groups [Kim, Dally, Scott and Abts 2008]. `ratio` thins the latter. The former stay, because
-  /// the simulation pools a router's local links, whereas a detour really takes two of them.
+  /// Adds a dragonfly. A balanced one has two local ports and one global port for each NIC port
+  /// [Kim, Dally, Scott and Abts 2008]. `ratio` oversubscribes only the global links. Local links
+  /// are not reduced, because the simulation pools them per router and so misses that a detour uses
+  /// two.
   void add_dragonfly(std::int64_t per_router, std::int64_t routers, std::int64_t groups,
                      std::int64_t ratio) {
     const std::int64_t down = per_router * cables_per_nic_;
@@ -259,7 +262,8 @@ bool suits_planes(const Topology& own, const SwitchOffer& offer, const FabricSpe
   const BytesPerSec of_plane = own.node.nic_bandwidth / static_cast<double>(fabric.planes);
   const BytesPerSec stated = own.hardware.port_bandwidth;
   const BytesPerSec port = stated > BytesPerSec{} ? stated : of_plane;
-  // A described switch, and one price for all links, hold for the topology's own speed alone.
+  // A custom switch, or a single price for all links, is valid only at the topology's own port
+  // speed.
   if (offer.part.empty() || quotes_one_link_speed(own.hardware)) {
     if (switches.port != switches_of(own, own.fabric).port) return false;
     if (fabric.planes == own.fabric.planes && offer.is_own) return true;

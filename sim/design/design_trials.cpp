@@ -43,8 +43,8 @@ void DesignTrials::tell(const std::string& work) const {
 
 void DesignTrials::plan_on_ideal_network(const SwitchOffer& offer) {
   const std::int64_t per_node = site_.own().node.gpus;
-  // GPUs that fill whole nodes stand for these nodes. Otherwise a plan may leave GPUs of each
-  // NVLink domain idle, as in a prediction, and then needs more nodes.
+  // If the GPUs fill whole nodes, design for exactly those nodes. Otherwise a plan may leave GPUs
+  // of each NVLink domain idle, as in a prediction, and then needs more nodes.
   const std::int64_t filled = divided_up(question_.num_gpus, per_node);
   const std::int64_t roomy =
       question_.num_gpus % per_node == 0
@@ -127,7 +127,7 @@ FabricCandidate DesignTrials::candidate_on(Topology topology,
   topology.electricity_price = first.topology.electricity_price;
   topology.power_usage_effectiveness = first.topology.power_usage_effectiveness;
   const Dollars per_gpu = server_price_per_gpu(topology);
-  // The parts list is for the nodes that the GPUs take, which must be all of them.
+  // The parts list covers only the nodes that the job occupies, so spread the GPUs over all nodes.
   if (divided_up(question_.num_gpus, topology.node.gpus) < nodes_)
     topology.node = with_gpus_in_use(topology.node, divided_up(question_.num_gpus, nodes_));
   return {.name = "",
@@ -198,7 +198,7 @@ void DesignTrials::update_estimates() {
 
 void DesignTrials::search_plans(const DesignTrial& trial, double effort) {
   tell("searching plans for " + trial_label(trial, site_.own()));
-  // A search that finds no plan leaves the known ones.
+  // The result is not checked: if a search finds no plan, the known plans remain.
   for (JobTimer& timer : timers_) timer.search(topology_text(trial), effort);
   ++searched_networks_;
 }

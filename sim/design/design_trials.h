@@ -1,4 +1,4 @@
-// The designs of one question, what they cost, and what simulations have shown about them.
+// The state of a network design search: all candidate designs, their prices and their simulations.
 #pragma once
 
 #include <algorithm>
@@ -12,19 +12,23 @@
 
 namespace stepcast {
 
-/// A network, and its simulation if it has had one.
+/// A candidate network, with its results once it has been simulated.
 struct DesignTrial {
   std::optional<NetworkDesign> design;  ///< nothing for the topology's own fabric
   Dollars price{};
-  Dollars ideal_cost{};  ///< the owned cost with an ideal network's step; 0 without a server price
-  Dollars cost{};        ///< the same with its simulated step
+  /// The cost of ownership at an ideal network's step time; 0 without a server price.
+  Dollars ideal_cost{};
+  Dollars cost{};                          ///< the cost of ownership at the simulated step time
   std::vector<JobStep> steps{};            ///< by job; empty until it is simulated
   std::vector<std::size_t> tried_plans{};  ///< by job: how many of its plans have been tried
-  double delay = 0;  ///< by which the mean step is longer than ideal; an estimate until simulated
-  bool is_too_irregular = false;  ///< Its simulation would take too much work.
+  /// The fraction by which the mean step is longer than on an ideal network. It is an estimate
+  /// until the trial is simulated.
+  double delay = 0;
+  /// Set if so few ranks are equivalent on this network that its simulation exceeds the budget.
+  bool is_too_irregular = false;
 
   bool is_simulated() const { return !steps.empty(); }
-  /// Returns the work of simulating its steps once more.
+  /// Returns the cost of simulating all jobs once more, in the work units of JobTimer.
   double work() const {
     double sum = 0;
     for (const JobStep& step : steps) sum += step.work;
@@ -32,14 +36,15 @@ struct DesignTrial {
   }
 };
 
-/// Keeps references to its arguments.
+/// Prices and simulates the candidate networks. The constructor's arguments must outlive it.
 class DesignTrials {
  public:
   /// Searches the plans on an ideal network, and prices all designs.
   DesignTrials(const DesignQuestion& question, const DesignSite& site, const SwitchOffers& offers,
                const Library& library);
 
-  /// The first is the topology's own fabric, unless own_refused() says why it is missing.
+  /// Returns all trials. The first is the topology's own fabric, unless own_refused() gives a
+  /// reason why that fabric was rejected.
   std::deque<DesignTrial>& all() { return trials_; }
   const std::string& own_refused() const { return own_refused_; }
   std::int64_t num_nodes() const { return nodes_; }
@@ -48,13 +53,14 @@ class DesignTrials {
   bool has_left_plans() const { return std::ranges::any_of(timers_, &JobTimer::has_left_plans); }
   double work_of_first_search() const { return work_of_first_search_; }
 
-  /// Simulates each job with the plans that the trial has not tried, and keeps the fastest. The
-  /// estimates of the others follow. Each simulation may take `max_work`.
+  /// Simulates each job with the plans that the trial has not tried, and keeps the fastest. Then
+  /// updates the estimated delays of the other trials. Each simulation may cost `max_work`.
   void simulate(DesignTrial& trial, double max_work);
   bool has_untried_plans(const DesignTrial& trial) const;
   /// Searches the plans of all jobs on the trial's network.
   void search_plans(const DesignTrial& trial, double effort);
-  /// Returns the factor by which a failed uplink lengthens the mean step, if it has one to spare.
+  /// Returns the factor by which a failed uplink lengthens the mean step, or nothing if the network
+  /// has no redundant uplink.
   std::optional<double> failed_uplink(const DesignTrial& trial, double max_work);
 
   std::string topology_text(const DesignTrial& trial) const;

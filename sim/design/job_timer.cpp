@@ -36,7 +36,7 @@ double work_of_running(const Job& job, std::size_t ranks, const FabricSpec& fabr
   return 1.1e-7 * per_rank * count * (1 + count / (fabric.hashed ? 500 : 100));
 }
 
-/// `ops` is a SearchResult::work.
+/// Converts SearchResult::work, given as `ops`, into the work units of JobTimer.
 double work_of_searching(double ops, std::int64_t num_gpus) {
   return ops * (7e-7 + 7e-11 * static_cast<double>(num_gpus));
 }
@@ -102,7 +102,8 @@ std::optional<JobStep> JobTimer::simulate(Scenario scenario, std::size_t plan, d
   const double preparing = work_of_preparing(num_gpus_);
   const double running = work_of_running(*known.job, ranks, scenario.topology.fabric);
   work_ += preparing;
-  // A job with few ranks for each program is no quicker to simulate on another network.
+  // Ignore the budget if the ranks are already well merged, since no other network would be
+  // cheaper.
   if (running > max_work && ranks > 2 * known.job->programs.size()) return std::nullopt;
   Report report = timer.report(scenario, *known.job, known.memory);
   const double all_runs = running * static_cast<double>(timer.simulations());
@@ -123,7 +124,8 @@ std::optional<JobStep> JobTimer::time(const std::string& topology, std::size_t p
 }
 
 std::optional<Seconds> JobTimer::time_with_failed_uplink(const JobStep& step, double max_work) {
-  constexpr std::size_t kUsualSplit = 4;  // of each class of equivalent ranks by one fault
+  // One fault typically splits each class of equivalent ranks into this many.
+  constexpr std::size_t kUsualSplit = 4;
   Scenario scenario = *step.scenario;
   Topology& topology = scenario.topology;
   if (!add_fault({.index = 0, .uplinks = 1}, topology.all_groups(), topology.fabric).empty())

@@ -21,12 +21,14 @@ struct JobStep {
   std::vector<std::string> settings;
   std::shared_ptr<const Scenario> scenario;
   Report report;
-  std::size_t simulated_ranks = 0;  ///< after equivalent ones are merged
-  double work = 0;                  ///< that its simulation took
+  std::size_t simulated_ranks = 0;  ///< the number of ranks after equivalent ones are merged
+  double work = 0;                  ///< the cost of the simulation, in the work units of JobTimer
 };
 
-/// Topologies are JSON texts. Work is counted from the size of what is simulated, so that results
-/// do not depend on the machine; one unit takes roughly one CPU second.
+/// Searches plans for one job, and simulates them on topologies that are given as JSON text. It
+/// counts the cost of this as "work", of which one unit is roughly one CPU second. Work is
+/// estimated from the size of each simulation, not measured, so results do not depend on the
+/// machine.
 class JobTimer {
  public:
   using OptionsFor = std::function<SearchOptions(const Scenario&)>;
@@ -49,13 +51,14 @@ class JobTimer {
   std::optional<Seconds> time_with_failed_uplink(const JobStep& step, double max_work);
 
   double work() const { return work_; }
-  /// Returns whether a search has left out plans that its bounds did not rule out.
+  /// Returns whether a search has skipped plans that its lower bounds did not rule out.
   bool has_left_plans() const { return has_left_plans_; }
 
  private:
   struct KnownPlan {
     std::vector<std::string> settings;
-    /// No network changes a plan's programs and their memory, so the first step builds them.
+    /// A plan's programs and peak memory do not depend on the network, so they are computed once,
+    /// in its first simulation.
     std::optional<Job> job{};
     Report memory{};
   };

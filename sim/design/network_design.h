@@ -9,10 +9,10 @@
 
 namespace stepcast {
 
-/// Llama 3's cluster has this ratio above its pods.
+/// The default limit on oversubscription. Llama 3's cluster has this ratio between its pods.
 inline constexpr double kUsualMaxOversubscription = 7;
-/// Few NICs split their port into more planes than the first of these, and none into more than the
-/// second.
+/// The default and the largest limit on parallel network planes. Few NICs can split their port
+/// among more than two planes, and none among more than eight.
 inline constexpr std::int64_t kUsualMaxPlanes = 2, kMaxDesignedPlanes = 8;
 
 struct DesignLimits {
@@ -30,7 +30,7 @@ struct NetworkDesign {
   bool has_uplinks = false;  ///< false if the NICs of each rail fit on one switch
   /// The bandwidth of the NICs over that of the narrowest level above them.
   double oversubscription = 1;
-  /// The nodes under one leaf, and under one pod or group. The latter is 0 if there are none.
+  /// The number of nodes under one leaf, and in one pod or dragonfly group (0 without those).
   std::int64_t leaf_nodes = 1, pod_nodes = 0;
 
   bool is_dragonfly() const {
@@ -49,7 +49,7 @@ std::string design_label(const NetworkDesign& design);
 /// Returns a text that tells all designs apart: "Ethernet with tomahawk5, 8 rails, 96 NICs per leaf
 /// at 3:1, uplinks of 800 Gb/s".
 std::string design_description(const NetworkDesign& design);
-/// Returns "3:1".
+/// Formats an oversubscription ratio, such as "3:1".
 std::string ratio_text(double oversubscription);
 
 }  // namespace stepcast

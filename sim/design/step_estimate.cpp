@@ -6,24 +6,27 @@
 namespace stepcast {
 namespace {
 
-/// What is left of a delay in a design that differs in a way that may help.
+/// Factors on a known design's delay, for differences that may make another design faster.
 constexpr double kMayHelpMuch = 0.3, kMayHelp = 0.6, kMayHelpLittle = 0.8;
 
-/// Time is lost in proportion to the excess of the ratio over 1, once overlap no longer hides it.
-/// So the delay grows faster than the ratio does, and may vanish before the ratio is 1.
+/// Returns the factor on the delay if the oversubscription changes from `known` to `ratio`. Once
+/// overlap no longer hides communication, time is lost in proportion to ratio - 1. So a lower ratio
+/// reduces the delay more than proportionally, and may remove it before reaching 1.
 double factor_of_ratio(double ratio, double known) {
   if (ratio >= known) return std::sqrt(ratio / known);
   const double share = (ratio - 1) / (known - 1);
   return share * share;
 }
 
-/// Larger leaves and pods keep more traffic inside.
+/// Returns the factor on the delay if a leaf or pod has `nodes` instead of `known` nodes. Larger
+/// ones keep more traffic off the uplinks.
 double factor_of_size(std::int64_t nodes, std::int64_t known) {
   if (nodes <= known || known == 0) return 1;
   return std::sqrt(static_cast<double>(known) / static_cast<double>(nodes));
 }
 
-/// Flows collide less on uplinks that are fast compared with a NIC's port.
+/// Returns a measure of an uplink's speed relative to a NIC's port. ECMP collisions cost less if it
+/// is high.
 double uplink_width(const FabricSpec& fabric) {
   return fabric.uplink_bandwidth.value() * static_cast<double>(fabric.planes);
 }

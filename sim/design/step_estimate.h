@@ -1,4 +1,4 @@
-// Estimates how much a design slows a step down from the simulation of a similar one.
+// Estimates a network design's step time from the simulation of a similar design.
 #pragma once
 
 #include "sim/design/network_design.h"

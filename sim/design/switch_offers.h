@@ -11,10 +11,12 @@ namespace stepcast {
 
 struct SwitchOffer {
   const NetworkKind* kind = nullptr;
-  std::string part;     ///< empty for the switch that the topology describes by its figures
+  /// The switch's name in the parts catalog; empty for a custom switch that the topology specifies.
+  std::string part;
   std::string label;    ///< "Ethernet"
   std::string profile;  ///< the network profile; empty for the topology's
-  /// Whether it is the topology's own switch, for which alone `switch_price` and its like hold.
+  /// Whether this is the topology's own switch. Fields such as `switch_price` apply only to that
+  /// one.
   bool is_own = false;
 
   bool is_hashed() const { return kind->queue_pairs > 0; }
@@ -25,10 +27,10 @@ struct SwitchOffers {
   std::vector<std::string> notes;  ///< sentences on how the topology's quotes limit the offers
 };
 
-/// Returns the topology's `switches_on_offer`, or else all switches, that are of one of `kinds`.
-/// Empty `kinds` are all. A switch that the topology describes by its figures replaces the
-/// catalog's of its kind, and is the only one unless others are asked for. Throws Error(kUsage) for
-/// a kind without a switch.
+/// Returns the switches of the given `kinds` (empty: all kinds) from the topology's
+/// `switches_on_offer`, or else from the catalog. A custom switch that the topology specifies
+/// replaces the catalog's switches of its kind, and is the only offer unless others are requested.
+/// Throws Error(kUsage) for a kind without a switch.
 SwitchOffers switch_offers(const Topology& topology, std::span<const NetworkKind* const> kinds);
 
 /// Returns whether the topology states one price for all cables or transceivers, which holds only
