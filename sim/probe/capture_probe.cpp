@@ -20,8 +20,9 @@ constexpr EmbeddedFile kCaptureProbeScript[] = {
 
 constexpr std::string_view kTargetRecord = "target.capture.gz";
 
-/// Returns the captured command as shell words. If the record hides some of it, the target's
-/// scenario stands for it, which works where the user has captured it.
+/// Returns the captured command as shell arguments. If the record has redacted or truncated it,
+/// returns the path of the target scenario instead, which works on the machine that made the
+/// capture.
 std::string captured_command(const std::string& command, const CaptureContext& context) {
   const std::vector<std::string> words = split_at(command, " ");
   if (words.empty() || !context.hidden_names.empty() ||
@@ -70,7 +71,8 @@ std::vector<JobFile> capture_probe_files(const Scenario& target, const std::stri
                                          const CaptureContext& context, std::int64_t gpus) {
   const std::string& record = target.recorded->origin.file;
   const JsonValue root = parse_json(text, target.file).root();
-  // The folder is copied to another machine, so it has its own record.
+  // The folder will be copied to another machine, so the scenario must refer to a copy of the
+  // record in it.
   const std::string moved = root.member("capture")->member("file")->document_with(
       "\"" + std::string(kTargetRecord) + "\"");
   JsonWriter topology(JsonWriter::Layout::kOneLine);

@@ -10,11 +10,12 @@
 
 namespace stepcast {
 
-/// The parts of a capture's command that its record does not have.
+/// The details of a `stepcast capture` command line that the recorded step does not store.
 struct CaptureContext {
-  std::vector<std::string> variables = {};     ///< NAME=VALUE words that have no secret
-  std::vector<std::string> hidden_names = {};  ///< the names of its other variables
-  std::vector<std::string> options = {};       ///< words for `stepcast capture`
+  /// Environment variables without secrets, as NAME=VALUE.
+  std::vector<std::string> variables = {};
+  std::vector<std::string> hidden_names = {};  ///< the names of the other variables
+  std::vector<std::string> options = {};       ///< options to pass to `stepcast capture`
 };
 
 /// Returns the files of a probe folder for `target`, a captured scenario with the JSON `text`,
@@ -22,7 +23,7 @@ struct CaptureContext {
 std::vector<JobFile> capture_probe_files(const Scenario& target, const std::string& text,
                                          const CaptureContext& context, std::int64_t gpus);
 
-/// Return what `stepcast probe` prints for it.
+/// These two return the text and the JSON that `stepcast probe` prints for a captured scenario.
 std::string capture_probe_table(const Scenario& target, std::int64_t gpus,
                                 const std::string& folder);
 std::string capture_probe_json(std::int64_t gpus);

@@ -19,7 +19,8 @@ constexpr EmbeddedFile kProbeScript[] = {
 };
 
 constexpr Seconds kProfileDuration(90), kCollectiveSweepDuration(30);
-/// A probe is stopped after this multiple of its duration, since ranks wait for one that failed.
+/// A probe times out after this multiple of its predicted duration, since one failed rank hangs the
+/// others.
 constexpr double kProbeTimeLimit = 10;
 
 /// Returns the lines that say how to prepare a node for the probes of `target`.

@@ -1,5 +1,5 @@
-// The folder of `stepcast probe`: the scripts that it starts with, and the names of the results
-// that they add.
+// The folder that `stepcast probe` writes: its scripts, and the names of the result files that
+// those scripts create.
 #pragma once
 
 #include <string>
@@ -12,9 +12,11 @@
 namespace stepcast {
 
 inline constexpr std::string_view kProbeTargetFile = "target.json", kProbeRunScript = "run.sh";
-/// A measurement NAME leaves its output in NAME.log if it succeeds, and otherwise in one of these.
+/// A measurement NAME writes its output to NAME.log if it succeeds, and otherwise to NAME.oom or
+/// NAME.failed.
 inline constexpr std::string_view kOutOfMemoryExtension = ".oom", kFailureExtension = ".failed";
-/// The profiles are in NAME.json, and complete once NAME.log exists.
+/// The names of the measurements that write a profile to NAME.json. A profile is complete once
+/// NAME.log exists.
 inline constexpr std::string_view kDeviceProfileName = "device-profile",
                                   kNetworkProfileName = "network-profile";
 /// The name of a run of nccl-tests is this prefix and its operation.
@@ -26,7 +28,7 @@ struct ToolRun {
   std::string name;
   std::string description;
   std::string command;  ///< a line of run.sh
-  Seconds duration;     ///< assumed
+  Seconds duration;     ///< an assumed running time
 };
 
 /// Returns the kernel and network benchmarks that suit the GPUs of `plan`.

@@ -19,13 +19,13 @@
 namespace stepcast {
 namespace {
 
-/// Three probes leave two if one fails.
+/// At least three probes are planned, so that two remain if one fails.
 constexpr std::size_t kFewestProbes = 3, kMaxProbes = 6;
-/// The median of a log leaves out up to ten steps. A probe also runs for a least time, so that
-/// clocks settle and a short disturbance does not move the median.
+/// Limits on a probe's length. The log reader drops up to ten warm-up steps. A minimum duration
+/// lets GPU clocks settle, and keeps a short disturbance from moving the median step time.
 constexpr double kFewestProbeSteps = 20, kMaxProbeSteps = 200;
 constexpr Seconds kShortestProbe(15);
-/// A further probe must remove at least this share of the sigma that is left.
+/// Another probe is added only if it lowers the prediction's standard deviation by this fraction.
 constexpr double kLeastProbeGain = 0.01;
 /// The assumed time to start a job, build its model and compile its kernels.
 constexpr Seconds kGpuJobStart(90), kCpuJobStart(15);
@@ -116,7 +116,7 @@ struct ProbeChoice {
   Evidence evidence;
 };
 
-/// Adds the probe that narrows the target's interval most, again and again.
+/// Selects probes greedily: each round adds the one that narrows the target's interval most.
 ProbeChoice choose_probes(const ProbePlan& plan, std::vector<const Probe*> left) {
   ProbeChoice choice{.probes = {}, .evidence = plan.before.evidence};
   std::vector<Regime> planned;
@@ -201,8 +201,8 @@ ProbePlan plan_probes(std::string target_text, Scenario target, std::int64_t gpu
   ProbeCandidates candidates(plan, library);
   const std::int64_t node = plan.target.topology.node.gpus;
   candidates.add(gpus);
-  // Smaller probes tell the kernels from the communication. They keep two replicas, since a
-  // framework runs other code without data parallelism.
+  // Probes on fewer GPUs separate kernel time from communication time. They keep two replicas,
+  // since frameworks take a different code path without data parallelism.
   for (const std::int64_t fewer : {node, 2 * plan.target.plan.tp})
     if (fewer < gpus) candidates.add(fewer);
   if (candidates.within(gpus).empty()) candidates.reject();

@@ -17,13 +17,16 @@ struct Probe {
   Scenario scenario;
   Report report;
   std::string script;  ///< the launch script
-  Seconds duration;    ///< with the start of the job, if steps are at the slow end of their range
+  /// The running time, including the job's startup, if steps take the upper end of their predicted
+  /// interval.
+  Seconds duration;
 };
 
-/// What some GPUs can tell about the target.
+/// How far probes on a given number of GPUs would narrow the interval of the target's prediction.
 struct ProbeReach {
   std::int64_t gpus = 0;
-  /// The evidence to expect after the best probes. Its mean is the present one.
+  /// The evidence to expect after the best probes. Only its spread differs from the current
+  /// evidence.
   Evidence evidence;
 };
 
@@ -33,11 +36,12 @@ struct ProbePlan {
   Report before;
   std::vector<Probe> probes;
   ProbeReach reach;
-  /// The reach of a whole node and of two nodes, where they have more GPUs and the target uses
-  /// them.
+  /// What probes on one whole node and on two nodes would achieve. A size is listed if it exceeds
+  /// `reach.gpus` and the target has that many GPUs.
   std::vector<ProbeReach> larger;
   std::vector<CollectiveKind> collectives;  ///< the kinds that the target uses
-  std::vector<std::string> unmeasured;      ///< what no probe exercises, as noun phrases
+  /// Features of the target that no probe runs, as noun phrases.
+  std::vector<std::string> unmeasured;
 };
 
 /// Plans probes of `target` on at most `gpus` GPUs of its cluster. `target_text` is its JSON, from

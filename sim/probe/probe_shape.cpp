@@ -31,12 +31,14 @@ std::int64_t layer_multiple(const ProbeShape& shape, const Scenario& target) {
                   chunks * (is_periodic ? plan.recompute_detail.layers : 1));
 }
 
-/// Steps of equal work give a median that is also their mean, so samples get one length.
+/// Returns whether the probe must use samples of one length. Logs are summarized by their median
+/// step time, which equals the mean only if all steps do the same work.
 bool needs_equal_lengths(const Training& training) {
   return has_lengths(training) && training.lengths->varies_tokens();
 }
 
-/// Leaves GPUs for at least `replicas` data-parallel replicas.
+/// Returns a probe of `target` with `stages` pipeline stages on at most `gpus` GPUs, of which it
+/// reserves enough for `replicas` data-parallel replicas.
 ProbeShape probe_layout(const Scenario& target, std::int64_t gpus, std::int64_t stages,
                         std::int64_t replicas = 1) {
   const Plan& plan = target.plan;

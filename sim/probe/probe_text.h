@@ -1,4 +1,4 @@
-// Prints a plan of probes for people and for programs.
+// Formats a ProbePlan as text or JSON.
 #pragma once
 
 #include <string>

@@ -20,7 +20,7 @@ std::int64_t scaled_count(std::int64_t count, double share) {
 void scale_experts(Experts& experts, double share) {
   const std::int64_t all = experts.count;
   experts.count = std::max<std::int64_t>(scaled_count(all, share), 1);
-  // The router must still have a choice.
+  // Keep at least twice as many experts as the router selects for a token, if the model has them.
   while (experts.count < std::min(2 * experts.per_token, all))
     experts.count = std::min(2 * experts.count, all);
   const bool keeps_groups =

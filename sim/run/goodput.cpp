@@ -7,7 +7,7 @@
 namespace stepcast {
 namespace {
 
-/// e^x - 1 without loss where x is small.
+/// Returns e^x - 1. Small x use a Taylor series, which avoids cancellation.
 double exponential_less_one(double x) {
   if (x > 0.01) return exponential(x) - 1;
   return x * (1 + x / 2 * (1 + x / 3 * (1 + x / 4 * (1 + x / 5))));
@@ -23,7 +23,7 @@ Seconds best_checkpoint_interval(const FailureModel& model) {
     const double middle = (low + high) / 2;
     if (middle == low || middle == high) break;
     const double x = middle / mean;
-    // exp(y) (1 - x) > 1, with the one taken off both sides.
+    // Tests exp(y) (1 - x) > 1 in the form (exp(y) - 1) (1 - x) > x, which avoids cancellation.
     const double left = exponential_less_one((middle + blocking) / mean);
     (left * (1 - x) > x ? low : high) = middle;
   }

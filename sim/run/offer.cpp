@@ -10,12 +10,13 @@ namespace {
 
 constexpr double kHour = 3600;
 
-/// Interruptions are failures that cost a restart and the wait for other GPUs. Where the notice is
-/// long enough to save a checkpoint no work is lost: then they are planned stops.
+/// Adds the offer's preemptions to `settings`. Each counts as a failure that costs a restart and
+/// the wait for new GPUs. If the notice is long enough to save a checkpoint, no work is lost, and
+/// it counts as a planned stop instead.
 RunSettings with_interruptions(const Offer& offer, RunSettings settings, const RunStep& step) {
   const double rate = offer.interruptions_per_node_day;
   if (rate == 0) return settings;
-  // Ratios of restarts follow, and one that takes no time has none.
+  // The restart time is a divisor below, so it must not be zero.
   settings.restart = std::max(settings.restart, Seconds(1));
   const double with_wait = (settings.restart + offer.wait) / settings.restart;
   if (offer.notice >= std::max(settings.checkpoint_save, Seconds(1))) {
@@ -25,12 +26,12 @@ RunSettings with_interruptions(const Offer& offer, RunSettings settings, const R
   }
   const double failures = settings.failures_per_node_day;
   settings.failures_per_node_day = failures + rate;
-  // Failures wait for nothing: the mean of both.
+  // Only preemptions wait for new GPUs, so average the two restart times, weighted by their rates.
   settings.restart = settings.restart * ((failures + rate * with_wait) / (failures + rate));
   return settings;
 }
 
-/// Hours that are paid for so many of training.
+/// Returns the hours that are billed for a run of `hours` hours.
 double paid_hours(const Offer& offer, const RunSettings& settings, double hours) {
   const Seconds least = offer.ownership ? Seconds(0) : settings.min_rental.value_or(Seconds(0));
   const double paid = std::max({hours, offer.min_hours, least.value() / kHour});
@@ -47,10 +48,10 @@ OwnedHour hour_of_own(const Offer& offer, const RunStep& step, DollarsPerJoule e
   return owned_hour(own);
 }
 
-/// Money beside that for the hours, which the bill has already.
+/// Adds the upfront, storage and egress charges to a bill that has only the hourly charges.
 void add_other_prices(const Offer& offer, const RunData& data, Bill& bill) {
   constexpr double kMonth = 365 * 24 * kHour / 12, kGigabyte = 1e9;
-  if (!bill.run.ends) return;  // nobody pays for ever
+  if (!bill.run.ends) return;  // A run that never finishes has no finite cost.
   const Dollars hours = bill.money;
   bill.upfront = offer.upfront_per_gpu * bill.gpus;
   bill.storage = offer.data_prices.stored_gb_month *

@@ -57,7 +57,7 @@ struct Offer {
   /// The utilization of owned GPUs, as a fraction of all hours. Without it, they are priced in
   /// constant use.
   std::optional<double> share_in_use{};
-  double min_hours = 0;      ///< paid whether used or not
+  double min_hours = 0;      ///< the minimum hours that are billed, even if unused
   Dollars upfront_per_gpu;   ///< one-time payment in addition to the hourly price
   double upfront_share = 0;  ///< fraction of the hourly charges that is prepaid
   DataPrices data_prices{};
@@ -96,8 +96,9 @@ struct Bill {
   DollarsPerHour price;  ///< per GPU and paid hour
   Dollars upfront;       ///< from offer.upfront_per_gpu
   Dollars storage, egress;
-  Dollars money;         ///< the total cost
-  Dollars spent;         ///< the same with the whole price of owned GPUs, not this run's share
+  Dollars money;  ///< the total cost
+  /// The total cost with the full purchase price of owned GPUs, instead of this run's share of it.
+  Dollars spent;
   Dollars due_at_start;  ///< the part of the total that is paid before the first hour
   /// The cost breakdown of owned GPUs; `capital` and `operation` assume full utilization.
   std::optional<OwnedHour> owned{};

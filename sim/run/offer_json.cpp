@@ -16,7 +16,7 @@ constexpr std::array kTerms = {Term::kOnDemand, Term::kSpot, Term::kReserved, Te
                                Term::kOwned};
 constexpr double kMaxHours = 24 * 366 * 50;
 
-/// Fields that say something of some terms only.
+/// A field of an offer that is valid only with certain terms, such as spot or reserved.
 struct OfTerm {
   std::string_view field;
   std::array<Term, 2> terms;
@@ -39,7 +39,8 @@ constexpr OfTerm kOfTerm[] = {
     {"power_usage_effectiveness", {Term::kOwned, Term::kOwned}},
 };
 
-/// Also marks them as known, so that finish() does not call them unknown.
+/// Rejects the fields that do not apply to `term`. Marks them as read, so that Fields::finish()
+/// does not also report them as unknown.
 void reject_fields_of_other_terms(Fields& fields, Term term) {
   for (const OfTerm& row : kOfTerm)
     if (fields.has(row.field) && std::ranges::find(row.terms, term) == row.terms.end()) {
@@ -62,7 +63,7 @@ std::string required_text(Fields& fields, std::string_view key) {
   return text;
 }
 
-/// "0.05 USD/GB/month", where `per` is "/GB/month".
+/// Reads a price such as "0.05 USD/GB/month", whose unit ends in `per`. Returns 0 if it is absent.
 Dollars price_of_data(Fields& fields, std::string_view key, std::string_view per) {
   if (!fields.has(key)) return Dollars(0);
   const std::string text = fields.text(key);

@@ -12,7 +12,8 @@ namespace {
 constexpr double kDay = 86400;
 constexpr double kHoursOfYear = 8760;
 
-/// Rates of failure are those of nodes of 8 GPUs: a larger one fails more often.
+/// Returns the job's mean time between failures. Failure rates are given for nodes of 8 GPUs, and
+/// scale with a node's GPU count.
 Seconds between_failures(const RunSettings& settings, const RunStep& step) {
   const double per_day =
       settings.failures_per_node_day * step.nodes * std::max(step.gpus_per_node, 1.0) / 8;
@@ -61,7 +62,7 @@ WholeRun whole_run(const RunSettings& settings, const RunStep& step) {
   return run;
 }
 
-/// An annuity, less what the node is sold for.
+/// The capital cost is an annuity on the purchase price, less the discounted resale value.
 OwnedHour owned_hour(const Ownership& own) {
   const double discount = exponential(-own.years * natural_log(1 + own.interest));
   const double yearly = own.interest > 0 ? own.interest / (1 - discount) : 1 / own.years;

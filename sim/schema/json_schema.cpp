@@ -25,7 +25,7 @@
 namespace stepcast {
 namespace {
 
-/// A JSON object as text, from members that are JSON text.
+/// The members of a JSON object: pairs of a key and its value as JSON text.
 using Members = std::vector<std::pair<std::string, std::string>>;
 
 std::string in_quotes(std::string_view text) {
@@ -103,14 +103,18 @@ std::string table_schema(const Library&) {
   return object_of(closed_object(describe(kTable())));
 }
 
-/// What readers have asked of the values at one place in a kind of file.
+/// The types and members that the parsers have requested at one JSON path, from which its schema is
+/// derived.
 struct Observed {
   std::set<std::string> types;  ///< one schema for each way in which the value was read
-  bool is_untyped = false;      ///< A reader interprets it, and may take a list or an object.
+  /// Set if a parser takes the raw value, which may then also be a list or an object.
+  bool is_untyped = false;
   std::map<std::string, Observed> members;
-  std::vector<Observed> elements, others;  ///< at most one: of a list; under keys that users choose
+  /// The nodes for a list's elements, and for members with user-defined keys. Each vector has at
+  /// most one entry.
+  std::vector<Observed> elements, others;
 
-  /// Returns the place that a JSON path names.
+  /// Returns the node at a JSON path below this one, creating it if necessary.
   Observed& at(std::string_view path) {
     if (path.empty()) return *this;
     const auto only = [](std::vector<Observed>& one) -> Observed& {
@@ -155,7 +159,7 @@ struct Observed {
   }
 };
 
-/// Collects what the readers of one kind of file ask for.
+/// Derives a schema by recording which fields the parser of one kind of file requests.
 class Observer {
  public:
   using Load = std::function<void(const std::string& file_or_text)>;
@@ -179,7 +183,8 @@ class Observer {
     return *this;
   }
 
-  /// The keys in `named` hold a name, a path or an object of a kind; those in `objects` an object.
+  /// Returns the schema. Both arguments map keys to kinds of schema. A key in `named` accepts a
+  /// name, a path or an object of its kind, and a key in `objects` only an object.
   std::string schema(const Members& named = {}, const Members& objects = {}) const {
     std::map<std::string, std::string> known;
     for (const auto& [key, kind] : named) known[key] = any_of({kString, reference_to(kind)});
@@ -200,7 +205,7 @@ Observer observer_of(const Library& library) {
   return Observer([&](const std::string& source) { kLoad(source, library); });
 }
 
-/// Observes a reader that takes a JSON value, on text.
+/// Returns an Observer that parses JSON text and passes the value to `read`.
 template <typename Read>
 Observer text_observer(Read read) {
   return Observer([read](const std::string& source) {
@@ -234,7 +239,8 @@ std::string model_schema(const Library& library) {
       .read(R"({"parts": {}, "tasks": [{}], "task_seed": 1})");
   for (const PartKind& kind : part_kinds())
     parts.read(R"({"parts": {"a": {"kind": )" + in_quotes(kind.name) + "}}}");
-  // A config.json of Hugging Face has any keys, and a model that is like another inherits some.
+  // Two forms are not checked: a Hugging Face config.json may have any keys, and a model with
+  // "like" may omit keys that it inherits.
   return R"({"if": {"required": ["parts"]}, "then": )" + parts.schema() +
          R"(, "else": {"if": {"anyOf": [{"required": ["model_type"]}, {"required": ["architectures"]}, {"required": ["like"]}]},
          "else": )" +
@@ -268,7 +274,8 @@ std::string observed_schema(const Library& library) {
   return observer_of<kLoad>(library).read_all(library, kFiles).schema();
 }
 
-/// Jobs need no topology in their scenarios, which the schema of a scenario does not require.
+/// The scenario of a job may omit its topology. The usual scenario schema allows that, so it is
+/// reused.
 std::string shared_cluster_schema(const Library& library) {
   return observer_of<load_shared_cluster>(library)
       .read_all(library, &Library::shared_cluster_file)
@@ -284,7 +291,7 @@ std::string offers_schema(const Library& library) {
 struct SchemaKind {
   std::string_view name;
   std::string (*schema)(const Library&);
-  bool is_file = true;  ///< otherwise an object that files contain
+  bool is_file = true;  ///< false for an object that only occurs inside other files
 };
 constexpr SchemaKind kSchemaKinds[] = {
     {"scenario", scenario_schema},

@@ -37,7 +37,7 @@ Seconds time_of(const std::string& value) {
   return *time;
 }
 
-/// Ranks on several kinds of device have the costs of theirs.
+/// Simulates the steps of a job. In a mixed cluster, each rank uses the cost model of its own GPU.
 class StepTimes {
  public:
   StepTimes(const Scenario& scenario, const Job& job) : models_(cost_models(scenario)) {
@@ -47,7 +47,7 @@ class StepTimes {
     }
   }
 
-  /// Mean over steps that differ.
+  /// Returns the mean step time over the job's kinds of steps, weighted by how often each occurs.
   Seconds of(const Scenario& scenario, const SimulateOptions& options) const {
     const Fabric fabric = build_fabric(scenario);
     const SimulateOptions with = with_sharing(options, scenario.topology, num_ranks(scenario));
@@ -69,7 +69,7 @@ class StepTimes {
   double steps_ = 0;
 };
 
-/// Nodes apart, each with NICs of its own speed.
+/// Returns `topology` with each node in a separate group, whose NICs get a random slowdown.
 Topology with_drawn_links(Topology topology, std::int64_t num_gpus, double deviation,
                           RandomDraws& draws) {
   std::vector<NodeGroup> nodes = single_nodes(topology, num_gpus);
@@ -80,9 +80,9 @@ Topology with_drawn_links(Topology topology, std::int64_t num_gpus, double devia
   return topology;
 }
 
-/// Gives the ranks of each tensor-parallel group the largest of their `delays`, which are indexed
-/// by rank. Only the kernels between a pipeline message and the nearest collective take too long
-/// then.
+/// Gives all ranks of a tensor-parallel group the largest of their `delays`, which are indexed by
+/// rank. These ranks wait for each other at every collective, so this overestimates only the
+/// kernels between a pipeline message and the nearest collective.
 template <typename Delay>
 void level_tensor_groups(const Job& job, std::vector<Delay>& delays) {
   if (delays.empty()) return;

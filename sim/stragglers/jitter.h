@@ -23,7 +23,7 @@ struct Jitter {
   /// Simulates every rank separately. Otherwise the ranks of a tensor-parallel group, which wait
   /// for each other in every layer, all take the largest delays among them, and are folded.
   bool every_rank = false;
-  std::vector<double> slowdown = {};  ///< of each rank's kernels in every step; empty: none
+  std::vector<double> slowdown = {};  ///< each rank's fixed factor on kernel times; may be empty
 };
 
 /// Parses "kernels=1%, links=5%, hosts=2 ms"; one item is enough. Throws Error(kInput).

@@ -23,8 +23,8 @@ std::string slowdown_text(const UnevenSteps& steps) {
          "shared links.";
 }
 
-/// Attributes to the stragglers the time by which each idle share exceeds that of the step without
-/// them.
+/// Compares each category of idle time with its value `without` stragglers, and moves the excess to
+/// `steps.straggler_wait`.
 void separate_straggler_wait(std::vector<Share> idle, const std::vector<Share>& without,
                              UnevenSteps& steps) {
   for (Share& share : idle) {

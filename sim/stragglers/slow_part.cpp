@@ -27,7 +27,7 @@ constexpr std::string_view kFailed = "failed";
                   "For the last four, \"failed\" may replace the factor");
 }
 
-/// Reads a number at the begin of `text` and takes it away.
+/// Parses a number at the start of `text` and removes it. Returns false if there is none.
 template <typename Number>
 bool take(std::string_view& text, Number& number) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -71,7 +71,7 @@ void add_to_fabric(const SlowPart& part, Topology& topology) {
                                              "is not supported with several data centers; add it "
                                              "to the faults of one of their fabrics");
   std::vector<NodeGroup> cluster = topology.all_groups();
-  // A placed job's topology has only the job's nodes.
+  // After placement, the topology has only the job's nodes, so add the rest of the cluster.
   cluster.back().num_nodes +=
       std::max<std::int64_t>(0, topology.cluster_nodes - topology.num_nodes);
   const std::string reason = add_fault(fault_of(part, topology), cluster, topology.fabric);

@@ -21,8 +21,9 @@ struct SlowPart {
     kSpine,
   };
   What what{};
-  std::int64_t index = 0;  ///< of the GPU or node in rank order, or of the leaf or spine
-  double factor = 1;       ///< slowdown factor; infinite for a part of the network that has failed
+  /// The index of the GPU or node in rank order, or of the leaf or spine switch.
+  std::int64_t index = 0;
+  double factor = 1;  ///< slowdown factor; infinite for a part of the network that has failed
   std::optional<std::int64_t> nic = {};  ///< the index of a single NIC in its node
 };
 

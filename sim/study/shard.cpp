@@ -21,8 +21,9 @@ std::optional<std::size_t> number_in(const char* variable) {
                                      variable + "/64, or --shard 0/1 for the whole study");
 }
 
-/// A Slurm array numbers its tasks from any first one, in steps. An array of resubmitted tasks
-/// (--array=3,7 or --array=7) does not say how many tasks the original one had.
+/// Returns this task's shard of a Slurm array, whose task IDs may have any start and stride. An
+/// array of resubmitted tasks (--array=3,7 or --array=7) does not reveal the original number of
+/// tasks.
 Shard shard_of_slurm_array() {
   const auto task = number_in("SLURM_ARRAY_TASK_ID");
   if (!task) return {};

@@ -18,12 +18,13 @@ namespace {
 
 #ifdef STEPCAST_HAS_SQLITE
 
-/// Each answer is a transaction: SQLite returns when it is on the disk. Its plain journal works on
-/// network file systems, too. The SQL and the calls work from SQLite 3.12 on.
+/// Stores each result in a separate transaction, so it is on disk when keep() returns. SQLite's
+/// default rollback journal also works on network file systems. Requires SQLite 3.12 or later.
 class SqliteStore final : public AnswerStore {
  public:
   explicit SqliteStore(std::string path) : path_(std::move(path)) {
-    std::signal(SIGXFSZ, SIG_IGN);  // a file at its limit is a failed write, with a message
+    // Exceeding the file size limit then fails the write, instead of killing the process.
+    std::signal(SIGXFSZ, SIG_IGN);
     open();
     note_input(path_);
     if (sqlite3_libversion_number() < kFirstWithStrictTables) remove_strict();
@@ -68,7 +69,7 @@ class SqliteStore final : public AnswerStore {
   void open() {
     sqlite3* opened = nullptr;
     const int result = sqlite3_open(path_.c_str(), &opened);
-    database_.reset(opened);  // it has the message of a failure, too
+    database_.reset(opened);  // Even after a failure, the handle holds the error message.
     require(result);
     sqlite3_busy_timeout(opened, 10'000);
   }
@@ -100,7 +101,7 @@ class SqliteStore final : public AnswerStore {
     sqlite3_stmt* statement_ = nullptr;
   };
 
-  /// False after the last row.
+  /// Advances to the statement's next row. Returns false if there is none.
   bool step(const Statement& statement) {
     const int result = sqlite3_step(statement.get());
     if (result != SQLITE_ROW && result != SQLITE_DONE) require(result);

@@ -18,16 +18,16 @@
 namespace stepcast {
 namespace {
 
-/// A question with all that its answer depends on.
+/// One configuration of a sweep, with all inputs that determine its result.
 struct Question {
   std::size_t number = 0;
-  std::string scenario;  ///< written out
+  std::string scenario;  ///< JSON text, with the files that it refers to inlined
   std::string changes;
 };
 
 OpenScenario open(const Question& question, const Library& library) {
   OpenScenario open = read_open_scenario(parse_json(question.scenario, "question").root(), library);
-  open.has_plan = false;  // it was made for one of the questions
+  open.has_plan = false;  // The scenario's own plan suits only one of the configurations.
   return open;
 }
 
@@ -145,11 +145,11 @@ std::vector<StudyAnswer> known_answers(const Study& study, const Library& librar
 std::vector<StudyAnswer> run_study(const Study& study, const Library& library,
                                    const StudyOptions& options, AnswerStore* store) {
   const std::vector<Question> questions = questions_of(study, library, options);
-  // A field that does not exist is said once, and before anything runs.
+  // Load one configuration first, so that an unknown field is reported once, before any search.
   if (!questions.empty()) open(questions.front(), library);
   std::vector<StudyAnswer> answers =
       matched(questions, options, store ? store->all() : std::map<std::string, std::string>{});
-  // A worker may be killed for what is no fault of its question: then that is asked again.
+  // Retry failed configurations once, since a worker may be killed for an unrelated reason.
   for (int attempt = 0; attempt < 2; ++attempt) {
     std::vector<std::size_t> open_ones;
     for (std::size_t i = 0; i < answers.size(); ++i)

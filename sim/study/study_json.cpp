@@ -12,7 +12,7 @@ namespace {
 constexpr std::size_t kMaxQuestions = 1'000'000;
 constexpr std::size_t kMaxVariedFields = 100;
 
-/// A value as a change has it.
+/// Returns a JSON value as it appears in an override "field=value", where strings have no quotes.
 std::string text_of(const JsonValue& value) { return value.as_string().value_or(value.excerpt()); }
 
 void read_vary(const JsonValue& vary, Study& study, Problems& problems) {

@@ -18,7 +18,7 @@ std::string joined(const std::vector<std::string>& changes) {
   return text;
 }
 
-/// Returns whether the study's results have the time and rent of a whole run, such as its epochs.
+/// Returns whether the results include the duration and rental cost of a whole training run.
 bool has_runs(const std::vector<StudyAnswer>& answers) {
   bool found = false;
   for (const StudyAnswer& answer : answers) {
@@ -48,7 +48,8 @@ std::string cost_of_answer(const JsonValue& root, bool of_run) {
   return rent > 0 ? to_text(Dollars(rent)) : "no price";
 }
 
-/// Returns the step, the duration, the cost and the plan, or only why there are none.
+/// Returns the table cells of a result: step time, duration, cost and plan. For a missing or
+/// rejected result, returns one cell with the reason.
 std::vector<std::string> outcome(const StudyAnswer& answer, bool of_run) {
   if (!answer.answer) return {answer.failure.empty() ? "not answered yet" : answer.failure};
   const JsonValue root = parse_json(*answer.answer, "answer").root();

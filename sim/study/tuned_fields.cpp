@@ -54,7 +54,7 @@ void shuffle(std::vector<Value>& values, RandomDraws& draws) {
               values[static_cast<std::size_t>(draws.uniform() * static_cast<double>(i))]);
 }
 
-/// `position` is in (0, 1).
+/// Returns the field's value at the quantile `position`, in (0, 1). A range is log-uniform.
 std::string value_at(const TunedField& field, double position) {
   if (field.is_range())
     return printed("%.3g", field.from * exponential(position * natural_log(field.to / field.from)));

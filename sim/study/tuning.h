@@ -33,7 +33,8 @@ struct TuningOptions {
   Goal goal = Goal::kTime;
   double within = 0.05;  ///< tolerance relative to the best
   std::function<void(std::size_t done, std::size_t total)> progress = {};
-  /// If these are set, they replace all combinations, and the changed scenario for one of them.
+  /// Optional hooks: `combinations` replaces the full grid of values, and `load` replaces the
+  /// default way to build the scenario for one combination.
   std::vector<TunedValues> combinations = {};
   std::function<Scenario(const TunedValues&)> load = {};
   bool shows_memory = false;  ///< The table has each row's peak memory.
@@ -44,8 +45,8 @@ struct TuningOptions {
 /// Returns the seconds, dollars or joules for 10^12 tokens.
 double tuned_figure(const Report& report, Goal goal);
 
-/// Returns the share of a GPU's memory that a job cannot do without. The allocator releases its
-/// cached blocks before it fails.
+/// Returns the fraction of a GPU's memory that the job needs. This excludes the allocator's cached
+/// blocks, which it releases before it runs out of memory.
 double needed_share(const Report& report);
 
 struct TunedPrediction {
@@ -68,7 +69,8 @@ struct Tuning {
   /// tolerance of the best. It is nullopt if all combinations were rejected.
   std::optional<std::size_t> chosen = {};
   std::vector<std::string> notes = {};  ///< sentences that follow the table
-  /// Whether the rows have different GPUs and purchase prices. The goal then still chooses.
+  /// Whether the combinations differ in their GPUs and purchase prices. The choice is then still
+  /// made by `options.goal`.
   bool compares_clusters = false;
   /// Set if the values change only the network, or if all compared clusters have an owned cost.
   std::optional<FabricComparison> fabrics = {};

@@ -157,7 +157,8 @@ VariedNetwork varied_network(const VariedScenario& varied, const Library& librar
     network.changes.insert(network.changes.begin(), changes.begin(), changes.end());
     return network;
   } catch (const Error&) {
-    // If the scenario or a value is invalid, this error also names the user's file.
+    // Load the whole scenario: if it or a value is invalid, that throws an error that names the
+    // user's file.
     changes.insert(changes.end(), of_network.begin(), of_network.end());
     load_changed_open_scenario(varied.scenario, library, changes, 1);
     throw;

@@ -34,7 +34,9 @@ FabricComparison compare_networks(std::vector<FabricCandidate> candidates,
 
 struct NetworkSearch {
   FabricComparison comparison;
-  std::vector<std::vector<std::string>> changes;  ///< by network: its overrides and economies
+  /// For each network: its overrides, followed by the settings that its best plan adds to the
+  /// scenario.
+  std::vector<std::vector<std::string>> changes;
 };
 
 /// Finds the best plan on the network of each combination of values, and compares the networks.

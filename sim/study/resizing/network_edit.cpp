@@ -10,7 +10,8 @@ namespace {
 
 std::string scenario_path(std::string_view path) { return "topology." + std::string(path); }
 
-/// Returns whether one of `changes` replaces the field, or an object inside the topology with it.
+/// Returns whether one of `changes` overrides the topology's field `path`, or an object that
+/// contains it.
 bool has_override(const std::vector<std::string>& changes, std::string_view path) {
   const std::string field = scenario_path(path) + ".";
   return std::ranges::any_of(changes, [&](const std::string& change) {

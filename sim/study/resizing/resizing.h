@@ -1,5 +1,6 @@
-// Adapts the rest of a topology to changed values, so that each variant is a network that its owner
-// would build. The sizes and quotes in a file hold for its own switches and speeds.
+// Adapts the rest of a topology when a sweep changes one of its fields, so that each variant is a
+// network that someone would build. This is needed because the leaf sizes and quoted prices in a
+// topology file are valid only for the switches and link speeds of that file.
 #pragma once
 
 #include <cstdint>
@@ -10,11 +11,11 @@
 
 namespace stepcast {
 
-/// What defines a variant besides its overrides.
+/// The settings of a network variant that are not plain overrides of topology fields.
 struct NetworkVariant {
   const NetworkKind* kind = nullptr;  ///< null: the topology's own
-  std::string nvlink_domain = {};     ///< the GPUs of a node as the user wrote them; empty: its own
-  std::int64_t num_gpus = 0;          ///< of the job; 0: all of the topology
+  std::string nvlink_domain = {};     ///< GPUs per node, as typed; empty: unchanged
+  std::int64_t num_gpus = 0;          ///< the job's GPUs; 0: all GPUs of the topology
 };
 
 /// Applies `variant`, and adapts the switches, quotes, leaves and server price. Throws

@@ -12,11 +12,12 @@ double nic_speed_ratio(NetworkEdit& edit);
 /// Removes a switch, and its quote, that belongs to another kind of network than `kind`.
 void drop_foreign_switch(NetworkEdit& edit, const NetworkKind& kind);
 
-/// Adapts the switch and the uniform quotes to the speed of the NICs and to the planes.
+/// Adapts the switch, and the prices quoted for all switches or cables, to the new NIC speed and
+/// number of planes.
 void follow_port_speed(NetworkEdit& edit);
 
-/// Gives a fabric that has no `routing` the switches of ECMP Ethernet. A rail-only fabric gets
-/// hashed leaves if a rail of `nodes` nodes does not fit on one switch.
+/// Selects ECMP Ethernet switches for a kind of fabric that has no `routing` field. A rail-only
+/// fabric also gets leaves with ECMP routing if a rail of `nodes` nodes does not fit on one switch.
 void choose_ecmp_switches(NetworkEdit& edit, const NetworkKind& kind, std::int64_t nodes);
 
 /// Adds a note if a quote for the base's switch still applies to another one.
@@ -33,12 +34,13 @@ void set_nics_per_leaf(NetworkEdit& edit, std::int64_t nics);
 /// and any other keeps its size.
 void follow_leaves(NetworkEdit& edit, std::int64_t nodes);
 
-/// Regroups the GPUs into NVSwitch nodes of `value` GPUs. The same NICs keep the same network. It
-/// accepts any topology, and throws Error(kUsage) if its node cannot be scaled.
+/// Regroups the GPUs into NVSwitch nodes of `value` GPUs each, keeping the NICs and their network.
+/// Also accepts a topology without NICs. Throws Error(kUsage) if the node cannot be scaled.
 void regroup_nodes(NetworkEdit& edit, const std::string& value);
 
-/// Restores the server's price, which an override of the node removes. It follows the number of
-/// GPUs, and the catalog's prices of NICs. It accepts any topology.
+/// Sets the server price again after an override of the node has removed it. The price is adjusted
+/// for the number of GPUs and for the catalog prices of the NICs. Also accepts a topology without
+/// NICs.
 void follow_server_price(NetworkEdit& edit);
 
 }  // namespace stepcast
