@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""gpu_built: programs for tools/gpu_check that are built on one machine and run on another, which needs no compiler and
-no package registry: a driver, CUDA's libraries (those of PyTorch will do) and Python.
+"""Builds the programs of tools/gpu_check for another machine. That machine needs no compiler and no package registry,
+only a driver, CUDA's libraries (those of PyTorch will do) and Python.
 
   tools/gpu_built.py FOLDER [--architectures 90] [--build-dir build-packed]
 
@@ -30,17 +30,18 @@ PROGRAMS = ("stepcast", "tests/test_ops_gpu", "tests/bench/stepcast_cuda_kernels
 PACKED = (*PROGRAMS, MODULE, "libstepcast_simgrid.so")
 ARCHIVE = "programs.tar.xz"
 MAX_BYTES = 64 << 20
-# Every Linux has these, and no two of them may meet in one process; CUDA's are too large to travel.
+# These libraries are not packed. Every Linux has the system's, and two versions of them cannot share a process. CUDA's
+# are too large.
 OF_THE_SYSTEM = re.compile(r"(ld-linux|linux-vdso|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+)\.so)")
 OF_CUDA = re.compile(r"lib(cuda|cublas|cublasLt|cudnn|nccl|nvrtc|nvidia)[\w.-]*\.so")
 
 
 class Unusable(Exception):
-    """Why the programs can't be packed, or can't run here."""
+    """Raised if the programs cannot be packed, or cannot run on this machine."""
 
 
 def libraries(program: pathlib.Path, variables: dict[str, str] | None = None) -> dict[str, str]:
-    """Name -> path of what the loader takes for the program; an empty path where it finds none."""
+    """Maps each shared library of the program to the path that ldd resolves, or to "" if it is missing."""
     run = subprocess.run(["ldd", str(program)], capture_output=True, text=True, check=False, env=variables)
     if run.returncode != 0:
         raise Unusable(f"{program}: ldd: {run.stderr.strip() or run.stdout.strip()}")
@@ -48,10 +49,10 @@ def libraries(program: pathlib.Path, variables: dict[str, str] | None = None) ->
     return {name: "" if path == "not found" else path for name, path in found}
 
 
-# ---- where there is a compiler ----
+# ---- On the build machine ----
 
 def build(folder: pathlib.Path, architectures: str) -> None:
-    """Without MPI and oneDNN, which no GPU needs."""
+    """Builds the programs with CUDA, but without MPI and oneDNN, which the GPU checks do not need."""
     for command in (["cmake", "-S", str(ROOT), "-B", str(folder), "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Release",
                      "-DSTEPCAST_CUDA=ON", "-DSTEPCAST_MPI=OFF", "-DSTEPCAST_ONEDNN=OFF", "-DSTEPCAST_BENCHMARKS=ON",
                      f"-DCMAKE_CUDA_ARCHITECTURES={architectures}"],
@@ -63,7 +64,7 @@ def build(folder: pathlib.Path, architectures: str) -> None:
 
 
 def pack(built: pathlib.Path, folder: pathlib.Path) -> pathlib.Path:
-    """The programs without what only a debugger reads, and their libraries in lib/."""
+    """Writes an archive of the programs without debug information, with their shared libraries in lib/."""
     folder.mkdir(parents=True, exist_ok=True)
     archive = folder / ARCHIVE
     with tempfile.TemporaryDirectory() as temporary, tarfile.open(archive, "w:xz") as tar:
@@ -85,10 +86,10 @@ def pack(built: pathlib.Path, folder: pathlib.Path) -> pathlib.Path:
     return archive
 
 
-# ---- where there is a GPU ----
+# ---- On the GPU machine ----
 
 def folders_of_cuda(python: str) -> list[str]:
-    """Where CUDA's libraries lie that no loader knows: beside the toolkit, and in packages of Python."""
+    """Returns the folders of CUDA libraries that the loader may not search: in the toolkit and in Python packages."""
     run = subprocess.run([python, "-c", "import sys; print('\\n'.join(sys.path))"], capture_output=True, text=True,
                          check=False)
     patterns = [f"{os.environ.get('CUDA_HOME', '/usr/local/cuda')}/lib64", "/usr/local/cuda*/lib64",
@@ -97,7 +98,7 @@ def folders_of_cuda(python: str) -> list[str]:
 
 
 def place(folder: pathlib.Path, to: pathlib.Path) -> pathlib.Path:
-    """Where the programs lie: in `folder` itself, as a build leaves them, or unpacked into `to`."""
+    """Returns the folder of the programs: `to`, after unpacking the archive there, or `folder` if it has no archive."""
     archive = folder / ARCHIVE
     if not archive.exists():
         return folder
@@ -111,7 +112,7 @@ def place(folder: pathlib.Path, to: pathlib.Path) -> pathlib.Path:
 
 
 def search_path(programs: pathlib.Path, python: str) -> str:
-    """LD_LIBRARY_PATH with which the loader finds all that the programs need. Names what is not here."""
+    """Returns an LD_LIBRARY_PATH with all libraries of the programs. Raises Unusable, naming what is missing."""
     present = [programs / name for name in PACKED if (programs / name).exists()]
     for name in ("stepcast", MODULE):
         if programs / name not in present:
@@ -132,8 +133,8 @@ def search_path(programs: pathlib.Path, python: str) -> str:
 
 
 def wrap(programs: pathlib.Path, python: str, to: pathlib.Path) -> None:
-    """Fills `to` with scripts of the programs' names that run them with their libraries. So Python, which may have
-    others of its own, is not told of them."""
+    """Writes a wrapper script for each program into `to`. Only these set LD_LIBRARY_PATH, so that Python keeps its own
+    versions of the libraries."""
     path = search_path(programs, python)
     for name in PROGRAMS:
         script = to / name

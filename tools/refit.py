@@ -1,4 +1,4 @@
-"""What the scripts that wrap `stepcast fit` share."""
+"""Helpers for the scripts that wrap `stepcast fit`."""
 import json
 import os
 import pathlib

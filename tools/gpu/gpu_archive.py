@@ -1,12 +1,11 @@
-"""gpu_archive: results of tools/gpu_check in one file, so that a machine that keeps nothing can leave them, and the
-next one goes on with them."""
+"""Packs the results of tools/gpu_check into one file, so that a check can resume on another machine."""
 import os
 import pathlib
 import tarfile
 
 
 def take_up(archive: pathlib.Path, results: pathlib.Path) -> None:
-    """Fills `results`, unless there are some already."""
+    """Extracts the archive into the folder `results`, unless that already has results."""
     if not archive.exists() or (results / "parts.json").exists():
         return
     results.mkdir(parents=True, exist_ok=True)

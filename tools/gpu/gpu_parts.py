@@ -1,4 +1,4 @@
-"""gpu_parts: what tools/gpu_check runs, part by part, and how one part is run.
+"""Defines the parts of tools/gpu_check, each a named list of commands, and runs them.
 
 A part is done when all its commands ended with 0. Standard output of the last one is PART.json in the results folder
 (PART.txt if it writes no document), standard error of all of them PART.log. A part is skipped if this machine or this
@@ -32,14 +32,14 @@ TINY = ("live-tiny-1", "live-tiny-dp2", "live-tiny-tp2", "live-tiny-dp4")
 class Part:
     name: str
     commands: list[list[str]]
-    at_most: float  # seconds
+    at_most: float  # the time limit in seconds
     needs: tuple[str, ...] = ("build",)
     document: bool = True
-    facts: dict[str, Any] = dataclasses.field(default_factory=dict)  # for the verdicts, in parts.json
-    one_gpu: bool = True  # else all that are here; ranks that are to share one must not find more
-    always: bool = False  # also when it was done before
+    facts: dict[str, Any] = dataclasses.field(default_factory=dict)  # written to parts.json for the verdicts
+    one_gpu: bool = True  # shows the part only one GPU, as ranks that share a GPU require; False shows all
+    always: bool = False  # runs the part even if an earlier check completed it
     compiles: bool = False
-    worth: float = 5  # seconds: with less left, it does not begin unless it would be the first
+    worth: float = 5  # the seconds that must remain for the part to start, unless it is the first to run
     why_skipped: Callable[[], str] = str  # called first; returns why the part does not apply here, or ""
     why_left_out: Callable[[], str] = str  # returns why the build lacks an optional library of the part, or ""
     may_not_fit: bool = False  # it is skipped if it needs more memory than the GPU has
@@ -147,9 +147,9 @@ def prediction_parts(stepcast: str, results: Path) -> list[Part]:
 
 def parts_of(programs: Path, build: Path, results: Path, python: str, profile_seconds: float,
              quick: bool) -> list[Part]:
-    """In the order in which they run: what takes a minute and says what is wrong with the GPU first, what is worth
-    most before what is worth less. `programs` is the folder that `build` fills, unless they were built elsewhere.
-    `python` is the one with PyTorch."""
+    """Returns the parts in running order: quick checks that reveal a faulty GPU first, then the others by importance.
+    `programs` is the folder of the executables, which is `build` unless they were built elsewhere. `python` is an
+    interpreter that has PyTorch."""
     stepcast, root = str(programs / "stepcast"), str(ROOT)
     profile = [stepcast, "profile", "--device", "cuda"]
     compared = compared_parts(build, stepcast, quick)
@@ -175,7 +175,7 @@ def parts_of(programs: Path, build: Path, results: Path, python: str, profile_se
              more=lambda: ["--benchmark_filter=-fp8 into"] if gpu_machine.lacks_fp8() else []),
         Part("profile-1", [[*profile, "--budget", f"{profile_seconds:.0f}", "-o", str(results / "gpu-1.json"),
                             "--json"]], profile_seconds + 600),
-        # It is to take a minute with all that stands around the rounds; so these begin within 40 s.
+        # Timing rounds start only in the first 40 s, so that the whole command takes about a minute.
         Part("for-175b", [[*profile, "--for", scenario_file("gpt3-175b-1024xa100"), "--budget", "40",
                            "-o", str(results / "for-175b-profile.json"), "--json"]], 300,
              profile="for-175b-profile.json"),
@@ -195,14 +195,14 @@ def parts_of(programs: Path, build: Path, results: Path, python: str, profile_se
     return parts
 
 
-# Seconds that parts of programs built elsewhere usually take, in the order of their worth where a machine is there for
-# half an hour. All have less than ten minutes, and profiles go on where they were cut short.
+# With prebuilt programs, these parts run first, in this order, since a machine may be available for only half an hour.
+# The values are their usual seconds. No part may take ten minutes; an interrupted profile resumes in the next run.
 BUILT_FIRST = {"tests": 60, "live-gpu-125m": 60, "profile-1": 120, "rates": 200}
 BUILT_AT_MOST = 530
 
 
 def built_parts(parts: list[Part]) -> list[Part]:
-    """The same parts for programs that are there already."""
+    """Adapts the parts to prebuilt programs: drops the compilation, shortens the profiles and reorders the rest."""
     taken, compiling = [], [part.name for part in parts if part.compiles]
     for part in parts:
         if part.compiles:
@@ -235,10 +235,10 @@ def is_outdated(part: Part, entry: dict[str, Any], results: Path) -> bool:
 
 
 def environment(one_gpu: bool) -> dict[str, str]:
-    """With nvcc where NVIDIA's packages put it, if it is on no path."""
+    """Returns the environment of a part's commands. Adds the default CUDA folder to PATH if it has nvcc."""
     variables = dict(os.environ)
     variables.pop("NCCL_DEBUG", None)  # NCCL would write its messages into the JSON on standard output.
-    if one_gpu:  # the first of those that the user or a scheduler allows
+    if one_gpu:  # Keep the first of the GPUs that the user or a scheduler has made visible.
         variables["CUDA_VISIBLE_DEVICES"] = variables.get("CUDA_VISIBLE_DEVICES", "0").split(",")[0]
     usual = "/usr/local/cuda/bin"
     if os.path.exists(f"{usual}/nvcc") and usual not in variables.get("PATH", "").split(":"):
@@ -247,7 +247,7 @@ def environment(one_gpu: bool) -> dict[str, str]:
 
 
 def end(process: subprocess.Popen[bytes]) -> int:
-    """As Ctrl-C does, since a profile then keeps what is timed; and by force half a minute later."""
+    """Stops a process group with SIGINT, on which a profile saves its timings, and with SIGKILL after 30 s."""
     for number in (signal.SIGINT, signal.SIGKILL):
         try:
             os.killpg(process.pid, number)
@@ -276,7 +276,7 @@ def wait_with_progress(process: subprocess.Popen[bytes], seconds: float, out: Pa
 
 
 def run_command(command: list[str], out: Path, log: Path, seconds: float, variables: dict[str, str]) -> tuple[int, str]:
-    """(exit code, why): `why` where it was ended. Passes Ctrl-C on to the command."""
+    """Returns the exit code, and a reason if the command timed out or could not start. Forwards Ctrl-C to it."""
     process = None
     with open(out, "wb") as output, open(log, "ab") as errors:
         try:
@@ -296,7 +296,7 @@ def run_command(command: list[str], out: Path, log: Path, seconds: float, variab
 
 
 def run_part(part: Part, results: Path, seconds: float) -> Outcome:
-    """Runs the part's commands within `seconds`; -> Outcome. KeyboardInterrupt passes through, the command ended."""
+    """Runs the part's commands within `seconds`. On KeyboardInterrupt, stops the command and raises it again."""
     begin, log = time.monotonic(), results / f"{part.name}.log"
     log.write_bytes(b"")
     last = results / (part.name + (".json" if part.document else ".txt"))

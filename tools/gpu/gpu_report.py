@@ -44,7 +44,7 @@ def anonymous(text: str, folders: dict[pathlib.Path, str]) -> str:
 
 
 def without_addresses(log: str) -> str:
-    """NCCL's messages have IP addresses. Only logs are searched, since versions look alike."""
+    """Hides the IP addresses in NCCL's messages. Use it only on logs, since version numbers would match too."""
     log = re.sub(r"\b\d{1,3}(\.\d{1,3}){3}\b", "<address>", log)
     return re.sub(r"\b[0-9a-f]{4}(::?[0-9a-f]{1,4}){3,7}\b", "<address>", log)
 
@@ -99,7 +99,7 @@ def figure_lines(document: dict[str, Any], indent: str) -> Iterator[str]:
 
 
 def figures_of(name: str, results: pathlib.Path) -> dict[str, Any]:
-    """Returns a part's document without its bulk, and without the host's name that Google Benchmark records."""
+    """Returns a part's JSON result without its long lists, and without the host name that Google Benchmark records."""
     document = read_object(results / f"{name}.json")
     if name == "tests":
         failed = [{"test": f"{suite.get('name')}.{test.get('name')}", "result": test.get("result")}

@@ -1,5 +1,5 @@
-# What `cmake --install` and `cpack` take: the program with its man page and completion, the shipped files, and the
-# library behind sim/stepcast.h with a CMake package (target stepcast::stepcast).
+# The rules for `cmake --install` and `cpack`. They install the program with its man page and completions, the shipped
+# files, and the library behind sim/stepcast.h with a CMake package (target stepcast::stepcast).
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
@@ -62,7 +62,7 @@ install(DIRECTORY tools/python/stepcast_capture DESTINATION ${CMAKE_INSTALL_DATA
 install(DIRECTORY tools/python/stepcast DESTINATION lib/python3/dist-packages
         FILES_MATCHING PATTERN "*.py" PATTERN "py.typed")
 
-# The package works where only the libraries are installed that the program needs, without their headers.
+# Record SimGrid's versioned file name, so that the CMake package also works without SimGrid's development package.
 file(REAL_PATH "${pkgcfg_lib_SIMGRID_simgrid}" simgrid_file)
 get_filename_component(simgrid_file "${simgrid_file}" NAME)
 configure_package_config_file(
@@ -74,7 +74,8 @@ write_basic_package_version_file(${PROJECT_BINARY_DIR}/stepcastConfigVersion.cma
 install(FILES ${PROJECT_BINARY_DIR}/stepcastConfig.cmake ${PROJECT_BINARY_DIR}/stepcastConfigVersion.cmake
         DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/stepcast)
 
-# Made while installing: the program writes its manual, and headers are those that the two public ones include.
+# At install time, the program generates its man page and completions, and the headers are collected by following the
+# includes of the two public ones.
 install(CODE "set(source \"${PROJECT_SOURCE_DIR}\")
 set(program \"$<TARGET_FILE:stepcast>\")
 set(include \"${CMAKE_INSTALL_INCLUDEDIR}\")

@@ -1,4 +1,4 @@
-# Installs what is made of the program and its headers. Variables: see install.cmake.
+# Installs the files that the program generates, and the public headers. install.cmake sets the variables.
 set(prefix "$ENV{DESTDIR}${CMAKE_INSTALL_PREFIX}")
 
 function(write_with_program file)
@@ -9,7 +9,7 @@ function(write_with_program file)
 endfunction()
 write_with_program(man/man1/stepcast.1 manual)
 write_with_program(bash-completion/completions/stepcast completion bash)
-# Debian's zsh looks in another folder for what packages bring.
+# On Debian, zsh loads the completions of packages from vendor-completions.
 if(CMAKE_INSTALL_PREFIX MATCHES "/usr$" AND EXISTS /etc/debian_version)
   set(zsh zsh/vendor-completions)
 else()

@@ -1,4 +1,5 @@
-// The two forms of a wrapper: one that reads a path, and one that changes it.
+// Templates for the wrappers of C library functions: one for functions that read a path, and one
+// for functions that modify it.
 #pragma once
 
 #include <type_traits>
@@ -9,8 +10,8 @@
 
 namespace stepcast::preload {
 
-/// Returns what `call` returns for the descriptor and path of the real file, or the C library's
-/// value for a failure if the view has no such file.
+/// Resolves `path` in the command's view of the files (view.h), and returns call(directory
+/// descriptor, real path). Returns null or -1 if the view has no such file.
 template <class Call>
 auto reading(int folder, const char* path, bool follows_link, const Call& call) {
   using Result = decltype(call(folder, path));
@@ -24,8 +25,8 @@ auto reading(int folder, const char* path, bool follows_link, const Call& call) 
     return Result{-1};
 }
 
-/// Tells stepcast if errno may be the fault of an overlay, or of a folder without one. stepcast
-/// then starts the command again with the library's redirection.
+/// Records `path` for stepcast if errno may have been caused by an overlay mount, or by a read-only
+/// folder without one. stepcast then restarts the command with this library redirecting its writes.
 void note_refusal(int folder, const char* path);
 
 /// Returns `redirected()` if the library redirects, and otherwise `plain()`.

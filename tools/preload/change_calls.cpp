@@ -21,7 +21,7 @@ Path link_to(int descriptor) {
   return Path("/proc/self/fd/").append_number(static_cast<unsigned>(descriptor));
 }
 
-/// `create` takes a folder's descriptor and a path.
+/// Runs create(directory descriptor, path), at the redirected path if the library redirects.
 template <class Create>
 int creating(int folder, const char* path, const Create& create) {
   return changing(
@@ -31,7 +31,7 @@ int creating(int folder, const char* path, const Create& create) {
       });
 }
 
-/// `change` takes a folder's descriptor and a path.
+/// Runs change(directory descriptor, path), on a copy of the file if the library redirects.
 template <class Change>
 int updating(int folder, const char* path, int flags, const Change& change) {
   const auto change_real = [&](const char* real) { return change(AT_FDCWD, real); };
@@ -45,8 +45,8 @@ int updating(int folder, const char* path, int flags, const Change& change) {
       });
 }
 
-/// A descriptor that is open for reading may be one of the user's file, and allows to change its
-/// attributes. `by_path` then changes those of a copy.
+/// Changes the attributes of an open file. A read-only descriptor may refer to the user's original,
+/// which calls such as fchmod() would modify. In that case `by_path` changes a copy instead.
 template <class ByDescriptor, class ByPath>
 int updating_open_file(int file, const ByDescriptor& by_descriptor, const ByPath& by_path) {
   Path path;
@@ -79,8 +79,9 @@ int call_with_address(long number, int socket, const Path& path) {
   return kernel::call(number, socket, &address, sizeof address);
 }
 
-/// An address has 108 bytes, and programs pass it on. So the socket gets a short path in the
-/// scratch folder, and `entry` refers to it like to a renamed file.
+/// Binds a Unix socket. Its address is limited to 108 bytes, and programs pass it to others. So the
+/// socket gets a short path in the scratch folder, to which `entry` points as if it had been
+/// renamed.
 int bind_entry(int socket, const char* entry) {
   struct stat facts {};
   if (kernel::call(SYS_fstat, socket, &facts) != 0) return -1;
@@ -92,14 +93,15 @@ int bind_entry(int socket, const char* entry) {
 
 }  // namespace
 
-// These are the errors of a folder without an overlay, of a move between two overlays or of a
-// folder, of a file whose owner or group a user namespace lacks, and of an overlay's own top.
+// Overlay mounts can cause these errors: when writing to a folder without an overlay, moving a file
+// between overlays, renaming a folder, changing a file whose owner or group is not mapped in the
+// user namespace, or changing an overlay's mount point.
 void note_refusal(int folder, const char* path) {
   const bool may_be_the_overlays = errno == EROFS || errno == EXDEV || errno == EOVERFLOW ||
                                    errno == EACCES || errno == EBUSY || errno == EIO;
   const bool is_device = below(path, "/proc") || below(path, "/sys") ||
                          (below(path, "/dev") && !below(path, kSharedMemoryFolder));
-  // Python tries to write its bytecode everywhere, and does without it.
+  // Ignore __pycache__: Python tries to write it next to every module, and tolerates a failure.
   if (may_be_the_overlays && !is_device && std::strstr(path, "__pycache__") == nullptr)
     add_to_list(kRefusalsFile, folder, path);
 }
@@ -185,7 +187,8 @@ STEPCAST_WRAP(int, renameat2,
       from_folder, from,
       [&] { return kernel::call(SYS_renameat2, from_folder, from, to_folder, to, flags); },
       [&] { return rename_at(from_folder, from, to_folder, to, flags); });
-  if (result == 0) add_to_list(kReadsFile, from_folder, from);  // It may be read by its new name.
+  // Record the source as read, since the command may read it under its new name.
+  if (result == 0) add_to_list(kReadsFile, from_folder, from);
   return result;
 }
 STEPCAST_WRAP(int, renameat, (int from_folder, const char* from, int to_folder, const char* to)) {

@@ -39,7 +39,7 @@ bool is_empty_folder(const Place& place) {
          (place.original.empty() || for_all_names(place.original.text(), is_replaced));
 }
 
-/// Checks that an existing place may be removed as a folder, or as anything else.
+/// Checks that `place` can be removed by rmdir() if `as_folder` is set, or else by unlink().
 int check_removal(const Place& place, bool as_folder) {
   if (place.is_folder() != as_folder) return failure(as_folder ? ENOTDIR : EISDIR);
   return as_folder && !is_empty_folder(place) ? failure(ENOTEMPTY) : 0;
@@ -157,7 +157,8 @@ int rename_at(int from_folder, const char* from_path, int to_folder, const char*
   if (from.is_direct)
     return kernel::call(SYS_renameat2, kernel::own(AT_FDCWD), from.real.text(), AT_FDCWD,
                         to.real.text(), flags);
-  // A program that gets EINVAL for another flag takes it for a limit of the file system.
+  // Reject other flags with EINVAL, which programs handle as a file system without support for
+  // them.
   if ((flags & ~RENAME_NOREPLACE) != 0) return failure(EINVAL);
   if (to.exists() && flags != 0) return failure(EEXIST);
   if (from.name.empty() || from.name == kSharedMemoryFolder) return failure(EBUSY);
@@ -181,7 +182,7 @@ int link_at(int from_folder, const char* from_path, int to_folder, const char* t
   if (!from.exists()) return failure(ENOENT);
   if (to.exists()) return failure(EEXIST);
   if (from.is_folder()) return failure(EPERM);
-  // A hard link in a folder of stepcast's would be a way to write the user's file.
+  // A hard link in a folder that is not redirected would let the command write the user's file.
   if (to.is_direct && !from.is_direct) return failure(EXDEV);
   if (!make_own(from, true)) return -1;
   const Path built = begin_creating(to);

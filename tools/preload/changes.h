@@ -16,13 +16,13 @@ bool make_own(Place& place, bool keeps_data);
 /// Checks that a missing `place` may be created, and returns where to build it: `place.real`, or
 /// a path beside it for finish_creating(). The path is empty on failure. Needs a ChangeLock.
 Path begin_creating(const Place& place);
-/// Moves what was built at `built` to `place`.
+/// Moves the new file or folder at `built`, the result of begin_creating(), to `place`.
 int finish_creating(const Place& place, const Path& built);
 
 /// Returns whether the user may write `path`, were it not for the read-only mounts.
 bool may_write(const char* path);
 
-/// Calls `create` with the real path at which it should create what `path` names.
+/// Creates `path` in the view, by calling `create` with the real path of the new file or folder.
 template <class Create>
 int create_at(int folder, const char* path, const Create& create) {
   const ChangeLock lock;

@@ -9,7 +9,7 @@ bool copy_data(const Path& from, int to, off_t size) {
   for (off_t at = 0; at < size;) {
     const off_t data = syscall(SYS_lseek, source.number(), at, SEEK_DATA);
     if (data < 0 && errno == ENXIO) break;
-    // A file system that cannot tell where its holes are is copied in full.
+    // If the file system cannot report the holes of a sparse file, copy all bytes.
     const off_t end = data < 0 ? size : syscall(SYS_lseek, source.number(), data, SEEK_HOLE);
     at = data < 0 ? at : data;
     if (end < 0 || syscall(SYS_lseek, to, at, SEEK_SET) < 0) return false;
@@ -35,7 +35,8 @@ bool copy_file(const Path& from, const Path& to, bool keeps_data) {
   const kernel::File copy(to.text(), O_WRONLY | O_CREAT | O_EXCL, S_IRUSR | S_IWUSR);
   if (!copy.is_open() || (keeps_data && !copy_data(from, copy.number(), facts.st_size)))
     return false;
-  // The user may have been able to write the original through its group.
+  // The user owns the copy, and needs the access that they may have had through the original's
+  // group.
   const mode_t of_owner = facts.st_uid == geteuid() ? 0 : S_IRUSR | S_IWUSR;
   const timespec times[] = {facts.st_atim, facts.st_mtim};
   return kernel::call(SYS_fchmod, copy.number(), (facts.st_mode & 0777) | of_owner) == 0 &&

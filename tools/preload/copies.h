@@ -14,8 +14,8 @@ inline bool is_dot_or_dots(const char* name) {
   return std::strcmp(name, ".") == 0 || std::strcmp(name, "..") == 0;
 }
 
-/// Calls `holds` with a descriptor of `folder` and each name in it, while it returns true. Returns
-/// whether it did for all.
+/// Calls holds(descriptor of `folder`, name) for each entry of the folder, until a call returns
+/// false. Returns whether all calls returned true.
 template <class Holds>
 bool for_all_names(const char* folder, const Holds& holds) {
   const kernel::File file(folder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
@@ -31,7 +31,7 @@ bool for_all_names(const char* folder, const Holds& holds) {
   return file.is_open() && size == 0;
 }
 
-/// Copies anything but a folder, with its permissions and times. Holes stay holes.
+/// Copies anything but a folder, with its permissions and timestamps. Sparse files stay sparse.
 bool copy_file(const Path& from, const Path& to, bool keeps_data);
 
 bool copy_tree(const Path& from, const Path& to);

@@ -26,8 +26,9 @@ constexpr unsigned kArchitecture = AUDIT_ARCH_X86_64;
 /// SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, which the headers of Ubuntu 22.04 lack.
 constexpr unsigned long kWaitKillable = 1UL << 5;
 
-/// Finds the path by which another process reaches what the caller has named. Returns false if the
-/// kernel should handle it: the library's own folders, devices, and the C library's semaphores.
+/// Reads a path argument from the suspended process, and converts it to a path that is valid in
+/// this process. Returns false if the kernel should handle the call: for the library's own folders,
+/// devices, and the C library's semaphores.
 bool path_of_caller(const seccomp_notif& call, int argument, Path& path) {
   const Path process = Path("/proc/").append_number(call.pid);
   const kernel::File memory(Path(process.text(), "mem").text(), O_RDONLY);
@@ -95,7 +96,8 @@ extern "C" [[gnu::visibility("default")]] int stepcast_trap_direct_calls() {
                         &program);
   };
   prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
-  // With the first flag, a signal does not repeat a call. The second only proves the kernel's age.
+  // kWaitKillable keeps a signal from restarting a call that is being handled. The fallback's flag
+  // serves only to fail on kernels before Linux 5.7.
   const int listener = install(kWaitKillable);
   return listener >= 0 ? listener : install(SECCOMP_FILTER_FLAG_TSYNC_ESRCH);
 }

@@ -38,8 +38,9 @@ int call(long number, Arguments... arguments) {
   return static_cast<int>(syscall(number, arguments...));
 }
 
-/// The filter of direct_calls.cpp passes a call whose first argument has this in its high half.
-/// That argument is a descriptor, of which the kernel reads only the low half.
+/// Marks the library's own system calls, which the seccomp filter of direct_calls.cpp lets through.
+/// The mark is in the upper 32 bits of the first argument, a file descriptor, which the kernel
+/// ignores.
 inline constexpr unsigned kOwnCall = 0x73746570;
 inline long own(int folder) {
   return static_cast<long>(kOwnCall) << 32 | static_cast<unsigned>(folder);

@@ -1,5 +1,5 @@
-// Wraps the functions that list a folder. A changed folder lists its entries, and then the names
-// of its original that have no entry.
+// Wraps the functions that list a folder. For a folder that the command has changed, they return
+// the changed files first, and then the untouched files of the user's original folder.
 #include <dirent.h>
 #include <glob.h>
 
@@ -19,7 +19,8 @@ struct Listing {
   Listing* next;
 };
 
-/// Listings are reused and never freed, so that no lock is needed, which fork() could inherit.
+/// Listings are reused and never freed, so the list needs no lock, which a forked child could
+/// inherit while it is held.
 constinit std::atomic<Listing*> g_listings = nullptr;
 
 Listing* listing_of(const DIR* stream) {

@@ -49,7 +49,7 @@ FILE* open_stream(const char* path, const char* mode, const Open& open) {
     stream = open(path, mode);
     if (stream == nullptr) note_refusal(AT_FDCWD, path);
   } else if (const int file = open_to_write(AT_FDCWD, path, flags | O_CLOEXEC, 0666); file >= 0) {
-    Path without_x;  // The file exists by now.
+    Path without_x;  // the mode without "x" (exclusive), since the file now exists
     for (const char* letter = mode; *letter != 0; ++letter)
       if (*letter != 'x') without_x.append(letter, 1);
     stream = open(Path("/proc/self/fd/").append_number(static_cast<unsigned>(file)).text(),

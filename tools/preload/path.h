@@ -25,8 +25,8 @@ inline const char* file_name(const char* path) {
   return slash == nullptr ? path : slash + 1;
 }
 
-/// A text that does not fit is cut at a length that the kernel rejects with ENAMETOOLONG, so it
-/// never names another file.
+/// A path of at most PATH_MAX bytes. A longer one is truncated to a length that the kernel rejects
+/// with ENAMETOOLONG, so it never names another file.
 class Path {
  public:
   Path() { text_[0] = 0; }

@@ -26,7 +26,8 @@ std::size_t count_of(Words words) {
 
 constinit const char* g_own_path = "";
 
-/// dladdr() takes a lock, which the child of vfork() must not wait for.
+/// Finds this library's path at load time. dladdr() takes a lock, so a child of vfork() cannot call
+/// it.
 [[gnu::constructor(101)]] void find_own_path() {
   if (Dl_info facts{}; dladdr(&g_own_path, &facts) != 0) g_own_path = facts.dli_fname;
 }
@@ -35,7 +36,7 @@ bool have_same_name(const char* a, const char* b) {
   return std::strncmp(a, b, std::strcspn(b, "=") + 1) == 0;
 }
 
-/// Returns what `start` returns for `environment` with this library and its settings.
+/// Calls `start` with a copy of `environment` that preloads this library and has its settings.
 template <class Start>
 auto with_settings(Words environment, const Start& start) {
   const std::size_t count = count_of(environment);
@@ -60,8 +61,8 @@ auto with_settings(Words environment, const Start& start) {
   return start(const_cast<Words>(all));
 }
 
-/// system() and popen() read `environ` themselves. It keeps the variables, since other threads may
-/// be reading it.
+/// Puts the library's variables back into `environ`, which system() and popen() read directly. They
+/// are not removed afterwards, since other threads may be reading `environ`.
 void restore_settings_in_environ() {
   with_settings(environ, [](Words environment) {
     for (; *environment != nullptr; ++environment) {
@@ -90,7 +91,7 @@ Path searched(const char* name) {
   return Path(name);
 }
 
-/// Returns what `start` returns for the real path of a program and its environment.
+/// Calls `start` with the program's real path, and an environment that preloads this library.
 template <class Start>
 int starting(const char* path, bool is_searched, Words environment, const Start& start) {
   const auto start_real = [&](int, const char* real) {
@@ -103,7 +104,8 @@ int starting(const char* path, bool is_searched, Words environment, const Start&
              : reading(AT_FDCWD, found.text(), true, start_real);
 }
 
-/// Returns what `start` returns for the arguments of execl(). `others` then follows their end.
+/// Calls `start` with the variadic arguments of execl() as an array. `others` is advanced past
+/// their terminating null pointer.
 template <class Start>
 int with_words(const char* first, va_list others, const Start& start) {
   va_list counted;
@@ -117,7 +119,7 @@ int with_words(const char* first, va_list others, const Start& start) {
   return start(const_cast<Words>(words), others);
 }
 
-/// Returns a path that lasts until the thread's next call.
+/// Returns the real path of a library to load. The result is valid until this thread's next call.
 [[gnu::noinline]] const char* real_library(const char* path) {
   static thread_local char real[PATH_MAX + 1];
   if (path == nullptr || std::strchr(path, '/') == nullptr) return path;
@@ -192,7 +194,7 @@ STEPCAST_WRAP(int, posix_spawnp,
   return result < 0 ? errno : result;
 }
 
-// The child opens the file without this library, so its copy is made now.
+// The spawned child opens the file without the wrappers, so copy a file that it will write now.
 STEPCAST_WRAP(int, posix_spawn_file_actions_addopen,
               (posix_spawn_file_actions_t * files, int number, const char* path, int flags,
                mode_t mode)) {
@@ -227,7 +229,8 @@ STEPCAST_WRAP(FILE*, popen, (const char* command, const char* mode)) {
   return STEPCAST_NEXT(popen)(command, mode);
 }
 
-// This must be a tail call: dlopen() searches the run path of the library to which it returns.
+// This must be a tail call: dlopen() finds its caller by the return address, and searches that
+// caller's RUNPATH.
 STEPCAST_WRAP(void*, dlopen, (const char* path, int flags)) {
   return STEPCAST_NEXT(dlopen)(real_library(path), flags);
 }

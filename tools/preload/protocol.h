@@ -5,9 +5,10 @@ namespace stepcast::preload {
 
 inline constexpr const char* kLibraryFile = "libstepcast_preload.so";
 
-/// The environment variable with the scratch folder, in which the command really writes.
+/// The environment variable that names the scratch folder. Writes to that folder are not
+/// redirected.
 inline constexpr const char* kScratchVariable = "STEPCAST_SCRATCH";
-/// The variable with stepcast's cache for the command, in which it really writes too.
+/// The variable that names the command's cache folder, whose writes are not redirected either.
 inline constexpr const char* kCacheVariable = "STEPCAST_CACHE";
 /// The variables with the folders that take the changes to the file tree and to /dev/shm. The
 /// library redirects only if the first is set.

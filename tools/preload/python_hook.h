@@ -1,11 +1,11 @@
-// Restarts each Python of a captured command with the recorder in front of its program, however a
-// shell script finds that Python.
+// Restarts each Python interpreter that a captured command launches, with the recorder inserted
+// before its script. This works regardless of the path by which a shell script starts Python.
 #pragma once
 
 namespace stepcast::preload {
 
-/// Ends the process if `library` is PyTorch's and the process should have the recorder but does
-/// not, like a program that embeds Python. It would really train.
+/// Ends the process if it loads PyTorch's `library` during a capture without the recorder, as a
+/// program that embeds Python does. Such a process would start a real training run.
 void stop_unrecorded_pytorch(const char* library);
 
 }  // namespace stepcast::preload

@@ -21,8 +21,9 @@ auto ask(Function function, bool follows_link, const char* path, Others... other
                  [&](int, const char* real) { return function(real, others...); });
 }
 
-/// Works like reading(). A changed folder keeps the identity of its original, which rm and
-/// shutil.rmtree() compare. `set_time` gives it the time of its change, for Python's importer.
+/// Runs `stat` on the real path, like reading(). A changed folder reports the inode of its
+/// original, which rm and shutil.rmtree() compare. `set_time` sets its modification time to that of
+/// the change, so that Python's importer notices new files.
 template <class Stat, class SetTime>
 int stat_at(int folder, const char* path, int flags, const Stat& stat, const SetTime& set_time) {
   if (!redirects() || path == nullptr || path[0] == 0) return stat(folder, path);
@@ -107,7 +108,7 @@ STEPCAST_WRAP(ssize_t, readlinkat, (int folder, const char* path, char* buffer, 
     if (!redirects()) return STEPCAST_NEXT(readlinkat)(in, real, buffer, size);
     Path target;
     if (!kernel::read_link(real, target, in)) return -1;
-    to_view(target);  // The links of /proc name entries.
+    to_view(target);  // a link in /proc may point into the folder of changes
     const std::size_t copied = target.size() < size ? target.size() : size;
     std::memcpy(buffer, target.text(), copied);
     return static_cast<ssize_t>(copied);

@@ -10,8 +10,9 @@
 namespace stepcast::preload {
 namespace {
 
-/// Returns the environment with which the process started, as texts that an empty one ends.
-/// `environ` is not yet set when an allocator starts, and setproctitle() overwrites its texts.
+/// Copies the process's initial environment, as null-terminated strings followed by an empty one.
+/// `environ` cannot be relied on: it is unset while an allocator initializes, and setproctitle()
+/// overwrites its strings.
 const char* copy_of_environment() {
   constexpr std::size_t kMaxBytes = std::size_t{8} << 20;  // execve() allows at most 6 MiB.
   const long address = syscall(SYS_mmap, nullptr, kMaxBytes, PROT_READ | PROT_WRITE,

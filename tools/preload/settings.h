@@ -1,4 +1,5 @@
-// The variables of protocol.h as this process got them. A program may later change its environment.
+// The environment variables of protocol.h, saved at process start because the program may change
+// them later.
 #pragma once
 
 namespace stepcast::preload {
@@ -13,7 +14,7 @@ struct Settings {
 
 const Settings& settings();
 
-/// Returns whether the library redirects changes. Otherwise overlays do.
+/// Returns whether this library redirects writes. If not, overlay mounts protect the user's files.
 inline bool redirects() { return settings().changes[0] != 0; }
 
 /// Appends the absolute form of `path` to the file `list` of the scratch folder. Keeps errno.

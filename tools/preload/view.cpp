@@ -11,7 +11,7 @@
 namespace stepcast::preload {
 namespace {
 
-constexpr int kMaxLinks = 40;  // as in the kernel
+constexpr int kMaxLinks = 40;  // Linux's limit on symbolic links in one path
 constexpr const char* kUnfinished = ".stepcast-unfinished";
 
 bool has_shared_memory_changes() { return settings().shared_memory_changes[0] != 0; }
@@ -74,7 +74,8 @@ class Walk {
     place_.is_direct = place_.hides_original = false;
   }
 
-  /// Starts again with `target`, which is relative to the current name's parent, and the rest.
+  /// Restarts the walk at `target`, followed by the unresolved components. A relative `target`
+  /// starts at the current component's parent.
   void restart(const char* target) {
     Path& path = place_.name.to_parent();
     (target[0] == '/' ? path.assign("") : path.append("/")).append(target).append(rest_);
@@ -231,7 +232,7 @@ Path entry_of(const Path& name) {
 Path unfinished_entry_of(const Path& name) {
   Path path = entry_of(name);
   path.to_parent().append("/").append(kUnfinished);
-  // A process that was killed may have left it.
+  // Remove any unfinished entry that a killed process left at this path.
   const KeepErrno kept;
   if (kernel::unlink(path.text()) != 0 && errno == EISDIR) {
     kernel::unlink(Path(path.text(), kOriginal).text());
@@ -260,7 +261,8 @@ ChangeLock::ChangeLock() {
 
 ChangeLock::~ChangeLock() {
   const KeepErrno kept;
-  kernel::call(SYS_flock, file_, LOCK_UN);  // A child that was forked meanwhile has the file too.
+  // Closing is not enough to unlock, since a child forked meanwhile shares the descriptor.
+  kernel::call(SYS_flock, file_, LOCK_UN);
   kernel::call(SYS_close, file_);
   kernel::call(SYS_rt_sigprocmask, SIG_SETMASK, &signals_, nullptr, sizeof signals_);
 }

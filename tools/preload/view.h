@@ -1,4 +1,5 @@
-// The file tree as the command sees it: the user's files under the command's changes.
+// The file tree as the isolated command sees it: the user's files, overlaid with the command's
+// changes.
 //
 // The folder of changes mirrors the tree from "/". For a name, it has one of these entries:
 //   none                          The name is looked up in the original folder of its parent.
@@ -24,21 +25,23 @@ struct Place {
   enum class Entry { kNone, kOwn, kDeleted, kMoved };
 
   Path name;  ///< absolute and without links; empty for the root
-  /// The user's file or folder whose contents it has, or empty. It is "/" for the root.
+  /// The user's file or folder that provides the contents, or empty. It is "/" for the root.
   Path original;
   Path real;        ///< the file to read; the original for a folder that has kept its name
   mode_t type = 0;  ///< such as S_IFREG; 0 if nothing has this name
   Entry entry = Entry::kNone;
-  bool is_direct = false;   ///< It is a device or in a folder of stepcast's, and is not redirected.
-  bool is_as_given = true;  ///< The kernel finds `real` by the path that the program gave.
-  bool hides_original = false;  ///< The parent's original folder may have this name.
+  /// True for devices and for stepcast's own folders, which are not redirected.
+  bool is_direct = false;
+  bool is_as_given = true;  ///< true if the path that the program passed already leads to `real`
+  /// True if the parent's original folder may contain a file of this name.
+  bool hides_original = false;
 
   bool exists() const { return type != 0; }
   bool is_folder() const { return type == S_IFDIR; }
 };
 
-/// Resolves `path`, which is relative to the descriptor `folder`, as the kernel would. A last name
-/// that does not exist is no failure. Returns false and sets errno otherwise.
+/// Resolves `path`, which is relative to the descriptor `folder`, as the kernel would. The last
+/// component need not exist. On failure, returns false and sets errno.
 bool locate(int folder, const char* path, bool follows_link, Place& place);
 
 /// Gives every folder above `name` an entry in the folder of changes. Needs a ChangeLock.
