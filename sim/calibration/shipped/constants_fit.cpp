@@ -37,6 +37,8 @@ struct SharedConstant {
   std::string text_of(double value) const {
     return scaled_figure(written_prior, value / prior.centre, 3);
   }
+  /// Writes `value` to all places of the constant.
+  void set(double value, LibraryEdit& edit) const;
 };
 
 /// Returns a number, or a time in seconds.
@@ -48,6 +50,18 @@ double positive_figure(const JsonValue& value) {
   throw Error(ErrorKind::kInput,
               {value.problem("= " + value.excerpt() +
                              " must be a positive number, or a time such as \"40 us\"")});
+}
+
+void SharedConstant::set(double value, LibraryEdit& edit) const {
+  for (const std::string& place : places) {
+    positive_figure(edit.at(place));
+    edit.set(place, text_of(value));
+    // Update the stack's fingerprint, or its reader would report values edited after the fit.
+    const std::size_t costs = place.rfind("costs.");
+    const std::string stack = place.substr(0, costs);
+    if (costs != std::string::npos && edit.at(stack + "costs").member("fitted_figures"))
+      edit.set(stack + "costs.fitted_figures", "\"" + figures_print(edit.at(stack)) + "\"");
+  }
 }
 
 std::vector<std::string> texts_in(Fields& fields, std::string_view key) {
@@ -143,7 +157,11 @@ class LinearSteps : public RowModel {
 class ConstantsFit {
  public:
   ConstantsFit(const Library& library, const ConstantsOptions& options, LibraryEdit& edit)
-      : options_(options), constants_(read_constants(options.file)), edit_(edit), edited_(library) {
+      : options_(options),
+        constants_(read_constants(options.file)),
+        result_(edit),
+        trial_(edit),
+        edited_(library) {
     for (const SharedConstant& constant : constants_)
       model_.around.values.push_back(positive_figure(edit.at(constant.places.front())));
     edited_.further.insert(edited_.further.begin(), library.root);
@@ -175,33 +193,31 @@ class ConstantsFit {
     Validation validation =
         sum_up("held_out", std::move(answers), std::vector<std::string>{"family", "source"});
     const Values best = best_without("");
-    set(best);
-    for (std::size_t j = 0; j < best.size(); ++j)
-      validation.notes.push_back(constants_[j].prior.name + ": " + constants_[j].text_of(best[j]) +
-                                 " (prior " + constants_[j].written_prior.excerpt() + ")");
+    for (std::size_t j = 0; j < best.size(); ++j) {
+      const SharedConstant& constant = constants_[j];
+      if (!affects_a_run(j)) {
+        validation.notes.push_back(constant.prior.name + ": unchanged, since it affects no run");
+        continue;
+      }
+      constant.set(best[j], result_);
+      validation.notes.push_back(constant.prior.name + ": " + constant.text_of(best[j]) +
+                                 " (prior " + constant.written_prior.excerpt() + ")");
+    }
     for (std::string& note : validation.notes) std::erase(note, '"');
     return validation;
   }
 
  private:
-  void set(const Values& values) {
-    for (std::size_t j = 0; j < values.size(); ++j)
-      for (const std::string& place : constants_[j].places) {
-        positive_figure(edit_.at(place));
-        edit_.set(place, constants_[j].text_of(values[j]));
-        // Update the stack's fingerprint, or its reader would report values edited after the fit.
-        const std::size_t costs = place.rfind("costs.");
-        const std::string stack = place.substr(0, costs);
-        if (costs != std::string::npos && edit_.at(stack + "costs").member("fitted_figures"))
-          edit_.set(stack + "costs.fitted_figures", "\"" + figures_print(edit_.at(stack)) + "\"");
-      }
+  bool affects_a_run(std::size_t constant) const {
+    return std::ranges::any_of(model_.around.jacobian,
+                               [&](const Values& slopes) { return slopes[constant] != 0; });
   }
 
   std::vector<RowAnswer> predict_at(const Values& values, const std::vector<SourcedRun>& runs,
                                     const std::string& what) {
     options_.announce(what + ", " + counted(std::ssize(runs), "run"));
-    set(values);
-    edit_.write(edited_.root);
+    for (std::size_t j = 0; j < values.size(); ++j) constants_[j].set(values[j], trial_);
+    trial_.write(edited_.root);
     std::vector<PublishedRun> published(runs.size());
     for (std::size_t i = 0; i < runs.size(); ++i) {
       const Scenario& scenario =
@@ -259,8 +275,9 @@ class ConstantsFit {
 
   const ConstantsOptions& options_;
   std::vector<SharedConstant> constants_;
-  LibraryEdit& edit_;
-  Library edited_;  ///< the library, overlaid with a temporary folder of edited files
+  LibraryEdit& result_;  ///< receives only the fitted values
+  LibraryEdit trial_;    ///< has the values that are being evaluated
+  Library edited_;       ///< the library, overlaid with a temporary folder of edited files
   std::vector<SourcedRun> runs_;
   Values measured_;
   LinearSteps model_;

@@ -189,6 +189,9 @@ std::vector<std::string> trace_notes(const std::vector<OperatorTerms>& all) {
 void write_cuda_models(const std::vector<OperatorTerms>& all, LibraryEdit& edit) {
   const CudaModels models = fitted_cuda_models(all, nullptr);
   for (std::size_t index = 0; index < models.size(); ++index) {
+    const auto rows =
+        std::ranges::count_if(all, [&](const OperatorTerms& terms) { return terms.uses(index); });
+    if (rows == 0) continue;  // Keep the result of an earlier fit, instead of the prior.
     const std::string place = "topologies/generations/cuda_kernels.json kernels." +
                               std::string(kCudaKernelNames[index]) + ".";
     for (const auto& [key, figure] : kCudaKernelFigures) {
@@ -196,9 +199,7 @@ void write_cuda_models(const std::vector<OperatorTerms>& all, LibraryEdit& edit)
       edit.set(place + std::string(key),
                value < 100 ? printed("%.3g", value) : printed("%.0f", value));
     }
-    edit.set(place + "rows",
-             std::to_string(std::ranges::count_if(
-                 all, [&](const OperatorTerms& terms) { return terms.uses(index); })));
+    edit.set(place + "rows", std::to_string(rows));
   }
 }
 
