@@ -13,12 +13,13 @@ namespace {
 constexpr int kPanelWidth = 520, kPanelHeight = 360;
 constexpr int kLeft = 70, kRight = 20, kTop = 50, kBottom = 50, kLegendLine = 20;
 
-/// Told apart by people who see no red or green, too [Okabe and Ito 2008].
+/// A palette that readers with red-green color blindness can distinguish [Okabe and Ito 2008].
 constexpr std::array<const char*, 7> kColours = {"#0072b2", "#e69f00", "#009e73", "#d55e00",
                                                  "#cc79a7", "#56b4e9", "#999999"};
 
 const char* colour(std::size_t curve) { return kColours[curve % kColours.size()]; }
-/// Every seventh curve has a colour again, and other dashes.
+/// Returns the SVG dash attribute of a curve. Colors repeat after seven curves, so each further set
+/// of seven gets another dash pattern.
 std::string dashes(std::size_t curve) {
   const std::size_t round = curve / kColours.size();
   return round == 0 ? "" : printed(" stroke-dasharray=\"%zu 3\"", 9 / round + 1);
@@ -40,7 +41,7 @@ std::string line(double x1, double y1, double x2, double y2) {
   return printed("<line x1=\"%.1f\" y1=\"%.1f\" x2=\"%.1f\" y2=\"%.1f\"/>\n", x1, y1, x2, y2);
 }
 
-/// From numbers to pixels.
+/// Maps the values of one axis to pixels.
 struct Axis {
   std::vector<double> ticks;
   double from = 0, to = 0;  ///< pixels

@@ -10,14 +10,17 @@
 namespace stepcast {
 
 struct LinkMark {
-  bool is_faulty = false;  ///< It has less capacity than without the topology's faults.
-  double peak = 0;         ///< the higher demand of its two directions
+  bool is_faulty = false;  ///< Faults have reduced the link's capacity.
+  double peak = 0;         ///< demand over capacity, in the busier direction
   auto operator<=>(const LinkMark&) const = default;
 };
 
 struct LinkMarks {
-  std::map<std::pair<Vertex, Vertex>, LinkMark> between;  ///< by the ends, the lesser one first
-  Vertex featured;  ///< a NIC at or below the faulty or most loaded link of a NIC or a leaf
+  std::map<std::pair<Vertex, Vertex>, LinkMark>
+      between;  ///< by the two endpoints, in ascending order
+  /// The NIC whose node the drawing should include: it is at or below a faulty NIC or leaf link, or
+  /// else the most loaded one.
+  Vertex featured;
 };
 
 /// Marks the links between nodes. `fabric` was built from `topology`.

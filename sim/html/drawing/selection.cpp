@@ -7,14 +7,14 @@
 namespace stepcast {
 namespace {
 
-// Up to so many are drawn all; of more, the first few, and of nodes the last: it shows how far
-// switches reach.
+// Up to these counts, all nodes, GPUs or switches are drawn. Beyond them, only the first few are.
+// The last node is drawn too, since it shows how far the switches reach.
 constexpr std::int64_t kAllNodes = 4;
 constexpr std::int64_t kGridSide = 8;
 constexpr std::size_t kAllInNode = 16, kSomeInNode = 8;
 constexpr std::size_t kMaxSwitches = 16;
-// An abridged cluster shows a whole level of up to this many switches, and of a larger one those
-// that the drawn parts lead to. Above an abridged level, the smaller number applies.
+// An abridged drawing shows all switches of a level that has up to kWholeLevel. In a larger level,
+// it shows only those connected to drawn parts. Above such a level, the limit is kWholeUpperLevel.
 constexpr std::size_t kWholeLevel = 10, kWholeUpperLevel = 4;
 // An abridged cluster shows this many GPUs of an NVSwitch node, so that it fits a page unscaled.
 constexpr std::size_t kAbridgedNode = 4;
@@ -39,8 +39,8 @@ DrawnNode whole_node(const FabricGraph& graph, std::int64_t number) {
   return node;
 }
 
-/// Of a grid the first plane, as far as it goes. A line of GPUs stays a row, and so do those that
-/// have switches above them.
+/// Reduces a node's grid of GPUs to its first plane, with at most kGridSide rows and columns. A
+/// one-dimensional grid and a node with switches stay unchanged, and are drawn as one row.
 void cut_to_plane(DrawnNode& node, const Grid& grid) {
   if (grid.dims.size() < 2 || !node.switches.vertices.empty()) return;
   const std::int64_t columns = std::min(grid.dims.back(), kGridSide);
@@ -79,7 +79,8 @@ Row drawn_level(const NetworkSurvey& survey, int level, std::size_t whole,
 
 void select_switches(const NetworkSurvey& survey, std::set<std::uint32_t> drawn,
                      Selection& selection) {
-  // The route between the drawn nodes adds a dragonfly's routers that have their global link.
+  // In a dragonfly, the route between the drawn nodes adds the routers with the global link between
+  // their groups.
   std::set<std::uint32_t> on_route;
   for (const GraphArc& arc :
        survey.direct_route(survey.fabric.first_gpu_of(selection.nodes.front().node),

@@ -17,11 +17,12 @@
 namespace stepcast {
 namespace {
 
-// Pixels.
+// These lengths are in pixels.
 constexpr int kLegendStep = 22;
-constexpr int kSideBulge = 18;  ///< of arcs that close a column of a grid
+constexpr int kSideBulge = 18;  ///< how far the wraparound link of a grid's column curves out
 
-/// Thickness by capacity in tenths of a pixel: a step for every factor of about three.
+/// Returns the line width for a link's bandwidth, in tenths of a pixel. It grows by one step for
+/// every factor of about three.
 int thickness(double bytes_per_s) {
   constexpr std::array kSteps = {3e9, 10e9, 30e9, 100e9, 300e9, 1e12, 3e12, 10e12};
   int tenths = 10;
@@ -30,16 +31,17 @@ int thickness(double bytes_per_s) {
   return tenths;
 }
 
-constexpr double kFull = 1.005;  ///< a demand of 100 %, as it is printed
+constexpr double kFull = 1.005;  ///< A demand up to this ratio is printed as 100 % of the capacity.
 
-// A phone shrinks the picture, so its labels grow there.
+// The styles of a drawing with link loads. A phone shrinks the picture, so the labels are larger
+// there.
 constexpr EmbeddedFile kLoadStyle[] = {
 #include "link_loads_css.inc"
 };
 
 /// All links between two drawn vertices, in both directions.
 struct Connection {
-  double capacity = 0;     ///< of the faster direction; 0 if it has no link
+  double capacity = 0;     ///< the bandwidth of the faster direction; 0 without a link
   std::string_view place;  ///< the level of its links; empty if it has none
 };
 
@@ -68,7 +70,7 @@ class TopologyDrawing {
   }
 
  private:
-  /// One line for both directions and all links between two vertices, as thick as the faster
+  /// Draws one line for all links between two vertices. Its width shows the bandwidth of the faster
   /// direction.
   void draw_links() {
     std::map<std::pair<std::uint32_t, std::uint32_t>, Connection> connections;
@@ -109,7 +111,7 @@ class TopologyDrawing {
       middles_[connection.place].push_back(middle);
   }
 
-  /// Returns where a label of the line belongs.
+  /// Draws the line between the vertices `a` and `b`, and returns the position for its label.
   Point draw_line(std::uint32_t a, std::uint32_t b, int wide, const std::string& css,
                   const std::string& hint) {
     constexpr int kAboveArc = 16;
@@ -162,7 +164,8 @@ class TopologyDrawing {
     }
   }
 
-  /// Between the first and the last row of a grid: other boxes of the column lie between.
+  /// Returns whether a link is the wraparound link of a grid's column, so that other boxes lie
+  /// between its ends.
   bool wraps_round(const Place& upper, const Place& lower) const {
     return std::ranges::any_of(layout_.places, [&](const auto& entry) {
       const Point& top = entry.second.top;
@@ -202,8 +205,8 @@ class TopologyDrawing {
             (report_.has_diameter ? ", diameter " + counted(report_.diameter_hops, "hop") : ""));
   }
 
-  /// "leaf: 4 links of 800 GB/s per direction". A cable's directions are of two kinds ("leaf_up"
-  /// and "leaf_down") or both of one.
+  /// Returns a legend entry such as "leaf: 4 links of 800 GB/s per direction". The two directions
+  /// of a cable are either separate link kinds ("leaf_up" and "leaf_down") or the same kind.
   static std::string legend_text(const LinkCount& row) {
     std::string kind(name_of(row.kind));
     const bool is_up = kind.ends_with("_up");
@@ -216,8 +219,8 @@ class TopologyDrawing {
            rate + " per direction";
   }
 
-  /// The links by kind; returns where it ends. Both directions of a cable are alike, so "down" rows
-  /// say nothing new.
+  /// Draws the legend of the link kinds, and returns the y coordinate of its end. The "down" kinds
+  /// are omitted, since both directions of a cable are equal.
   int draw_legend() {
     int y = layout_.bottom + 34;
     const auto entry = [&](int tenths_wide, const std::string& css, const std::string& text) {
@@ -232,7 +235,7 @@ class TopologyDrawing {
     return y - kLegendStep;
   }
 
-  /// Explains the styles of lines and lists the faults, and returns where it ends.
+  /// Draws the legend of the line styles and the faults, and returns the y coordinate of its end.
   int draw_load_legend() {
     constexpr int kSampleWidth = 34;
     constexpr std::size_t kMaxFaults = 8;
@@ -263,7 +266,7 @@ class TopologyDrawing {
   DrawingLayout layout_;
   Svg svg_;
   std::set<std::string_view> overloaded_;  ///< the levels with a demand above a link's capacity
-  std::map<std::string_view, std::vector<Point>> middles_;  ///< of the drawn links, by level
+  std::map<std::string_view, std::vector<Point>> middles_;  ///< the links' midpoints, by level
   bool free_drawn_ = false, idle_drawn_ = false, faint_drawn_ = false;
 };
 

@@ -1,6 +1,6 @@
-// A picture of a cluster: switches by level on top, nodes with NICs, switches and GPUs below, links
-// as thick as they are fast. It is drawn from the graph of the fabric, so new shapes need nothing
-// here.
+// Draws a cluster: the switches by level on top, and below them the nodes with their NICs, switches
+// and GPUs. A faster link is thicker. The drawing uses only the fabric's graph, so a new kind of
+// fabric needs no change here.
 #pragma once
 
 #include <array>
@@ -12,12 +12,12 @@
 
 namespace stepcast {
 
-/// Returns a standalone SVG. Of many nodes the first and the last are drawn, of many GPUs of a node
-/// the first eight, of a grid a plane, of the switches those that the drawn parts lead to; what is
-/// left out stands beside them as a number. Equal topologies give equal bytes.
+/// Returns a standalone SVG. A large cluster is abridged to its first and last nodes, the first
+/// eight GPUs of a large node, one plane of a grid, and the switches that these connect to. Labels
+/// count the omitted parts. Equal topologies give identical bytes.
 std::string topology_svg(const NetworkSurvey& survey);
 
-/// A class of levels by the fraction of a step that is lost there.
+/// A color class for network levels, chosen by the fraction of the step time that a level loses.
 struct LossClass {
   double below = 0;
   const char *css = "", *legend = "";
@@ -31,7 +31,7 @@ const LossClass& loss_class_of(double lost_fraction);
 
 /// A level of links that carries a step's traffic.
 struct DrawnLevel {
-  std::string place;  ///< as place_of() names it
+  std::string place;  ///< the level's name, from place_of()
   std::string label;  ///< "NICs: 12.3 ms lost (3.4 %)"
   double lost_fraction = 0;
 };

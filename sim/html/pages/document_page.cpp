@@ -18,7 +18,7 @@ class BlockWriter {
     std::visit([&](const auto& kind) { add(kind); }, block);
   }
 
-  /// Labeled lines that follow each other are one table.
+  /// Writes the pending labeled lines. Consecutive lines form one definition list.
   void end_lines() {
     if (!lines_.empty()) page_.labeled_lines(std::exchange(lines_, {}));
   }
@@ -30,7 +30,8 @@ class BlockWriter {
     page_.end_group();
   }
   void add(const Document::Gap&) {}
-  void add(const Document::Command&) {}  // Its files are those of another machine.
+  // A page omits commands, since its reader may not have the files that they name.
+  void add(const Document::Command&) {}
   void add(const Document::Details&) { page_.fold_sections(); }
   void add(const Document::Heading& heading) { page_.heading(heading.text); }
   void add(const Document::Paragraph& paragraph) { page_.paragraph(paragraph.text); }
@@ -44,7 +45,8 @@ class BlockWriter {
     figures_.at(figure.name)(page_);
   }
 
-  /// A column needs a header on a page, so marks without one join the names after them.
+  /// Merges an untitled first column, which has marks, into the text column after it. On a page,
+  /// every column needs a header.
   static Table with_marks_joined(Table table) {
     if (table.columns.size() < 2 || !table.columns[0].title.empty() || !table.columns[1].is_text)
       return table;

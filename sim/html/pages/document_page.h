@@ -10,7 +10,7 @@
 
 namespace stepcast {
 
-/// By the name of a Document::Figure: the function that draws it.
+/// Maps the name of each Document::Figure to the function that draws it.
 using Figures = std::map<std::string, std::function<void(Page&)>>;
 
 /// Adds the blocks of `document` to a page that has its own title.
@@ -19,7 +19,8 @@ void add_document(Page& page, const Document& document, const Figures& figures);
 /// Ends the last section, names the version of stepcast, and returns the page.
 std::string finished_page(Page& page);
 
-/// `document` must begin with its title. `add_opening`, if it is set, adds what follows the title.
+/// Returns `document` as an HTML page. The document must begin with its title. `add_opening`, if it
+/// is set, adds content right after the title.
 std::string document_page(const Document& document, const Figures& figures,
                           const std::function<void(Page&)>& add_opening = {});
 

@@ -13,8 +13,8 @@ namespace {
 
 constexpr int kNames = 210, kBarHeight = 22;
 
-/// For each rate a bar from the step with the best value that it may have to the worst, around the
-/// step as it is.
+/// Draws the tornado chart. Each hardware rate has a bar around the predicted step time, from the
+/// step time at the rate's best value to that at its worst.
 void add_tornado(Page& page, const Explanation& explanation) {
   double low = explanation.step_time.value(), high = low;
   const std::vector<ExplanationRow> rows = explanation_rows(explanation);

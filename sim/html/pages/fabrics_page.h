@@ -10,12 +10,14 @@
 
 namespace stepcast {
 
-/// Draws the figure of add_fabrics().
+/// Plots the price of each network against its step time: the figure "networks" of a document.
 void add_price_plot(Page& page, const FabricComparison& comparison);
 
-/// Simulates the chosen network's step several times, for the time that each level loses.
+/// Returns the page of a comparison. It simulates the chosen network's step several times, to find
+/// the time that each network level loses.
 std::string fabrics_page(const FabricComparison& comparison);
-/// Does the same with another text, which must begin with a title and have the figure "networks".
+/// Returns that page with the text `document`, which must begin with a title and have the figure
+/// "networks".
 std::string fabrics_page(const FabricComparison& comparison, const Document& document);
 
 }  // namespace stepcast

@@ -15,7 +15,7 @@ constexpr std::string_view kUnitsAfterNumbers =
 
 constexpr std::string_view kStackingPrefix = "stacks-below-";
 
-/// "@" stands for the table.
+/// The CSS rules that show a table's rows as cards. "@" is replaced by the table's selector.
 constexpr std::string_view kStackingRules =
     "@, @ tbody { display: block; } "
     "@ thead { position: absolute; width: 1px; height: 1px; overflow: hidden; "
@@ -38,7 +38,7 @@ double width_of_cell(const TableRow& cells, std::size_t column) {
                                      : kLetter * static_cast<double>(cells[column].size());
 }
 
-/// A header is bold, and wraps between words.
+/// Returns the width in em that a column's title needs. A title is bold, and wraps between words.
 double width_of_title(const std::string& title) {
   constexpr double kBoldLetter = 0.72;
   std::size_t longest = 0;

@@ -20,8 +20,9 @@ std::string with_units_attached(const std::string& text);
 /// Returns the CSS class for the estimated width of a table, or "" if the table fits any screen.
 std::string stacking_class(const TableRow& header, const std::vector<TableRow>& rows);
 
-/// Returns the rules for such a class. Where the table has less than its width, they show each row
-/// as a card whose first line has the cells without the attribute data-label.
+/// Returns the CSS rules for a class of stacking_class(). If the table is too wide for its
+/// container, they show each row as a card, whose first line has the cells without the attribute
+/// data-label.
 std::string stacking_style(const std::string& name);
 
 }  // namespace stepcast

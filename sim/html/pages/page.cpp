@@ -30,8 +30,8 @@ std::string swatch(std::size_t colour) {
 /// Returns the markup of a text that may wrap.
 std::string prose(const std::string& text) { return xml_escaped(with_units_attached(text)); }
 
-/// `before` is the markup that the first cell begins with. `labels` name the cells on a narrow
-/// screen, and may be empty.
+/// Returns the markup of a table row. `before` is inserted at the start of the first cell. `labels`
+/// name the cells on a narrow screen, and may be empty.
 std::string row_text(const TableRow& cells, const char* tag, const std::vector<bool>& is_text,
                      const std::string& before = "", const TableRow& labels = {},
                      bool is_chosen = false) {
@@ -58,7 +58,7 @@ std::string scrolling_region(const std::string& label) {
          "\">";
 }
 
-/// `title` and `body` are markup.
+/// Returns a complete HTML document. `title` and `body` must already be escaped.
 std::string framed(const std::string& title, const std::string& policy, const std::string& body,
                    const std::string& style = "") {
   return "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>\n" + policy +
@@ -212,7 +212,7 @@ std::string Page::text() const {
   std::string policy = "default-src 'none'; img-src data:; style-src 'unsafe-inline'";
   std::string body = "<main>\n<h1>" + prose(title_) + "</h1>\n" + body_ + "</main>\n";
   if (!script_.empty()) {
-    // The same input has to give the same bytes, so the nonce is made of the page.
+    // The nonce is a hash of the page and not random, so that the same input gives the same bytes.
     const std::string nonce = std::to_string(fingerprint(body));
     policy += "; script-src 'nonce-" + nonce + "'";
     body += "<script nonce=\"" + nonce + "\">//<![CDATA[\n" + script_ + "//]]></script>\n";

@@ -43,14 +43,14 @@ class Page {
   void heading(const std::string& text);
   /// Makes each later heading the summary of a section that the reader unfolds.
   void fold_sections() { folds_ = true; }
-  /// Ends such a section, so that what follows is always shown.
+  /// Ends the current folded section, so that the following content is always shown.
   void end_section();
   void paragraph(const std::string& text);
   void list(const std::vector<std::string>& items);
   /// Wraps what is added until end_group() in an element of the CSS class `name`.
   void begin_group(const std::string& name);
   void end_group();
-  /// Adds rules for such classes to the page's style sheet.
+  /// Appends CSS rules to the page's style sheet.
   void add_style(std::string_view css) { style_ += css; }
   /// Adds texts with their labels. A text without one belongs to the label before it.
   void labeled_lines(const std::vector<std::pair<std::string, std::string>>& lines);

@@ -1,4 +1,5 @@
-// Words the flags and scenario settings in a sentence for readers who have no terminal.
+// Replaces the flags and scenario settings in a sentence by plain words, for readers who have no
+// terminal. Only the displayed text depends on a match: an unknown phrase stays as it is.
 #pragma once
 
 #include <span>

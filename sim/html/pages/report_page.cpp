@@ -24,7 +24,7 @@ constexpr Bytes kGibibyte(std::int64_t{1} << 30);
 std::string percent(double share) { return printed("%.1f %%", 100 * share); }
 std::string text_of(Fit fit) { return std::string(name_of(fit)); }
 
-/// A job without a pipeline has no stages to tell apart.
+/// Returns the stage's name, or "each GPU" for a job without a pipeline.
 std::string stage_label(const Report& report, const StageMemory& stage) {
   return report.memory.size() == 1 ? "each GPU" : stage.name;
 }
@@ -111,7 +111,8 @@ void add_memory(Page& page, const Report& report) {
   page.table(header, rows, kCategories.size() + 3);
 }
 
-/// Returns seconds and GiB of tensors behind each call of a program that computes.
+/// Returns the memory curve of the program `number`: the time in seconds and the live tensors in
+/// GiB after each call that runs a kernel. Calls within one pixel share a point.
 std::vector<std::pair<double, double>> memory_over_time(const Prediction& prediction,
                                                         std::uint32_t number) {
   const Program& program = prediction.job.programs[number];

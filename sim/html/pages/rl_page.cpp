@@ -10,7 +10,7 @@
 namespace stepcast {
 namespace {
 
-/// Each phase has a row, so that those which overlap stay apart.
+/// Draws the timeline of an RL step. Each phase has its own row, since phases may overlap.
 void add_phase_timeline(Page& page, const RlSettings& rl, const RlEstimate& expected) {
   constexpr int kRowHeight = 26, kLabelWidth = 220;
   const TimeAxis axis(0, expected.step_time.value(), kLabelWidth);

@@ -8,7 +8,8 @@
 
 namespace stepcast {
 
-/// `document` is rl_document() of the step, to which a search has added its choices.
+/// Returns the HTML page for `document`, which is the step's rl_document(). A search may have added
+/// its table of choices to it.
 std::string rl_page(const Document& document, const RlScenario& scenario,
                     const RlPrediction& prediction);
 

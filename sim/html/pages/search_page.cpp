@@ -58,7 +58,8 @@ void add_plan_chart(Page& page, const std::vector<PlanRow>& rows) {
   page.legend(legend);
 }
 
-/// On one number of GPUs the rent says no more than the time.
+/// Plots the rent against the step time, if several GPU counts were searched. For one count, the
+/// rent is proportional to the time.
 void add_rents(Page& page, const SearchResult& result, const std::vector<PlanRow>& rows) {
   const auto rent = [&](const FoundPlan& plan) { return cost_of_plan(result, plan).rent.value(); };
   if (result.questions.size() == 1 ||

@@ -16,7 +16,8 @@ constexpr EmbeddedFile kFilterScript[] = {
 #include "table_filter_js.inc"
 };
 
-/// Returns a line of the cells as numbers to the base 36, and then a line for each word.
+/// Encodes a column for the filter script. The first line has the cells, separated by ";", as lists
+/// of base-36 word indices. Each further line has one word.
 std::string packed_column(const std::vector<TableRow>& rows, std::size_t column) {
   std::map<std::string, std::size_t> numbers;
   std::string cells, words;

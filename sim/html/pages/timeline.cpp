@@ -12,11 +12,11 @@
 namespace stepcast {
 namespace {
 
-/// More of them in one row are too narrow to be told apart.
+/// The most passes that are drawn in one row; more would be too narrow to distinguish.
 constexpr std::size_t kMaxPasses = 140;
 constexpr int kStageWidth = 120, kStageHeight = 22;
 
-/// What a stage does between two moments: the kernels of one call.
+/// One bar of the timeline: consecutive kernels of one call on a stage.
 struct DrawnPass {
   Seconds begin, end;
   std::uint32_t call = 0;
@@ -32,15 +32,16 @@ constexpr std::array<std::pair<const char*, std::size_t>, 6> kPhases = {{
     {"other", 6},
 }};
 
-/// Whether the next kernel of a call belongs to what is drawn as one piece. Between two kernels of
-/// a layer lies a short wait; the optimizer may wait for other stages longer than it works.
+/// Returns whether a kernel that starts at `next` extends the bar `pass`. Short gaps, as between
+/// the kernels of a layer, do not split a bar. Long ones do, as when the optimizer waits for other
+/// stages.
 bool goes_on(const DrawnPass& pass, Seconds next, Seconds step) {
   const Seconds gap = next - pass.end;
   return gap <= pass.end - pass.begin || gap <= step / 200;
 }
 
-/// What a rank does, in the order of time. Recomputation belongs to the backward pass that needs
-/// it.
+/// Returns the bars of a rank in chronological order. Recomputation is part of the backward pass
+/// that needs it.
 std::vector<DrawnPass> passes_of(const Program& program, const Simulation& simulation, Rank rank) {
   std::vector<DrawnPass> passes;
   const std::vector<Span>& spans = simulation.trace.spans;
@@ -58,14 +59,14 @@ std::vector<DrawnPass> passes_of(const Program& program, const Simulation& simul
   return passes;
 }
 
-/// A rank that runs the program, of those that have spans.
+/// Returns the representative rank of `program`, for which the trace has spans.
 Rank one_with(const Simulation& simulation, std::uint32_t program) {
   for (const RankReport& ranks : simulation.ranks)
     if (ranks.program == program) return ranks.representative;
   return 0;
 }
 
-/// The stages between two moments.
+/// Draws the pipeline stages for one time interval.
 class Window {
  public:
   Window(Seconds from, Seconds until) : from_(from), until_(until) {}

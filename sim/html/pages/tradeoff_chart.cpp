@@ -202,7 +202,7 @@ class TradeoffDrawing {
           std::ranges::any_of(taken_, [&](const Box& other) { return other.overlaps(box); }))
         continue;
       taken_.push_back(box);
-      // The width is an estimate, so the end that is next to the dot is the one to fix.
+      // The label's width is an estimate, so the text is anchored at the end next to the dot.
       const char* const anchor = box.left > x ? "start" : box.left + width < x ? "end" : "middle";
       add_text(is_first(choice) ? "name best" : "name", anchor,
                std::clamp(x, box.left, box.left + width), box.top + 10.5, label);
